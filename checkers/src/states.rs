@@ -10,17 +10,23 @@
 //! Not included: whether a node is down or paused, because a trace does not show it. Such a node keeps its
 //! last known state.
 
+use crate::fast_hash::FastHasher;
 use elenchus_core::random::Seed;
 use elenchus_core::trace::{Line, Node, Role, name};
-use std::collections::{BTreeMap, HashSet};
+use std::collections::HashSet;
+use std::hash::BuildHasherDefault;
 
 /// Collects the abstract states. See the module.
 #[derive(Debug, Default)]
 pub struct States {
-    numbers: BTreeMap<Node, usize>,
+    names: Vec<Node>,
     nodes: Vec<NodeState>,
     /// Never iterated: its order is arbitrary.
-    seen: HashSet<u64>,
+    seen: HashSet<u64, BuildHasherDefault<FastHasher>>,
+    /// The terms, logs and commit indices of all nodes.
+    ranks: [Ranks; 3],
+    /// The role and the ranks of each node, packed.
+    packed: Vec<u64>,
     last: Option<u64>,
 }
 
@@ -110,21 +116,22 @@ impl States {
 
     /// Processes the next line.
     pub fn observe(&mut self, line: &Line) -> Change {
-        let (numbers, nodes) = (&mut self.numbers, &mut self.nodes);
-        let number = match numbers.get(&line.node) {
-            Some(number) => *number,
-            None => {
-                numbers.insert(line.node.clone(), nodes.len());
-                nodes.push(NodeState::default());
-                nodes.len() - 1
-            }
-        };
+        let number = self.names.iter().position(|name| *name == line.node).unwrap_or_else(|| {
+            self.names.push(line.node.clone());
+            self.nodes.push(NodeState::default());
+            self.ranks.iter_mut().for_each(Ranks::push);
+            self.nodes.len() - 1
+        });
+        let nodes = &mut self.nodes;
         let before = nodes[number].comparable();
         nodes[number].update(line);
         let after = nodes[number].comparable();
         if before == after {
             return Change::default();
         }
+        let (_, term, commit, (last_term, last)) = after;
+        let values = [term.into(), u128::from(last_term) << 64 | u128::from(last), commit.into()];
+        self.ranks.iter_mut().zip(values).for_each(|(ranks, value)| ranks.set(number, value));
         let state = self.state();
         let is_new = self.last != Some(state) && self.seen.insert(state);
         self.last = Some(state);
@@ -138,29 +145,42 @@ impl States {
         all
     }
 
-    fn state(&self) -> u64 {
-        let mut all: Vec<u64> = self.nodes.iter().map(|node| self.abstracted(node)).collect();
-        all.sort_unstable();
-        all.into_iter().fold(Seed(0), Seed::nth).0
+    fn state(&mut self) -> u64 {
+        self.packed.clear();
+        for (number, node) in self.nodes.iter().enumerate() {
+            let role = node.role.map_or(0, |role| role as u64 + 1);
+            self.packed.push(self.ranks.iter().fold(role, |packed, ranks| packed << 16 | ranks.0[number].1));
+        }
+        self.packed.sort_unstable();
+        self.packed.iter().copied().fold(Seed(0), Seed::nth).0
+    }
+}
+
+/// A value of each node, with the number of different values below it.
+#[derive(Debug, Default)]
+struct Ranks(Vec<(u128, u64)>);
+
+impl Ranks {
+    /// Adds a node with the value 0.
+    fn push(&mut self) {
+        self.0.push(self.0.first().copied().unwrap_or_default());
+        self.set(self.0.len() - 1, 0);
     }
 
-    /// The role and the ranks of a node, packed.
-    fn abstracted(&self, node: &NodeState) -> u64 {
-        let role = node.role.map_or(0, |role| role as u64 + 1);
-        let term = self.rank(node, |node| node.term);
-        let log = self.rank(node, |node| node.log.order());
-        let commit = self.rank(node, |node| node.commit);
-        role << 48 | term << 32 | log << 16 | commit
-    }
-
-    /// The number of different values below that of this node.
-    fn rank<T: Ord>(&self, node: &NodeState, of: impl Fn(&NodeState) -> T) -> u64 {
-        let own = of(node);
-        let below = |(number, other): &(usize, &NodeState)| {
-            let value = of(other);
-            value < own && self.nodes[..*number].iter().all(|before| of(before) != value)
-        };
-        self.nodes.iter().enumerate().filter(below).count() as u64
+    fn set(&mut self, node: usize, new: u128) {
+        let old = std::mem::replace(&mut self.0[node].0, new);
+        if old == new {
+            return;
+        }
+        let count = |value| self.0.iter().filter(|(other, _)| *other == value).count();
+        let (is_gone, is_added) = (count(old) == 0, count(new) == 1);
+        let mut own = 0;
+        for (value, rank) in &mut self.0 {
+            *rank = (*rank + u64::from(is_added & (*value > new)))
+                .saturating_sub(u64::from(is_gone & (*value > old)));
+            own = own.max(if *value < new { *rank + 1 } else { 0 });
+        }
+        self.0[node].1 = own;
     }
 }
 

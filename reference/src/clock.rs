@@ -48,6 +48,10 @@ impl Clock {
 
     /// What the clock shows at the true time `now`.
     pub fn read(&self, now: u64) -> Tick {
+        // A division of 128 bits is slow, and the simulator reads the clock at every step.
+        if self.is_true() {
+            return Tick(now);
+        }
         Tick(self.exact_reading(now).div_euclid(MILLION).clamp(0, u64::MAX.into()) as u64)
     }
 
@@ -62,6 +66,9 @@ impl Clock {
     /// A steady clock shows `at` exactly then. For a strobing clock the result may be the next jump, after
     /// which to call this again. For a stopped clock it is `u64::MAX`.
     pub fn wait(&self, at: Tick, now: u64) -> u64 {
+        if self.is_true() {
+            return at.0.saturating_sub(now);
+        }
         if self.read(now) >= at {
             return 0;
         }
@@ -79,6 +86,10 @@ impl Clock {
         let elapsed = i128::from(now.saturating_sub(self.since));
         let offset = if self.shows_offset(now) { i128::from(self.skew.offset_ns) } else { 0 };
         (i128::from(now) + offset) * MILLION + elapsed * self.rate()
+    }
+
+    fn is_true(&self) -> bool {
+        self.skew == Skew::default()
     }
 
     fn rate(&self) -> i128 {

@@ -3,12 +3,12 @@
 //! Nothing here waits: the driver asks for the earliest deadline and checks the timers then.
 
 use crate::protocol::{Tick, Timer};
-use std::collections::BTreeMap;
 
 /// The timers that are set. A replica has only a few.
 #[derive(Clone, Debug, Default)]
 pub struct Timers {
-    set: BTreeMap<Timer, Tick>,
+    /// In the order in which they are due.
+    set: Vec<(Tick, Timer)>,
 }
 
 impl Timers {
@@ -19,22 +19,19 @@ impl Timers {
 
     /// Sets a timer, or changes its deadline.
     pub fn set(&mut self, timer: Timer, at: Tick) {
-        self.set.insert(timer, at);
+        self.set.retain(|(_, other)| *other != timer);
+        self.set.insert(self.set.partition_point(|other| *other < (at, timer)), (at, timer));
     }
 
     /// The earliest deadline.
     pub fn earliest(&self) -> Option<Tick> {
-        self.set.values().min().copied()
+        self.set.first().map(|(at, _)| *at)
     }
 
     /// Removes and returns the earliest timer that is due at `now`; of several with the same deadline, the
     /// one with the lowest number.
     pub fn take_due(&mut self, now: Tick) -> Option<Timer> {
-        let (&timer, &at) = self.set.iter().min_by_key(|&(&timer, &at)| (at, timer))?;
-        (at <= now).then(|| {
-            self.set.remove(&timer);
-            timer
-        })
+        (self.earliest()? <= now).then(|| self.set.remove(0).1)
     }
 }
 

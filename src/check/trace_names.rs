@@ -32,11 +32,12 @@ impl TraceNames {
     }
 
     /// The line with the names of the plan, if it changes.
-    pub fn renamed(&self, line: &Line) -> Option<Line> {
+    #[inline]
+    pub fn renamed(&self, line: &Line) -> Option<Box<Line>> {
         if self.are_plain {
             return None;
         }
-        let mut line = line.clone();
+        let mut line = Box::new(line.clone());
         line.rename(|node| match node {
             Node::Number(number) => {
                 let place = usize::try_from(*number).ok().and_then(|number| number.checked_sub(1));

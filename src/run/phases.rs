@@ -25,6 +25,7 @@ pub(super) fn drive<W: Workload>(
     let path = trial.folder.join(file::HISTORY);
     let log = Log::create(&path, &header(&trial.plan, &trial.record));
     let log = log.map_err(|error| Failed::Folder { path, error })?;
+    let log = if trial.plan.is_simulated() { log.in_blocks() } else { log };
     match &trial.plan.script {
         None => drive_drawn(trial, log, world),
         Some(script) => drive_scripted(&*trial.workload, &trial.plan, script, log, world),

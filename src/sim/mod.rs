@@ -140,10 +140,12 @@ impl<W: Workload> SimWorld<W> {
     fn advance(&mut self, until: Time) -> bool {
         let mut notes = Vec::new();
         let happened = self.simulated.advance(until, &mut notes);
-        let now = Time::from(self.simulated.now().since(self.began));
+        let now = World::now(self);
         let trace = &mut self.trace;
         self.simulated.traced(|node, line| trace(now, node, line));
-        self.wakes.extend(notes.into_iter().map(Wake::Noted));
+        if !notes.is_empty() {
+            self.wakes.extend(notes.into_iter().map(Wake::Noted));
+        }
         self.poll();
         happened
     }
@@ -155,7 +157,7 @@ impl<W: Workload> SimWorld<W> {
 
 impl<W: Workload> World<W::Op, W::Ret> for SimWorld<W> {
     fn now(&self) -> Time {
-        Time::from(self.simulated.now().since(self.began))
+        Time(self.simulated.now().0 - self.began.0)
     }
 
     fn invoke(&mut self, slot: Slot, process: Process, op: W::Op) {

@@ -24,8 +24,9 @@ pub struct AnyWoken(Arc<AtomicBool>);
 
 impl AnyWoken {
     /// Clears the flag, and returns whether it was set.
+    #[inline]
     pub fn take(&self) -> bool {
-        self.0.swap(false, Ordering::Relaxed)
+        take(&self.0)
     }
 }
 
@@ -43,9 +44,18 @@ impl WakeFlag {
     }
 
     /// Clears the flag, and returns whether it was set.
+    #[inline]
     pub fn take(&self) -> bool {
-        self.is_woken.swap(false, Ordering::Relaxed)
+        take(&self.is_woken)
     }
+}
+
+/// Clears a flag, and returns whether it was set. Only one thread uses it, and an atomic swap is slow.
+#[inline]
+fn take(flag: &AtomicBool) -> bool {
+    let is_set = flag.load(Ordering::Relaxed);
+    flag.store(false, Ordering::Relaxed);
+    is_set
 }
 
 impl Wake for WakeFlag {

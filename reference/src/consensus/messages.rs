@@ -6,6 +6,7 @@
 use crate::protocol::Peer;
 use crate::replica::envelope::MessageId;
 use serde::{Deserialize, Serialize};
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 /// The longest part, in bytes.
@@ -43,10 +44,10 @@ pub(super) struct Assembly {
 impl Assembly {
     /// Takes a frame; returns a message if it is complete now. An older message that is not complete when parts of
     /// a newer one arrive is lost.
-    pub fn take(&mut self, from: Peer, frame: &[u8]) -> Option<(MessageId, Vec<u8>)> {
+    pub fn take<'f>(&mut self, from: Peer, frame: &'f [u8]) -> Option<(MessageId, Cow<'f, [u8]>)> {
         let Part { id, at, of, bytes } = postcard::from_bytes(frame).ok()?;
         if of <= 1 {
-            return Some((id, bytes.to_vec()));
+            return Some((id, bytes.into()));
         }
         let (latest, parts) = self.incomplete.entry(from).or_insert_with(|| (id, BTreeMap::new()));
         if id > *latest {

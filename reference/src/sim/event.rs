@@ -43,50 +43,43 @@ pub enum Event {
 /// All future events.
 #[derive(Debug, Default)]
 pub struct Queue {
-    heap: BinaryHeap<Reverse<Entry>>,
+    /// The time and the number of each event in one integer, which compares without a branch, and its place in `events`.
+    heap: BinaryHeap<Reverse<u128>>,
+    /// The heap would copy an event at each of its levels.
+    events: Vec<Option<Event>>,
+    /// The empty places in `events`.
+    free: Vec<usize>,
     pushed: u64,
 }
 
-#[derive(Debug)]
-struct Entry {
-    at: u64,
-    sequence: u64,
-    event: Event,
-}
+/// The bits of a place. The other 40 number the events of more than a day of real time.
+const PLACE_BITS: u32 = 24;
 
 impl Queue {
     /// Adds an event.
+    #[inline]
     pub fn push(&mut self, at: u64, event: Event) {
         self.pushed += 1;
-        self.heap.push(Reverse(Entry { at, sequence: self.pushed, event }));
+        let place = self.free.pop().unwrap_or_else(|| {
+            self.events.push(None);
+            self.events.len() - 1
+        });
+        assert!(place >> PLACE_BITS == 0, "the nodes flood the simulator with events");
+        self.events[place] = Some(event);
+        self.heap.push(Reverse(u128::from(at) << 64 | u128::from(self.pushed << PLACE_BITS | place as u64)));
     }
 
     /// Takes the next event that is due by `until`, with its time.
+    #[inline]
     pub fn pop(&mut self, until: u64) -> Option<(u64, Event)> {
-        if self.heap.peek()?.0.at > until {
+        let Reverse(next) = *self.heap.peek()?;
+        let (at, place) = ((next >> 64) as u64, next as usize % (1 << PLACE_BITS));
+        if at > until {
             return None;
         }
-        self.heap.pop().map(|Reverse(entry)| (entry.at, entry.event))
-    }
-}
-
-impl PartialEq for Entry {
-    fn eq(&self, other: &Entry) -> bool {
-        (self.at, self.sequence) == (other.at, other.sequence)
-    }
-}
-
-impl Eq for Entry {}
-
-impl PartialOrd for Entry {
-    fn partial_cmp(&self, other: &Entry) -> Option<std::cmp::Ordering> {
-        Some(self.cmp(other))
-    }
-}
-
-impl Ord for Entry {
-    fn cmp(&self, other: &Entry) -> std::cmp::Ordering {
-        (self.at, self.sequence).cmp(&(other.at, other.sequence))
+        self.heap.pop();
+        self.free.push(place);
+        Some((at, self.events[place].take()?))
     }
 }
 

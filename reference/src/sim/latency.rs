@@ -1,5 +1,5 @@
-//! Distributions of delays in whole nanoseconds, without floating point, so that every machine draws the same
-//! values.
+//! Distributions of delays in whole nanoseconds. They are defined by integer arithmetic, so that every machine draws
+//! the same values.
 
 use elenchus_core::random::Rng;
 use serde::{Deserialize, Serialize};
@@ -92,10 +92,15 @@ impl Latency {
 fn neg_log2(rng: &mut Rng) -> u64 {
     let drawn = rng.next_u64() | 1;
     let zeros = u64::from(drawn.leading_zeros());
-    // The mantissa is in [1, 2) with 62 binary places, so that its square fits 128 bits; each squaring yields
-    // one bit of the logarithm.
-    let mut mantissa = u128::from(drawn << zeros) >> 1;
-    let mut fraction = 0;
+    let mantissa = (drawn << zeros) >> 1;
+    let fraction = log2_by_float(mantissa).unwrap_or_else(|| log2_by_squaring(mantissa));
+    // The number is 2^(63 - zeros) · mantissa of 2^64.
+    (zeros + 1) * ONE - fraction
+}
+
+/// `log2` of a number in [1, 2) with 62 binary places, in fixed point. Each squaring yields one bit.
+fn log2_by_squaring(mantissa: u64) -> u64 {
+    let (mut mantissa, mut fraction) = (u128::from(mantissa), 0);
     for _ in 0..32 {
         mantissa = (mantissa * mantissa) >> 62;
         fraction <<= 1;
@@ -104,8 +109,15 @@ fn neg_log2(rng: &mut Rng) -> u64 {
             mantissa >>= 1;
         }
     }
-    // The number is 2^(63 - zeros) · mantissa of 2^64.
-    (zeros + 1) * ONE - fraction
+    fraction
+}
+
+/// The same result, several times faster. Libraries differ in the last places of a logarithm, by about a millionth of
+/// the unit here. `None` if an error a thousand times as large could change the result.
+fn log2_by_float(mantissa: u64) -> Option<u64> {
+    let scaled = (mantissa as i64 as f64 / (1u64 << 62) as f64).log2() * ONE as f64;
+    let whole = scaled as i64;
+    (0.001..0.999).contains(&(scaled - whole as f64)).then_some(whole as u64)
 }
 
 /// 2 to the power of a fixed-point number, in fixed point; saturates.
@@ -199,5 +211,15 @@ mod tests {
         assert!(uniform[0] >= 5_000 && *uniform.last().unwrap() <= 6_000);
         assert!(Latency::Uniform { min_us: 6, max_us: 5 }.check().is_err());
         assert_eq!(Latency::Uniform { min_us: 6, max_us: 5 }.draw(&mut Seed(1).rng()), 6_000);
+    }
+
+    #[test]
+    fn both_logarithms_agree() {
+        let mut rng = elenchus_core::random::Seed(1).rng();
+        let (least, most) = (1 << 62, (1 << 63) - 1);
+        let mantissas = (0..1_000_000).map(|_| rng.between(least, most)).chain([least, least + 1, most]);
+        let fast = mantissas.filter_map(|mantissa| Some((mantissa, log2_by_float(mantissa)?)));
+        let compared = fast.inspect(|(mantissa, log)| assert_eq!(*log, log2_by_squaring(*mantissa))).count();
+        assert!(compared > 990_000, "{compared}");
     }
 }

@@ -47,6 +47,7 @@ use machine::{KillPoint, Machine, Process};
 use network::{Message, Network};
 use random_streams::RandomStreams;
 use std::collections::{BTreeMap, VecDeque};
+use std::mem::take;
 
 /// The reading of a correct clock when the simulation begins, in nanoseconds. It is large, so that clocks can
 /// jump back.
@@ -117,8 +118,12 @@ pub struct Simulator {
     make: MakeReplica,
     connections: u64,
     notifications: VecDeque<Notification>,
-    trace_lines: Vec<(Peer, Line)>,
+    /// The outputs since the trace was read. A line is large, and is read where the replica wrote it.
     outputs: Vec<Output>,
+    /// The node of each line that was written, and the place of the line in `outputs`.
+    trace_lines: Vec<(Peer, usize)>,
+    /// The outputs of a step while lines of earlier steps are unread.
+    spare_outputs: Vec<Output>,
     steps: u64,
 }
 
@@ -143,6 +148,7 @@ impl Simulator {
             notifications: VecDeque::new(),
             trace_lines: Vec::new(),
             outputs: Vec::new(),
+            spare_outputs: Vec::new(),
             steps: 0,
         }
     }
@@ -196,13 +202,20 @@ impl Simulator {
 
     /// Takes the trace lines of all nodes since the last call, in the order in which they were written.
     pub fn take_trace(&mut self) -> impl Iterator<Item = (Peer, Line)> + '_ {
-        self.trace_lines.drain(..)
+        let mut lines = Vec::new();
+        self.read_trace(|node, line| lines.push((node, line.clone())));
+        lines.into_iter()
     }
 
     /// As [`Simulator::take_trace`], without copying the lines.
     pub fn read_trace(&mut self, mut read: impl FnMut(Peer, &Line)) {
-        self.trace_lines.iter().for_each(|(node, line)| read(*node, line));
+        for (node, place) in &self.trace_lines {
+            if let Output::Trace(line) = &self.outputs[*place] {
+                read(*node, line);
+            }
+        }
         self.trace_lines.clear();
+        self.outputs.clear();
     }
 
     /// Requests [`Notification::Wakeup`] at this time.
@@ -467,30 +480,32 @@ impl Simulator {
     /// Passes an input to a node; a paused node processes it when it is resumed.
     fn deliver(&mut self, node: Peer, input: Input) {
         let tick = self.tick(node);
-        let mut outputs = std::mem::take(&mut self.outputs);
         let Some(process) = self.machines[usize::from(node.0)].process.as_mut() else { return };
         if process.paused {
-            process.inbox.push_back(input);
-            self.outputs = outputs;
-            return;
+            return process.inbox.push_back(input);
         }
-        process.replica.step(tick, input, &mut outputs);
+        let first = self.trace_lines.last().map_or(0, |(_, place)| place + 1);
+        self.outputs.truncate(first);
+        if first == 0 {
+            process.replica.step(tick, input, &mut self.outputs);
+        } else {
+            process.replica.step(tick, input, &mut self.spare_outputs);
+            self.outputs.append(&mut self.spare_outputs);
+        }
         self.steps += 1;
-        let incarnation = self.machine(node).incarnation;
-        let last = self.machine_mut(node).outputs_before_kill();
-        let mut nth = 0;
-        for output in outputs.drain(..) {
-            if last == Some(nth) && !is_optional(&output) {
-                self.kill_now(node);
+        let mut left = self.machine_mut(node).outputs_before_kill();
+        for place in first..self.outputs.len() {
+            if let Some(left) = left.as_mut().filter(|_| !is_optional(&self.outputs[place])) {
+                match left.checked_sub(1) {
+                    Some(fewer) => *left = fewer,
+                    None => self.kill_now(node),
+                }
             }
-            nth += u64::from(!is_optional(&output));
-            if self.machine(node).incarnation != incarnation || !self.machine(node).is_running() {
+            if !self.machine(node).is_running() {
                 break;
             }
-            self.execute(node, output);
+            self.execute(node, place);
         }
-        outputs.clear();
-        self.outputs = outputs;
         self.observe_role(node);
         self.run_due_timers(node);
     }
@@ -519,26 +534,42 @@ impl Simulator {
         }
     }
 
-    #[inline(always)] // An output is large, and a call would copy it.
-    fn execute(&mut self, node: Peer, output: Output) {
-        match output {
-            Output::Send { to, bytes } => self.send(Message { from: node, to, bytes }),
-            Output::Reply { connection, bytes } => self.reply(node, connection, bytes),
+    /// Carries out the output at this place, and takes its contents.
+    fn execute(&mut self, node: Peer, place: usize) {
+        let machine = &mut self.machines[usize::from(node.0)];
+        match &mut self.outputs[place] {
+            Output::Trace(_) => self.trace_lines.push((node, place)),
+            Output::Send { to, bytes } => {
+                let message = Message { from: node, to: *to, bytes: take(bytes) };
+                self.send(message);
+            }
+            Output::Reply { connection, bytes } => {
+                let (connection, bytes) = (*connection, take(bytes));
+                self.reply(node, connection, bytes);
+            }
             Output::SetTimer { timer, at } => {
-                if let Some(process) = self.machine_mut(node).process.as_mut() {
-                    process.timers.set(timer, at);
+                if let Some(process) = &mut machine.process {
+                    process.timers.set(*timer, *at);
                 }
             }
-            Output::Trace(line) => self.trace_lines.push((node, line)),
-            Output::Halt(why) => self.exit(node, why),
-            Output::Sync { id, file } => self.sync(node, id, file),
-            Output::Rename { from, to } => self.machine_mut(node).disk.rename(&from, to),
-            Output::Remove { file } => self.machine_mut(node).disk.remove(&file),
-            Output::Write { file, offset, bytes } => match self.machine_mut(node).io_error() {
-                Some(why) => self.exit(node, format!("cannot write {file}: {why}")),
-                None => self.machine_mut(node).disk.write(file, offset, bytes),
+            Output::Halt(why) => {
+                let why = take(why);
+                self.exit(node, why);
+            }
+            Output::Sync { id, file } => {
+                let (id, file) = (*id, take(file));
+                self.sync(node, id, file);
+            }
+            Output::Rename { from, to } => machine.disk.rename(from, take(to)),
+            Output::Remove { file } => machine.disk.remove(file),
+            Output::Write { file, offset, bytes } => match machine.io_error() {
+                Some(why) => {
+                    let why = format!("cannot write {file}: {why}");
+                    self.exit(node, why);
+                }
+                None => machine.disk.write(take(file), *offset, take(bytes)),
             },
-            Output::Truncate { file, length } => self.machine_mut(node).disk.truncate(file, length),
+            Output::Truncate { file, length } => machine.disk.truncate(take(file), *length),
         }
     }
 

@@ -131,7 +131,8 @@ pub struct Network {
     priorities: Option<LinkPriorities>,
     /// When priorities are in force.
     priorities_during: Range<u64>,
-    links: BTreeMap<(Peer, Peer), Link>,
+    /// By sender, then by receiver.
+    links: Vec<Vec<Link>>,
     cuts: BTreeMap<FaultId, Cut>,
     nodes: u16,
     /// The latest elected leader and the one before it.
@@ -192,7 +193,7 @@ impl Network {
             conditions,
             priorities: conditions.priorities.map(|priorities| priorities.draw(random, nodes)),
             priorities_during: 0..u64::MAX,
-            links: BTreeMap::new(),
+            links: (0..nodes).map(|_| (0..nodes).map(|_| Link::default()).collect()).collect(),
             cuts: BTreeMap::new(),
             nodes,
             leaders: (None, None),
@@ -204,17 +205,17 @@ impl Network {
     /// duplicated.
     pub fn send(&mut self, now: u64, message: &Message) -> Arrivals {
         let Message { from, to, bytes } = message;
-        let link = self.links.entry((*from, *to)).or_default();
+        let link = link_of(&mut self.links, (*from, *to));
         link.sent += 1;
         let mut rng = self.random.message(from.0, to.0, link.sent);
         if self.blocks(message) {
             return Arrivals::NONE;
         }
-        let link = self.links.entry((*from, *to)).or_default();
+        let link = link_of(&mut self.links, (*from, *to));
         if link.is_saturated(now) {
             return Arrivals::NONE;
         }
-        let conditions = self.conditions;
+        let conditions = &self.conditions;
         let mut arrivals = Arrivals::NONE;
         // Each message draws the same number of random values, whatever their effect.
         let (lost, duplicated, late) = (
@@ -244,7 +245,7 @@ impl Network {
     /// Whether a cut blocks a message that is sent now or would arrive now. The message is then dropped or
     /// buffered.
     pub fn blocks(&mut self, message: &Message) -> bool {
-        let Some(link) = self.links.get_mut(&(message.from, message.to)) else { return false };
+        let link = link_of(&mut self.links, (message.from, message.to));
         if link.cut_by.is_empty() {
             return false;
         }
@@ -286,7 +287,7 @@ impl Network {
     fn cut_links(&mut self, id: FaultId, links: impl IntoIterator<Item = (Peer, Peer)>) {
         let Some(cut) = self.cuts.get_mut(&id) else { return };
         for ends in links {
-            if self.links.entry(ends).or_default().cut_by.insert(id) {
+            if link_of(&mut self.links, ends).cut_by.insert(id) {
                 cut.links.push(ends);
             }
         }
@@ -341,11 +342,10 @@ impl Network {
     fn reconnect(&mut self, id: FaultId) -> Vec<Message> {
         let mut released = Vec::new();
         for ends in self.cuts.get_mut(&id).map(|cut| std::mem::take(&mut cut.links)).unwrap_or_default() {
-            if let Some(link) = self.links.get_mut(&ends) {
-                link.cut_by.remove(&id);
-                if link.cut_by.is_empty() {
-                    released.extend(link.buffered.drain(..));
-                }
+            let link = link_of(&mut self.links, ends);
+            link.cut_by.remove(&id);
+            if link.cut_by.is_empty() {
+                released.extend(link.buffered.drain(..));
             }
         }
         released
@@ -360,6 +360,10 @@ impl Network {
         };
         before.map_or(0, |active| active.affected)
     }
+}
+
+fn link_of(links: &mut [Vec<Link>], (from, to): (Peer, Peer)) -> &mut Link {
+    &mut links[usize::from(from.0)][usize::from(to.0)]
 }
 
 impl ActiveFault {

@@ -30,6 +30,8 @@ pub struct Log {
     named: Option<Named>,
     buffer: Vec<u8>,
     index: Index,
+    /// The bytes that may stay unwritten after a turn of the event loop.
+    unwritten_max: usize,
 }
 
 impl Log {
@@ -52,7 +54,20 @@ impl Log {
 
     /// A log that is appended to a file.
     pub(super) fn onto(file: impl Write + 'static) -> Log {
-        Log { file: Box::new(file), named: None, buffer: Vec::with_capacity(1 << 16), index: 0 }
+        Log {
+            file: Box::new(file),
+            named: None,
+            buffer: Vec::with_capacity(1 << 16),
+            index: 0,
+            unwritten_max: 0,
+        }
+    }
+
+    /// The same log, written in large blocks. A simulated cluster ends with the controller, so that any beginning of its
+    /// history is complete.
+    #[must_use]
+    pub fn in_blocks(self) -> Log {
+        Log { unwritten_max: 1 << 16, ..self }
     }
 
     /// How many events there are.
@@ -132,12 +147,17 @@ impl Log {
     /// Fails if the file was deleted. Writing would still succeed, but nothing could be read later.
     pub(super) fn look(&mut self, now: Time) -> io::Result<()> {
         match &mut self.named {
-            Some(named) if now >= named.next_look => {
+            Some(named) if now >= named.next_look && self.buffer.is_empty() => {
                 named.next_look = now + LOOK_EVERY;
                 named.look()
             }
             _ => Ok(()),
         }
+    }
+
+    /// Writes the lines of a turn of the event loop.
+    pub(super) fn end_turn(&mut self) -> io::Result<()> {
+        if self.buffer.len() > self.unwritten_max { self.flush() } else { Ok(()) }
     }
 
     /// Writes all lines to the file.

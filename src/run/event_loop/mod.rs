@@ -153,20 +153,29 @@ impl<'t, V: Vocabulary> Runner<'t, V> {
 
     /// Runs until `generator` is done.
     pub fn run(&mut self, generator: &mut dyn Generator<V::Op, V::Ret>) -> Result<End, EventLoopError> {
+        let end = self.turns(generator);
+        // A failed write must not be repeated: a part of it may be in the file.
+        if !matches!(end, Err(EventLoopError::Log(_))) {
+            self.log.flush().map_err(EventLoopError::Log)?;
+        }
+        end
+    }
+
+    fn turns(&mut self, generator: &mut dyn Generator<V::Op, V::Ret>) -> Result<End, EventLoopError> {
         loop {
             // Completions first: an operation that has ended must not look concurrent with the next ones.
             while let Some(wake) = self.poll() {
                 if self.handle(wake, generator)? {
-                    return self.stop();
+                    return Ok(End::Interrupted);
                 }
             }
             self.expire(generator);
             let asked = self.ask(generator)?;
-            self.log.flush().map_err(EventLoopError::Log)?;
+            self.log.end_turn().map_err(EventLoopError::Log)?;
             self.act();
             let idle = self.open.iter().all(Option::is_none) && !self.is_fault_changing();
             match asked {
-                None if idle => return self.stop_with(End::Completed),
+                None if idle => return Ok(End::Completed),
                 Some(None) if idle => return Err(EventLoopError::Stalled),
                 _ => {}
             }
@@ -175,7 +184,7 @@ impl<'t, V: Vocabulary> Runner<'t, V> {
             self.observer.tick(now);
             let wake = self.world.wait(Some(self.next_wake(asked.flatten())));
             if self.handle(wake, generator)? {
-                return self.stop();
+                return Ok(End::Interrupted);
             }
         }
     }
@@ -226,15 +235,6 @@ impl<'t, V: Vocabulary> Runner<'t, V> {
     /// The history's log.
     pub fn into_log(self) -> Log {
         self.log
-    }
-
-    fn stop(&mut self) -> Result<End, EventLoopError> {
-        self.stop_with(End::Interrupted)
-    }
-
-    fn stop_with(&mut self, end: End) -> Result<End, EventLoopError> {
-        self.log.flush().map_err(EventLoopError::Log)?;
-        Ok(end)
     }
 
     fn poll(&mut self) -> Option<Wake<V::Ret>> {

@@ -259,7 +259,7 @@ impl TraceObserver {
     fn observe(&mut self, now: Time, node: &NodeId, line: &Line) {
         self.check_deadline();
         let renamed = self.names.renamed(line);
-        let line = renamed.as_ref().unwrap_or(line);
+        let line = renamed.as_deref().unwrap_or(line);
         self.consensus.observe(line);
         let at_ms = now.0 / 1_000_000;
         if self.states.observe(line).turned && self.turns.last() != Some(&at_ms) {
