@@ -8,6 +8,7 @@
 //! returned its value before and after the other did.
 
 use crate::exhibits::count;
+use crate::sort::OrderByKey;
 use crate::trial::{Call, Placement, calls};
 use elenchus_core::budget::Budget;
 use elenchus_core::checker::Checker;
@@ -168,7 +169,7 @@ impl Diverged<'_> {
             }
         };
         let mut operations: Vec<Exhibit> = self.answers.iter().map(exhibit).collect();
-        operations.sort_by_key(|exhibit| exhibit.call);
+        operations.order_by_key(|exhibit| exhibit.call);
         Anomaly {
             class: CLASS.to_owned(),
             key: (!self.key.is_nil()).then(|| self.key.to_string()),

@@ -21,6 +21,7 @@ pub(crate) use doubt::leaves_doubt;
 pub use types::{TypeMismatch, key_mismatch, type_mismatch};
 
 use crate::anomaly_names::without_name;
+use crate::sort::OrderByKey;
 use elenchus_core::event::{Index, Kind};
 use elenchus_core::history::{EventRef, History};
 use elenchus_core::process::Process;
@@ -129,7 +130,7 @@ pub fn lint(history: &History, habits: Habits<'_>) -> Vec<Lint> {
     found.extend(went_on_after_info(history));
     found.extend(time_ran_backwards(history));
     found.extend(values_reused(history, habits.unique));
-    found.sort_by_key(|lint| (lint.event, lint.mistake));
+    found.order_by_key(|lint| (lint.event, lint.mistake));
     found
 }
 

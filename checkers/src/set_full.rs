@@ -13,6 +13,7 @@ mod reads;
 
 use crate::exhibits::count;
 use crate::models::set::{SetOp, SetRet, SetVocabulary};
+use crate::sort::OrderByKey;
 use crate::vacuity::Coverage;
 use element::{Element, Status};
 use elenchus_core::budget::Budget;
@@ -132,7 +133,7 @@ impl Report {
     }
 
     fn verdict(mut self, keys: usize) -> Verdict {
-        self.anomalies.sort_by_key(|(status, _)| *status);
+        self.anomalies.order_by_key(|(status, _)| *status);
         let of = |status: Status| self.statuses.get(status.name()).map_or(0, |(number, _)| *number);
         let verdict = if let Some((_, first)) = self.anomalies.first() {
             let all: Vec<String> = Status::ALL
@@ -181,7 +182,7 @@ fn anomaly(key: &Value, element: &Element<'_>, status: Status) -> Anomaly {
         exhibit
     };
     let mut operations: Vec<Exhibit> = shown.iter().map(exhibit).collect();
-    operations.sort_by_key(|exhibit| exhibit.call);
+    operations.order_by_key(|exhibit| exhibit.call);
     operations.dedup_by_key(|exhibit| exhibit.call);
     Anomaly {
         class: status.name().to_owned(),

@@ -1,4 +1,4 @@
-//! Sorting by a number.
+//! Sorting with little code.
 //!
 //! The sort functions of the standard library are compiled again for each type that is sorted. Here only the
 //! part that moves the items is: with about twenty models this saves a quarter of the crate's code.
@@ -8,7 +8,32 @@ pub(crate) fn sort_by_number<T>(items: &mut [T], key: impl Fn(&T) -> u64) {
     if items.is_sorted_by_key(&key) {
         return;
     }
-    let mut new_indices = new_indices(items.iter().map(key).collect());
+    let new_indices = new_indices(items.iter().map(key).collect());
+    rearrange(items, new_indices);
+}
+
+/// A stable sort for lists that are short or rarely sorted. Each comparison is an indirect call.
+pub(crate) trait OrderByKey<T> {
+    /// As `sort_by_key`.
+    fn order_by_key<K: Ord>(&mut self, key: impl Fn(&T) -> K);
+}
+
+impl<T> OrderByKey<T> for [T] {
+    fn order_by_key<K: Ord>(&mut self, key: impl Fn(&T) -> K) {
+        let new_indices = new_indices_by(self.len(), &|a, b| key(&self[a]).cmp(&key(&self[b])));
+        rearrange(self, new_indices);
+    }
+}
+
+fn new_indices_by(count: usize, compare: &dyn Fn(usize, usize) -> std::cmp::Ordering) -> Vec<usize> {
+    let mut order: Vec<usize> = (0..count).collect();
+    order.sort_by(|a, b| compare(*a, *b));
+    let mut new_indices = vec![0; count];
+    order.into_iter().zip(0..).for_each(|(from, to)| new_indices[from] = to);
+    new_indices
+}
+
+fn rearrange<T>(items: &mut [T], mut new_indices: Vec<usize>) {
     for at in 0..items.len() {
         while new_indices[at] != at {
             let to = new_indices[at];

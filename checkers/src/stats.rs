@@ -2,6 +2,7 @@
 //!
 //! A function that never succeeded was not tested, so that the other checkers say little about it.
 
+use crate::sort::OrderByKey;
 use crate::trial::{Placement, Tally, calls};
 use elenchus_core::budget::Budget;
 use elenchus_core::checker::Checker;
@@ -115,7 +116,7 @@ fn errors(history: &History) -> Vec<(String, usize)> {
         *counts.entry(text).or_default() += 1;
     }
     let mut errors: Vec<(String, usize)> = counts.into_iter().collect();
-    errors.sort_by_key(|(_, count)| Reverse(*count));
+    errors.order_by_key(|(_, count)| Reverse(*count));
     errors
 }
 

@@ -14,7 +14,7 @@ use std::rc::Rc;
 use std::time::{Duration, Instant, SystemTime};
 
 /// A trial that runs.
-pub(super) struct Trial<'t, W> {
+pub(super) struct Trial<'t, W: ?Sized> {
     pub workload: Rc<W>,
     /// The plan, without the faults that the testbed had to leave out.
     pub plan: TrialPlan,
@@ -29,7 +29,7 @@ pub(super) struct Isolation {
     pub why: String,
 }
 
-impl<'t, W: Workload> Trial<'t, W> {
+impl<'t, W: Workload + ?Sized> Trial<'t, W> {
     /// Writes the trial's record for the first time.
     pub fn begin(
         workload: Rc<W>,

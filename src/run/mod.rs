@@ -10,10 +10,11 @@
 //! | [`event_loop`] | invokes operations and faults and records all events |
 //! | [`live`] | clients, nodes and faults in real time |
 //! | `startup`, [`shutdown`] | starts the nodes and waits until they are ready; stops them and keeps their logs |
-//! | [`workload`], [`site`] | workloads without their types; the trial as a user's own system sees it |
+//! | [`workload`], `any_workload`, [`site`] | workloads without their types; the trial as a user's own system sees it |
 //! | [`client_check`] | starts a cluster only to try its client |
 //! | `interrupt`, [`progress`], `context` | Ctrl-C, the line on the terminal, what all of these share |
 
+mod any_workload;
 pub mod client_check;
 mod context;
 pub mod event_loop;
@@ -64,7 +65,7 @@ pub enum Failed {
 }
 
 /// Carries a trial out. The keys of its clients begin with `prefix`.
-pub fn run<W: Workload>(
+pub fn run<W: Workload + ?Sized>(
     workload: Rc<W>,
     plan: &TrialPlan,
     prefix: &str,

@@ -18,7 +18,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 /// Carries out both phases and writes the history.
-pub(super) fn drive<W: Workload>(
+pub(super) fn drive<W: Workload + ?Sized>(
     trial: &Trial<'_, W>,
     world: &mut dyn World<W::Op, W::Ret>,
 ) -> Result<End, Failed> {
@@ -33,7 +33,7 @@ pub(super) fn drive<W: Workload>(
 }
 
 /// Operations and faults are drawn while the trial runs.
-fn drive_drawn<W: Workload>(
+fn drive_drawn<W: Workload + ?Sized>(
     trial: &Trial<'_, W>,
     log: Log,
     world: &mut dyn World<W::Op, W::Ret>,
@@ -49,7 +49,7 @@ fn drive_drawn<W: Workload>(
 }
 
 /// Runs the main phase, heals all faults, and runs the last operations of the workload.
-fn drive_to_final_reads<W: Workload>(
+fn drive_to_final_reads<W: Workload + ?Sized>(
     mut runner: Runner<'_, W>,
     main: Boxed<W::Op, W::Ret>,
     workload: &W,
@@ -67,7 +67,7 @@ fn drive_to_final_reads<W: Workload>(
 }
 
 /// Each operation and each fault happens at the time that the script gives. A trial that is interrupted ends at once.
-pub(super) fn drive_scripted<W: Workload>(
+pub(super) fn drive_scripted<W: Workload + ?Sized>(
     workload: &W,
     plan: &TrialPlan,
     script: &Script,
@@ -104,7 +104,7 @@ fn final_phase() -> Note {
 }
 
 /// Operations at the planned rate, and the faults of the schedule.
-fn main_generator<W: Workload>(trial: &Trial<'_, W>, shape: &Shape) -> Boxed<W::Op, W::Ret> {
+fn main_generator<W: Workload + ?Sized>(trial: &Trial<'_, W>, shape: &Shape) -> Boxed<W::Op, W::Ret> {
     let plan = &trial.plan;
     let limit = plan.time_limit.0;
     let work = trial.workload.generator(shape);

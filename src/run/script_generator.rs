@@ -29,7 +29,7 @@ enum Act<O> {
 
 impl<O: Clone> ScriptGenerator<O> {
     /// The main phase, and the last operations if the script has any.
-    pub fn phases<V: Vocabulary<Op = O>>(
+    pub fn phases<V: Vocabulary<Op = O> + ?Sized>(
         script: &Script,
         vocabulary: &V,
     ) -> Result<(ScriptGenerator<O>, Option<ScriptGenerator<O>>), String> {

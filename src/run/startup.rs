@@ -99,7 +99,7 @@ async fn install(system: &dyn System, setup: &mut SetupLog) -> Result<(), Failed
 }
 
 /// Lets the workload create what it needs, through the first node. `pause` waits between two tries.
-pub(super) async fn prepare<W: Workload, S: Future<Output = ()>>(
+pub(super) async fn prepare<W: Workload + ?Sized, S: Future<Output = ()>>(
     workload: &W,
     connector: &dyn Connector,
     plan: &TrialPlan,

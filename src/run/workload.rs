@@ -1,5 +1,6 @@
 //! Workloads without their types, so that a registry can list them.
 
+use super::any_workload::{AnyWorkload, Untyped};
 use super::{Failed, ScriptRun, TestbedChoice};
 use crate::plan::TrialPlan;
 use elenchus_core::checker::Checker;
@@ -43,12 +44,12 @@ pub trait ErasedWorkload {
 
 /// Hides the types of a workload, for a [`Registry`](crate::registry::Registry).
 pub fn erase<W: Workload>(workload: W) -> Box<dyn ErasedWorkload> {
-    Box::new(Erased(Rc::new(workload)))
+    Box::new(Erased(Rc::new(Untyped(workload))))
 }
 
-struct Erased<W>(Rc<W>);
+struct Erased(Rc<AnyWorkload>);
 
-impl<W: Workload> ErasedWorkload for Erased<W> {
+impl ErasedWorkload for Erased {
     fn run(
         &self,
         plan: &TrialPlan,

@@ -29,7 +29,7 @@ use std::task::{Context, Poll};
 pub type TraceSink = Box<dyn FnMut(Time, &NodeId, &Line)>;
 
 /// A simulated cluster with its clients and nemeses.
-pub struct SimWorld<W: Workload> {
+pub struct SimWorld<W: Workload + ?Sized> {
     simulated: Rc<Simulated>,
     began: Time,
     slots: Vec<ClientSlot<W>>,
@@ -50,7 +50,7 @@ struct FaultTask {
     future: LocalFuture<'static, Result<Proof, Cause>>,
 }
 
-impl<W: Workload> SimWorld<W> {
+impl<W: Workload + ?Sized> SimWorld<W> {
     /// A world whose time begins now. The client of slot `i` uses node `i mod nodes`.
     pub fn new(simulated: Rc<Simulated>, workload: Rc<W>, concurrency: u32, trace: TraceSink) -> SimWorld<W> {
         let (nodes, any_woken) = (simulated.nodes(), AnyWoken::default());
@@ -155,7 +155,7 @@ impl<W: Workload> SimWorld<W> {
     }
 }
 
-impl<W: Workload> World<W::Op, W::Ret> for SimWorld<W> {
+impl<W: Workload + ?Sized> World<W::Op, W::Ret> for SimWorld<W> {
     fn now(&self) -> Time {
         Time(self.simulated.now().0 - self.began.0)
     }

@@ -66,7 +66,7 @@ impl Wake for WakeFlag {
 }
 
 /// The client of a slot.
-pub struct ClientSlot<W: Workload> {
+pub struct ClientSlot<W: Workload + ?Sized> {
     simulated: Rc<Simulated>,
     workload: Rc<W>,
     node: NodeId,
@@ -87,7 +87,7 @@ struct Task<R> {
     future: LocalFuture<'static, (Session, Outcome<R>)>,
 }
 
-impl<W: Workload> ClientSlot<W> {
+impl<W: Workload + ?Sized> ClientSlot<W> {
     /// The client of a slot that uses this node.
     pub fn new(
         simulated: Rc<Simulated>,
@@ -134,7 +134,7 @@ impl<W: Workload> ClientSlot<W> {
     }
 }
 
-async fn perform<W: Workload>(
+async fn perform<W: Workload + ?Sized>(
     simulated: Rc<Simulated>,
     workload: Rc<W>,
     node: NodeId,

@@ -14,6 +14,7 @@ use super::vocabulary::{GuardedOp, GuardedRet, GuardedVocabulary};
 use crate::linearizability::check_operations;
 use crate::models::fenced_mutex::FencedMutex;
 use crate::models::lock::{Action, LockOp, LockRet};
+use crate::sort::OrderByKey;
 use elenchus_core::budget::Budget;
 use elenchus_core::checker::Checker;
 use elenchus_core::history::{History, Malformed};
@@ -79,7 +80,7 @@ fn holds(
             });
         }
     }
-    found.sort_by_key(|operation| operation.call);
+    found.order_by_key(|operation| operation.call);
     found
 }
 

@@ -3,6 +3,7 @@
 //! For a checker these are two values, so that it finds a read of a value that was never written. The verdict
 //! stays, because the system itself may mix up the types; the warning with it names the events.
 
+use crate::sort::OrderByKey;
 use elenchus_core::event::{Index, Kind};
 use elenchus_core::history::{EventRef, History};
 use elenchus_core::value::Value;
@@ -53,7 +54,7 @@ pub fn type_mismatch(history: &History, verdict: &Verdict) -> Option<TypeMismatc
         return None;
     }
     let mut exhibits: Vec<_> = verdict.anomalies.iter().flat_map(|anomaly| &anomaly.operations).collect();
-    exhibits.sort_by_key(|exhibit| !exhibit.guilty);
+    exhibits.order_by_key(|exhibit| !exhibit.guilty);
     let ends = exhibits.iter().flat_map(|exhibit| [exhibit.done, Some(exhibit.call)]).flatten();
     let seen = ends.flat_map(|index| read_by(&history.event(index)).into_iter().map(move |v| (index, v)));
     let mut read: HashMap<Content<'_>, (Index, &Value)> = HashMap::new();

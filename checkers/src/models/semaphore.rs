@@ -12,6 +12,7 @@
 use super::lock::hold_intervals::{HoldIntervals, Rules};
 use super::lock::{Effect, Holder, LockOp, LockRet, alternation, effect, explain, overlap, proof};
 use crate::linearizability::{Case, Insight, Shortcut, Task, Telling};
+use crate::sort::OrderByKey;
 use elenchus_core::model::Model;
 use elenchus_core::operation::Operation;
 use elenchus_core::outcome::Outcome;
@@ -106,7 +107,7 @@ impl Insight for Semaphore {
             return None;
         }
         let mut busy: Vec<_> = holds.busy.iter().map(|at| holds.task(*at)).collect();
-        busy.sort_by_key(|task| task.op.permits);
+        busy.order_by_key(|task| task.op.permits);
         let explained = busy.chunk_by(|a, b| a.op.permits == b.op.permits).all(|alike| {
             let wanted = alike[0].op.permits;
             let full = load.full_for(wanted);

@@ -13,6 +13,7 @@
 
 use super::{key_column, key_of};
 use crate::exhibits::count;
+use crate::sort::OrderByKey;
 use elenchus_core::budget::Budget;
 use elenchus_core::checker::Checker;
 use elenchus_core::history::{History, Malformed};
@@ -387,7 +388,7 @@ fn anomaly(
     let mut operations: Vec<Exhibit> =
         enqueue.into_iter().chain([guilty]).map(|o| Exhibit::of(o, describe(o))).collect();
     operations.last_mut().expect("one is guilty").guilty = true;
-    operations.sort_by_key(|exhibit| exhibit.call);
+    operations.order_by_key(|exhibit| exhibit.call);
     let key = (!key.is_nil()).then(|| key.to_string());
     Anomaly { class: class.to_owned(), key, sentence, operations, context: Vec::new() }
 }

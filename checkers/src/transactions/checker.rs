@@ -11,6 +11,7 @@ use super::steps::{APPEND, Transactions, WRITE};
 use super::{orders, serial, time, visibility};
 use crate::anomaly_names::anomaly_name;
 use crate::exhibits::count;
+use crate::sort::OrderByKey;
 use elenchus_core::budget::Budget;
 use elenchus_core::checker::Checker;
 use elenchus_core::history::{History, Malformed};
@@ -222,7 +223,7 @@ impl Checker for Isolation {
         }
         // One of each kind comes first, the worst kind before the others.
         let mut seen = BTreeSet::new();
-        anomalies.sort_by_key(|(anomaly, _)| *anomaly);
+        anomalies.order_by_key(|(anomaly, _)| *anomaly);
         let (first, more): (Vec<_>, Vec<_>) =
             anomalies.into_iter().partition(|(anomaly, _)| seen.insert(*anomaly));
         let anomalies: Vec<_> =

@@ -6,6 +6,7 @@
 
 use super::graph::{EITHER, Edge, Graph, Kind, NEXT, PROCESS, REALTIME, RW, WR, WW};
 use super::levels::Excluded;
+use crate::sort::OrderByKey;
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
@@ -109,7 +110,7 @@ const PAIRS_MAX: usize = 300;
 pub(super) fn tangles(graph: &Graph, unordered: &[Vec<u32>]) -> Vec<Tangle> {
     let mut components = graph.components(Kind::MAX);
     components.iter_mut().for_each(|members| members.sort_unstable());
-    components.sort_by_key(Vec::len);
+    components.order_by_key(Vec::len);
     let tangle = |members: Vec<u32>| {
         let number = |node: &u32| members.binary_search(node).ok().map(|at| at as u32);
         let mut pairs = Vec::new();

@@ -4,6 +4,7 @@ use super::cycles::Cycle;
 use super::finding::{Anomaly, Finding};
 use super::graph::{EITHER, Kind, NEXT, PROCESS, REALTIME, RW, WR, WW};
 use super::steps::{End, Transactions};
+use crate::sort::OrderByKey;
 use elenchus_core::history::History;
 use elenchus_core::time::Time;
 use elenchus_core::value::Value;
@@ -67,7 +68,7 @@ impl Explainer<'_, '_> {
             .zip(&cycle.links)
             .map(|(at, (number, _))| self.exhibit(*number, true, Some(&name(at))))
             .collect();
-        operations.sort_by_key(|exhibit| exhibit.call);
+        operations.order_by_key(|exhibit| exhibit.call);
         verdict::Anomaly {
             class: anomaly.name().into(),
             key: None,

@@ -3,6 +3,7 @@
 //! Each key is written once, and several keys are read at once. Under snapshot isolation all reads fit one order of the
 //! writes, so that of two reads one saw at least what the other did. Parallel snapshot isolation lacks that.
 
+use crate::sort::OrderByKey;
 use elenchus_core::budget::Budget;
 use elenchus_core::checker::Checker;
 use elenchus_core::event::{Index, Kind};
@@ -64,7 +65,7 @@ impl Checker for LongFork {
         let mut forks = Vec::new();
         for reads in groups.values_mut() {
             // If each read has all that the one before has, they fit one order.
-            reads.sort_by_key(|read| (read.present.len(), read.done));
+            reads.order_by_key(|read| (read.present.len(), read.done));
             let has_all =
                 |pair: &&[Read<'_>]| pair[0].present.iter().all(|key| pair[1].present.contains(key));
             forks.extend(
@@ -102,7 +103,7 @@ fn anomaly(history: &History, one: &Read<'_>, other: &Read<'_>) -> Anomaly {
         process(other)
     );
     let mut operations = vec![exhibit(one, false), exhibit(other, true)];
-    operations.sort_by_key(|exhibit| exhibit.call);
+    operations.order_by_key(|exhibit| exhibit.call);
     Anomaly { class: NAME.into(), key: None, sentence, operations, context: vec![] }
 }
 

@@ -20,6 +20,7 @@ mod known_changes;
 
 use crate::exhibits::count;
 use crate::models::watch::{WatchOp, WatchRet, WatchVocabulary};
+use crate::sort::OrderByKey;
 use crate::vacuity::Coverage;
 use elenchus_core::budget::Budget;
 use elenchus_core::checker::Checker;
@@ -223,7 +224,7 @@ impl Violations {
                 exhibit
             })
             .collect();
-        operations.sort_by_key(|exhibit| (exhibit.call, !exhibit.guilty));
+        operations.order_by_key(|exhibit| (exhibit.call, !exhibit.guilty));
         operations.dedup_by_key(|exhibit| exhibit.call);
         let key = about.map(|change| change.key.to_string());
         self.anomalies.push(Anomaly { class: class.into(), key, sentence, operations, context: Vec::new() });
@@ -236,7 +237,7 @@ impl Violations {
         unexamined: usize,
     ) -> Verdict {
         let severity = |class: &str| CLASSES.iter().position(|known| *known == class);
-        self.anomalies.sort_by_key(|anomaly| severity(&anomaly.class));
+        self.anomalies.order_by_key(|anomaly| severity(&anomaly.class));
         let (watched, changes) = watches(operations)
             .fold((0, 0), |(watches, changes), watch| (watches + 1, changes + watch.seen.changes.len()));
         let coverage = coverage(operations, known);

@@ -86,7 +86,7 @@ impl Log {
     }
 
     /// A client's operation ended.
-    pub(super) fn completion<V: Vocabulary>(
+    pub(super) fn completion<V: Vocabulary + ?Sized>(
         &mut self,
         time: Time,
         process: Process,

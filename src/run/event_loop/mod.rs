@@ -77,7 +77,7 @@ impl<O, R> Observer<O, R> for Silent {
 }
 
 /// The event loop. Between two phases it keeps which slots are busy and which faults are in force.
-pub struct Runner<'t, V: Vocabulary> {
+pub struct Runner<'t, V: Vocabulary + ?Sized> {
     vocabulary: &'t V,
     world: &'t mut dyn World<V::Op, V::Ret>,
     observer: &'t mut dyn Observer<V::Op, V::Ret>,
@@ -119,7 +119,7 @@ const TICK: Duration = Duration::from_millis(500);
 /// How often healing all faults is tried. For example, a cluster without a majority cannot add a member again.
 const HEALINGS_MAX: u32 = 3;
 
-impl<'t, V: Vocabulary> Runner<'t, V> {
+impl<'t, V: Vocabulary + ?Sized> Runner<'t, V> {
     /// A runner with all slots free.
     pub fn new(
         vocabulary: &'t V,

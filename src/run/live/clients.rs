@@ -21,7 +21,7 @@ const BACKOFF_MIN: Duration = Duration::from_millis(100);
 const BACKOFF_MAX: Duration = Duration::from_secs(1);
 
 /// The tasks of all slots.
-pub struct Clients<W: Workload> {
+pub struct Clients<W: Workload + ?Sized> {
     slots: Vec<ClientHandle<W::Op>>,
 }
 
@@ -38,7 +38,7 @@ struct GivenUp {
     changed: Notify,
 }
 
-impl<W: Workload> Clients<W> {
+impl<W: Workload + ?Sized> Clients<W> {
     /// Starts one task for each slot; slot `i` uses node `i mod nodes`.
     pub fn start(
         tasks: &LocalSet,
@@ -90,7 +90,7 @@ impl GivenUp {
 }
 
 /// The state of one slot's task.
-struct ClientTask<W: Workload> {
+struct ClientTask<W: Workload + ?Sized> {
     slot: Slot,
     node: NodeId,
     workload: Rc<W>,
@@ -102,7 +102,7 @@ struct ClientTask<W: Workload> {
     backoff: Duration,
 }
 
-impl<W: Workload> ClientTask<W> {
+impl<W: Workload + ?Sized> ClientTask<W> {
     async fn serve(
         mut self,
         mut inbox: UnboundedReceiver<(Process, W::Op)>,

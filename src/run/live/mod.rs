@@ -33,7 +33,7 @@ use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::task::{JoinHandle, LocalSet};
 
 /// Real processes, real time.
-pub struct LiveWorld<W: Workload> {
+pub struct LiveWorld<W: Workload + ?Sized> {
     runtime: Runtime,
     tasks: LocalSet,
     began: Instant,
@@ -44,7 +44,7 @@ pub struct LiveWorld<W: Workload> {
     injections: BTreeMap<FaultId, JoinHandle<()>>,
 }
 
-impl<W: Workload> LiveWorld<W> {
+impl<W: Workload + ?Sized> LiveWorld<W> {
     /// A world with one client task for each slot. Slot `i` uses node `i mod nodes`.
     pub fn new(
         runtime: Runtime,
@@ -113,7 +113,7 @@ impl<W: Workload> LiveWorld<W> {
     }
 }
 
-impl<W: Workload> World<W::Op, W::Ret> for LiveWorld<W> {
+impl<W: Workload + ?Sized> World<W::Op, W::Ret> for LiveWorld<W> {
     fn now(&self) -> Time {
         Time::from(self.began.elapsed())
     }

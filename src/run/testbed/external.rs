@@ -13,19 +13,19 @@ use elenchus_core::workload::Workload;
 use elenchus_core::world::World;
 use std::rc::Rc;
 
-pub(super) struct External<W: Workload> {
+pub(super) struct External<W: Workload + ?Sized> {
     // Dropped in this order: signals have their default effect, and logs are collected, after the last client has ended.
     started: Option<(LiveWorld<W>, Listening)>,
     logs: Option<Collector>,
 }
 
-impl<W: Workload> Default for External<W> {
+impl<W: Workload + ?Sized> Default for External<W> {
     fn default() -> Self {
         External { started: None, logs: None }
     }
 }
 
-impl<W: Workload> Testbed<W> for External<W> {
+impl<W: Workload + ?Sized> Testbed<W> for External<W> {
     fn isolation(&self) -> Isolation {
         Isolation { means: "none".into(), why: "the nodes belong to an external cluster".into() }
     }

@@ -20,7 +20,7 @@ use elenchus_core::world::World;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
-pub(super) struct Local<W: Workload> {
+pub(super) struct Local<W: Workload + ?Sized> {
     testbed: Option<LocalTestbed>,
     make: Option<MakeSystem>,
     isolation: (String, String),
@@ -30,14 +30,14 @@ pub(super) struct Local<W: Workload> {
     logs: Option<Collector>,
 }
 
-impl<W: Workload> Local<W> {
+impl<W: Workload + ?Sized> Local<W> {
     pub fn new(testbed: LocalTestbed, make: Option<MakeSystem>) -> Local<W> {
         let isolation = (testbed.isolation.chosen.to_string(), testbed.isolation.why.clone());
         Local { testbed: Some(testbed), make, isolation, world: None, nodes: None, logs: None }
     }
 }
 
-impl<W: Workload> Testbed<W> for Local<W> {
+impl<W: Workload + ?Sized> Testbed<W> for Local<W> {
     fn isolation(&self) -> Isolation {
         let (means, why) = self.isolation.clone();
         Isolation { means, why }

@@ -12,18 +12,18 @@ use elenchus_core::world::World;
 use elenchus_systems::memory::MemoryConnector;
 use std::rc::Rc;
 
-pub(super) struct Memory<W: Workload> {
+pub(super) struct Memory<W: Workload + ?Sized> {
     // The world is dropped before signals have their default effect again.
     started: Option<(LiveWorld<W>, Listening)>,
 }
 
-impl<W: Workload> Default for Memory<W> {
+impl<W: Workload + ?Sized> Default for Memory<W> {
     fn default() -> Self {
         Memory { started: None }
     }
 }
 
-impl<W: Workload> Testbed<W> for Memory<W> {
+impl<W: Workload + ?Sized> Testbed<W> for Memory<W> {
     fn isolation(&self) -> Isolation {
         Isolation { means: "none".into(), why: "the system lives in this process".into() }
     }

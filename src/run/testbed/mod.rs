@@ -22,7 +22,7 @@ use elenchus_core::world::World;
 use tokio::runtime::Runtime;
 
 /// The nodes of one trial. Its methods are called once each, in this order; the last two on every way out of a trial.
-pub(super) trait Testbed<W: Workload> {
+pub(super) trait Testbed<W: Workload + ?Sized> {
     /// How the nodes are isolated from each other, for the trial's record.
     fn isolation(&self) -> Isolation;
 
@@ -59,7 +59,7 @@ pub enum TestbedChoice {
 }
 
 impl TestbedChoice {
-    pub(super) fn open<W: Workload>(self) -> Box<dyn Testbed<W>> {
+    pub(super) fn open<W: Workload + ?Sized>(self) -> Box<dyn Testbed<W>> {
         match self {
             TestbedChoice::Memory => Box::new(memory::Memory::default()),
             TestbedChoice::Local(testbed, make) => Box::new(local::Local::new(*testbed, make)),
@@ -84,7 +84,7 @@ pub(super) fn listen(runtime: &Runtime, by_force: &'static str) -> Result<(Liste
 }
 
 /// Waits until clients can work. `false`: the user ended the trial meanwhile; later Ctrl-C reaches the event loop.
-fn ready_or_stopped<W: Workload>(
+fn ready_or_stopped<W: Workload + ?Sized>(
     world: &mut LiveWorld<W>,
     mut stop: Stop,
     ready: impl Future<Output = Result<(), Failed>>,

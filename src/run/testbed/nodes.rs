@@ -21,7 +21,7 @@ pub(super) struct Nodes {
 
 impl Nodes {
     /// Starts all nodes, prepares the workload, and lets the world inject faults. `false`: the user ended the trial.
-    pub fn start<W: Workload>(
+    pub fn start<W: Workload + ?Sized>(
         &self,
         trial: &mut Trial<'_, W>,
         world: &mut LiveWorld<W>,
@@ -50,7 +50,12 @@ impl Nodes {
     }
 
     /// Heals all faults and stops the nodes; with `--leave-running` only after Ctrl-C, if the trial was completed.
-    pub fn stop<W: Workload>(&self, trial: &mut Trial<'_, W>, world: &mut LiveWorld<W>, completed: bool) {
+    pub fn stop<W: Workload + ?Sized>(
+        &self,
+        trial: &mut Trial<'_, W>,
+        world: &mut LiveWorld<W>,
+        completed: bool,
+    ) {
         let Trial { plan, setup, folder, .. } = trial;
         for error in world.heal_all() {
             setup.line(&format!("healing: {error}"));

@@ -43,20 +43,20 @@ const SETUP_LIMIT: Duration = Duration::from_secs(60);
 const DEADLINE_CHECK_EVERY: u64 = 1_024;
 
 /// The simulated cluster of a trial. Nothing in the trial's folder depends on real time or on this machine.
-pub(super) struct Simulated<W: Workload> {
+pub(super) struct Simulated<W: Workload + ?Sized> {
     traced: bool,
     observer: Rc<RefCell<TraceObserver>>,
     world: Option<SimWorld<W>>,
 }
 
-impl<W: Workload> Simulated<W> {
+impl<W: Workload + ?Sized> Simulated<W> {
     /// With `traced` the nodes' traces are kept in files.
     pub fn new(traced: bool) -> Simulated<W> {
         Simulated { traced, observer: Rc::default(), world: None }
     }
 }
 
-impl<W: Workload> Testbed<W> for Simulated<W> {
+impl<W: Workload + ?Sized> Testbed<W> for Simulated<W> {
     fn isolation(&self) -> Isolation {
         isolation()
     }
@@ -111,7 +111,7 @@ pub struct ScriptRun {
 
 /// Carries a script out in memory. It ends as soon as an invariant of the class `enough` is violated, and fails at the
 /// deadline, so that nodes in an endless loop cannot hold it up.
-pub fn run_script<W: Workload>(
+pub fn run_script<W: Workload + ?Sized>(
     workload: &Rc<W>,
     plan: &TrialPlan,
     enough: Option<&str>,
@@ -145,7 +145,7 @@ pub fn run_script<W: Workload>(
 }
 
 /// The world of a plan. Its cluster has a leader and its workload is prepared.
-fn world<W: Workload>(
+fn world<W: Workload + ?Sized>(
     workload: &Rc<W>,
     plan: &TrialPlan,
     observer: &Rc<RefCell<TraceObserver>>,

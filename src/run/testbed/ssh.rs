@@ -31,7 +31,7 @@ use tokio::runtime::Runtime;
 const UNDONE_LATER: &str =
     "what faults did on hosts is undone within a minute; `elenchus heal` does the rest";
 
-pub(super) struct Ssh<W: Workload> {
+pub(super) struct Ssh<W: Workload + ?Sized> {
     journal: Option<Journal>,
     /// The runtime, until the world has it.
     runtime: Option<Runtime>,
@@ -45,7 +45,7 @@ pub(super) struct Ssh<W: Workload> {
     listening: Option<Listening>,
 }
 
-impl<W: Workload> Default for Ssh<W> {
+impl<W: Workload + ?Sized> Default for Ssh<W> {
     fn default() -> Self {
         Ssh {
             journal: None,
@@ -61,7 +61,7 @@ impl<W: Workload> Default for Ssh<W> {
     }
 }
 
-impl<W: Workload> Testbed<W> for Ssh<W> {
+impl<W: Workload + ?Sized> Testbed<W> for Ssh<W> {
     fn isolation(&self) -> Isolation {
         Isolation { means: "hosts".into(), why: "each node has a host of its own, reached over SSH".into() }
     }
@@ -141,7 +141,7 @@ impl<W: Workload> Testbed<W> for Ssh<W> {
     }
 }
 
-impl<W: Workload> Ssh<W> {
+impl<W: Workload + ?Sized> Ssh<W> {
     /// Starts the nodes through the agents, which run already.
     fn start_nodes(
         &mut self,
@@ -177,7 +177,7 @@ impl<W: Workload> Ssh<W> {
 }
 
 /// Connects to the agents, and makes sure that they can do what the plan asks of them.
-async fn adopt_nodes<W: Workload>(
+async fn adopt_nodes<W: Workload + ?Sized>(
     hosts: &SshTestbed,
     units: &[(NodeId, String)],
     system: &dyn System,

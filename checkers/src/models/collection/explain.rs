@@ -6,6 +6,7 @@
 use super::Reason;
 use crate::linearizability::{Case, Insight, Shortcut, Task, Telling};
 use crate::models::intervals::NO_OPERATION;
+use crate::sort::OrderByKey;
 use elenchus_core::model::Model;
 use elenchus_core::operation::Operation;
 use elenchus_core::outcome::{Failure, Outcome};
@@ -57,7 +58,7 @@ pub fn explain<M: CollectionModel>(model: &M, case: &Case<'_, M>) -> Telling {
             false => Some(Task::released(operation, id, &doubt)),
         })
         .collect();
-    tasks.sort_by_key(|task| task.call);
+    tasks.order_by_key(|task| task.call);
     let explanation = match model.decide(&tasks) {
         Some(Err(reason)) => Explainer { model, case }.explain(&reason),
         _ => None,

@@ -9,6 +9,7 @@ use crate::exhibits::span;
 use crate::linearizability::{Case, Insight, Shortcut, Task, Telling};
 use crate::models::initial_value_hint::with_initial_value_hint;
 use crate::models::with_key;
+use crate::sort::OrderByKey;
 use elenchus_core::event::Index;
 use elenchus_core::model::Model;
 use elenchus_core::operation::Operation;
@@ -157,7 +158,7 @@ fn missing_write(observation: &Observation<'_, '_>) -> Option<Telling> {
     // Ordered by return, the last first. The first one may be the write itself; then the second one counts.
     let mut removals: Vec<(Index, Index)> =
         operations.iter().filter(|o| removes(o)).map(|o| (o.done, o.call)).collect();
-    removals.sort_unstable_by_key(|(done, _)| std::cmp::Reverse(*done));
+    removals.order_by_key(|(done, _)| std::cmp::Reverse(*done));
     let kept = |o: &&&KvOperation| {
         removals.iter().find(|(_, call)| *call != o.call).is_none_or(|(done, _)| *done < o.call)
     };

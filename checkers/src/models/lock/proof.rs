@@ -9,6 +9,7 @@
 use super::{Effect, Holder, LockOp, LockRet, effect};
 use crate::linearizability::Case;
 use crate::lint;
+use crate::sort::OrderByKey;
 use elenchus_core::model::Model;
 use elenchus_core::operation::Operation;
 use elenchus_core::outcome::{Failure, Outcome};
@@ -34,7 +35,7 @@ where
         let ended = ended_acquires(&shown, || all().filter(|o| o.op.holder.hold == 0));
         shown.extend(whole.into_iter().chain(ended));
     }
-    shown.sort_by_key(|o| o.call);
+    shown.order_by_key(|o| o.call);
     shown.dedup_by_key(|o| o.call);
     shown
 }
@@ -56,7 +57,7 @@ fn ended_acquires<'h, I: Iterator<Item = &'h LockOperation>>(
     let mut found: Vec<&LockOperation> = Vec::new();
     let mut releases: Vec<_> =
         shown.iter().filter(|o| o.op.holder.hold == 0 && is(o, Effect::Release)).collect();
-    releases.sort_by_key(|o| o.done);
+    releases.order_by_key(|o| o.done);
     for release in releases {
         let acquires = all().filter(|o| o.op.holder == release.op.holder && is(o, Effect::Acquire));
         let free =

@@ -7,6 +7,7 @@
 
 use super::{Register, RegisterOp, RegisterRet};
 use crate::linearizability::{Answer, Case, judge};
+use crate::sort::OrderByKey;
 use elenchus_core::budget::Budget;
 use elenchus_core::operation::Operation;
 use elenchus_core::outcome::{Failure, Outcome};
@@ -93,7 +94,7 @@ impl<'c> PossibleValues<'c> {
     }
 
     fn is_linearizable(&self, mut operations: Vec<RegisterOperation>) -> Option<bool> {
-        operations.sort_by_key(|operation| operation.call);
+        operations.order_by_key(|operation| operation.call);
         let finding = judge(self.model, &operations, &self.budget).pop()?;
         match finding.answer {
             Answer::Linearizable => Some(true),

@@ -1,5 +1,6 @@
 //! A common syntax tree for TOML and JSON, in which every value has its position.
 
+use crate::sort::OrderByKey;
 use elenchus_core::format::ReadError;
 use std::ops::Range;
 
@@ -67,7 +68,7 @@ fn from_table(table: toml::de::DeTable<'_>, span: Range<usize>, depth: usize) ->
             from_toml(value.into_inner(), value_at, depth + 1)?,
         ));
     }
-    entries.sort_by_key(|(_, at, _)| *at);
+    entries.order_by_key(|(_, at, _)| *at);
     Ok(Node { at: span.start, kind: Kind::Table(entries) })
 }
 
