@@ -1,9 +1,9 @@
 //! A canvas for plots, and the parts that they share: frame, axes, faults in force, legends.
 
+use super::halved::halved;
 use crate::report::content::Content;
 use crate::report::page::charts::{STRIPS_MAX, time_axis, time_label};
 use crate::report::scale::{Decades, Linear, plain};
-use image::{DynamicImage, RgbImage};
 use plotters::backend::DrawingBackend;
 use plotters::prelude::*;
 use plotters::style::text_anchor::{HPos, Pos, VPos};
@@ -25,9 +25,13 @@ pub struct Picture {
 impl Picture {
     /// Writes it as PNG.
     pub fn write(&self, path: &Path) -> Result<(), String> {
-        let mut file = BitMapBackend::new(path, (self.width, self.height));
-        file.blit_bitmap((0, 0), (self.width, self.height), &self.rgb).map_err(|e| e.to_string())?;
-        file.present().map_err(|e| e.to_string())
+        let mut bytes = Vec::new();
+        let mut encoder = png::Encoder::new(&mut bytes, self.width, self.height);
+        encoder.set_color(png::ColorType::Rgb);
+        encoder.set_compression(png::Compression::Fast);
+        let written = encoder.write_header().and_then(|mut writer| writer.write_image_data(&self.rgb));
+        written.map_err(|e| e.to_string())?;
+        std::fs::write(path, bytes).map_err(|e| e.to_string())
     }
 }
 
@@ -117,11 +121,8 @@ impl Canvas {
 
     /// The finished picture.
     pub fn finish(self) -> Picture {
-        let (width, height) = (self.width, self.height);
-        let large = RgbImage::from_raw(width * SCALE as u32, height * SCALE as u32, self.large);
-        let large = DynamicImage::ImageRgb8(large.expect("a canvas has three bytes a pixel"));
-        // Each pixel is the mean of the pixels that it replaces.
-        Picture { width, height, rgb: large.thumbnail_exact(width, height).into_bytes() }
+        const { assert!(SCALE == 2) };
+        Picture { width: self.width, height: self.height, rgb: halved(&self.large, self.width as usize) }
     }
 }
 

@@ -6,6 +6,7 @@
 
 mod anomaly;
 mod canvas;
+mod halved;
 mod latency;
 mod rate;
 mod timeline;
