@@ -23,6 +23,7 @@ impl Seed {
     }
 
     /// The seed of the `n`th member of a series, such as a trial of a campaign.
+    #[inline]
     pub fn nth(self, n: u64) -> Seed {
         Seed(mix(mix(self.0 ^ 0x2545_f491_4f6c_dd1d).wrapping_add(n)))
     }
@@ -41,6 +42,7 @@ pub struct Rng {
 
 impl Rng {
     /// The next 64 random bits.
+    #[inline]
     pub fn next_u64(&mut self) -> u64 {
         self.state = self.state.wrapping_add(0x9e37_79b9_7f4a_7c15);
         mix(self.state)
@@ -50,12 +52,14 @@ impl Rng {
     ///
     /// # Panics
     /// When `bound` is 0: there is nothing to choose from.
+    #[inline]
     pub fn below(&mut self, bound: u64) -> u64 {
         assert!(bound > 0, "cannot choose from nothing");
         ((u128::from(self.next_u64()) * u128::from(bound)) >> 64) as u64
     }
 
     /// A number in `low..=high`.
+    #[inline]
     pub fn between(&mut self, low: u64, high: u64) -> u64 {
         assert!(low <= high, "empty range {low}..={high}");
         match (high - low).checked_add(1) {
@@ -65,6 +69,7 @@ impl Rng {
     }
 
     /// True with probability `numerator / denominator`.
+    #[inline]
     pub fn chance(&mut self, numerator: u64, denominator: u64) -> bool {
         self.below(denominator) < numerator
     }
@@ -92,6 +97,7 @@ impl Rng {
 }
 
 /// The finalizer of SplitMix64: a bijection that scatters all bits.
+#[inline]
 fn mix(mut z: u64) -> u64 {
     z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
     z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);

@@ -22,12 +22,14 @@ impl Time {
     }
 
     /// How long after `earlier`; zero if it was not.
+    #[inline]
     pub fn since(self, earlier: Time) -> Duration {
         Duration::from_nanos(self.0.saturating_sub(earlier.0))
     }
 }
 
 impl From<Duration> for Time {
+    #[inline]
     fn from(duration: Duration) -> Time {
         Time(u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX))
     }
@@ -35,6 +37,7 @@ impl From<Duration> for Time {
 
 impl Add<Duration> for Time {
     type Output = Time;
+    #[inline]
     fn add(self, duration: Duration) -> Time {
         Time(self.0.saturating_add(Time::from(duration).0))
     }

@@ -344,6 +344,7 @@ pub struct TraceMessage {
 
 impl TraceMessage {
     /// A message of which only sender and receiver are known.
+    #[inline]
     pub fn new(from: Node, to: Node) -> TraceMessage {
         TraceMessage {
             kind: None,
@@ -430,6 +431,7 @@ impl Line {
     }
 
     /// A line of which only name and node are known.
+    #[inline(always)] // A line is large: it is built where it stays.
     pub fn new(name: impl Into<Cow<'static, str>>, node: Node) -> Line {
         Line {
             name: name.into(),

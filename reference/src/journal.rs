@@ -20,7 +20,7 @@
 pub(crate) mod record;
 mod recover;
 
-use crate::protocol::{Output, SyncId};
+use crate::protocol::{Output, SyncId, emit};
 
 pub(crate) use recover::recover;
 pub use recover::{Cut, Damage};
@@ -142,7 +142,7 @@ impl Journal {
         self.syncs += 1;
         let id = SyncId(self.syncs);
         self.syncing = Some(Syncing { id, new_length });
-        out.push(Output::Sync { id, file: file.to_owned() });
+        emit(out, || Output::Sync { id, file: file.to_owned() });
     }
 
     /// Ends the sync `id`; false if it is not the sync in progress.
@@ -161,7 +161,7 @@ impl Journal {
         self.number += 1;
         let offset = self.length;
         self.length += bytes.len() as u64;
-        out.push(Output::Write { file: self.format.file.to_owned(), offset, bytes });
+        emit(out, || Output::Write { file: self.format.file.to_owned(), offset, bytes });
     }
 
     fn write_new(&mut self, image: &[u8], out: &mut Vec<Output>) -> u64 {
@@ -174,7 +174,7 @@ impl Journal {
         // An earlier attempt may have left a longer file.
         let file = || self.format.new_file.to_owned();
         out.push(Output::Truncate { file: file(), length: 0 });
-        out.push(Output::Write { file: file(), offset: 0, bytes });
+        emit(out, || Output::Write { file: file(), offset: 0, bytes });
         length
     }
 }

@@ -132,6 +132,12 @@ pub enum Output {
     Halt(String),
 }
 
+/// Adds an output, which is built in its place. An output is large, and `push` would copy it there.
+#[inline(always)]
+pub(crate) fn emit(out: &mut Vec<Output>, output: impl FnOnce() -> Output) {
+    out.extend(std::iter::once_with(output));
+}
+
 /// The state machine of a node: consensus core, log encoding, key-value store, client sessions.
 pub trait Replica {
     /// Processes an input at `now` on the node's clock and appends the resulting actions, in order.

@@ -118,9 +118,14 @@ impl<W: Workload + ?Sized> SimWorld<W> {
             return;
         }
         for (i, slot) in self.slots.iter_mut().enumerate() {
-            if let Some((process, outcome)) = slot.poll() {
+            if slot.is_woken()
+                && let Some((process, outcome)) = slot.poll()
+            {
                 self.wakes.push_back(Wake::Done(Slot(i as u32), process, outcome));
             }
+        }
+        if self.fault_tasks.is_empty() {
+            return;
         }
         let wakes = &mut self.wakes;
         self.fault_tasks.retain(|id, task| {
@@ -136,13 +141,13 @@ impl<W: Workload + ?Sized> SimWorld<W> {
         });
     }
 
-    /// Advances to the next event. Returns whether there was one before `until`.
+    /// Advances to the next event that concerns a task. Returns whether there was one before `until`.
     fn advance(&mut self, until: Time) -> bool {
         let mut notes = Vec::new();
-        let happened = self.simulated.advance(until, &mut notes);
-        let now = World::now(self);
-        let trace = &mut self.trace;
-        self.simulated.traced(|node, line| trace(now, node, line));
+        let goes_on = || !self.stop.get() && !self.any_woken.is_set();
+        let trace =
+            |now: Time, node: &NodeId, line: &Line| (self.trace)(Time(now.0 - self.began.0), node, line);
+        let happened = self.simulated.run(until, &mut notes, &goes_on, trace);
         if !notes.is_empty() {
             self.wakes.extend(notes.into_iter().map(Wake::Noted));
         }

@@ -10,7 +10,7 @@ use elenchus_systems::simulated::{Simulated, SimulatedConnector};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::task::{Context, Poll, Wake};
+use std::task::{Context, Poll, Wake, Waker};
 use std::time::Duration;
 
 /// The pause after the first connection that could not be opened; doubled each time…
@@ -23,6 +23,12 @@ const BACKOFF_MAX: Duration = Duration::from_secs(1);
 pub struct AnyWoken(Arc<AtomicBool>);
 
 impl AnyWoken {
+    /// Whether the flag is set.
+    #[inline]
+    pub fn is_set(&self) -> bool {
+        self.0.load(Ordering::Relaxed)
+    }
+
     /// Clears the flag, and returns whether it was set.
     #[inline]
     pub fn take(&self) -> bool {
@@ -60,6 +66,10 @@ fn take(flag: &AtomicBool) -> bool {
 
 impl Wake for WakeFlag {
     fn wake(self: Arc<Self>) {
+        self.wake_by_ref();
+    }
+
+    fn wake_by_ref(self: &Arc<Self>) {
         self.is_woken.store(true, Ordering::Relaxed);
         self.any.0.store(true, Ordering::Relaxed);
     }
@@ -73,7 +83,7 @@ pub struct ClientSlot<W: Workload + ?Sized> {
     session: Option<Session>,
     task: Option<Task<W::Ret>>,
     woken: Arc<WakeFlag>,
-    any_woken: AnyWoken,
+    waker: Waker,
 }
 
 /// What is kept from one operation to the next.
@@ -96,7 +106,15 @@ impl<W: Workload + ?Sized> ClientSlot<W> {
         any_woken: AnyWoken,
     ) -> ClientSlot<W> {
         let woken = WakeFlag::raised(&any_woken);
-        ClientSlot { simulated, workload, node, session: None, task: None, woken, any_woken }
+        ClientSlot {
+            simulated,
+            workload,
+            node,
+            session: None,
+            task: None,
+            waker: woken.clone().into(),
+            woken,
+        }
     }
 
     /// Uses this node from now on.
@@ -110,7 +128,7 @@ impl<W: Workload + ?Sized> ClientSlot<W> {
         let (simulated, workload, node) = (self.simulated.clone(), self.workload.clone(), self.node.clone());
         let future = Box::pin(perform(simulated, workload, node, session, process, op));
         self.task = Some(Task { process, future });
-        self.woken = WakeFlag::raised(&self.any_woken);
+        self.woken.wake_by_ref();
     }
 
     /// Drops an operation and its connection.
@@ -118,11 +136,17 @@ impl<W: Workload + ?Sized> ClientSlot<W> {
         self.task.take_if(|task| task.process <= process);
     }
 
+    /// Whether [`ClientSlot::poll`] has anything to do.
+    #[inline(always)]
+    pub fn is_woken(&self) -> bool {
+        self.task.is_some() && self.woken.is_woken.load(Ordering::Relaxed)
+    }
+
     /// Continues the operation if it was woken. Returns the outcome if the operation has ended.
     pub fn poll(&mut self) -> Option<(Process, Outcome<W::Ret>)> {
         let Task { process, future } = self.task.as_mut().filter(|_| self.woken.take())?;
-        let waker = self.woken.clone().into();
-        let Poll::Ready((session, outcome)) = future.as_mut().poll(&mut Context::from_waker(&waker)) else {
+        let Poll::Ready((session, outcome)) = future.as_mut().poll(&mut Context::from_waker(&self.waker))
+        else {
             return None;
         };
         let process = *process;

@@ -3,13 +3,13 @@
 use crate::consensus::log::Log;
 use crate::consensus::node_state::{LineContext, Location};
 use crate::consensus::violation::{Details, Violations};
+use crate::fast_hash::FastMap;
 use elenchus_core::trace::{Role, name};
-use std::collections::HashMap;
 
 #[derive(Debug, Default)]
 pub(super) struct AppendOnly {
     /// The log of each node while it leads.
-    leaders: HashMap<usize, LeaderLog>,
+    leaders: FastMap<usize, LeaderLog>,
 }
 
 #[derive(Debug)]
@@ -21,6 +21,13 @@ struct LeaderLog {
 }
 
 impl AppendOnly {
+    /// A line repeats the state of a leader.
+    pub fn repeat(&mut self, location: Location) {
+        if let Some(leader) = self.leaders.get_mut(&location.node) {
+            leader.location = location;
+        }
+    }
+
     pub fn observe(&mut self, context: &LineContext<'_>, violations: &mut Violations) {
         let Some(term) = context.leading_term().filter(|_| context.line.name != name::INIT_STATE) else {
             if context.now.role.is_some_and(|role| role != Role::Leader) {

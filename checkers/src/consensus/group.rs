@@ -13,7 +13,7 @@ use super::persistent_state::PersistentState;
 use super::quorums::Quorums;
 use super::state_machine_safety::StateMachineSafety;
 use super::violation::Violations;
-use elenchus_core::trace::Line;
+use elenchus_core::trace::{Line, Role, name};
 
 #[derive(Debug, Default)]
 pub(super) struct Group {
@@ -41,6 +41,26 @@ impl Group {
         group
     }
 
+    /// Takes a heartbeat that repeats the state of its node, as most lines of Raft do. Such a line can only repeat a
+    /// violation, and later ones may cite it. `false` for any other line.
+    pub fn observe_heartbeat(&mut self, line: &Line, location: Location) -> bool {
+        let is_heartbeat = line.message.as_deref().is_some_and(|message| {
+            matches!(message.kind.as_deref(), Some("MsgHeartbeat" | "MsgHeartbeatResp"))
+        });
+        let state = self.nodes.get(location.node);
+        if !is_heartbeat
+            || !state.is_some_and(|state| state.is_repeated_by(line))
+            || self.quorums.is_undecided(location.node)
+        {
+            return false;
+        }
+        if line.role == Some(Role::Leader) {
+            self.append_only.repeat(location);
+        }
+        self.monotonic.repeat(location);
+        true
+    }
+
     /// Checks a line, and returns it with the state of its node.
     pub fn observe<'a>(
         &'a mut self,
@@ -55,14 +75,16 @@ impl Group {
         }
         let before = self.nodes[node].update(line, registry);
         let context = LineContext { line, location, node, before, now: &self.nodes[node], registry };
-        self.election_safety.observe(&context, violations);
-        self.append_only.observe(&context, violations);
-        self.log_matching.observe(&context, violations);
-        self.leader_completeness.observe(&context);
-        self.state_machine_safety.observe(&context, violations);
-        self.one_vote.observe(&context, violations);
-        self.persistent_state.observe(&context, violations);
-        self.durability.observe(&context, violations);
+        if !is_bare_message(line) {
+            self.election_safety.observe(&context, violations);
+            self.append_only.observe(&context, violations);
+            self.log_matching.observe(&context, violations);
+            self.leader_completeness.observe(&context);
+            self.state_machine_safety.observe(&context, violations);
+            self.one_vote.observe(&context, violations);
+            self.persistent_state.observe(&context, violations);
+            self.durability.observe(&context, violations);
+        }
         self.quorums.observe(&context, violations);
         self.monotonic.observe(&context, violations);
         context
@@ -83,4 +105,10 @@ impl Group {
         examined.acknowledgements += self.durability.acknowledgements();
         examined.restarts += self.persistent_state.restarts();
     }
+}
+
+/// Whether a line has only a message of another protocol than Raft. Most lines of such protocols do.
+fn is_bare_message(line: &Line) -> bool {
+    matches!(line, Line { role: None, term: None, commit: None, .. })
+        && matches!(&*line.name, name::SEND_MESSAGE | name::RECEIVE_MESSAGE)
 }

@@ -7,7 +7,7 @@
 use elenchus_core::trace::{EntryMark, Mark};
 
 /// The entries from `known_from` to `last`. Earlier entries are covered by a snapshot or unknown.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Debug, PartialEq, Eq)]
 pub(super) struct Log {
     known_from: u64,
     /// The term of the entry before `known_from`, if known.
@@ -15,6 +15,18 @@ pub(super) struct Log {
     /// The first index of each run, and its term.
     runs: Vec<(u64, u64)>,
     last: u64,
+}
+
+impl Clone for Log {
+    fn clone(&self) -> Log {
+        Log { runs: self.runs.clone(), ..*self }
+    }
+
+    /// Keeps the allocation: a log is copied at each of its changes.
+    fn clone_from(&mut self, other: &Log) {
+        self.runs.clone_from(&other.runs);
+        *self = Log { runs: std::mem::take(&mut self.runs), ..*other };
+    }
 }
 
 impl Log {

@@ -56,7 +56,7 @@ use certificates::Certificates;
 use elenchus_core::trace::{Line, name};
 use elenchus_core::verdict::{Anomaly, Validity, Verdict};
 use group::Group;
-use node_state::{LineContext, Location, Registry};
+use node_state::{Location, Registry};
 use ranges::Ranges;
 use std::collections::BTreeMap;
 use versions::Versions;
@@ -188,6 +188,18 @@ impl Consensus {
             return;
         }
         let location = Location { node, file, line: number.unwrap_or(writer.lines) };
+        // After a violation, its repetitions are counted.
+        if self.violations.kept.is_empty()
+            && line.group.is_none()
+            && self.groups.get_mut(&None).is_some_and(|group| group.observe_heartbeat(line, location))
+        {
+            return;
+        }
+        self.check_invariants(line, location);
+    }
+
+    #[inline(never)]
+    fn check_invariants(&mut self, line: &Line, location: Location) {
         if let Some(Some(vote)) = &line.vote {
             self.registry.intern(vote);
         }
@@ -208,13 +220,15 @@ impl Consensus {
         let violations = &mut self.violations;
         let group = self.groups.entry(line.group).or_insert_with(|| Group::new(self.may_forget));
         let known = violations.kept.len();
-        let context =
-            LineContext { line, ..group.observe(of_state, location, &mut self.registry, violations) };
+        let mut context = group.observe(of_state, location, &mut self.registry, violations);
+        context.line = line;
         if let Some(group) = line.group {
             violations.name_group(group, known);
             self.ranges.observe(group, &context, violations);
         }
-        if line.message.is_none() {
+        if line.message.is_none()
+            && !matches!(&*line.name, name::APPEND | name::PERSIST | name::COMMIT | name::REPLICATE)
+        {
             self.ballots.observe(&context, violations);
             self.broadcast.observe(&context, violations);
             self.certificates.observe(&context, violations);
@@ -307,11 +321,12 @@ impl Findings {
                 .push(format!("; {} lied, and only the others were judged", count(liars as usize, "node")));
         }
         if self.violations.is_empty() {
-            remarks.extend(common_min.map(|least| {
-                format!(
+            remarks.extend(common_min.map(|least| match least {
+                0 => "; some reads had no replica in common with the write before them".to_owned(),
+                _ => format!(
                     "; a read and the write before it had at least {} in common",
                     count(least as usize, "replica")
-                )
+                ),
             }));
             remarks.extend((ranges > 0).then(|| format!(" in {}", count(ranges as usize, "range"))));
             remarks.extend(progress_max.map(|(commits, range)| {

@@ -13,6 +13,11 @@ pub(super) struct Monotonic {
 }
 
 impl Monotonic {
+    /// A line repeats the state of its node.
+    pub fn repeat(&mut self, location: Location) {
+        self.before[location.node] = Some(location);
+    }
+
     pub fn observe(&mut self, context: &LineContext<'_>, violations: &mut Violations) {
         if self.before.len() <= context.node {
             self.before.resize(context.node + 1, None);

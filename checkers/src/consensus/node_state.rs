@@ -60,6 +60,8 @@ pub(super) struct NodeState {
     /// The last index of its log when the configuration came into force: the entry of the configuration is
     /// not after it.
     pub config_bound: Option<u64>,
+    /// The vote and the last index in its last line, if that line has the whole state and does not replace the log.
+    stated: Option<(Option<Node>, u64)>,
 }
 
 /// The state of the node before a line.
@@ -111,6 +113,24 @@ impl LineContext<'_> {
 }
 
 impl NodeState {
+    /// Whether a line about entries or heartbeats says the same of the node as its last line.
+    pub fn is_repeated_by(&self, line: &Line) -> bool {
+        let is_known = match &*line.name {
+            name::SEND_APPEND_ENTRIES_REQUEST | name::SEND_APPEND_ENTRIES_RESPONSE => true,
+            name::RECEIVE_APPEND_ENTRIES_REQUEST | name::RECEIVE_APPEND_ENTRIES_RESPONSE => {
+                self.logs_receives
+            }
+            _ => false,
+        };
+        is_known
+            && (line.role, line.term, line.commit) == (self.role, self.term, self.commit)
+            && line.config.is_none()
+            && self
+                .stated
+                .as_ref()
+                .is_some_and(|(vote, last)| line.vote.as_ref() == Some(vote) && line.log == Some(*last))
+    }
+
     /// Updates the state with a line; returns the state before it.
     pub fn update(&mut self, line: &Line, registry: &mut Registry) -> Before {
         if line.name == name::INIT_STATE {
@@ -128,6 +148,9 @@ impl NodeState {
         self.term = line.term.or(self.term);
         self.commit = line.commit.or(self.commit);
         self.logs_receives |= line.name.starts_with("Receive");
+        let is_whole = line.term.and(line.commit).is_some()
+            && !matches!(&*line.name, name::INIT_STATE | name::INSTALL_SNAPSHOT);
+        self.stated = line.vote.clone().zip(line.log).filter(|_| is_whole);
         self.update_log(line);
         if let Some(config) = &line.config {
             let membership = registry.membership(config);
@@ -197,11 +220,14 @@ pub(super) struct Registry {
 
 impl Registry {
     /// The number of a node; a new one if it was not mentioned before.
+    #[inline]
     pub fn intern(&mut self, node: &Node) -> NodeId {
         let known = self.lookup(node);
-        if known != NodeId::MAX {
-            return known;
-        }
+        if known == NodeId::MAX { self.add(node) } else { known }
+    }
+
+    #[cold]
+    fn add(&mut self, node: &Node) -> NodeId {
         let number = self.nodes.len();
         self.nodes.push(node.clone());
         match small(node) {
@@ -217,12 +243,18 @@ impl Registry {
     }
 
     /// The number of a node that was mentioned before; otherwise `NodeId::MAX`.
+    #[inline]
     pub fn lookup(&self, node: &Node) -> NodeId {
         let number = match small(node) {
             Some(place) => self.small.get(place).copied().flatten(),
-            None => self.numbers.get(node).copied(),
+            None => self.lookup_by_hash(node),
         };
         number.unwrap_or(NodeId::MAX)
+    }
+
+    #[inline(never)]
+    fn lookup_by_hash(&self, node: &Node) -> Option<NodeId> {
+        self.numbers.get(node).copied()
     }
 
     /// The node with this number.

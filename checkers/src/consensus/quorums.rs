@@ -58,6 +58,11 @@ struct PendingDecision {
 }
 
 impl Quorums {
+    /// Whether the next line of a node may show that a decision had no quorum.
+    pub fn is_undecided(&self, node: NodeId) -> bool {
+        !self.nodes[node].undecided.is_empty()
+    }
+
     /// The number of elections that were checked.
     pub fn elections(&self) -> u64 {
         self.elections

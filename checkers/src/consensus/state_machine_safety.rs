@@ -36,7 +36,7 @@ impl StateMachineSafety {
     pub fn entries(&self) -> Vec<(u64, u64, Location)> {
         let mut entries: Vec<_> =
             self.committed.iter().map(|(index, (term, location))| (*index, *term, *location)).collect();
-        entries.sort_unstable();
+        entries.sort_unstable_by_key(|(index, ..)| *index);
         entries
     }
 

@@ -4,6 +4,7 @@
 //! etcd's envelope (`{"tag":"trace","event":{…}}`) is optional. The value of a known key must have
 //! the right type, otherwise the line is refused.
 
+use crate::format::push_u64;
 use crate::trace::{Config, Cut, EntryMark, Line, Mark, Node, Role, TraceMessage, name};
 use serde::de::{Error as _, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
@@ -13,6 +14,12 @@ use std::io::Write as _;
 
 /// Reads a line. `None`: it is JSON, but not a line of a trace.
 pub fn read(bytes: &[u8]) -> Result<Option<Line>, serde_json::Error> {
+    // One test of the whole line is faster than one of each string.
+    if let Ok(text) = std::str::from_utf8(bytes)
+        && !text.contains("\"event\"")
+    {
+        return Ok(serde_json::from_str::<Raw<'_>>(text)?.line());
+    }
     // Other keys of the envelope may have any type, so they are not parsed.
     if bytes.windows(7).any(|window| window == b"\"event\"")
         && let Envelope { event: Some(event) } = serde_json::from_slice(bytes)?
@@ -150,14 +157,18 @@ impl<'o> Object<'o> {
 
     /// Writes `key`; its value must be appended to the returned vector.
     fn key(&mut self, key: &str) -> &mut Vec<u8> {
-        let comma = if std::mem::take(&mut self.empty) { "" } else { "," };
-        let _ = write!(self.out, "{comma}\"{key}\":");
+        if !std::mem::take(&mut self.empty) {
+            self.out.push(b',');
+        }
+        self.out.push(b'"');
+        self.out.extend_from_slice(key.as_bytes());
+        self.out.extend_from_slice(b"\":");
         self.out
     }
 
     fn number(&mut self, key: &str, value: Option<u64>) {
         if let Some(value) = value {
-            let _ = write!(self.key(key), "{value}");
+            push_u64(self.key(key), value);
         }
     }
 
@@ -168,7 +179,9 @@ impl<'o> Object<'o> {
     fn node(&mut self, key: &str, node: &Node) {
         match node {
             Node::Number(number) => {
-                let _ = write!(self.key(key), "\"{number}\"");
+                self.key(key).push(b'"');
+                push_u64(self.out, *number);
+                self.out.push(b'"');
             }
             Node::Name(name) => self.text(key, name),
         }

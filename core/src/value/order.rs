@@ -36,6 +36,7 @@ impl Ord for Value {
     fn cmp(&self, other: &Value) -> Ordering {
         match (self, other) {
             (Value::Int(a), Value::Int(b)) => a.cmp(b),
+            (Value::Nil, Value::Nil) => Ordering::Equal,
             (a, b) => a.cmp_any(b),
         }
     }

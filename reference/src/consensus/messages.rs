@@ -82,14 +82,14 @@ mod tests {
         assert_eq!(assembly.take(Peer(2), &frames[1]), None);
         assert_eq!(assembly.take(Peer(1), &frames[0]), None, "a duplicate");
         assert_eq!(assembly.take(Peer(1), &frames[1]), None);
-        assert_eq!(assembly.take(Peer(1), &frames[2]), Some((ID, message)));
+        assert_eq!(assembly.take(Peer(1), &frames[2]), Some((ID, message.into())));
     }
 
     #[test]
     fn short_messages_are_one_frame_and_garbage_is_none() {
         for message in [&b""[..], b"x"] {
             let frame = frames(ID, message).next().unwrap();
-            assert_eq!(Assembly::default().take(Peer(0), &frame), Some((ID, message.to_vec())));
+            assert_eq!(Assembly::default().take(Peer(0), &frame), Some((ID, message.into())));
             for length in 0..frame.len() {
                 assert_eq!(Assembly::default().take(Peer(0), &frame[..length]), None);
             }

@@ -7,7 +7,7 @@ use crate::bug::Bugs;
 use crate::journal::Journal;
 use crate::kv::Kv;
 use crate::kv::request::Request;
-use crate::protocol::{Connection, Output, Peer, Status, SyncId, Tick, Timer};
+use crate::protocol::{Connection, Output, Peer, Status, SyncId, Tick, Timer, emit};
 use crate::replica::Trace;
 use crate::replica::envelope::MessageId;
 use crate::replica::trace::{digest, node};
@@ -152,7 +152,7 @@ impl<C: Core> Node<C> {
             self.trace_message(name::SEND_MESSAGE, id, &message, traced);
         }
         for bytes in frames(id, &encode(&message)) {
-            self.out.push(Output::Send { to, bytes });
+            emit(&mut self.out, || Output::Send { to, bytes });
         }
     }
 
@@ -492,7 +492,7 @@ impl<C: Core> Node<C> {
 
     fn reply(&mut self, connection: Connection, id: u64, answer: Answer) {
         let bytes = serde_json::to_vec(&ToClient { id, answer }).expect("an answer is plain data");
-        self.out.push(Output::Reply { connection, bytes });
+        emit(&mut self.out, || Output::Reply { connection, bytes });
     }
 
     pub(super) fn next_own_message(&mut self) -> Option<C::Message> {
@@ -519,8 +519,8 @@ impl<C: Core> Node<C> {
     ) {
         let traced = TraceMessage { boot: Some(id.boot), number: Some(id.number), ..traced };
         let message = Some(Box::new(C::describe(message, traced)));
-        let line = Line { message, ..self.line(name) };
-        self.out.push(Output::Trace(line));
+        let me = node(self.me());
+        emit(&mut self.out, || Output::Trace(Line { message, ..Line::new(name, me) }));
     }
 
     /// Whether the time has come that the core asked for. The driver may fire its timer earlier.
@@ -537,7 +537,7 @@ impl<C: Core> Node<C> {
                 let at = Tick(at.0.saturating_sub(self.ahead));
                 if self.timer_at.is_none_or(|timer_at| timer_at > at) {
                     self.timer_at = Some(at);
-                    self.out.push(Output::SetTimer { timer: Timer(0), at });
+                    emit(&mut self.out, || Output::SetTimer { timer: Timer(0), at });
                 }
             }
         }

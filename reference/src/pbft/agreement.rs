@@ -121,7 +121,9 @@ impl Pbft {
         } else {
             (&slot.commits, &slot.committed)
         };
-        if known.as_ref().is_some_and(|known| known.certificate.statement == statement) {
+        if votes.len() < quorum
+            || known.as_ref().is_some_and(|known| known.certificate.statement == statement)
+        {
             return None;
         }
         let matches = |vote: &&Vote| match self.mistake {

@@ -85,9 +85,20 @@ impl Membership {
 
     fn value_at<T: Ord + Copy>(&self, needed: impl Fn(usize) -> usize, reached: impl Fn(Peer) -> T) -> T {
         let by = |set: &BTreeSet<Peer>| {
-            let mut values: Vec<T> = set.iter().map(|peer| reached(*peer)).collect();
-            values.sort_unstable_by(|a, b| b.cmp(a));
-            values[needed(set.len()) - 1]
+            let mut all = set.iter().map(|peer| reached(*peer));
+            let first = all.next().expect("there is a voter");
+            // This runs for each acknowledgement, and the usual cluster needs no allocation.
+            let (mut few, mut many) = ([first; 8], Vec::new());
+            let values = if set.len() <= few.len() {
+                &mut few[..set.len()]
+            } else {
+                many.resize(set.len(), first);
+                &mut many[..]
+            };
+            values[1..].iter_mut().zip(all).for_each(|(place, value)| *place = value);
+            let is_reached =
+                |value: &&T| values.iter().filter(|other| other >= value).count() >= needed(set.len());
+            *values.iter().filter(is_reached).max().expect("all voters have reached the least value")
         };
         let of_voters = by(&self.voters);
         if self.is_joint() { of_voters.min(by(&self.outgoing)) } else { of_voters }
@@ -95,7 +106,9 @@ impl Membership {
 
     /// Whether the servers for which `yes` is true are a majority.
     pub fn is_quorum(&self, yes: impl Fn(Peer) -> bool) -> bool {
-        self.quorum_value(yes)
+        let has_majority =
+            |set: &BTreeSet<Peer>| set.iter().filter(|peer| yes(**peer)).count() > set.len() / 2;
+        has_majority(&self.voters) && (!self.is_joint() || has_majority(&self.outgoing))
     }
 
     /// The joint configuration between this one and `next`.

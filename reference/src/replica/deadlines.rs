@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use elenchus_core::random::Rng;
 
-use crate::protocol::{Output, Tick, Timer};
+use crate::protocol::{Output, Tick, Timer, emit};
 use crate::replica::Timeouts;
 
 /// The driver's timer.
@@ -124,7 +124,7 @@ impl Deadlines {
         let Some(at) = self.times.iter().flatten().min().copied() else { return };
         if self.timer_at.is_none_or(|timer_at| timer_at > at) {
             self.timer_at = Some(at);
-            out.push(Output::SetTimer { timer: TIMER, at });
+            emit(out, || Output::SetTimer { timer: TIMER, at });
         }
     }
 

@@ -4,7 +4,7 @@ use elenchus_core::trace::{Line, name};
 
 use crate::bug::Bug;
 use crate::kv::request::Request;
-use crate::protocol::{Output, Peer};
+use crate::protocol::{Output, Peer, emit};
 use crate::raft::Effects;
 use crate::raft::entry::Index;
 use crate::raft::membership::Membership;
@@ -28,7 +28,9 @@ impl RaftReplica {
         }
         if self.config.trace != Trace::Off {
             for status in &fx.role_changes {
-                out.push(Output::Trace(trace::line(self.config.me, trace::role_change_name(status), status)));
+                emit(out, || {
+                    Output::Trace(trace::line(self.config.me, trace::role_change_name(status), status))
+                });
             }
         }
         if self.config.trace == Trace::All {
@@ -91,7 +93,7 @@ impl RaftReplica {
             out.push(Output::Trace(Line { base: Some(trace::mark(base)), ..line }));
         }
         if fx.written.is_some() && self.raft.is_leader() {
-            out.push(Output::Trace(trace::line(me, name::REPLICATE, &self.raft.status())));
+            emit(out, || Output::Trace(trace::line(me, name::REPLICATE, &self.raft.status())));
         }
         let after = base.map(|base| base.index.next()).filter(|first| *first <= self.raft.log().last_index());
         if let Some(first) = after.or(changed) {
@@ -169,14 +171,16 @@ impl RaftReplica {
             let message_id = MessageId { boot: self.boot, number: self.messages_sent + 1 };
             let ends = (self.config.me, to);
             let status = self.raft.status();
-            out.push(Output::Trace(trace::message_line(
-                self.config.me,
-                Direction::Send,
-                &status,
-                ends,
-                message_id,
-                &message,
-            )));
+            emit(out, || {
+                Output::Trace(trace::message_line(
+                    self.config.me,
+                    Direction::Send,
+                    &status,
+                    ends,
+                    message_id,
+                    &message,
+                ))
+            });
         }
         self.send_message(to, PeerMessage::Raft(message), out);
     }
@@ -185,7 +189,7 @@ impl RaftReplica {
     pub(super) fn send_message(&mut self, to: Peer, message: PeerMessage, out: &mut Vec<Output>) -> u64 {
         self.messages_sent += 1;
         let message_id = MessageId { boot: self.boot, number: self.messages_sent };
-        out.push(Output::Send { to, bytes: Envelope { message_id, message }.encode() });
+        emit(out, || Output::Send { to, bytes: Envelope { message_id, message }.encode() });
         self.messages_sent
     }
 
@@ -193,7 +197,7 @@ impl RaftReplica {
         match origin {
             Origin::Client { connection, id } => {
                 let bytes = serde_json::to_vec(&ToClient { id, answer }).expect("an answer is plain data");
-                out.push(Output::Reply { connection, bytes });
+                emit(out, || Output::Reply { connection, bytes });
             }
             Origin::Node { peer, message_id } => {
                 self.send_message(peer, PeerMessage::Answer { message_id, answer }, out);
@@ -263,7 +267,7 @@ impl RaftReplica {
         let due = now.0.abs_diff(self.commit_traced_at.0) >= COMMIT_LINE_NS;
         if often || (self.config.trace == Trace::Roles && due) {
             self.commit_traced_at = now;
-            out.push(Output::Trace(trace::line(self.config.me, name::COMMIT, &self.raft.status())));
+            emit(out, || Output::Trace(trace::line(self.config.me, name::COMMIT, &self.raft.status())));
         }
     }
 

@@ -41,7 +41,7 @@ pub(super) enum PeerMessage {
 
 impl Envelope {
     pub fn encode(&self) -> Vec<u8> {
-        let mut bytes = Vec::with_capacity(64);
+        let mut bytes = Vec::with_capacity(256);
         bytes.u8(VERSION);
         write_message_id(&mut bytes, self.message_id);
         match &self.message {

@@ -51,6 +51,7 @@ impl FromStr for Trace {
 }
 
 /// A line with the status of a node.
+#[inline(always)]
 pub(crate) fn line(me: Peer, name: &'static str, status: &RaftStatus) -> Line {
     Line {
         role: Some(match status.role {
@@ -78,6 +79,7 @@ pub(crate) fn role_change_name(status: &RaftStatus) -> &'static str {
 }
 
 /// A line about a message.
+#[inline(always)]
 pub(crate) fn message_line(
     me: Peer,
     direction: Direction,
@@ -86,15 +88,13 @@ pub(crate) fn message_line(
     message_id: MessageId,
     message: &Message,
 ) -> Line {
-    let traced = TraceMessage {
-        kind: Some(message_type(&message.body).into()),
-        term: Some(message.term.0),
-        boot: Some(message_id.boot),
-        number: Some(message_id.number),
-        ..TraceMessage::new(node(from), node(to))
-    };
-    let with_details = Box::new(details(traced, &message.body));
-    Line { message: Some(with_details), ..line(me, event_name(direction, &message.body), status) }
+    let mut traced = Box::new(TraceMessage::new(node(from), node(to)));
+    (traced.kind, traced.term) = (Some(message_type(&message.body).into()), Some(message.term.0));
+    (traced.boot, traced.number) = (Some(message_id.boot), Some(message_id.number));
+    add_details(&mut traced, &message.body);
+    let mut line = line(me, event_name(direction, &message.body), status);
+    line.message = Some(traced);
+    line
 }
 
 /// A line with the log's entries from `first` on.
@@ -157,11 +157,9 @@ pub(crate) fn digest(bytes: &[u8]) -> u64 {
         let mixed = (hash ^ word).wrapping_mul(0xbf58_476d_1ce4_e5b9);
         (mixed ^ (mixed >> 29)).wrapping_mul(0x94d0_49bb_1331_11eb) ^ (mixed >> 32)
     };
-    let words = bytes.chunks(8).map(|chunk| {
-        let mut word = [0; 8];
-        word[..chunk.len()].copy_from_slice(chunk);
-        u64::from_le_bytes(word)
-    });
+    let (whole, rest) = bytes.as_chunks();
+    let last = rest.iter().rev().map(|byte| u64::from(*byte)).reduce(|word, byte| word << 8 | byte);
+    let words = whole.iter().copied().map(u64::from_le_bytes).chain(last);
     words.fold(step(0x9e37_79b9_7f4a_7c15, bytes.len() as u64), step)
 }
 
@@ -215,40 +213,33 @@ fn message_type(body: &Body) -> &'static str {
 }
 
 /// Adds the fields of the message's body.
-fn details(traced: TraceMessage, body: &Body) -> TraceMessage {
+fn add_details(traced: &mut TraceMessage, body: &Body) {
     let id_fields = |id: &EntryId| (Some(id.term.0), Some(id.index.0));
     match body {
         Body::PreVote { last } | Body::RequestVote { last, .. } => {
-            let (log_term, index) = id_fields(last);
-            TraceMessage { log_term, index, ..traced }
+            (traced.log_term, traced.index) = id_fields(last)
         }
         Body::PreVoteResponse { granted, .. } | Body::RequestVoteResponse { granted } => {
-            TraceMessage { reject: Some(!granted), ..traced }
+            traced.reject = Some(!granted)
         }
         Body::AppendEntries { previous, entries, commit } => {
-            let (log_term, index) = id_fields(previous);
-            let entries = Some(entries.len() as u64);
-            TraceMessage { log_term, index, entries, commit: Some(commit.0), ..traced }
+            (traced.log_term, traced.index) = id_fields(previous);
+            (traced.entries, traced.commit) = (Some(entries.len() as u64), Some(commit.0));
         }
-        Body::Appended { matched } => TraceMessage { index: Some(matched.0), reject: Some(false), ..traced },
-        Body::AppendRejected { previous, conflict, hint } => TraceMessage {
-            index: Some(previous.0),
-            reject: Some(true),
-            reject_hint: Some(hint.0),
-            log_term: conflict.map(|term| term.0),
-            ..traced
-        },
-        Body::Heartbeat { commit, round } => {
-            TraceMessage { commit: Some(commit.0), round: Some(*round), ..traced }
+        Body::Appended { matched } => (traced.index, traced.reject) = (Some(matched.0), Some(false)),
+        Body::AppendRejected { previous, conflict, hint } => {
+            (traced.log_term, traced.index) = (conflict.map(|term| term.0), Some(previous.0));
+            (traced.reject, traced.reject_hint) = (Some(true), Some(hint.0));
         }
-        Body::HeartbeatResponse { round } => TraceMessage { round: Some(*round), ..traced },
+        Body::Heartbeat { commit, round } => (traced.commit, traced.round) = (Some(commit.0), Some(*round)),
+        Body::HeartbeatResponse { round } => traced.round = Some(*round),
         Body::InstallSnapshot { last, offset, data, .. } => {
-            let (log_term, index) = id_fields(last);
-            TraceMessage { log_term, index, offset: Some(*offset), bytes: Some(data.len() as u64), ..traced }
+            (traced.log_term, traced.index) = id_fields(last);
+            (traced.offset, traced.bytes) = (Some(*offset), Some(data.len() as u64));
         }
         Body::SnapshotReceived { index, offset } => {
-            TraceMessage { index: Some(index.0), offset: Some(*offset), ..traced }
+            (traced.index, traced.offset) = (Some(index.0), Some(*offset))
         }
-        Body::TimeoutNow => traced,
+        Body::TimeoutNow => {}
     }
 }

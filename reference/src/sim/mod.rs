@@ -190,6 +190,24 @@ impl Simulator {
         }
     }
 
+    /// Processes events until there is a notification, the time is `until`, or `goes_on` says no. `read` gets each trace
+    /// line with its time. Returns what the last [`Simulator::advance`] did.
+    pub fn run(
+        &mut self,
+        until: u64,
+        goes_on: &dyn Fn() -> bool,
+        read: &mut dyn FnMut(u64, Peer, &Line),
+    ) -> bool {
+        loop {
+            let happened = self.has_notifications() || self.advance(until);
+            let now = self.now;
+            self.read_trace(|node, line| read(now, node, line));
+            if self.has_notifications() || now >= until || !goes_on() {
+                return happened;
+            }
+        }
+    }
+
     /// Whether [`Simulator::next_notification`] would return one.
     pub fn has_notifications(&self) -> bool {
         !self.notifications.is_empty()
@@ -227,6 +245,12 @@ impl Simulator {
     pub fn status(&self, node: Peer) -> Option<Status> {
         let process = self.machine(node).process.as_ref().filter(|process| !process.paused)?;
         Some(process.replica.status())
+    }
+
+    /// The nodes that run, are not paused, and lead by their own account.
+    pub fn leaders(&self) -> Vec<Peer> {
+        let leads = |process: &Process| !process.paused && process.leading_term.is_some();
+        self.peers().filter(|node| self.machine(*node).process.as_ref().is_some_and(leads)).collect()
     }
 
     fn machine(&self, node: Peer) -> &Machine {

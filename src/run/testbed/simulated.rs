@@ -16,7 +16,7 @@ use elenchus_checkers::consensus::{Consensus, Findings};
 use elenchus_checkers::states::States;
 use elenchus_core::process::NodeId;
 use elenchus_core::time::Time;
-use elenchus_core::trace::Line;
+use elenchus_core::trace::{Line, json};
 use elenchus_core::verdict::Verdict;
 use elenchus_core::workload::Workload;
 use elenchus_core::world::World;
@@ -223,6 +223,8 @@ struct TraceObserver {
     broken_at: Option<Time>,
     /// The files of the nodes, if any are wanted.
     files: BTreeMap<NodeId, BufWriter<File>>,
+    /// The line that was written last.
+    text: Vec<u8>,
     /// The lines, if they are wanted.
     lines: Option<Vec<(Time, NodeId, Line)>>,
     /// The class of violation that ends the trial.
@@ -251,7 +253,7 @@ impl TraceObserver {
             let path = folder.join(format!("{node}.jsonl"));
             let file = std::fs::create_dir_all(&folder).and_then(|()| File::create(&path));
             let file = file.map_err(|error| Failed::Folder { path, error })?;
-            self.files.insert(node.clone(), BufWriter::new(file));
+            self.files.insert(node.clone(), BufWriter::with_capacity(1 << 16, file));
         }
         Ok(())
     }
@@ -280,7 +282,10 @@ impl TraceObserver {
         }
         if let Some(file) = self.files.get_mut(node) {
             // A trace that cannot be written is incomplete. Its readers report that.
-            let _ = writeln!(file, "{line}");
+            self.text.clear();
+            json::write(line, &mut self.text);
+            self.text.push(b'\n');
+            let _ = file.write_all(&self.text);
         }
     }
 

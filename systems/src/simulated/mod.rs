@@ -137,6 +137,26 @@ impl Simulated {
     pub fn advance(&self, until: Time, notes: &mut Vec<Note>) -> bool {
         let mut simulator = self.simulator.borrow_mut();
         let happened = simulator.has_notifications() || simulator.advance(until.0);
+        self.notify(&mut simulator, notes);
+        happened
+    }
+
+    /// As [`Simulated::advance`], for as many events as wake no future, while `goes_on`. `trace` gets their lines.
+    pub fn run(
+        &self,
+        until: Time,
+        notes: &mut Vec<Note>,
+        goes_on: &dyn Fn() -> bool,
+        mut trace: impl FnMut(Time, &NodeId, &Line),
+    ) -> bool {
+        let mut simulator = self.simulator.borrow_mut();
+        let happened =
+            simulator.run(until.0, goes_on, &mut |now, node, line| trace(Time(now), self.name(node), line));
+        self.notify(&mut simulator, notes);
+        happened
+    }
+
+    fn notify(&self, simulator: &mut Simulator, notes: &mut Vec<Note>) {
         while let Some(news) = simulator.next_notification() {
             let awaited = match news {
                 Notification::CallEnded(client) => Awaited::Client(client),
@@ -167,7 +187,6 @@ impl Simulated {
                 waker.wake();
             }
         }
-        happened
     }
 
     fn note(&self, f: &'static str, node: Peer, field: (&'static str, String)) -> Note {
@@ -199,6 +218,7 @@ impl Simulated {
         Poll::Pending
     }
 
+    #[inline]
     fn name(&self, node: Peer) -> &NodeId {
         &self.nodes[usize::from(node.0)]
     }

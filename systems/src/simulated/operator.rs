@@ -193,9 +193,7 @@ impl Simulated {
     }
 
     pub(super) fn leaders(&self) -> Vec<Peer> {
-        let simulator = self.simulator.borrow();
-        let leads = |peer: &Peer| simulator.status(*peer).is_some_and(|status| status.role == "leader");
-        simulator.peers().filter(leads).collect()
+        self.simulator.borrow().leaders()
     }
 
     /// The configuration of the leader with the latest term.
