@@ -1,7 +1,7 @@
 //! Measures `elenchus check`: reading, judging and explaining.
 //!
 //! First the recorded histories beside the workspace, if they are there: all of them in one run, without
-//! evidence and with it. The target is five times the time of the verdicts. Then a file of a million
+//! evidence and with it. The target is five times the time of the verdicts. Then files of 200 and of a million
 //! operations.
 //!
 //! `cargo bench --bench check`: 20 clients read and write one register with unique values, and 2 % of the
@@ -10,16 +10,12 @@
 //! and 6 s with an explanation. `cargo bench --bench check -- 100000` uses another number of operations.
 
 use elenchus_checkers::models::register::{Register, RegisterOp, RegisterRet, RegisterVocabulary};
-use elenchus_checkers::synthetic::Simulation;
-use elenchus_core::event::{Event, Kind};
+use elenchus_checkers::synthetic::{Simulation, history};
 use elenchus_core::format::{edn, jsonl};
-use elenchus_core::history::History;
 use elenchus_core::operation::Operation;
 use elenchus_core::outcome::Outcome;
 use elenchus_core::random::Rng;
-use elenchus_core::time::Time;
 use elenchus_core::value::Value;
-use elenchus_core::workload::Vocabulary;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Instant;
@@ -32,26 +28,48 @@ const RUNS: usize = 3;
 const RECORDED_RUNS: usize = 11;
 
 fn main() {
+    if let [_, command, count, name] = &std::env::args().collect::<Vec<_>>()[..]
+        && command == "write"
+    {
+        return write(count.parse().expect("a number"), name == "valid");
+    }
     recorded();
-    let operations = std::env::args().find_map(|word| word.parse().ok()).unwrap_or(1_000_000);
+    let count = std::env::args().find_map(|word| word.parse().ok()).unwrap_or(1_000_000);
     let folder = std::env::temp_dir().join(format!("elenchus-bench-check-{}", std::process::id()));
     std::fs::create_dir_all(&folder).expect("a temporary folder");
-    let mut operations = register(operations);
-    for (name, code) in [("valid", 0), ("one stale read", 1)] {
-        if code == 1 {
-            make_stale(&mut operations);
-        }
-        let history = history(&operations);
-        let (mut lines, mut edn_lines) = (Vec::new(), Vec::new());
-        history.events().for_each(|event| jsonl::write_event(&mut lines, &event));
-        edn::write_history(&mut edn_lines, &history);
-        for (format, bytes) in [("jsonl", lines), ("edn", edn_lines)] {
-            let path = folder.join(format!("h.{format}"));
-            std::fs::write(&path, &bytes).expect("a temporary file");
-            measure(&format!("{format}, {name}"), &path, bytes.len(), code);
+    for (count, runs) in [(200, 101), (count, RUNS)] {
+        for (name, code) in [("valid", 0), ("one stale read", 1)] {
+            // A child begins with the peak memory of its parent, so that another process writes the files.
+            let mut writer = Command::new(std::env::current_exe().expect("this program"));
+            writer.args(["write", &count.to_string(), name]).current_dir(&folder);
+            assert!(writer.status().expect("it starts").success());
+            for format in ["jsonl", "edn"] {
+                measure(&format!("{count}, {format}, {name}"), &folder.join(format), runs, code);
+            }
         }
     }
     std::fs::remove_dir_all(&folder).expect("our own folder");
+}
+
+/// Writes a history in both formats.
+fn write(count: usize, is_valid: bool) {
+    let mut operations = register(count);
+    if !is_valid {
+        make_stale(&mut operations);
+    }
+    let (history, mut text) = (history(&RegisterVocabulary, &operations), Vec::new());
+    history.events().for_each(|event| jsonl::write_event(&mut text, &event));
+    save("jsonl", &text);
+    text.clear();
+    edn::write_history(&mut text, &history);
+    save("edn", &text);
+}
+
+/// Waits for the disk, which would otherwise work during the measurement.
+fn save(name: &str, text: &[u8]) {
+    std::fs::write(name, text)
+        .and_then(|()| std::fs::File::open(name)?.sync_all())
+        .expect("a temporary file");
 }
 
 /// Judges the recorded histories, without evidence and with it.
@@ -80,18 +98,19 @@ fn recorded() {
     println!("recorded histories: {verdicts:.0} ms, with evidence {evidence:.0} ms: {ratio:.1} times");
 }
 
-fn measure(name: &str, path: &Path, bytes: usize, code: i32) {
-    let mut runs: Vec<(f64, u64)> = (0..RUNS).map(|_| run(path, code)).collect();
+fn measure(name: &str, path: &Path, runs: usize, code: i32) {
+    let mut runs: Vec<(f64, u64)> = (0..runs).map(|_| run(path, code)).collect();
     runs.sort_by(|a, b| a.0.total_cmp(&b.0));
-    let (seconds, memory) = runs[RUNS / 2];
-    let (size, memory) = (bytes >> 20, memory >> 10);
-    println!("{name:>24} {seconds:6.2} s, {memory:5} MiB, {size} MiB on disk");
+    let (seconds, memory) = runs[runs.len() / 2];
+    let (size, memory) = (path.metadata().expect("it was written").len() >> 20, memory >> 10);
+    println!("{name:>32} {seconds:8.4} s, {memory:5} MiB, {size} MiB on disk");
 }
 
 /// The duration in seconds, and the memory of the largest process in KiB.
 fn run(path: &Path, code: i32) -> (f64, u64) {
     let began = Instant::now();
-    let child = Command::new(program()).arg("check").arg(path).stdout(Stdio::null()).spawn();
+    let child =
+        Command::new(program()).arg("check").arg(path).stdout(Stdio::null()).stderr(Stdio::null()).spawn();
     let id = child.expect("the program starts").id();
     let (mut status, mut usage) = (0, std::mem::MaybeUninit::zeroed());
     // SAFETY: the process is a child of this one, and no other code waits for it; both places live until the
@@ -128,29 +147,4 @@ fn make_stale(operations: &mut [RegisterOperation]) {
     let read = (middle..operations.len()).find(|i| is_read(&operations[*i])).expect("there are reads");
     let older = (0..middle / 2).rfind(|i| is_read(&operations[*i])).expect("there are reads");
     operations[read].outcome = operations[older].outcome.clone();
-}
-
-fn history(operations: &[RegisterOperation]) -> History {
-    let mut events: Vec<(u32, Event)> = Vec::with_capacity(2 * operations.len());
-    for operation in operations {
-        let call = RegisterVocabulary.encode_op(&operation.op);
-        let event = |kind, time, value| Event {
-            time,
-            process: operation.process,
-            kind,
-            f: call.f.into(),
-            key: call.key.clone(),
-            value,
-            error: None,
-            extra: Vec::new(),
-        };
-        events.push((operation.call, event(Kind::Invoke, operation.called, call.value.clone())));
-        if let Outcome::Ok(ret) = &operation.outcome {
-            let value = RegisterVocabulary.encode_ret(&operation.op, ret);
-            let ended = operation.ended.unwrap_or(Time::ZERO);
-            events.push((operation.done, event(Kind::Ok, ended, value)));
-        }
-    }
-    events.sort_by_key(|(position, _)| *position);
-    History::seal(events.into_iter().map(|(_, event)| event)).expect("it was simulated")
 }

@@ -4,7 +4,7 @@
 //! verdict is `unknown` only if no operation was invoked or none succeeded.
 
 use crate::exhibits::span;
-use crate::trial::{Tally, joined, working_calls, working_until};
+use crate::trial::{Tally, ended, joined, working_calls, working_until};
 use elenchus_core::budget::Budget;
 use elenchus_core::checker::Checker;
 use elenchus_core::event::{Index, Kind};
@@ -38,27 +38,30 @@ impl Checker for Availability {
         let faults = Faults::of(history);
         let mut all = Tally::default();
         let mut healthy = Tally::default();
-        let mut during: BTreeMap<&str, Tally> =
-            faults.kinds.keys().map(|kind| (kind.as_str(), Tally::default())).collect();
+        // For each kind, the intervals that have not ended.
+        let mut during: Vec<_> =
+            faults.kinds.iter().map(|(kind, all)| (kind, &all[..], Tally::default())).collect();
         for call in working_calls(history) {
-            let at = call.invocation.index;
-            all.add(call.ended());
-            let mut any = false;
-            for (kind, tally) in &mut during {
-                if faults.in_force(kind, at) {
-                    tally.add(call.ended());
+            let (ended, mut any) = (ended(history, call), false);
+            all.add(ended);
+            for (_, intervals, tally) in &mut during {
+                while intervals.first().is_some_and(|(_, until)| *until < call) {
+                    *intervals = &intervals[1..];
+                }
+                if intervals.first().is_some_and(|(from, _)| *from <= call) {
+                    tally.add(ended);
                     any = true;
                 }
             }
             if !any {
-                healthy.add(call.ended());
+                healthy.add(ended);
             }
         }
         let Some(fraction) = all.ok_fraction() else {
             return Ok(Verdict::new(NAME, Validity::Unknown, "no operation was invoked"));
         };
         let during: Map<String, Json> =
-            during.iter().map(|(kind, tally)| ((*kind).to_owned(), figures(tally))).collect();
+            during.iter().map(|(kind, _, tally)| ((*kind).to_owned(), figures(tally))).collect();
         let (gap, since) = longest_gap(history);
         let why = match all.ok {
             0 => "no operation succeeded".to_owned(),
@@ -104,37 +107,25 @@ impl Faults {
         }
         Faults { kinds }
     }
-
-    fn in_force(&self, kind: &str, at: Index) -> bool {
-        let intervals = &self.kinds[kind];
-        let before = intervals.partition_point(|(from, _)| *from <= at);
-        before > 0 && at <= intervals[before - 1].1
-    }
 }
 
 /// The longest time without a successful operation, between the first and the last event of any client, and
 /// its start.
 fn longest_gap(history: &History) -> (Duration, Time) {
     let end = working_until(history);
-    let events = history.events().take_while(|event| event.index < end);
-    let mut clients = events.filter(|event| !event.process.is_nemesis());
-    let Some(first) = clients.next() else { return (Duration::ZERO, Time::ZERO) };
-    let (mut since, mut longest) = (first.time, (Duration::ZERO, first.time));
-    let mut last = first.time;
-    let mut compare = |at: Time, since: Time| {
-        if at.since(since) > longest.0 {
-            longest = (at.since(since), since);
-        }
+    let mut clients = (0..end).filter(|index| !history.process(*index).is_nemesis());
+    let Some(first) = clients.next().map(|index| history.time(index)) else {
+        return (Duration::ZERO, Time::ZERO);
     };
-    for event in clients {
-        last = event.time;
-        if event.kind == Kind::Ok {
-            compare(event.time, since);
-            since = event.time;
+    let (mut since, mut longest, last) = (first, (0, first), clients.next_back());
+    for index in clients.filter(|index| history.kind(*index) == Kind::Ok).chain(last) {
+        let gap = history.time(index).0.saturating_sub(since.0);
+        if gap > longest.0 {
+            longest = (gap, since);
         }
+        since = history.time(index);
     }
-    compare(last, since);
-    longest
+    (Duration::from_nanos(longest.0), longest.1)
 }
 
 #[cfg(test)]

@@ -2,7 +2,7 @@
 
 use crate::anomaly_names::name_anomalies;
 use elenchus_core::budget::Budget;
-use elenchus_core::checker::{Checker, Unwatched, Watch};
+use elenchus_core::checker::{Checker, Incremental, Unwatched, Watch};
 use elenchus_core::history::{History, Malformed};
 use elenchus_core::verdict::{Validity, Verdict};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -24,14 +24,47 @@ pub fn check_all_watched(
     budget: &Budget,
     watch: &dyn Watch,
 ) -> Result<Vec<Verdict>, Malformed> {
-    let judge = |checker: &dyn Checker| {
-        let checked = catch_unwind(AssertUnwindSafe(|| checker.check_watched(history, budget, watch)));
-        let checked = checked.unwrap_or_else(|panic| {
-            Ok(Verdict::new(checker.name(), Validity::Unknown, panic_text(panic.as_ref())))
-        });
-        checked.map(name_anomalies)
-    };
-    checkers.iter().map(|checker| judge(checker.as_ref())).collect()
+    Checks::new(&checkers).finish(history, budget, watch)
+}
+
+/// Several checkers at work on a history that may still grow. See [`Incremental`].
+pub struct Checks<'c>(Vec<Check<'c>>);
+
+type Check<'c> = (&'c dyn Checker, Option<Box<dyn Incremental + 'c>>);
+
+impl<'c> Checks<'c> {
+    /// The checks before the first event.
+    pub fn new(checkers: &'c [Box<dyn Checker>]) -> Checks<'c> {
+        Checks(checkers.iter().map(|checker| (checker.as_ref(), checker.incremental())).collect())
+    }
+
+    /// Does some work ahead. The work of a checker that panics is dropped.
+    pub fn advance(&mut self, history: &History, budget: &Budget) {
+        for (_, check) in &mut self.0 {
+            check.take_if(|check| catch_unwind(AssertUnwindSafe(|| check.advance(history, budget))).is_err());
+        }
+    }
+
+    /// As [`check_all_watched`].
+    pub fn finish(
+        self,
+        history: &History,
+        budget: &Budget,
+        watch: &dyn Watch,
+    ) -> Result<Vec<Verdict>, Malformed> {
+        let mut verdicts = Vec::new();
+        for (checker, check) in self.0 {
+            let checked = catch_unwind(AssertUnwindSafe(|| match check {
+                Some(check) => check.finish(history, budget, watch),
+                None => checker.check_watched(history, budget, watch),
+            }));
+            verdicts.push(name_anomalies(match checked {
+                Ok(verdict) => verdict?,
+                Err(panic) => Verdict::new(checker.name(), Validity::Unknown, panic_text(panic.as_ref())),
+            }));
+        }
+        Ok(verdicts)
+    }
 }
 
 /// The message of a panic.

@@ -116,7 +116,7 @@ struct Measurements {
 impl Measurements {
     fn of(history: &History) -> Measurements {
         let spans = fault_log::spans(history);
-        let end = history.events().last().map_or(Time::ZERO, |event| event.time);
+        let end = history.events().next_back().map_or(Time::ZERO, |event| event.time);
         let faults = joined(spans.iter().map(|fault| fault.interval(end)).collect());
         let last_fault =
             spans.iter().filter_map(|fault| fault.until().or(fault.from())).map(|mark| mark.0).max();

@@ -63,7 +63,7 @@ mod vacuity;
 pub use anomaly_names::without_name;
 pub use availability::Availability;
 pub use bank::BankChecker;
-pub use compose::{check_all, check_all_watched};
+pub use compose::{Checks, check_all, check_all_watched};
 pub use consensus::Consensus;
 pub use convergence::Convergence;
 pub use crashes::Crashes;

@@ -21,6 +21,7 @@ pub(crate) use doubt::leaves_doubt;
 pub use types::{TypeMismatch, key_mismatch, type_mismatch};
 
 use crate::anomaly_names::without_name;
+use crate::fast_hash::FastMap;
 use crate::sort::OrderByKey;
 use elenchus_core::event::{Index, Kind};
 use elenchus_core::history::{EventRef, History};
@@ -129,7 +130,9 @@ pub fn lint(history: &History, habits: Habits<'_>) -> Vec<Lint> {
     let mut found = doubt_as_fail(history, habits.observers);
     found.extend(went_on_after_info(history));
     found.extend(time_ran_backwards(history));
-    found.extend(values_reused(history, habits.unique));
+    if !habits.unique.is_empty() {
+        found.extend(values_reused(history, habits.unique));
+    }
     found.order_by_key(|lint| (lint.event, lint.mistake));
     found
 }
@@ -182,7 +185,8 @@ fn events_of(exhibit: &Exhibit) -> impl Iterator<Item = Index> {
 }
 
 fn doubt_as_fail(history: &History, observers: &[&str]) -> Vec<Lint> {
-    let failed = history.events().filter(|event| event.kind == Kind::Fail && !event.process.is_nemesis());
+    let failed = (0..history.len() as Index).filter(|index| history.kind(*index) == Kind::Fail);
+    let failed = failed.map(|index| history.event(index)).filter(|event| !event.process.is_nemesis());
     let suspect = failed.filter(|event| !observers.contains(&event.f) && doubtful_error(event).is_some());
     let lint = |event: EventRef<'_>| Lint {
         mistake: Mistake::DoubtAsFail,
@@ -196,12 +200,15 @@ fn doubt_as_fail(history: &History, observers: &[&str]) -> Vec<Lint> {
 /// The error of a completion, if the operation may have taken effect in spite of it.
 fn doubtful_error(event: &EventRef<'_>) -> Option<String> {
     let error = event.error.or_else(|| event.value.as_text().map(|_| event.value))?;
+    if event.is_refusal() {
+        return None;
+    }
     let text = error.to_string();
     leaves_doubt(&text).then_some(text)
 }
 
 fn went_on_after_info(history: &History) -> Vec<Lint> {
-    let mut doubtful: HashMap<Process, Index> = HashMap::new();
+    let mut doubtful: FastMap<Process, Index> = FastMap::default();
     let mut found = Vec::new();
     for index in 0..history.len() as Index {
         let process = history.process(index);
@@ -210,13 +217,13 @@ fn went_on_after_info(history: &History) -> Vec<Lint> {
             Kind::Info => {
                 doubtful.insert(process, index);
             }
-            Kind::Invoke => {
+            Kind::Invoke if !doubtful.is_empty() => {
                 // One finding for each operation in doubt is enough.
                 let earlier = doubtful.remove(&process);
                 let lint = Lint { mistake: Mistake::WentOnAfterInfo, event: index, process, earlier };
                 found.extend(earlier.map(|_| lint));
             }
-            Kind::Ok | Kind::Fail => {}
+            _ => {}
         }
     }
     found

@@ -9,7 +9,6 @@ use elenchus_core::time::Time;
 use elenchus_core::verdict::{Validity, Verdict};
 use serde_json::{Map, Value as Json, json};
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 /// Latency and rate of the operations that succeeded.
 #[derive(Clone, Copy, Debug, Default)]
@@ -31,29 +30,30 @@ impl Checker for Perf {
     }
 
     fn check(&self, history: &History, _budget: &Budget) -> Result<Verdict, Malformed> {
-        let mut by_f: BTreeMap<&str, Vec<Duration>> = BTreeMap::new();
-        let (mut all, mut completed) = (Vec::new(), 0);
-        let (mut first, mut last) = (None, Time::ZERO);
+        let mut by_f: Vec<Vec<u64>> = vec![Vec::new(); history.names().len()];
+        let (mut first, mut last, mut completed) = (None, Time::ZERO, 0);
         for call in working_calls(history) {
-            let from = call.invocation.time;
+            let from = history.time(call);
             first.get_or_insert(from);
-            let Some(completion) = call.completion else { continue };
-            last = last.max(completion.time);
+            let Some(done) = history.partner(call) else { continue };
+            last = last.max(history.time(done));
             completed += 1;
-            if completion.kind == Kind::Ok {
-                by_f.entry(call.invocation.f).or_default().push(completion.time.since(from));
-                all.push(completion.time.since(from));
+            if history.kind(done) == Kind::Ok {
+                by_f[usize::from(history.name_id(call))].push(history.time(done).0.saturating_sub(from.0));
             }
         }
+        let mut all = by_f.concat();
         if completed == 0 {
             return Ok(Verdict::new(NAME, Validity::Unknown, "no operation completed"));
         }
         let seconds = last.since(first.unwrap_or(Time::ZERO)).as_secs_f64();
         let total = figures(&mut all, seconds);
         let why = format!("{} operations succeeded, {:.0} a second", all.len(), rate(all.len(), seconds));
+        let by_f: BTreeMap<_, _> =
+            history.names().iter().zip(by_f).filter(|(_, all)| !all.is_empty()).collect();
         let by_f: Map<String, Json> = by_f
             .into_iter()
-            .map(|(f, mut latencies)| (f.to_owned(), figures(&mut latencies, seconds)))
+            .map(|(f, mut latencies)| (f.to_string(), figures(&mut latencies, seconds)))
             .collect();
         Ok(Verdict::new(NAME, Validity::Valid, why)
             .with_figure("seconds", seconds)
@@ -63,15 +63,24 @@ impl Checker for Perf {
 }
 
 /// Quantiles by nearest rank, in microseconds, and the rate over the whole trial.
-fn figures(latencies: &mut [Duration], seconds: f64) -> Json {
-    latencies.sort_unstable();
-    let quantile = |q: f64| {
-        let rank = (latencies.len() as f64 * q).ceil() as usize;
-        latencies.get(rank.max(1) - 1).map(|latency| latency.as_micros() as u64)
+fn figures(latencies: &mut [u64], seconds: f64) -> Json {
+    let found = quantiles(latencies, QUANTILES.map(|(_, q)| q));
+    let named = |(nth, (name, _)): (usize, &(&str, f64))| {
+        ((*name).to_owned(), json!(found.map(|ns| ns[nth] / 1_000)))
     };
-    let quantiles: Map<String, Json> =
-        QUANTILES.iter().map(|(name, q)| ((*name).to_owned(), json!(quantile(*q)))).collect();
+    let quantiles: Map<String, Json> = QUANTILES.iter().enumerate().map(named).collect();
     json!({ "ok": latencies.len(), "ok_per_s": rate(latencies.len(), seconds), "latency_us": quantiles })
+}
+
+/// Four ascending quantiles by nearest rank, in linear time; `None` without values. The order of the values changes.
+pub fn quantiles(values: &mut [u64], shares: [f64; 4]) -> Option<[u64; 4]> {
+    let (count, mut below) = (values.len(), 0);
+    let quantile = |share: f64| {
+        let at = ((count as f64 * share).ceil() as usize).clamp(1, count) - 1;
+        let from = std::mem::replace(&mut below, at);
+        *values[from..].select_nth_unstable(at - from).1
+    };
+    (count > 0).then(|| shares.map(quantile))
 }
 
 fn rate(count: usize, seconds: f64) -> f64 {

@@ -4,7 +4,7 @@
 //! every object on every node. A node that does not answer then was not examined, and neither was its data.
 
 use crate::exhibits::span;
-use crate::trial::{Placement, calls};
+use crate::trial::{Placement, calls_after};
 use elenchus_core::budget::Budget;
 use elenchus_core::checker::Checker;
 use elenchus_core::event::{Index, Kind};
@@ -41,7 +41,7 @@ impl Recovery {
     /// For each node, how long after `since` it first answered an operation that was called after `since`.
     fn answers(&self, history: &History, since: (Index, Time)) -> Vec<Option<Duration>> {
         let mut first = vec![None; self.placement.nodes.len()];
-        for call in calls(history).filter(|call| call.invocation.index > since.0) {
+        for call in calls_after(history, since.0) {
             let Some(done) = call.completion.filter(|completion| completion.kind == Kind::Ok) else {
                 continue;
             };
@@ -55,7 +55,7 @@ impl Recovery {
     /// The most common error of nodes that gave no ok answer after `since`: a replica may refuse every request.
     fn common_error(&self, history: &History, since: Index, answers: &[Option<Duration>]) -> Option<String> {
         let mut counts: BTreeMap<String, usize> = BTreeMap::new();
-        for call in calls(history).filter(|call| call.invocation.index > since) {
+        for call in calls_after(history, since) {
             let node = self.placement.node_of(call.invocation.process);
             let error = call.completion.and_then(|completion| completion.error);
             if let Some(error) = error.filter(|_| node.is_some_and(|node| answers[node].is_none())) {

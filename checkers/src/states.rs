@@ -116,7 +116,14 @@ impl States {
 
     /// Processes the next line.
     pub fn observe(&mut self, line: &Line) -> Change {
-        let number = self.names.iter().position(|name| *name == line.node).unwrap_or_else(|| {
+        // Names differ, and a loop to the end is faster than a branch that cannot be predicted.
+        let found = self
+            .names
+            .iter()
+            .zip(1..)
+            .map(|(name, nth)| usize::from(*name == line.node) * nth)
+            .sum::<usize>();
+        let number = found.checked_sub(1).unwrap_or_else(|| {
             self.names.push(line.node.clone());
             self.nodes.push(NodeState::default());
             self.ranks.iter_mut().for_each(Ranks::push);

@@ -2,12 +2,15 @@
 //!
 //! A function that never succeeded was not tested, so that the other checkers say little about it.
 
+use crate::fast_hash::FastMap;
 use crate::sort::OrderByKey;
-use crate::trial::{Placement, Tally, calls};
+use crate::trial::{Placement, Tally, ended};
 use elenchus_core::budget::Budget;
 use elenchus_core::checker::Checker;
+use elenchus_core::event::Kind;
 use elenchus_core::history::{History, Malformed};
 use elenchus_core::process::NodeId;
+use elenchus_core::value::Value;
 use elenchus_core::verdict::{Validity, Verdict};
 use serde_json::{Map, Value as Json, json};
 use std::cmp::Reverse;
@@ -39,12 +42,20 @@ impl Checker for Stats {
         let mut all = Tally::default();
         let mut by_f: BTreeMap<&str, Tally> = BTreeMap::new();
         let mut by_node: Vec<BTreeMap<&str, Tally>> = vec![BTreeMap::new(); self.placement.nodes.len()];
-        for call in calls(history) {
-            let f = call.invocation.f;
-            all.add(call.ended());
-            by_f.entry(f).or_default().add(call.ended());
-            if let Some(node) = self.placement.node_of(call.invocation.process) {
-                by_node[node].entry(f).or_default().add(call.ended());
+        // By function, then by node; the last place is for an unknown node.
+        let nodes = by_node.len();
+        let mut tallies = vec![vec![Tally::default(); nodes + 1]; history.names().len()];
+        for call in history.invocations() {
+            let node = self.placement.node_of(history.process(call)).unwrap_or(nodes);
+            tallies[usize::from(history.name_id(call))][node].add(ended(history, call));
+        }
+        for (f, tallies) in history.names().iter().zip(&tallies) {
+            for (node, tally) in tallies.iter().enumerate().filter(|(_, tally)| tally.all() > 0) {
+                all.merge(tally);
+                by_f.entry(f).or_default().merge(tally);
+                if let Some(of_node) = by_node.get_mut(node) {
+                    of_node.insert(f, *tally);
+                }
             }
         }
         let mut verdict = judge(&all, &by_f);
@@ -106,14 +117,19 @@ fn judge(all: &Tally, by_f: &BTreeMap<&str, Tally>) -> Verdict {
 /// The errors with their numbers, the most common first, then in alphabetical order.
 fn errors(history: &History) -> Vec<(String, usize)> {
     let mut counts: BTreeMap<String, usize> = BTreeMap::new();
-    for error in calls(history).filter_map(|call| call.completion?.error) {
+    let mut values: FastMap<&Value, usize> = FastMap::default();
+    let completions = history
+        .errors()
+        .filter(|(at, _)| history.kind(*at) != Kind::Invoke && history.partner(*at).is_some());
+    completions.for_each(|(_, error)| *values.entry(error).or_default() += 1);
+    for (error, count) in values {
         // A refusal without a value is `["refused"]`.
         let error = match error.as_items() {
             Some([only]) => only,
             _ => error,
         };
         let text = error.as_text().map_or_else(|| error.to_string(), str::to_owned);
-        *counts.entry(text).or_default() += 1;
+        *counts.entry(text).or_default() += count;
     }
     let mut errors: Vec<(String, usize)> = counts.into_iter().collect();
     errors.order_by_key(|(_, count)| Reverse(*count));
@@ -135,11 +151,7 @@ fn figures(by_f: &BTreeMap<&str, Tally>) -> Map<String, Json> {
 
 fn node_figures(by_f: &BTreeMap<&str, Tally>) -> Json {
     let mut all = Tally::default();
-    for tally in by_f.values() {
-        all.ok += tally.ok;
-        all.fail += tally.fail;
-        all.info += tally.info;
-    }
+    by_f.values().for_each(|tally| all.merge(tally));
     let mut node = all.figures();
     node.insert("by_f".to_owned(), figures(by_f).into());
     node.into()

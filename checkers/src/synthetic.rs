@@ -4,12 +4,16 @@
 //! between its call and its return. The same seed gives the same history on every machine. The result is
 //! linearizable by construction; to get one that is not, change an answer.
 
+use elenchus_core::event::{Event, Kind};
+use elenchus_core::history::History;
 use elenchus_core::model::Model;
 use elenchus_core::operation::Operation;
 use elenchus_core::outcome::{Failure, Outcome};
 use elenchus_core::process::Process;
 use elenchus_core::random::{Rng, Seed};
 use elenchus_core::time::Time;
+use elenchus_core::value::Value;
+use elenchus_core::workload::{Call, Vocabulary};
 
 /// The parameters of a history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -115,6 +119,35 @@ impl Simulation {
             log.invoke(Process(client.process), op);
         }
     }
+}
+
+/// The history of simulated operations. Those in doubt have no completion.
+///
+/// # Panics
+/// If two operations of a process overlap.
+pub fn history<V: Vocabulary>(vocabulary: &V, operations: &[Operation<V::Op, V::Ret>]) -> History {
+    let mut positions = Vec::with_capacity(2 * operations.len());
+    for (number, operation) in operations.iter().enumerate() {
+        positions.push((operation.call, number));
+        positions.extend((!operation.outcome.is_info()).then_some((operation.done, number)));
+    }
+    positions.sort_unstable();
+    let event = |(position, number): (u32, usize)| {
+        let Operation { process, op, outcome, call, called, ended, .. } = &operations[number];
+        let Call { f, key, value } = vocabulary.encode_op(op);
+        let (kind, value, error) = match outcome {
+            _ if position == *call => (Kind::Invoke, value, None),
+            Outcome::Ok(ret) => (Kind::Ok, vocabulary.encode_ret(op, ret), None),
+            Outcome::Fail(Failure::Refused(saw)) => {
+                let saw = saw.iter().map(|ret| vocabulary.encode_ret(op, ret));
+                (Kind::Fail, value, Some(Value::vector([Value::str("refused")].into_iter().chain(saw))))
+            }
+            _ => (Kind::Fail, value, None),
+        };
+        let time = ended.filter(|_| kind != Kind::Invoke).unwrap_or(*called);
+        Event { time, process: *process, kind, f: f.into(), key, value, error, extra: Vec::new() }
+    };
+    History::seal(positions.into_iter().map(event)).expect("a process has one operation at a time")
 }
 
 /// The log while it is written.

@@ -14,6 +14,13 @@ pub(crate) struct Call<'h> {
 }
 
 impl Call<'_> {
+    fn at(history: &History, index: Index) -> Call<'_> {
+        Call {
+            invocation: history.event(index),
+            completion: history.partner(index).map(|done| history.event(done)),
+        }
+    }
+
     /// How it ended; without a completion it is in doubt.
     pub(crate) fn ended(&self) -> Kind {
         self.completion.map_or(Kind::Info, |completion| completion.kind)
@@ -22,17 +29,25 @@ impl Call<'_> {
 
 /// The client operations of a history, in the order of their calls.
 pub(crate) fn calls(history: &History) -> impl Iterator<Item = Call<'_>> {
-    let call = |index: Index| Call {
-        invocation: history.event(index),
-        completion: history.partner(index).map(|done| history.event(done)),
-    };
-    history.invocations().map(call)
+    history.invocations().map(|index| Call::at(history, index))
 }
 
-/// The client operations before the final phase, in which every object is read on every node until all answer.
-pub(crate) fn working_calls(history: &History) -> impl Iterator<Item = Call<'_>> {
+/// The client operations that are called after this position.
+pub(crate) fn calls_after(history: &History, position: Index) -> impl Iterator<Item = Call<'_>> {
+    let is_call =
+        |index: &Index| history.kind(*index) == Kind::Invoke && !history.process(*index).is_nemesis();
+    (position + 1..history.len() as Index).filter(is_call).map(|index| Call::at(history, index))
+}
+
+/// How the operation with this call ended; without a completion it is in doubt.
+pub(crate) fn ended(history: &History, call: Index) -> Kind {
+    history.partner(call).map_or(Kind::Info, |done| history.kind(done))
+}
+
+/// The calls before the final phase, in which every object is read on every node until all answer.
+pub(crate) fn working_calls(history: &History) -> impl Iterator<Item = Index> {
     let end = working_until(history);
-    calls(history).take_while(move |call| call.invocation.index < end)
+    history.invocations().take_while(move |call| *call < end)
 }
 
 /// The position in the log at which the final phase begins, or its end.
@@ -86,6 +101,12 @@ impl Tally {
             Kind::Fail => self.fail += 1,
             Kind::Invoke | Kind::Info => self.info += 1,
         }
+    }
+
+    pub(crate) fn merge(&mut self, other: &Tally) {
+        self.ok += other.ok;
+        self.fail += other.fail;
+        self.info += other.info;
     }
 
     pub(crate) fn all(&self) -> u64 {

@@ -4,6 +4,9 @@
 //! not shown anything either. Such a history is `unknown`, not `valid`.
 
 use crate::evidence::OBSERVED_SHARE_MIN;
+use elenchus_core::event::Index;
+use elenchus_core::model::Model;
+use elenchus_core::operation::Operation;
 use elenchus_core::outcome::{Failure, Outcome};
 use elenchus_core::verdict::Verdict;
 
@@ -16,6 +19,11 @@ pub(crate) struct Coverage {
     info: usize,
     mutations: usize,
     observed: usize,
+}
+
+/// Whether an operation succeeded with an answer that depends on the state.
+pub(crate) fn observes<M: Model>(model: &M, operation: &Operation<M::Op, M::Ret>) -> bool {
+    operation.outcome.is_ok() && !model.overwrites(&operation.op)
 }
 
 impl Coverage {
@@ -35,6 +43,29 @@ impl Coverage {
     pub(crate) fn mutation(&mut self, observed: bool) {
         self.mutations += 1;
         self.observed += usize::from(observed);
+    }
+
+    /// Counts an operation of a model. `observed_at` is the last call of its key that [`observes`].
+    pub(crate) fn add<M: Model>(
+        &mut self,
+        model: &M,
+        operation: &Operation<M::Op, M::Ret>,
+        observed_at: Option<Index>,
+    ) {
+        self.count(&operation.outcome);
+        if operation.outcome.is_ok() && !model.inert(&operation.op, &operation.outcome) {
+            self.mutation(observed_at.is_some_and(|call| operation.done < call));
+        }
+    }
+
+    /// Adds the counts of other keys.
+    pub(crate) fn merge(&mut self, other: &Coverage) {
+        self.ok += other.ok;
+        self.fail += other.fail;
+        self.refused += other.refused;
+        self.info += other.info;
+        self.mutations += other.mutations;
+        self.observed += other.observed;
     }
 
     /// Why a pass would be meaningless, if so.

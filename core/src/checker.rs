@@ -26,6 +26,25 @@ pub trait Checker: Send + Sync {
     ) -> Result<Verdict, Malformed> {
         self.check(history, budget)
     }
+
+    /// A check that begins while the history still grows, if the checker has one.
+    fn incremental(&self) -> Option<Box<dyn Incremental + '_>> {
+        None
+    }
+}
+
+/// The check of a history that grows. Each call gets the history of the call before, with any number of new events.
+pub trait Incremental {
+    /// Does some work ahead. It has no effect on the validity.
+    fn advance(&mut self, history: &History, budget: &Budget);
+
+    /// As [`Checker::check_watched`], for the complete history.
+    fn finish(
+        self: Box<Self>,
+        history: &History,
+        budget: &Budget,
+        watch: &dyn Watch,
+    ) -> Result<Verdict, Malformed>;
 }
 
 /// Receives partial results, from any thread, while the rest of a history is still examined. So they are not

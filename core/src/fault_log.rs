@@ -245,29 +245,17 @@ impl Noted {
 
 /// The faults of a history, in the order of their injections.
 pub fn spans(history: &History) -> Vec<Span> {
-    spans_of(history.events())
-}
-
-/// The notes of a history, in its order.
-pub fn notes(history: &History) -> Vec<Noted> {
-    notes_of(history.events())
-}
-
-fn spans_of<'h>(events: impl Iterator<Item = EventRef<'h>>) -> Vec<Span> {
     let mut spans: Vec<Span> = Vec::new();
     let mut latest: BTreeMap<FaultId, usize> = BTreeMap::new();
     let mut in_force: Vec<usize> = Vec::new();
-    let mut open: u64 = 0;
-    for event in events {
-        if !event.process.is_nemesis() {
-            if event.kind == Kind::Invoke {
-                open += 1;
-                in_force.iter().for_each(|&at| spans[at].operations += 1);
-            } else {
-                open = open.saturating_sub(1);
-            }
-            continue;
-        }
+    let (mut open, mut next) = (0, 0);
+    for event in history.nemesis_events().map(Some).chain([None]) {
+        // Between two events of the nemesis, every event invokes or completes an operation.
+        let end = event.map_or(history.len(), |event| event.index as usize);
+        let invoked = history.count_invocations(next..end) as u64;
+        (open, next) = (open + 2 * invoked - (end - next) as u64, end + 1);
+        in_force.iter().for_each(|&at| spans[at].operations += invoked);
+        let Some(event) = event else { break };
         let Some((id, phase)) = phase_of(&event) else { continue };
         let at = match latest.get(&id) {
             Some(&at) if phase != "inject" => at,
@@ -291,14 +279,15 @@ fn spans_of<'h>(events: impl Iterator<Item = EventRef<'h>>) -> Vec<Span> {
     spans
 }
 
-fn notes_of<'h>(events: impl Iterator<Item = EventRef<'h>>) -> Vec<Noted> {
-    let noted = |event: EventRef<'h>| Noted {
+/// The notes of a history, in its order.
+pub fn notes(history: &History) -> Vec<Noted> {
+    let noted = |event: EventRef<'_>| Noted {
         index: event.index,
         time: event.time,
         f: event.f.to_owned(),
         fields: entries(event.value).iter().map(|(key, value)| (text_of(key), text_of(value))).collect(),
     };
-    events.filter(|event| event.process.is_nemesis() && phase_of(event).is_none()).map(noted).collect()
+    history.nemesis_events().filter(|event| phase_of(event).is_none()).map(noted).collect()
 }
 
 /// The fault and the phase of an event of the nemesis; `None`: the event is a note.

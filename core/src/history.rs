@@ -38,7 +38,7 @@ pub struct Malformed {
 pub struct History {
     times: Vec<Time>,
     processes: Vec<Process>,
-    /// The kind in the low two bits, and [`RARE`] if the event has an entry in `rare`.
+    /// The kind in the low two bits, [`NEMESIS`] and [`RARE`].
     marks: Vec<u8>,
     functions: Vec<u16>,
     /// Positions in `distinct_keys`, or [`NONE`].
@@ -52,6 +52,12 @@ pub struct History {
     distinct_values: Vec<Value>,
     /// By ascending index.
     rare: Vec<Rare>,
+    /// For each block of [`BLOCK`] events, the number of entries in `rare` before it.
+    rare_before: Vec<u32>,
+    /// The positions of the nemesis's events.
+    of_nemesis: Vec<Index>,
+    /// The earliest time and the latest.
+    span: (Time, Time),
 }
 
 /// Fields that few events have.
@@ -70,6 +76,10 @@ const NONE: u32 = u32::MAX;
 
 /// The bit of a mark for an entry in the table of rare fields.
 const RARE: u8 = 0x80;
+/// The bit of a mark for an event of the nemesis.
+const NEMESIS: u8 = 0x40;
+/// The number of events whose rare fields are searched one by one.
+const BLOCK: usize = 16;
 
 /// One event of a sealed history.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -147,6 +157,7 @@ impl History {
     }
 
     /// The number of events.
+    #[inline]
     pub fn len(&self) -> usize {
         self.marks.len()
     }
@@ -160,6 +171,7 @@ impl History {
     ///
     /// # Panics
     /// When there is none.
+    #[inline(always)] // Most callers use a few fields, and the others are then not loaded.
     pub fn event(&self, index: Index) -> EventRef<'_> {
         let rare = self.rare(index);
         EventRef {
@@ -184,36 +196,48 @@ impl History {
     ///
     /// # Panics
     /// When there is no event at this position. This also applies to the methods below.
+    #[inline]
     pub fn partner(&self, index: Index) -> Option<Index> {
         some(self.partners[index as usize])
     }
 
     /// The time of the event.
+    #[inline]
     pub fn time(&self, index: Index) -> Time {
         self.times[index as usize]
     }
 
+    /// The latest time of any event.
+    pub fn latest_time(&self) -> Time {
+        self.span.1
+    }
+
     /// The process of the event.
+    #[inline]
     pub fn process(&self, index: Index) -> Process {
         self.processes[index as usize]
     }
 
     /// The kind of the event.
+    #[inline]
     pub fn kind(&self, index: Index) -> Kind {
         kind_of(self.marks[index as usize])
     }
 
     /// The function of the event, as a position in [`History::names`].
+    #[inline]
     pub fn name_id(&self, index: Index) -> u16 {
         self.functions[index as usize]
     }
 
     /// The key of the event, as a position in [`History::keys`].
+    #[inline]
     pub fn key_id(&self, index: Index) -> Option<u32> {
         some(self.keys[index as usize])
     }
 
     /// The value of the event.
+    #[inline]
     pub fn value(&self, index: Index) -> &Value {
         &self.distinct_values[self.values[index as usize] as usize]
     }
@@ -228,10 +252,45 @@ impl History {
         &self.distinct_keys
     }
 
+    /// The values of all events, and nil. Some occur more than once.
+    pub fn values(&self) -> &[Value] {
+        &self.distinct_values
+    }
+
+    /// The functions that clients invoke.
+    pub fn invoked_names(&self) -> Vec<&str> {
+        let mut is_invoked = vec![false; self.names.len()];
+        for (mark, function) in self.marks.iter().zip(&self.functions) {
+            if mark & NEMESIS == 0 {
+                is_invoked[usize::from(*function)] = true;
+            }
+        }
+        self.names
+            .iter()
+            .zip(is_invoked)
+            .filter_map(|(name, is_invoked)| is_invoked.then_some(&**name))
+            .collect()
+    }
+
     /// The positions of the clients' invocations, in order.
     pub fn invocations(&self) -> impl DoubleEndedIterator<Item = Index> {
-        let of_client = |&index: &Index| !self.process(index).is_nemesis();
-        (0..self.len() as Index).filter(|&index| self.kind(index) == Kind::Invoke).filter(of_client)
+        let is_invocation = |(_, mark): &(usize, &u8)| *mark & !RARE == Kind::Invoke as u8;
+        self.marks.iter().enumerate().filter(is_invocation).map(|(index, _)| index as Index)
+    }
+
+    /// The errors of all events, each with its position.
+    pub fn errors(&self) -> impl Iterator<Item = (Index, &Value)> {
+        self.rare.iter().filter_map(|rare| Some((rare.index, rare.error.as_ref()?)))
+    }
+
+    /// The events of the nemesis, in order.
+    pub fn nemesis_events(&self) -> impl Iterator<Item = EventRef<'_>> {
+        self.of_nemesis.iter().map(|index| self.event(*index))
+    }
+
+    /// The number of the clients' invocations at these positions.
+    pub(crate) fn count_invocations(&self, positions: std::ops::Range<usize>) -> usize {
+        self.marks[positions].iter().filter(|mark| *mark & !RARE == Kind::Invoke as u8).count()
     }
 
     /// The clients' operations in the order of their invocations, decoded by the workload's vocabulary.
@@ -242,25 +301,21 @@ impl History {
         for call in self.invocations() {
             operations.push(self.operation(vocabulary, call)?);
         }
-        if !self.bears_times() {
-            // Without real times, reports must not contain durations.
-            operations.iter_mut().for_each(|operation| operation.ended = None);
-        }
         Ok(operations)
     }
 
     /// Whether the times of events are real. If a file has no times, they are positions, and some programs
     /// record a counter instead of the time. Then consecutive events differ by a few units, which is less
     /// than the nanoseconds between events of any real system.
+    #[inline]
     pub fn bears_times(&self) -> bool {
         const DISTANCE_MIN: u64 = 4;
-        let (first, last) = (self.times.iter().min(), self.times.iter().max());
-        let length = last.zip(first).map_or(0, |(last, first)| last.0.saturating_sub(first.0));
+        let length = self.span.1.0.saturating_sub(self.span.0.0);
         length / DISTANCE_MIN > self.times.len() as u64
     }
 
-    /// The operation invoked at this position.
-    fn operation<V: Vocabulary>(
+    /// The operation of a client that is invoked at this position, as [`History::operations`] has it.
+    pub fn operation<V: Vocabulary>(
         &self,
         vocabulary: &V,
         call: Index,
@@ -281,7 +336,8 @@ impl History {
             call,
             done: certain.map_or(Operation::<V::Op, V::Ret>::OPEN, |completion| completion.index),
             called: invocation.time,
-            ended: completion.map(|completion| completion.time),
+            // Without real times, reports must not contain durations.
+            ended: completion.map(|completion| completion.time).filter(|_| self.bears_times()),
             outcome,
         })
     }
@@ -304,12 +360,12 @@ impl History {
         })
     }
 
+    #[inline]
     fn rare(&self, index: Index) -> Option<&Rare> {
         if self.marks[index as usize] & RARE == 0 {
             return None;
         }
-        let at = self.rare.binary_search_by_key(&index, |rare| rare.index);
-        Some(&self.rare[at.expect("a marked event has an entry")])
+        self.rare[self.rare_before[index as usize / BLOCK] as usize..].iter().find(|rare| rare.index == index)
     }
 }
 

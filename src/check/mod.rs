@@ -3,6 +3,7 @@
 //! The checkers themselves are in the crate `elenchus-checkers`; they run in a process of their own, which
 //! `cli::check` starts.
 
+mod growing_traces;
 pub mod trace;
 pub(crate) mod trace_names;
 pub mod verdicts;

@@ -4,15 +4,19 @@
 //! counted and skipped. So are ordinary lines of a log, if the file has lines of a trace beside them. Any other invalid
 //! line is an error that names the line, because a trace that is misread could hide a violation.
 
+use super::growing_traces::GrowingTraces;
+use crate::campaign::TraceLevel;
+use crate::plan::TrialPlan;
 use crate::store::file;
 use crate::text_file;
-use elenchus_checkers::consensus::{Consensus, Findings, NAME};
+use elenchus_checkers::consensus::{Consensus, Findings, NAME, Source};
 use elenchus_core::budget::Budget;
-use elenchus_core::checker::Checker;
+use elenchus_core::checker::{Checker, Incremental};
 use elenchus_core::format::{ReadError, encoding};
 use elenchus_core::history::{History, Malformed};
 use elenchus_core::trace::json;
 use elenchus_core::verdict::{Validity, Verdict};
+use elenchus_nemeses::FaultName;
 use serde::de::IgnoredAny;
 use serde_json::error::Category;
 use std::collections::BTreeSet;
@@ -98,51 +102,104 @@ pub fn judge(files: &[PathBuf], mut judge: Consensus, budget: &Budget) -> Result
     let (mut torn, mut cut_short) = (0, false);
     for path in files {
         let error = |error| TraceError::Read { path: path.clone(), error };
-        let name = path.file_name().unwrap_or_else(|| path.as_os_str()).to_string_lossy();
-        let source = judge.source(&name);
+        let mut file = TraceFile::new(path, &mut judge);
         let input: Box<dyn Read> = match path.as_os_str() == "-" {
             true => Box::new(io::stdin()),
             false => Box::new(fs::File::open(path).map_err(error)?),
         };
         let mut lines = text_file::lines(BufReader::with_capacity(1 << 18, input)).map_err(error)?;
-        let (mut bytes, mut number) = (Vec::new(), 0);
-        // Whether the file has a line of a trace, and its first line that is none.
-        let (mut is_trace, mut ordinary) = (false, None);
-        loop {
-            bytes.clear();
-            if lines.read_until(b'\n', &mut bytes).map_err(error)? == 0 {
-                break;
-            }
-            number += 1;
-            let text = bytes.trim_ascii();
-            let Some(start) = object_start(text) else {
-                ordinary = ordinary.or_else(|| (!text.is_empty()).then(|| (number, not_an_object(text))));
-                continue;
-            };
-            match json::read(&text[start..]) {
-                Ok(Some(line)) => {
-                    is_trace = true;
-                    judge.observe_at(&line, source, number);
-                }
-                Ok(None) => {}
-                Err(e) if e.classify() == Category::Eof => torn += 1,
-                // A key of a trace may mean something else in a line of a log.
-                Err(_) if is_log_object(text) => {}
-                Err(e) => {
-                    let what = wrong(&text[start..], start, &e);
-                    return Err(TraceError::Line { path: path.clone(), number, what });
-                }
-            }
-            if number % 16_384 == 0 && budget.is_over() {
-                cut_short = true;
-                break;
-            }
-        }
-        if let Some((number, what)) = ordinary.filter(|_| !is_trace && !cut_short) {
-            return Err(TraceError::Line { path: path.clone(), number, what });
-        }
+        cut_short |= !file.read_on(&mut lines, &mut judge, budget)?;
+        torn += file.finish(&mut judge, cut_short)?;
     }
     Ok(Judged { findings: judge.finish(), torn, cut_short })
+}
+
+/// A file whose lines are being judged.
+pub(super) struct TraceFile {
+    pub path: PathBuf,
+    source: Source,
+    /// The beginning of the next line.
+    line: Vec<u8>,
+    number: u64,
+    torn: u64,
+    /// Whether the file has a line of a trace.
+    is_trace: bool,
+    /// Its first line that is none.
+    ordinary: Option<(u64, String)>,
+}
+
+impl TraceFile {
+    pub fn new(path: &Path, judge: &mut Consensus) -> TraceFile {
+        let source = judge.source(&path.file_name().unwrap_or(path.as_os_str()).to_string_lossy());
+        TraceFile {
+            path: path.into(),
+            source,
+            line: Vec::new(),
+            number: 0,
+            torn: 0,
+            is_trace: false,
+            ordinary: None,
+        }
+    }
+
+    /// Judges all complete lines. `false` if time ran out before.
+    pub fn read_on(
+        &mut self,
+        lines: &mut dyn BufRead,
+        judge: &mut Consensus,
+        budget: &Budget,
+    ) -> Result<bool, TraceError> {
+        loop {
+            let read = lines.read_until(b'\n', &mut self.line);
+            read.map_err(|error| TraceError::Read { path: self.path.clone(), error })?;
+            if !self.line.ends_with(b"\n") {
+                return Ok(true);
+            }
+            self.judge_line(judge)?;
+            self.line.clear();
+            if self.number.is_multiple_of(16_384) && budget.is_over() {
+                return Ok(false);
+            }
+        }
+    }
+
+    /// Judges a last line without a line feed. Returns the number of incomplete lines.
+    pub fn finish(mut self, judge: &mut Consensus, cut_short: bool) -> Result<u64, TraceError> {
+        self.judge_line(judge)?;
+        match self.ordinary.filter(|_| !self.is_trace && !cut_short) {
+            Some((number, what)) => Err(TraceError::Line { path: self.path, number, what }),
+            None => Ok(self.torn),
+        }
+    }
+
+    fn judge_line(&mut self, judge: &mut Consensus) -> Result<(), TraceError> {
+        self.number += 1;
+        let (text, number) = (self.line.trim_ascii(), self.number);
+        let Some(start) = object_start(text) else {
+            if !text.is_empty() {
+                self.ordinary.get_or_insert_with(|| (number, not_an_object(text)));
+            }
+            return Ok(());
+        };
+        match json::read(&text[start..]) {
+            Ok(Some(line)) => {
+                self.is_trace = true;
+                judge.observe_at(&line, self.source, number);
+            }
+            Ok(None) => {}
+            Err(e) if e.classify() == Category::Eof => self.torn += 1,
+            // A key of a trace may mean something else in a line of a log.
+            Err(_) if is_log_object(text) => {}
+            Err(e) => {
+                return Err(TraceError::Line {
+                    path: self.path.clone(),
+                    number,
+                    what: wrong(&text[start..], start, &e),
+                });
+            }
+        }
+        Ok(())
+    }
 }
 
 /// Where the object of a trace begins in a line; a logger may have put a time and a level before it. `None`: the line
@@ -200,6 +257,17 @@ pub struct Traces {
 }
 
 impl Traces {
+    /// The checker for a planned trial, if its nodes write traces.
+    pub fn of(trial: &Path, plan: &TrialPlan) -> Option<Traces> {
+        let has_traces = plan.system == "bundled" && plan.trace != TraceLevel::Off;
+        has_traces
+            .then(|| Traces { folder: trial.join(file::TRACE), forgetful: plan.has_fault(FaultName::Damage) })
+    }
+
+    pub(super) fn consensus(&self) -> Consensus {
+        if self.forgetful { Consensus::new().with_forgetful_disks() } else { Consensus::new() }
+    }
+
     /// How large the files are together, in bytes.
     pub fn size(folder: &Path) -> u64 {
         let files = files(&[folder.to_path_buf()]).unwrap_or_default();
@@ -212,10 +280,13 @@ impl Checker for Traces {
         NAME
     }
 
+    fn incremental(&self) -> Option<Box<dyn Incremental + '_>> {
+        Some(Box::new(GrowingTraces::new(self)))
+    }
+
     /// Reads the traces and ignores the history.
     fn check(&self, _: &History, budget: &Budget) -> Result<Verdict, Malformed> {
-        let consensus = Consensus::new();
-        let consensus = if self.forgetful { consensus.with_forgetful_disks() } else { consensus };
+        let consensus = self.consensus();
         let judged =
             files(std::slice::from_ref(&self.folder)).and_then(|files| judge(&files, consensus, budget));
         Ok(match judged {

@@ -2,8 +2,9 @@
 //!
 //! The checkers run in a child process, which `cli::check` starts.
 
-use crate::campaign::{OnCrash, TraceLevel};
+use crate::campaign::OnCrash;
 use crate::check::trace::Traces;
+use crate::history_file::{self, HistoryError};
 use crate::plan::TrialPlan;
 use crate::registry::Registry;
 use crate::store::{self, TrialEnd, TrialRecord, file};
@@ -13,7 +14,7 @@ use elenchus_checkers::{Availability, Convergence, Crashes, Evidence, Faults, Pe
 use elenchus_core::checker::Checker;
 use elenchus_core::fault::{UNFIT, liars_max};
 use elenchus_core::fault_log;
-use elenchus_core::format::jsonl;
+use elenchus_core::format::Recording;
 use elenchus_core::history::{History, Malformed};
 use elenchus_core::process::NodeId;
 use elenchus_core::verdict::{Validity, Verdict};
@@ -95,21 +96,29 @@ pub struct RecordedTrial {
 impl RecordedTrial {
     /// Reads a folder.
     pub fn read(folder: &Path) -> Result<RecordedTrial, JudgeError> {
-        let plan = plan(folder)?;
+        RecordedTrial::of(folder, plan(folder)?, history_file::read_trial(&folder.join(file::HISTORY)))
+    }
+
+    /// The trial of a folder whose history was read.
+    pub(crate) fn of(
+        folder: &Path,
+        plan: TrialPlan,
+        read: Result<Recording, HistoryError>,
+    ) -> Result<RecordedTrial, JudgeError> {
         let path = folder.join(file::HISTORY);
-        let recording = jsonl::read(&read(&path)?)
-            .map_err(|e| JudgeError::Format { path: path.clone(), what: e.to_string() })?;
+        let recording = read.map_err(|error| match error {
+            HistoryError::Io(error) => JudgeError::Read { path: path.clone(), error },
+            HistoryError::Text(error) => JudgeError::Format { path: path.clone(), what: error.to_string() },
+        })?;
         Ok(RecordedTrial { plan, history: recording.history, folder: folder.into(), path })
     }
 
     /// The checkers of the workload's guarantee.
     pub fn checkers(&self, registry: &Registry) -> Result<Vec<Box<dyn Checker>>, JudgeError> {
-        let workload = registry.planned_workload(&self.plan, "");
-        let workload = workload.ok_or_else(|| JudgeError::Workload(self.plan.workload.clone()))?;
-        Ok(workload.checkers())
+        checkers(&self.plan, registry)
     }
 
-    /// The checkers that report what happened, and whether enough was examined.
+    /// The checkers that report what happened, and whether enough was examined. That of the traces is not among them.
     pub fn observers(&self) -> Vec<Box<dyn Checker>> {
         let plan = &self.plan;
         let nodes = plan.nodes.clone();
@@ -145,9 +154,6 @@ impl RecordedTrial {
         if plan.converges && convergence.finds_any(&self.history) {
             observers.push(Box::new(convergence));
         }
-        if let Some(traces) = self.traces() {
-            observers.push(Box::new(traces));
-        }
         observers
     }
 
@@ -167,11 +173,9 @@ impl RecordedTrial {
     }
 
     /// The checker of the nodes' traces, if the bundled cluster has written any.
-    fn traces(&self) -> Option<Traces> {
-        let folder = self.folder.join(file::TRACE);
-        let has_traces =
-            self.plan.system == "bundled" && self.plan.trace != TraceLevel::Off && folder.is_dir();
-        has_traces.then(|| Traces { folder, forgetful: self.plan.has_fault(FaultName::Damage) })
+    pub fn traces(&self) -> Option<Traces> {
+        Traces::of(&self.folder, &self.plan)
+            .filter(|traces| self.plan.script.is_none() && traces.folder.is_dir())
     }
 
     /// The size of the nodes' traces, in bytes.
@@ -183,6 +187,12 @@ impl RecordedTrial {
     pub fn malformed(&self, malformed: Malformed) -> JudgeError {
         JudgeError::Malformed { path: self.path.clone(), malformed }
     }
+}
+
+/// The checkers of a planned workload.
+pub(crate) fn checkers(plan: &TrialPlan, registry: &Registry) -> Result<Vec<Box<dyn Checker>>, JudgeError> {
+    let workload = registry.planned_workload(plan, "");
+    Ok(workload.ok_or_else(|| JudgeError::Workload(plan.workload.clone()))?.checkers())
 }
 
 /// The checker of whether the healed cluster answers.
@@ -258,10 +268,6 @@ pub fn unwiped(folder: &Path) -> Option<Verdict> {
 pub fn read_json<T: DeserializeOwned>(path: &Path) -> Result<T, JudgeError> {
     let text = text_file::read(path).map_err(|error| JudgeError::Read { path: path.into(), error })?;
     serde_json::from_str(&text).map_err(|e| JudgeError::Format { path: path.into(), what: e.to_string() })
-}
-
-fn read(path: &Path) -> Result<Vec<u8>, JudgeError> {
-    std::fs::read(path).map_err(|error| JudgeError::Read { path: path.into(), error })
 }
 
 #[cfg(test)]

@@ -90,6 +90,7 @@ fn verdicts(
     let folder: PathBuf = folder.canonicalize().map_err(at)?;
     store::write_json(&folder.join(file::PLAN), &plan.clone().with_drawn()).map_err(at)?;
     let keep_all = keep == Keep::All;
+    judge.begin(&folder, plan);
     let broken = carry_out_traced(registry, plan, &folder, keep_all).err();
     if let Some(why) = broken.as_ref().filter(|_| !folder.join(file::HISTORY).is_file()) {
         return Err(why.clone());

@@ -139,6 +139,18 @@ impl StoreArgs {
 
 /// Parses the arguments and runs a command.
 pub fn main(registry: &Registry, arguments: Vec<std::ffi::OsString>) -> Exit {
+    // Scripts check many small files, and describing all commands takes as long as such a check.
+    match arguments.get(1).and_then(|word| word.to_str()) {
+        Some("judge") if arguments.len() == 2 => return check::judge(&check::JudgeArgs::default(), registry),
+        Some("check") => {
+            let parsed = check::CheckArgs::augment_args(clap::Command::new("check"))
+                .try_get_matches_from(&arguments[1..]);
+            if let Ok(args) = parsed.and_then(|matches| check::CheckArgs::from_arg_matches(&matches)) {
+                return check::run(&args);
+            }
+        }
+        _ => {}
+    }
     let parsed = command(registry).try_get_matches_from(arguments);
     let cli = match parsed.and_then(|matches| Cli::from_arg_matches(&matches)) {
         Ok(cli) => cli,

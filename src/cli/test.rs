@@ -148,6 +148,8 @@ fn one(registry: &Registry, trial: &TrialPlan, folder: &Path, args: &TestArgs) -
     if !args.json {
         print_plan(trial, folder);
     }
+    let mut judge = check::Judge::default();
+    judge.begin(folder, trial);
     let trouble = carry_out(registry, trial, folder).err();
     if let Some(why) = &trouble {
         message!("elenchus: {why}");
@@ -158,10 +160,15 @@ fn one(registry: &Registry, trial: &TrialPlan, folder: &Path, args: &TestArgs) -
         }
         return (Exit::Broken, trouble);
     }
-    let verdicts = match check::trial(folder) {
+    let verdicts = match judge.trial(folder) {
         Ok(verdicts) => verdicts,
         Err(why) => return (broken(&why), Some(why)),
     };
+    // The report takes the memory of the judge, and the user need not wait for it.
+    if !args.json {
+        print_verdicts(&verdicts);
+    }
+    drop(judge);
     if let Err(e) = report::build(folder) {
         message!("elenchus: the report could not be written: {e}; the verdict is not affected");
     }
@@ -172,7 +179,7 @@ fn one(registry: &Registry, trial: &TrialPlan, folder: &Path, args: &TestArgs) -
     if args.json {
         print_json(trial, folder, &verdicts)
     } else {
-        print(trial, folder, &verdicts, &args.store)
+        print_closing(trial, folder, &verdicts, &args.store)
     }
     let exit = match (Exit::from(verdicts.validity), &trouble) {
         (Exit::Invalid, _) => Exit::Invalid,
@@ -205,7 +212,7 @@ fn print_plan(trial: &TrialPlan, folder: &Path) {
     output!("{}", folder.display());
 }
 
-fn print(trial: &TrialPlan, folder: &Path, verdicts: &Verdicts, store: &StoreArgs) {
+fn print_verdicts(verdicts: &Verdicts) {
     output!();
     for verdict in &verdicts.verdicts {
         output!("{:>8}  {:16} {}", word(verdict.validity), verdict.checker, in_line(&verdict.why));
@@ -214,6 +221,9 @@ fn print(trial: &TrialPlan, folder: &Path, verdicts: &Verdicts, store: &StoreArg
         output!("\n{}", in_line(&anomaly.sentence));
         check::print_operations(anomaly);
     }
+}
+
+fn print_closing(trial: &TrialPlan, folder: &Path, verdicts: &Verdicts, store: &StoreArgs) {
     output!("\n{}", folder.join(file::REPORT).join("index.html").display());
     if verdicts.validity != Validity::Valid {
         output!("run it again: {}{}", trial.again, store.as_flag());

@@ -98,7 +98,7 @@ impl Content {
     pub fn of(folder: &Folder) -> Content {
         let header = &folder.header;
         let history = &folder.history;
-        let end = history.events().map(|event| event.time.0).max().unwrap_or(0);
+        let end = history.latest_time().0;
         let timed = history.is_empty() || history.bears_times();
         let mut operations = Operations::of(history, header.concurrency);
         let (anomalies, anomalies_left_out) = collect_anomalies(&folder.verdicts);
@@ -287,7 +287,13 @@ fn statistics<'n>(
     let mut statistics = vec![("all", total), ("function", by_function)];
     if node_of(0).is_some() {
         let number = |name: &str| nodes.iter().position(|node| node == name);
-        statistics.push(("node", rows(all, nodes, |op| node_of(op.process).and_then(number))));
+        // With nodes, the lane of an operation is its slot.
+        let of_lanes: Vec<_> =
+            (0..operations.lanes.min(1 << 16)).map(|lane| node_of(lane).and_then(number)).collect();
+        let node = |lane: u32| {
+            of_lanes.get(lane as usize).copied().unwrap_or_else(|| node_of(lane).and_then(number))
+        };
+        statistics.push(("node", rows(all, nodes, |op| node(op.lane))));
     }
     if !timed {
         statistics.iter_mut().flat_map(|(_, rows)| rows).for_each(|row| row.latency = None);

@@ -86,8 +86,7 @@ impl Folder {
     /// Reads a folder.
     pub fn read(path: &Path) -> Result<Folder, ReportError> {
         let file = path.join("history.jsonl");
-        let bytes = std::fs::read(&file).map_err(|e| reason(&file, e))?;
-        let recording = jsonl::read(&bytes).map_err(|e| reason(&file, e))?;
+        let recording = crate::history_file::read_trial(&file).map_err(|e| reason(&file, e))?;
         let file = path.join("verdicts.json");
         let text = text_file::read(&file).map_err(|e| reason(&file, e))?;
         let verdicts: VerdictsFile = serde_json::from_str(&text).map_err(|e| reason(&file, e))?;

@@ -7,7 +7,7 @@
 
 use crate::report::escape::shorten;
 use elenchus_core::event::{Index, Kind};
-use elenchus_core::history::{EventRef, History};
+use elenchus_core::history::History;
 use elenchus_core::process::Process;
 use elenchus_core::value::Value;
 use std::collections::BTreeMap;
@@ -95,24 +95,27 @@ impl Operations {
     /// The operations of a history; `concurrency` is the number of slots, if it is known.
     pub fn of(history: &History, concurrency: Option<u32>) -> Operations {
         let mut operations = Operations::default();
-        let mut functions = Names::default();
+        let mut numbers = vec![None; history.names().len()];
         let keys = history.keys().iter().map(|key| value_text(key, KEY_CHARS_MAX)).collect();
-        for call in history.events().filter(|e| e.kind == Kind::Invoke && !e.process.is_nemesis()) {
-            let done = history.partner(call.index).map(|index| history.event(index));
+        for call in history.invocations() {
+            let (done, name) = (history.partner(call), usize::from(history.name_id(call)));
+            let f = *numbers[name].get_or_insert_with(|| {
+                operations.functions.push(history.names()[name].to_string());
+                (operations.functions.len() - 1) as u16
+            });
             operations.all.push(Op {
-                call: call.index,
-                done: done.map(|e| e.index),
-                called: call.time.0,
-                ended: done.map(|e| e.time.0),
-                process: call.process.0,
+                call,
+                done,
+                called: history.time(call).0,
+                ended: done.map(|done| history.time(done).0),
+                process: history.process(call).0,
                 lane: 0,
-                f: u16::try_from(functions.number(call.f)).unwrap_or(u16::MAX - 1),
-                key: history.key_id(call.index),
-                outcome: outcome_of(done),
+                f,
+                key: history.key_id(call),
+                outcome: outcome_of(done.map(|done| history.kind(done))),
                 role: Role::None,
             });
         }
-        operations.functions = functions.names;
         operations.keys = keys;
         operations.lanes = match concurrency {
             Some(slots) if slots > 0 => assign_slots(&mut operations.all, slots),
@@ -183,8 +186,8 @@ fn share_lanes(all: &mut [Op]) -> u32 {
     lanes.len() as u32
 }
 
-fn outcome_of(done: Option<EventRef<'_>>) -> Outcome {
-    match done.map(|e| e.kind) {
+fn outcome_of(done: Option<Kind>) -> Outcome {
+    match done {
         Some(Kind::Ok) => Outcome::Ok,
         Some(Kind::Fail) => Outcome::Fail,
         Some(Kind::Info) => Outcome::Info,
@@ -250,25 +253,6 @@ impl Write for Clip {
         }
         self.text.push_str(more);
         Ok(())
-    }
-}
-
-/// Numbers names in the order of their first use.
-#[derive(Default)]
-struct Names {
-    names: Vec<String>,
-    numbers: BTreeMap<String, u32>,
-}
-
-impl Names {
-    fn number(&mut self, name: &str) -> u32 {
-        if let Some(&number) = self.numbers.get(name) {
-            return number;
-        }
-        let number = self.names.len() as u32;
-        self.names.push(name.to_owned());
-        self.numbers.insert(name.to_owned(), number);
-        number
     }
 }
 

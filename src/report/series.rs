@@ -2,6 +2,7 @@
 
 use crate::report::operations::{Op, Outcome};
 use crate::report::scale::round_up;
+use elenchus_checkers::perf::quantiles;
 
 /// The values in equal steps of time.
 #[derive(Clone, Debug, PartialEq)]
@@ -52,28 +53,30 @@ impl Series {
             }
         }
         for (latency, mut took) in series.latency.iter_mut().zip(took) {
-            took.sort_unstable();
-            *latency = (!took.is_empty()).then(|| QUANTILES.map(|q| quantile(&took, q)));
+            *latency = quantiles(&mut took, QUANTILES);
         }
         series.count_open(operations, at);
         series
     }
 
     fn count_open(&mut self, operations: &[Op], at: impl Fn(u64) -> usize) {
-        let mut changes: Vec<(u64, i32)> = Vec::with_capacity(operations.len() * 2);
-        for op in operations {
-            changes.push((op.called, 1));
-            changes.extend(op.ended.map(|ended| (ended, -1)));
-        }
-        // At the same time, completions come before calls, so that no slot is counted twice.
-        changes.sort_unstable();
+        // Calls are in order already, unless a clock ran backwards.
+        let mut calls: Vec<u64> = operations.iter().map(|op| op.called).collect();
+        let mut ends: Vec<u64> = operations.iter().filter_map(|op| op.ended).collect();
+        calls.sort_unstable();
+        ends.sort_unstable();
+        let (mut called, mut ended) = (0, 0);
         let mut now = 0i32;
         let mut step = 0;
-        for (time, change) in changes {
-            for passed in step + 1..=at(time) {
-                self.open[passed] = now as u32;
+        while called < calls.len() || ended < ends.len() {
+            // At the same time, completions come before calls, so that no slot is counted twice.
+            let is_end = called == calls.len() || ended < ends.len() && ends[ended] <= calls[called];
+            let (time, change) = if is_end { (ends[ended], -1) } else { (calls[called], 1) };
+            *(if is_end { &mut ended } else { &mut called }) += 1;
+            while step < at(time) {
+                step += 1;
+                self.open[step] = now.max(0) as u32;
             }
-            step = step.max(at(time));
             now += change;
             self.open[step] = self.open[step].max(now.max(0) as u32);
         }
@@ -105,12 +108,6 @@ impl Series {
     }
 }
 
-/// The `q`-quantile of the sorted values (nearest rank); zero if there are no values.
-pub fn quantile(sorted: &[u64], q: f64) -> u64 {
-    let rank = (q * sorted.len() as f64).ceil() as usize;
-    sorted.get(rank.clamp(1, sorted.len().max(1)) - 1).copied().unwrap_or(0)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -124,9 +121,9 @@ mod tests {
     #[test]
     fn a_quantile_is_one_of_the_values() {
         let values: Vec<u64> = (1..=100).collect();
-        assert_eq!(QUANTILES.map(|q| quantile(&values, q)), [50, 95, 99, 100]);
-        assert_eq!(quantile(&[7], 0.5), 7);
-        assert_eq!(quantile(&[], 0.5), 0);
+        assert_eq!(quantiles(&mut values.clone(), QUANTILES), Some([50, 95, 99, 100]));
+        assert_eq!(quantiles(&mut [7], QUANTILES), Some([7; 4]));
+        assert_eq!(quantiles(&mut [], QUANTILES), None);
     }
 
     #[test]

@@ -1,7 +1,8 @@
 //! Statistics of the operations for each function and each node: outcomes and latencies.
 
 use crate::report::operations::{Op, Outcome};
-use crate::report::series::{QUANTILES, quantile};
+use crate::report::series::QUANTILES;
+use elenchus_checkers::perf::quantiles;
 
 /// The operations of one function, of one node, or all.
 #[derive(Clone, Debug, PartialEq)]
@@ -31,8 +32,7 @@ pub fn rows(operations: &[Op], names: &[String], group: impl Fn(&Op) -> Option<u
         }
     }
     for (row, mut took) in rows.iter_mut().zip(took) {
-        took.sort_unstable();
-        row.latency = (!took.is_empty()).then(|| QUANTILES.map(|q| quantile(&took, q)));
+        row.latency = quantiles(&mut took, QUANTILES);
     }
     rows
 }

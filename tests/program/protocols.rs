@@ -121,7 +121,11 @@ fn the_examples_of_the_protocols_show_what_they_say() {
         ("pbft/one-liar.toml", 0, ["1 node lied", "7 of 7 faults hit"]),
         ("pbft/two-liars.toml", 1, ["committed different requests", "2 nodes lied, and 4 nodes tolerate 1"]),
         ("quorum/write-back.toml", 0, ["are linearizable", "at least 1 replica in common"]),
-        ("quorum/no-write-back.toml", 1, ["INVALID  linearizability", "at least 1 replica in common"]),
+        (
+            "quorum/no-write-back.toml",
+            1,
+            ["had already read the newer value", "at least 1 replica in common"],
+        ),
         ("quorum/no-write-back.toml --consistency regular", 0, ["valid  regular", "a write beside it"]),
         ("quorum/small-quorums.toml", 1, ["INVALID  linearizability", "no replica in common"]),
         ("quorum/last-write-wins.toml", 1, ["INVALID  linearizability", "acknowledged and lost"]),

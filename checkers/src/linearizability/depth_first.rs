@@ -61,12 +61,13 @@ enum Progress {
 
 impl<'s, 'm, 'b, W: SlotSet> DepthFirst<'s, 'm, 'b, W> {
     pub(super) fn new(
+        mode: DoubtMode,
         schedule: &'s Schedule<'s>,
         (limit, bytes_max): (u64, usize),
         reached: &'s AtomicU64,
         usage: &'m mut BudgetUsage<'b>,
     ) -> Self {
-        let mut search = SearchState::new(DoubtMode::Exact, schedule, false, usage);
+        let mut search = SearchState::new(mode, schedule, false, usage);
         let configuration = search.initial();
         let mut depth = DepthFirst {
             search,

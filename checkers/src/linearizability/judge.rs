@@ -19,7 +19,7 @@ use elenchus_core::checker::{Decided, Known, Unwatched, Watch};
 use elenchus_core::event::Index;
 use elenchus_core::model::Model;
 use elenchus_core::operation::Operation;
-use elenchus_core::verdict::Validity;
+use elenchus_core::verdict::{Anomaly, Validity};
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Mutex;
@@ -86,41 +86,59 @@ pub(super) fn judge_watched<M: Insight>(
 ) -> Vec<Finding<M::Key>> {
     let mut jobs = partition(model, operations);
     sort_by_number(&mut jobs, |job| !(job.operations.len() as u64));
-    let memory = AtomicUsize::new(0);
-    // With fewer keys than threads, both search strategies run in parallel.
-    let strategy =
-        if 2 * jobs.len() <= budget.threads_max { Strategy::Parallel } else { Strategy::Sequential };
+    let limits = Limits::new(budget, jobs.len());
     let result = run_jobs(jobs.len(), budget.threads_max, &|job| {
         let Part { key, operations: part, .. } = &jobs[job];
-        let result = match watch.begins(job) {
-            None => {
-                let answer = |estimate: &TimeEstimate<'_>, usage: BudgetUsage<'_>, result: &mut KeyResult| {
-                    let tasks = Task::some(operations, part);
-                    answer(model, key, tasks, strategy, estimate, usage, result)
-                };
-                judge_key(part, (budget, &memory), &answer, &|at| operations[at].done)
-            }
-            Some(known) => KeyResult::of(known),
-        };
-        watch.decided(decided(model, operations, key, &result.answer, (job, jobs.len())));
+        let result = watch
+            .begins(job)
+            .map_or_else(|| judge_part(model, key, operations, part, &limits), KeyResult::of);
+        let anomaly = result.anomaly(model, key, operations);
+        watch.decided(Decided { part: job, parts: jobs.len(), validity: result.validity(), anomaly });
         result
     });
     let mut findings: Vec<Option<Finding<M::Key>>> = jobs.iter().map(|_| None).collect();
     for (Part { key, rank, operations }, result) in jobs.into_iter().zip(result) {
-        let KeyResult { answer, searched, stats, took } = result;
-        let SearchStats { configurations, frontier_max } = stats;
-        findings[rank] =
-            Some(Finding { key, operations, answer, searched, configurations, frontier_max, took });
+        findings[rank] = Some(result.finding(key, operations));
     }
     findings.into_iter().flatten().collect()
 }
 
+/// What the keys of a history share.
+pub(super) struct Limits<'b> {
+    pub budget: &'b Budget,
+    /// The bytes that all searches hold.
+    memory: AtomicUsize,
+    strategy: Strategy,
+}
+
+impl Limits<'_> {
+    pub fn new(budget: &Budget, keys: usize) -> Limits<'_> {
+        // With fewer keys than threads, both search strategies run in parallel.
+        let strategy = if 2 * keys <= budget.threads_max { Strategy::Parallel } else { Strategy::Sequential };
+        Limits { budget, memory: AtomicUsize::new(0), strategy }
+    }
+}
+
+/// Judges the operations at the indices `part`, which are those of a key.
+pub(super) fn judge_part<M: Insight>(
+    model: &M,
+    key: &M::Key,
+    operations: &[Operation<M::Op, M::Ret>],
+    part: &[usize],
+    limits: &Limits<'_>,
+) -> KeyResult {
+    let answer = |estimate: &TimeEstimate<'_>, usage: BudgetUsage<'_>, result: &mut KeyResult| {
+        answer(model, key, Task::some(operations, part), limits.strategy, estimate, usage, result)
+    };
+    judge_key(part, (limits.budget, &limits.memory), &answer, &|at| operations[at].done)
+}
+
 /// Runs the jobs on at most `threads_max` threads; the results are in the order of the jobs.
-fn run_jobs(
+pub(super) fn run_jobs<T: Send>(
     jobs: usize,
     threads_max: usize,
-    judge_key: &(dyn Fn(usize) -> KeyResult + Sync),
-) -> Vec<KeyResult> {
+    judge_key: &(dyn Fn(usize) -> T + Sync),
+) -> Vec<T> {
     let next = AtomicUsize::new(0);
     let found = Mutex::new(Vec::with_capacity(jobs));
     let work = || {
@@ -140,7 +158,7 @@ fn run_jobs(
         std::thread::scope(|scope| (0..threads).for_each(|_| drop(scope.spawn(work))));
     }
     let mut found = found.into_inner().expect("no thread panics while it holds the lock");
-    found.sort_unstable_by_key(|(job, _)| *job);
+    sort_by_number(&mut found, |(job, _)| *job as u64);
     found.into_iter().map(|(_, result)| result).collect()
 }
 
@@ -173,35 +191,42 @@ fn partition<M: Model>(model: &M, operations: &[Operation<M::Op, M::Ret>]) -> Ve
     parts
 }
 
-/// The decision on a key, before its evidence is computed.
-fn decided<M: Insight>(
-    model: &M,
-    operations: &[Operation<M::Op, M::Ret>],
-    key: &M::Key,
-    answer: &Answer,
-    (part, parts): (usize, usize),
-) -> Decided {
-    let (validity, anomaly) = match *answer {
-        Answer::Linearizable => (Validity::Valid, None),
-        Answer::Unknown { .. } => (Validity::Unknown, None),
-        Answer::Refuted { failed, .. } => {
-            (Validity::Invalid, Some(verdict::anomaly_without_evidence(model, key, &operations[failed])))
-        }
-    };
-    Decided { part, parts, validity, anomaly }
-}
-
 /// The result for one key, without the key.
-struct KeyResult {
-    answer: Answer,
+#[derive(Clone)]
+pub(super) struct KeyResult {
+    pub answer: Answer,
     searched: bool,
     stats: SearchStats,
     took: Duration,
 }
 
 impl KeyResult {
+    pub fn validity(&self) -> Validity {
+        match self.answer {
+            Answer::Linearizable => Validity::Valid,
+            Answer::Unknown { .. } => Validity::Unknown,
+            Answer::Refuted { .. } => Validity::Invalid,
+        }
+    }
+
+    /// The anomaly of a refuted key, before its evidence is computed.
+    pub fn anomaly<M: Insight>(
+        &self,
+        model: &M,
+        key: &M::Key,
+        operations: &[Operation<M::Op, M::Ret>],
+    ) -> Option<Anomaly> {
+        let Answer::Refuted { failed, .. } = self.answer else { return None };
+        Some(verdict::anomaly_without_evidence(model, key, &operations[failed]))
+    }
+
+    pub fn finding<K>(self, key: K, operations: Vec<usize>) -> Finding<K> {
+        let KeyResult { answer, searched, stats: SearchStats { configurations, frontier_max }, took } = self;
+        Finding { key, operations, answer, searched, configurations, frontier_max, took }
+    }
+
     /// A result that is already known.
-    fn of(known: Known) -> KeyResult {
+    pub fn of(known: Known) -> KeyResult {
         let answer = match known {
             Known::Valid => Answer::Linearizable,
             Known::Hopeless(why) => Answer::Unknown { reached: 0, why },
@@ -256,14 +281,15 @@ fn answer<M: Insight>(
     mut usage: BudgetUsage<'_>,
     result: &mut KeyResult,
 ) -> SearchResult {
-    match shortcut::ask(model, &tasks, estimate) {
+    let said = estimate.ask(model, &tasks).ok().flatten();
+    match said.clone().and_then(|said| shortcut::locate(model, &tasks, said, estimate)) {
         Some(Ok(())) => SearchResult::Linearizable,
         Some(Err(refuted)) => SearchResult::Refuted(refuted),
         None => {
             result.searched = true;
             // The shortcut may know only that the key fails; the search can find an earlier return at which
             // it does.
-            let failure = shortcut::failure(model, &tasks);
+            let failure = said.and_then(|said| shortcut::failure(&tasks, said));
             if failure.is_some() {
                 usage = usage.with_steps(STEPS_MAX);
             }

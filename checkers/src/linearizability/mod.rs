@@ -11,6 +11,7 @@
 //! | module | contents |
 //! |---|---|
 //! | `judge` | one answer for each key, keys in parallel |
+//! | `by_key`, `recorded_keys` | the same for a recorded history, which is decoded key by key and may still grow |
 //! | `task` | an operation as the algorithms use it |
 //! | `schedule` | the operations of one key prepared for the search: slots, classes of operations in doubt |
 //! | `observers` | until when a state can be observed, so that others can be merged or left out |
@@ -26,6 +27,7 @@
 //! | `usage` | time, memory and steps used, against the budget |
 
 mod breadth_first;
+mod by_key;
 mod counts;
 mod depth_first;
 mod erased_model;
@@ -34,6 +36,7 @@ mod hash_index;
 mod judge;
 mod linearizations;
 mod observers;
+mod recorded_keys;
 mod schedule;
 mod search;
 mod search_result;
@@ -58,9 +61,9 @@ pub use task::{NEVER, Position, Task};
 pub use usage::Spent;
 pub use witness::{Evidence, evidence};
 
-use crate::lint;
+use by_key::ByKey;
 use elenchus_core::budget::Budget;
-use elenchus_core::checker::{Checker, Unwatched, Watch};
+use elenchus_core::checker::{Checker, Incremental, Unwatched, Watch};
 use elenchus_core::event::Index;
 use elenchus_core::history::{History, Malformed};
 use elenchus_core::model::Model;
@@ -68,6 +71,7 @@ use elenchus_core::operation::Operation;
 use elenchus_core::process::Process;
 use elenchus_core::verdict::Verdict;
 use elenchus_core::workload::Vocabulary;
+use recorded_keys::ModelKeys;
 
 /// What a model knows about its histories beyond the sequential specification. Every method is optional.
 pub trait Insight: Model {
@@ -78,6 +82,20 @@ pub trait Insight: Model {
         Self: Sized,
     {
         None
+    }
+
+    /// Whether the `count` operations of one key are certainly linearizable, decided without keeping them. It is asked
+    /// first for long keys, to save memory. After `false` the key is judged as usual. `stream` calls a function with each
+    /// operation, until that returns `false`.
+    fn accepts_stream(
+        &self,
+        _count: usize,
+        _stream: impl FnOnce(&mut dyn FnMut(&Operation<Self::Op, Self::Ret>) -> bool),
+    ) -> bool
+    where
+        Self: Sized,
+    {
+        false
     }
 
     /// A linearization found without a search, as task numbers ([`Task::id`]) in its order: it contains every
@@ -229,6 +247,10 @@ where
         self.preparation = Some(preparation);
         self
     }
+
+    fn by_key(&self) -> Box<ByKey<'_>> {
+        Box::new(ByKey::new(Box::new(ModelKeys::new(self)), self.subject))
+    }
 }
 
 impl<M, V> Checker for Linearizability<M, V>
@@ -250,17 +272,11 @@ where
         budget: &Budget,
         watch: &dyn Watch,
     ) -> Result<Verdict, Malformed> {
-        let mut operations = history.operations(&self.vocabulary)?;
-        if let Some(reading) = self.reading {
-            operations.iter_mut().for_each(reading);
-        }
-        let unexamined = unexamined::answers(history, &self.vocabulary, &operations);
-        if let Some(prepare) = self.preparation {
-            prepare(&mut operations);
-        }
-        let findings = judge::judge_watched(&self.model, &operations, budget, watch);
-        let verdict = verdict::verdict(&self.model, &operations, findings, self.subject, budget);
-        Ok(unexamined.add_warning(history, lint::with_warning(history, verdict)))
+        self.by_key().finish(history, budget, watch)
+    }
+
+    fn incremental(&self) -> Option<Box<dyn Incremental + '_>> {
+        Some(self.by_key())
     }
 }
 

@@ -31,6 +31,8 @@ pub(super) struct Class {
     pub task: u32,
     /// Whether they are blind writes.
     pub is_blind: bool,
+    /// Whether they lead to one known state.
+    pub has_target: bool,
     /// Whether repeating them can produce an unlimited number of states.
     pub is_endless: bool,
     /// The last return that could observe one of them.
@@ -157,10 +159,9 @@ impl Grouping<'_, '_> {
         };
         if at == self.classes.len() {
             let is_blind = written.is_some();
-            let is_endless = !is_blind
-                && self.operations.target(task).is_none()
-                && !self.observers.is_growth(self.operations, task);
-            self.classes.push(Class { task, is_blind, is_endless, until, ids: Vec::new() });
+            let has_target = is_blind || self.operations.target(task).is_some();
+            let is_endless = !has_target && !self.observers.is_growth(self.operations, task);
+            self.classes.push(Class { task, is_blind, has_target, is_endless, until, ids: Vec::new() });
         }
         let class = &mut self.classes[at];
         class.until = class.until.max(until);

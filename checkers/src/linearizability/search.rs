@@ -16,6 +16,8 @@
 //! that, both strategies run in parallel if there is a spare thread; otherwise depth first for a while
 //! ([`DEPTH_PER_STEP`] configurations for each step), then breadth first. The first answer is used. Both are
 //! exact, and both report the same refutation: the first return that no linearization survives.
+//!
+//! With appends or additions in doubt, a greedy depth-first search of four times as many configurations comes before all.
 
 use super::breadth_first::BreadthFirst;
 use super::depth_first::DepthFirst;
@@ -107,6 +109,9 @@ impl<'s, W: SlotSet> Search<'s, W> {
                 _ => {}
             }
         }
+        if self.is_found_quickly(usage, stats) {
+            return SearchResult::Linearizable;
+        }
         let first = self.breadth(DoubtMode::Exact, (false, self.first_limit), usage, stats);
         match first {
             SearchResult::Unknown(Spent::Steps, _) if !usage.is_out_of_steps() => {}
@@ -122,6 +127,17 @@ impl<'s, W: SlotSet> Search<'s, W> {
             }
             answer => answer,
         }
+    }
+
+    /// A short greedy search, depth first, where operations in doubt lead to many states (appends, additions). The
+    /// breadth-first search would enumerate their orders, of which one is enough.
+    fn is_found_quickly(&self, usage: &mut BudgetUsage<'_>, stats: &mut SearchStats) -> bool {
+        if self.schedule.classes.iter().all(|class| class.has_target) {
+            return false;
+        }
+        let (limits, reached) = ((self.first_limit.saturating_mul(4), depth_bytes(usage)), AtomicU64::new(0));
+        DepthFirst::<W>::new(DoubtMode::Greedy, self.schedule, limits, &reached, usage).run(stats)
+            == SearchResult::Linearizable
     }
 
     /// Whether there is a linearization, where most operations are in doubt. Then one is mostly found at once
@@ -204,8 +220,8 @@ impl<'s, W: SlotSet> Search<'s, W> {
         usage: &mut BudgetUsage<'_>,
         stats: &mut SearchStats,
     ) -> SearchResult {
-        let bytes_max = (usage.memory_max() / 4).min(DEPTH_BYTES_MAX);
-        DepthFirst::<W>::new(self.schedule, (limit, bytes_max), reached, usage).run(stats)
+        DepthFirst::<W>::new(DoubtMode::Exact, self.schedule, (limit, depth_bytes(usage)), reached, usage)
+            .run(stats)
     }
 
     pub(super) fn breadth(
@@ -271,6 +287,10 @@ impl<'s, W: SlotSet> Search<'s, W> {
             },
         }
     }
+}
+
+fn depth_bytes(usage: &BudgetUsage<'_>) -> usize {
+    (usage.memory_max() / 4).min(DEPTH_BYTES_MAX)
 }
 
 /// Ends the other search if the model panics in one thread.

@@ -472,6 +472,7 @@ impl<'s, 'm, 'b, W: SlotSet> SearchState<'s, 'm, 'b, W> {
                 continue;
             }
             let mut to = Configuration { unobserved: true, pending_class: 0, ..from.clone() };
+            let mut is_single = true;
             if target != NONE {
                 to.state = self.states.representative(target, self.now);
                 to.overwritten = self.blind.clone().without(&from.linearized);
@@ -481,29 +482,47 @@ impl<'s, 'm, 'b, W: SlotSet> SearchState<'s, 'm, 'b, W> {
             } else {
                 to.pending_class = u16::try_from(class + 1).unwrap_or(0);
                 self.usage.count_step()?;
-                if !self.states.table.apply(from.state, task) {
-                    continue;
+                match self.after_doubtful(from.state, task) {
+                    Some(SEVERAL) => is_single = false,
+                    Some(state) if self.is_useful(from.state, state) => to.state = state,
+                    _ => continue,
                 }
             }
             if counted {
                 to.counts = self.counts.with_one_more(from.counts, class);
             }
             self.record(&mut to, Linearized::InDoubt(class));
-            match target {
-                NONE => {
-                    let own = from.state;
-                    while let Some(state) = self.states.intern() {
-                        // An operation in doubt that leads to an unobservable state is better left out.
-                        let is_unobservable = self.states.lifetime(state).observed_until < self.now;
-                        if !is_unobservable && self.states.representative(state, self.now) != own {
-                            self.push_successor(Configuration { state, ..to.clone() }, NEVER, into)?;
-                        }
-                    }
+            if is_single {
+                self.push_successor(to, NEVER, into)?;
+                continue;
+            }
+            self.states.table.apply(from.state, task);
+            while let Some(state) = self.states.intern() {
+                if self.is_useful(from.state, state) {
+                    self.push_successor(Configuration { state, ..to.clone() }, NEVER, into)?;
                 }
-                _ => self.push_successor(to, NEVER, into)?,
             }
         }
         Ok(())
+    }
+
+    /// The state after an operation in doubt, or [`SEVERAL`].
+    fn after_doubtful(&mut self, state: u32, task: u32) -> Option<u32> {
+        self.states.cached_transition(state, task).or_else(|| {
+            let after = match self.states.table.follow(state, task) {
+                NextStates::Impossible => return None,
+                NextStates::One => self.intern(),
+                NextStates::Several => SEVERAL,
+            };
+            self.states.cache_transition(state, task, after);
+            Some(after)
+        })
+    }
+
+    /// An operation in doubt that changes nothing, or leads to an unobservable state, is better left out.
+    fn is_useful(&mut self, before: u32, after: u32) -> bool {
+        self.states.lifetime(after).observed_until >= self.now
+            && self.states.representative(after, self.now) != before
     }
 
     /// Whether this operation may come next: after an operation in doubt that was not observed yet, only

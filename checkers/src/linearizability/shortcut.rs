@@ -41,7 +41,17 @@ pub(super) fn ask<M: Insight>(
     tasks: &[Task<'_, M>],
     estimate: &TimeEstimate<'_>,
 ) -> Option<Result<(), Refuted>> {
-    match estimate.ask(model, tasks).ok()?? {
+    locate(model, tasks, estimate.ask(model, tasks).ok()??, estimate)
+}
+
+/// As [`ask`], with the shortcut's answer for all the operations.
+pub(super) fn locate<M: Insight>(
+    model: &M,
+    tasks: &[Task<'_, M>],
+    answer: Shortcut,
+    estimate: &TimeEstimate<'_>,
+) -> Option<Result<(), Refuted>> {
+    match answer {
         Shortcut::Linearizable => Some(Ok(())),
         Shortcut::Refuted(ids) => first_failure(model, tasks, &ids, estimate).map(Err),
         Shortcut::RefutedAt(id) => failed_at(tasks, id).map(Err),
@@ -102,8 +112,8 @@ fn first_failure<M: Insight>(
 }
 
 /// A return by which these operations have failed, if the model refutes them; it need not be the first.
-pub(super) fn failure<M: Insight>(model: &M, tasks: &[Task<'_, M>]) -> Option<Refuted> {
-    let ids = match model.shortcut(tasks)? {
+pub(super) fn failure<M: Insight>(tasks: &[Task<'_, M>], answer: Shortcut) -> Option<Refuted> {
+    let ids = match answer {
         Shortcut::Linearizable => return None,
         Shortcut::Refuted(ids) => ids,
         Shortcut::RefutedAt(id) => return failed_at(tasks, id),

@@ -35,7 +35,7 @@ pub(super) struct States<'s, W> {
     /// The slots of the latest calls, and the number of all calls.
     latest_calls: [u32; LATEST_CALLS_MAX],
     calls: u64,
-    /// Recent transitions: state, required operation, next state.
+    /// Recent transitions: state, operation, next state.
     transition_cache: Box<[(u32, u32, u32)]>,
 }
 

@@ -16,34 +16,35 @@ use elenchus_core::workload::Vocabulary;
 const SHOWN_MAX: usize = 40;
 
 /// The answers that were not examined.
+#[derive(Clone, Copy, Default)]
 pub(super) struct Unexamined {
     count: usize,
     /// The first completion with such an answer.
     first: Option<Index>,
 }
 
-/// Counts the `ok` answers that the vocabulary decodes as if they only repeated the arguments.
-pub(super) fn answers<V: Vocabulary>(
-    history: &History,
-    vocabulary: &V,
-    operations: &[Operation<V::Op, V::Ret>],
-) -> Unexamined {
-    let mut found = Unexamined { count: 0, first: None };
-    for operation in operations {
-        let Outcome::Ok(ret) = &operation.outcome else { continue };
+impl Unexamined {
+    /// Counts an `ok` answer that the vocabulary decodes as if it only repeated the arguments.
+    pub(super) fn add<V: Vocabulary>(
+        &mut self,
+        history: &History,
+        vocabulary: &V,
+        operation: &Operation<V::Op, V::Ret>,
+    ) {
+        let Outcome::Ok(ret) = &operation.outcome else { return };
         let (argument, answer) = (history.value(operation.call), history.value(operation.done));
         if !is_plain_acknowledgement(argument, answer)
             && is_ignored(vocabulary, &operation.op, ret, argument, answer)
         {
-            found.count += 1;
-            let first = found.first.get_or_insert(operation.done);
-            *first = operation.done.min(*first);
+            self.merge(Unexamined { count: 1, first: Some(operation.done) });
         }
     }
-    found
-}
 
-impl Unexamined {
+    pub(super) fn merge(&mut self, other: Unexamined) {
+        self.count += other.count;
+        self.first = self.first.into_iter().chain(other.first).min();
+    }
+
     /// Adds the warning to the verdict if there were such answers.
     pub(super) fn add_warning(&self, history: &History, mut verdict: Verdict) -> Verdict {
         let Some(first) = self.first else { return verdict };

@@ -6,7 +6,7 @@ use super::{Case, Insight, Subject, Telling};
 use crate::anomaly_names::anomaly_name;
 use crate::exhibits;
 use crate::sort::sort_by_number;
-use crate::vacuity::Coverage;
+use crate::vacuity::{Coverage, observes};
 use elenchus_core::budget::Budget;
 use elenchus_core::event::Index;
 use elenchus_core::model::Model;
@@ -18,7 +18,7 @@ use std::time::Duration;
 pub(super) const NAME: &str = "linearizability";
 
 /// The number of refuted keys with evidence; the others are only counted.
-const ANOMALIES_MAX: usize = 8;
+pub(super) const ANOMALIES_MAX: usize = 8;
 /// The number of operations shown of a witness that could not be minimised.
 const EXHIBITS_MAX: usize = 24;
 /// The number of neighbouring operations shown with a witness.
@@ -37,7 +37,11 @@ pub(super) fn verdict<M: Insight>(
 ) -> Verdict {
     let mut keys = Vec::with_capacity(findings.len());
     let mut of_keys = Vec::with_capacity(findings.len());
+    let mut coverage = Coverage::default();
     for finding in findings {
+        let own = || finding.operations.iter().map(|at| &operations[*at]);
+        let observed_at = own().rfind(|operation| observes(model, operation)).map(|operation| operation.call);
+        own().for_each(|operation| coverage.add(model, operation, observed_at));
         let Finding { key, operations, answer, searched, configurations, frontier_max, took } = finding;
         of_keys.push(Finding {
             key: keys.len(),
@@ -50,14 +54,17 @@ pub(super) fn verdict<M: Insight>(
         });
         keys.push(key);
     }
-    overall_verdict(&ModelHistory { model, operations, keys }, operations.len(), &of_keys, subject, budget)
+    overall_verdict(
+        &ModelHistory { model, operations, keys: &keys },
+        (operations.len(), coverage),
+        &of_keys,
+        subject,
+        budget,
+    )
 }
 
 /// The judged history, independent of the model's types. Keys and operations are given by their indices.
-trait JudgedHistory {
-    /// Adds the operations of one key to the coverage.
-    fn add_coverage(&self, part: &[usize], coverage: &mut Coverage);
-
+pub(super) trait JudgedHistory {
     /// The position of an operation's call.
     fn call(&self, at: usize) -> Index;
 
@@ -71,21 +78,20 @@ trait JudgedHistory {
     fn describe_anomaly(&self, finding: &Finding<usize>, found: Evidence, budget: &Budget) -> Anomaly;
 }
 
-struct ModelHistory<'a, M: Model> {
-    model: &'a M,
-    operations: &'a [Operation<M::Op, M::Ret>],
-    keys: Vec<M::Key>,
+pub(super) struct ModelHistory<'a, M: Model> {
+    pub model: &'a M,
+    pub operations: &'a [Operation<M::Op, M::Ret>],
+    pub keys: &'a [M::Key],
 }
 
-fn overall_verdict(
+/// The verdict on so many operations. Of the findings, only the [`ANOMALIES_MAX`] that fail first need their operations.
+pub(super) fn overall_verdict(
     judged: &dyn JudgedHistory,
-    operations: usize,
+    (operations, coverage): (usize, Coverage),
     findings: &[Finding<usize>],
     subject: Subject,
     budget: &Budget,
 ) -> Verdict {
-    let mut coverage = Coverage::default();
-    findings.iter().for_each(|finding| judged.add_coverage(&finding.operations, &mut coverage));
     let mut refuted: Vec<(&Finding<usize>, usize, u32)> = Vec::new();
     let mut unknown: Vec<(&Finding<usize>, &str)> = Vec::new();
     for finding in findings {
@@ -210,22 +216,6 @@ pub(super) fn anomaly_without_evidence<M: Insight>(
 }
 
 impl<M: Insight> JudgedHistory for ModelHistory<'_, M> {
-    fn add_coverage(&self, part: &[usize], coverage: &mut Coverage) {
-        let (model, mut last) = (self.model, None);
-        for operation in part.iter().rev().map(|at| &self.operations[*at]) {
-            if operation.outcome.is_ok() && !model.overwrites(&operation.op) {
-                last = Some(operation.call);
-                break;
-            }
-        }
-        for operation in part.iter().map(|at| &self.operations[*at]) {
-            coverage.count(&operation.outcome);
-            if operation.outcome.is_ok() && !model.inert(&operation.op, &operation.outcome) {
-                coverage.mutation(last.is_some_and(|call| operation.done < call));
-            }
-        }
-    }
-
     fn call(&self, at: usize) -> Index {
         self.operations[at].call
     }

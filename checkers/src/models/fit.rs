@@ -23,6 +23,9 @@ pub struct Misfit {
 /// Finds a value that does not fit this model, which was guessed from the names of functions. With `whole`, a
 /// list that is written is a single value.
 pub fn misfit(entry: &Entry, history: &History, whole: bool) -> Option<Misfit> {
+    if !has_collections(history) {
+        return None;
+    }
     match entry.name {
         "register" | "cas-register" if whole && compound_argument(history).is_some() => None,
         "register" | "cas-register" => {
@@ -66,6 +69,9 @@ pub struct Transactions {
 
 /// Finds the transactions of a history, if there are any.
 pub fn transactions(history: &History) -> Option<Transactions> {
+    if !has_collections(history) {
+        return None;
+    }
     let mut steps =
         history.invocations().filter_map(|call| Some((call, steps(history.value(call))?))).peekable();
     let first = steps.peek()?.0;
@@ -106,6 +112,10 @@ fn compound_argument(history: &History) -> Option<Index> {
             _ => event.f != "cas" && is_compound(event.value),
         }
     })
+}
+
+fn has_collections(history: &History) -> bool {
+    history.values().iter().any(is_compound)
 }
 
 fn is_compound(value: &Value) -> bool {

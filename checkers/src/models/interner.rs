@@ -15,6 +15,8 @@ pub(super) struct Interner<'h> {
     /// The maximum length of `dense`. It is proportional to the number of values, to bound the memory.
     dense_max: usize,
     sparse: FastMap<&'h Value, u32>,
+    /// The same for [`Interner::id_of_copy`].
+    copies: FastMap<Value, u32>,
     count: u32,
 }
 
@@ -25,11 +27,27 @@ impl<'h> Interner<'h> {
     /// Creates an empty interner for about `capacity` values.
     pub(super) fn with_capacity(capacity: usize) -> Interner<'h> {
         let dense_max = capacity.saturating_mul(4).saturating_add(64);
-        Interner { dense: Vec::new(), dense_max, sparse: HashMap::default(), count: 0 }
+        Interner {
+            dense: Vec::new(),
+            dense_max,
+            sparse: HashMap::default(),
+            copies: HashMap::default(),
+            count: 0,
+        }
     }
 
     /// The id of a value; a new value gets the next one.
     pub(super) fn id(&mut self, value: &'h Value) -> u32 {
+        self.id_by(value, |interner| interner.sparse.entry(value).or_insert(NONE))
+    }
+
+    /// As [`Interner::id`], for values that do not live as long. An interner uses one of the two methods.
+    pub(super) fn id_of_copy(&mut self, value: &Value) -> u32 {
+        self.id_by(value, |interner| interner.copies.entry(value.clone()).or_insert(NONE))
+    }
+
+    fn id_by(&mut self, value: &Value, sparse: impl FnOnce(&mut Self) -> &mut u32) -> u32 {
+        let next = self.count;
         let known = match self.index(value) {
             Some(at) => {
                 if at >= self.dense.len() {
@@ -38,20 +56,21 @@ impl<'h> Interner<'h> {
                 }
                 &mut self.dense[at]
             }
-            None => self.sparse.entry(value).or_insert(NONE),
+            None => sparse(self),
         };
-        if *known == NONE {
-            *known = self.count;
-            self.count += 1;
+        if *known != NONE {
+            return *known;
         }
-        *known
+        *known = next;
+        self.count += 1;
+        next
     }
 
     /// The id of a value, if it has one.
     pub(super) fn get(&self, value: &Value) -> Option<u32> {
         let known = match self.index(value) {
             Some(at) => self.dense.get(at),
-            None => self.sparse.get(value),
+            None => self.sparse.get(value).or_else(|| self.copies.get(value)),
         };
         known.copied().filter(|id| *id != NONE)
     }

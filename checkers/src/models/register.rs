@@ -231,6 +231,12 @@ pub fn failed_cas_is_refused(operation: &mut Operation<RegisterOp, RegisterRet>)
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct RegisterVocabulary;
 
+/// A clone, without a call for an integer.
+#[inline(always)]
+fn copy(value: &Value) -> Value {
+    if let Value::Int(number) = value { Value::Int(*number) } else { value.clone() }
+}
+
 impl Vocabulary for RegisterVocabulary {
     type Op = RegisterOp;
     type Ret = RegisterRet;
@@ -251,11 +257,12 @@ impl Vocabulary for RegisterVocabulary {
         }
     }
 
+    #[inline(always)] // A long history is decoded twice, and a call would copy each operation.
     fn decode_op(&self, f: &str, key: Option<&Value>, value: &Value) -> Result<RegisterOp, String> {
         let key = key_of(key);
         match f {
             "read" => Ok(RegisterOp::Read { key }),
-            "write" => Ok(RegisterOp::Write { key, value: value.clone() }),
+            "write" => Ok(RegisterOp::Write { key, value: copy(value) }),
             "cas" => match value.as_items() {
                 Some([from, to]) => Ok(RegisterOp::Cas { key, from: from.clone(), to: to.clone() }),
                 _ => Err(format!("a cas takes [from to], not {value}")),
@@ -264,17 +271,19 @@ impl Vocabulary for RegisterVocabulary {
         }
     }
 
+    #[inline(always)]
     fn decode_ret(&self, op: &RegisterOp, value: &Value) -> Result<RegisterRet, String> {
         Ok(match op {
-            RegisterOp::Read { .. } => RegisterRet::Saw(value.clone()),
+            RegisterOp::Read { .. } => RegisterRet::Saw(copy(value)),
             RegisterOp::Write { .. } => RegisterRet::Done,
             RegisterOp::Cas { from, to, .. } => match value.as_items() {
                 Some([a, b]) if a == from && b == to => RegisterRet::Done,
-                _ => RegisterRet::Saw(value.clone()),
+                _ => RegisterRet::Saw(copy(value)),
             },
         })
     }
 
+    #[inline(always)]
     fn decode_ok(&self, op: &RegisterOp, value: &Value) -> Result<RegisterRet, String> {
         match (op, value) {
             (RegisterOp::Cas { .. }, Value::Bool(false)) => {

@@ -2,7 +2,8 @@
 //!
 //! If every value is pushed once, `elimination` decides without search; it uses `cover_counts` and
 //! `interval_tree`. `pop_deadlines` computes by when values without a known pop must have been popped, and
-//! `crossing` finds a small contradiction. The state is a list that shares its tail with the states from
+//! `crossing` finds a small contradiction. `repeated` is a search for the other histories.
+//! The state is a list that shares its tail with the states from
 //! which it was derived ([`Pile`]).
 
 mod cover_counts;
@@ -11,6 +12,7 @@ mod earlier_deadlines;
 mod elimination;
 mod interval_tree;
 mod pop_deadlines;
+mod repeated;
 mod state;
 #[cfg(test)]
 mod tests;
@@ -231,7 +233,7 @@ impl Insight for Stack {
         });
         match decide(&initial, operations.clone()) {
             Decision::Linearizable => Some(Shortcut::Linearizable),
-            Decision::Unknown => None,
+            Decision::Unknown => repeated::decide(&initial, operations),
             Decision::Refuted(conflict) => {
                 Some(Shortcut::Refuted(minimized(&initial, operations, conflict, |initial, operations| {
                     matches!(decide(initial, operations.iter().copied()), Decision::Refuted(_))

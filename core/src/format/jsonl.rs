@@ -4,9 +4,12 @@
 //! short vectors of them, since the event loop calls it between two operations. `docs/formats.md` is the
 //! specification.
 
+mod plain_event;
 mod read;
+mod stream;
 
 pub use read::read;
+pub use stream::{Block, Stream};
 
 pub(super) use read::read_into;
 

@@ -14,6 +14,7 @@ pub mod porcupine_json;
 mod text;
 
 pub use text::ReadError;
+pub(crate) use text::push_u64;
 
 use crate::event::Index;
 use crate::history::{History, HistoryBuilder};

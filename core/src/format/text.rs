@@ -110,18 +110,7 @@ pub(crate) fn unicode_escape(bytes: &[u8], at: usize) -> Result<(char, usize), B
 
 /// The position of the first newline from `from` on; the end if there is none.
 pub(crate) fn line_end(bytes: &[u8], from: usize) -> usize {
-    const ONES: u64 = u64::from_ne_bytes([0x01; 8]);
-    const HIGH: u64 = u64::from_ne_bytes([0x80; 8]);
-    let mut at = from;
-    while let Some(word) = bytes[at..].first_chunk::<8>() {
-        // A byte of `x` is zero exactly where the word has a newline; the sum borrows from zero bytes only.
-        let x = u64::from_ne_bytes(*word) ^ (ONES * u64::from(b'\n'));
-        if x.wrapping_sub(ONES) & !x & HIGH != 0 {
-            break;
-        }
-        at += 8;
-    }
-    at + bytes[at..].iter().position(|&byte| byte == b'\n').unwrap_or(bytes.len() - at)
+    memchr::memchr(b'\n', &bytes[from..]).map_or(bytes.len(), |at| from + at)
 }
 
 /// The result of reading a text: a message if the last line is cut off, or the error. `next` is the position

@@ -1,6 +1,6 @@
 //! Builds a history, one event at a time, and refuses the first event that cannot be part of one.
 
-use super::{History, Malformed, NONE, RARE, Rare};
+use super::{BLOCK, History, Malformed, NEMESIS, NONE, RARE, Rare};
 use crate::event::{Event, Index, Kind};
 use crate::process::Process;
 use crate::time::Time;
@@ -14,6 +14,8 @@ pub struct HistoryBuilder {
     open: Open,
     name_ids: HashMap<Arc<str>, u16>,
     key_ids: HashMap<Value, u32>,
+    recent_keys: RecentIntegers,
+    recent_values: RecentIntegers,
     extra_names: HashSet<Arc<str>>,
     /// Processes that the file names by a text, in the order of their first events.
     named_processes: HashMap<Box<str>, u32>,
@@ -49,10 +51,15 @@ impl HistoryBuilder {
                 distinct_keys: Vec::new(),
                 distinct_values: vec![Value::Nil],
                 rare: Vec::new(),
+                rare_before: Vec::new(),
+                of_nemesis: Vec::new(),
+                span: (Time::MAX, Time::ZERO),
             },
             open: Open::default(),
             name_ids: HashMap::new(),
             key_ids: HashMap::new(),
+            recent_keys: RecentIntegers::default(),
+            recent_values: RecentIntegers::default(),
             extra_names: HashSet::new(),
             named_processes: HashMap::new(),
             refused: None,
@@ -81,6 +88,11 @@ impl HistoryBuilder {
         self.push_draft(Draft { time, process, kind, f: &f, key, value, error, extra })
     }
 
+    /// The history so far.
+    pub fn history(&self) -> &History {
+        &self.history
+    }
+
     /// The finished history.
     pub fn seal(self) -> History {
         let mut history = self.history;
@@ -97,6 +109,7 @@ impl HistoryBuilder {
         history
     }
 
+    #[inline(always)]
     pub(crate) fn push_draft(&mut self, draft: Draft<'_>) -> Result<(), Malformed> {
         let index = self.history.len() as Index;
         let malformed = |what: String| Malformed { index, what };
@@ -117,6 +130,13 @@ impl HistoryBuilder {
             }
         }
         let mut mark = draft.kind as u8;
+        if draft.process.is_nemesis() {
+            mark |= NEMESIS;
+            self.history.of_nemesis.push(index);
+        }
+        if (index as usize).is_multiple_of(BLOCK) {
+            self.history.rare_before.push(self.history.rare.len() as u32);
+        }
         if draft.error.is_some() || !draft.extra.is_empty() {
             mark |= RARE;
             let rare = Rare { index, error: draft.error, extra: draft.extra.into() };
@@ -125,6 +145,7 @@ impl HistoryBuilder {
         let key = self.key(draft.key, partner);
         let value = self.value(draft.value, partner);
         let history = &mut self.history;
+        history.span = (history.span.0.min(draft.time), history.span.1.max(draft.time));
         history.times.push(draft.time);
         history.processes.push(draft.process);
         history.marks.push(mark);
@@ -157,6 +178,7 @@ impl HistoryBuilder {
     }
 
     /// The invocation that a client's event completes; an error if the event is not possible here.
+    #[inline(always)]
     fn partner(&self, draft: &Draft<'_>) -> Result<Option<Index>, String> {
         let process = draft.process;
         if process.is_nemesis() {
@@ -181,7 +203,7 @@ impl HistoryBuilder {
             (_, Some(call)) => call,
         };
         let invocation = self.history.event(call);
-        if invocation.f != draft.f {
+        if !is_same_name(invocation.f, draft.f) {
             return Err(format!(
                 "process {process} ends `{}`, expected the end of its `{}` of event {call}",
                 draft.f, invocation.f
@@ -196,9 +218,14 @@ impl HistoryBuilder {
         }
     }
 
+    #[inline(always)]
     fn function(&mut self, f: &str, partner: Option<Index>) -> Result<u16, String> {
         if let Some(call) = partner {
             return Ok(self.history.functions[call as usize]);
+        }
+        // Most histories have a few functions, which are compared sooner than hashed.
+        if let Some(id) = self.history.names.iter().take(8).position(|name| is_same_name(name, f)) {
+            return Ok(id as u16);
         }
         if let Some(&id) = self.name_ids.get(f) {
             return Ok(id);
@@ -211,6 +238,7 @@ impl HistoryBuilder {
         Ok(id)
     }
 
+    #[inline(always)]
     fn key(&mut self, key: Option<Value>, partner: Option<Index>) -> u32 {
         let Some(key) = key else { return NONE };
         if let Some(call) = partner {
@@ -219,16 +247,14 @@ impl HistoryBuilder {
                 return id;
             }
         }
-        if let Some(&id) = self.key_ids.get(&key) {
-            return id;
-        }
-        let id = self.history.distinct_keys.len() as u32;
-        self.history.distinct_keys.push(key.clone());
-        self.key_ids.insert(key, id);
-        id
+        let (ids, count) = (&mut self.key_ids, self.history.len());
+        self.recent_keys.position(key, count, &mut self.history.distinct_keys, |key, keys| {
+            *ids.entry(key).or_insert_with_key(|key| push(key.clone(), keys))
+        })
     }
 
     /// Most completions of writes repeat the invocation's value, most invocations of reads have none.
+    #[inline(always)]
     fn value(&mut self, value: Value, partner: Option<Index>) -> u32 {
         if value.is_nil() {
             return 0;
@@ -240,8 +266,47 @@ impl HistoryBuilder {
                 return id;
             }
         }
-        values.push(value);
-        (values.len() - 1) as u32
+        self.recent_values.position(value, self.history.marks.len(), values, push)
+    }
+}
+
+/// Names are short: a call of `memcmp` would take longer.
+fn is_same_name(a: &str, b: &str) -> bool {
+    a.len() == b.len() && a.bytes().zip(b.bytes()).all(|(a, b)| a == b)
+}
+
+fn push(value: Value, values: &mut Vec<Value>) -> u32 {
+    values.push(value);
+    (values.len() - 1) as u32
+}
+
+/// The positions of recent integers in a list, by their low bits. A read mostly returns a value that was just written.
+#[derive(Default)]
+struct RecentIntegers(Vec<u32>);
+
+impl RecentIntegers {
+    const SIZE: usize = 1 << 10;
+
+    /// The position of a value in `values`, after so many events: a recent one, or what `otherwise` returns.
+    #[inline(always)]
+    fn position(
+        &mut self,
+        value: Value,
+        events: usize,
+        values: &mut Vec<Value>,
+        otherwise: impl FnOnce(Value, &mut Vec<Value>) -> u32,
+    ) -> u32 {
+        let Some(number) = value.as_int().filter(|_| events >= Self::SIZE) else {
+            return otherwise(value, values);
+        };
+        if self.0.is_empty() {
+            self.0 = vec![NONE; Self::SIZE];
+        }
+        let position = &mut self.0[number as usize % Self::SIZE];
+        if values.get(*position as usize).and_then(Value::as_int) != Some(number) {
+            *position = otherwise(value, values);
+        }
+        *position
     }
 }
 
@@ -260,7 +325,7 @@ struct Open {
 }
 
 impl Open {
-    const SMALL: u32 = 1 << 16;
+    const SMALL: u32 = 1 << 22;
 
     fn get(&self, process: Process) -> Option<Index> {
         if process.0 < Open::SMALL {

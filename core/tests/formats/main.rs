@@ -6,3 +6,4 @@ mod porcupine;
 mod recorded;
 mod round_trip;
 mod saved;
+mod stream;

@@ -1,61 +1,60 @@
 //! A judging process, as its parent controls it.
 
 use super::job::{Job, Message};
+use super::limits;
 use crate::campaign::quantity::Bytes;
-use std::io::{self, BufRead, BufReader, Write};
+use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
+use std::io::{self, BufRead, BufReader, Read, Write};
+use std::os::fd::AsFd;
+use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
-use std::process::{Child, ChildStdin, Command, ExitStatus, Stdio};
-use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
-use std::sync::{Arc, Mutex};
-use std::thread::JoinHandle;
-use std::time::Instant;
+use std::process::{Child, ChildStderr, ChildStdout, Command, ExitStatus, Stdio};
+use std::sync::mpsc::RecvTimeoutError;
+use std::time::Duration;
 
-/// A judging process.
+/// A judging process. It needs no thread here: a thread would get the signals that a running trial waits for.
 pub struct Worker {
     child: Child,
-    /// The jobs for the process.
-    jobs: Option<ChildStdin>,
-    messages: Receiver<Message>,
+    messages: BufReader<ChildStdout>,
+    /// The beginning of its next message.
+    line: Vec<u8>,
+    stderr: ChildStderr,
     /// The end of its standard error.
-    stderr_end: Arc<Mutex<Vec<u8>>>,
-    /// The threads that read its output.
-    readers: Vec<JoinHandle<()>>,
+    stderr_end: Vec<u8>,
 }
 
 impl Worker {
     /// Starts a process that takes jobs, or one for only this job: a process that reads a history from
     /// standard input cannot read jobs from there.
-    pub fn start(job: Option<&Job>) -> io::Result<Worker> {
+    pub fn start(job: &Job) -> io::Result<Worker> {
         let mut command = Command::new(program()?);
         command.arg("judge").stdout(Stdio::piped()).stderr(Stdio::piped());
-        match job {
-            Some(job) => command.arg(serde_json::to_string(job)?).stdin(Stdio::inherit()),
-            None => command.stdin(Stdio::piped()),
+        match job.path == "-" {
+            true => command.arg(serde_json::to_string(job)?).stdin(Stdio::inherit()),
+            false => command.stdin(Stdio::piped()),
         };
+        if job.is_running {
+            // Ctrl-C ends the trial, which is then judged.
+            command.process_group(0);
+        }
         let mut child = command.spawn()?;
-        let (out, err) = (child.stdout.take().expect("piped"), child.stderr.take().expect("piped"));
-        let (send, messages) = channel();
-        let message_reader = std::thread::spawn(move || {
-            for line in BufReader::new(out).lines().map_while(Result::ok) {
-                let message = serde_json::from_str(&line)
-                    .unwrap_or_else(|e| Message::Broken(format!("unreadable message: {e}")));
-                if send.send(message).is_err() {
-                    break;
-                }
-            }
-        });
-        let stderr_end = Arc::new(Mutex::new(Vec::new()));
-        let kept = stderr_end.clone();
-        let stderr_reader = std::thread::spawn(move || keep_end(err, &kept));
-        let readers = vec![message_reader, stderr_reader];
-        Ok(Worker { jobs: child.stdin.take(), child, messages, stderr_end, readers })
+        let (out, stderr) = (child.stdout.take().expect("piped"), child.stderr.take().expect("piped"));
+        Ok(Worker { child, messages: BufReader::new(out), line: Vec::new(), stderr, stderr_end: Vec::new() })
     }
 
     /// Sends it a job.
-    pub fn assign(mut self, job: &Job) -> io::Result<Worker> {
-        let mut line = serde_json::to_vec(job)?;
+    pub fn assign(self, job: &Job) -> io::Result<Worker> {
+        self.send(serde_json::to_vec(job)?)
+    }
+
+    /// Announces that the trial of its job has ended.
+    pub fn end_trial(self) -> io::Result<Worker> {
+        self.send(Vec::new())
+    }
+
+    fn send(mut self, mut line: Vec<u8>) -> io::Result<Worker> {
         line.push(b'\n');
-        let jobs = self.jobs.as_mut().expect("the process was started to take jobs");
+        let jobs = self.child.stdin.as_mut().expect("the process was started to take jobs");
         // A process that has ended is noticed later, because it sends no message.
         match jobs.write_all(&line) {
             Err(e) if e.kind() != io::ErrorKind::BrokenPipe => Err(e),
@@ -63,37 +62,62 @@ impl Worker {
         }
     }
 
-    /// Its next message, if one comes before the deadline.
-    pub fn next(&self, deadline: Option<Instant>) -> Result<Message, RecvTimeoutError> {
-        match deadline {
-            None => self.messages.recv().map_err(|_| RecvTimeoutError::Disconnected),
-            Some(at) => self.messages.recv_timeout(at.saturating_duration_since(Instant::now())),
+    /// Its next message. It waits for `patience` at most, and may time out sooner.
+    pub fn next(&mut self, patience: Duration) -> Result<Message, RecvTimeoutError> {
+        if self.messages.buffer().is_empty() {
+            let mut pipes = [self.messages.get_ref().as_fd(), self.stderr.as_fd()]
+                .map(|fd| PollFd::new(fd, PollFlags::POLLIN));
+            // An interrupted call reports no pipe.
+            let _ = poll(&mut pipes, PollTimeout::try_from(patience).unwrap_or(PollTimeout::MAX));
+            let [has_message, has_error] = pipes.map(|pipe| pipe.any().unwrap_or(false));
+            if has_error {
+                self.read_stderr();
+            }
+            if !has_message {
+                return Err(RecvTimeoutError::Timeout);
+            }
         }
+        let read = self.messages.fill_buf().and_then(|mut arrived| arrived.read_until(b'\n', &mut self.line));
+        self.messages.consume(read.ok().filter(|count| *count > 0).ok_or(RecvTimeoutError::Disconnected)?);
+        if !self.line.ends_with(b"\n") {
+            return Err(RecvTimeoutError::Timeout);
+        }
+        let message = serde_json::from_slice(&std::mem::take(&mut self.line));
+        Ok(message.unwrap_or_else(|e| Message::Broken(format!("unreadable message: {e}"))))
     }
 
-    /// Kills the process.
-    pub fn kill(mut self) {
-        let _ = self.child.kill();
-        let _ = self.end();
+    /// Reads some of its standard error, and keeps the last bytes. `false` at the end.
+    fn read_stderr(&mut self) -> bool {
+        const KEPT_MAX: usize = 16 << 10;
+        let mut piece = [0; 4096];
+        let count = self.stderr.read(&mut piece).unwrap_or(0);
+        self.stderr_end.extend_from_slice(&piece[..count]);
+        self.stderr_end.drain(..self.stderr_end.len().saturating_sub(KEPT_MAX));
+        count > 0
     }
 
-    /// Waits for the process and for the threads that read its output, since a process that forks must have
-    /// no threads.
+    /// Whether a part of a message has arrived.
+    pub fn is_sending(&self) -> bool {
+        !self.line.is_empty()
+    }
+
+    /// The memory that it holds.
+    pub fn held(&self) -> usize {
+        limits::held_by(self.child.id())
+    }
+
+    /// Kills the process, and waits for it.
     fn end(&mut self) -> io::Result<ExitStatus> {
-        // The process ends at the end of its input.
-        drop(self.jobs.take());
-        let status = self.child.wait();
-        self.readers.drain(..).for_each(|reader| drop(reader.join()));
-        status
+        let _ = self.child.kill();
+        self.child.wait()
     }
 
     /// Why the process ended before its job was done.
     pub fn failure(mut self, job: &Job) -> String {
         // Its standard output is closed. If it still runs, it must not go on.
-        let _ = self.child.kill();
         let status = self.end();
-        let stderr = self.stderr_end.lock().expect("no thread panics while it holds the lock");
-        let stderr = String::from_utf8_lossy(&stderr);
+        while self.read_stderr() {}
+        let stderr = String::from_utf8_lossy(&self.stderr_end);
         let limit = Bytes(job.memory);
         // The allocator of Rust writes this line, whatever the message around it.
         if let Some(line) = stderr.lines().find(|line| line.starts_with("memory allocation of")) {
@@ -131,16 +155,4 @@ fn describe_status(status: &ExitStatus) -> String {
 pub fn program() -> io::Result<PathBuf> {
     let own = PathBuf::from("/proc/self/exe");
     if own.exists() { Ok(own) } else { std::env::current_exe() }
-}
-
-/// Reads a stream to its end, and keeps the last bytes.
-fn keep_end(mut from: impl io::Read, kept: &Mutex<Vec<u8>>) {
-    const KEPT_MAX: usize = 16 << 10;
-    let mut piece = [0; 4096];
-    while let Ok(count @ 1..) = from.by_ref().read(&mut piece) {
-        let mut kept = kept.lock().expect("no thread panics while it holds the lock");
-        kept.extend_from_slice(&piece[..count]);
-        let too_many = kept.len().saturating_sub(KEPT_MAX);
-        kept.drain(..too_many);
-    }
 }

@@ -1,9 +1,11 @@
 //! Reads a history: decompresses and parses the file, and selects the requested keys.
 
-use super::job::Job;
+use super::job::{self, Job};
+use super::partial_results::ReportedFile;
+use crate::history_file::{self, HistoryError};
 use crate::store::file;
 use elenchus_core::event::{Event, Kind};
-use elenchus_core::format::{self, Format, ReadError, Recording, edn, encoding};
+use elenchus_core::format::{self, Format, Recording, edn};
 use elenchus_core::history::{History, Malformed};
 use elenchus_core::time::Time;
 use elenchus_core::value::Value;
@@ -11,7 +13,7 @@ use flate2::read::MultiGzDecoder;
 use ruzstd::decoding::errors::{FrameDecoderError, ReadFrameHeaderError};
 use ruzstd::decoding::{BlockDecodingStrategy, FrameDecoder};
 use std::collections::BTreeSet;
-use std::io::{self, Read};
+use std::io::{self, Cursor, Read};
 use std::path::Path;
 
 /// A history as it will be judged.
@@ -29,15 +31,14 @@ pub struct Input {
 /// Reads the file of a job. An error names the file, the position in it, and what was expected.
 pub fn read(job: &Job) -> Result<Input, String> {
     let path = Path::new(&job.path);
-    let wrong = |e: ReadError| format!("{}: {e}", path.display());
-    // Decoding happens in place, so that the readers need not copy the text.
-    let text = encoding::decode(unpacked(path)?).map_err(wrong)?;
-    let format = match &job.format {
-        Some(name) => Format::named(name).ok_or_else(|| format!("there is no format `{name}`"))?,
-        None => format::detect(&text),
-    };
-    let recording = format::read(&text, Some(format)).map_err(wrong)?;
-    drop(text);
+    let named = |name: &String| Format::named(name).ok_or_else(|| format!("there is no format `{name}`"));
+    let format = job.format.as_ref().map(named).transpose()?;
+    let (mut source, context) = unpacked(path)?;
+    let (format, recording) = history_file::read(&mut source, format).map_err(|error| match error {
+        HistoryError::Io(e) => format!("{context}: {e}"),
+        HistoryError::Text(e) => format!("{}: {e}", path.display()),
+    })?;
+    drop(source);
     let notes = recording.torn.iter().chain(&recording.complaints).cloned().collect();
     let mut input = Input { format, recording, notes, whole: true };
     input.split_tuples(job.tuples)?;
@@ -52,39 +53,40 @@ pub fn read(job: &Job) -> Result<Input, String> {
 pub fn place(job: &Job, format: Format, malformed: &Malformed) -> Option<String> {
     let path = Path::new(&job.path);
     // Standard input cannot be read again.
-    let bytes = unpacked(path).ok().filter(|_| path != Path::new("-"))?;
+    let mut bytes = Vec::new();
+    unpacked(Some(path).filter(|path| *path != Path::new("-"))?).ok()?.0.read_to_end(&mut bytes).ok()?;
     let (line, column) = format::locate(&bytes, format, malformed.index)?;
     Some(format!("line {line}, column {column}"))
 }
 
-/// The content of a file, decompressed if it is compressed.
-fn unpacked(path: &Path) -> Result<Vec<u8>, String> {
-    let bytes = read_bytes(path).map_err(|e| format!("cannot read {}: {e}", path.display()))?;
-    let unpacked = match bytes {
-        _ if bytes.starts_with(&[0x1f, 0x8b]) => gunzip(&bytes).map_err(|e| format!("gzip: {e}")),
-        _ if bytes.starts_with(&[0x28, 0xb5, 0x2f, 0xfd]) => unzstd(&bytes).map_err(|e| format!("zstd: {e}")),
-        _ => return Ok(bytes),
-    };
-    unpacked.map_err(|e| format!("{}: {e}", path.display()))
+/// The content of a file, decompressed if it is compressed, and the words before an error in reading it.
+fn unpacked(path: &Path) -> Result<(Box<dyn Read + Send>, String), String> {
+    let context = format!("cannot read {}", path.display());
+    let unreadable = |e| format!("{context}: {e}");
+    let (mut source, mut bytes) = (open(path).map_err(unreadable)?, Vec::new());
+    source.by_ref().take(4).read_to_end(&mut bytes).map_err(unreadable)?;
+    if bytes == [0x28, 0xb5, 0x2f, 0xfd] {
+        source.read_to_end(&mut bytes).map_err(unreadable)?;
+        let content = unzstd(&bytes).map_err(|e| format!("{}: zstd: {e}", path.display()))?;
+        return Ok((Box::new(Cursor::new(content)), context));
+    }
+    let is_gzip = bytes.starts_with(&[0x1f, 0x8b]);
+    let source = Cursor::new(bytes).chain(source);
+    Ok(match is_gzip {
+        true => (Box::new(MultiGzDecoder::new(source)), format!("{}: gzip", path.display())),
+        false => (Box::new(source), context),
+    })
 }
 
-fn read_bytes(path: &Path) -> io::Result<Vec<u8>> {
+fn open(path: &Path) -> io::Result<Box<dyn Read + Send>> {
     if path == Path::new("-") {
-        let mut bytes = Vec::new();
-        io::stdin().lock().read_to_end(&mut bytes)?;
-        return Ok(bytes);
+        return Ok(Box::new(io::stdin()));
     }
     if path.is_dir() {
         let what = format!("it is a folder without {} or a history of Jepsen (history.edn)", file::HISTORY);
         return Err(io::Error::other(what));
     }
-    std::fs::read(path)
-}
-
-fn gunzip(bytes: &[u8]) -> io::Result<Vec<u8>> {
-    let mut content = Vec::new();
-    MultiGzDecoder::new(bytes).read_to_end(&mut content)?;
-    Ok(content)
+    Ok(Box::new(ReportedFile::open(path)?))
 }
 
 /// Decompresses all frames of a zstd file.
@@ -117,10 +119,19 @@ fn unzstd(mut bytes: &[u8]) -> Result<Vec<u8>, String> {
 }
 
 impl Input {
+    /// What the user is told about the file.
+    pub fn summary(&self) -> job::Read {
+        job::Read {
+            format: self.format.name().into(),
+            notes: self.notes.clone(),
+            events: self.recording.history.len(),
+            bytes: 0,
+        }
+    }
+
     /// The names of the functions in the clients' operations.
     pub fn functions(&self) -> BTreeSet<&str> {
-        let history = &self.recording.history;
-        history.invocations().map(|call| &*history.names()[usize::from(history.name_id(call))]).collect()
+        self.recording.history.invoked_names().into_iter().collect()
     }
 
     /// A note if reads of nil count as answers without a value, although something had been written before them.

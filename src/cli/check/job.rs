@@ -34,12 +34,16 @@ pub struct Job {
     pub timeout: Duration,
     /// How many bytes the check may use.
     pub memory: usize,
+    /// Whether that includes the history.
+    pub memory_covers_history: bool,
     /// Whether the evidence is needed, and not only the verdict.
     pub evidence: bool,
     /// The folder of the report, if one is wanted.
     pub report: Option<OsString>,
     /// Whether the path is the folder of a trial, whose plan has the model and the limits.
     pub trial: bool,
+    /// Whether the trial still runs. Its end is announced by an empty line.
+    pub is_running: bool,
     /// The results of earlier processes, if they crashed with this job.
     pub earlier: Option<Earlier>,
 }
@@ -78,6 +82,8 @@ impl Job {
 /// The messages of the judging process, in the order in which they are sent.
 #[derive(Debug, Serialize, Deserialize)]
 pub enum Message {
+    /// So many bytes of the file were read.
+    Reading(u64),
     /// The file was read; the time limit begins.
     Read(Read),
     /// The verdicts of the checkers that are quick.
@@ -105,6 +111,10 @@ pub struct Read {
     pub format: String,
     /// Notes for the user, a sentence each.
     pub notes: Vec<String>,
+    /// The number of events.
+    pub events: usize,
+    /// The memory that the process holds with them.
+    pub bytes: usize,
 }
 
 /// Parts (keys) that were decided.

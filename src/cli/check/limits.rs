@@ -33,16 +33,19 @@ pub fn prepare() {
 }
 
 /// The size of this process's address space, in bytes.
-#[cfg(target_os = "linux")]
 fn address_space() -> Option<u64> {
-    let pages: u64 = std::fs::read_to_string("/proc/self/statm").ok()?.split(' ').next()?.parse().ok()?;
-    let page = nix::unistd::sysconf(nix::unistd::SysconfVar::PAGE_SIZE).ok()??;
-    Some(pages * u64::try_from(page).ok()?)
+    status_bytes("self", "VmSize:")
 }
 
-#[cfg(not(target_os = "linux"))]
-fn address_space() -> Option<u64> {
-    None
+/// The memory that a process has filled, without the program's code; 0 if that is unknown.
+pub fn held_by(process: u32) -> usize {
+    status_bytes(&process.to_string(), "RssAnon:").unwrap_or(0) as usize
+}
+
+/// A size in the status of a process, where Linux has one.
+fn status_bytes(process: &str, name: &str) -> Option<u64> {
+    let status = std::fs::read_to_string(format!("/proc/{process}/status")).ok()?;
+    Some(status.split_once(name)?.1.split_whitespace().next()?.parse::<u64>().ok()? << 10)
 }
 
 #[cfg(not(unix))]

@@ -178,6 +178,8 @@ mod tests {
 
     fn defaults() -> Job {
         Job {
+            is_running: false,
+            memory_covers_history: false,
             path: "-".into(),
             format: None,
             model: None,

@@ -4,10 +4,12 @@
 //! |---|---|
 //! | `manifest` | reads lists of histories with expected verdicts |
 //! | `watchdog` | lets a child process judge each history, and ends it at the deadline |
+//! | `small_file` | judges a single small file without a child process |
 //! | `child` | starts and controls the child process |
 //! | `partial_results` | reports, in the child process, what was decided so far |
 //! | `job` | defines the messages between the two processes |
-//! | `worker` | judges, in the child process |
+//! | `worker`, `trial_job` | judge a file or a trial, in the child process |
+//! | `progress`, `memory` | say how far a check is, and what memory it would take |
 //! | `limits` | sets the resource limits of the child process |
 //! | `input` | reads a history from a file |
 //! | `model` | chooses the model |
@@ -21,11 +23,15 @@ mod jepsen_store;
 mod job;
 mod limits;
 mod manifest;
+mod memory;
 mod model;
 mod page;
 mod partial_results;
+mod progress;
 mod show;
+mod small_file;
 mod stuck_models;
+mod trial_job;
 mod watchdog;
 mod worker;
 
@@ -89,9 +95,9 @@ pub struct CheckArgs {
     /// The time limit for each file, after it was read
     #[arg(long, default_value = "60s")]
     timeout: Span,
-    /// The memory limit of the check
-    #[arg(long, default_value = "2GiB")]
-    memory: Bytes,
+    /// The memory limit of the check, the history included [default: 2GiB besides the history]
+    #[arg(long)]
+    memory: Option<Bytes>,
     /// Print a JSON object for each file
     #[arg(long)]
     json: bool,
@@ -104,7 +110,7 @@ pub struct CheckArgs {
 }
 
 /// Arguments of the hidden command `judge`.
-#[derive(Debug, Args)]
+#[derive(Debug, Default, Args)]
 pub struct JudgeArgs {
     /// The only job, as JSON; without it, jobs are read from standard input
     job: Option<String>,
@@ -160,6 +166,12 @@ pub fn run(args: &CheckArgs) -> Exit {
 
 /// Judges all rows, and calls `report` for each in their order, as early as possible.
 fn judge_all(rows: &[Row], mut report: impl FnMut(&Row, &Outcome)) {
+    if let [row] = rows {
+        return report(
+            row,
+            &small_file::judge(&row.job).unwrap_or_else(|| judge_one(&mut Watchdog::default(), &row.job)),
+        );
+    }
     let (next, (send, receive)) = (AtomicUsize::new(0), channel());
     std::thread::scope(|scope| {
         for _ in 0..at_once(rows) {
@@ -193,7 +205,11 @@ fn at_once(rows: &[Row]) -> usize {
     let is_small =
         |row: &Row| std::fs::metadata(&row.job.path).is_ok_and(|data| data.is_file() && data.len() <= SMALL);
     let cores = std::thread::available_parallelism().map_or(1, |n| n.get());
-    if rows.iter().all(is_small) { cores.min(rows.len()) } else { 1 }
+    if rows.iter().all(|row| is_small(row) && !row.job.memory_covers_history) {
+        cores.min(rows.len())
+    } else {
+        1
+    }
 }
 
 fn judge_one(watchdog: &mut Watchdog, job: &Job) -> Outcome {
@@ -220,6 +236,9 @@ pub fn judge(args: &JudgeArgs, registry: &Registry) -> Exit {
 /// Of so many files the reasons are found too, which takes a few times as long as the verdicts.
 const EXPLAINED_MAX: usize = 20;
 
+/// The memory of the search, if the user sets no limit.
+const MEMORY: usize = 2 << 30;
+
 /// The smallest memory limit. A smaller number probably lacks its unit.
 const MEMORY_MIN: usize = 1 << 20;
 
@@ -235,14 +254,16 @@ fn rows(args: &CheckArgs) -> Result<Vec<Row>, String> {
         keys: args.keys.clone(),
         tuples: args.tuples.map(|tuples| tuples == YesNo::Yes),
         timeout: args.timeout.0,
-        memory: args.memory.0,
+        memory: args.memory.as_ref().map_or(MEMORY, |bytes| bytes.0),
+        memory_covers_history: args.memory.is_some(),
+        is_running: false,
         evidence: args.evidence || args.json || args.report.is_some(),
         report: None,
         trial: false,
         earlier: None,
     };
-    if args.memory.0 < MEMORY_MIN {
-        return Err(format!("--memory: {} bytes are not enough; use at least 1MiB", args.memory.0));
+    if usual.memory < MEMORY_MIN {
+        return Err(format!("--memory: {} bytes are not enough; use at least 1MiB", usual.memory));
     }
     validate(&usual)?;
     let of_path = |path: &PathBuf| Row {
@@ -326,6 +347,14 @@ fn judge_trial(watchdog: &mut Watchdog, folder: &Path) -> Outcome {
 pub struct Judge(Watchdog);
 
 impl Judge {
+    /// Begins to judge a live trial that is about to run in this folder.
+    pub fn begin(&mut self, folder: &Path, plan: &TrialPlan) {
+        // A simulation keeps a processor busy, and may write its history twice.
+        if !plan.is_simulated() {
+            self.0.begin(&job_of(folder, plan));
+        }
+    }
+
     /// Judges a trial's folder, and writes the verdicts into it.
     pub fn trial(&mut self, folder: &Path) -> Result<Verdicts, String> {
         match judge_trial(&mut self.0, folder).answer {
@@ -348,6 +377,8 @@ fn job_of(folder: &Path, plan: &TrialPlan) -> Job {
         tuples: None,
         timeout: plan.check_timeout.0,
         memory: plan.check_memory.0,
+        memory_covers_history: false,
+        is_running: false,
         evidence: true,
         report: None,
         trial: true,

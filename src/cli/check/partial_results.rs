@@ -9,6 +9,9 @@ use super::worker::send;
 use elenchus_core::checker::{Decided, Known, Watch};
 use elenchus_core::verdict::Validity;
 use std::collections::HashMap;
+use std::fs::File;
+use std::io::{self, Read};
+use std::path::Path;
 use std::sync::{Condvar, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
@@ -21,6 +24,32 @@ pub fn watched<T>(job: &Job, check: impl FnOnce(&dyn Watch) -> T) -> T {
         let _end = EndOnDrop(&reporter);
         check(&reporter)
     })
+}
+
+/// A file that reports how much of it was read.
+pub struct ReportedFile {
+    file: File,
+    read: u64,
+}
+
+impl ReportedFile {
+    /// The bytes between two reports.
+    const STEP: u64 = 1 << 22;
+
+    pub fn open(path: &Path) -> io::Result<ReportedFile> {
+        Ok(ReportedFile { file: File::open(path)?, read: 0 })
+    }
+}
+
+impl Read for ReportedFile {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let count = self.file.read(buffer)?;
+        self.read += count as u64;
+        if self.read % Self::STEP < count as u64 {
+            send(&Message::Reading(self.read))?;
+        }
+        Ok(count)
+    }
 }
 
 #[derive(Default)]
@@ -85,10 +114,10 @@ impl Watch for Reporter {
             state.anomalies += 1;
             state.news.anomalies.extend(part.anomaly.map(|anomaly| (part.part, anomaly)));
         }
-        state.stale = true;
+        let was_stale = std::mem::replace(&mut state.stale, true);
         if urgent || self.known.is_some() || state.said.is_none_or(|said| said.elapsed() >= INTERVAL) {
             state.say();
-        } else {
+        } else if !was_stale {
             self.news.notify_one();
         }
     }

@@ -11,10 +11,13 @@
 
 use super::child::Worker;
 use super::job::{Decisions, Earlier, Job, Judged, LintMessage, Message, Read};
+use super::memory;
+use super::progress::{ProgressLine, Stage};
 use crate::campaign::quantity::Span;
 use crate::store::file;
 use elenchus_core::verdict::{Anomaly, Validity, Verdict};
 use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::OsString;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::RecvTimeoutError;
@@ -54,19 +57,38 @@ impl Default for Answer {
 
 /// The time after the deadline in which a check can end by itself.
 const GRACE: Duration = Duration::from_millis(500);
+/// The time between two looks at the memory of the child process.
+const LOOK_EVERY: Duration = Duration::from_millis(10);
 
 /// Assigns jobs to a child process.
 #[derive(Default)]
 pub struct Watchdog {
     worker: Option<Worker>,
+    /// The process that follows a running trial, and the folder of the trial.
+    follower: Option<(Worker, OsString)>,
 }
 
 impl Watchdog {
+    /// Begins to judge a trial that is about to run; [`Watchdog::judge`] does the rest. If no process can be started now,
+    /// that method does it all.
+    pub fn begin(&mut self, job: &Job) {
+        let job = Job { is_running: true, ..job.clone() };
+        self.follower = self.assign(&job).ok().map(|worker| (worker, job.path));
+    }
+
     /// Judges one history, in little more time than the job allows.
     pub fn judge(&mut self, job: &Job) -> Outcome {
         let (files, mut job_state, mut round) = (Files::of(job), JobState::default(), job.clone());
         loop {
-            let worker = match self.assign(&round) {
+            let worker = match self.follower.take().filter(|(_, folder)| *folder == job.path) {
+                Some((follower, _)) => {
+                    // It may be in a step that does not end.
+                    job_state.start_clock(job);
+                    follower.end_trial()
+                }
+                None => self.assign(&round),
+            };
+            let worker = match worker {
                 Ok(worker) => worker,
                 Err(e) => return broken(&e),
             };
@@ -74,7 +96,11 @@ impl Watchdog {
                 Ok(worker) => {
                     // This process has read standard input to its end, and cannot receive another job from
                     // there.
-                    self.worker = Some(worker).filter(|_| job.path != "-");
+                    let can_go_on = job.path != "-";
+                    // Memory that its allocator has kept would count for the next file.
+                    let is_small =
+                        |worker: &Worker| !job.memory_covers_history || worker.held() <= memory::PROGRAM;
+                    self.worker = Some(worker).filter(|worker| can_go_on && is_small(worker));
                     return job_state.outcome;
                 }
                 Err(crash) => crash,
@@ -89,9 +115,9 @@ impl Watchdog {
     /// A child process that has the job.
     fn assign(&mut self, job: &Job) -> io::Result<Worker> {
         if job.path == "-" {
-            return Worker::start(Some(job));
+            return Worker::start(job);
         }
-        self.worker.take().map_or_else(|| Worker::start(None), Ok)?.assign(job)
+        self.worker.take().map_or_else(|| Worker::start(job), Ok)?.assign(job)
     }
 }
 
@@ -131,6 +157,9 @@ struct JobState {
     /// Whether there is a verdict, so that only the report is missing.
     judged: bool,
     progress: Progress,
+    /// The bytes of the file that were read.
+    bytes_read: u64,
+    line: ProgressLine,
     /// The verdicts of the checkers that are quick.
     quick: Vec<Verdict>,
     /// The part that is being examined; only known after an earlier crash.
@@ -154,33 +183,61 @@ struct Progress {
 
 impl JobState {
     /// Handles messages until the job is done or the child process has ended.
-    fn follow(&mut self, worker: Worker, job: &Job) -> Result<Worker, Crash> {
+    fn follow(&mut self, mut worker: Worker, job: &Job) -> Result<Worker, Crash> {
         loop {
-            let deadline = self.deadline.filter(|_| !self.judged);
-            match worker.next(deadline) {
+            match worker.next(LOOK_EVERY) {
                 Ok(Message::Done) => return Ok(worker),
                 Ok(message) => self.handle(message, job),
-                Err(RecvTimeoutError::Timeout) => {
-                    worker.kill();
+                Err(RecvTimeoutError::Timeout) if self.is_late() && !worker.is_sending() => {
                     let why = format!(
                         "the time allowed ({}) ran out within a step that did not end, and the check was killed",
                         Span(job.allowed())
                     );
                     return Err(Crash { why, late: true });
                 }
+                Err(RecvTimeoutError::Timeout) => {}
                 Err(RecvTimeoutError::Disconnected) => {
                     return Err(Crash { why: worker.failure(job), late: false });
                 }
             }
+            if job.memory_covers_history && worker.held().saturating_sub(memory::PROGRAM) > job.memory {
+                let read = self.deadline.map(|_| &self.outcome.read);
+                return Err(Crash { why: memory::exceeded(job, read), late: false });
+            }
+            if self.line.is_due() && !self.judged {
+                let stage = self.stage(job);
+                self.line.show(Path::new(&job.path), stage);
+            }
         }
+    }
+
+    fn is_late(&self) -> bool {
+        !self.judged && self.deadline.is_some_and(|deadline| Instant::now() >= deadline)
+    }
+
+    fn stage(&self, job: &Job) -> Stage {
+        let Some(deadline) = self.deadline else {
+            let all = std::fs::metadata(job.history()).map_or(0, |data| data.len());
+            return Stage::Reading { done: self.bytes_read, all };
+        };
+        let Progress { parts, valid, unknown, invalid, .. } = &self.progress;
+        let (done, all) = ((valid.len() + unknown.len() + invalid.len()) as u64, *parts as u64);
+        Stage::Judging { done, all, limit: deadline.saturating_duration_since(Instant::now() + GRACE) }
+    }
+
+    fn start_clock(&mut self, job: &Job) {
+        self.deadline = Instant::now().checked_add(job.timeout.saturating_add(GRACE));
+        self.line.begin_stage();
     }
 
     fn handle(&mut self, message: Message, job: &Job) {
         match message {
+            Message::Reading(bytes) => self.bytes_read = bytes,
             Message::Read(read) => {
                 self.outcome.read = read;
-                let limit = || Instant::now().checked_add(job.timeout.saturating_add(GRACE));
-                self.deadline = self.deadline.or_else(limit);
+                if job.earlier.is_none() {
+                    self.start_clock(job);
+                }
             }
             Message::Quick(verdicts) => self.quick = verdicts,
             Message::Begun(part) => self.begun = Some(part),

@@ -5,16 +5,14 @@
 use super::input::{self, Input};
 use super::job::{Job, Judged, LintMessage, Message, Read};
 use super::model::{self, Candidate, NoModel};
-use super::{limits, page, partial_results, stuck_models};
-use crate::check::verdicts::{JudgeError, RecordedTrial};
+use super::{limits, memory, page, partial_results, trial_job};
 use crate::cli::exit::Exit;
 use crate::registry::Registry;
 use elenchus_checkers::{check_all, check_all_watched, lint};
 use elenchus_core::budget::Budget;
-use elenchus_core::format::Format;
 use elenchus_core::history::History;
 use elenchus_core::verdict::{Validity, Verdict};
-use std::io::{self, BufRead, Write};
+use std::io::{self, Write};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::{Duration, Instant};
 
@@ -23,7 +21,8 @@ pub fn run(job: Option<&str>, registry: &Registry) -> Exit {
     limits::prepare();
     let sent = match job {
         Some(job) => answer(job, registry),
-        None => io::stdin().lock().lines().try_for_each(|job| answer(&job?, registry)),
+        // The job of a running trial reads standard input too, so that it is not locked here.
+        None => std::iter::from_fn(|| io::stdin().lines().next()).try_for_each(|job| answer(&job?, registry)),
     };
     if sent.is_ok() { Exit::Valid } else { Exit::Broken }
 }
@@ -59,21 +58,23 @@ fn judge(job: &Job, registry: &Registry) -> io::Result<()> {
     let on_disk = std::fs::metadata(job.history()).map_or(0, |data| data.len() as usize);
     limits::grow_by(SLACK.saturating_add(job.memory).saturating_add(on_disk.saturating_mul(4)));
     if job.trial {
-        return judge_trial(job, registry, began);
+        return trial_job::judge(job, registry, began);
     }
     let input = match input::read(job) {
         Ok(input) => input,
         Err(why) => return send(&Message::Refused(why)),
     };
-    send(&Message::Read(Read { format: input.format.name().into(), notes: input.notes.clone() }))?;
+    let bytes = limits::held_by(std::process::id());
+    send(&Message::Read(Read { bytes, ..input.summary() }))?;
     allow(job, &input.recording.history, 0);
-    let mut judged = match verdicts(job, &input, &budget(job, began)) {
+    let mut budget = budget(job, began);
+    if job.memory_covers_history {
+        budget.memory_max = job.memory.saturating_sub(bytes.saturating_sub(memory::PROGRAM));
+    }
+    let judged = match judged(job, &input, &budget, true) {
         Ok(judged) => judged,
         Err(why) => return send(&Message::Refused(why)),
     };
-    if input.lacks_an_operation() {
-        judged.verdicts.iter_mut().for_each(to_unknown);
-    }
     limits::lift();
     send(&Message::Judged(Judged {
         model: judged.model.clone(),
@@ -90,14 +91,14 @@ fn judge(job: &Job, registry: &Registry) -> io::Result<()> {
 }
 
 /// Raises the memory limit to what the job allows, in addition to what is in use and `more`.
-fn allow(job: &Job, history: &History, more: usize) {
+pub fn allow(job: &Job, history: &History, more: usize) {
     let needed = history.len().saturating_mul(EVENT);
     limits::grow_by(SLACK.saturating_add(job.memory).saturating_add(needed).saturating_add(more));
 }
 
 /// The budget of the check. After an earlier crash it includes the time for reading, and only one part is
 /// examined at a time, so that the next crash can be attributed to a part.
-fn budget(job: &Job, began: Instant) -> Budget {
+pub fn budget(job: &Job, began: Instant) -> Budget {
     let budget = match &job.earlier {
         None => Budget::new(job.timeout, job.memory),
         Some(_) => Budget::new(job.timeout.saturating_sub(began.elapsed()), job.memory).with_threads(1),
@@ -105,51 +106,18 @@ fn budget(job: &Job, began: Instant) -> Budget {
     if job.evidence { budget } else { budget.with_evidence(Duration::ZERO) }
 }
 
-/// Judges a trial. Checkers that only collect statistics are quick, and report first.
-fn judge_trial(job: &Job, registry: &Registry, began: Instant) -> io::Result<()> {
-    match trial_verdicts(job, registry, began)? {
-        Ok(verdicts) => {
-            limits::lift();
-            send(&Message::Judged(Judged { model: None, verdicts, lints: Vec::new() }))
-        }
-        Err(error) => send(&Message::Refused(error.to_string())),
+/// The verdicts on a file. With `has_parent`, partial results are sent meanwhile.
+pub fn judged(job: &Job, input: &Input, budget: &Budget, has_parent: bool) -> Result<Judged, String> {
+    let mut judged = verdicts(job, input, budget, has_parent)?;
+    if input.lacks_an_operation() {
+        judged.verdicts.iter_mut().for_each(to_unknown);
     }
-}
-
-fn trial_verdicts(
-    job: &Job,
-    registry: &Registry,
-    began: Instant,
-) -> io::Result<Result<Vec<Verdict>, JudgeError>> {
-    let case = match RecordedTrial::read(job.path.as_ref()) {
-        Ok(case) => case,
-        Err(error) => return Ok(Err(error)),
-    };
-    let checkers = match stuck_models::named(&case.plan.workload) {
-        Some(model) => Ok(vec![model]),
-        None => case.checkers(registry),
-    };
-    let checkers = match checkers {
-        Ok(checkers) => checkers,
-        Err(error) => return Ok(Err(error)),
-    };
-    send(&Message::Read(Read { format: Format::Jsonl.name().into(), notes: Vec::new() }))?;
-    allow(job, &case.history, case.trace_bytes());
-    let (history, budget) = (&case.history, budget(job, began));
-    let observed = match check_all(case.observers(), history, &budget) {
-        Ok(observed) => observed,
-        Err(malformed) => return Ok(Err(case.malformed(malformed))),
-    };
-    send(&Message::Quick(observed.clone()))?;
-    let judged = partial_results::watched(job, |watch| check_all_watched(checkers, history, &budget, watch));
-    Ok(judged
-        .map(|judged| judged.into_iter().chain(observed).collect())
-        .map_err(|malformed| case.malformed(malformed)))
+    Ok(judged)
 }
 
 /// The verdicts by the model that the user named, or by the first one that fits. If several models fit, a
 /// history is invalid only if none of them accepts it.
-fn verdicts(job: &Job, input: &Input, budget: &Budget) -> Result<Judged, String> {
+fn verdicts(job: &Job, input: &Input, budget: &Budget, has_parent: bool) -> Result<Judged, String> {
     let candidates = match model::candidates(job, input) {
         Ok(candidates) => candidates,
         Err(NoModel::Wrong(why)) => return Err(why),
@@ -160,7 +128,7 @@ fn verdicts(job: &Job, input: &Input, budget: &Budget) -> Result<Judged, String>
     let (mut first_error, mut refuted) = (None, None);
     for Candidate { name, checkers, is_lenient, doubt } in candidates {
         let plain = alone && doubt.is_none();
-        let checked = if plain && !input.lacks_an_operation() {
+        let checked = if has_parent && plain && !input.lacks_an_operation() {
             partial_results::watched(job, |watch| check_all_watched(checkers, history, budget, watch))
         } else {
             // If the process were killed, a partial result by one of several models would count as a

@@ -9,6 +9,7 @@ use super::zones::Contradiction;
 use super::{Register, RegisterOp, RegisterRet};
 use crate::linearizability::{NEVER, Position};
 use crate::models::interner::Interner;
+use elenchus_core::operation::Operation;
 use elenchus_core::outcome::{Failure, Outcome};
 use elenchus_core::value::Value;
 
@@ -144,27 +145,63 @@ pub(super) struct Chains<'h> {
 
 impl<'h> Chains<'h> {
     pub(super) fn new(register: &'h Register, tasks: &[Task<'h>]) -> Result<Chains<'h>, ChainError> {
-        let mut interner = Interner::with_capacity(tasks.len());
-        interner.id(&register.initial);
-        let initial = Group { call: 0, done: 0, required: true, ..EMPTY_GROUP };
-        let mut chains = Chains { register, interner, groups: vec![initial], refused: Vec::new() };
-        tasks.iter().try_for_each(|task| chains.add(task))?;
+        let mut chains = Chains::empty(register, tasks.len());
+        chains.interner.id(&register.initial);
+        tasks.iter().try_for_each(|task| chains.add(task, Interner::id))?;
         Ok(chains)
     }
 
-    fn add(&mut self, task: &Task<'h>) -> Result<(), ChainError> {
+    /// The chains of `count` operations, which are not kept.
+    pub(super) fn of_stream(
+        register: &'h Register,
+        count: usize,
+        stream: impl FnOnce(&mut dyn FnMut(&Operation<RegisterOp, RegisterRet>) -> bool),
+    ) -> Result<Chains<'h>, ChainError> {
+        let mut chains = Chains::empty(register, count);
+        chains.interner.id_of_copy(&register.initial);
+        let mut added = Ok(());
+        stream(&mut |operation| {
+            added = Task::new(operation, 0).map_or(Ok(()), |task| chains.add(&task, Interner::id_of_copy));
+            added.is_ok()
+        });
+        added.map(|()| chains)
+    }
+
+    fn empty(register: &'h Register, capacity: usize) -> Chains<'h> {
+        let initial = Group { call: 0, done: 0, required: true, ..EMPTY_GROUP };
+        Chains {
+            register,
+            interner: Interner::with_capacity(capacity),
+            groups: vec![initial],
+            refused: Vec::new(),
+        }
+    }
+
+    fn add<'t>(
+        &mut self,
+        task: &Task<'t>,
+        intern: impl Fn(&mut Interner<'h>, &'t Value) -> ValueId,
+    ) -> Result<(), ChainError> {
+        let mut id_of = |value| {
+            let id = intern(&mut self.interner, value);
+            if id as usize == self.groups.len() {
+                self.groups.push(EMPTY_GROUP);
+            }
+            id
+        };
         match Constraint::of(self.register, task) {
             Constraint::Ignored | Constraint::AnyValue => {}
             Constraint::Reads(value) => {
-                let id = self.id(value);
+                let id = id_of(value);
                 self.add_read(id, task.call, task.done);
             }
             Constraint::Sets { value, replaces } => {
-                let replaces = replaces.map_or(NONE, |value| self.id(value));
-                self.add_setter(task, value, replaces)?;
+                let replaces = replaces.map_or(NONE, &mut id_of);
+                let id = id_of(value);
+                self.add_setter(task, id, replaces)?;
             }
             Constraint::ReadsOtherThan(value) => {
-                let expected = self.id(value);
+                let expected = id_of(value);
                 self.refused.push(RefusedCas { expected, call: task.call, done: task.done });
             }
             Constraint::Impossible => return Err(ChainError::Impossible(task.id)),
@@ -180,8 +217,7 @@ impl<'h> Chains<'h> {
         group.required = true;
     }
 
-    fn add_setter(&mut self, task: &Task<'h>, value: &'h Value, replaces: ValueId) -> Result<(), ChainError> {
-        let id = self.id(value);
+    fn add_setter(&mut self, task: &Task<'_>, id: ValueId, replaces: ValueId) -> Result<(), ChainError> {
         let group = &mut self.groups[id as usize];
         if group.is_set() {
             return Err(ChainError::Ambiguous);
@@ -207,14 +243,6 @@ impl<'h> Chains<'h> {
     /// The id of a value, if an operation set or saw it.
     pub(super) fn id_of(&self, value: &Value) -> Option<ValueId> {
         self.interner.get(value)
-    }
-
-    fn id(&mut self, value: &'h Value) -> ValueId {
-        let id = self.interner.id(value);
-        if id as usize == self.groups.len() {
-            self.groups.push(EMPTY_GROUP);
-        }
-        id
     }
 
     pub(super) fn group(&self, id: ValueId) -> &Group {

@@ -3,6 +3,7 @@
 //! An anomaly gets a specific class only if the whole history of the key proves it. Every other one is
 //! `nonlinearizable`, which is always certain.
 
+use super::chains::Chains;
 use super::possible_values::PossibleValues;
 use super::{Register, RegisterOp, RegisterRet, linearization, zones};
 use crate::exhibits::span;
@@ -23,6 +24,14 @@ const SUSPECTS_MAX: usize = 8;
 impl Insight for Register {
     fn shortcut(&self, tasks: &[Task<'_, Register>]) -> Option<Shortcut> {
         zones::shortcut(self, tasks)
+    }
+
+    fn accepts_stream(
+        &self,
+        count: usize,
+        stream: impl FnOnce(&mut dyn FnMut(&RegisterOperation) -> bool),
+    ) -> bool {
+        Chains::of_stream(self, count, stream).is_ok_and(zones::accepts)
     }
 
     fn linearization(&self, tasks: &[Task<'_, Register>]) -> Option<Vec<u32>> {
@@ -60,6 +69,7 @@ impl Insight for Register {
                 .or_else(|| observed.read_before_write())
                 .or_else(|| observed.lost_update())
                 .or_else(|| observed.overwritten())
+                .or_else(|| observed.after_newer_read())
         });
         let explanation = specific.unwrap_or_else(|| self.explain_by_possible_values(case));
         let changes =
@@ -277,6 +287,29 @@ impl<'c, 'h> ObservedValue<'c, 'h> {
             }
         };
         Some(self.explanation(class, sentence, Some(later)))
+    }
+
+    /// The value is set once, and an earlier read has returned one that followed it: a new-old inversion (Attiya, Bar-Noy
+    /// and Dolev 1995).
+    fn after_newer_read(&self) -> Option<Telling> {
+        let &[first, read, last] = self.case.witness.as_slice() else { return None };
+        let is_read = matches!(read.op, RegisterOp::Read { .. });
+        let newer =
+            seen(read).filter(|value| is_read && self.model.is_seen(value) && *value != self.value)?;
+        let had_value = first.outcome.is_ok() && would_set(first).or(seen(first)) == Some(self.value);
+        let is_set_once = self.case.operations.iter().filter(|o| would_set(o) == Some(self.value)).count()
+            + usize::from(self.initial)
+            == 1;
+        let are_in_order = first.precedes(read) && read.precedes(last) && last.call == self.case.guilty.call;
+        (had_value && is_set_once && are_in_order).then(|| {
+            let sentence = format!(
+                "{}, although process {} had already read the newer value `{newer}`: after a read has returned a new \
+                 value, no later read may return the old one",
+                what_happened(self.case),
+                read.process
+            );
+            self.explanation("nonlinearizable", sentence, Some(read))
+        })
     }
 
     /// Whether the whole system holds the old value after `later`, and not only one node: a cas replaced it,

@@ -187,6 +187,52 @@ fn the_shortcut_agrees_on_many_random_histories() {
     assert!(tally.by_shortcut * 1000 > tally.histories * 995, "{tally:?}");
 }
 
+/// As [`choose`], with three values.
+fn choose_few(rng: &mut Rng, _: usize, state: &Pile) -> StackOp {
+    let number = rng.below(3) as usize;
+    choose(rng, number, state)
+}
+
+#[test]
+fn repeated_values_agree_on_random_histories() {
+    for model in [Stack::default(), Stack { initial: vec![int(1), int(2), int(1)] }] {
+        let tally = compare_many(&model, &model.init(&Value::Nil), (11, 15_000), choose_few, answer, corrupt);
+        assert!(
+            tally.histories - tally.linearizable > 2_000 && tally.by_shortcut * 10 > tally.histories * 9,
+            "{tally:?}"
+        );
+    }
+}
+
+#[test]
+#[ignore = "long: millions of histories"]
+fn repeated_values_agree_on_every_history_of_six_operations() {
+    let sorts: Vec<Sort<Stack>> = "+1 -1 =1 +2 -2 +1? -?".split(' ').map(sort).collect();
+    let tally = judge_all(&Stack::default(), &sorts, 6, |_| true);
+    assert!(tally.histories > 1_000_000 && tally.by_shortcut == tally.histories, "{tally:?}");
+}
+
+#[test]
+fn repeated_values_agree_with_the_generic_search_on_longer_histories() {
+    let (mut rng, mut refuted) = (Seed(7).rng(), 0);
+    for seed in 0..4_000 {
+        let simulation = Simulation {
+            operations: 28,
+            clients: 2 + seed as usize % 4,
+            doubt_permille: 50 * (seed % 5),
+            seed,
+        };
+        let mut operations = simulation.run(&Stack::default(), Pile::default(), choose_few, answer);
+        corrupt(&mut rng, &mut operations);
+        let said =
+            Stack::default().shortcut(&Task::all(&operations).collect::<Vec<_>>()).expect("it is short");
+        let expected = crate::linearizability::tests::search_says(&Stack::default(), &operations);
+        assert_eq!(said == Shortcut::Linearizable, expected, "seed {seed}");
+        refuted += usize::from(!expected);
+    }
+    assert!(refuted > 500, "{refuted}");
+}
+
 /// A history of a correct stack.
 fn simulated(operations: usize, clients: usize, doubt_permille: u64, seed: u64) -> Vec<StackOperation> {
     let simulation = Simulation { operations, clients, doubt_permille, seed };

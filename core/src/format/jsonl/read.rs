@@ -26,17 +26,18 @@ pub fn read(bytes: &[u8]) -> Result<Recording, ReadError> {
 }
 
 pub(in crate::format) fn read_into(builder: HistoryBuilder, text: &[u8]) -> Result<Recording, ReadError> {
-    let mut log = Log { reader: Reader::new(text), builder, header: None, fresh: true };
+    let mut content = Content::new(builder);
+    let mut log = Log { reader: Reader::new(text), content: &mut content };
     // The position of the first event that is not read yet.
     let mut event = 0;
     let read = if has_object_a_line(text) { log.lines(text, &mut event) } else { log.objects(&mut event) };
     let torn = ended(text, event, read)?;
-    Ok(Recording { header: log.header, history: log.builder.seal(), torn, complaints: Vec::new() })
+    Ok(content.finish(torn))
 }
 
 /// Whether the text has one object per line: it is not an array, and its first object ends on its line. A
 /// damaged line before another object counts as a line.
-fn has_object_a_line(text: &[u8]) -> bool {
+pub(super) fn has_object_a_line(text: &[u8]) -> bool {
     let text = text.trim_ascii_start();
     let (first, rest) = text.split_at(line_end(text, 0));
     let continues = || {
@@ -46,13 +47,31 @@ fn has_object_a_line(text: &[u8]) -> bool {
     !text.starts_with(b"[") && (matches!(rest.trim_ascii_start(), [] | [b'{', ..]) || !continues())
 }
 
+/// What was read of a log so far.
+pub(super) struct Content {
+    pub builder: HistoryBuilder,
+    header: Option<Header>,
+}
+
+impl Content {
+    pub fn new(builder: HistoryBuilder) -> Content {
+        Content { builder, header: None }
+    }
+
+    /// Adds the object of a line.
+    pub fn add_line(&mut self, line: &[u8]) -> Result<(), Box<ParseError>> {
+        Log { reader: Reader::new(line), content: self }.line()
+    }
+
+    pub fn finish(self, torn: Option<String>) -> Recording {
+        Recording { header: self.header, history: self.builder.seal(), torn, complaints: Vec::new() }
+    }
+}
+
 /// A log that is being read.
 struct Log<'a> {
     reader: Reader<'a>,
-    builder: HistoryBuilder,
-    header: Option<Header>,
-    /// Whether no object was read yet.
-    fresh: bool,
+    content: &'a mut Content,
 }
 
 impl<'a> Log<'a> {
@@ -109,19 +128,21 @@ impl<'a> Log<'a> {
         if !reader.takes(b'{') {
             return reader.expected("`{`");
         }
-        if std::mem::take(&mut self.fresh) && is_header(reader) {
+        if self.content.builder.is_empty() && self.content.header.is_none() && is_header(reader) {
             let header = read_header(reader, start)?;
             end(reader)?;
-            self.header = Some(header);
+            self.content.header = Some(header);
             return Ok(());
         }
-        let mut fields = read_fields(reader, &mut self.builder)?;
+        let mut fields = read_fields(reader, &mut self.content.builder)?;
         end(reader)?;
         fields.complete_transaction();
         if let Some(missing) = fields.missing() {
             return Err(ParseError::new(start, format!("expected an event, this one has no \"{missing}\"")));
         }
-        fields.push_to(&mut self.builder).map_err(|malformed| ParseError::new(start, malformed.to_string()))
+        fields
+            .push_to(&mut self.content.builder)
+            .map_err(|malformed| ParseError::new(start, malformed.to_string()))
     }
 }
 

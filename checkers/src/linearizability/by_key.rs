@@ -1,0 +1,179 @@
+//! Judges a recorded history key by key, also while it grows.
+//!
+//! A decoded operation takes several times the memory of its events. So a key is only a list of positions in the log, and
+//! its operations exist while it is judged.
+
+use super::Subject;
+use super::judge::{Answer, Finding, Limits, run_jobs};
+use super::recorded_keys::{Examined, RecordedKeys};
+use super::verdict::{ANOMALIES_MAX, overall_verdict};
+use crate::lint;
+use crate::sort::sort_by_number;
+use crate::vacuity::Coverage;
+use elenchus_core::budget::Budget;
+use elenchus_core::checker::{Decided, Incremental, Watch};
+use elenchus_core::event::{Index, Kind};
+use elenchus_core::history::{History, Malformed};
+use elenchus_core::verdict::Verdict;
+
+/// A key with more operations is judged only at the end: it is in use for long, and would be judged again and again.
+const AHEAD_MAX: usize = 4_096;
+/// A history with fewer events is decoded before any search, so that a malformed one is refused at once.
+const DECODED_FIRST_MAX: usize = 1 << 18;
+
+/// The check of one history.
+pub(super) struct ByKey<'c> {
+    recorded: Box<dyn RecordedKeys + 'c>,
+    subject: Subject,
+    /// In the order of their first calls.
+    keys: Vec<Key>,
+    /// The keys that have events which were not judged.
+    changed: Vec<usize>,
+    /// The first event that no key has yet.
+    next: Index,
+}
+
+#[derive(Default)]
+struct Key {
+    calls: Vec<Index>,
+    /// Its latest event that was not judged.
+    changed_at: Option<Index>,
+    /// The result, if all its events so far are linearizable.
+    valid: Option<Box<Examined>>,
+}
+
+impl<'c> ByKey<'c> {
+    pub fn new(recorded: Box<dyn RecordedKeys + 'c>, subject: Subject) -> ByKey<'c> {
+        ByKey { recorded, subject, keys: Vec::new(), changed: Vec::new(), next: 0 }
+    }
+
+    /// Adds the new events to their keys.
+    fn assign(&mut self, history: &History) -> Result<(), Malformed> {
+        let first = self.next;
+        for index in first..history.len() as Index {
+            self.next = index;
+            let call = match history.kind(index) {
+                Kind::Invoke => Some(index).filter(|_| !history.process(index).is_nemesis()),
+                // The key of a new invocation has changed anyway.
+                _ => history.partner(index).filter(|call| *call < first),
+            };
+            let Some(call) = call else { continue };
+            let number = self.recorded.number(history, call)?;
+            if number == self.keys.len() {
+                self.keys.push(Key::default());
+            }
+            let key = &mut self.keys[number];
+            if call == index {
+                key.calls.push(call);
+            }
+            if key.changed_at.replace(index).is_none() {
+                key.valid = None;
+                self.changed.push(number);
+            }
+        }
+        self.next = history.len() as Index;
+        Ok(())
+    }
+
+    /// The result of each key. The longest keys are judged first.
+    fn examine_all(
+        &self,
+        history: &History,
+        budget: &Budget,
+        watch: &dyn Watch,
+    ) -> Result<Vec<Examined>, Malformed> {
+        let parts = self.keys.len();
+        let mut numbers: Vec<usize> = (0..parts).collect();
+        sort_by_number(&mut numbers, |number| !(self.keys[*number].calls.len() as u64));
+        let limits = Limits::new(budget, parts);
+        let results = run_jobs(parts, budget.threads_max, &|part| {
+            let (key, known) = (&self.keys[numbers[part]], watch.begins(part));
+            let (examined, anomaly) = match &key.valid {
+                Some(valid) => (Examined::clone(valid), None),
+                None => self.recorded.examine(history, numbers[part], &key.calls, known, &limits)?,
+            };
+            watch.decided(Decided { part, parts, validity: examined.result.validity(), anomaly });
+            Ok(examined)
+        });
+        results.into_iter().collect()
+    }
+
+    /// Gives the findings that fail first their operations, as indices into the returned calls.
+    fn calls_for_evidence(&self, findings: &mut [Finding<usize>]) -> Vec<Index> {
+        let mut refuted = Vec::new();
+        for Finding { key, operations, answer, .. } in findings {
+            if let Answer::Refuted { failed, at } = answer {
+                refuted.push((*at, *key, operations, failed));
+            }
+        }
+        sort_by_number(&mut refuted, |(at, ..)| u64::from(*at));
+        let mut calls = Vec::new();
+        for (_, key, operations, failed) in refuted.into_iter().take(ANOMALIES_MAX) {
+            let first = calls.len();
+            calls.extend_from_slice(&self.keys[key].calls);
+            *operations = (first..calls.len()).collect();
+            *failed += first;
+        }
+        calls
+    }
+
+    fn verdict(
+        &mut self,
+        history: &History,
+        budget: &Budget,
+        watch: &dyn Watch,
+    ) -> Result<Verdict, Malformed> {
+        let (mut unexamined, mut coverage) = (self.recorded.prepare(history)?, Coverage::default());
+        self.assign(history)?;
+        let mut findings = Vec::with_capacity(self.keys.len());
+        for examined in self.examine_all(history, budget, watch)? {
+            unexamined.merge(examined.unexamined);
+            coverage.merge(&examined.coverage);
+            findings.push(examined.result.finding(examined.key, Vec::new()));
+        }
+        let ranks = self.recorded.ranks();
+        sort_by_number(&mut findings, |finding| ranks[finding.key]);
+        let calls = self.calls_for_evidence(&mut findings);
+        let counts = (self.keys.iter().map(|key| key.calls.len()).sum(), coverage);
+        let verdict = self.recorded.with_operations(history, &calls, &|judged| {
+            overall_verdict(judged, counts, &findings, self.subject, budget)
+        })?;
+        Ok(unexamined.add_warning(history, lint::with_warning(history, verdict)))
+    }
+}
+
+impl Incremental for ByKey<'_> {
+    /// Judges the keys that had no event since the call before. Only valid results are kept.
+    fn advance(&mut self, history: &History, budget: &Budget) {
+        let first = self.next;
+        if !self.recorded.has_fixed_keys() || self.assign(history).is_err() {
+            return;
+        }
+        let limits = Limits::new(budget, self.keys.len());
+        self.changed.retain(|number| {
+            let key = &mut self.keys[*number];
+            if key.changed_at >= Some(first) || key.calls.len() > AHEAD_MAX || budget.is_over() {
+                return true;
+            }
+            let examined = self.recorded.examine(history, *number, &key.calls, None, &limits);
+            let examined = examined.ok().map(|(examined, _)| Box::new(examined));
+            key.valid = examined.filter(|examined| examined.result.answer == Answer::Linearizable);
+            key.changed_at = None;
+            false
+        });
+    }
+
+    fn finish(
+        mut self: Box<Self>,
+        history: &History,
+        budget: &Budget,
+        watch: &dyn Watch,
+    ) -> Result<Verdict, Malformed> {
+        if history.len() < DECODED_FIRST_MAX {
+            self.recorded.validate(history)?;
+        }
+        // The user is told the first error in the log, whichever key met one first.
+        self.verdict(history, budget, watch)
+            .map_err(|any| self.recorded.validate(history).err().unwrap_or(any))
+    }
+}

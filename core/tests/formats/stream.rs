@@ -1,0 +1,68 @@
+//! A log that is read in blocks gives the history, or the error, of the whole text.
+
+use elenchus_core::format::jsonl::{self, Block, Stream};
+use elenchus_core::format::{ReadError, Recording};
+use elenchus_core::random::Seed;
+use elenchus_core::value::Value;
+
+const LOG: &str = r#"{"elenchus":"history","version":1}
+{"index":0,"time":1700000000000000000,"process":0,"type":"invoke","f":"cas","key":10,"value":[1,2]}
+{"type": "invoke", "f": "read", "value": null, "process": 4294967294}
+
+{"index":2,"time":25,"process":"nemesis","type":"info","f":"kill","value":{"fault":1}}
+{"index":3,"time":30,"process":0,"type":"fail","f":"cas","key":10,"value":[1,2],"error":["refused"]}
+{"process":4294967294,"type":"ok","f":"read","value":9223372036854775807}
+{"process":1,"type":"invoke","f":"ändern","value":-1.5,"node":"n1"}
+{"process":1,"type":"info","f":"ändern","value":{"a":"b"}}
+"#;
+
+fn in_blocks(text: &[u8], size: usize) -> Result<Recording, ReadError> {
+    let (mut stream, mut block, mut rest) = (Stream::default(), Block::default(), Vec::new());
+    for piece in text.chunks(size) {
+        rest.extend_from_slice(piece);
+        block.parse(&mut rest);
+        stream.add(&mut block)?;
+    }
+    stream.finish(&rest)
+}
+
+#[test]
+fn damaged_logs_are_read_as_the_whole_text_is() {
+    let (mut rng, mut read, mut refused) = (Seed(1).rng(), 0, 0);
+    for _ in 0..30_000 {
+        let mut text = LOG.as_bytes().to_vec();
+        let at = rng.below(text.len() as u64) as usize;
+        let byte = *rng.pick(b"{}[],:\"\\ \r\n0159.e-x\0\xff");
+        match rng.below(5) {
+            0 => text[at] = byte,
+            1 => text.insert(at, byte),
+            2 => drop(text.remove(at)),
+            3 => drop(text.splice(at..at, LOG.bytes().skip(at).take(rng.below(20) as usize))),
+            _ => text.truncate(at),
+        }
+        if Stream::can_read(&text) {
+            let whole = jsonl::read(&text);
+            assert_eq!(in_blocks(&text, rng.between(1, 400) as usize), whole, "{}", text.escape_ascii());
+            *(if whole.is_ok() { &mut read } else { &mut refused }) += 1;
+        }
+    }
+    assert!(read > 5_000 && refused > 5_000, "{read}, {refused}");
+}
+
+#[test]
+fn integers_with_the_same_low_bits_stay_apart() {
+    let number = |i: i64| (i % 7 - 3) * 1_024 + i % 3;
+    let line = |i: i64| {
+        format!(
+            "{{\"process\":{i},\"type\":\"invoke\",\"f\":\"w\",\"key\":{0},\"value\":{0}}}\n",
+            number(i / 2)
+        )
+    };
+    let history =
+        in_blocks((0..5_000).map(line).collect::<String>().as_bytes(), 4_096).expect("a log").history;
+    assert_eq!((history.len(), history.keys().len()), (5_000, 21));
+    for event in history.events() {
+        let expected = Value::Int(number(i64::from(event.index) / 2));
+        assert_eq!((event.key, event.value), (Some(&expected), &expected));
+    }
+}

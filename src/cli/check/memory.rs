@@ -1,0 +1,31 @@
+//! What a check that exceeds `--memory` would take.
+
+use super::job::{Job, Read};
+use crate::campaign::quantity::Bytes;
+
+/// The memory of the program itself, with its buffers. It is not counted.
+pub const PROGRAM: usize = 8 << 20;
+/// The most that judging and explaining take for an event, without a search and without long values.
+const JUDGED_EVENT: usize = 200;
+/// The same for reading too, as a multiple of the text.
+const TEXT_FACTOR: usize = 6;
+
+/// Why the check of a job was ended. `read` is its history, if that was read.
+pub fn exceeded(job: &Job, read: Option<&Read>) -> String {
+    let rounded = |bytes: usize| Bytes(bytes.next_multiple_of(1 << 20));
+    let (what, needed) = match read {
+        Some(Read { events, bytes, .. }) => {
+            (format!("the history takes {}, and its check", rounded(*bytes)), bytes + events * JUDGED_EVENT)
+        }
+        None => {
+            let size = std::fs::metadata(job.history()).map_or(0, |data| data.len() as usize);
+            (format!("the check of {} of text takes", rounded(size)), size.saturating_mul(TEXT_FACTOR))
+        }
+    };
+    let ran_out = format!("the memory allowed ({}) ran out", Bytes(job.memory));
+    match needed > job.memory {
+        true => format!("{ran_out}: {what} up to about {} in all; raise --memory", rounded(needed)),
+        // The file is compressed, or a search took the memory.
+        false => format!("{ran_out}; raise --memory"),
+    }
+}

@@ -1,0 +1,44 @@
+//! Judges a small file in this process: a child process would take longer to start than the check.
+//!
+//! Only the bundled models are trusted with that, and only for a moment. Any other check is left to the child.
+
+use super::job::{Job, Judged};
+use super::watchdog::{Answer, Outcome};
+use super::{input, worker};
+use elenchus_checkers::models::catalogue;
+use elenchus_core::budget::Budget;
+use std::io::Read;
+use std::time::{Duration, Instant};
+
+const BYTES_MAX: u64 = 64 << 10;
+const TIME_MAX: Duration = Duration::from_millis(40);
+
+/// The outcome of a job; `None` if a child process must find it.
+pub fn judge(job: &Job) -> Option<Outcome> {
+    let is_bundled = job.model.as_deref().is_none_or(|name| catalogue::named(name).is_some());
+    let has_tight_limits = job.memory_covers_history || job.timeout < Duration::from_secs(2);
+    if !is_bundled || has_tight_limits || job.report.is_some() || !is_small_text(job)? {
+        return None;
+    }
+    let (began, input) = (Instant::now(), input::read(job).ok()?);
+    let Judged { model, verdicts, lints } =
+        worker::judged(job, &input, &Budget::new(TIME_MAX, job.memory), false).ok()?;
+    // A check that came near its deadline may have left out evidence.
+    (began.elapsed() < TIME_MAX / 4).then(|| Outcome {
+        read: input.summary(),
+        model,
+        answer: Answer::Verdicts(verdicts),
+        lints,
+        report: None,
+    })
+}
+
+/// A pipe cannot be read twice, and a compressed file can have any size. Its second byte is not ASCII.
+fn is_small_text(job: &Job) -> Option<bool> {
+    std::fs::metadata(&job.path)
+        .ok()
+        .filter(|data| job.path != "-" && data.is_file() && data.len() <= BYTES_MAX)?;
+    let mut beginning = [0; 2];
+    std::fs::File::open(&job.path).ok()?.read_exact(&mut beginning).ok()?;
+    Some(beginning.is_ascii())
+}

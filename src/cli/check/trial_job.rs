@@ -1,0 +1,97 @@
+//! Judges a trial in the child process. The history of a running trial is read and judged while it grows, so that little
+//! is left to do at its end.
+
+use super::job::{Job, Judged, Message, Read};
+use super::partial_results::{self, ReportedFile};
+use super::worker::{allow, budget, send};
+use super::{limits, stuck_models};
+use crate::check::trace::Traces;
+use crate::check::verdicts::{self, JudgeError, RecordedTrial};
+use crate::history_file::{self, GrowingLog, HistoryError};
+use crate::registry::Registry;
+use elenchus_checkers::{Checks, check_all};
+use elenchus_core::budget::Budget;
+use elenchus_core::checker::Unwatched;
+use elenchus_core::format::{Format, Recording};
+use elenchus_core::verdict::Verdict;
+use std::fs::File;
+use std::io;
+use std::path::Path;
+use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
+use std::time::{Duration, Instant};
+
+/// The time between two looks at a growing history.
+const PAUSE: Duration = Duration::from_millis(250);
+/// The time for judging after each look. The nodes need the processors more.
+const AHEAD_MAX: Duration = Duration::from_millis(50);
+
+/// Judges the trial of a job, and sends the result.
+pub fn judge(job: &Job, registry: &Registry, began: Instant) -> io::Result<()> {
+    let verdicts = std::thread::scope(|scope| {
+        let (announce, end) = channel();
+        if job.is_running {
+            scope.spawn(move || {
+                io::stdin().lines().next();
+                drop(announce);
+            });
+        }
+        verdicts(job, registry, began, &end)
+    });
+    limits::lift();
+    send(&match verdicts {
+        Ok(verdicts) => Message::Judged(Judged { model: None, verdicts, lints: Vec::new() }),
+        Err(error) => Message::Refused(error.to_string()),
+    })
+}
+
+/// Checkers that only collect statistics are quick, and report first. A closed pipe shows when the result is sent.
+fn verdicts(
+    job: &Job,
+    registry: &Registry,
+    began: Instant,
+    end: &Receiver<()>,
+) -> Result<Vec<Verdict>, JudgeError> {
+    let folder = Path::new(&job.path);
+    let plan = verdicts::plan(folder)?;
+    let checkers = match stuck_models::named(&plan.workload) {
+        Some(model) => vec![model],
+        None => verdicts::checkers(&plan, registry)?,
+    };
+    let traces: Vec<_> = Traces::of(folder, &plan).into_iter().map(|traces| Box::new(traces) as _).collect();
+    let (mut checks, mut traces) = (Checks::new(&checkers), Checks::new(&traces));
+    let recording = if job.is_running { follow(job, [&mut checks, &mut traces], end) } else { read(job) };
+    let trial = RecordedTrial::of(folder, plan, recording)?;
+    let _ = send(&Message::Read(Read { format: Format::Jsonl.name().into(), ..Read::default() }));
+    allow(job, &trial.history, trial.trace_bytes());
+    let (history, budget, malformed) = (&trial.history, budget(job, began), |error| trial.malformed(error));
+    let mut observed = check_all(trial.observers(), history, &budget).map_err(malformed)?;
+    if trial.traces().is_some() {
+        observed.extend(traces.finish(history, &budget, &Unwatched).map_err(malformed)?);
+    }
+    let _ = send(&Message::Quick(observed.clone()));
+    let judged =
+        partial_results::watched(job, |watch| checks.finish(history, &budget, watch)).map_err(malformed)?;
+    Ok([judged, observed].concat())
+}
+
+fn read(job: &Job) -> Result<Recording, HistoryError> {
+    Ok(history_file::read(&mut ReportedFile::open(&job.history())?, Some(Format::Jsonl))?.1)
+}
+
+/// Reads and judges the history until `end` is closed. Returns all of it.
+fn follow(job: &Job, mut all: [&mut Checks<'_>; 2], end: &Receiver<()>) -> Result<Recording, HistoryError> {
+    let runs_after = |pause| end.recv_timeout(pause) == Err(RecvTimeoutError::Timeout);
+    // The file exists once the cluster is ready.
+    while !job.history().exists() && runs_after(PAUSE) {}
+    let (mut file, mut log) = (File::open(job.history())?, GrowingLog::default());
+    while runs_after(PAUSE) {
+        limits::lift();
+        while log.read_on(&mut file)? && runs_after(Duration::ZERO) {}
+        allow(job, log.history(), 0);
+        for checks in &mut all {
+            checks.advance(log.history(), &Budget::new(AHEAD_MAX, job.memory).with_threads(1));
+        }
+    }
+    limits::lift();
+    log.finish(&mut file)
+}
