@@ -7,7 +7,9 @@
 //! - a push that was called early enough takes effect before, which becomes its new deadline;
 //! - any other push covers the value, and a pop in doubt must remove it.
 //!
-//! So operations in doubt are used only where an answer needs them. A peek is a pop, and at once a push of that value.
+//! So operations in doubt are used only where an answer needs them. A peek is a pop that puts the value back. The value
+//! keeps its deadline, since no push gets under it later; the peek becomes its call, since it covers all earlier values.
+//! A peek of an open push is also tried after each later call of a push, which can then get under the value.
 //! The argument is our own; it agrees with the oracle on all small histories.
 
 use crate::fast_hash::FastMap;
@@ -113,7 +115,7 @@ struct State {
 }
 
 /// Where the value of an observation comes from.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq)]
 enum Source {
     /// It found the stack empty.
     Nothing,
@@ -244,7 +246,7 @@ impl Search {
 
     /// The possible steps, the cheapest last.
     fn steps(&self, state: &State) -> Vec<Step> {
-        let mut steps = Vec::new();
+        let (mut steps, top) = (Vec::new(), state.certain_top());
         for &observation in &state.open {
             let Observation { saw, removes, call, done, .. } = self.observations[observation];
             // Of equal observations, the one that returns first is ordered first.
@@ -256,12 +258,12 @@ impl Search {
             if state.open.iter().any(|other| precedes(&self.observations[*other])) {
                 continue;
             }
-            // An empty stack is seen at once, since that changes nothing.
-            if saw.is_none()
-                && call <= state.now
-                && state.covering(Source::Nothing, state.now + 1).next().is_none()
+            // An observation that changes nothing is made at once.
+            if let Some((source, value)) = top
+                && (value == saw && call <= state.now)
+                && (saw.is_none() || !removes)
             {
-                return self.step(state, observation, Source::Nothing, 0).into_iter().collect();
+                return self.step(state, observation, source, 0).into_iter().collect();
             }
             let inside = state.inside.iter().enumerate().filter(|(_, push)| Some(push.value) == saw);
             let in_doubt =
@@ -270,11 +272,23 @@ impl Search {
                 saw.map_or(Some((Source::Nothing, 0)), |value| self.classes.get(&value).and_then(in_doubt));
             let sources = inside.map(|(place, push)| (Source::Inside(place), push.call)).chain(other);
             let first = steps.len();
-            steps
-                .extend(sources.filter_map(|(source, pushed)| self.step(state, observation, source, pushed)));
+            for (source, pushed) in sources {
+                let Some(earliest) = self.step(state, observation, source, pushed) else { continue };
+                steps.push(earliest);
+                if !removes {
+                    let later = state.inside.iter().rev().take_while(|push| push.call > earliest.at);
+                    let under =
+                        later.filter(|push| Some(push.value) != saw && push.call < state.deadline(source));
+                    steps.extend(under.filter_map(|push| self.step(state, observation, source, push.call)));
+                }
+            }
+            let pushed_at = |step: &Step| state.deadline(step.source).min(step.at);
+            let is_no_worse = |step: &Step, other: &Step| {
+                state.is_no_worse(step, other) && (removes || pushed_at(step) >= pushed_at(other))
+            };
             for place in (first..steps.len()).rev() {
                 if (first..steps.len())
-                    .any(|other| other != place && state.is_no_worse(&steps[other], &steps[place]))
+                    .any(|other| other != place && is_no_worse(&steps[other], &steps[place]))
                 {
                     steps.swap_remove(place);
                 }
@@ -284,7 +298,7 @@ impl Search {
         steps
     }
 
-    /// The earliest step in which an observation sees a source whose push is called at `pushed`.
+    /// The earliest step in which an observation sees a source that is pushed after `pushed`.
     fn step(&self, state: &State, observation: usize, source: Source, pushed: Moment) -> Option<Step> {
         let (Observation { call, done, removes, .. }, pops) =
             (self.observations[observation], self.unused(state, POPS));
@@ -325,7 +339,7 @@ impl Search {
         }
         if let Observation { saw: Some(value), removes: false, .. } = self.observations[observation] {
             let place = state.inside.partition_point(|push| push.call < at);
-            state.inside.insert(place, Push { value, call: at, deadline: at });
+            state.inside.insert(place, Push { value, call: at, deadline: deadline.min(at) });
         }
         state.open.retain(|other| *other != observation);
         state
@@ -342,14 +356,20 @@ impl State {
         }
     }
 
+    /// The top and its value, if all orders of the pushes that have taken effect agree on it.
+    fn certain_top(&self) -> Option<(Source, Option<u32>)> {
+        let mut pushed = self.inside.iter().enumerate().rev().filter(|(_, push)| push.deadline <= self.now);
+        let Some((place, top)) = pushed.next() else { return Some((Source::Nothing, None)) };
+        pushed.all(|(_, push)| push.deadline < top.call).then_some((Source::Inside(place), Some(top.value)))
+    }
+
     /// The pushes that certainly lie on a source at this moment.
     fn covering(&self, source: Source, at: Moment) -> impl Iterator<Item = &Push> {
         let deadline = self.deadline(source);
-        self.inside
-            .iter()
-            .rev()
-            .take_while(move |push| push.call > deadline)
-            .filter(move |push| push.deadline < at)
+        let later = self.inside.iter().enumerate().rev().take_while(move |(_, push)| push.call > deadline);
+        later
+            .filter(move |(place, push)| push.deadline < at && source != Source::Inside(*place))
+            .map(|(_, push)| push)
     }
 
     /// Whether one source of an observation is at least as good as another: the push that it leaves can take the place of
