@@ -205,6 +205,24 @@ fn repeated_values_agree_on_random_histories() {
 }
 
 #[test]
+fn a_push_gets_under_a_peeked_value_only_while_the_push_of_that_value_is_open() {
+    for (pushed, is_valid) in [(6, false), (8, true)] {
+        let operations = history(&[
+            (0, "+1", 0, 1),
+            (0, "-1", 2, 3),
+            (0, "+1", 4, pushed),
+            (1, "=1", 5, 11),
+            (2, "+2", 7, 12),
+            (3, "=1", 9, 10),
+            (0, "-1", 13, 14),
+        ]);
+        let said = Stack::default().shortcut(&Task::all(&operations).collect::<Vec<_>>());
+        assert_eq!(said.map(|said| said == Shortcut::Linearizable), Some(is_valid));
+        assert_eq!(by_search_alone(&operations), Some(is_valid));
+    }
+}
+
+#[test]
 #[ignore = "long: millions of histories"]
 fn repeated_values_agree_on_every_history_of_six_operations() {
     let sorts: Vec<Sort<Stack>> = "+1 -1 =1 +2 -2 +1? -?".split(' ').map(sort).collect();
