@@ -206,6 +206,14 @@ fn print_plan(trial: &TrialPlan, folder: &Path) {
         trial.time_limit,
         trial.seed.0
     );
+    if !trial.has_default_protocol() {
+        let mut parts = vec![trial.protocol.clone()];
+        parts.extend(
+            trial.quorums.map(|sizes| format!("quorums of {} and {}", sizes.promises, sizes.accepts)),
+        );
+        parts.extend_from_slice(&trial.protocol_options);
+        output!("protocol: {}", parts.join(", "));
+    }
     if !trial.bugs.is_empty() {
         output!("bugs switched on in the nodes: {}", trial.bugs.join(", "));
     }

@@ -200,6 +200,11 @@ impl TrialPlan {
         }
     }
 
+    /// Also true of clusters that are not the bundled one.
+    pub(crate) fn has_default_protocol(&self) -> bool {
+        is_default_protocol(&self.protocol)
+    }
+
     /// The fewest nodes of which its protocol can do without one.
     pub fn nodes_min(&self) -> usize {
         self.protocol().unwrap_or(&Protocol::DEFAULT).nodes_min()

@@ -169,11 +169,12 @@ fn capable(registry: &Registry, plan: &TrialPlan) -> Result<(), Impossible> {
         return Ok(());
     }
     let offered: Vec<&str> = offered.iter().map(|one| one.name()).collect();
+    let (kind, name) =
+        if plan.has_default_protocol() { ("system", &plan.system) } else { ("protocol", &plan.protocol) };
     let what = format!(
-        "`{}` needs clients that offer {}; those of the system `{}` offer {}",
+        "`{}` needs clients that offer {}; those of the {kind} `{name}` offer {}",
         plan.workload,
         lacking.join(", "),
-        plan.system,
         offered.join(", ")
     );
     Err(impossible("workload", what))

@@ -130,7 +130,7 @@ fn the_examples_of_the_protocols_show_what_they_say() {
         ("quorum/small-quorums.toml", 1, ["INVALID  linearizability", "no replica in common"]),
         ("quorum/last-write-wins.toml", 1, ["INVALID  linearizability", "acknowledged and lost"]),
         ("quorum/sloppy.toml", 1, ["INVALID  linearizability", "100.0 % of"]),
-        ("multi-raft/leader-dies.toml", 0, ["in 4 ranges", "the other ranges went on"]),
+        ("multi-raft/leader-dies.toml", 0, ["without an answer was 30 ms", "the other ranges went on"]),
     ] {
         let (code, said) = folder.run(&format!("test {}/examples/{example}", env!("CARGO_MANIFEST_DIR")));
         assert!(code == Some(expected) && shown.iter().all(|text| said.contains(text)), "{example}: {said}");

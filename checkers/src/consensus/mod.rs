@@ -322,7 +322,8 @@ impl Findings {
         }
         if self.violations.is_empty() {
             remarks.extend(common_min.map(|least| match least {
-                0 => "; some reads had no replica in common with the write before them".to_owned(),
+                0 => "; some reads had no replica in common with the write before them and could miss it: W + R ≤ N, or other \
+                      nodes stood in for replicas".to_owned(),
                 _ => format!(
                     "; a read and the write before it had at least {} in common",
                     count(least as usize, "replica")

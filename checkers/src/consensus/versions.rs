@@ -104,7 +104,8 @@ impl Versions {
             violations.add(&Details::of("lost-write", context, before.location), context.registry, || {
                 format!(
                     "{} wrote a key with version {}, and later with the lower version {version} ({}): replicas keep the \
-                     higher version, so that the later write was acknowledged and lost",
+                     higher version, so that the later write was acknowledged and lost (a version that comes from a clock \
+                     goes back with that clock)",
                     context.registry.cite(before.location),
                     before.version,
                     context.registry.describe(context.location)

@@ -44,7 +44,7 @@ pub(super) use evidence::released;
 pub(super) const NAME: &str = "sequential";
 
 const CLASS: &str = "not-sequential";
-const SATISFIED: &str = "one order that keeps each process's own explains everything";
+const SATISFIED: &str = "one order that keeps the order of each process explains everything";
 /// The most time for the check of linearizability.
 const LINEARIZABILITY_MAX: Duration = Duration::from_secs(5);
 

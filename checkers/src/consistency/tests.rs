@@ -590,7 +590,7 @@ fn operations_without_an_order_are_shown_with_their_keys() {
     let verdict = sequential::judge(&Register::default(), &store_buffering(), &Budget::unlimited());
     assert_eq!(
         verdict.why,
-        "no order that keeps each process's own explains all 4 operations; the longest explains 3, \
+        "no order that keeps the order of each process explains all 4 operations; the longest explains 3, \
          and then `read nil of \"x\"` by process 1 cannot follow"
     );
     let anomaly = &verdict.anomalies[0];

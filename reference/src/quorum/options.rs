@@ -42,7 +42,7 @@ impl Options {
                     let count = other.strip_prefix("replicas=").and_then(|count| count.parse().ok());
                     replicas = count.filter(|count| (1..=nodes).contains(count)).ok_or_else(|| {
                         format!(
-                            "`{other}`: only `replicas` has a value, from `replicas=1` to `replicas={nodes}`"
+                            "`{other}`: with {nodes} nodes, use a value from `replicas=1` to `replicas={nodes}`; other options have none"
                         )
                     })?;
                 }

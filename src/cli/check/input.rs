@@ -16,6 +16,10 @@ use std::collections::BTreeSet;
 use std::io::{self, Cursor, Read};
 use std::path::Path;
 
+/// The first bytes of compressed files.
+const ZSTD: [u8; 4] = [0x28, 0xb5, 0x2f, 0xfd];
+const GZIP: [u8; 2] = [0x1f, 0x8b];
+
 /// A history as it will be judged.
 pub struct Input {
     /// The format of the file.
@@ -65,17 +69,25 @@ fn unpacked(path: &Path) -> Result<(Box<dyn Read + Send>, String), String> {
     let unreadable = |e| format!("{context}: {e}");
     let (mut source, mut bytes) = (open(path).map_err(unreadable)?, Vec::new());
     source.by_ref().take(4).read_to_end(&mut bytes).map_err(unreadable)?;
-    if bytes == [0x28, 0xb5, 0x2f, 0xfd] {
+    if bytes == ZSTD {
         source.read_to_end(&mut bytes).map_err(unreadable)?;
         let content = unzstd(&bytes).map_err(|e| format!("{}: zstd: {e}", path.display()))?;
         return Ok((Box::new(Cursor::new(content)), context));
     }
-    let is_gzip = bytes.starts_with(&[0x1f, 0x8b]);
+    let is_gzip = bytes.starts_with(&GZIP);
     let source = Cursor::new(bytes).chain(source);
     Ok(match is_gzip {
         true => (Box::new(MultiGzDecoder::new(source)), format!("{}: gzip", path.display())),
         false => (Box::new(source), context),
     })
+}
+
+/// The bytes of a history; `None` if it is compressed, or a pipe, which cannot be read twice.
+pub fn text_size(path: &Path) -> Option<u64> {
+    let data = path.metadata().ok().filter(|data| path != Path::new("-") && data.is_file())?;
+    let mut beginning = [0; 4];
+    std::fs::File::open(path).ok()?.read_exact(&mut beginning).ok()?;
+    (beginning != ZSTD && !beginning.starts_with(&GZIP)).then_some(data.len())
 }
 
 fn open(path: &Path) -> io::Result<Box<dyn Read + Send>> {

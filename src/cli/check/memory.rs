@@ -1,5 +1,6 @@
 //! What a check that exceeds `--memory` would take.
 
+use super::input;
 use super::job::{Job, Read};
 use crate::campaign::quantity::Bytes;
 
@@ -18,14 +19,19 @@ pub fn exceeded(job: &Job, read: Option<&Read>) -> String {
             (format!("the history takes {}, and its check", rounded(*bytes)), bytes + events * JUDGED_EVENT)
         }
         None => {
-            let size = std::fs::metadata(job.history()).map_or(0, |data| data.len() as usize);
+            let size = input::text_size(&job.history()).unwrap_or(0) as usize;
             (format!("the check of {} of text takes", rounded(size)), size.saturating_mul(TEXT_FACTOR))
         }
     };
     let ran_out = format!("the memory allowed ({}) ran out", Bytes(job.memory));
     match needed > job.memory {
         true => format!("{ran_out}: {what} up to about {} in all; raise --memory", rounded(needed)),
-        // The file is compressed, or a search took the memory.
+        false if needed == 0 => {
+            format!(
+                "{ran_out}; raise --memory: a check takes up to about {TEXT_FACTOR} times the uncompressed text"
+            )
+        }
+        // A search took the memory.
         false => format!("{ran_out}; raise --memory"),
     }
 }

@@ -7,7 +7,6 @@ use super::watchdog::{Answer, Outcome};
 use super::{input, worker};
 use elenchus_checkers::models::catalogue;
 use elenchus_core::budget::Budget;
-use std::io::Read;
 use std::time::{Duration, Instant};
 
 const BYTES_MAX: u64 = 64 << 10;
@@ -17,7 +16,11 @@ const TIME_MAX: Duration = Duration::from_millis(40);
 pub fn judge(job: &Job) -> Option<Outcome> {
     let is_bundled = job.model.as_deref().is_none_or(|name| catalogue::named(name).is_some());
     let has_tight_limits = job.memory_covers_history || job.timeout < Duration::from_secs(2);
-    if !is_bundled || has_tight_limits || job.report.is_some() || !is_small_text(job)? {
+    if !is_bundled
+        || has_tight_limits
+        || job.report.is_some()
+        || input::text_size(&job.history())? > BYTES_MAX
+    {
         return None;
     }
     let (began, input) = (Instant::now(), input::read(job).ok()?);
@@ -31,14 +34,4 @@ pub fn judge(job: &Job) -> Option<Outcome> {
         lints,
         report: None,
     })
-}
-
-/// A pipe cannot be read twice, and a compressed file can have any size. Its second byte is not ASCII.
-fn is_small_text(job: &Job) -> Option<bool> {
-    std::fs::metadata(&job.path)
-        .ok()
-        .filter(|data| job.path != "-" && data.is_file() && data.len() <= BYTES_MAX)?;
-    let mut beginning = [0; 2];
-    std::fs::File::open(&job.path).ok()?.read_exact(&mut beginning).ok()?;
-    Some(beginning.is_ascii())
 }

@@ -37,7 +37,7 @@ pub(super) fn explain(register: &Register, operations: &[RegisterOperation], bud
         false => format!("these {} operations, whatever the others did", proof.len()),
     };
     let sentence = format!(
-        "no order that keeps each process's own explains {these}; the longest{} explains {}, and then {} can{} follow{}",
+        "no order that keeps the order of each process explains {these}; the longest{} explains {}, and then {} can{} follow{}",
         if is_longest { "" } else { " found" },
         proof.len() - missing,
         following(register, operations, &blocked),
