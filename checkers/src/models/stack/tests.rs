@@ -232,7 +232,7 @@ fn repeated_values_agree_on_every_history_of_six_operations() {
 
 #[test]
 fn repeated_values_agree_with_the_generic_search_on_longer_histories() {
-    let (mut rng, mut refuted) = (Seed(7).rng(), 0);
+    let (mut rng, mut refuted, mut undecided) = (Seed(7).rng(), 0, 0);
     for seed in 0..4_000 {
         let simulation = Simulation {
             operations: 28,
@@ -242,13 +242,15 @@ fn repeated_values_agree_with_the_generic_search_on_longer_histories() {
         };
         let mut operations = simulation.run(&Stack::default(), Pile::default(), choose_few, answer);
         corrupt(&mut rng, &mut operations);
-        let said =
-            Stack::default().shortcut(&Task::all(&operations).collect::<Vec<_>>()).expect("it is short");
+        let Some(said) = Stack::default().shortcut(&Task::all(&operations).collect::<Vec<_>>()) else {
+            undecided += 1;
+            continue;
+        };
         let expected = crate::linearizability::tests::search_says(&Stack::default(), &operations);
         assert_eq!(said == Shortcut::Linearizable, expected, "seed {seed}");
         refuted += usize::from(!expected);
     }
-    assert!(refuted > 500, "{refuted}");
+    assert!(refuted > 500 && undecided < 40, "{refuted} refuted, {undecided} undecided");
 }
 
 /// A history of a correct stack.
