@@ -10,24 +10,21 @@
 //! Not included: whether a node is down or paused, because a trace does not show it. Such a node keeps its
 //! last known state.
 
-use crate::fast_hash::FastHasher;
+use crate::fast_hash::FastMap;
 use elenchus_core::random::Seed;
 use elenchus_core::trace::{Line, Node, Role, name};
-use std::collections::HashSet;
-use std::hash::BuildHasherDefault;
 
 /// Collects the abstract states. See the module.
 #[derive(Debug, Default)]
 pub struct States {
     names: Vec<Node>,
     nodes: Vec<NodeState>,
-    /// Never iterated: its order is arbitrary.
-    seen: HashSet<u64, BuildHasherDefault<FastHasher>>,
+    /// The hash of each state, by a second one that needs no sorting.
+    seen: FastMap<u64, u64>,
     /// The terms, logs and commit indices of all nodes.
     ranks: [Ranks; 3],
-    /// The role and the ranks of each node, packed.
-    packed: Vec<u64>,
-    last: Option<u64>,
+    /// For the last digits of a node's number, the position of the last such node in `names`.
+    guesses: [usize; 16],
 }
 
 /// The state of one node.
@@ -116,19 +113,12 @@ impl States {
 
     /// Processes the next line.
     pub fn observe(&mut self, line: &Line) -> Change {
-        // Names differ, and a loop to the end is faster than a branch that cannot be predicted.
-        let found = self
-            .names
-            .iter()
-            .zip(1..)
-            .map(|(name, nth)| usize::from(*name == line.node) * nth)
-            .sum::<usize>();
-        let number = found.checked_sub(1).unwrap_or_else(|| {
-            self.names.push(line.node.clone());
-            self.nodes.push(NodeState::default());
-            self.ranks.iter_mut().for_each(Ranks::push);
-            self.nodes.len() - 1
-        });
+        let place =
+            if let Node::Number(number) = line.node { number as usize % self.guesses.len() } else { 0 };
+        if self.names.get(self.guesses[place]) != Some(&line.node) {
+            self.guesses[place] = self.position(&line.node);
+        }
+        let number = self.guesses[place];
         let nodes = &mut self.nodes;
         let before = nodes[number].comparable();
         nodes[number].update(line);
@@ -139,27 +129,45 @@ impl States {
         let (_, term, commit, (last_term, last)) = after;
         let values = [term.into(), u128::from(last_term) << 64 | u128::from(last), commit.into()];
         self.ranks.iter_mut().zip(values).for_each(|(ranks, value)| ranks.set(number, value));
-        let state = self.state();
-        let is_new = self.last != Some(state) && self.seen.insert(state);
-        self.last = Some(state);
+        let sum = self.packed().map(|node| Seed(0).nth(node).0).fold(0, u64::wrapping_add);
+        let is_new = !self.seen.contains_key(&sum);
+        if is_new {
+            self.seen.insert(sum, self.state());
+        }
         Change { is_new, turned: before.0 != after.0 }
+    }
+
+    /// The position of a node, which is added if it is new.
+    #[cold]
+    fn position(&mut self, node: &Node) -> usize {
+        self.names.iter().position(|name| name == node).unwrap_or_else(|| {
+            self.names.push(node.clone());
+            self.nodes.push(NodeState::default());
+            self.ranks.iter_mut().for_each(Ranks::push);
+            self.nodes.len() - 1
+        })
     }
 
     /// The hashes of all states, in ascending order.
     pub fn finish(self) -> Vec<u64> {
-        let mut all: Vec<u64> = self.seen.into_iter().collect();
+        let mut all: Vec<u64> = self.seen.into_values().collect();
         all.sort_unstable();
         all
     }
 
-    fn state(&mut self) -> u64 {
-        self.packed.clear();
-        for (number, node) in self.nodes.iter().enumerate() {
+    /// The role and the ranks of each node.
+    fn packed(&self) -> impl Iterator<Item = u64> {
+        self.nodes.iter().enumerate().map(|(number, node)| {
             let role = node.role.map_or(0, |role| role as u64 + 1);
-            self.packed.push(self.ranks.iter().fold(role, |packed, ranks| packed << 16 | ranks.0[number].1));
-        }
-        self.packed.sort_unstable();
-        self.packed.iter().copied().fold(Seed(0), Seed::nth).0
+            self.ranks.iter().fold(role, |packed, ranks| packed << 16 | ranks.0[number].1)
+        })
+    }
+
+    #[cold]
+    fn state(&self) -> u64 {
+        let mut nodes: Vec<u64> = self.packed().collect();
+        nodes.sort_unstable();
+        nodes.into_iter().fold(Seed(0), Seed::nth).0
     }
 }
 
@@ -185,7 +193,7 @@ impl Ranks {
         for (value, rank) in &mut self.0 {
             *rank = (*rank + u64::from(is_added & (*value > new)))
                 .saturating_sub(u64::from(is_gone & (*value > old)));
-            own = own.max(if *value < new { *rank + 1 } else { 0 });
+            own = own.max(std::hint::select_unpredictable(*value < new, *rank + 1, 0));
         }
         self.0[node].1 = own;
     }

@@ -83,7 +83,10 @@ impl Kv {
     /// Sets or removes a key; returns the value that it had.
     fn set(&mut self, key: &str, value: Option<Datum>) -> Option<Datum> {
         match value {
-            Some(value) => self.data.insert(key.to_owned(), value),
+            Some(value) => match self.data.get_mut(key) {
+                Some(held) => Some(std::mem::replace(held, value)),
+                None => self.data.insert(key.to_owned(), value),
+            },
             None => self.data.remove(key),
         }
     }
@@ -127,7 +130,9 @@ impl Kv {
                 CommandEffect::Result(result) => results.push(result),
                 CommandEffect::Set(key, value) => {
                     let replaced = self.set(key, value);
-                    undo.push((key, replaced));
+                    if commands.len() > 1 {
+                        undo.push((key, replaced));
+                    }
                     results.push(None);
                 }
                 CommandEffect::Refused(current) => {

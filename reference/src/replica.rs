@@ -169,6 +169,8 @@ pub struct RaftReplica {
     awaiting_sync: Vec<(Peer, Message)>,
     /// Messages that wait for the next sync.
     awaiting_next_sync: Vec<(Peer, Message)>,
+    /// An empty list for the messages of the next step, which saves an allocation.
+    spare_messages: Vec<(Peer, Message)>,
     /// When the commit index was last traced.
     commit_traced_at: Tick,
 }
@@ -207,6 +209,7 @@ impl RaftReplica {
             syncing_term: Term(0),
             awaiting_sync: Vec::new(),
             awaiting_next_sync: Vec::new(),
+            spare_messages: Vec::new(),
             commit_traced_at: Tick(0),
             raft,
             config,
@@ -250,7 +253,7 @@ impl Replica for RaftReplica {
             return;
         }
         let now = self.observe(now);
-        let mut fx = Effects::default();
+        let mut fx = Effects { messages: std::mem::take(&mut self.spare_messages), ..Effects::default() };
         match input {
             Input::Restart { files } => {
                 *self = RaftReplica::new(self.config.clone());
@@ -264,7 +267,8 @@ impl Replica for RaftReplica {
             Input::Message { from, bytes } => self.handle_message(from, &bytes, &mut fx, out),
             Input::Timer(_) => self.timer_fired(&mut fx),
         }
-        self.apply_effects(fx, out);
+        self.apply_effects(&mut fx, out);
+        self.spare_messages = fx.messages;
     }
 
     fn leading_term(&self) -> Option<u64> {

@@ -13,7 +13,7 @@
 //!
 //! No IO and no clock: the caller owns the connection and the time and carries out the [`Effect`]s.
 
-use crate::wire::{Answer, Command, Datum, ToClient, ToNode};
+use crate::wire::{Answer, Command, Datum, Json, ToClient, ToNode};
 use elenchus_core::time::Time;
 use std::time::Duration;
 
@@ -195,7 +195,7 @@ impl ClientSession {
 
     /// A payload of the node has arrived.
     pub fn received(&mut self, now: Time, payload: &[u8], out: &mut Vec<Effect>) {
-        match serde_json::from_slice(payload) {
+        match ToClient::from_json(payload) {
             Ok(ToClient { id, answer }) => self.handle_answer(now, id, answer, out),
             Err(error) => {
                 out.push(Effect::Disconnect);
@@ -269,7 +269,7 @@ impl ClientSession {
         };
         pending.next_attempt = now + pending.resend;
         pending.resend = (pending.resend * 2).min(self.retry_policy.resend_max);
-        let payload = serde_json::to_vec(&message).expect("a message has only text and numbers");
+        let payload = message.to_json();
         out.push(Effect::Send(payload));
     }
 

@@ -4,6 +4,10 @@
 //! session (Ongaro 2014, section 6.3), so that a command that is sent twice is applied once. Reads need no
 //! session, and neither do changes of the membership or the leader: repeating them has no effect.
 
+mod json;
+
+pub(crate) use json::Json;
+
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -225,7 +229,7 @@ pub enum Answer {
 
 /// Parses a client's message. An error is the answer to a malformed one, if its number can be read.
 pub fn parse(bytes: &[u8]) -> Result<ToNode, Option<ToClient>> {
-    serde_json::from_slice(bytes).map_err(|error: serde_json::Error| {
+    ToNode::from_json(bytes).map_err(|error| {
         let Ok(Value::Object(fields)) = serde_json::from_slice(bytes) else { return None };
         let id = fields.values().find_map(|body| body.get("id")?.as_u64())?;
         let answer = Answer::NotDone { why: format!("the request is malformed: {error}") };

@@ -159,3 +159,19 @@ fn bugs_outside_of_the_consensus_cause_no_violations() {
         }
     }
 }
+
+/// Messages that repeat the state of their node take a short path, unless they name a group.
+#[test]
+fn the_short_path_for_messages_finds_and_counts_the_same() {
+    let mut broken = 0;
+    for (seed, bug) in (0..).zip(Bug::ALL) {
+        let mut lines = files(seed, Bugs::NONE.with(bug)).concat();
+        let short = check(&[&lines], &mut Seed(seed).rng());
+        lines.iter_mut().for_each(|line| line.group = Some(1));
+        let mut long = check(&[&lines], &mut Seed(seed).rng());
+        long.examined.ranges = 0;
+        assert_eq!((&short.counts, &short.examined), (&long.counts, &long.examined), "{bug}");
+        broken += usize::from(!short.counts.is_empty());
+    }
+    assert!(broken >= 5, "only {broken} traces have a violation");
+}

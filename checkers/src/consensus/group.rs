@@ -41,18 +41,27 @@ impl Group {
         group
     }
 
-    /// Takes a heartbeat that repeats the state of its node, as most lines of Raft do. Such a line can only repeat a
-    /// violation, and later ones may cite it. `false` for any other line.
-    pub fn observe_heartbeat(&mut self, line: &Line, location: Location) -> bool {
-        let is_heartbeat = line.message.as_deref().is_some_and(|message| {
-            matches!(message.kind.as_deref(), Some("MsgHeartbeat" | "MsgHeartbeatResp"))
-        });
-        let state = self.nodes.get(location.node);
-        if !is_heartbeat
-            || !state.is_some_and(|state| state.is_repeated_by(line))
-            || self.quorums.is_undecided(location.node)
-        {
+    /// Takes a message of replication that repeats the state of its node, as most lines of Raft do. Only an
+    /// acknowledgement in it can be a new violation, and later ones may cite it. `false` for any other line.
+    pub fn observe_repetition(
+        &mut self,
+        line: &Line,
+        location: Location,
+        registry: &mut Registry,
+        violations: &mut Violations,
+    ) -> bool {
+        let node = location.node;
+        let (Some(message), Some(now)) = (&line.message, self.nodes.get(node)) else { return false };
+        if !now.is_repeated_by(line) || self.quorums.is_undecided(node) {
             return false;
+        }
+        registry.intern(&message.from);
+        registry.intern(&message.to);
+        if message.reject == Some(false) {
+            let context = LineContext { line, location, node, before: now.as_before(), now, registry };
+            self.persistent_state.observe(&context, violations);
+            self.durability.observe(&context, violations);
+            self.quorums.observe_message(&context);
         }
         if line.role == Some(Role::Leader) {
             self.append_only.repeat(location);
@@ -92,7 +101,7 @@ impl Group {
 
     /// Runs the checks that need all lines, and adds what was examined.
     pub fn finish(self, registry: &Registry, violations: &mut Violations, examined: &mut Examined) {
-        self.leader_completeness.finish(&self.state_machine_safety.entries(), registry, violations);
+        self.leader_completeness.finish(self.state_machine_safety.entries(), registry, violations);
         self.quorums.intersection.finish(registry, violations);
         examined.terms += self.election_safety.terms() as u64;
         examined.leaders += self.leader_completeness.elections() as u64;

@@ -54,7 +54,7 @@ impl LeaderCompleteness {
     /// Compares the log of every leader with the entries committed before its term, given by index and term.
     pub fn finish(
         &self,
-        committed: &[(u64, u64, Location)],
+        committed: impl Iterator<Item = (u64, u64)>,
         registry: &Registry,
         violations: &mut Violations,
     ) {
@@ -107,14 +107,14 @@ impl Elected {
 struct CommittedLogs(Vec<Log>);
 
 impl CommittedLogs {
-    fn new(committed: &[(u64, u64, Location)]) -> CommittedLogs {
+    fn new(committed: impl Iterator<Item = (u64, u64)>) -> CommittedLogs {
         let mut committed_logs: Vec<Log> = Vec::new();
-        for (index, term, _) in committed {
-            if committed_logs.last().is_none_or(|log| log.last() + 1 != *index) {
-                committed_logs.push(Log::unknown_before(*index));
+        for (index, term) in committed {
+            if committed_logs.last().is_none_or(|log| log.last() + 1 != index) {
+                committed_logs.push(Log::unknown_before(index));
             }
             if let Some(log) = committed_logs.last_mut() {
-                log.replace(*index, &[EntryMark { term: *term, digest: None }]);
+                log.replace(index, &[EntryMark { term, digest: None }]);
             }
         }
         CommittedLogs(committed_logs)

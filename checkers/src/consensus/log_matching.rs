@@ -4,6 +4,7 @@
 //! This follows by induction if index and term identify an entry and the term of the entry before it. Each
 //! entry in any trace is therefore compared with the first one of the same index and term.
 
+use crate::consensus::by_index::ByIndex;
 use crate::consensus::node_state::{LineContext, Location};
 use crate::consensus::violation::{Details, Violations};
 use crate::fast_hash::FastMap;
@@ -11,7 +12,8 @@ use elenchus_core::trace::{EntryMark, name};
 
 #[derive(Debug, Default)]
 pub(super) struct LogMatching {
-    entries: FastMap<(u64, u64), Known>,
+    /// The entries of each term.
+    entries: FastMap<u64, ByIndex<Known>>,
     /// The number of entries that were compared with an earlier one of the same index and term.
     compared: u64,
 }
@@ -53,12 +55,9 @@ impl LogMatching {
         violations: &mut Violations,
     ) {
         let new = Known { digest: entry.digest, previous, location: context.location };
-        let known = match self.entries.entry((index, entry.term)) {
-            std::collections::hash_map::Entry::Vacant(slot) => {
-                slot.insert(new);
-                return;
-            }
-            std::collections::hash_map::Entry::Occupied(slot) => slot.into_mut(),
+        let known = match self.entries.entry(entry.term).or_default().at(index) {
+            Some(known) => known,
+            place => return *place = Some(new),
         };
         self.compared += 1;
         let differ = |a: Option<u64>, b: Option<u64>| a.zip(b).is_some_and(|(a, b)| a != b);

@@ -25,12 +25,13 @@
 //! | `versions` | quorums without a leader: an operation sees the writes before it |
 //! | `ranges` | Multi-Raft: a key belongs to one range, and a transaction is in all its ranges or in none |
 //!
-//! `node_state` is what is known about each node, `log` its log, `violation` collects what was found,
+//! `node_state` is what is known about each node, `log` its log, `by_index` a map for entries, `violation` collects what was found,
 //! `docs/trace-format.md` lists the lines that each invariant needs.
 
 mod append_only;
 mod ballots;
 mod broadcast;
+mod by_index;
 mod certificates;
 mod durability;
 mod election_safety;
@@ -191,7 +192,9 @@ impl Consensus {
         // After a violation, its repetitions are counted.
         if self.violations.kept.is_empty()
             && line.group.is_none()
-            && self.groups.get_mut(&None).is_some_and(|group| group.observe_heartbeat(line, location))
+            && self.groups.get_mut(&None).is_some_and(|group| {
+                group.observe_repetition(line, location, &mut self.registry, &mut self.violations)
+            })
         {
             return;
         }

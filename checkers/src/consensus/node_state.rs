@@ -113,6 +113,11 @@ impl LineContext<'_> {
 }
 
 impl NodeState {
+    /// The state as the next line finds it.
+    pub fn as_before(&self) -> Before {
+        Before { role: self.role, term: self.term, commit: self.commit, config: None }
+    }
+
     /// Whether a line about entries or heartbeats says the same of the node as its last line.
     pub fn is_repeated_by(&self, line: &Line) -> bool {
         let is_known = match &*line.name {
@@ -137,7 +142,7 @@ impl NodeState {
             let starts = self.starts + 1;
             *self = NodeState { starts, counts_starts: line.boot.is_some(), ..NodeState::default() };
         }
-        let mut before = Before { role: self.role, term: self.term, commit: self.commit, config: None };
+        let mut before = self.as_before();
         self.role = line.role.or(match &*line.name {
             name::BECOME_LEADER => Some(Role::Leader),
             name::BECOME_CANDIDATE => Some(Role::Candidate),

@@ -166,7 +166,7 @@ impl Quorums {
         }
     }
 
-    fn observe_message(&mut self, context: &LineContext<'_>) {
+    pub fn observe_message(&mut self, context: &LineContext<'_>) {
         let support = &mut self.nodes[context.node];
         if let Some((from, _, term)) = context.granted_vote(name::RECEIVE_REQUEST_VOTE_RESPONSE)
             && let Some((_, agreed)) = support.candidacy.as_mut().filter(|(candidacy, _)| *candidacy == term)

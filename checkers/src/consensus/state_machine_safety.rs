@@ -4,6 +4,7 @@
 //! This is also how the final agreement of replicas is checked: all states that any node reached are
 //! compared.
 
+use crate::consensus::by_index::ByIndex;
 use crate::consensus::node_state::{LineContext, Location};
 use crate::consensus::violation::{Details, Violations};
 use crate::fast_hash::FastMap;
@@ -12,7 +13,7 @@ use elenchus_core::trace::name;
 #[derive(Debug, Default)]
 pub(super) struct StateMachineSafety {
     /// The term of the committed entry at each index, and the line that contains it.
-    committed: FastMap<u64, (u64, Location)>,
+    committed: ByIndex<(u64, Location)>,
     /// The digest of the state after each index.
     states: FastMap<u64, (u64, Location)>,
     /// For each node, the number of its start, and the index up to which its committed entries were compared.
@@ -24,7 +25,7 @@ pub(super) struct StateMachineSafety {
 impl StateMachineSafety {
     /// The number of entries known to be committed.
     pub fn committed(&self) -> usize {
-        self.committed.len()
+        self.committed.iter().count()
     }
 
     /// The number of states that were compared with another node's.
@@ -33,11 +34,8 @@ impl StateMachineSafety {
     }
 
     /// The committed entries as index and term, in order.
-    pub fn entries(&self) -> Vec<(u64, u64, Location)> {
-        let mut entries: Vec<_> =
-            self.committed.iter().map(|(index, (term, location))| (*index, *term, *location)).collect();
-        entries.sort_unstable_by_key(|(index, ..)| *index);
-        entries
+    pub fn entries(&self) -> impl Iterator<Item = (u64, u64)> {
+        self.committed.iter().map(|(index, (term, _))| (index, *term))
     }
 
     pub fn observe(&mut self, context: &LineContext<'_>, violations: &mut Violations) {
@@ -94,7 +92,7 @@ impl StateMachineSafety {
         *compared_up_to = end;
         for index in from..=end {
             let Some(term) = log.term_at(index) else { continue };
-            let (known, location) = *self.committed.entry(index).or_insert((term, context.location));
+            let (known, location) = *self.committed.at(index).get_or_insert((term, context.location));
             if known == term {
                 continue;
             }

@@ -11,7 +11,7 @@ use crate::protocol::{Connection, Output, Peer, Status, SyncId, Tick, Timer, emi
 use crate::replica::Trace;
 use crate::replica::envelope::MessageId;
 use crate::replica::trace::{digest, node};
-use crate::wire::{self, Answer, ToClient, ToNode};
+use crate::wire::{self, Answer, Json, ToClient, ToNode};
 use elenchus_core::random::Rng;
 use elenchus_core::trace::{self, Line, TraceMessage, name};
 use serde::Serialize;
@@ -491,7 +491,7 @@ impl<C: Core> Node<C> {
     }
 
     fn reply(&mut self, connection: Connection, id: u64, answer: Answer) {
-        let bytes = serde_json::to_vec(&ToClient { id, answer }).expect("an answer is plain data");
+        let bytes = ToClient { id, answer }.to_json();
         emit(&mut self.out, || Output::Reply { connection, bytes });
     }
 

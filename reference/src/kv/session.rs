@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 
 use crate::codec::{Reader, Write};
-use crate::wire::Answer;
+use crate::wire::{Answer, Json};
 
 /// The most open sessions.
 pub(super) const SESSIONS_MAX: usize = 10_000;
@@ -21,6 +21,7 @@ const IDLE_MAX: u64 = 8;
 #[derive(Clone, Debug, Default)]
 pub(super) struct Sessions {
     open: BTreeMap<u64, Session>,
+    /// Each session by one of its uses. A later use is entered only when the session would be closed.
     by_use: BTreeMap<u64, u64>,
 }
 
@@ -40,8 +41,11 @@ impl Sessions {
     /// Opens the session of the entry at `index`.
     pub fn open(&mut self, index: u64) {
         while self.open.len() >= SESSIONS_MAX {
-            let Some((_, oldest)) = self.by_use.pop_first() else { break };
-            self.open.remove(&oldest);
+            let Some((listed, oldest)) = self.by_use.pop_first() else { break };
+            match self.open.get(&oldest) {
+                Some(session) if session.used > listed => drop(self.by_use.insert(session.used, oldest)),
+                _ => drop(self.open.remove(&oldest)),
+            }
         }
         self.insert(index, Session { used: index, last: None });
     }
@@ -49,8 +53,6 @@ impl Sessions {
     /// Marks `session` as used at `index` and returns its latest answer; `None` if the session is not open.
     pub fn touch(&mut self, session: u64, index: u64) -> Option<&Option<(u64, Answer)>> {
         let found = self.open.get_mut(&session)?;
-        self.by_use.remove(&found.used);
-        self.by_use.insert(index, session);
         found.used = index;
         Some(&found.last)
     }
@@ -84,7 +86,7 @@ impl Sessions {
             bytes.u8(u8::from(session.last.is_some()));
             if let Some((number, answer)) = &session.last {
                 bytes.u64(*number);
-                bytes.bytes(&serde_json::to_vec(answer).expect("an answer is plain data"));
+                bytes.bytes(&answer.to_json());
             }
         }
     }

@@ -15,15 +15,15 @@ use crate::replica::lease::Lease;
 use crate::replica::trace::Direction;
 use crate::replica::{Phase, RaftReplica, Trace, trace};
 use crate::wal::Image;
-use crate::wire::{Answer, Command, Datum, ToClient};
+use crate::wire::{Answer, Command, Datum, Json, ToClient};
 
 /// The time between two lines with the commit index in a short trace, in nanoseconds.
 const COMMIT_LINE_NS: u64 = 1_000_000_000;
 
 impl RaftReplica {
     /// Carries out the effects: trace, log, messages, state machine, answers, disk, timer.
-    pub(super) fn apply_effects(&mut self, fx: Effects, out: &mut Vec<Output>) {
-        if let Some(why) = fx.contradiction {
+    pub(super) fn apply_effects(&mut self, fx: &mut Effects, out: &mut Vec<Output>) {
+        if let Some(why) = fx.contradiction.take() {
             return self.halt(why, out);
         }
         if self.config.trace != Trace::Off {
@@ -34,29 +34,29 @@ impl RaftReplica {
             }
         }
         if self.config.trace == Trace::All {
-            self.trace_log(&fx, out);
+            self.trace_log(fx, out);
         }
         if self.config.trace != Trace::Off && fx.membership {
             out.push(Output::Trace(trace::config_line(self.config.me, &self.raft)));
         }
         self.update_leadership(out);
-        self.update_lease(&fx);
+        self.update_lease(fx);
         self.answer_transfer(out);
         if fx.leader_heard {
             self.deadlines.leader_heard();
         } else if fx.reset_election_timer && self.leadership.is_none() {
             self.deadlines.reset_election_timer();
         }
-        if let Err(why) = self.write_log(&fx) {
+        if let Err(why) = self.write_log(fx) {
             return self.halt(why, out);
         }
-        for (to, message) in fx.messages {
+        for (to, message) in fx.messages.drain(..) {
             self.send_after_sync(to, message, out);
         }
         if let Err(why) = self.apply(out) {
             return self.halt(why, out);
         }
-        for (read, index) in fx.reads {
+        for &(read, index) in &fx.reads {
             debug_assert!(index <= self.applied, "a leader applies whatever is committed in the same step");
             if let Some((origin, commands)) =
                 self.leadership.as_mut().and_then(|leadership| leadership.take_read(read))
@@ -97,7 +97,7 @@ impl RaftReplica {
         }
         let after = base.map(|base| base.index.next()).filter(|first| *first <= self.raft.log().last_index());
         if let Some(first) = after.or(changed) {
-            out.push(Output::Trace(trace::append_line(me, &self.raft, first)));
+            emit(out, || Output::Trace(trace::append_line(me, &self.raft, first)));
         }
     }
 
@@ -196,7 +196,7 @@ impl RaftReplica {
     pub(super) fn answer(&mut self, origin: Origin, answer: Answer, out: &mut Vec<Output>) {
         match origin {
             Origin::Client { connection, id } => {
-                let bytes = serde_json::to_vec(&ToClient { id, answer }).expect("an answer is plain data");
+                let bytes = ToClient { id, answer }.to_json();
                 emit(out, || Output::Reply { connection, bytes });
             }
             Origin::Node { peer, message_id } => {
@@ -227,10 +227,10 @@ impl RaftReplica {
                 self.answer_changes(index, out);
             }
             if let Some(request) = request {
-                let answer = self.kv.apply(index.0, &request);
-                let early = self.early_reads.remove(&index);
-                let answer =
-                    early.map_or_else(|| answer.clone(), |early| with_early_reads(&request, &answer, early));
+                let mut answer = self.kv.apply(index.0, &request);
+                if let Some(early) = self.early_reads.remove(&index) {
+                    answer = with_early_reads(&request, &answer, early);
+                }
                 if let Some(origin) =
                     self.leadership.as_mut().and_then(|leadership| leadership.take_write(index))
                 {
@@ -293,7 +293,8 @@ impl RaftReplica {
             Image { boot, hard: raft.hard_state(), snapshot, entries }
         };
         if self.wal.flush(raft.log().last_index(), image, out) {
-            self.awaiting_sync = std::mem::take(&mut self.awaiting_next_sync);
+            self.awaiting_sync.clear();
+            std::mem::swap(&mut self.awaiting_sync, &mut self.awaiting_next_sync);
             self.syncing_term = self.raft.term();
         }
     }

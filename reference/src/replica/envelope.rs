@@ -8,7 +8,7 @@
 use crate::codec::{Reader, Write};
 use crate::raft::entry::Term;
 use crate::raft::message::Message;
-use crate::wire::Answer;
+use crate::wire::{Answer, Json};
 
 /// The version of the encoding.
 const VERSION: u8 = 2;
@@ -57,7 +57,7 @@ impl Envelope {
             PeerMessage::Answer { message_id, answer } => {
                 bytes.u8(3);
                 write_message_id(&mut bytes, *message_id);
-                bytes.bytes(&serde_json::to_vec(answer).expect("an answer is plain data"));
+                bytes.bytes(&answer.to_json());
             }
         }
         bytes
@@ -78,7 +78,7 @@ impl Envelope {
             }
             3 => {
                 let message_id = read_message_id(&mut reader)?;
-                let answer = serde_json::from_slice(reader.bytes()?).ok()?;
+                let answer = Answer::from_json(reader.bytes()?).ok()?;
                 reader.end()?;
                 PeerMessage::Answer { message_id, answer }
             }

@@ -5,7 +5,7 @@ use elenchus_core::trace::{Cut, Line, name};
 use crate::bug::Bug;
 use crate::kv::Kv;
 use crate::kv::request::Request;
-use crate::protocol::{Connection, Output, Peer, Replica, SyncId};
+use crate::protocol::{Connection, Output, Peer, Replica, SyncId, emit};
 use crate::raft::entry::{Snapshot, Term};
 use crate::raft::membership_change::MembershipChange;
 use crate::raft::{Effects, Raft};
@@ -127,12 +127,14 @@ impl RaftReplica {
             }
         }
         if self.config.trace == Trace::All {
-            let line = trace::line(self.config.me, name::PERSIST, &self.raft.status());
-            out.push(Output::Trace(Line { index: Some(covers.0), ..line }));
+            let line = || trace::line(self.config.me, name::PERSIST, &self.raft.status());
+            emit(out, || Output::Trace(Line { index: Some(covers.0), ..line() }));
         }
-        for (to, message) in std::mem::take(&mut self.awaiting_sync) {
+        let mut awaiting = std::mem::take(&mut self.awaiting_sync);
+        for (to, message) in awaiting.drain(..) {
             self.send(to, message, out);
         }
+        self.awaiting_sync = awaiting;
         self.raft.vote_persisted(self.syncing_term, fx);
         self.raft.log_persisted(covers, fx);
     }
@@ -169,15 +171,17 @@ impl RaftReplica {
                 if self.config.trace == Trace::All {
                     let ends = (from, self.config.me);
                     let status = self.raft.status();
-                    let line = trace::message_line(
-                        self.config.me,
-                        Direction::Receive,
-                        &status,
-                        ends,
-                        message_id,
-                        &message,
-                    );
-                    out.push(Output::Trace(line));
+                    let line = || {
+                        trace::message_line(
+                            self.config.me,
+                            Direction::Receive,
+                            &status,
+                            ends,
+                            message_id,
+                            &message,
+                        )
+                    };
+                    emit(out, || Output::Trace(line()));
                 }
                 self.raft.receive(from, message, fx);
             }

@@ -92,12 +92,11 @@ pub(crate) fn message_line(
     (traced.kind, traced.term) = (Some(message_type(&message.body).into()), Some(message.term.0));
     (traced.boot, traced.number) = (Some(message_id.boot), Some(message_id.number));
     add_details(&mut traced, &message.body);
-    let mut line = line(me, event_name(direction, &message.body), status);
-    line.message = Some(traced);
-    line
+    Line { message: Some(traced), ..line(me, event_name(direction, &message.body), status) }
 }
 
 /// A line with the log's entries from `first` on.
+#[inline(always)]
 pub(crate) fn append_line(me: Peer, raft: &Raft, first: Index) -> Line {
     let entries = marks(raft.log(), first);
     Line { first: Some(first.0), entries, ..line(me, name::APPEND, &raft.status()) }
@@ -213,6 +212,7 @@ fn message_type(body: &Body) -> &'static str {
 }
 
 /// Adds the fields of the message's body.
+#[inline(always)]
 fn add_details(traced: &mut TraceMessage, body: &Body) {
     let id_fields = |id: &EntryId| (Some(id.term.0), Some(id.index.0));
     match body {
