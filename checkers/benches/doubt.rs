@@ -81,15 +81,15 @@ fn measure<V: Vocabulary, M: Insight<Op = V::Op, Ret = V::Ret>>(
     }
 }
 
-/// The median of three runs, or a single long run.
+/// The median of seven runs, or a single long run.
 fn median(run: impl Fn() -> Run) -> Run {
     let first = run();
     if first.1 > 0.05 {
         return first;
     }
-    let mut runs = [first, run(), run()];
+    let mut runs = [(); 7].map(|()| run());
     runs.sort_by(|a, b| a.1.total_cmp(&b.1));
-    runs[1]
+    runs[3]
 }
 
 fn summary(mut runs: Vec<Run>) -> String {

@@ -9,6 +9,7 @@
 
 mod explain;
 mod rope;
+mod text;
 mod unique_values;
 
 use super::register::NilReads;
@@ -18,7 +19,7 @@ use elenchus_core::operation::Operation;
 use elenchus_core::outcome::{Failure, Outcome};
 use elenchus_core::value::Value;
 use elenchus_core::workload::{Call, Vocabulary};
-use rope::Rope;
+use text::Text;
 
 /// An operation on a key.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -87,7 +88,7 @@ pub struct KvState(Held);
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 enum Held {
     /// A string.
-    Text(Rope),
+    Text(Text),
     /// Anything but a string.
     Other(Value),
 }
@@ -96,14 +97,14 @@ impl KvState {
     /// The state of a key that holds this value.
     pub fn new(value: &Value) -> KvState {
         KvState(match value {
-            Value::Str(text) => Held::Text(Rope::new(text)),
+            Value::Str(text) => Held::Text(Text::new(text)),
             other => Held::Other(other.clone()),
         })
     }
 
     fn is(&self, value: &Value) -> bool {
         match (&self.0, value) {
-            (Held::Text(rope), Value::Str(text)) => rope.is(text),
+            (Held::Text(held), Value::Str(text)) => held.is(text),
             (Held::Other(held), value) => held == value,
             (Held::Text(_), _) => false,
         }
@@ -112,16 +113,16 @@ impl KvState {
     /// The value, as a get returns it.
     pub fn value(&self) -> Value {
         match &self.0 {
-            Held::Text(rope) => Value::Str(rope.to_string().into()),
+            Held::Text(held) => Value::Str(held.to_string().into()),
             Held::Other(value) => value.clone(),
         }
     }
 
     fn appended(&self, piece: &str) -> KvState {
         KvState(Held::Text(match &self.0 {
-            Held::Text(rope) => rope.appended(piece),
-            Held::Other(Value::Nil) => Rope::new(piece),
-            Held::Other(value) => Rope::new(&value.to_string()).appended(piece),
+            Held::Text(held) => held.appended(piece),
+            Held::Other(Value::Nil) => Text::new(piece),
+            Held::Other(value) => Text::new(&value.to_string()).appended(piece),
         }))
     }
 }
@@ -243,14 +244,14 @@ impl Model for Kv {
         match (&state.0, &later.0) {
             (Held::Text(text), Held::Text(later)) => later.starts_with(text),
             (Held::Other(Value::Nil), Held::Text(_)) => true,
-            (Held::Other(value), Held::Text(later)) => later.starts_with(&Rope::new(&value.to_string())),
+            (Held::Other(value), Held::Text(later)) => later.starts_with(&Text::new(&value.to_string())),
             (value, later) => value == later,
         }
     }
 
     fn weight(&self, state: &KvState) -> usize {
         let heap_bytes = match &state.0 {
-            Held::Text(rope) => rope.weight(),
+            Held::Text(held) => held.weight(),
             Held::Other(value) => heap(value),
         };
         size_of::<KvState>() + heap_bytes

@@ -65,6 +65,11 @@ impl Rope {
         }
     }
 
+    /// The text with which it was created.
+    pub(super) fn first_piece(&self) -> &str {
+        self.pieces().last().unwrap_or_default()
+    }
+
     /// Bytes on the heap of the last piece; all others are shared with earlier versions.
     pub(super) fn weight(&self) -> usize {
         self.0.as_ref().map_or(0, |node| size_of::<Node>() + 2 * size_of::<usize>() + node.piece.len())
