@@ -9,7 +9,7 @@
 
 use crate::exhibits::count;
 use crate::sort::OrderByKey;
-use crate::trial::{Call, Placement, calls};
+use crate::trial::{Call, Placement, calls_after};
 use elenchus_core::budget::Budget;
 use elenchus_core::checker::Checker;
 use elenchus_core::event::Kind;
@@ -68,9 +68,8 @@ impl Convergence {
             return Vec::new();
         };
         let mut keys: BTreeMap<Value, BTreeMap<usize, Answers<'h>>> = BTreeMap::new();
-        let reads = calls(history).filter(|call| {
-            call.invocation.index > healed.index && call.invocation.f == "read" && call.ended() == Kind::Ok
-        });
+        let reads = calls_after(history, healed.index)
+            .filter(|call| call.invocation.f == "read" && call.ended() == Kind::Ok);
         for read in reads {
             let Some(node) = self.placement.node_of(read.invocation.process) else { continue };
             let Some(value) = read.completion.map(|done| comparable(done.value)) else { continue };

@@ -125,15 +125,18 @@ impl Measurements {
             fault_log::notes(history).iter().find(|note| is_final(note)).map(|note| note.index);
         let mut measured =
             Measurements { answered_after_faults: last_fault.map(|_| 0), ..Measurements::default() };
-        let mut waiting = Waiting::default();
+        let (mut waiting, mut longest_ns) = (Waiting::default(), 0);
         for event in history.events().filter(|event| !event.process.is_nemesis()) {
             let in_main_phase = main_phase_end.is_none_or(|end| event.index < end);
             let is_answer = is_answer(&event);
             if in_main_phase {
                 measured.invoked += u64::from(event.kind == Kind::Invoke);
                 measured.answered += u64::from(is_answer);
-                if let Some(waited) = waiting.observe(&event, is_answer) {
+                if let Some(waited) = waiting.observe(&event, is_answer)
+                    && waited.1.0.saturating_sub(waited.0.0) > longest_ns
+                {
                     measured.add_silence(waited, &faults);
+                    longest_ns = measured.silence.0.as_nanos() as u64;
                 }
             }
             if let Some(count) = &mut measured.answered_after_faults {

@@ -27,11 +27,6 @@ impl Call<'_> {
     }
 }
 
-/// The client operations of a history, in the order of their calls.
-pub(crate) fn calls(history: &History) -> impl Iterator<Item = Call<'_>> {
-    history.invocations().map(|index| Call::at(history, index))
-}
-
 /// The client operations that are called after this position.
 pub(crate) fn calls_after(history: &History, position: Index) -> impl Iterator<Item = Call<'_>> {
     let is_call =

@@ -58,6 +58,11 @@ impl Coverage {
         }
     }
 
+    /// Counts all mutations so far as observed.
+    pub(crate) fn observe_all(&mut self) {
+        self.observed = self.mutations;
+    }
+
     /// Adds the counts of other keys.
     pub(crate) fn merge(&mut self, other: &Coverage) {
         self.ok += other.ok;

@@ -78,6 +78,14 @@ fn an_answer_after_a_key_was_judged_is_judged_too() {
 }
 
 #[test]
+fn a_late_read_is_compared_with_the_final_state() {
+    let validity =
+        |seed: u64| validity_while_growing(&simulated(60, 8, |n| Value::Int(n as i64), seed), 1 + seed % 3);
+    let invalid = (0..2_000).filter(|seed| validity(*seed) == Validity::Invalid).count();
+    assert!((600..=1_000).contains(&invalid), "{invalid}");
+}
+
+#[test]
 fn a_long_key_is_judged_as_a_short_one() {
     for value in [|n| Value::Int(n as i64), |n: usize| Value::str(&n.to_string())] {
         let validities = [0, 1].map(|seed| validity_while_growing(&simulated(20_000, 1, value, seed), 5_000));

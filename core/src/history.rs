@@ -107,6 +107,7 @@ pub struct EventRef<'h> {
 impl EventRef<'_> {
     /// Whether the system refused the operation because of its state: a `fail` with an error `["refused",
     /// value]` or `["refused"]`.
+    #[inline(always)]
     pub fn is_refusal(&self) -> bool {
         self.kind == Kind::Fail && refusal(self.error).is_some()
     }
@@ -315,6 +316,7 @@ impl History {
     }
 
     /// The operation of a client that is invoked at this position, as [`History::operations`] has it.
+    #[inline]
     pub fn operation<V: Vocabulary>(
         &self,
         vocabulary: &V,

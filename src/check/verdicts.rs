@@ -14,7 +14,6 @@ use elenchus_checkers::{Availability, Convergence, Crashes, Evidence, Faults, Pe
 use elenchus_core::checker::Checker;
 use elenchus_core::fault::{UNFIT, liars_max};
 use elenchus_core::fault_log;
-use elenchus_core::format::Recording;
 use elenchus_core::history::{History, Malformed};
 use elenchus_core::process::NodeId;
 use elenchus_core::verdict::{Validity, Verdict};
@@ -96,21 +95,13 @@ pub struct RecordedTrial {
 impl RecordedTrial {
     /// Reads a folder.
     pub fn read(folder: &Path) -> Result<RecordedTrial, JudgeError> {
-        RecordedTrial::of(folder, plan(folder)?, history_file::read_trial(&folder.join(file::HISTORY)))
+        let (plan, read) = (plan(folder)?, history_file::read_trial(&folder.join(file::HISTORY)));
+        Ok(RecordedTrial::of(folder, plan, read.map_err(|error| unreadable(folder, error))?.history))
     }
 
     /// The trial of a folder whose history was read.
-    pub(crate) fn of(
-        folder: &Path,
-        plan: TrialPlan,
-        read: Result<Recording, HistoryError>,
-    ) -> Result<RecordedTrial, JudgeError> {
-        let path = folder.join(file::HISTORY);
-        let recording = read.map_err(|error| match error {
-            HistoryError::Io(error) => JudgeError::Read { path: path.clone(), error },
-            HistoryError::Text(error) => JudgeError::Format { path: path.clone(), what: error.to_string() },
-        })?;
-        Ok(RecordedTrial { plan, history: recording.history, folder: folder.into(), path })
+    pub(crate) fn of(folder: &Path, plan: TrialPlan, history: History) -> RecordedTrial {
+        RecordedTrial { plan, history, folder: folder.into(), path: folder.join(file::HISTORY) }
     }
 
     /// The checkers of the workload's guarantee.
@@ -186,6 +177,15 @@ impl RecordedTrial {
     /// The error for a history that the checkers cannot read.
     pub fn malformed(&self, malformed: Malformed) -> JudgeError {
         JudgeError::Malformed { path: self.path.clone(), malformed }
+    }
+}
+
+/// The error for a folder whose history cannot be read.
+pub(crate) fn unreadable(folder: &Path, error: HistoryError) -> JudgeError {
+    let path = folder.join(file::HISTORY);
+    match error {
+        HistoryError::Io(error) => JudgeError::Read { path, error },
+        HistoryError::Text(error) => JudgeError::Format { path, what: error.to_string() },
     }
 }
 

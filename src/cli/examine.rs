@@ -5,7 +5,6 @@ use super::trial::carry_out_traced;
 use crate::check::verdicts::{self, Verdicts};
 use crate::plan::TrialPlan;
 use crate::registry::Registry;
-use crate::report;
 use crate::results::{Ending, Found, Row};
 use crate::search::Coverage;
 use crate::shrink::seen_at;
@@ -67,7 +66,7 @@ pub fn examine(
     if keep == Keep::Nothing || (row.end == Ending::Valid && keep == Keep::Bad) {
         // Its seed or its plan is enough to run it again.
         let _ = fs::remove_dir_all(folder);
-    } else if let Err(e) = report::build(folder) {
+    } else if let Err(e) = judge.report(&folder.canonicalize().unwrap_or_else(|_| folder.into())) {
         message!("elenchus: {}: the report could not be built: {e}", folder.display());
     }
     row.ms = u64::try_from(began.elapsed().as_millis()).unwrap_or(u64::MAX);

@@ -8,7 +8,6 @@ use crate::check::verdicts::{self, Verdicts};
 use crate::cli::exit::Exit;
 use crate::plan::{Plan, TrialPlan};
 use crate::registry::Registry;
-use crate::report;
 use crate::store::utc;
 use crate::store::{self, Store, file};
 use crate::terminal::in_line;
@@ -164,12 +163,11 @@ fn one(registry: &Registry, trial: &TrialPlan, folder: &Path, args: &TestArgs) -
         Ok(verdicts) => verdicts,
         Err(why) => return (broken(&why), Some(why)),
     };
-    // The report takes the memory of the judge, and the user need not wait for it.
+    // The user need not wait for the report.
     if !args.json {
         print_verdicts(&verdicts);
     }
-    drop(judge);
-    if let Err(e) = report::build(folder) {
+    if let Err(e) = judge.report(folder) {
         message!("elenchus: the report could not be written: {e}; the verdict is not affected");
     }
     if verdicts.validity == Validity::Valid {

@@ -224,6 +224,7 @@ fn facts(folder: &Folder, operations: &Operations, end: u64) -> Vec<(String, Str
         facts.extend(value.filter(|value| !value.is_empty()).map(|value| (name.to_owned(), value)));
     };
     fact("workload", header.workload.clone());
+    fact("protocol", folder.plan.entry("protocol"));
     fact("faults", folder.plan.entry("nemesis"));
     fact("bugs switched on", folder.plan.entry("bugs"));
     fact("nodes", Some(header.nodes.join(", ")));

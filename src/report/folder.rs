@@ -9,7 +9,7 @@ use crate::report::sql::SqlClients;
 use crate::report::{ReportError, reason};
 use crate::store::file as file_name;
 use crate::text_file;
-use elenchus_core::format::jsonl;
+use elenchus_core::format::{Recording, jsonl};
 use elenchus_core::history::History;
 use elenchus_core::verdict::{Validity, Verdict};
 use serde::Deserialize;
@@ -87,6 +87,11 @@ impl Folder {
     pub fn read(path: &Path) -> Result<Folder, ReportError> {
         let file = path.join("history.jsonl");
         let recording = crate::history_file::read_trial(&file).map_err(|e| reason(&file, e))?;
+        Folder::with_history(path, recording)
+    }
+
+    /// Reads the rest of a folder whose history was read.
+    pub(crate) fn with_history(path: &Path, recording: Recording) -> Result<Folder, ReportError> {
         let file = path.join("verdicts.json");
         let text = text_file::read(&file).map_err(|e| reason(&file, e))?;
         let verdicts: VerdictsFile = serde_json::from_str(&text).map_err(|e| reason(&file, e))?;

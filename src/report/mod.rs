@@ -57,7 +57,13 @@ pub struct Built {
 
 /// Builds `report/` in a trial's folder, and replaces an earlier report.
 pub fn build(folder: &Path) -> Result<Built, ReportError> {
-    let content = Content::of(&Folder::read(folder)?);
+    build_from(folder, Folder::read(folder)?)
+}
+
+/// As [`build`], for a folder that was read.
+pub(crate) fn build_from(folder: &Path, read: Folder) -> Result<Built, ReportError> {
+    let content = Content::of(&read);
+    drop(read);
     let report = folder.join("report");
     fs::create_dir_all(&report).map_err(|e| reason(&report, e))?;
     let mut failures = Vec::new();

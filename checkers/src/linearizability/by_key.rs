@@ -38,8 +38,18 @@ struct Key {
     calls: Vec<Index>,
     /// Its latest event that was not judged.
     changed_at: Option<Index>,
-    /// The result, if all its events so far are linearizable.
-    valid: Option<Box<Examined>>,
+    /// The result of its first operations if they are linearizable, and their number.
+    valid: Option<(Box<Examined>, usize)>,
+    /// Whether these have all ended and their final state is known. Otherwise `valid` ends with the next event.
+    has_final_state: bool,
+}
+
+impl Key {
+    /// The result of all its operations, if it follows from an earlier one.
+    fn still_valid(&self, recorded: &dyn RecordedKeys, history: &History) -> Option<Examined> {
+        let (valid, count) = self.valid.as_ref()?;
+        recorded.extended(history, valid, &self.calls[*count..])
+    }
 }
 
 impl<'c> ByKey<'c> {
@@ -67,7 +77,7 @@ impl<'c> ByKey<'c> {
                 key.calls.push(call);
             }
             if key.changed_at.replace(index).is_none() {
-                key.valid = None;
+                key.valid.take_if(|_| !key.has_final_state);
                 self.changed.push(number);
             }
         }
@@ -88,8 +98,8 @@ impl<'c> ByKey<'c> {
         let limits = Limits::new(budget, parts);
         let results = run_jobs(parts, budget.threads_max, &|part| {
             let (key, known) = (&self.keys[numbers[part]], watch.begins(part));
-            let (examined, anomaly) = match &key.valid {
-                Some(valid) => (Examined::clone(valid), None),
+            let (examined, anomaly) = match key.still_valid(&*self.recorded, history) {
+                Some(valid) => (valid, None),
                 None => self.recorded.examine(history, numbers[part], &key.calls, known, &limits)?,
             };
             watch.decided(Decided { part, parts, validity: examined.result.validity(), anomaly });
@@ -155,10 +165,16 @@ impl Incremental for ByKey<'_> {
             if key.changed_at >= Some(first) || key.calls.len() > AHEAD_MAX || budget.is_over() {
                 return true;
             }
-            let examined = self.recorded.examine(history, *number, &key.calls, None, &limits);
-            let examined = examined.ok().map(|(examined, _)| Box::new(examined));
-            key.valid = examined.filter(|examined| examined.result.answer == Answer::Linearizable);
             key.changed_at = None;
+            if key.still_valid(&*self.recorded, history).is_some() {
+                return false;
+            }
+            let examined = self.recorded.examine(history, *number, &key.calls, None, &limits);
+            let examined = examined.ok().map(|(examined, _)| (Box::new(examined), key.calls.len()));
+            key.valid = examined.filter(|(examined, _)| examined.result.answer == Answer::Linearizable);
+            key.has_final_state = key.valid.is_some()
+                && key.calls.iter().all(|call| history.partner(*call).is_some())
+                && self.recorded.keep_final_state(history, *number, &key.calls);
             false
         });
     }

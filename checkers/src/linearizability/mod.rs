@@ -12,6 +12,7 @@
 //! |---|---|
 //! | `judge` | one answer for each key, keys in parallel |
 //! | `by_key`, `recorded_keys` | the same for a recorded history, which is decoded key by key and may still grow |
+//! | `final_state` | the state after a linearization, with which later reads are compared |
 //! | `task` | an operation as the algorithms use it |
 //! | `schedule` | the operations of one key prepared for the search: slots, classes of operations in doubt |
 //! | `observers` | until when a state can be observed, so that others can be merged or left out |
@@ -31,6 +32,7 @@ mod by_key;
 mod counts;
 mod depth_first;
 mod erased_model;
+mod final_state;
 mod frontier;
 mod hash_index;
 mod judge;

@@ -1,5 +1,6 @@
 //! Decodes and judges the keys of a recorded history: the part of `by_key` that is compiled for each model.
 
+use super::final_state::{final_state, keeps};
 use super::judge::{KeyResult, Limits, judge_part};
 use super::unexamined::Unexamined;
 use super::verdict::{JudgedHistory, ModelHistory};
@@ -53,6 +54,12 @@ pub(super) trait RecordedKeys: Sync {
         limits: &Limits<'_>,
     ) -> Result<(Examined, Option<Anomaly>), Malformed>;
 
+    /// Remembers a state in which these linearizable operations can leave their key. Returns whether one is known.
+    fn keep_final_state(&mut self, history: &History, key: usize, calls: &[Index]) -> bool;
+
+    /// The result of a valid key with later operations, if they all agree with its final state.
+    fn extended(&self, history: &History, valid: &Examined, later: &[Index]) -> Option<Examined>;
+
     /// Calls `verdict` with these operations.
     fn with_operations(
         &self,
@@ -69,6 +76,7 @@ pub(super) struct ModelKeys<'c, M: Insight, V: Vocabulary> {
     numbers: BTreeMap<M::Key, usize>,
     /// For each key of the log, the model's key that it had last. It is nearly always the same.
     guesses: Vec<usize>,
+    final_states: Vec<Option<M::State>>,
     /// All operations, if the checker has a preparation.
     prepared: Option<Operations<V>>,
     /// Their calls in the log, which a preparation may have changed in them.
@@ -84,6 +92,7 @@ impl<'c, V: Vocabulary, M: Insight<Op = V::Op, Ret = V::Ret>> ModelKeys<'c, M, V
             keys: Vec::new(),
             numbers: BTreeMap::new(),
             guesses: Vec::new(),
+            final_states: Vec::new(),
             prepared: None,
             prepared_calls: Vec::new(),
         }
@@ -224,6 +233,28 @@ impl<V: Vocabulary, M: Insight<Op = V::Op, Ret = V::Ret>> RecordedKeys for Model
         operations.iter().for_each(|operation| self.count(history, operation, observed_at, &mut examined));
         let anomaly = examined.result.anomaly(model, key, &operations);
         Ok((examined, anomaly))
+    }
+
+    fn keep_final_state(&mut self, history: &History, key: usize, calls: &[Index]) -> bool {
+        let operations = self.decode_all(history, calls).ok();
+        let state =
+            operations.and_then(|operations| final_state(&self.checker.model, &self.keys[key], &operations));
+        self.final_states.resize_with(self.keys.len(), || None);
+        self.final_states[key] = state;
+        self.final_states[key].is_some()
+    }
+
+    fn extended(&self, history: &History, valid: &Examined, later: &[Index]) -> Option<Examined> {
+        let (model, mut examined) = (&self.checker.model, valid.clone());
+        for call in later {
+            let operation = self.decode(history, *call).ok()?;
+            keeps(model, self.final_states.get(valid.key)?.as_ref()?, &operation).then_some(())?;
+            self.count(history, &operation, None, &mut examined);
+            if observes(model, &operation) {
+                examined.coverage.observe_all();
+            }
+        }
+        Some(examined)
     }
 
     fn with_operations(

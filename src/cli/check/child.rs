@@ -1,6 +1,6 @@
 //! A judging process, as its parent controls it.
 
-use super::job::{Job, Message};
+use super::job::{Job, Message, REPORT};
 use super::limits;
 use crate::campaign::quantity::Bytes;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
@@ -50,6 +50,11 @@ impl Worker {
     /// Announces that the trial of its job has ended.
     pub fn end_trial(self) -> io::Result<Worker> {
         self.send(Vec::new())
+    }
+
+    /// Asks for the report of the trial that it has judged last.
+    pub fn ask_for_report(self) -> io::Result<Worker> {
+        self.send(REPORT.into())
     }
 
     fn send(mut self, mut line: Vec<u8>) -> io::Result<Worker> {

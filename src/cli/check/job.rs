@@ -9,6 +9,9 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::Duration;
 
+/// The line that asks for the report of the last job, if that was a trial.
+pub const REPORT: &str = "report";
+
 /// A history, and how to judge it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Job {

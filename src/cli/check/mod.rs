@@ -41,6 +41,7 @@ use crate::check::verdicts::{self, Verdicts};
 use crate::cli::exit::Exit;
 use crate::plan::TrialPlan;
 use crate::registry::Registry;
+use crate::report::{self, ReportError};
 use crate::store::{file, is_trial};
 pub(super) use child::program;
 use clap::{Args, ValueEnum};
@@ -361,6 +362,12 @@ impl Judge {
             Answer::Verdicts(verdicts) => Ok(Verdicts::of(verdicts)),
             Answer::Refused(why) | Answer::Broken(why) => Err(why),
         }
+    }
+
+    /// Builds the report of a judged trial: in the child process, if that still has the history.
+    pub fn report(&mut self, folder: &Path) -> Result<(), ReportError> {
+        let is_built = self.0.report().is_some_and(|page| page.starts_with(folder));
+        if is_built { Ok(()) } else { report::build(folder).map(drop) }
     }
 }
 

@@ -9,14 +9,16 @@ use crate::check::trace::Traces;
 use crate::check::verdicts::{self, JudgeError, RecordedTrial};
 use crate::history_file::{self, GrowingLog, HistoryError};
 use crate::registry::Registry;
+use crate::report::{self, folder::Folder};
 use elenchus_checkers::{Checks, check_all};
 use elenchus_core::budget::Budget;
 use elenchus_core::checker::Unwatched;
 use elenchus_core::format::{Format, Recording};
+use elenchus_core::history::Malformed;
 use elenchus_core::verdict::Verdict;
 use std::fs::File;
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::time::{Duration, Instant};
 
@@ -25,8 +27,31 @@ const PAUSE: Duration = Duration::from_millis(250);
 /// The time for judging after each look. The nodes need the processors more.
 const AHEAD_MAX: Duration = Duration::from_millis(50);
 
+/// The observers of a history with more events run on two threads.
+const ONE_THREAD_MAX: usize = 1 << 20;
+
+/// The trial that was judged last. Its report need not read the history again.
+pub struct JudgedTrial {
+    folder: PathBuf,
+    recording: Recording,
+}
+
+impl JudgedTrial {
+    /// Builds the report, once the parent has written the verdicts, and sends the result.
+    pub fn report(self) -> io::Result<()> {
+        let read = Folder::with_history(&self.folder, self.recording);
+        let built = read.and_then(|read| report::build_from(&self.folder, read));
+        send(&Message::Reported(built.map(|built| built.page).map_err(|error| error.to_string())))
+    }
+}
+
 /// Judges the trial of a job, and sends the result.
-pub fn judge(job: &Job, registry: &Registry, began: Instant) -> io::Result<()> {
+pub fn judge(
+    job: &Job,
+    registry: &Registry,
+    began: Instant,
+    judged_trial: &mut Option<JudgedTrial>,
+) -> io::Result<()> {
     let verdicts = std::thread::scope(|scope| {
         let (announce, end) = channel();
         if job.is_running {
@@ -39,7 +64,10 @@ pub fn judge(job: &Job, registry: &Registry, began: Instant) -> io::Result<()> {
     });
     limits::lift();
     send(&match verdicts {
-        Ok(verdicts) => Message::Judged(Judged { model: None, verdicts, lints: Vec::new() }),
+        Ok((verdicts, recording)) => {
+            *judged_trial = Some(JudgedTrial { folder: job.path.clone().into(), recording });
+            Message::Judged(Judged { model: None, verdicts, lints: Vec::new() })
+        }
         Err(error) => Message::Refused(error.to_string()),
     })
 }
@@ -50,7 +78,7 @@ fn verdicts(
     registry: &Registry,
     began: Instant,
     end: &Receiver<()>,
-) -> Result<Vec<Verdict>, JudgeError> {
+) -> Result<(Vec<Verdict>, Recording), JudgeError> {
     let folder = Path::new(&job.path);
     let plan = verdicts::plan(folder)?;
     let checkers = match stuck_models::named(&plan.workload) {
@@ -60,18 +88,34 @@ fn verdicts(
     let traces: Vec<_> = Traces::of(folder, &plan).into_iter().map(|traces| Box::new(traces) as _).collect();
     let (mut checks, mut traces) = (Checks::new(&checkers), Checks::new(&traces));
     let recording = if job.is_running { follow(job, [&mut checks, &mut traces], end) } else { read(job) };
-    let trial = RecordedTrial::of(folder, plan, recording)?;
+    let mut recording = recording.map_err(|error| verdicts::unreadable(folder, error))?;
+    let trial = RecordedTrial::of(folder, plan, recording.history);
     let _ = send(&Message::Read(Read { format: Format::Jsonl.name().into(), ..Read::default() }));
     allow(job, &trial.history, trial.trace_bytes());
     let (history, budget, malformed) = (&trial.history, budget(job, began), |error| trial.malformed(error));
-    let mut observed = check_all(trial.observers(), history, &budget).map_err(malformed)?;
+    let mut observed = observe(&trial, &budget).map_err(malformed)?;
     if trial.traces().is_some() {
         observed.extend(traces.finish(history, &budget, &Unwatched).map_err(malformed)?);
     }
     let _ = send(&Message::Quick(observed.clone()));
     let judged =
         partial_results::watched(job, |watch| checks.finish(history, &budget, watch)).map_err(malformed)?;
-    Ok([judged, observed].concat())
+    recording.history = trial.history;
+    Ok(([judged, observed].concat(), recording))
+}
+
+/// The verdicts of the observers. Each of the first four reads all events.
+fn observe(trial: &RecordedTrial, budget: &Budget) -> Result<Vec<Verdict>, Malformed> {
+    let (mut first, history) = (trial.observers(), &trial.history);
+    if history.len() <= ONE_THREAD_MAX {
+        return check_all(first, history, budget);
+    }
+    let second = first.split_off(first.len().min(3));
+    std::thread::scope(|scope| {
+        let second = scope.spawn(|| check_all(second, history, budget));
+        Ok([check_all(first, history, budget)?, second.join().expect("panics of checkers are caught")?]
+            .concat())
+    })
 }
 
 fn read(job: &Job) -> Result<Recording, HistoryError> {

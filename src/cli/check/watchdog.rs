@@ -112,6 +112,21 @@ impl Watchdog {
         }
     }
 
+    /// Lets the process that judged the last trial build its report. Returns the page, if it did.
+    pub fn report(&mut self) -> Option<PathBuf> {
+        let (mut worker, mut page) = (self.worker.take()?.ask_for_report().ok()?, None);
+        loop {
+            match worker.next(GRACE) {
+                Ok(Message::Reported(built)) => page = built.ok(),
+                Ok(Message::Done) => break,
+                Ok(_) | Err(RecvTimeoutError::Timeout) => {}
+                Err(RecvTimeoutError::Disconnected) => return None,
+            }
+        }
+        self.worker = Some(worker);
+        page
+    }
+
     /// A child process that has the job.
     fn assign(&mut self, job: &Job) -> io::Result<Worker> {
         if job.path == "-" {

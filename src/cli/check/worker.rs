@@ -3,8 +3,9 @@
 //! Everything that may hang, crash or use much memory happens here. Only the parent prints results.
 
 use super::input::{self, Input};
-use super::job::{Job, Judged, LintMessage, Message, Read};
+use super::job::{Job, Judged, LintMessage, Message, REPORT, Read};
 use super::model::{self, Candidate, NoModel};
+use super::trial_job::JudgedTrial;
 use super::{limits, memory, page, partial_results, trial_job};
 use crate::cli::exit::Exit;
 use crate::registry::Registry;
@@ -19,19 +20,26 @@ use std::time::{Duration, Instant};
 /// Judges one job, or all jobs from standard input.
 pub fn run(job: Option<&str>, registry: &Registry) -> Exit {
     limits::prepare();
+    let judged_trial = &mut None;
     let sent = match job {
-        Some(job) => answer(job, registry),
+        Some(job) => answer(job, registry, judged_trial),
         // The job of a running trial reads standard input too, so that it is not locked here.
-        None => std::iter::from_fn(|| io::stdin().lines().next()).try_for_each(|job| answer(&job?, registry)),
+        None => std::iter::from_fn(|| io::stdin().lines().next())
+            .try_for_each(|job| answer(&job?, registry, judged_trial)),
     };
     if sent.is_ok() { Exit::Valid } else { Exit::Broken }
 }
 
 /// Runs one job. An error only means that the parent has closed the pipe.
-fn answer(job: &str, registry: &Registry) -> io::Result<()> {
+fn answer(job: &str, registry: &Registry, judged_trial: &mut Option<JudgedTrial>) -> io::Result<()> {
+    if job == REPORT {
+        judged_trial.take().map_or(Ok(()), JudgedTrial::report)?;
+        return send(&Message::Done);
+    }
+    *judged_trial = None;
     match serde_json::from_str::<Job>(job) {
         Ok(job) => {
-            let judged = catch_unwind(AssertUnwindSafe(|| judge(&job, registry)));
+            let judged = catch_unwind(AssertUnwindSafe(|| judge(&job, registry, judged_trial)));
             judged.unwrap_or_else(|_| send(&Message::Broken("the program panicked".into())))?;
         }
         Err(e) => send(&Message::Broken(format!("unreadable job: {e}")))?,
@@ -53,12 +61,12 @@ const SLACK: usize = 256 << 20;
 /// Memory for the typed operation of one event.
 const EVENT: usize = 512;
 
-fn judge(job: &Job, registry: &Registry) -> io::Result<()> {
+fn judge(job: &Job, registry: &Registry, judged_trial: &mut Option<JudgedTrial>) -> io::Result<()> {
     let began = Instant::now();
     let on_disk = std::fs::metadata(job.history()).map_or(0, |data| data.len() as usize);
     limits::grow_by(SLACK.saturating_add(job.memory).saturating_add(on_disk.saturating_mul(4)));
     if job.trial {
-        return trial_job::judge(job, registry, began);
+        return trial_job::judge(job, registry, began, judged_trial);
     }
     let input = match input::read(job) {
         Ok(input) => input,
