@@ -86,7 +86,12 @@ impl Checker for Evidence {
         }
         let verdict = match missing.is_empty() {
             true => {
-                let why = format!("{} of {requested} requested operations were answered", measured.answered);
+                let why = match measured.answered {
+                    more if more > requested => {
+                        format!("{more} operations were answered; about {requested} were requested")
+                    }
+                    answered => format!("{answered} of {requested} requested operations were answered"),
+                };
                 Verdict::new(NAME, Validity::Valid, why)
             }
             false => Verdict::new(NAME, Validity::Unknown, missing.join("; ")),

@@ -206,9 +206,12 @@ fn print_plan(trial: &TrialPlan, folder: &Path) {
     );
     if !trial.has_default_protocol() {
         let mut parts = vec![trial.protocol.clone()];
-        parts.extend(
-            trial.quorums.map(|sizes| format!("quorums of {} and {}", sizes.promises, sizes.accepts)),
-        );
+        parts.extend(trial.quorums.map(|sizes| {
+            format!(
+                "quorums of {} (phase 1, or reads) and {} (phase 2, or writes)",
+                sizes.promises, sizes.accepts
+            )
+        }));
         parts.extend_from_slice(&trial.protocol_options);
         output!("protocol: {}", parts.join(", "));
     }

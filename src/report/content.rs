@@ -211,10 +211,20 @@ fn why(validity: Validity, verdicts: &[Verdict]) -> String {
         (_, [first, ..]) => {
             let crashes = verdicts.iter().find(|v| v.checker == "crashes" && v.checker != first.checker);
             let crashes = crashes.map_or_else(String::new, |verdict| format!(". Besides, {}", verdict.why));
-            format!("{}: {}{crashes}", first.checker, first.why)
+            let beyond = beyond_assumptions(verdicts).filter(|_| first.checker != "faults");
+            let beyond = beyond.map_or_else(String::new, |what| {
+                format!(". The trial went beyond the assumptions of the system: {what}")
+            });
+            format!("{}: {}{crashes}{beyond}", first.checker, first.why)
         }
         (_, []) => "No checker gives a reason; see below how the trial ended.".to_owned(),
     }
+}
+
+/// The faults that the system is not made to survive. A reader who misses them would take it for broken.
+fn beyond_assumptions(verdicts: &[Verdict]) -> Option<&str> {
+    let faults = verdicts.iter().find(|verdict| verdict.checker == "faults")?;
+    Some(faults.why.rsplit_once("; beyond its assumptions: ")?.1)
 }
 
 fn facts(folder: &Folder, operations: &Operations, end: u64) -> Vec<(String, String)> {

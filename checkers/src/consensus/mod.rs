@@ -352,7 +352,7 @@ impl Findings {
             }
             None if lines == 0 => "there is no line of a trace, so nothing was examined".into(),
             None if self.examined.quorums > 0 => format!(
-                "{} quorums were compared with the write before them on {lines} lines of {nodes} nodes; no invariant was broken",
+                "{} quorums were compared with the write before them on {lines} trace lines of {nodes} nodes; no invariant was broken",
                 self.examined.quorums
             ),
             None if decisions > 0 => {
@@ -361,7 +361,7 @@ impl Findings {
                     terms => format!("{} with a leader each, ", count(terms as usize, "term")),
                 };
                 format!(
-                    "{leaders}{decisions} decisions on {lines} lines of {nodes} nodes; no invariant was broken"
+                    "{leaders}{decisions} decisions on {lines} trace lines of {nodes} nodes; no invariant was broken"
                 )
             }
             None if terms == 0 && states > 0 => {
@@ -374,12 +374,12 @@ impl Findings {
             }
             None if committed == 0 => {
                 format!(
-                    "{} with a leader each on {lines} lines of {nodes} nodes; the traces contain no committed entries",
+                    "{} with a leader each on {lines} trace lines of {nodes} nodes; the traces contain no committed entries",
                     count(terms as usize, "term")
                 )
             }
             None => format!(
-                "{} with a leader each, {committed} committed entries on {lines} lines of {nodes} nodes; no \
+                "{} with a leader each, {committed} committed entries on {lines} trace lines of {nodes} nodes; no \
                  invariant was broken",
                 count(terms as usize, "term")
             ),

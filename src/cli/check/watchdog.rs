@@ -308,8 +308,7 @@ impl JobState {
         };
         self.outcome.answer = Answer::Verdicts([first].into_iter().chain(self.quick).collect());
         self.outcome.model.clone_from(&job.model);
-        let none = || Err("the check was killed".to_owned());
-        self.outcome.report = job.report.as_ref().map(|_| none());
+        self.outcome.report = job.report.as_ref().map(|_| Err(why.to_owned()));
         self.outcome
     }
 }
