@@ -4,9 +4,11 @@
 
 use nix::sys::signal::{SigSet, Signal};
 use std::fs;
+use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
-/// From here on, SIGINT and SIGTERM remove `folder`, print `message` and end the process. Must be called before
+/// From here on, SIGINT and SIGTERM print `message`, remove `folder` and end the process. Must be called before
 /// any thread is started, because threads inherit the blocked signals; child processes do not.
 pub(super) fn exit_with(message: String, folder: Option<PathBuf>) {
     let signals = SigSet::from_iter([Signal::SIGINT, Signal::SIGTERM]);
@@ -15,22 +17,19 @@ pub(super) fn exit_with(message: String, folder: Option<PathBuf>) {
     }
     std::thread::spawn(move || {
         if signals.wait().is_ok() {
-            folder.as_deref().inspect(|folder| replace_by_file(folder));
             message!("\nelenchus: {message}");
-            folder.inspect(|file| drop(fs::remove_file(file)));
+            folder.as_deref().inspect(|folder| remove_and_exit(folder));
             std::process::exit(255);
         }
     });
 }
 
-/// Removes a folder while other threads may still write to it. The file in its place keeps them from creating it
-/// again.
-fn replace_by_file(folder: &Path) {
-    const TRIES: usize = 1000;
-    for _ in 0..TRIES {
-        let _ = fs::remove_dir_all(folder);
-        if fs::File::create_new(folder).is_ok() {
-            return;
-        }
-    }
+/// Other threads would create the folder again until the process has ended. `exec` ends them first; it returns only if
+/// it fails.
+fn remove_and_exit(folder: &Path) {
+    let _ = Command::new("/bin/sh")
+        .args(["-c", r#"command -p rm -rf -- "$1"; exit 255"#, "elenchus"])
+        .arg(folder)
+        .exec();
+    let _ = fs::remove_dir_all(folder);
 }
