@@ -52,7 +52,7 @@ pub fn command(user: User, arguments: &[&str]) -> Command {
             command.args(["--reuid=65534", "--regid=65534", "--clear-groups", program()]);
             command
         }
-        _ => Command::new(program()),
+        _ => super::program_command(),
     };
     command.args(arguments).stdin(Stdio::null()).env("HOME", std::env::temp_dir());
     command

@@ -32,7 +32,7 @@ impl Store {
     /// Runs the program in this folder with arguments separated by spaces. Returns its exit code and its
     /// output.
     pub fn run(&self, words: &str) -> (Option<i32>, String) {
-        let mut command = Command::new(program());
+        let mut command = program_command();
         let output = command.args(words.split_whitespace()).current_dir(&self.0).output();
         let output = output.expect("the program starts");
         (output.status.code(), text(&output.stdout) + &text(&output.stderr))
@@ -64,9 +64,16 @@ pub fn program() -> &'static str {
     env!("CARGO_BIN_EXE_elenchus")
 }
 
+/// The command that runs it.
+pub fn program_command() -> Command {
+    let mut command = Command::new(program());
+    command.envs(needs::DIRECT_PATH.iter().map(|path| ("PATH", path)));
+    command
+}
+
 /// Runs the program to its end.
 pub fn elenchus(arguments: &[&str]) -> Output {
-    Command::new(program()).args(arguments).output().expect("the program starts")
+    program_command().args(arguments).output().expect("the program starts")
 }
 
 /// Checks the exit code; a failure shows the program's output.

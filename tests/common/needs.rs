@@ -5,7 +5,21 @@
 
 #![allow(dead_code)] // Each test binary uses a part of this.
 
-use std::path::PathBuf;
+use std::ffi::OsString;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::sync::LazyLock;
+
+/// `PATH` with Python's interpreter before any wrapper of it. Trials start hundreds of clients, and a wrapper such as
+/// pyenv's takes longer than the interpreter.
+pub static DIRECT_PATH: LazyLock<Option<OsString>> = LazyLock::new(|| {
+    let mut folders: Vec<PathBuf> = std::env::split_paths(&std::env::var_os("PATH")?).collect();
+    let first = folders.iter().position(|folder| folder.join("python3").is_file())?;
+    let said =
+        Command::new("python3").args(["-c", "import sys; print(sys.executable)"]).output().ok()?.stdout;
+    folders.insert(first, Path::new(str::from_utf8(&said).ok()?.trim_end()).parent()?.into());
+    std::env::join_paths(folders).ok()
+});
 
 /// Whether a test that needs `what` must not be skipped.
 pub fn required(what: &str) -> bool {

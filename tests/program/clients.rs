@@ -4,9 +4,7 @@
 //! failure.
 
 use crate::common::live::turn;
-use crate::common::{
-    Store, elenchus, events, expect_code, is_here, json, processes_naming, program, required, text,
-};
+use crate::common::{Store, elenchus, events, expect_code, is_here, json, processes_naming, required, text};
 use std::net::{TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
@@ -135,7 +133,7 @@ const ALL: &str = "kv,append,peek,txn,lock,fencing,watch";
 
 fn check(store: &Running, client: &[&str]) -> Output {
     let port = format!("client={}", store.1);
-    let mut command = Command::new(program());
+    let mut command = crate::common::program_command();
     command.args(["client", "check", "--port", &port, "--"]).args(client);
     // With this variable, Python would flush for a client that forgets it.
     command.env_remove("PYTHONUNBUFFERED").output().expect("the program starts")
@@ -208,7 +206,7 @@ fn every_offered_capability_is_tested() {
     let tried = |mistake: &str| {
         let store = whole_store(mistake);
         let port = format!("client={}", store.1);
-        let mut command = Command::new(program());
+        let mut command = crate::common::program_command();
         command.args(["client", "check", "--capabilities", ALL, "--port", &port, "--"]);
         command.args(["python3", &client]).output().expect("the program starts")
     };
@@ -253,7 +251,7 @@ fn every_offered_capability_is_tested() {
 
 /// Runs `client check` for a campaign. The logs of a failed check are kept in `folder`.
 fn check_campaign(folder: &Store, campaign: &Path) -> Output {
-    let mut command = std::process::Command::new(crate::common::program());
+    let mut command = crate::common::program_command();
     command.args(["client", "check", "--campaign"]).arg(campaign).env("TMPDIR", &folder.0);
     command.output().expect("the program starts")
 }

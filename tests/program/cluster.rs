@@ -105,7 +105,7 @@ fn endless(store: &Store, client: &str, port: u16) -> Child {
     );
     let file = store.0.join("campaign.toml");
     std::fs::write(&file, campaign).expect("our own folder");
-    let mut command = Command::new(crate::common::program());
+    let mut command = crate::common::program_command();
     command.arg("test").arg(&file).arg("--store").arg(&store.0);
     command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("the program starts")
 }

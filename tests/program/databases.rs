@@ -89,7 +89,8 @@ fn serializable_transactions_of_postgresql_are_valid() {
 }
 
 #[test]
-fn snapshots_of_postgresql_allow_write_skew() {
+#[ignore = "slow: the gate runs it"]
+fn gate_only_snapshots_of_postgresql_allow_write_skew() {
     let change = ("isolation = \"serializable\"", "isolation = \"repeatable-read\"");
     let more = [&LIMITS[..], &["--workload", "write-skew"]].concat();
     let Some(said) = run(User::Myself, POSTGRES, "postgres/campaign.toml", change, &more, 1) else { return };
@@ -110,7 +111,8 @@ fn serializable_transactions_of_mariadb_are_valid_and_others_are_not() {
 }
 
 #[test]
-fn galera_loses_updates() {
+#[ignore = "slow: the gate runs it"]
+fn gate_only_galera_loses_updates() {
     let found = run(User::Myself, GALERA, "galera/campaign.toml", SAME, &["--time-limit", "12s"], 1);
     assert!(found.is_none_or(|said| said.contains("lost update") || said.contains("cursor-stability")));
 }

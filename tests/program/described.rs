@@ -48,7 +48,8 @@ fn etcd_is_valid_under_partitions_kills_and_pauses() {
 }
 
 #[test]
-fn etcd_is_valid_with_wrong_clocks() {
+#[ignore = "slow: the gate runs it"]
+fn gate_only_etcd_is_valid_with_wrong_clocks() {
     if !is_here("etcd") {
         return;
     }
@@ -65,7 +66,8 @@ fn etcd_is_valid_with_wrong_clocks() {
 }
 
 #[test]
-fn etcd_is_valid_while_members_are_replaced() {
+#[ignore = "slow: the gate runs it"]
+fn gate_only_etcd_is_valid_while_members_are_replaced() {
     if !is_here("etcd") || !is_here("etcdctl") {
         return;
     }
@@ -143,7 +145,8 @@ fn an_etcd_lock_is_held_twice_if_its_holder_pauses_longer_than_the_lease() {
 }
 
 #[test]
-fn fencing_tokens_protect_data_when_a_lock_is_held_twice() {
+#[ignore = "slow: the gate runs it"]
+fn gate_only_fencing_tokens_protect_data_when_a_lock_is_held_twice() {
     if !is_here("etcd") {
         return;
     }
@@ -156,7 +159,8 @@ fn fencing_tokens_protect_data_when_a_lock_is_held_twice() {
 }
 
 #[test]
-fn etcd_is_valid_in_all_workloads() {
+#[ignore = "slow: the gate runs it"]
+fn gate_only_etcd_is_valid_in_all_workloads() {
     if !is_here("etcd") {
         return;
     }

@@ -7,7 +7,8 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 #[test]
-fn early_bugs_are_found_and_the_correct_build_is_valid() {
+#[ignore = "slow: the gate runs it"]
+fn gate_only_early_bugs_are_found_and_the_correct_build_is_valid() {
     let folder = Folder::new("short");
     let bugs = "ack-before-commit,follower-read,vote-twice,commit-minority,append-skips-prev-check,restart-skips-entry";
     let (code, said) = folder.run(&format!(

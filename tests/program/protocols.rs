@@ -1,11 +1,13 @@
 //! The protocols of the bundled cluster other than Raft: valid under all faults, and their known bugs are found.
 
 use crate::common::Store;
+use crate::common::live::turn;
 
 const PROTOCOLS: [&str; 6] = ["paxos", "multi-paxos", "zab", "pbft", "quorum", "multi-raft"];
 
 #[test]
 fn real_nodes_of_each_protocol_keep_their_promises() {
+    let _turn = turn();
     for protocol in PROTOCOLS {
         let folder = Store::new(protocol);
         let (code, said) =
@@ -25,7 +27,8 @@ fn simulated_nodes_of_each_protocol_are_valid_under_all_faults() {
 }
 
 #[test]
-fn known_bugs_of_each_protocol_are_found() {
+#[ignore = "slow: the gate runs it"]
+fn gate_only_known_bugs_of_each_protocol_are_found() {
     for (protocol, bugs) in [
         ("paxos", "forget-promise,prefer-own-value,count-ballots-together"),
         ("multi-paxos", "disjoint-quorums"),
@@ -138,7 +141,24 @@ fn the_examples_of_the_protocols_show_what_they_say() {
 }
 
 #[test]
+fn the_report_names_the_protocol_and_too_many_liars() {
+    let folder = Store::new("two-liars");
+    let (code, said) =
+        folder.run(concat!("test ", env!("CARGO_MANIFEST_DIR"), "/examples/pbft/two-liars.toml"));
+    assert_eq!(code, Some(1), "{said}");
+    let page =
+        || std::fs::read_to_string(folder.0.join("store/latest/report/index.html")).expect("the report");
+    let of_judge = page();
+    for shown in [">protocol<", ">pbft<", "beyond the assumptions of the system: 2 nodes lied"] {
+        assert!(of_judge.contains(shown), "{shown}");
+    }
+    folder.run("report store/latest");
+    assert!(page() == of_judge, "the judging process and `elenchus report` build the same page");
+}
+
+#[test]
 fn a_real_node_lies() {
+    let _turn = turn();
     let (code, said) =
         Store::new("liar").run("test --protocol pbft --nemesis byzantine --rate 50 --time-limit 6s --seed 1");
     assert!(code == Some(0) && said.contains("1 node lied"), "{said}");

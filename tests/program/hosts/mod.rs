@@ -12,8 +12,8 @@ mod units;
 
 /// Declares tests that get five hosts of their own: `name => function;`.
 macro_rules! on_hosts {
-    ($($name:ident => $test:path;)*) => {
-        $(#[test] fn $name() {
+    ($($(#[$attribute:meta])* $name:ident => $test:path;)*) => {
+        $(#[test] $(#[$attribute])* fn $name() {
             $crate::hosts::roles::on_hosts(concat!(module_path!(), "::", stringify!($name)), $test);
         })*
     };

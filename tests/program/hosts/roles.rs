@@ -39,7 +39,14 @@ pub fn role_command(path: &str, role: &[&str]) -> (Vec<String>, (&'static str, S
     let this = std::env::current_exe().expect("this program");
     // Test names do not contain the crate's name.
     let name = path.split_once("::").expect("a path begins with the crate").1;
-    let arguments = [this.to_str().expect("text"), name, "--exact", "--nocapture", "--test-threads=1"];
+    let arguments = [
+        this.to_str().expect("text"),
+        name,
+        "--exact",
+        "--include-ignored",
+        "--nocapture",
+        "--test-threads=1",
+    ];
     let role = serde_json::to_string(role).expect("plain text");
     (arguments.map(String::from).to_vec(), (ROLE, role))
 }

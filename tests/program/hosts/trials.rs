@@ -14,14 +14,20 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 super::on_hosts! {
-    trial_ends_and_names_a_host_without_network => link_down;
-    trial_ends_and_names_a_host_without_sshd => sshd_killed_and_disk_filled;
+    #[ignore = "slow: the gate runs it"]
+    gate_only_trial_ends_and_names_a_host_without_network => link_down;
+    #[ignore = "slow: the gate runs it"]
+    gate_only_trial_ends_and_names_a_host_without_sshd => sshd_killed_and_disk_filled;
     trial_etcd_is_valid_under_partitions_kills_and_pauses => etcd;
-    trial_etcd_is_valid_under_membership_changes => members;
-    trial_etcd_is_valid_under_power_and_disk_faults => power;
-    trial_etcd_is_valid_under_processor_limits => resources;
+    #[ignore = "slow: the gate runs it"]
+    gate_only_trial_etcd_is_valid_under_membership_changes => members;
+    #[ignore = "slow: the gate runs it"]
+    gate_only_trial_etcd_is_valid_under_power_and_disk_faults => power;
+    #[ignore = "slow: the gate runs it"]
+    gate_only_trial_etcd_is_valid_under_processor_limits => resources;
     doctor_reports_what_each_host_lacks_and_leaves_nothing => doctor;
-    trial_of_all_faults_omits_unsupported_ones => left_out;
+    #[ignore = "slow: the gate runs it"]
+    gate_only_trial_of_all_faults_omits_unsupported_ones => left_out;
     interrupted_trial_by_sudo_leaves_nothing => interrupted;
     trial_with_an_unsupported_named_fault_is_refused => not_allowed;
     killed_trial_is_healed_on_its_hosts => killed_and_healed;

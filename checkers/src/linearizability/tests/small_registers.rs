@@ -92,7 +92,8 @@ const VALUES_SET_ONCE: &str =
 // The numbers are those of the enumeration: a change means that histories were lost or added.
 
 #[test]
-fn search_and_oracle_agree_on_every_history_of_five_operations_over_one_value() {
+#[ignore = "slow: the gate runs it"]
+fn gate_only_search_and_oracle_agree_on_every_history_of_five_operations_over_one_value() {
     let numbers: Vec<_> = (1..=5).map(|count| agree_on_all(count, ANY_KIND_TWO_VALUES)).collect();
     assert_eq!(numbers, [(11, 8), (154, 87), (2882, 1350), (66878, 27339), (1792740, 658742)]);
 }
