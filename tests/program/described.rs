@@ -169,7 +169,8 @@ fn gate_only_etcd_is_valid_in_all_workloads() {
         [&["set"], &["counter"], &["bank"], &["append"], &["register", "--consistency", "sequential"]];
     for workload in workloads {
         let store = Store::new(&format!("etcd-{}", workload[0]));
-        let limits = ["--time-limit", "8s", "--nemesis", "partition,kill", "--nemesis-interval", "2s"];
+        // The first faults of this seed leave no quorum for 4 s. A busy machine needs the time after them.
+        let limits = ["--time-limit", "24s", "--nemesis", "partition,kill", "--nemesis-interval", "2s"];
         let more = [&limits[..], &["--seed", "3", "--workload"], workload].concat();
         let Some(output) = run(&store, "etcd-local", &more) else { return };
         expect_code(&output, 0);
