@@ -81,9 +81,12 @@ fn is_unique(operations: &[QueueOperation]) -> bool {
     canonical(operations) && (1..=4).all(|n| enqueued(n) <= 1)
 }
 
-/// Also checks the linearization, if the shortcut accepts the history.
+/// Also checks the linearization, if `fifo` accepts the history. Its fallback, `repeated`, gives a verdict and no order.
 fn compare_with_linearization(queue: &Queue, operations: &[QueueOperation]) -> Tally {
-    check_linearization(queue, operations);
+    let tasks: Vec<_> = crate::linearizability::Task::all(operations).collect();
+    if super::fifo::decide(queue, &tasks).is_some() {
+        check_linearization(queue, operations);
+    }
     compare(queue, operations)
 }
 
