@@ -58,6 +58,7 @@ pub mod sim;
 pub mod ssh;
 #[doc(hidden)]
 pub mod store;
+mod tasks;
 mod text_file;
 
 use std::process::ExitCode;

@@ -8,7 +8,6 @@
 //! returned its value before and after the other did.
 
 use crate::exhibits::count;
-use crate::sort::OrderByKey;
 use crate::trial::{Call, Placement, calls_after};
 use elenchus_core::budget::Budget;
 use elenchus_core::checker::Checker;
@@ -16,6 +15,7 @@ use elenchus_core::event::Kind;
 use elenchus_core::fault_log;
 use elenchus_core::history::{History, Malformed};
 use elenchus_core::process::NodeId;
+use elenchus_core::small::OrderByKey;
 use elenchus_core::time::Time;
 use elenchus_core::value::Value;
 use elenchus_core::verdict::{Anomaly, Exhibit, Validity, Verdict};

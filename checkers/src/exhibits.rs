@@ -1,7 +1,8 @@
 //! Selects and formats what is shown as evidence.
 
-use crate::sort::sort_by_number;
+use elenchus_core::event::Index;
 use elenchus_core::operation::Operation;
+use elenchus_core::small::sort_by_number;
 use std::time::Duration;
 
 /// The `count` operations nearest to `centre` in the log, in the order of their calls.
@@ -10,19 +11,29 @@ pub(crate) fn nearest<'h, O, R>(
     centre: &Operation<O, R>,
     count: usize,
 ) -> Vec<&'h Operation<O, R>> {
-    let distance = |operation: &Operation<O, R>| {
-        let before = centre.call.saturating_sub(operation.done);
-        let after = operation.call.saturating_sub(centre.done);
+    let intervals: Vec<_> = operations.iter().map(|operation| (operation.call, operation.done)).collect();
+    nearest_intervals(&intervals, (centre.call, centre.done), count)
+        .into_iter()
+        .map(|at| operations[at])
+        .collect()
+}
+
+/// The same for calls and returns, as indices. It is compiled once for all models.
+pub(crate) fn nearest_intervals(
+    intervals: &[(Index, Index)],
+    centre: (Index, Index),
+    count: usize,
+) -> Vec<usize> {
+    let distance = |(call, done): &(Index, Index)| {
+        let (before, after) = (centre.0.saturating_sub(*done), call.saturating_sub(centre.1));
         // Of the operations that overlap it, those called last are the most relevant.
-        u64::from(before.max(after)) << 32 | u64::from(centre.call.abs_diff(operation.call))
+        u64::from(before.max(after)) << 32 | u64::from(centre.0.abs_diff(*call))
     };
-    let mut near = operations.to_vec();
-    if count < near.len() {
-        let closest =
-            smallest(&operations.iter().map(|operation| distance(operation)).collect::<Vec<_>>(), count);
-        near = closest.into_iter().map(|at| operations[at]).collect();
-    }
-    sort_by_number(&mut near, |operation| u64::from(operation.call));
+    let mut near = match count < intervals.len() {
+        true => smallest(&intervals.iter().map(distance).collect::<Vec<_>>(), count),
+        false => (0..intervals.len()).collect(),
+    };
+    sort_by_number(&mut near, |at| u64::from(intervals[*at].0));
     near
 }
 

@@ -9,9 +9,9 @@ use elenchus_core::checker::Checker;
 use elenchus_core::fault::Fault;
 use elenchus_core::fault_log::{self, Span};
 use elenchus_core::history::{History, Malformed};
+use elenchus_core::small::{SmallMap, json_object};
 use elenchus_core::verdict::{Validity, Verdict};
-use serde_json::{Map, Value as Json, json};
-use std::collections::BTreeMap;
+use serde_json::{Value as Json, json};
 
 /// Gives `unknown` if a kind of fault that was requested by name, or a fault that was written out in the
 /// campaign, never hit while an operation was open.
@@ -59,7 +59,7 @@ impl Checker for Faults {
 
     fn check(&self, history: &History, _budget: &Budget) -> Result<Verdict, Malformed> {
         let spans = fault_log::spans(history);
-        let mut kinds: BTreeMap<&str, Vec<&Span>> =
+        let mut kinds: SmallMap<&str, Vec<&Span>> =
             self.requested.iter().map(|kind| (kind.as_str(), vec![])).collect();
         for span in &spans {
             kinds.entry(&span.fault).or_default().push(span);
@@ -82,8 +82,7 @@ impl Checker for Faults {
             let why = format!("{hit} of {} hit while an operation was open", count(spans.len(), "fault"));
             Verdict::new(NAME, Validity::Valid, with_unfit(why, &spans) + &self.caveat())
         };
-        let by_kind: Map<String, Json> =
-            kinds.iter().map(|(kind, spans)| ((*kind).to_owned(), figures(spans))).collect();
+        let by_kind = json_object(kinds.iter().map(|(kind, spans)| ((*kind).to_owned(), figures(spans))));
         let verdict = match spans.iter().filter(|span| span.was_unfit()).count() {
             0 => verdict,
             unfit => verdict.with_figure(UNFIT_FIGURE, unfit),

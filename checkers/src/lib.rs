@@ -56,7 +56,6 @@ pub mod watch;
 mod anomaly_names;
 mod exhibits;
 mod fast_hash;
-mod sort;
 mod trial;
 mod vacuity;
 

@@ -22,10 +22,10 @@ pub use types::{TypeMismatch, key_mismatch, type_mismatch};
 
 use crate::anomaly_names::without_name;
 use crate::fast_hash::FastMap;
-use crate::sort::OrderByKey;
 use elenchus_core::event::{Index, Kind};
 use elenchus_core::history::{EventRef, History};
 use elenchus_core::process::Process;
+use elenchus_core::small::OrderByKey;
 use elenchus_core::time::Time;
 use elenchus_core::value::Value;
 use elenchus_core::verdict::{Exhibit, Validity, Verdict};

@@ -11,9 +11,10 @@ use elenchus_core::event::{Index, Kind};
 use elenchus_core::fault_log;
 use elenchus_core::history::{History, Malformed};
 use elenchus_core::process::NodeId;
+use elenchus_core::small::json_object;
 use elenchus_core::time::Time;
 use elenchus_core::verdict::{Anomaly, Validity, Verdict};
-use serde_json::{Map, Value as Json, json};
+use serde_json::json;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -125,9 +126,9 @@ impl Checker for Recovery {
         }
         let answers = self.answers(history, (phase.index, phase.time));
         let nodes = self.placement.nodes.iter().zip(&answers);
-        let figures: Map<String, Json> = nodes
-            .map(|(node, after)| (node.to_string(), json!(after.map(|after| after.as_millis() as u64))))
-            .collect();
+        let figures = json_object(
+            nodes.map(|(node, after)| (node.to_string(), json!(after.map(|after| after.as_millis() as u64)))),
+        );
         let error = self.common_error(history, phase.index, &answers);
         Ok(self.judge(&answers, error).with_figure("first_ok_ms", figures))
     }
@@ -158,7 +159,7 @@ mod tests {
     fn every_node_must_answer_after_healing() {
         let verdict = check(true, answered(call(1, "read", 120, 130, Kind::Ok)));
         assert_eq!(verdict.validity, Validity::Valid, "{}", verdict.why);
-        assert_eq!(Json::from(verdict.figures)["first_ok_ms"]["n1"], 50);
+        assert_eq!(serde_json::Value::from(verdict.figures)["first_ok_ms"]["n1"], 50);
     }
 
     #[test]

@@ -13,13 +13,13 @@ mod reads;
 
 use crate::exhibits::count;
 use crate::models::set::{SetOp, SetRet, SetVocabulary};
-use crate::sort::OrderByKey;
 use crate::vacuity::Coverage;
 use element::{Element, Status};
 use elenchus_core::budget::Budget;
 use elenchus_core::checker::Checker;
 use elenchus_core::history::{History, Malformed};
 use elenchus_core::operation::Operation;
+use elenchus_core::small::{OrderByKey, SmallMap};
 use elenchus_core::value::Value;
 use elenchus_core::verdict::{Anomaly, Exhibit, Validity, Verdict};
 use reads::Reads;
@@ -94,7 +94,7 @@ struct Report {
     bytes: usize,
     unexamined: usize,
     /// The number of elements with each status, by its name, and the first of them.
-    statuses: BTreeMap<&'static str, (usize, Vec<String>)>,
+    statuses: SmallMap<&'static str, (usize, Vec<String>)>,
     anomalies: Vec<(Status, Anomaly)>,
 }
 

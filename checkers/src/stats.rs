@@ -3,13 +3,13 @@
 //! A function that never succeeded was not tested, so that the other checkers say little about it.
 
 use crate::fast_hash::FastMap;
-use crate::sort::OrderByKey;
 use crate::trial::{Placement, Tally, ended};
 use elenchus_core::budget::Budget;
 use elenchus_core::checker::Checker;
 use elenchus_core::event::Kind;
 use elenchus_core::history::{History, Malformed};
 use elenchus_core::process::NodeId;
+use elenchus_core::small::{OrderByKey, json_object};
 use elenchus_core::value::Value;
 use elenchus_core::verdict::{Validity, Verdict};
 use serde_json::{Map, Value as Json, json};
@@ -84,8 +84,7 @@ impl Checker for Stats {
         verdict = verdict.with_figure("by_f", figures(&by_f));
         if !by_node.is_empty() {
             let nodes = self.placement.nodes.iter().zip(&by_node);
-            let by_node: Map<String, Json> =
-                nodes.map(|(node, by_f)| (node.to_string(), node_figures(by_f))).collect();
+            let by_node = json_object(nodes.map(|(node, by_f)| (node.to_string(), node_figures(by_f))));
             verdict = verdict.with_figure("by_node", by_node);
         }
         Ok(verdict)
@@ -146,7 +145,7 @@ fn short(error: &str) -> String {
 }
 
 fn figures(by_f: &BTreeMap<&str, Tally>) -> Map<String, Json> {
-    by_f.iter().map(|(f, tally)| ((*f).to_owned(), tally.figures().into())).collect()
+    json_object(by_f.iter().map(|(f, tally)| ((*f).to_owned(), tally.figures().into())))
 }
 
 fn node_figures(by_f: &BTreeMap<&str, Tally>) -> Json {

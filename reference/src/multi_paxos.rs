@@ -24,10 +24,10 @@ use crate::ballot::{Ballot, Quorums};
 use crate::consensus::{Command, Core, Node, State, hash};
 use crate::protocol::{Peer, Status, Tick};
 use acceptor::{Accepted, Acceptor};
+use elenchus_core::small::SmallMap;
 use elenchus_core::trace::{Line, Role as TraceRole, TraceMessage, name};
 use leader::{Leader, Preparation};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
 
 pub use registration::PROTOCOL;
 
@@ -93,7 +93,7 @@ pub struct MultiPaxos {
     /// The first slot whose value is not executed here.
     next: Slot,
     /// The values that were executed since the latest snapshot, for nodes that lack them.
-    executed: BTreeMap<Slot, Value>,
+    executed: SmallMap<Slot, Value>,
     /// When the node may ask again for values that it lacks.
     ask_at: Tick,
     role: Role,
@@ -119,7 +119,7 @@ impl MultiPaxos {
             mistake,
             acceptor: Acceptor::default(),
             next: 1,
-            executed: BTreeMap::new(),
+            executed: SmallMap::new(),
             ask_at: Tick(0),
             role: Role::Follower { leader: None },
             election_at: Tick(0),

@@ -21,6 +21,7 @@ use crate::paxos::ROLE;
 use crate::protocol::{Peer, Status};
 use crate::wire::{self, Datum};
 use coordinator::Operation;
+use elenchus_core::small::SmallMap;
 use elenchus_core::trace::TraceMessage;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -74,7 +75,7 @@ pub struct Quorum {
     /// The keys that this node has in place of a replica, each with the replicas that may lack its version.
     hints: BTreeMap<String, BTreeSet<Peer>>,
     sessions: LocalSessions,
-    operations: BTreeMap<CommandId, Operation>,
+    operations: SmallMap<CommandId, Operation>,
 }
 
 impl Quorum {

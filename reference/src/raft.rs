@@ -28,7 +28,8 @@ mod replication;
 mod snapshot;
 mod transfer;
 
-use std::collections::{BTreeMap, BTreeSet};
+use elenchus_core::small::SmallMap;
+use std::collections::BTreeSet;
 
 use crate::bug::{Bug, Bugs};
 use crate::protocol::Peer;
@@ -175,7 +176,7 @@ enum Role {
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Leader {
-    followers: BTreeMap<Peer, Follower>,
+    followers: SmallMap<Peer, Follower>,
     /// The index of its no-op. When that is committed, all entries committed in earlier terms are known to be
     /// committed.
     first: Index,

@@ -121,7 +121,7 @@ pub fn serve(options: &Options) -> Result<Ready, AgentFailure> {
     };
     let ready =
         run_daemon(place, &options.nodes, |context| run_agent(folder, lock, options, context), after)?;
-    serde_json::from_str(&ready).map_err(|_| AgentFailure::Ended { log })
+    serde_json::from_slice(ready.as_bytes()).map_err(|_| AgentFailure::Ended { log })
 }
 
 /// Undoes what an earlier agent left, and removes its lists.

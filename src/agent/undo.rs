@@ -206,7 +206,7 @@ fn parse(path: &Path, text: &str) -> Result<Vec<Entry>, UndoError> {
     let last = text.lines().count();
     let mut lines = vec![];
     for (place, line) in text.lines().enumerate() {
-        match serde_json::from_str(line) {
+        match serde_json::from_slice(line.as_bytes()) {
             Ok(line) => lines.push(line),
             // The writer was killed while it wrote the line, so the change was not made yet.
             Err(_) if place + 1 == last && !text.ends_with('\n') => {}

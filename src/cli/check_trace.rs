@@ -8,6 +8,7 @@ use clap::Args;
 use elenchus_checkers::Consensus;
 use elenchus_checkers::consensus::Violation;
 use elenchus_core::budget::Budget;
+use elenchus_core::small::json_object;
 use elenchus_core::verdict::Validity;
 use serde_json::json;
 use std::path::PathBuf;
@@ -66,13 +67,9 @@ fn print(judged: &Judged) {
 }
 
 fn print_json(judged: &Judged) {
-    let examined: serde_json::Map<_, _> = judged
-        .findings
-        .examined
-        .figures()
-        .into_iter()
-        .map(|(name, figure)| (name.to_owned(), figure.into()))
-        .collect();
+    let examined = json_object(
+        judged.findings.examined.figures().map(|(name, figure)| (name.to_owned(), figure.into())),
+    );
     let line = json!({
         "validity": judged.findings.validity(),
         "violations": judged.findings.violations,

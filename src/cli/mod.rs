@@ -283,7 +283,7 @@ fn broken(why: &str) -> Exit {
 }
 
 fn node(options: &str) -> Exit {
-    let options: elenchus_reference::node::NodeOptions = match serde_json::from_str(options) {
+    let options: elenchus_reference::node::NodeOptions = match serde_json::from_slice(options.as_bytes()) {
         Ok(options) => options,
         Err(e) => return usage(&format!("a node's options: {e}")),
     };

@@ -9,6 +9,7 @@ use crate::plan::TrialPlan;
 use crate::shell::quoted;
 use crate::ssh::client::{Purpose, SshCause, SshError, SshHost};
 use crate::ssh::{ANSWER_MAX, Helper, accesses, examine_unit, unit_names};
+use crate::tasks;
 use elenchus_core::process::NodeId;
 use elenchus_nemeses::FaultName;
 use elenchus_systems::described::description::Description;
@@ -53,7 +54,7 @@ fn check_all(plan: &TrialPlan, description: &Description) -> Result<Vec<Finding>
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| format!("the asynchronous runtime cannot be created: {error}"))?;
     runtime.block_on(async {
-        let tasks: Vec<_> = hosts.into_iter().map(|host| tokio::spawn(checks.clone().run(host))).collect();
+        let tasks: Vec<_> = hosts.into_iter().map(|host| tasks::spawn(checks.clone().run(host))).collect();
         let mut findings = vec![];
         for task in tasks {
             findings.extend(task.await.map_err(|error| format!("a check failed: {error}"))?);
@@ -230,7 +231,7 @@ impl HostChecks {
         let command = format!("{} agent look --clock {}", quoted(&self.helper.path), self.clock);
         let output = found.host.run_as_root(Purpose::Work, &command, ANSWER_MAX).await;
         let output = or_stop(found, output)?;
-        let answer: HelperAnswer = match serde_json::from_str(&output.text()) {
+        let answer: HelperAnswer = match serde_json::from_slice(output.text().as_bytes()) {
             Ok(answer) => answer,
             Err(_) => {
                 found.missing(

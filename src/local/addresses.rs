@@ -1,21 +1,21 @@
 //! The addresses of nodes: what a node listens on, what its peers dial, what clients dial.
 
 use elenchus_core::process::NodeId;
-use std::collections::BTreeMap;
+use elenchus_core::small::SmallMap;
 use std::net::SocketAddr;
 
 /// The addresses of a trial's nodes.
 #[derive(Clone, Debug)]
 pub struct Addresses {
-    listen: BTreeMap<NodeId, SocketAddr>,
+    listen: SmallMap<NodeId, SocketAddr>,
     /// The links that lead through a proxy.
-    proxied: BTreeMap<(NodeId, NodeId), SocketAddr>,
+    proxied: SmallMap<(NodeId, NodeId), SocketAddr>,
 }
 
 impl Addresses {
     /// Addresses of nodes that peers dial directly.
     pub fn direct(listen: impl IntoIterator<Item = (NodeId, SocketAddr)>) -> Addresses {
-        Addresses { listen: listen.into_iter().collect(), proxied: BTreeMap::new() }
+        Addresses { listen: listen.into_iter().collect(), proxied: SmallMap::new() }
     }
 
     /// Makes `from` dial `via` to reach `to`.

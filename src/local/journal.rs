@@ -220,7 +220,7 @@ fn read(path: &Path, text: &str) -> Result<Vec<Line>, HealError> {
     let last = text.lines().count();
     let mut lines = vec![];
     for (number, line) in whole.filter(|(_, line)| !line.is_empty()) {
-        match serde_json::from_str(line) {
+        match serde_json::from_slice(line.as_bytes()) {
             Ok(line) => lines.push(line),
             // The writer was killed while it wrote this line, before it did what the line announces.
             Err(_) if number + 1 == last && !text.ends_with('\n') => {}

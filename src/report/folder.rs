@@ -94,7 +94,7 @@ impl Folder {
     pub(crate) fn with_history(path: &Path, recording: Recording) -> Result<Folder, ReportError> {
         let file = path.join("verdicts.json");
         let text = text_file::read(&file).map_err(|e| reason(&file, e))?;
-        let verdicts: VerdictsFile = serde_json::from_str(&text).map_err(|e| reason(&file, e))?;
+        let verdicts: VerdictsFile = serde_json::from_slice(text.as_bytes()).map_err(|e| reason(&file, e))?;
         if verdicts.version > VERSION_MAX {
             let what =
                 format!("version {} is newer than this program can read ({VERSION_MAX})", verdicts.version);
@@ -153,7 +153,7 @@ fn read_document(folder: &Path, name: &str, remarks: &mut Vec<String>) -> Docume
             return Document::default();
         }
     };
-    match serde_json::from_str::<serde_json::Map<String, serde_json::Value>>(&text) {
+    match serde_json::from_slice::<serde_json::Map<String, serde_json::Value>>(text.as_bytes()) {
         Ok(object) => document(object),
         Err(error) => {
             remarks.push(format!("{name} could not be read: {error}"));

@@ -7,6 +7,7 @@ pub mod gallery;
 
 use crate::cli::exit::Exit;
 use crate::search::{Coverage, Search};
+use elenchus_core::small::{OrderByKey, SmallMap};
 use nix::errno::Errno;
 use nix::fcntl::{Flock, FlockArg};
 use serde::{Deserialize, Serialize};
@@ -266,9 +267,9 @@ fn parse(path: &Path, text: &str) -> Result<(Option<Head>, BTreeMap<usize, Row>)
             what: error.to_string(),
         };
         if at == 0 {
-            head = Some(serde_json::from_str(line).map_err(wrong)?);
+            head = Some(serde_json::from_slice(line.as_bytes()).map_err(wrong)?);
         } else {
-            let row: Row = serde_json::from_str(line).map_err(wrong)?;
+            let row: Row = serde_json::from_slice(line.as_bytes()).map_err(wrong)?;
             rows.insert(row.trial, row);
         }
     }
@@ -280,7 +281,7 @@ const LISTED_MAX: usize = 20;
 
 /// The summary of a campaign.
 pub fn table<'r>(rows: impl Iterator<Item = &'r Row>) -> String {
-    let mut groups: BTreeMap<(&str, &str), Vec<&Row>> = BTreeMap::new();
+    let mut groups: SmallMap<(&str, &str), Vec<&Row>> = SmallMap::new();
     let mut bad: Vec<&Row> = Vec::new();
     for row in rows {
         groups.entry((&row.workload, &row.nemesis)).or_default().push(row);
@@ -319,7 +320,7 @@ pub fn table<'r>(rows: impl Iterator<Item = &'r Row>) -> String {
         );
     }
     text.push_str(&hits(&groups));
-    bad.sort_by_key(|row| (std::cmp::Reverse(row.end), row.trial));
+    bad.order_by_key(|row| (std::cmp::Reverse(row.end), row.trial));
     for row in bad.iter().take(LISTED_MAX) {
         let _ = write!(text, "\n{:?} seed {}: {}\n  {}", row.end, row.seed, row.why, row.again);
     }
@@ -330,9 +331,9 @@ pub fn table<'r>(rows: impl Iterator<Item = &'r Row>) -> String {
 }
 
 /// How many trials each kind of fault hit. A kind that never hit was not tested.
-fn hits(groups: &BTreeMap<(&str, &str), Vec<&Row>>) -> String {
+fn hits(groups: &SmallMap<(&str, &str), Vec<&Row>>) -> String {
     let rows: Vec<&Row> = groups.values().flatten().copied().collect();
-    let mut kinds: BTreeMap<&str, usize> = BTreeMap::new();
+    let mut kinds: SmallMap<&str, usize> = SmallMap::new();
     for kind in rows.iter().flat_map(|row| &row.hit) {
         *kinds.entry(kind).or_default() += 1;
     }

@@ -31,7 +31,7 @@ impl CoverageLog {
         };
         let (mut known, mut gains, mut kept) = (Known::default(), Vec::new(), String::new());
         for (at, line) in text.split_inclusive('\n').enumerate().filter(|(_, line)| line.ends_with('\n')) {
-            let gain: Gain = serde_json::from_str(line).map_err(|error| {
+            let gain: Gain = serde_json::from_slice(line.as_bytes()).map_err(|error| {
                 io::Error::new(io::ErrorKind::InvalidData, format!("line {}: {error}", at + 1))
             })?;
             if has_ended(gain.trial) {

@@ -9,6 +9,7 @@ use super::trials::Reproduction;
 use crate::plan::TrialPlan;
 use crate::plan::script::{Script, ScriptedFault, ScriptedOperation};
 use elenchus_checkers::consensus;
+use elenchus_core::small::OrderByKey;
 use elenchus_core::time::Time;
 use elenchus_reference::sim::Simulation;
 
@@ -170,7 +171,7 @@ fn smaller(plan: &TrialPlan, all: impl IntoIterator<Item = TrialPlan>) -> Vec<Tr
         faults + operations + nodes
     };
     let mut smaller: Vec<TrialPlan> = all.into_iter().filter(|one| size(one) < size(plan)).collect();
-    smaller.sort_by_key(size);
+    smaller.order_by_key(size);
     smaller.dedup();
     smaller
 }

@@ -12,7 +12,7 @@ use elenchus_checkers::consensus;
 use elenchus_core::fault::{Cut, Fault, Target};
 use elenchus_core::process::NodeId;
 use elenchus_core::random::{Rng, Seed};
-use std::collections::BTreeSet;
+use elenchus_core::small::SmallSet;
 
 /// A millisecond in nanoseconds.
 const MS: u64 = 1_000_000;
@@ -78,7 +78,7 @@ fn draw_faults(all: &[ScriptedFault], nodes: &[NodeId], max: usize, rng: &mut Rn
     rng.shuffle(&mut drawn);
     // Two faults of the same kind may together exceed what the system tolerates, such as two drifts or two
     // minorities.
-    let mut kinds = BTreeSet::new();
+    let mut kinds = SmallSet::new();
     drawn.retain(|scripted| kinds.len() < count && kinds.insert(scripted.fault.name()));
     for scripted in &mut drawn {
         let mut others = nodes.to_vec();
@@ -180,6 +180,7 @@ fn rename(fault: &mut Fault, nodes: &[NodeId], others: &[NodeId]) {
 mod tests {
     use super::*;
     use crate::shrink::sample;
+    use std::collections::BTreeSet;
 
     fn draws(plan: &TrialPlan) -> Vec<TrialPlan> {
         (0..400).filter_map(|number| draw(plan, &sample::reproduction(plan), Seed(3).nth(number))).collect()

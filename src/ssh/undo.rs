@@ -60,7 +60,8 @@ pub fn heal(folder: &Path) -> Result<usize, String> {
     let path = folder.join(FILE);
     let error_in_file = |why: String| format!("{}: {why}", path.display());
     let text = std::fs::read_to_string(&path).map_err(|error| error_in_file(error.to_string()))?;
-    let list: HostList = serde_json::from_str(&text).map_err(|error| error_in_file(error.to_string()))?;
+    let list: HostList =
+        serde_json::from_slice(text.as_bytes()).map_err(|error| error_in_file(error.to_string()))?;
     if list.version != VERSION {
         return Err(error_in_file(format!("version {} is not supported", list.version)));
     }

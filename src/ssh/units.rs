@@ -22,7 +22,7 @@ struct UnitAnswer {
 pub(crate) async fn examine_unit(host: &SshHost, helper: &str, unit: &str) -> Result<Availability, SshError> {
     let command = format!("{} agent unit -- {}", quoted(helper), quoted(unit));
     let output = host.run_as_root(Purpose::Work, &command, ANSWER_MAX).await?;
-    match serde_json::from_str::<UnitAnswer>(&output.text()) {
+    match serde_json::from_slice::<UnitAnswer>(output.text().as_bytes()) {
         Ok(answer) => Ok(answer.unit),
         Err(_) => {
             Err(host.error(SshCause::Failed(format!("the helper failed: {}", output.status_with_error()))))

@@ -7,6 +7,7 @@
 use crate::final_reads::FinalReads;
 use crate::store::{integer, read_and_set, translate};
 use elenchus_checkers::linearizability::Linearizability;
+use elenchus_checkers::models::compiled;
 use elenchus_checkers::models::counter::{Counter, CounterOp, CounterRet, CounterVocabulary, Tells};
 use elenchus_core::LocalFuture;
 use elenchus_core::checker::Checker;
@@ -124,7 +125,7 @@ impl Workload for Counters {
     }
 
     fn checkers(&self) -> Vec<Box<dyn Checker>> {
-        vec![Box::new(Linearizability::new(Counter::default(), CounterVocabulary))]
+        vec![compiled::counter(Linearizability::new(Counter::default(), CounterVocabulary))]
     }
 }
 

@@ -6,6 +6,7 @@
 use crate::final_reads::FinalReads;
 use crate::register::{Register, Values};
 use elenchus_checkers::linearizability::Linearizability;
+use elenchus_checkers::models::compiled;
 use elenchus_checkers::models::register::{self, RegisterOp, RegisterRet, RegisterVocabulary};
 use elenchus_core::LocalFuture;
 use elenchus_core::checker::Checker;
@@ -85,7 +86,7 @@ impl Workload for Decide {
     }
 
     fn checkers(&self) -> Vec<Box<dyn Checker>> {
-        vec![Box::new(Linearizability::new(register::Register::default(), RegisterVocabulary))]
+        vec![compiled::register(Linearizability::new(register::Register::default(), RegisterVocabulary))]
     }
 }
 

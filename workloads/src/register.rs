@@ -10,6 +10,7 @@ use crate::store::translate;
 use elenchus_checkers::consistency::Condition;
 use elenchus_checkers::linearizability::{Linearizability, Subject};
 use elenchus_checkers::models::catalogue::Choices;
+use elenchus_checkers::models::compiled;
 use elenchus_checkers::models::register::{self, RegisterOp, RegisterRet, RegisterVocabulary};
 use elenchus_core::LocalFuture;
 use elenchus_core::checker::Checker;
@@ -141,7 +142,9 @@ impl Workload for Register {
 
     fn checkers(&self) -> Vec<Box<dyn Checker>> {
         vec![match self.condition {
-            None => Box::new(Linearizability::new(register::Register::default(), RegisterVocabulary)),
+            None => {
+                compiled::register(Linearizability::new(register::Register::default(), RegisterVocabulary))
+            }
             Some(condition) => {
                 (condition.checker)(&Choices { subject: Subject::Trial, ..Choices::default() })
                     .expect("every condition has a checker for registers that are nil at first")

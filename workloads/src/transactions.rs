@@ -16,9 +16,9 @@ use elenchus_core::client::{Capability, Client, Request, Response};
 use elenchus_core::generator::{Action, Context, Generator, Next};
 use elenchus_core::outcome::{Failure, Outcome};
 use elenchus_core::random::Rng;
+use elenchus_core::small::SmallMap;
 use elenchus_core::value::Value;
 use elenchus_core::workload::{Call, Shape, Vocabulary, Workload};
-use std::collections::BTreeMap;
 
 /// Which steps transactions have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -106,7 +106,7 @@ impl Transactions {
 
     /// Reads all keys, and then replaces their values, unless one has changed.
     async fn in_two_steps(&self, client: &mut dyn Client, steps: &[Step]) -> Outcome<Answers> {
-        let keys: BTreeMap<i64, ()> = steps.iter().map(|step| (step.key(), ())).collect();
+        let keys: SmallMap<i64, ()> = steps.iter().map(|step| (step.key(), ())).collect();
         let before = match client.call(&Request::Txn(keys.keys().map(|key| self.get(*key)).collect())).await {
             Outcome::Ok(Response::Txn(answers)) if answers.len() == keys.len() => answers,
             Outcome::Ok(other) => return Outcome::not_done(format!("the client answered {other:?}")),
@@ -116,7 +116,7 @@ impl Transactions {
             }
             Outcome::Fail(Failure::Refused(_)) => return Outcome::not_done("the read was refused"),
         };
-        let mut texts: BTreeMap<i64, (Value, String)> = BTreeMap::new();
+        let mut texts: SmallMap<i64, (Value, String)> = SmallMap::new();
         for (key, answer) in keys.keys().zip(before) {
             let Response::Value(value) = answer else {
                 return Outcome::not_done(format!("the client answered {answer:?}"));

@@ -8,7 +8,7 @@
 use crate::consensus::log::Log;
 use crate::consensus::node_state::{LineContext, Location, Registry};
 use crate::consensus::violation::{Details, Violations};
-use crate::sort::OrderByKey;
+use elenchus_core::small::OrderByKey;
 use elenchus_core::trace::{EntryMark, name};
 use std::collections::BTreeMap;
 

@@ -8,9 +8,9 @@
 use super::versions::seen;
 use super::{RegisterOperation, anomaly, invalid_verdict, name};
 use crate::models::register::Register;
-use crate::sort::sort_by_number;
 use elenchus_core::budget::Budget;
 use elenchus_core::outcome::Outcome;
+use elenchus_core::small::sort_by_number;
 use elenchus_core::value::Value;
 use elenchus_core::verdict::{Validity, Verdict};
 use std::collections::HashMap;

@@ -30,10 +30,10 @@ use crate::linearizability::{
     Answer, Insight, NEVER, Position, Shortcut, Task, judge as judge_linearizability,
 };
 use crate::models::register::{Register, RegisterOp, RegisterRet};
-use crate::sort::OrderByKey;
 use elenchus_core::budget::Budget;
 use elenchus_core::model::Model;
 use elenchus_core::outcome::{Failure, Outcome};
+use elenchus_core::small::OrderByKey;
 use elenchus_core::value::Value;
 use elenchus_core::verdict::{Validity, Verdict};
 use std::collections::HashMap;

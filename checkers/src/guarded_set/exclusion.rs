@@ -14,13 +14,13 @@ use super::vocabulary::{GuardedOp, GuardedRet, GuardedVocabulary};
 use crate::linearizability::check_operations;
 use crate::models::fenced_mutex::FencedMutex;
 use crate::models::lock::{Action, LockOp, LockRet};
-use crate::sort::OrderByKey;
 use elenchus_core::budget::Budget;
 use elenchus_core::checker::Checker;
 use elenchus_core::history::{History, Malformed};
 use elenchus_core::operation::Operation;
 use elenchus_core::outcome::{Failure, Outcome};
 use elenchus_core::process::Process;
+use elenchus_core::small::OrderByKey;
 use elenchus_core::verdict::Verdict;
 use std::collections::BTreeMap;
 

@@ -7,13 +7,13 @@
 
 use super::vocabulary::{GuardedOp, GuardedRet, GuardedVocabulary};
 use crate::models::lock::{Action, LockRet};
-use crate::sort::OrderByKey;
 use elenchus_core::budget::Budget;
 use elenchus_core::checker::Checker;
 use elenchus_core::event::Index;
 use elenchus_core::history::{History, Malformed};
 use elenchus_core::operation::Operation;
 use elenchus_core::outcome::Outcome;
+use elenchus_core::small::OrderByKey;
 use elenchus_core::value::Value;
 use elenchus_core::verdict::{Anomaly, Exhibit, Validity, Verdict};
 use std::collections::BTreeMap;

@@ -8,12 +8,12 @@ use super::judge::{Answer, Finding, Limits, run_jobs};
 use super::recorded_keys::{Examined, RecordedKeys};
 use super::verdict::{ANOMALIES_MAX, overall_verdict};
 use crate::lint;
-use crate::sort::sort_by_number;
 use crate::vacuity::Coverage;
 use elenchus_core::budget::Budget;
 use elenchus_core::checker::{Decided, Incremental, Watch};
 use elenchus_core::event::{Index, Kind};
 use elenchus_core::history::{History, Malformed};
+use elenchus_core::small::sort_by_number;
 use elenchus_core::verdict::Verdict;
 
 /// A key with more operations is judged only at the end: it is in use for long, and would be judged again and again.

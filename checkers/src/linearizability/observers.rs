@@ -22,7 +22,7 @@ use super::erased_model::{KeyOperations, Transitions};
 use super::task::{NEVER, Position};
 use super::unsound::{UnsoundReduction, is_enabled};
 use super::usage::{BudgetUsage, Spent};
-use crate::sort::sort_by_number;
+use elenchus_core::small::sort_by_number;
 use std::collections::BinaryHeap;
 
 /// The most pairs of state and observer that are tried; beyond it every state counts as observable.

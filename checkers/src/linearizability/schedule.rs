@@ -11,8 +11,8 @@ use super::observers::Observers;
 use super::task::{Position, Task};
 use super::usage::{BudgetUsage, Spent, vec_bytes};
 use crate::fast_hash::FastMap;
-use crate::sort::sort_by_number;
 use elenchus_core::model::Model;
+use elenchus_core::small::sort_by_number;
 use std::collections::HashMap;
 
 /// An operation that certainly ended.

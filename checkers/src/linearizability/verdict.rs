@@ -5,12 +5,12 @@ use super::witness::{Evidence, evidence_after};
 use super::{Case, Insight, Subject, Telling};
 use crate::anomaly_names::anomaly_name;
 use crate::exhibits;
-use crate::sort::sort_by_number;
 use crate::vacuity::{Coverage, observes};
 use elenchus_core::budget::Budget;
 use elenchus_core::event::Index;
 use elenchus_core::model::Model;
 use elenchus_core::operation::Operation;
+use elenchus_core::small::sort_by_number;
 use elenchus_core::verdict::{Anomaly, Exhibit, Validity, Verdict};
 use std::time::Duration;
 
@@ -243,24 +243,38 @@ impl<M: Insight> JudgedHistory for ModelHistory<'_, M> {
             case.witness = exhibits::nearest(&case.witness, guilty, EXHIBITS_MAX);
             sentence.push_str(&not_minimal(case.witness.len(), all));
         }
-        let shown = model.proof(&case);
-        let exhibit = |operation: &&Operation<M::Op, M::Ret>| {
+        let mut shown = Vec::new();
+        let exhibit = |operation: &Operation<M::Op, M::Ret>| {
             let mut exhibit = Exhibit::of(operation, model.describe(&operation.op, &operation.outcome));
             exhibit.guilty = operation.call == guilty.call;
             exhibit
         };
-        let hidden = |o: &&Operation<M::Op, M::Ret>| shown.iter().all(|other| other.call != o.call);
-        let others: Vec<_> = case.operations.iter().copied().filter(hidden).collect();
-        let mut context = exhibits::nearest(&others, guilty, CONTEXT_MAX);
-        context.extend(others.iter().filter(|o| explanation.named.contains(&o.call)));
-        sort_by_number(&mut context, |operation| u64::from(operation.call));
-        context.dedup_by_key(|operation| operation.call);
-        Anomaly {
-            class: explanation.class.to_owned(),
-            key: case.key,
-            sentence,
-            operations: shown.iter().map(exhibit).collect(),
-            context: context.iter().map(exhibit).collect(),
+        for operation in model.proof(&case) {
+            shown.push(exhibit(operation));
         }
+        let interval = |at: usize| (operations[at].call, operations[at].done);
+        let context =
+            context((&finding.operations, found.guilty), (&shown, &explanation.named), &interval, &|at| {
+                exhibit(&operations[at])
+            });
+        Anomaly { class: explanation.class.to_owned(), key: case.key, sentence, operations: shown, context }
     }
+}
+
+/// The operations of a key that are shown beside its witness: those near the guilty one, and those that the
+/// sentence names. `interval` gives the call and the return of an operation.
+fn context(
+    (part, guilty): (&[usize], usize),
+    (shown, named): (&[Exhibit], &[Index]),
+    interval: &dyn Fn(usize) -> (Index, Index),
+    exhibit: &dyn Fn(usize) -> Exhibit,
+) -> Vec<Exhibit> {
+    let is_hidden = |call: Index| shown.iter().all(|other| other.call != call);
+    let others: Vec<usize> = part.iter().copied().filter(|at| is_hidden(interval(*at).0)).collect();
+    let intervals: Vec<_> = others.iter().map(|at| interval(*at)).collect();
+    let mut context = exhibits::nearest_intervals(&intervals, interval(guilty), CONTEXT_MAX);
+    context.extend((0..others.len()).filter(|at| named.contains(&intervals[*at].0)));
+    sort_by_number(&mut context, |at| u64::from(intervals[*at].0));
+    context.dedup_by_key(|at| intervals[*at].0);
+    context.into_iter().map(|at| exhibit(others[at])).collect()
 }

@@ -16,10 +16,10 @@ mod refuted_key;
 
 use super::Insight;
 use super::time_estimate::TimeEstimate;
-use crate::sort::sort_by_number;
 use elenchus_core::budget::Budget;
 use elenchus_core::operation::Operation;
 use elenchus_core::outcome::Outcome;
+use elenchus_core::small::sort_by_number;
 use minimise::WitnessSearch;
 use refuted_key::{Limits, ModelKey, RefutedKey};
 use std::sync::atomic::AtomicUsize;

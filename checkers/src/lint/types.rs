@@ -3,9 +3,9 @@
 //! For a checker these are two values, so that it finds a read of a value that was never written. The verdict
 //! stays, because the system itself may mix up the types; the warning with it names the events.
 
-use crate::sort::OrderByKey;
 use elenchus_core::event::{Index, Kind};
 use elenchus_core::history::{EventRef, History};
+use elenchus_core::small::OrderByKey;
 use elenchus_core::value::Value;
 use elenchus_core::verdict::{Validity, Verdict};
 use std::collections::{HashMap, HashSet};

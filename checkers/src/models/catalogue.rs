@@ -100,6 +100,7 @@ impl Default for Choices {
 }
 
 /// All models. If several match the functions of a history, the first one is guessed.
+// Each crate that uses the list compiles its closures again, so that none of them names a generic checker.
 pub const CATALOGUE: &[Entry] = &[
     Entry {
         name: "fifo-queue",
@@ -210,7 +211,7 @@ pub const CATALOGUE: &[Entry] = &[
         about: "add, remove and contains, each element on its own",
         functions: &["add", "remove", "contains"],
         needs: &[],
-        checker: |choices| Ok(Box::new(element_set(choices)?)),
+        checker: set_of_elements,
         beside: &[],
     },
     Entry {
@@ -266,7 +267,7 @@ pub const CATALOGUE: &[Entry] = &[
         about: "acquire and release; the owner may acquire it repeatedly",
         functions: LOCK,
         needs: &[],
-        checker: |choices| lock(ReentrantMutex, false, choices),
+        checker: reentrant_mutex,
         beside: &[],
     },
     Entry {
@@ -274,7 +275,7 @@ pub const CATALOGUE: &[Entry] = &[
         about: "acquire and release; each acquire returns a larger token than all before",
         functions: LOCK,
         needs: &[],
-        checker: |choices| lock(FencedMutex { reentrant: false }, true, choices),
+        checker: |choices| fenced_mutex(false, choices),
         beside: &[],
     },
     Entry {
@@ -282,7 +283,7 @@ pub const CATALOGUE: &[Entry] = &[
         about: "the same; the owner may acquire it repeatedly and gets the same token",
         functions: LOCK,
         needs: &[],
-        checker: |choices| lock(FencedMutex { reentrant: true }, true, choices),
+        checker: |choices| fenced_mutex(true, choices),
         beside: &[],
     },
     Entry {
@@ -394,6 +395,10 @@ fn element_set(choices: &Choices) -> Result<Linearizability<ElementSet, ElementS
     Ok(Linearizability::new(ElementSet { initial }, ElementSetVocabulary).of(choices.subject))
 }
 
+fn set_of_elements(choices: &Choices) -> Result<Box<dyn Checker>, String> {
+    Ok(Box::new(element_set(choices)?))
+}
+
 fn recorded_set(choices: &Choices) -> Result<Box<dyn Checker>, String> {
     let initial = set::initial_elements(choices.initial.as_ref())?;
     let checker = SetChecker { initial, elements: element_set(choices)? };
@@ -477,6 +482,14 @@ where
     }
     let checker = Linearizability::new(model, LockVocabulary { fenced }).of(choices.subject);
     Ok(Box::new(NamedLocks { checker: Box::new(checker.with_preparation(held_by_processes)), numbers: true }))
+}
+
+fn reentrant_mutex(choices: &Choices) -> Result<Box<dyn Checker>, String> {
+    lock(ReentrantMutex, false, choices)
+}
+
+fn fenced_mutex(reentrant: bool, choices: &Choices) -> Result<Box<dyn Checker>, String> {
+    lock(FencedMutex { reentrant }, true, choices)
 }
 
 fn semaphore(choices: &Choices) -> Result<Box<dyn Checker>, String> {

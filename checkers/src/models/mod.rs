@@ -31,6 +31,8 @@ pub mod bag;
 pub mod bank;
 pub mod catalogue;
 mod collection;
+#[doc(hidden)]
+pub mod compiled;
 pub mod counter;
 pub mod element_set;
 pub mod fenced_mutex;

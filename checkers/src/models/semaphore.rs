@@ -12,10 +12,10 @@
 use super::lock::hold_intervals::{HoldIntervals, Rules};
 use super::lock::{Effect, Holder, LockOp, LockRet, alternation, effect, explain, overlap, proof};
 use crate::linearizability::{Case, Insight, Shortcut, Task, Telling};
-use crate::sort::OrderByKey;
 use elenchus_core::model::Model;
 use elenchus_core::operation::Operation;
 use elenchus_core::outcome::Outcome;
+use elenchus_core::small::OrderByKey;
 use elenchus_core::value::Value;
 
 /// The sequential semaphore. All permits are free at first.

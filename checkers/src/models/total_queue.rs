@@ -13,12 +13,12 @@
 
 use super::{key_column, key_of};
 use crate::exhibits::count;
-use crate::sort::OrderByKey;
 use elenchus_core::budget::Budget;
 use elenchus_core::checker::Checker;
 use elenchus_core::history::{History, Malformed};
 use elenchus_core::operation::Operation;
 use elenchus_core::outcome::Outcome;
+use elenchus_core::small::OrderByKey;
 use elenchus_core::value::Value;
 use elenchus_core::verdict::{Anomaly, Exhibit, Validity, Verdict};
 use elenchus_core::workload::{Call, Vocabulary};

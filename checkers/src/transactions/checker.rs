@@ -11,10 +11,10 @@ use super::steps::{APPEND, Transactions, WRITE};
 use super::{orders, serial, time, visibility};
 use crate::anomaly_names::anomaly_name;
 use crate::exhibits::count;
-use crate::sort::OrderByKey;
 use elenchus_core::budget::Budget;
 use elenchus_core::checker::Checker;
 use elenchus_core::history::{History, Malformed};
+use elenchus_core::small::{OrderByKey, SmallSet, json_object};
 use elenchus_core::verdict::{Validity, Verdict};
 use serde_json::json;
 use std::collections::BTreeSet;
@@ -155,9 +155,8 @@ impl Isolation {
             tangled = settled.tangled;
         }
         let mut proven = proven;
-        let (mut edges, nodes) = (shown.edges, graph.nodes());
+        let mut edges = shown.edges;
         time::connect(all, &mut edges);
-        debug_assert_eq!(nodes, graph.nodes());
         for level in &self.levels {
             if let Some((anomaly, cycle)) = orders::contradiction(&graph, &edges, level, &open, &tangled)
                 && level.excludes(anomaly)
@@ -222,7 +221,7 @@ impl Checker for Isolation {
             anomalies.push((finding.anomaly, explainer.finding(finding)));
         }
         // One of each kind comes first, the worst kind before the others.
-        let mut seen = BTreeSet::new();
+        let mut seen = SmallSet::new();
         anomalies.order_by_key(|(anomaly, _)| *anomaly);
         let (first, more): (Vec<_>, Vec<_>) =
             anomalies.into_iter().partition(|(anomaly, _)| seen.insert(*anomaly));
@@ -304,13 +303,9 @@ impl Checker for Isolation {
                 true => format!("{repeated}; {why}"),
             };
         }
-        let counted: serde_json::Map<String, serde_json::Value> = examined
-            .anomalies
-            .iter()
-            .map(|anomaly| {
-                (anomaly.name().to_owned(), json!(examined.shown.findings.counts.get(anomaly).unwrap_or(&1)))
-            })
-            .collect();
+        let counted = json_object(examined.anomalies.iter().map(|anomaly| {
+            (anomaly.name().to_owned(), json!(examined.shown.findings.counts.get(anomaly).unwrap_or(&1)))
+        }));
         let cycles = examined.cycles.iter().filter(|(anomaly, _)| self.excludes(*anomaly));
         let cycles: Vec<_> = cycles
             .map(|(anomaly, cycle)| json!({ "class": anomaly.name(), "links": explainer.links(cycle) }))

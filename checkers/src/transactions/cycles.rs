@@ -6,7 +6,7 @@
 
 use super::graph::{EITHER, Edge, Graph, Kind, NEXT, PROCESS, REALTIME, RW, WR, WW};
 use super::levels::Excluded;
-use crate::sort::OrderByKey;
+use elenchus_core::small::OrderByKey;
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 

@@ -3,11 +3,11 @@
 //! Each key is written once, and several keys are read at once. Under snapshot isolation all reads fit one order of the
 //! writes, so that of two reads one saw at least what the other did. Parallel snapshot isolation lacks that.
 
-use crate::sort::OrderByKey;
 use elenchus_core::budget::Budget;
 use elenchus_core::checker::Checker;
 use elenchus_core::event::{Index, Kind};
 use elenchus_core::history::{History, Malformed};
+use elenchus_core::small::OrderByKey;
 use elenchus_core::value::Value;
 use elenchus_core::verdict::{Anomaly, Exhibit, Validity, Verdict};
 use std::collections::BTreeMap;

@@ -2,9 +2,9 @@
 
 use super::{Violations, WatchOperation, named, watches};
 use crate::models::watch::{WatchOp, WatchRet};
-use crate::sort::OrderByKey;
 use elenchus_core::operation::Operation;
 use elenchus_core::outcome::Outcome;
+use elenchus_core::small::OrderByKey;
 use elenchus_core::value::Value;
 use elenchus_core::watch::Change;
 use std::collections::{BTreeMap, BTreeSet};

@@ -20,13 +20,13 @@ mod known_changes;
 
 use crate::exhibits::count;
 use crate::models::watch::{WatchOp, WatchRet, WatchVocabulary};
-use crate::sort::OrderByKey;
 use crate::vacuity::Coverage;
 use elenchus_core::budget::Budget;
 use elenchus_core::checker::Checker;
 use elenchus_core::history::{History, Malformed};
 use elenchus_core::operation::Operation;
 use elenchus_core::outcome::{Failure, Outcome};
+use elenchus_core::small::{OrderByKey, SmallMap};
 use elenchus_core::verdict::{Anomaly, Exhibit, Validity, Verdict};
 use elenchus_core::watch::{Change, End, Seen};
 use known_changes::{KnownChanges, PlacedChange};
@@ -195,7 +195,7 @@ fn named(change: &Change) -> String {
 #[derive(Default)]
 struct Violations {
     /// The number of violations of each class.
-    counts: BTreeMap<&'static str, usize>,
+    counts: SmallMap<&'static str, usize>,
     anomalies: Vec<Anomaly>,
 }
 
@@ -295,7 +295,7 @@ fn behind(operations: &[WatchOperation], known: &KnownChanges<'_>) -> Option<Str
         return Some(format!("{lost} were never shown and have no known revision: they may be lost or late"));
     }
     let last = known.last_acknowledged()?;
-    let mut reached: BTreeMap<u32, i64> = BTreeMap::new();
+    let mut reached: SmallMap<u32, i64> = SmallMap::new();
     for operation in operations {
         if let WatchOp::Watch { last: Some(node), .. } = operation.op {
             reached.entry(node).or_default();

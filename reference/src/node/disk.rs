@@ -8,8 +8,8 @@
 //! may have dropped the pages, and the next fsync would report success (the PostgreSQL fsync errors of 2018).
 
 use crate::protocol::SyncId;
+use elenchus_core::small::{SmallMap, SmallSet};
 use nix::fcntl::{Flock, FlockArg};
-use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{File, OpenOptions};
 use std::io;
 use std::os::unix::fs::FileExt;
@@ -222,13 +222,13 @@ fn run_worker(
 /// Executes commands; the last write and the syncs are deferred to the end of a batch.
 struct Worker {
     folder: DataFolder,
-    files: BTreeMap<String, File>,
+    files: SmallMap<String, File>,
     /// The last write, which the next one may continue.
     last_write: Option<(String, u64, Vec<u8>)>,
     /// Files written since their last sync.
-    dirty: BTreeSet<String>,
+    dirty: SmallSet<String>,
     /// Files to sync at the end of the batch, and the numbers to report then.
-    to_sync: BTreeSet<String>,
+    to_sync: SmallSet<String>,
     syncs: Vec<SyncId>,
     /// Whether a file was created since the folder was last synced.
     names_changed: bool,
@@ -238,10 +238,10 @@ impl Worker {
     fn new(folder: DataFolder) -> Worker {
         Worker {
             folder,
-            files: BTreeMap::new(),
+            files: SmallMap::new(),
             last_write: None,
-            dirty: BTreeSet::new(),
-            to_sync: BTreeSet::new(),
+            dirty: SmallSet::new(),
+            to_sync: SmallSet::new(),
             syncs: Vec::new(),
             names_changed: false,
         }
@@ -367,7 +367,7 @@ mod tests {
             worker.execute(command)?;
         }
         worker.finish_batch()?;
-        assert!(worker.dirty.is_subset(&worker.files.keys().cloned().collect()));
+        assert!(worker.dirty.iter().all(|name| worker.files.contains_key(name)));
         worker.folder.read()
     }
 

@@ -10,7 +10,8 @@ use crate::timers::Timers;
 use elenchus_core::cluster::Lost;
 use elenchus_core::fault::{ClockFault, DiskFault, FileDamage, Lie, Loss};
 use elenchus_core::random::Rng;
-use std::collections::{BTreeMap, VecDeque};
+use elenchus_core::small::SmallMap;
+use std::collections::VecDeque;
 
 /// A node, running or not.
 #[derive(Default)]
@@ -61,7 +62,7 @@ pub struct Process {
     /// Inputs that arrived while the process was paused.
     pub inbox: VecDeque<Input>,
     /// The connected clients.
-    pub clients: BTreeMap<Connection, ClientId>,
+    pub clients: SmallMap<Connection, ClientId>,
     /// The term in which the replica led when last observed.
     pub leading_term: Option<u64>,
 }

@@ -9,6 +9,7 @@ use elenchus_checkers::Linearizability;
 use elenchus_checkers::consistency::{self, CONDITIONS};
 use elenchus_checkers::linearizability::Subject;
 use elenchus_checkers::models::catalogue::{self, CATALOGUE, Choices, Entry};
+use elenchus_checkers::models::compiled;
 use elenchus_checkers::models::fit;
 use elenchus_checkers::models::register::NilReads;
 use elenchus_checkers::models::table::Table;
@@ -16,8 +17,8 @@ use elenchus_checkers::transactions::{self, Isolation, LEVELS, Level, Objects, U
 use elenchus_core::checker::Checker;
 use elenchus_core::format::{Format, Recording, edn};
 use elenchus_core::history::History;
+use elenchus_core::small::SmallSet;
 use elenchus_core::value::Value;
-use std::collections::BTreeSet;
 use std::path::Path;
 
 /// A model that fits the history, with its checkers.
@@ -73,7 +74,7 @@ pub fn candidates(job: &Job, input: &Input) -> Result<Vec<Candidate>, NoModel> {
     }
     let mut entries: Vec<&Entry> = CATALOGUE.iter().filter(has_all).collect();
     // Two names of the same checker count as one.
-    let mut seen = BTreeSet::new();
+    let mut seen = SmallSet::new();
     entries.retain(|entry| seen.insert(entry.checker as usize));
     if entries.is_empty() {
         let functions: Vec<&str> = functions.into_iter().collect();
@@ -205,7 +206,7 @@ fn without_entry(job: &Job, name: &str, choices: &Choices) -> Result<Candidate, 
             if let Some(initial) = &choices.initial {
                 table = table.starting_as(initial).map_err(|e| NoModel::Wrong(format!("--initial: {e}")))?;
             }
-            Box::new(Linearizability::new(table.clone(), table).of(choices.subject))
+            compiled::table(Linearizability::new(table.clone(), table).of(choices.subject))
         }
         None => return Err(NoModel::Wrong(unknown(name))),
     };

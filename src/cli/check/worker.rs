@@ -37,7 +37,7 @@ fn answer(job: &str, registry: &Registry, judged_trial: &mut Option<JudgedTrial>
         return send(&Message::Done);
     }
     *judged_trial = None;
-    match serde_json::from_str::<Job>(job) {
+    match serde_json::from_slice::<Job>(job.as_bytes()) {
         Ok(job) => {
             let judged = catch_unwind(AssertUnwindSafe(|| judge(&job, registry, judged_trial)));
             judged.unwrap_or_else(|_| send(&Message::Broken("the program panicked".into())))?;

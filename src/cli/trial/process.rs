@@ -49,7 +49,7 @@ pub(super) fn start(folder: &Path, with_hangup: bool) -> Result<(), String> {
     let mut line = String::new();
     let read = BufReader::new(output).read_line(&mut line);
     let status = child.wait().map_err(failed)?;
-    match read.map(|_| serde_json::from_str::<Report>(&line)) {
+    match read.map(|_| serde_json::from_slice::<Report>(line.as_bytes())) {
         Ok(Ok(report)) => report.broken.map_or(Ok(()), Err),
         _ => Err(format!("the process of the trial ended before the trial did: {status}")),
     }

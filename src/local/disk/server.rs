@@ -9,6 +9,7 @@
 
 use super::faults::{Delayed, FaultState, Sync};
 use super::tree::{Entry, NewEntry, Ownership, Tree};
+use elenchus_core::small::SmallMap;
 use fuser::{
     AccessFlags, BsdFileFlags, Errno, FileAttr, FileHandle, FileType, Filesystem, FopenFlags, Generation,
     INodeNo, InitFlags, KernelConfig, LockOwner, OpenFlags, ReplyAttr, ReplyCreate, ReplyData,
@@ -18,7 +19,6 @@ use fuser::{
 use nix::sys::stat::{FileStat, SFlag};
 use nix::sys::time::TimeSpec;
 use nix::unistd::UnlinkatFlags;
-use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::io;
 use std::path::Path;
@@ -94,7 +94,7 @@ pub(super) struct Server {
 #[derive(Debug, Default)]
 struct Listings {
     last: u64,
-    open: BTreeMap<u64, Vec<Entry>>,
+    open: SmallMap<u64, Vec<Entry>>,
 }
 
 impl Server {

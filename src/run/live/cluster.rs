@@ -4,14 +4,15 @@ use super::machines::{Machines, NodeAction, NodeEffect};
 use super::watch::{Leaders, RecordNote};
 use crate::local::{self, Exits};
 use crate::store::file;
+use crate::tasks;
 use elenchus_core::LocalFuture;
 use elenchus_core::cluster::{Cluster, HeldBack, Lost, ProcessCounts};
 use elenchus_core::fault::{ClockFault, DiskFault, FaultId, FileDamage, Lie, Limit, Link, Loss, PacketFault};
 use elenchus_core::outcome::Cause;
 use elenchus_core::process::NodeId;
+use elenchus_core::small::SmallMap;
 use elenchus_core::system::System;
 use std::cell::RefCell;
-use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::time::Duration;
@@ -32,9 +33,9 @@ pub struct LiveCluster {
     system: Rc<dyn System>,
     machines: Rc<dyn Machines>,
     exits: RefCell<Option<Exits>>,
-    dead: RefCell<BTreeMap<NodeId, String>>,
+    dead: RefCell<SmallMap<NodeId, String>>,
     /// The processes that the last kill, pause or power failure of each node affected.
-    affected: RefCell<BTreeMap<NodeId, ProcessCounts>>,
+    affected: RefCell<SmallMap<NodeId, ProcessCounts>>,
     output: Box<dyn Fn(&NodeId) -> PathBuf>,
     seen: Leaders,
 }
@@ -122,7 +123,7 @@ impl LiveCluster {
             .iter()
             .map(|node| {
                 let (system, node) = (self.system.clone(), node.clone());
-                tokio::task::spawn_local(async move {
+                tasks::spawn_local(async move {
                     let asked = system.primaries()?.leads(&node);
                     let leadership = tokio::time::timeout(ANSWER_LIMIT, asked).await.ok()?.ok()?;
                     leadership.leads.then_some((node.clone(), leadership.term))
@@ -155,7 +156,7 @@ impl LiveCluster {
     pub async fn stop_all(&self) {
         let ended = self.nodes.iter().map(|node| {
             let (machines, node) = (self.machines.clone(), node.clone());
-            tokio::task::spawn_local(async move { machines.act(&node, NodeAction::Kill).await })
+            tasks::spawn_local(async move { machines.act(&node, NodeAction::Kill).await })
         });
         for end in ended.collect::<Vec<_>>() {
             // Nodes that are left end with their machines.

@@ -105,6 +105,16 @@ fn violation<T>(what: impl Into<String>, remedy: &'static str) -> Result<T, Viol
 impl Subject<'_> {
     /// Runs all checks, one after the other. Must be called inside a `LocalSet`.
     pub async fn examine(&self) -> Vec<Finding> {
+        self.boxed_checks().await
+    }
+
+    /// The code of a future is compiled by the crate that polls it, unless it is boxed.
+    #[inline(never)]
+    fn boxed_checks(&self) -> elenchus_core::LocalFuture<'_, Vec<Finding>> {
+        Box::pin(self.checks())
+    }
+
+    async fn checks(&self) -> Vec<Finding> {
         let mut findings = vec![self.check_open().await];
         if findings[0].result.is_err() {
             return findings;

@@ -10,9 +10,9 @@
 
 use super::super::task::{NEVER, Position};
 use super::refuted_key::{Interval, Limits, Question, RefutedKey};
-use crate::sort::sort_by_number;
 use elenchus_core::event::Index;
 use elenchus_core::random::Seed;
+use elenchus_core::small::sort_by_number;
 
 /// Sets of up to this size are reduced by releasing one operation after the other.
 const FEW: usize = 12;

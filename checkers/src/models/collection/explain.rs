@@ -6,10 +6,10 @@
 use super::Reason;
 use crate::linearizability::{Case, Insight, Shortcut, Task, Telling};
 use crate::models::intervals::NO_OPERATION;
-use crate::sort::OrderByKey;
 use elenchus_core::model::Model;
 use elenchus_core::operation::Operation;
 use elenchus_core::outcome::{Failure, Outcome};
+use elenchus_core::small::OrderByKey;
 use elenchus_core::value::Value;
 
 /// A model of a collection that is judged without search.

@@ -9,11 +9,11 @@ use crate::exhibits::span;
 use crate::linearizability::{Case, Insight, Shortcut, Task, Telling};
 use crate::models::initial_value_hint::with_initial_value_hint;
 use crate::models::with_key;
-use crate::sort::OrderByKey;
 use elenchus_core::event::Index;
 use elenchus_core::model::Model;
 use elenchus_core::operation::Operation;
 use elenchus_core::outcome::{Failure, Outcome};
+use elenchus_core::small::OrderByKey;
 use elenchus_core::value::Value;
 use std::collections::BTreeSet;
 

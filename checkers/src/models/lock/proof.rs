@@ -9,10 +9,10 @@
 use super::{Effect, Holder, LockOp, LockRet, effect};
 use crate::linearizability::Case;
 use crate::lint;
-use crate::sort::OrderByKey;
 use elenchus_core::model::Model;
 use elenchus_core::operation::Operation;
 use elenchus_core::outcome::{Failure, Outcome};
+use elenchus_core::small::OrderByKey;
 use std::collections::HashSet;
 
 type LockOperation = Operation<LockOp, LockRet>;

@@ -7,10 +7,10 @@
 
 use super::{Register, RegisterOp, RegisterRet};
 use crate::linearizability::{Answer, Case, judge};
-use crate::sort::OrderByKey;
 use elenchus_core::budget::Budget;
 use elenchus_core::operation::Operation;
 use elenchus_core::outcome::{Failure, Outcome};
+use elenchus_core::small::OrderByKey;
 use elenchus_core::value::Value;
 use std::collections::BTreeSet;
 use std::time::Duration;

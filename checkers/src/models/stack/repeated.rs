@@ -16,8 +16,8 @@ use crate::fast_hash::FastMap;
 use crate::linearizability::{NEVER, Position, Shortcut};
 use crate::models::interner::Interner;
 use crate::models::intervals::{ContainerOp, Effect, Observed};
-use crate::sort::sort_by_number;
 use elenchus_core::random::Seed;
+use elenchus_core::small::sort_by_number;
 use elenchus_core::value::Value;
 
 /// The most pushes that are copied or compared; after that the generic search takes over.

@@ -1,7 +1,7 @@
 //! A common syntax tree for TOML and JSON, in which every value has its position.
 
-use crate::sort::OrderByKey;
 use elenchus_core::format::ReadError;
+use elenchus_core::small::OrderByKey;
 use std::ops::Range;
 
 /// The maximum nesting of collections.

@@ -1,10 +1,7 @@
-//! Sorting with little code.
-//!
-//! The sort functions of the standard library are compiled again for each type that is sorted. Here only the
-//! part that moves the items is: with about twenty models this saves a quarter of the crate's code.
+//! Stable sorts of which only the part that moves the items is compiled for each type.
 
 /// Sorts by a key; items of the same key keep their order.
-pub(crate) fn sort_by_number<T>(items: &mut [T], key: impl Fn(&T) -> u64) {
+pub fn sort_by_number<T>(items: &mut [T], key: impl Fn(&T) -> u64) {
     if items.is_sorted_by_key(&key) {
         return;
     }
@@ -13,7 +10,7 @@ pub(crate) fn sort_by_number<T>(items: &mut [T], key: impl Fn(&T) -> u64) {
 }
 
 /// A stable sort for lists that are short or rarely sorted. Each comparison is an indirect call.
-pub(crate) trait OrderByKey<T> {
+pub trait OrderByKey<T> {
     /// As `sort_by_key`.
     fn order_by_key<K: Ord>(&mut self, key: impl Fn(&T) -> K);
 }
@@ -50,23 +47,4 @@ fn new_indices(keys: Vec<u64>) -> Vec<usize> {
     let mut new_indices = vec![0; order.len()];
     order.into_iter().zip(0..).for_each(|((_, from), to)| new_indices[from] = to);
     new_indices
-}
-
-#[cfg(test)]
-mod tests {
-    use super::sort_by_number;
-    use elenchus_core::random::Seed;
-
-    #[test]
-    fn it_sorts_like_the_stable_sort_of_the_standard_library() {
-        let mut rng = Seed(5).rng();
-        for _ in 0..2_000 {
-            let keys = 1 + rng.below(9);
-            let mut items: Vec<(u64, u64)> = (0..rng.below(12)).map(|i| (rng.below(keys), i)).collect();
-            let mut expected = items.clone();
-            expected.sort_by_key(|(key, _)| *key);
-            sort_by_number(&mut items, |(key, _)| *key);
-            assert_eq!(items, expected);
-        }
-    }
 }
