@@ -5,6 +5,7 @@
 //! rare.
 
 use super::hash_index::{HashIndex, Lookup};
+use super::schedule::Class;
 use super::task::{Position, Task};
 use super::unsound::{UnsoundReduction, is_enabled};
 use super::usage::vec_bytes;
@@ -137,6 +138,13 @@ pub(super) trait StateTable: Transitions {
 
     /// Whether an operation in doubt can be useful as the last step before `next`.
     fn may_enable(&self, task: u32, next: u32) -> bool;
+
+    /// The first run of classes in `next` that `task` may enable. Without one, it is empty and at the end.
+    fn first_enabled(&self, task: u32, classes: &[Class], next: &[u32]) -> std::ops::Range<usize> {
+        let is_enabled = |class: &&u32| self.may_enable(task, classes[**class as usize].task);
+        let start = next.iter().take_while(|class| !is_enabled(class)).count();
+        start..start + next[start..].iter().take_while(is_enabled).count()
+    }
 }
 
 /// The operations of one key, for a concrete model.
@@ -396,6 +404,7 @@ impl<M: Model> StateTable for ModelStates<'_, '_, '_, M> {
         self.of.parts(one) == self.of.parts(other)
     }
 
+    #[inline]
     fn may_enable(&self, task: u32, next: u32) -> bool {
         let (op, outcome) = self.of.parts(next);
         // The answer of an operation in doubt is known only at the end of a prefix; the model is not asked in

@@ -459,20 +459,39 @@ impl<'s, 'm, 'b, W: SlotSet> SearchState<'s, 'm, 'b, W> {
         from: &Configuration<W>,
         into: &mut Vec<Successor<W>>,
     ) -> Result<(), Spent> {
-        for i in 0..self.active.len() {
-            let class = self.active[i];
-            let Class { task, until, .. } = self.schedule.classes[class as usize];
-            let counted = self.mode != DoubtMode::Unlimited;
+        let classes = &self.schedule.classes[..];
+        let last = usize::from(from.pending_class).checked_sub(1).map(|class| classes[class].task);
+        let counted = self.mode != DoubtMode::Unlimited;
+        let (mut next, mut enabled_until) = (0, 0);
+        while let Some(&class) = self.active.get(next) {
+            next += 1;
+            let Class { task, until, .. } = classes[class as usize];
             let target = self.class_target[class as usize];
             if until < self.now
                 || target != NONE && from.unobserved
                 || counted && self.counts.of(from.counts, class) >= self.called_in_doubt[class as usize]
-                || !self.may_come_next(from, task)
             {
                 continue;
             }
-            let mut to = Configuration { unobserved: true, pending_class: 0, ..from.clone() };
-            let mut is_single = true;
+            // As `may_come_next`, but with one dynamic call for a run of classes: a lock has thousands.
+            if let Some(last) = last.filter(|_| next > enabled_until) {
+                let enabled = self.states.table.first_enabled(last, classes, &self.active[next - 1..]);
+                enabled_until = next - 1 + enabled.end;
+                if enabled.start > 0 {
+                    next += enabled.start - 1;
+                    continue;
+                }
+            }
+            let (mut state, mut is_single) = (from.state, true);
+            if target == NONE {
+                self.usage.count_step()?;
+                match self.after_doubtful(from.state, task) {
+                    Some(SEVERAL) => is_single = false,
+                    Some(after) if self.is_useful(from.state, after) => state = after,
+                    _ => continue,
+                }
+            }
+            let mut to = Configuration { state, unobserved: true, pending_class: 0, ..from.clone() };
             if target != NONE {
                 to.state = self.states.representative(target, self.now);
                 to.overwritten = self.blind.clone().without(&from.linearized);
@@ -481,12 +500,6 @@ impl<'s, 'm, 'b, W: SlotSet> SearchState<'s, 'm, 'b, W> {
                 }
             } else {
                 to.pending_class = u16::try_from(class + 1).unwrap_or(0);
-                self.usage.count_step()?;
-                match self.after_doubtful(from.state, task) {
-                    Some(SEVERAL) => is_single = false,
-                    Some(state) if self.is_useful(from.state, state) => to.state = state,
-                    _ => continue,
-                }
             }
             if counted {
                 to.counts = self.counts.with_one_more(from.counts, class);

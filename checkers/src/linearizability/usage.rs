@@ -90,12 +90,15 @@ impl<'b> BudgetUsage<'b> {
     }
 
     /// Counts a step. Fails if a limit on steps or time was reached, or if the thread was stopped.
+    #[inline]
     pub(super) fn count_step(&mut self) -> Result<(), Spent> {
         self.steps_left = self.steps_left.checked_sub(1).ok_or(Spent::Steps)?;
         self.unread_steps += 1;
-        if self.unread_steps < self.read_interval {
-            return Ok(());
-        }
+        if self.unread_steps < self.read_interval { Ok(()) } else { self.check_time() }
+    }
+
+    #[inline(never)]
+    fn check_time(&mut self) -> Result<(), Spent> {
         let now = Instant::now();
         let slow = now.duration_since(self.read_at) > Duration::from_micros(500);
         self.read_interval =

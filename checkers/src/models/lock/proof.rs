@@ -30,8 +30,9 @@ where
     if shown.len() <= WITNESS_MAX {
         let numbered: HashSet<&Holder> =
             shown.iter().map(|o| &o.op.holder).filter(|holder| holder.hold != 0).collect();
-        let all = || case.operations.iter().copied().filter(happened);
-        let whole: Vec<_> = all().filter(|o| numbered.contains(&o.op.holder)).collect();
+        // The error of an operation is read last: that is slow, and most operations are of other holders.
+        let all = || case.operations.iter().copied();
+        let whole: Vec<_> = all().filter(|o| numbered.contains(&o.op.holder)).filter(happened).collect();
         let ended = ended_acquires(&shown, || all().filter(|o| o.op.holder.hold == 0));
         shown.extend(whole.into_iter().chain(ended));
     }
@@ -59,7 +60,8 @@ fn ended_acquires<'h, I: Iterator<Item = &'h LockOperation>>(
         shown.iter().filter(|o| o.op.holder.hold == 0 && is(o, Effect::Release)).collect();
     releases.order_by_key(|o| o.done);
     for release in releases {
-        let acquires = all().filter(|o| o.op.holder == release.op.holder && is(o, Effect::Acquire));
+        let acquires = all()
+            .filter(|o| o.op.holder == release.op.holder && is(o, Effect::Acquire) && may_have_happened(o));
         let free =
             acquires.filter(|o| o.call < release.done && found.iter().all(|other| other.call != o.call));
         found.extend(free.max_by_key(|o| (o.done < release.done, o.call)));
