@@ -98,13 +98,15 @@ fn gate_only_snapshots_of_postgresql_allow_write_skew() {
 }
 
 #[test]
-fn a_standby_of_postgresql_shows_stale_reads() {
+#[ignore = "slow: the gate runs it"]
+fn gate_only_a_standby_of_postgresql_shows_stale_reads() {
     let found = run(User::Myself, POSTGRES, "postgres-replica/campaign.toml", SAME, &LIMITS, 1);
     assert!(found.is_none_or(|said| said.contains("stale read")));
 }
 
 #[test]
-fn serializable_transactions_of_mariadb_are_valid_and_others_are_not() {
+#[ignore = "slow: the gate runs it"]
+fn gate_only_serializable_transactions_of_mariadb_are_valid_and_others_are_not() {
     run(User::Myself, MARIADB, "mariadb/campaign.toml", SAME, &LIMITS, 0);
     let change = ("isolation = \"serializable\"", "isolation = \"repeatable-read\"");
     run(User::Myself, MARIADB, "mariadb/campaign.toml", change, &LIMITS, 1);

@@ -126,7 +126,8 @@ fn verdict_of(folder: &Path, checker: &str) -> serde_json::Value {
 }
 
 #[test]
-fn an_etcd_lock_is_held_twice_if_its_holder_pauses_longer_than_the_lease() {
+#[ignore = "slow: the gate runs it"]
+fn gate_only_an_etcd_lock_is_held_twice_if_its_holder_pauses_longer_than_the_lease() {
     if !is_here("etcd") {
         return;
     }

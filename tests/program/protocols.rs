@@ -6,7 +6,8 @@ use crate::common::live::turn;
 const PROTOCOLS: [&str; 6] = ["paxos", "multi-paxos", "zab", "pbft", "quorum", "multi-raft"];
 
 #[test]
-fn real_nodes_of_each_protocol_keep_their_promises() {
+#[ignore = "slow: the gate runs it"]
+fn gate_only_real_nodes_of_each_protocol_keep_their_promises() {
     let _turn = turn();
     for protocol in PROTOCOLS {
         let folder = Store::new(protocol);
