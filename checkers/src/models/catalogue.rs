@@ -100,7 +100,7 @@ impl Default for Choices {
 }
 
 /// All models. If several match the functions of a history, the first one is guessed.
-// Each crate that uses the list compiles its closures again, so that none of them names a generic checker.
+// A closure here must not name a generic checker: each crate that uses the list would compile it again.
 pub const CATALOGUE: &[Entry] = &[
     Entry {
         name: "fifo-queue",

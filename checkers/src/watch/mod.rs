@@ -295,7 +295,7 @@ fn behind(operations: &[WatchOperation], known: &KnownChanges<'_>) -> Option<Str
         return Some(format!("{lost} were never shown and have no known revision: they may be lost or late"));
     }
     let last = known.last_acknowledged()?;
-    let mut reached: SmallMap<u32, i64> = SmallMap::new();
+    let mut reached: BTreeMap<u32, i64> = BTreeMap::new();
     for operation in operations {
         if let WatchOp::Watch { last: Some(node), .. } = operation.op {
             reached.entry(node).or_default();

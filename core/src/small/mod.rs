@@ -2,7 +2,7 @@
 //!
 //! The standard library compiles a B-tree again for each pair of key and value, and a sort for each call. They
 //! were a fifth of all code. What is here costs a tenth of that, and is for few items: nodes, faults, open
-//! requests. What grows with the history, or has keys from a user's file, needs the standard library's.
+//! requests. Where a user's file can bring any number of keys, insertion would take quadratic time: use a B-tree.
 
 mod map;
 mod set;
