@@ -15,7 +15,8 @@ static ENDED: Condvar = Condvar::new();
 pub struct Turn(());
 
 /// Waits until another live trial can run. A trial mostly waits, so that three fit on two cores; with more,
-/// trials would slow each other down, and their results would say nothing about the clusters.
+/// trials would slow each other down, and their results would say nothing about the clusters. A test that
+/// keeps all cores busy for long takes a turn for the same reason.
 pub fn turn() -> Turn {
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     let mut running =

@@ -1,6 +1,7 @@
 //! The gallery with few seeds: it finds bugs that appear early, and no violation in the correct build.
 
 use crate::common::Store as Folder;
+use crate::common::live::turn;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use std::process::{Command, Stdio};
@@ -9,7 +10,7 @@ use std::time::{Duration, Instant};
 #[test]
 #[ignore = "slow: the gate runs it"]
 fn gate_only_early_bugs_are_found_and_the_correct_build_is_valid() {
-    let folder = Folder::new("short");
+    let (_turn, folder) = (turn(), Folder::new("short"));
     let bugs = "ack-before-commit,follower-read,vote-twice,commit-minority,append-skips-prev-check,restart-skips-entry";
     let (code, said) = folder.run(&format!(
         "gallery --bugs {bugs} --seeds 40 --finds 1 --correct 50 --time-limit 15s --markdown page.md"

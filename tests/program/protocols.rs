@@ -30,6 +30,7 @@ fn simulated_nodes_of_each_protocol_are_valid_under_all_faults() {
 #[test]
 #[ignore = "slow: the gate runs it"]
 fn gate_only_known_bugs_of_each_protocol_are_found() {
+    let _turn = turn();
     for (protocol, bugs) in [
         ("paxos", "forget-promise,prefer-own-value,count-ballots-together"),
         ("multi-paxos", "disjoint-quorums"),

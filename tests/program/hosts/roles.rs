@@ -6,6 +6,7 @@
 
 use super::testbed::{self, Testbed};
 use super::transport;
+use crate::common::live::turn;
 use crate::common::{in_path, skip, text};
 use nix::unistd::Uid;
 use std::path::Path;
@@ -56,6 +57,8 @@ fn start(path: &str) {
     if let Err(why) = check_requirements() {
         return skip("sshd", &why);
     }
+    // In this process, which counts the turns: five hosts load the machine as much as a local trial does.
+    let _turn = turn();
     let (arguments, (variable, role)) = role_command(path, &["test"]);
     let output = unshare().args(arguments).env(variable, role).stdin(Stdio::null()).output();
     let output = output.expect("unshare runs");
