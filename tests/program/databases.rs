@@ -92,7 +92,8 @@ fn serializable_transactions_of_postgresql_are_valid() {
 #[ignore = "slow: the gate runs it"]
 fn gate_only_snapshots_of_postgresql_allow_write_skew() {
     let change = ("isolation = \"serializable\"", "isolation = \"repeatable-read\"");
-    let more = [&LIMITS[..], &["--workload", "write-skew"]].concat();
+    // Two writers of a pair must overlap. At the example's rate few do, and on a fast disk maybe none.
+    let more = [&LIMITS[..], &["--workload", "write-skew", "--rate", "500"]].concat();
     let Some(said) = run(User::Myself, POSTGRES, "postgres/campaign.toml", change, &more, 1) else { return };
     assert!(said.contains("write skew"), "{said}");
 }
