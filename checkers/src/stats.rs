@@ -122,9 +122,10 @@ fn errors(history: &History) -> Vec<(String, usize)> {
         .filter(|(at, _)| history.kind(*at) != Kind::Invoke && history.partner(*at).is_some());
     completions.for_each(|(_, error)| *values.entry(error).or_default() += 1);
     for (error, count) in values {
-        // A refusal without a value is `["refused"]`.
         let error = match error.as_items() {
             Some([only]) => only,
+            // Refusals have one cause. Counted by the value that each found, they would hide the other errors.
+            Some([word, _found]) if word.as_text() == Some("refused") => word,
             _ => error,
         };
         let text = error.as_text().map_or_else(|| error.to_string(), str::to_owned);
@@ -233,6 +234,24 @@ mod tests {
         );
         assert_eq!((verdict.validity, verdict.why), (Validity::Valid, expected));
         assert_eq!(verdict.figures["errors"][2], json!({ "error": "zero", "count": 1 }));
+    }
+
+    #[test]
+    fn refusals_are_one_error_whatever_value_they_found() {
+        let failed = |process: u32, error: Value| {
+            let mut events = call(process, "cas", u64::from(process), u64::from(process) + 1, Kind::Fail);
+            events[1].error = Some(error);
+            events
+        };
+        let events = [
+            call(9, "cas", 1, 2, Kind::Ok),
+            failed(0, Value::vector([Value::str("refused"), Value::Int(1)])),
+            failed(1, Value::vector([Value::str("refused"), Value::Int(2)])),
+            failed(2, Value::vector([Value::str("refused")])),
+            failed(3, Value::str("timeout")),
+        ];
+        let why = check(&history(events.into_iter().flatten())).why;
+        assert!(why.ends_with("most common errors: 3 × refused, 1 × timeout"), "{why}");
     }
 
     #[test]
