@@ -104,7 +104,8 @@ fn a_default_trial_is_valid_without_privileges() {
 }
 
 #[test]
-fn a_default_trial_is_valid_with_proxies() {
+#[ignore = "slow: the gate runs it"]
+fn gate_only_a_default_trial_is_valid_with_proxies() {
     a_good_trial(User::Nobody, &[&SEED[..], &["--isolation", "proxy"]].concat());
 }
 

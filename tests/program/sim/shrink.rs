@@ -166,7 +166,8 @@ const MINIMA: [Minimum; 10] = [
 ];
 
 #[test]
-fn three_bugs_shrink_to_at_most_twice_the_minimum() {
+#[ignore = "slow: the gate runs it"]
+fn gate_only_three_bugs_shrink_to_at_most_twice_the_minimum() {
     MINIMA[..3].iter().for_each(is_shrunk);
 }
 
@@ -178,7 +179,8 @@ fn seven_more_bugs_shrink_to_at_most_twice_the_minimum() {
 }
 
 #[test]
-fn a_missing_recovery_is_shrunk_to_a_script_that_needs_the_bug() {
+#[ignore = "slow: the gate runs it"]
+fn gate_only_a_missing_recovery_is_shrunk_to_a_script_that_needs_the_bug() {
     let folder = Folder::new("no-recovery");
     let trial = "--protocol multi-paxos --bug leave-gaps --nodes 3 --rate 150 --time-limit 30s --seed 93";
     let (code, said) = folder.run(&format!("test --sim --vary --nemesis all --require-recovery {trial}"));

@@ -126,7 +126,8 @@ fn values_pushed_twice_are_found_in_every_order_of_calls() {
 }
 
 #[test]
-fn the_shortcut_agrees_on_every_history_of_five_operations() {
+#[ignore = "slow: the gate runs it"]
+fn gate_only_the_shortcut_agrees_on_every_history_of_five_operations() {
     let model = Stack::default();
     let numbers = [COMPLETE, PEEKS, DOUBT, KNOWN].map(|names| judged(&model, names, 5));
     check(numbers, [[73037, 4204], [218651, 9837], [182203, 19630], [254889, 31968]]);
