@@ -1,6 +1,6 @@
 //! Live campaigns: many trials with real processes from one command.
 
-use crate::common::live::{User, command, nothing_left, signal};
+use crate::common::live::{User, command, nothing_left, signal, turn};
 use crate::common::{Store, expect_code, json, text};
 use nix::sys::signal::Signal;
 use serde_json::Value;
@@ -89,7 +89,7 @@ fn interrupted_and_resumed(user: User) -> Vec<[String; 4]> {
 #[test]
 #[ignore = "slow: the gate runs it"]
 fn gate_only_a_live_campaign_judges_each_trial_and_resumes_after_an_interrupt() {
-    let store = Store::new("campaign");
+    let (_turn, store) = (turn(), Store::new("campaign"));
     let output = campaign(User::Myself, &store).output().expect("the program starts");
     expect_code(&output, 0);
     let whole = table(&store);
