@@ -348,7 +348,7 @@ impl TestCluster {
     }
 
     fn count(&self) -> u64 {
-        fs::read_to_string(self.file()).ok().and_then(|text| text.parse().ok()).unwrap_or(0)
+        fs::metadata(self.file()).map_or(0, |file| file.len())
     }
 
     /// Whether the child of the second node continues to count within a moment.
@@ -375,7 +375,7 @@ async fn frozen(cluster: TestCluster) {
         machines.act(node, NodeAction::Resume).await.unwrap();
         machines.act(node, NodeAction::Resume).await.unwrap();
         assert_eq!(cluster.ask(node, "ping").as_deref(), Some("pong"));
-        assert!(cluster.counts());
+        eventually("the child counts again", || cluster.counts());
     }
     // A stopped node can be killed; it runs after the next start.
     machines.act(node, NodeAction::Pause).await.unwrap();

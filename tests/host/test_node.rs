@@ -10,6 +10,7 @@
 
 use crate::traffic;
 use std::collections::BTreeMap;
+use std::fs::File;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::os::unix::process::CommandExt;
@@ -61,13 +62,15 @@ pub fn play(role: &str) -> ! {
     }
 }
 
+/// The count is the length of the file. A file that is rewritten is empty between truncation and write, and a
+/// reader would see the count fall.
 fn count() -> ! {
-    let file = std::env::var(FILE).expect("a file for the counter");
-    for turn in 0u64.. {
-        std::fs::write(&file, turn.to_string()).expect("a file of this test");
+    let path = std::env::var(FILE).expect("a file for the counter");
+    let mut file = File::options().create(true).append(true).open(path).expect("a file of this test");
+    loop {
+        file.write_all(b".").expect("a file of this test");
         std::thread::sleep(Duration::from_millis(5));
     }
-    unreachable!("it ends with its trial")
 }
 
 /// Starts a child every 2 ms, for some seconds at most.
