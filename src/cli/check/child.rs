@@ -111,6 +111,19 @@ impl Worker {
         limits::held_by(self.child.id())
     }
 
+    /// Kills the process, and returns the messages that it has sent and that were not read yet.
+    pub fn last_messages(mut self) -> Vec<Message> {
+        let _ = self.end();
+        let mut messages = Vec::new();
+        loop {
+            match self.next(Duration::ZERO) {
+                Ok(message) => messages.push(message),
+                Err(RecvTimeoutError::Timeout) => {}
+                Err(RecvTimeoutError::Disconnected) => return messages,
+            }
+        }
+    }
+
     /// Kills the process, and waits for it.
     fn end(&mut self) -> io::Result<ExitStatus> {
         let _ = self.child.kill();

@@ -216,6 +216,8 @@ impl JobState {
                 }
             }
             if job.memory_covers_history && worker.held().saturating_sub(memory::PROGRAM) > job.memory {
+                // The unread messages name the part that used the memory, and hold the decisions before it.
+                worker.last_messages().into_iter().for_each(|message| self.handle(message, job));
                 let read = self.deadline.map(|_| &self.outcome.read);
                 return Err(Crash { why: memory::exceeded(job, read), late: false });
             }

@@ -4,7 +4,9 @@ mod large;
 mod meanings;
 mod saved;
 
+use crate::common::live::signal;
 use crate::common::{Store, elenchus, expect_code, json, program, refused, required, text};
+use nix::sys::signal::Signal;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
@@ -569,6 +571,27 @@ fn a_key_that_crashes_the_check_does_not_affect_other_keys() {
 }
 
 #[test]
+fn a_stalled_parent_still_finds_the_keys_that_use_up_the_memory() {
+    let store = Store::new("stalled");
+    let keys = [("stuck", 40, false), ("a", 30, false), ("b", 20, false), ("stuck-too", 10, false)];
+    let file = store.file("h.jsonl", history_with(&keys));
+    for stall_ms in [30, 50, 70, 90, 120, 150] {
+        let mut command = Command::new(program());
+        command.args(["check", &file, "--model", "adversary-allocates", "--memory", "64MiB", "--json"]);
+        let mut parent = command.stdout(Stdio::piped()).spawn().expect("the program starts");
+        // While the parent is stopped, its child sends several messages and then exceeds the limit.
+        while parent.try_wait().expect("our own child").is_none() {
+            for (how, ms) in [(Signal::SIGSTOP, stall_ms), (Signal::SIGCONT, 1)] {
+                signal(parent.id(), how);
+                std::thread::sleep(Duration::from_millis(ms));
+            }
+        }
+        let line = line_of(&parent.wait_with_output().expect("our own child"));
+        assert_eq!(line["verdicts"][0]["figures"]["keys_unknown"], 2, "{line}");
+    }
+}
+
+#[test]
 fn standard_input_can_be_one_of_several_inputs() {
     let store = Store::new("between");
     let (fresh, stale) = (store.file("fresh.jsonl", FRESH), store.file("stale.jsonl", STALE));
@@ -586,7 +609,9 @@ fn trial_with(store: &Store, adversary: &str, keys: &[(&str, usize, bool)]) -> P
     // Only a model that never returns must run into the time limit, also on a slow machine.
     let timeout = if adversary == "adversary-sleeps" { "1s" } else { "60s" };
     let limits = ["--time-limit", "200ms", "--check-timeout", timeout, "--check-memory", "64MiB"];
-    expect_code(&elenchus(&[&["test", "--system", "memory", "--store", path], &limits[..]].concat()), 0);
+    let output = elenchus(&[&["test", "--system", "memory", "--store", path], &limits[..]].concat());
+    // Only the folder is needed. So short a trial is `unknown` after one stall of the machine.
+    assert!(matches!(output.status.code(), Some(0 | 2)), "{}{}", text(&output.stdout), text(&output.stderr));
     let folder = store.latest();
     let plan = std::fs::read_to_string(folder.join("plan.json")).expect("a plan");
     let mut plan: serde_json::Value = serde_json::from_str(&plan).expect("JSON");
