@@ -226,14 +226,24 @@ impl Tracee {
             if inside.is_empty() {
                 return Ok(());
             }
+            let too_late = self.timeout(format!("thread {} does not leave its vDSO", inside[0]));
             if Instant::now() >= self.deadline {
-                return Err(self.timeout(format!("thread {} does not leave its vDSO", inside[0])));
+                return Err(too_late);
             }
-            self.run_briefly(&inside, run_time)?;
-            // They may have started others.
-            while self.stop_new_threads()? {}
+            match self.run_and_stop_all(&inside, run_time) {
+                // The deadline may also pass while they run, which leaves them no time to stop.
+                Err(TraceError::Timeout { .. }) => return Err(too_late),
+                result => result?,
+            }
             run_time = (run_time * 2).min(RUN_TIME_MAX);
         }
+    }
+
+    /// Runs these threads for a moment, and then also stops the threads that they have started.
+    fn run_and_stop_all(&mut self, threads: &[i32], run_time: Duration) -> Result<(), TraceError> {
+        self.run_briefly(threads, run_time)?;
+        while self.stop_new_threads()? {}
+        Ok(())
     }
 
     /// Single-steps a thread until it has left these ranges. Returns whether it has.
