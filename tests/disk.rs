@@ -269,11 +269,11 @@ begun = time.monotonic(); os.fsync(fd); print(time.monotonic() - begun)
 #[test]
 fn a_synchronous_write_is_delayed_once() {
     let Some(test_disk) = TestDisk::new("dsync") else { return };
-    test_disk.disk().set_fault(Some(DiskFault::SlowSync { ms: 1_000 }));
+    test_disk.disk().set_fault(Some(DiskFault::SlowSync { ms: 3_000 }));
     let program = "import os, time\nfile = os.open('log', os.O_CREAT | os.O_WRONLY | os.O_DSYNC)\n\
                    began = time.monotonic()\nos.write(file, b'entry')\nprint(time.monotonic() - began)";
     let took: f64 = test_disk.python(program).parse().expect("a number");
-    assert!((1.0..1.9).contains(&took), "{took} s");
+    assert!((3.0..5.9).contains(&took), "{took} s");
 }
 
 #[test]

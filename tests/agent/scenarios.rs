@@ -38,6 +38,10 @@ pub const SCENARIOS: &[Scenario] = &[
     ("slow_services_do_not_delay_other_requests", |g, f| Testbed::run(g, f, slow_services)),
 ];
 
+/// A lease whose end a test waits for. It begins when the agent starts, so it must last until the other agent
+/// has started too, also on a busy machine.
+const SHORT_LEASE: &str = "4s";
+
 fn expect_ok<T>(result: Result<T, elenchus_core::outcome::Cause>) {
     result.unwrap_or_else(|cause| panic!("{}", cause.0));
 }
@@ -251,7 +255,7 @@ async fn packets(testbed: &Testbed) {
     let late = Some(PacketFault::Delay { ms: 100, jitter_ms: 0 });
     assert!(machines.act(n1, NodeAction::PacketFault(late)).await.unwrap().affected().unwrap().count > 0);
     let began = Instant::now();
-    assert_eq!(testbed.dial(1, 0), "reached");
+    assert_eq!(testbed.ask(1, &format!("dial-patiently {}", testbed.address(0))), "reached");
     assert!(began.elapsed() >= Duration::from_millis(100));
     assert!(machines.act(n1, NodeAction::PacketFault(None)).await.unwrap().affected().unwrap().count > 0);
     assert_eq!(machines.act(n1, NodeAction::PacketFault(None)).await.unwrap().affected().unwrap().count, 0);
@@ -291,10 +295,10 @@ async fn by_netem(testbed: &Testbed) {
 }
 
 async fn lease(testbed: &Testbed) {
-    let machines = start_all(testbed, "1500ms").await;
+    let machines = start_all(testbed, SHORT_LEASE).await;
     // The lease is renewed automatically, for longer than its duration.
     let began = Instant::now();
-    while began.elapsed() < Duration::from_secs(2) {
+    while began.elapsed() < Duration::from_secs(5) {
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     expect_ok(machines.cut(FaultId(1), &[testbed.link(0, 1), testbed.link(1, 0)]).await);
@@ -305,7 +309,7 @@ async fn lease(testbed: &Testbed) {
     for place in [0, 1] {
         testbed.wait_until_clean(place).await;
         let log = testbed.log(place);
-        assert!(log.contains("no request for 1.5s"), "{log}");
+        assert!(log.contains("no request for 4s"), "{log}");
         assert!(log.contains("undone: Cut") && log.contains("ended: n"), "{log}");
     }
     assert!(testbed.log(0).contains("undone: Node(NodeId(\"n1\"), Paused)"));
@@ -448,7 +452,7 @@ async fn disks(testbed: &Testbed) {
     drop(machines);
 
     // The lease ends.
-    let machines = with_data_disk(testbed, "1s").await.unwrap();
+    let machines = with_data_disk(testbed, SHORT_LEASE).await.unwrap();
     machines.act(node, NodeAction::DiskFault(Some(DiskFault::Full))).await.unwrap();
     drop(machines);
     testbed.wait_until_clean(0).await;
@@ -561,7 +565,7 @@ async fn garbage(testbed: &Testbed) {
 
 async fn sequences(testbed: &Testbed) {
     for round in 0..3 {
-        let machines = start_all(testbed, "1s").await;
+        let machines = start_all(testbed, SHORT_LEASE).await;
         let mut random = Seed(7).stream("requests").nth(round).rng();
         for _ in 0..25 {
             let draw = random.next_u64();
@@ -597,7 +601,7 @@ async fn full_disk(testbed: &Testbed) {
     // The mount is in the trial's own mount namespace, and ends with the trial.
     let (small, flags) = (Some("size=256k"), nix::mount::MsFlags::empty());
     nix::mount::mount(Some("none"), &folder, Some("tmpfs"), flags, small).unwrap();
-    let machines = start_all(testbed, "1500ms").await;
+    let machines = start_all(testbed, SHORT_LEASE).await;
     expect_ok(machines.cut(FaultId(1), &[testbed.link(1, 0)]).await);
     expect_ok(machines.act(&testbed.nodes[0], NodeAction::Kill).await);
     let full = fs::write(folder.join("filler"), vec![0; 1 << 20]).unwrap_err();
@@ -613,7 +617,9 @@ async fn full_disk(testbed: &Testbed) {
         assert!(began.elapsed() < LIMIT, "the rules stay");
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
-    eventually("the agent is gone", || !Path::new(&format!("/proc/{}", testbed.agent_pid(0))).exists());
+    // The supervisor holds the lock longer than the agent, and `heal` would report a busy host.
+    let both = [testbed.agent_pid(0), testbed.supervisor_pid(0)];
+    eventually("both are gone", || both.iter().all(|pid| !Path::new(&format!("/proc/{pid}")).exists()));
     // With free space again, `heal` finds nothing to undo.
     fs::remove_file(folder.join("filler")).unwrap();
     let output = testbed.agent(0, &["heal"]).await;

@@ -14,9 +14,9 @@ impl TestTrial {
         self.ask(&self.nodes[from], &words.replace("{peer}", &peer))
     }
 
-    /// The shortest and the longest of some round trips.
+    /// The shortest and the longest of some round trips. Of ten, all are below the mean of a jitter too often.
     fn round_trip(&self, from: usize) -> (Duration, Duration) {
-        let answer = self.ask_with_peer(from, "echo {peer} 10");
+        let answer = self.ask_with_peer(from, "echo {peer} 20");
         let times: Vec<u64> = answer.split(' ').map(|word| word.parse().expect(&answer)).collect();
         (Duration::from_micros(times[0]), Duration::from_micros(times[1]))
     }
@@ -136,7 +136,7 @@ pub async fn delayed(trial: TestTrial) {
         began.elapsed() < Duration::from_millis(40)
     });
     let own = trial.addresses.listen(&trial.nodes[1]);
-    assert_eq!(trial.ask(&trial.nodes[1], &format!("dial {own}")), "reached");
+    assert_eq!(trial.ask(&trial.nodes[1], &format!("dial-patiently {own}")), "reached");
 
     let affected = trial.clear_fault(1);
     assert!(affected >= 20, "{affected}");
@@ -250,10 +250,12 @@ pub async fn cut(mut trial: TestTrial) {
     trial.reach_each_other();
     let link = [trial.link(0, 1)];
     assert_eq!(trial.received_datagrams(), [] as [String; 0], "connections have ended");
-    trial.inject(1, PacketFault::Delay { ms: 300, jitter_ms: 0 });
+    trial.inject(1, PacketFault::Delay { ms: 2_000, jitter_ms: 0 });
     assert_eq!(trial.ask_with_peer(0, "send {peer} 20 0"), "sent");
     // They are delayed when the link is cut.
     trial.links.cut(FaultId(1), &link).unwrap();
+    // Only after their delay does it show that they are not delivered.
+    std::thread::sleep(Duration::from_millis(2_000));
     assert_eq!(trial.received_datagrams(), [] as [String; 0]);
     assert_eq!(trial.links.mend(FaultId(1)).unwrap().count, 20);
     assert_eq!(trial.clear_fault(1), 20);

@@ -130,7 +130,8 @@ impl TestTrial {
 
     /// Whether a dialler is refused. With a proxy it is connected for a moment first.
     fn is_refused(&self, from: usize, to: usize) -> bool {
-        let said = self.dial(from, to);
+        let peer = self.addresses.peer(&self.nodes[from], &self.nodes[to]);
+        let said = self.ask(&self.nodes[from], &format!("dial-patiently {peer}"));
         ["refused", "reset", "fill whole buffer", "Broken pipe"].iter().any(|end| said.contains(end))
     }
 
@@ -155,7 +156,7 @@ impl TestTrial {
 
 /// How long to wait for an answer that is not expected; and for one that is, on a busy machine.
 const SHORT_TIMEOUT: Duration = Duration::from_millis(300);
-const TIMEOUT: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 fn try_ask(address: SocketAddr, line: &str, limit: Duration) -> Option<String> {
     let mut stream = TcpStream::connect_timeout(&address, limit).ok()?;
@@ -457,7 +458,7 @@ impl Drop for FrozenGroup {
 }
 
 /// A kill fails if a process survives it, and the error names the process.
-async fn survivor(trial: TestTrial) {
+async fn survivor(mut trial: TestTrial) {
     let node = &trial.nodes[0];
     let pid = trial.start(node).await;
     let frozen = match FrozenGroup::new(&trial.folder, pid) {
@@ -469,6 +470,8 @@ async fn survivor(trial: TestTrial) {
     let error = trial.supervisor.start(node, &trial.spawn(node)).await.unwrap_err().to_string();
     assert!(error.contains("cannot be started") && error.contains(&format!("(pid {pid})")), "{error}");
     drop(frozen);
+    // The group can be removed while the process is still ending.
+    assert_eq!(trial.exits.recv().await.unwrap().pid, pid);
     trial.supervisor.kill(node).await.unwrap();
     assert_ne!(trial.start(node).await, pid);
 }
@@ -510,9 +513,12 @@ async fn memory(cluster: TestCluster) {
     if let Err(why) = resources::probe() {
         return println!("skipped: {why}");
     }
+    let mut exits = machines.exits().unwrap();
     assert_eq!(cluster.ask(node, "allocate 100").as_deref(), Some("allocated"));
     machines.act(node, NodeAction::Limit(Some(Limit::Memory { mib: 32 }))).await.unwrap();
     eventually("it is killed because of its memory", || cluster.ask(node, "ping").is_none());
+    // The listener closes before the process ends. Until it has ended, a start finds the node running.
+    assert_eq!(exits.recv().await.unwrap().status, Status::Killed(9));
     assert!(machines.act(node, NodeAction::Limit(None)).await.unwrap().affected().unwrap().count > 0);
     cluster.start(node).await;
     // A sufficient limit has no effect.

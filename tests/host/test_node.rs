@@ -2,6 +2,7 @@
 //! TCP.
 //!
 //! Commands, one on each line: `ping`, `dial ADDRESS` (a new connection to another node, and an answer),
+//! `dial-patiently ADDRESS` (the same with a long timeout, where no timeout is expected),
 //! `send-word ADDRESS WORD` (over a connection that stays open), `is-open ADDRESS` (whether that connection
 //! is), `resets` (how many connections from others were reset), `note WORD`, `notes`, `daemon` (leaves a
 //! detached grandchild), `fork FILE` (a child in a session of its own, which counts in that file),
@@ -14,7 +15,7 @@ use std::fs::File;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::os::unix::process::CommandExt;
-use std::process::Command;
+use std::process::{Command, Stdio};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
 use std::time::{Duration, SystemTime};
@@ -73,13 +74,16 @@ fn count() -> ! {
     }
 }
 
-/// Starts a child every 2 ms, for some seconds at most.
+/// Starts a child every 2 ms, for some seconds at most. Prints a line once the first one exists.
 fn spawn_many() -> ! {
-    for _ in 0..2_000 {
+    for turn in 0..2_000 {
         // SAFETY: this process has a single thread.
         if let Ok(nix::unistd::ForkResult::Child) = unsafe { nix::unistd::fork() } {
             let _ = nix::unistd::setsid();
             break;
+        }
+        if turn == 0 {
+            println!();
         }
         std::thread::sleep(Duration::from_millis(2));
     }
@@ -131,7 +135,8 @@ fn carry_out(line: &str) -> Option<String> {
     }
     let answer = match words[..] {
         ["ping"] => "pong".into(),
-        ["dial", address] => dial(address).unwrap_or_else(|error| format!("cut: {error}")),
+        ["dial", address] => dial(address, Duration::from_millis(400)),
+        ["dial-patiently", address] => dial(address, Duration::from_secs(10)),
         ["send-word", address, word] => {
             send_word(address, word).map_or_else(|error| format!("cut: {error}"), |()| "sent".into())
         }
@@ -165,7 +170,9 @@ fn carry_out(line: &str) -> Option<String> {
             "allocated".into()
         }
         ["spawn-many"] => {
-            let mut spawner = Command::new("/proc/self/exe").env(ROLE, "spawner").spawn().expect("it starts");
+            let mut spawner = Command::new("/proc/self/exe");
+            let mut spawner = spawner.env(ROLE, "spawner").stdout(Stdio::piped()).spawn().expect("it starts");
+            spawner.stdout.take().expect("a pipe").read_exact(&mut [0]).expect("it starts a child");
             std::thread::spawn(move || spawner.wait());
             "spawning".into()
         }
@@ -180,14 +187,15 @@ fn carry_out(line: &str) -> Option<String> {
     Some(answer)
 }
 
-fn dial(address: &str) -> std::io::Result<String> {
-    let limit = Duration::from_millis(400);
+fn dial(address: &str, limit: Duration) -> String {
+    ping(address, limit).map_or_else(|error| format!("cut: {error}"), |()| "reached".into())
+}
+
+fn ping(address: &str, limit: Duration) -> std::io::Result<()> {
     let mut stream = TcpStream::connect_timeout(&address.parse().expect("an address"), limit)?;
     stream.set_read_timeout(Some(limit))?;
     stream.write_all(b"ping\n")?;
-    let mut answer = [0; 5];
-    stream.read_exact(&mut answer)?;
-    Ok("reached".into())
+    stream.read_exact(&mut [0; 5])
 }
 
 fn send_word(address: &str, word: &str) -> std::io::Result<()> {

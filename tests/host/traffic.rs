@@ -5,6 +5,7 @@
 //! microseconds), `push ADDRESS KIB` (a stream that its receiver compares byte by byte; answers its duration
 //! in milliseconds), `pushed` (how many streams were received intact, and how many were not).
 
+use nix::sys::socket::{setsockopt, sockopt};
 use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpStream, UdpSocket};
 use std::sync::Mutex;
@@ -22,6 +23,8 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 pub fn receive_datagrams(address: SocketAddr) {
     // With a proxy this port is reserved; packets cannot be tested there.
     let Ok(socket) = UdpSocket::bind(address) else { return };
+    // The default buffer holds 166 datagrams: a receiver that waits 40 ms for a core would lose some.
+    setsockopt(&socket, sockopt::RcvBuf, &(4 << 20)).expect("a socket");
     thread::spawn(move || {
         let mut buffer = [0; 2000];
         while let Ok(length) = socket.recv(&mut buffer) {
