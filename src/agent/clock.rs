@@ -639,7 +639,9 @@ mod tests {
         fixture.services.is_slow.store(true, Ordering::SeqCst);
         fixture.runtime.block_on(async {
             let meanwhile = async {
-                yield_briefly().await;
+                while !fixture.list().contains("\"clock\"") {
+                    yield_briefly().await;
+                }
                 fixture.clock.close();
                 fixture.services.is_slow.store(false, Ordering::SeqCst);
             };

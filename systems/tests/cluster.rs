@@ -19,6 +19,7 @@ use std::net::{SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 /// The time limit for all waits, long enough for a slow machine.
@@ -39,6 +40,14 @@ fn be_a_node() {
     });
     let ended = node::run(&options);
     std::process::exit(if ended.is_ok() { 0 } else { 2 });
+}
+
+/// Runs `act` while no other test starts a node. Until its `exec`, a child has copies of the listeners with
+/// which another test looks for free ports, and a node of that test could not bind its port.
+fn without_forks<T>(act: impl FnOnce() -> T) -> T {
+    static FORKS: Mutex<()> = Mutex::new(());
+    let _alone = FORKS.lock().unwrap_or_else(PoisonError::into_inner);
+    act()
 }
 
 /// A cluster whose processes and files are removed at the end of the test.
@@ -62,7 +71,7 @@ impl Cluster {
         let folder = std::env::temp_dir().join(name);
         std::fs::create_dir_all(&folder).unwrap();
         let raft = RaftOptions { heartbeat_ms: 50, election_min_ms: 500, election_max_ms: 1000, ..raft };
-        let options = options(&folder, nodes, &raft);
+        let options = without_forks(|| options(&folder, nodes, &raft));
         let program = std::env::current_exe().unwrap().to_str().unwrap().to_owned();
         let mut command = vec![program];
         command.extend(["be_a_node", "--exact", "--ignored", "--nocapture"].map(str::to_owned));
@@ -79,13 +88,9 @@ impl Cluster {
     fn spawn(&mut self, node: usize) {
         let argv = self.system.spawn(&self.names[node]).argv;
         let stderr = OpenOptions::new().append(true).create(true).open(self.stderr(node)).unwrap();
-        let child = Command::new(&argv[0])
-            .args(&argv[1..])
-            .stdin(Stdio::piped())
-            .stdout(Stdio::null())
-            .stderr(stderr)
-            .spawn();
-        self.children[node] = Some(child.unwrap());
+        let mut command = Command::new(&argv[0]);
+        command.args(&argv[1..]).stdin(Stdio::piped()).stdout(Stdio::null()).stderr(stderr);
+        self.children[node] = Some(without_forks(|| command.spawn()).unwrap());
     }
 
     fn stderr(&self, node: usize) -> PathBuf {

@@ -48,6 +48,8 @@ impl Node {
             .arg(format!("--initial-advertise-peer-urls={peer}"))
             .arg(format!("--initial-cluster=default={peer}"))
             .args(["--logger=zap", "--log-outputs=stderr"])
+            // No test restarts the node, and a slow disk would use up the short timeouts of locks.
+            .env("ETCD_UNSAFE_NO_FSYNC", "true")
             .stdout(Stdio::null())
             .stderr(Stdio::null())
             .spawn()
@@ -160,7 +162,7 @@ fn a_lock_has_one_holder_and_its_tokens_grow() {
     with_etcd("lock", async |connector, _| {
         let (mut first, mut second) = (client(&connector, 1).await, client(&connector, 2).await);
         let moment = Duration::from_millis(300);
-        let one = token(first.call(&lock(moment)).await);
+        let one = token(first.call(&lock(4 * TTL)).await);
         // The lock lasts longer than its lease, because the client keeps the lease alive.
         tokio::time::sleep(TTL + Duration::from_millis(1500)).await;
         assert_not_done(&second.call(&lock(moment)).await, "is revoked");

@@ -3,24 +3,53 @@
 use super::*;
 use crate::local::links::Links;
 use elenchus_core::fault::{FaultId, Link};
+use nix::sys::socket::{Shutdown, shutdown};
 use std::io::{Read, Write};
 use std::net::TcpStream as Stream;
+use std::os::fd::AsRawFd;
 
 struct Pair {
     links: Links,
     listener: TcpListener,
     addresses: Addresses,
     nodes: Vec<NodeId>,
+    gates: Vec<Arc<Gate>>,
 }
 
 impl Pair {
     fn new() -> Pair {
         let nodes = NodeId::numbered(2);
-        let ports = Ports::take(&nodes, None).unwrap();
-        let addresses = ports.addresses().unwrap();
-        let listener = TcpListener::bind(addresses.listen(&nodes[1])).unwrap();
-        let links = Links::new(&nodes, Box::new(ports.serve().unwrap()));
-        Pair { links, listener, addresses, nodes }
+        // A fork of another test can keep the listener open with which a port was probed.
+        let bound = (0..10).find_map(|_| {
+            let ports = Ports::take(&nodes, None).unwrap();
+            let addresses = ports.addresses().unwrap();
+            let listener = TcpListener::bind(addresses.listen(&nodes[1])).ok()?;
+            Some((ports, addresses, listener))
+        });
+        let (ports, addresses, listener) = bound.expect("a free port");
+        let proxy = ports.serve().unwrap();
+        let gates = proxy.gates.values().cloned().collect();
+        Pair { links: Links::new(&nodes, Box::new(proxy)), listener, addresses, nodes, gates }
+    }
+
+    /// Waits until traffic has reached a closed gate. Before that, silence says nothing about the cut.
+    fn wait_until_held_back(&self) {
+        let began = std::time::Instant::now();
+        while self.gates.iter().all(|gate| gate.held_back.load(Relaxed) == 0) {
+            assert!(began.elapsed() < Duration::from_secs(20), "nothing is held back");
+            thread::sleep(Duration::from_millis(2));
+        }
+    }
+
+    /// Whether a new connection is ended. The reset may arrive before `connect` returns.
+    fn is_refused(&self) -> bool {
+        match Stream::connect(self.addresses.peer(&self.nodes[0], &self.nodes[1])) {
+            Ok(mut stream) => {
+                stream.set_read_timeout(Some(Duration::from_secs(5))).unwrap();
+                has_ended(&mut stream)
+            }
+            Err(error) => error.kind() == io::ErrorKind::ConnectionReset,
+        }
     }
 
     fn dial(&self) -> Stream {
@@ -65,6 +94,7 @@ fn a_cut_stalls_one_direction_until_it_is_mended() {
     client.write_all(b"two").unwrap();
     listener.write_all(b"back").unwrap();
     hear(&mut client, b"back");
+    pair.wait_until_held_back();
     assert!(silent(&mut listener));
 
     assert!(pair.links.mend(FaultId(1)).unwrap().count > 0);
@@ -93,6 +123,7 @@ fn a_new_connection_waits_until_both_ways_are_open() {
         let mut client = pair.dial();
         client.write_all(b"knock").unwrap();
         pair.listener.set_nonblocking(true).unwrap();
+        pair.wait_until_held_back();
         thread::sleep(Duration::from_millis(50));
         assert!(pair.listener.accept().is_err());
         pair.listener.set_nonblocking(false).unwrap();
@@ -112,7 +143,7 @@ fn a_reset_link_ends_idle_connections_and_new_ones() {
         let (mut client, mut listener) = (pair.dial(), pair.accept());
         pair.links.reset(FaultId(1), &[pair.link(from, to)]).unwrap();
         assert!(has_ended(&mut client) && has_ended(&mut listener));
-        assert!(has_ended(&mut pair.dial()));
+        assert!(pair.is_refused());
         assert!(pair.links.mend(FaultId(1)).unwrap().count >= 2);
         let mut again = pair.dial();
         again.write_all(b"again").unwrap();
@@ -152,9 +183,8 @@ fn a_stalled_link_buffers_a_bounded_amount() {
 
 #[test]
 fn a_node_that_does_not_listen_ends_the_connection() {
-    let Pair { links: _links, listener, addresses, nodes } = Pair::new();
-    drop(listener);
-    let mut client = Stream::connect(addresses.peer(&nodes[0], &nodes[1])).unwrap();
-    client.set_read_timeout(Some(Duration::from_secs(5))).unwrap();
-    assert!(matches!(client.read(&mut [0]), Ok(0)) || client.read(&mut [0]).is_err());
+    let pair = Pair::new();
+    // A listener that is only dropped stays open in a fork of another test.
+    shutdown(pair.listener.as_raw_fd(), Shutdown::Both).unwrap();
+    assert!(pair.is_refused());
 }

@@ -104,7 +104,8 @@ mod tests {
     use std::process::{Child, Command, Stdio};
     use std::time::{Duration, Instant};
 
-    /// A shell that counts its iterations in a file, in a session of its own.
+    /// A shell in a session of its own that appends a byte to a file in each iteration. A file that is
+    /// rewritten is empty for a moment, and its count would fall.
     struct Counter {
         child: Child,
         file: PathBuf,
@@ -113,7 +114,7 @@ mod tests {
     impl Counter {
         fn start(name: &str) -> Counter {
             let file = std::env::temp_dir().join(format!("elenchus-freezer-{}-{name}", std::process::id()));
-            let count = "while :; do n=$((n+1)); echo $n > \"$0\"; sleep 0.01; done";
+            let count = "while :; do echo >> \"$0\"; sleep 0.01; done";
             let mut command = Command::new("sh");
             command.arg("-c").arg(count).arg(&file).stdin(Stdio::null());
             // SAFETY: one system call between fork and exec.
@@ -127,12 +128,16 @@ mod tests {
         }
 
         fn count(&self) -> u64 {
-            fs::read_to_string(&self.file).ok().and_then(|text| text.trim().parse().ok()).unwrap_or(0)
+            fs::metadata(&self.file).map_or(0, |file| file.len())
         }
 
-        /// Whether it continues to count within a moment.
+        /// Whether it continues to count, however busy the machine is.
         fn counts(&self) -> bool {
-            let (earlier, until) = (self.count(), Instant::now() + Duration::from_millis(500));
+            self.counts_within(Duration::from_secs(20))
+        }
+
+        fn counts_within(&self, limit: Duration) -> bool {
+            let (earlier, until) = (self.count(), Instant::now() + limit);
             while self.count() <= earlier && Instant::now() < until {
                 std::thread::sleep(Duration::from_millis(10));
             }
@@ -171,7 +176,7 @@ mod tests {
         let counter = Counter::start("on");
         assert!(counter.counts());
         let freeze = counter.freeze(&format!("freeze{}", std::process::id()));
-        assert!(!counter.counts());
+        assert!(!counter.counts_within(Duration::from_millis(500)));
         freeze.end(true).expect("thawed");
         assert!(counter.counts() && freeze.group().exists(), "a limit may still need it");
         freeze.end(false).expect("removed");

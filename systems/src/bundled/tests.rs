@@ -230,7 +230,7 @@ fn silence_ends_a_write_in_doubt_and_a_read_as_certainly_not_done() {
         ToNode::Register { .. } => session(5),
         _ => Reaction::Silence,
     });
-    let outcomes = node.perform(Duration::from_millis(100), &[get(), put()]);
+    let outcomes = node.perform(Duration::from_millis(700), &[get(), put()]);
     assert!(matches!(outcomes[0], Outcome::Fail(Failure::NotDone(_))), "{outcomes:?}");
     assert!(outcomes[1].is_info(), "{outcomes:?}");
 }
