@@ -337,6 +337,9 @@ fn port_base(campaign: &Campaign, nodes: usize) -> Result<Option<u16>, Impossibl
 }
 
 fn trace(campaign: &Campaign, system: &SystemEntry) -> Result<TraceLevel, Impossible> {
+    if campaign.trace.is_some() && system.name == registry::SIMULATED {
+        return Err(impossible("trace", "simulated nodes always record everything: leave it out"));
+    }
     if campaign.trace.is_some() && system.name != "bundled" {
         return Err(impossible("trace", "only the nodes of the bundled cluster write traces"));
     }
