@@ -257,11 +257,11 @@ fn grow_only_set() -> Case<GrowOnlySet> {
     Case { model: GrowOnlySet::default(), initial: BTreeSet::new(), choose, answer, corrupt: missing_element }
 }
 
-/// A read misses the first element.
+/// A read misses the first element. The read has many, so that the first one was added long before it.
 fn missing_element(operations: &mut [Operation<SetOp, SetRet>]) {
     let middle = operations.len() / 2;
     let shown = operations[middle..].iter_mut().find_map(|o| match &mut o.outcome {
-        Outcome::Ok(SetRet::Elements(elements)) if elements.len() > 100 => Some(elements),
+        Outcome::Ok(SetRet::Elements(elements)) if elements.len() > 50 => Some(elements),
         _ => None,
     });
     shown.expect("there is a read").remove(0);
