@@ -4,6 +4,7 @@
 
 pub mod live;
 mod needs;
+mod ports;
 
 use serde_json::Value;
 use std::path::{Path, PathBuf};
@@ -80,6 +81,11 @@ pub fn elenchus(arguments: &[&str]) -> Output {
 #[track_caller]
 pub fn expect_code(output: &Output, code: i32) {
     assert_eq!(output.status.code(), Some(code), "{}{}", text(&output.stdout), text(&output.stderr));
+}
+
+/// A port for a server that the test starts.
+pub fn free_port() -> u16 {
+    ports::listener().local_addr().expect("bound").port()
 }
 
 /// Bytes as text.

@@ -9,9 +9,10 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-/// Two workloads by three seeds, one fault.
+/// Two workloads by three seeds, one fault. An election takes most of a trial, and at the default rate the rest
+/// would be too short for the share of answers that a valid trial needs.
 const CAMPAIGN: &str = "campaign --count 3 --workloads register,set --nemesis kill --nodes 3 --time-limit 3s \
-                        --nemesis-interval 1s --seed 5 --keep all";
+                        --nemesis-interval 1s --rate 300 --seed 5 --keep all";
 
 fn campaign(user: User, store: &Store) -> Command {
     let mut arguments: Vec<&str> = CAMPAIGN.split_whitespace().collect();
@@ -54,7 +55,7 @@ fn has_begun(folder: &Path, trial: usize) -> bool {
     let mut trials = fs::read_dir(folder).into_iter().flatten().flatten();
     trials.any(|entry| {
         entry.file_name().to_string_lossy().starts_with(&begins)
-            && entry.path().join("history.jsonl").metadata().is_ok_and(|data| data.len() > 20_000)
+            && entry.path().join("history.jsonl").metadata().is_ok_and(|data| data.len() > 3_000)
     })
 }
 

@@ -10,7 +10,7 @@ fn a_trial_in_memory_is_valid_and_can_be_judged_again() {
     let store = Store::new("memory");
     let path = store.0.to_str().expect("text");
     let output =
-        elenchus(&["test", "--system", "memory", "--time-limit", "1s", "--rate", "2000", "--store", path]);
+        elenchus(&["test", "--system", "memory", "--time-limit", "2s", "--rate", "2000", "--store", path]);
     expect_code(&output, 0);
     let folder = store.latest();
     for file in ["plan.json", "trial.json", "history.jsonl", "verdicts.json", "report/index.html"] {
@@ -29,7 +29,7 @@ fn a_trial_in_memory_is_valid_and_can_be_judged_again() {
 fn results_can_be_written_as_junit_xml() {
     let store = Store::new("junit");
     let (path, file) = (store.0.to_str().expect("text"), store.0.join("junit.xml"));
-    let limits = ["--system", "memory", "--time-limit", "300ms", "--test-count", "2"];
+    let limits = ["--system", "memory", "--time-limit", "1s", "--test-count", "2"];
     let output = elenchus(
         &[&["test", "--store", path, "--junit", file.to_str().expect("text")], &limits[..]].concat(),
     );
@@ -86,10 +86,16 @@ fn a_store_in_memory_shows_the_anomalies_of_its_isolation() {
 }
 
 #[test]
+fn a_level_of_traces_is_refused_where_it_has_no_effect() {
+    refused(&["plan", "--sim", "--trace", "roles"], &["--trace", "always record everything"]);
+    refused(&["plan", "--system", "memory", "--trace", "roles"], &["--trace", "bundled cluster"]);
+}
+
+#[test]
 fn every_trial_has_a_new_prefix_for_its_keys() {
     let store = Store::new("prefix");
     let path = store.0.to_str().expect("text");
-    let arguments = ["test", "--system", "memory", "--seed", "5", "--time-limit", "100ms", "--store", path];
+    let arguments = ["test", "--system", "memory", "--seed", "5", "--time-limit", "1s", "--store", path];
     let prefix = || {
         expect_code(&elenchus(&arguments), 0);
         let folder = store.latest();
@@ -180,7 +186,7 @@ fn a_trial_with_fewer_clients_than_nodes_is_valid() {
     let store = Store::new("few");
     let path = store.0.to_str().expect("text");
     let arguments =
-        ["test", "--system", "memory", "--concurrency", "2", "--time-limit", "300ms", "--store", path];
+        ["test", "--system", "memory", "--concurrency", "2", "--time-limit", "1s", "--store", path];
     expect_code(&elenchus(&arguments), 0);
 }
 

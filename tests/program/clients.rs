@@ -4,8 +4,10 @@
 //! failure.
 
 use crate::common::live::turn;
-use crate::common::{Store, elenchus, events, expect_code, is_here, json, processes_naming, required, text};
-use std::net::{TcpListener, TcpStream};
+use crate::common::{
+    Store, elenchus, events, expect_code, free_port, is_here, json, processes_naming, required, text,
+};
+use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 use std::time::{Duration, Instant};
@@ -95,8 +97,7 @@ fn store_in_python() -> Running {
 
 /// Starts a store in Python, and returns once it accepts connections.
 fn started(words: impl Fn(u16) -> Vec<String>) -> Running {
-    let port =
-        TcpListener::bind("127.0.0.1:0").and_then(|socket| socket.local_addr()).expect("a free port").port();
+    let port = free_port();
     let mut command = Command::new("python3");
     command.args(words(port)).stdout(Stdio::null());
     let running = Running(command.spawn().expect("Python starts"), port);

@@ -4,11 +4,10 @@
 
 use crate::common::live::turn;
 use crate::common::{
-    Store, detached, elenchus, events, expect_code, is_here, json, processes_naming, proofs, required, skip,
-    text,
+    Store, detached, elenchus, events, expect_code, free_port, is_here, json, processes_naming, proofs,
+    required, skip, text,
 };
 use nix::sys::signal::Signal;
-use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 use std::time::{Duration, Instant};
@@ -47,7 +46,7 @@ struct Outside(Child, u16);
 
 impl Outside {
     fn start() -> Outside {
-        let port = TcpListener::bind("127.0.0.1:0").expect("a free port").local_addr().expect("bound").port();
+        let port = free_port();
         let own = format!("127.0.0.1:{port}");
         let mut command = Command::new("python3");
         command.arg(example().join("store.py")).args(["n1", "127.0.0.1", &port.to_string(), "0", &own]);
@@ -180,8 +179,7 @@ fn a_trial_that_is_interrupted_before_it_begins_is_unknown() {
         return;
     }
     let (_turn, store) = (turn(), Store::new("early-interrupted"));
-    let closed_port =
-        TcpListener::bind("127.0.0.1:0").and_then(|socket| socket.local_addr()).expect("a port").port();
+    let closed_port = free_port();
     let waits = |folder: &Path| {
         std::fs::read_to_string(folder.join("setup.log")).is_ok_and(|log| log.contains("n1 is not ready"))
     };

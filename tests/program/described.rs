@@ -87,7 +87,7 @@ fn gate_only_etcd_is_valid_while_members_are_replaced() {
 fn resource_limits_hit() {
     let (_turn, store) = (turn(), Store::new("resources"));
     let path = store.0.to_str().expect("text");
-    let more = ["--time-limit", "8s", "--nemesis", "resources", "--nemesis-interval", "2s"];
+    let more = ["--time-limit", "8s", "--nemesis", "resources", "--nemesis-interval", "2s", "--seed", "5"];
     let output = elenchus(&[&["test", "--store", path], &more[..]].concat());
     if text(&output.stderr).contains("`resources` is not possible") {
         return eprintln!("skipped: {}", text(&output.stderr));
@@ -110,8 +110,11 @@ fn serializable_reads_of_etcd_are_stale() {
         if output.status.code() == Some(1) {
             let verdicts = json(&store.latest().join("verdicts.json"));
             let anomalies = verdicts["verdicts"][0]["anomalies"].as_array().expect("there are anomalies");
-            assert!(anomalies.iter().any(|anomaly| anomaly["class"] == "stale-read"), "{verdicts}");
-            return;
+            // An old value that several clients read has another class.
+            if anomalies.iter().any(|anomaly| anomaly["class"] == "stale-read") {
+                return;
+            }
+            eprintln!("seed {seed}: {verdicts}");
         }
     }
     panic!("no stale read in three trials");

@@ -19,6 +19,7 @@ fn gate_only_real_nodes_of_each_protocol_keep_their_promises() {
 
 #[test]
 fn simulated_nodes_of_each_protocol_are_valid_under_all_faults() {
+    let _turn = turn();
     for protocol in PROTOCOLS {
         let folder = Store::new(protocol);
         let words = "--sim --nemesis all --time-limit 20s --count 12 --seed 100";

@@ -30,9 +30,10 @@ fn the_correct_store_is_valid_while_nodes_are_killed() {
 
 #[test]
 fn the_bug_is_found_and_the_command_that_repeats_it_names_this_program() {
-    // The first node leads, so it is killed.
+    // The first node leads, so it is killed. A write right after the restart hides the loss of its key; more
+    // clients use more keys at a time.
     let campaign = std::env::temp_dir().join(format!("rust-system-{}.toml", std::process::id()));
-    let schedule = "system = \"forgetful\"\nnodes = 3\ntime-limit = \"5s\"\nrate = 100\n\
+    let schedule = "system = \"forgetful\"\nnodes = 3\ntime-limit = \"5s\"\nrate = 100\nconcurrency = 30\n\
                     [[schedule]]\nat = \"2s\"\nfor = \"1s\"\nfault = { kill = { nodes = \"primaries\" } }\n";
     std::fs::write(&campaign, schedule).expect("a temporary file");
     let (output, store) = run("forgetful", &["test", campaign.to_str().expect("text"), "--seed", "3"]);

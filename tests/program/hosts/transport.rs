@@ -389,8 +389,11 @@ fn link(testbed: &Testbed) {
         let pulled = async {
             tokio::time::sleep(Duration::from_millis(300)).await;
             testbed.set_link(3, false);
+            assert!(testbed.shell(3, "touch /tmp/cut").status.success());
         };
-        let asked = host.run(Purpose::Work, "sleep 2; echo done", Duration::from_secs(4));
+        // The command answers in time, but only once the link is down.
+        let command = "until rm /tmp/cut 2>/dev/null; do sleep 0.1; done; echo done";
+        let asked = host.run(Purpose::Work, command, Duration::from_secs(4));
         let (asked, ()) = tokio::join!(asked, pulled);
         let error = asked.expect_err("no answer");
         assert!(began.elapsed() < Duration::from_secs(8), "{:?}", began.elapsed());

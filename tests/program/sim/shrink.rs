@@ -1,11 +1,11 @@
 //! Shrinks known bugs, and compares the results with minimal scripts made by hand.
 
 use super::Folder;
+use crate::common::live::turn;
 use elenchus::check::verdicts;
 use elenchus::plan::TrialPlan;
-use elenchus::registry::Registry;
-
 use elenchus::plan::script::{Script, ViolationKind};
+use elenchus::registry::Registry;
 use elenchus::shrink::ScriptedRun;
 use std::path::PathBuf;
 
@@ -168,6 +168,7 @@ const MINIMA: [Minimum; 10] = [
 #[test]
 #[ignore = "slow: the gate runs it"]
 fn gate_only_three_bugs_shrink_to_at_most_twice_the_minimum() {
+    let _turn = turn();
     MINIMA[..3].iter().for_each(is_shrunk);
 }
 
@@ -181,7 +182,7 @@ fn seven_more_bugs_shrink_to_at_most_twice_the_minimum() {
 #[test]
 #[ignore = "slow: the gate runs it"]
 fn gate_only_a_missing_recovery_is_shrunk_to_a_script_that_needs_the_bug() {
-    let folder = Folder::new("no-recovery");
+    let (_turn, folder) = (turn(), Folder::new("no-recovery"));
     let trial = "--protocol multi-paxos --bug leave-gaps --nodes 3 --rate 150 --time-limit 30s --seed 93";
     let (code, said) = folder.run(&format!("test --sim --vary --nemesis all --require-recovery {trial}"));
     assert!(code == Some(1) && said.contains("no recovery"), "{said}");
