@@ -14,7 +14,7 @@ impl TestTrial {
         self.ask(&self.nodes[from], &words.replace("{peer}", &peer))
     }
 
-    /// The shortest and the longest of some round trips. Of ten, all are below the mean of a jitter too often.
+    /// The shortest and the longest of 20 round trips. Of fewer, all could by chance be shorter than the mean.
     fn round_trip(&self, from: usize) -> (Duration, Duration) {
         let answer = self.ask_with_peer(from, "echo {peer} 20");
         let times: Vec<u64> = answer.split(' ').map(|word| word.parse().expect(&answer)).collect();

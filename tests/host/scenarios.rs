@@ -128,10 +128,11 @@ impl TestTrial {
         self.ask(&self.nodes[from], &format!("dial {peer}"))
     }
 
-    /// Whether a dialler is refused. With a proxy it is connected for a moment first.
+    /// Whether a dialler is refused at once. With a proxy it is connected for a moment first.
     fn is_refused(&self, from: usize, to: usize) -> bool {
-        let peer = self.addresses.peer(&self.nodes[from], &self.nodes[to]);
-        let said = self.ask(&self.nodes[from], &format!("dial-patiently {peer}"));
+        // Only a timeout is tried again: one stall of the machine can cause it.
+        let is_timeout = |said: &String| said.contains("timed out") || said.contains("unavailable");
+        let said = (0..3).map(|_| self.dial(from, to)).find(|said| !is_timeout(said)).unwrap_or_default();
         ["refused", "reset", "fill whole buffer", "Broken pipe"].iter().any(|end| said.contains(end))
     }
 

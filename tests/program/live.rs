@@ -280,10 +280,11 @@ fn three_bugs_are_found_within_five_runs_and_not_without_the_bug() {
 #[test]
 #[ignore = "long: twenty trials of 20 s"]
 fn twenty_trials_in_a_row_are_valid() {
+    // The schedules of these seeds have only one fault that replaces the leader (`elenchus plan`).
+    let replaced_once = [101, 102, 104, 114, 115, 117, 118];
     for seed in 100..120u64 {
-        let seed = seed.to_string();
         eprintln!("seed {seed}");
-        // A third of the faults aim at the leader: some schedules replace it only once.
-        a_good_trial(User::Nobody, &["--seed", &seed], 2);
+        let leaders_min = if replaced_once.contains(&seed) { 2 } else { 3 };
+        a_good_trial(User::Nobody, &["--seed", &seed.to_string()], leaders_min);
     }
 }
