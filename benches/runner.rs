@@ -4,7 +4,7 @@
 //! 200,000 completed operations a second on two cores.
 
 use elenchus::campaign::Campaign;
-use elenchus::plan::Plan;
+use elenchus::plan::CampaignPlan;
 use elenchus::run::TestbedChoice;
 use elenchus::store::file;
 use std::time::Duration;
@@ -27,9 +27,9 @@ fn run(i: usize) -> f64 {
     ))
     .expect("a campaign");
     let registry = elenchus::registry::Registry::builtin();
-    let plan = Plan::of(&registry, &campaign, i as u64, None).expect("a plan");
-    let trial = registry.planned_workload(&plan.trials[0], "").expect("a workload");
-    trial.run(&plan.trials[0], "", TestbedChoice::Memory, &folder).expect("a trial");
+    let plan = CampaignPlan::of(&registry, &campaign, i as u64, None).expect("a plan");
+    let trial = registry.workload_of(&plan.trials[0], "").expect("a workload");
+    trial.run_trial(&plan.trials[0], "", TestbedChoice::Memory, &folder).expect("a trial");
     let history = std::fs::read_to_string(folder.join(file::HISTORY)).expect("a history");
     let limit = LENGTH.as_nanos() as u64;
     // The final reads come after the time limit, and do not count.

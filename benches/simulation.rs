@@ -4,7 +4,7 @@
 //! seeds, the median.
 
 use elenchus::campaign::Campaign;
-use elenchus::plan::Plan;
+use elenchus::plan::CampaignPlan;
 use elenchus::registry::Registry;
 use elenchus::run::TestbedChoice;
 use elenchus_reference::protocols;
@@ -32,10 +32,10 @@ fn speed(campaign: &str, seed: u64) -> f64 {
     std::fs::create_dir_all(&folder).expect("a temporary folder");
     let text = format!("cluster = {{ kind = \"simulated\" }}\ntime-limit = \"{SECONDS}s\"\n{campaign}");
     let (registry, campaign) = (Registry::builtin(), Campaign::parse(&text).expect("a campaign"));
-    let plan = Plan::of(&registry, &campaign, seed, None).expect("a plan").trials.remove(0);
-    let trial = registry.planned_workload(&plan, "").expect("a workload");
+    let plan = CampaignPlan::of(&registry, &campaign, seed, None).expect("a plan").trials.remove(0);
+    let trial = registry.workload_of(&plan, "").expect("a workload");
     let began = Instant::now();
-    trial.run(&plan, "", TestbedChoice::Simulated { traced: false }, &folder).expect("a trial");
+    trial.run_trial(&plan, "", TestbedChoice::Simulated { traced: false }, &folder).expect("a trial");
     let speed = SECONDS / began.elapsed().as_secs_f64();
     let _ = std::fs::remove_dir_all(&folder);
     speed

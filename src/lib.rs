@@ -41,6 +41,7 @@ pub mod plan;
 #[doc(hidden)]
 pub mod planner;
 pub mod registry;
+mod released;
 #[doc(hidden)]
 pub mod report;
 #[doc(hidden)]

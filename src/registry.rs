@@ -3,12 +3,15 @@
 //! A [`Registry`] is a plain value: `elenchus` makes one with what it has, and a program of a user adds its own systems
 //! and workloads to it. To add one here, add a line to `SYSTEMS` or `WORKLOADS`.
 
+#[allow(deprecated)]
+pub use crate::released::{MakeWorkload, WorkloadContext};
 pub use crate::run::site::{MakeSystem, Site};
 pub use crate::run::workload::{ErasedWorkload, erase};
 
 use crate::campaign::Values;
-use crate::plan::TrialPlan;
+use crate::plan::TrialSpec;
 use crate::plan::support::TestbedKind;
+use crate::released::ReleasedWorkload;
 use elenchus_checkers::consistency::regular;
 use elenchus_checkers::transactions::Objects;
 use elenchus_core::client::Capability;
@@ -106,7 +109,11 @@ impl Registry {
     ///
     /// # Panics
     /// When there is a workload of that name.
-    pub fn workload(mut self, name: &'static str, about: &'static str, make: MakeWorkload) -> Registry {
+    pub fn with_workload(self, name: &'static str, about: &'static str, make: BuildWorkload) -> Registry {
+        self.with_entry(name, about, Make::Current(make))
+    }
+
+    pub(crate) fn with_entry(mut self, name: &'static str, about: &'static str, make: Make) -> Registry {
         assert!(self.workloads.iter().all(|entry| entry.name != name), "there are two workloads `{name}`");
         self.workloads.push(WorkloadEntry { name, about, make });
         self
@@ -144,13 +151,17 @@ impl Registry {
 
     /// The workload of a planned trial; `None` if there is none of that name. Every key that its clients use begins with
     /// `prefix`; checkers ignore it.
-    pub fn planned_workload(&self, plan: &TrialPlan, prefix: &str) -> Option<Box<dyn ErasedWorkload>> {
+    pub fn workload_of(&self, plan: &TrialSpec, prefix: &str) -> Option<Box<dyn ErasedWorkload>> {
         let entry = self.workloads.iter().find(|entry| entry.name == plan.workload)?;
-        Some((entry.make)(WorkloadContext { plan, offered: &self.offered(plan), prefix }))
+        let setup = WorkloadSetup { plan, offered: &self.capabilities(plan), prefix };
+        Some(match entry.make {
+            Make::Current(make) => make(setup),
+            Make::Released(workload) => workload.make(setup),
+        })
     }
 
     /// What the clients of a planned trial offer.
-    pub fn offered(&self, plan: &TrialPlan) -> Vec<Capability> {
+    pub fn capabilities(&self, plan: &TrialSpec) -> Vec<Capability> {
         let mut offered = match &plan.cluster {
             Some(description) => description.client.capabilities(),
             None if ["bundled", SIMULATED].contains(&plan.system.as_str()) => {
@@ -210,14 +221,21 @@ pub struct WorkloadEntry {
     pub name: &'static str,
     /// One line about it.
     pub about: &'static str,
-    make: MakeWorkload,
+    make: Make,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Make {
+    Current(BuildWorkload),
+    Released(ReleasedWorkload),
 }
 
 /// The trial that a workload is made for.
 #[derive(Clone, Copy, Debug)]
-pub struct WorkloadContext<'t> {
+#[non_exhaustive]
+pub struct WorkloadSetup<'t> {
     /// The trial's plan.
-    pub plan: &'t TrialPlan,
+    pub plan: &'t TrialSpec,
     /// What the clients of its system offer.
     pub offered: &'t [Capability],
     /// Every key that its clients use begins with this; checkers ignore it.
@@ -225,14 +243,14 @@ pub struct WorkloadContext<'t> {
 }
 
 /// Makes a workload for one trial.
-pub type MakeWorkload = fn(WorkloadContext<'_>) -> Box<dyn ErasedWorkload>;
+pub type BuildWorkload = fn(WorkloadSetup<'_>) -> Box<dyn ErasedWorkload>;
 
 /// The workloads of Elenchus itself, the default first.
 const WORKLOADS: &[WorkloadEntry] = &[
     WorkloadEntry {
         name: "register",
         about: "read, write and compare-and-set many registers; judged by linearizability",
-        make: |WorkloadContext { plan, offered, prefix }| {
+        make: Make::Current(|WorkloadSetup { plan, offered, prefix }| {
             let values = match plan.values {
                 Values::Unique => register::Values::Unique,
                 Values::Small => register::Values::Small,
@@ -247,70 +265,70 @@ const WORKLOADS: &[WorkloadEntry] = &[
                 register = register.without_cas();
             }
             erase(register)
-        },
+        }),
     },
     WorkloadEntry {
         name: "set",
         about: "add elements to sets and read them; nothing acknowledged may be lost or doubled",
-        make: |WorkloadContext { offered, prefix, .. }| {
+        make: Make::Current(|WorkloadSetup { offered, prefix, .. }| {
             let appends = offered.contains(&Capability::Append);
             let adding = if appends { set::Adding::Append } else { set::Adding::Cas };
             erase(Set::new(prefix, adding))
-        },
+        }),
     },
     WorkloadEntry {
         name: "decide",
         about: "propose values for keys that are set once, and read them; all answers must agree",
-        make: |WorkloadContext { prefix, .. }| erase(Decide::new(prefix)),
+        make: Make::Current(|WorkloadSetup { prefix, .. }| erase(Decide::new(prefix))),
     },
     WorkloadEntry {
         name: "bank",
         about: "move money between accounts in transactions; the sum must never change",
-        make: |WorkloadContext { prefix, .. }| erase(Bank::new(prefix)),
+        make: Make::Current(|WorkloadSetup { prefix, .. }| erase(Bank::new(prefix))),
     },
     WorkloadEntry {
         name: "append",
         about: "transactions that append to lists and read them; judged by a level of isolation",
-        make: |of| transactions(of, Objects::Lists, Pattern::Random),
+        make: Make::Current(|of| transactions(of, Objects::Lists, Pattern::Random)),
     },
     WorkloadEntry {
         name: "wr",
         about: "transactions that read and write registers; judged by a level of isolation",
-        make: |of| transactions(of, Objects::Registers, Pattern::Random),
+        make: Make::Current(|of| transactions(of, Objects::Registers, Pattern::Random)),
     },
     WorkloadEntry {
         name: "long-fork",
         about: "write registers once, and read them in pairs; all reads must fit one order of the writes",
-        make: |of| transactions(of, Objects::Registers, Pattern::LongFork),
+        make: Make::Current(|of| transactions(of, Objects::Registers, Pattern::LongFork)),
     },
     WorkloadEntry {
         name: "write-skew",
         about: "read a pair of registers and write one of them; of two such transactions one must see the other",
-        make: |of| transactions(of, Objects::Registers, Pattern::WriteSkew),
+        make: Make::Current(|of| transactions(of, Objects::Registers, Pattern::WriteSkew)),
     },
     WorkloadEntry {
         name: "counter",
         about: "add to counters and read them; judged by linearizability",
-        make: |WorkloadContext { prefix, .. }| erase(Counters::new(prefix)),
+        make: Make::Current(|WorkloadSetup { prefix, .. }| erase(Counters::new(prefix))),
     },
     WorkloadEntry {
         name: "lock",
         about: "add to a set under a lock; two clients may not hold it at once, or with fencing no element may be lost",
-        make: |WorkloadContext { plan, prefix, .. }| {
+        make: Make::Current(|WorkloadSetup { plan, prefix, .. }| {
             // A client that waits gives up before the operation times out: then the outcome is certain.
             let terms =
                 lock::LockOptions { ttl: plan.lease_ttl.0, wait: plan.timeout.0 / 2, fencing: plan.fencing };
             erase(Lock::new(prefix, terms))
-        },
+        }),
     },
     WorkloadEntry {
         name: "watch",
         about: "write keys and watch them on every node; a watch must show every change once, in order",
-        make: |WorkloadContext { prefix, .. }| erase(Watch::new(prefix)),
+        make: Make::Current(|WorkloadSetup { prefix, .. }| erase(Watch::new(prefix))),
     },
 ];
 
-fn transactions(of: WorkloadContext<'_>, objects: Objects, pattern: Pattern) -> Box<dyn ErasedWorkload> {
+fn transactions(of: WorkloadSetup<'_>, objects: Objects, pattern: Pattern) -> Box<dyn ErasedWorkload> {
     let shape = &of.plan.transactions;
     let options = TransactionOptions {
         pattern,
@@ -334,25 +352,28 @@ pub fn fresh_prefix() -> String {
 mod tests {
     use super::*;
     use crate::campaign::Campaign;
-    use crate::plan::Plan;
+    use crate::plan::CampaignPlan;
 
     fn own() -> Registry {
         Registry::builtin()
             .program("mine")
             .system("shelf", "a shelf", 50.0, &[Capability::Kv], |_| Err("never made".into()))
-            .workload("elements", "a set by another name", |of| erase(Set::new(of.prefix, set::Adding::Cas)))
+            .with_workload("elements", "a set by another name", |of| {
+                erase(Set::new(of.prefix, set::Adding::Cas))
+            })
     }
 
     #[test]
     fn systems_and_workloads_of_a_program_can_be_planned() {
         let text = "system = \"shelf\"\nworkload = \"elements\"\nnemesis = [\"kill\"]";
         let campaign = Campaign::parse(text).expect("well written");
-        let plan = Plan::of(&own(), &campaign, 1, None).expect("it can be planned").trials.remove(0);
+        let plan = CampaignPlan::of(&own(), &campaign, 1, None).expect("it can be planned").trials.remove(0);
         assert_eq!((plan.system.as_str(), plan.rate), ("shelf", 50.0));
         assert!(plan.again.starts_with("mine test "), "{}", plan.again);
-        assert!(own().planned_workload(&plan, "").is_some_and(|trial| !trial.checkers().is_empty()));
+        assert!(own().workload_of(&plan, "").is_some_and(|trial| !trial.checkers().is_empty()));
         assert!(own().maker("shelf").is_some() && own().maker("bundled").is_none());
-        let refused = Plan::of(&Registry::builtin(), &campaign, 1, None).expect_err("it was not added");
+        let refused =
+            CampaignPlan::of(&Registry::builtin(), &campaign, 1, None).expect_err("it was not added");
         assert!(refused.what.contains("`shelf`") && refused.what.contains("bundled"), "{refused}");
     }
 

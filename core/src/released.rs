@@ -27,3 +27,41 @@ pub mod trace {
     #[deprecated(note = "use `TraceMessage`")]
     pub type Letter = crate::trace::TraceMessage;
 }
+
+/// Declares a released struct that has a `#[non_exhaustive]` successor, and the conversions between the two.
+///
+/// `converted` lists optional fields whose type has a successor itself, and `added` the successor's new fields with
+/// the values that a released program means.
+#[doc(hidden)]
+#[macro_export]
+macro_rules! frozen {
+    (
+        $(#[$attribute:meta])*
+        pub struct $old:ident => $new:ident { $($field:ident: $type:ty,)* }
+        converted { $($converted:ident: $converted_type:ty),* }
+        added { $($added:ident: $value:expr),* }
+    ) => {
+        $(#[$attribute])*
+        #[allow(missing_docs)]
+        pub struct $old {
+            $(pub $field: $type,)*
+            $(pub $converted: $converted_type,)*
+        }
+
+        impl From<$old> for $new {
+            fn from(old: $old) -> $new {
+                $new {
+                    $($field: old.$field,)*
+                    $($converted: old.$converted.map(Into::into),)*
+                    $($added: $value,)*
+                }
+            }
+        }
+
+        impl From<$new> for $old {
+            fn from(new: $new) -> $old {
+                $old { $($field: new.$field,)* $($converted: new.$converted.map(Into::into),)* }
+            }
+        }
+    };
+}

@@ -6,6 +6,11 @@ use crate::fault::{ClockFault, Lie};
 use crate::outcome::Cause;
 use crate::process::NodeId;
 use std::path::PathBuf;
+use std::time::Duration;
+
+/// How long a node may take to say whether it is the leader, unless its system sets another limit. A paused node
+/// does not answer, and a fault that aims at the leader waits this long for it.
+pub const LEADER_TIMEOUT: Duration = Duration::from_millis(300);
 
 /// The conditions under which a system gives its guarantees. Faults that violate one are injected only by
 /// name.
@@ -42,8 +47,9 @@ pub trait System {
         Box::pin(async { Ok(Vec::new()) })
     }
 
-    /// Prepares the cluster once, when all nodes answer and before any client or fault. Returns a description
-    /// of each step.
+    /// Prepares the cluster when all nodes answer, before any client or fault. Returns a description of each step.
+    ///
+    /// The cluster may have no leader yet. If this fails without one, it is called again once there is one.
     fn set_up(&self) -> LocalFuture<'_, Result<Vec<String>, Cause>> {
         Box::pin(async { Ok(Vec::new()) })
     }
@@ -108,6 +114,11 @@ pub trait Clocks {
 pub trait Primaries {
     /// Whether this node reports to be the leader, and its term.
     fn leads<'a>(&'a self, node: &'a NodeId) -> LocalFuture<'a, Result<Leadership, Cause>>;
+
+    /// How long a node may take to answer [`Primaries::leads`].
+    fn leader_timeout(&self) -> Duration {
+        LEADER_TIMEOUT
+    }
 }
 
 /// A system whose members can be removed and added while it works.

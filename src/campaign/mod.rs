@@ -18,9 +18,10 @@ use elenchus_checkers::consistency::{self, CONDITIONS, Condition};
 use elenchus_checkers::transactions::{self, LEVELS, Level};
 use elenchus_reference::protocols;
 use elenchus_reference::sim::Simulation;
-use elenchus_systems::described::description::Description;
+use elenchus_systems::described::description::ClusterDescription;
 use elenchus_systems::described::hosts::Trust;
 use elenchus_systems::memory::TransactionIsolation;
+use elenchus_systems::sql::description::Isolation;
 use serde::de::{self, Deserializer};
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -116,7 +117,7 @@ impl StrictHostKeyChecking {
     }
 }
 
-/// A campaign as the user wrote it. [`crate::plan::Plan`] is the same with every choice made.
+/// A campaign as the user wrote it. [`crate::plan::CampaignPlan`] is the same with every choice made.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, clap::Args)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct Campaign {
@@ -179,6 +180,11 @@ pub struct Campaign {
     #[arg(long, value_enum, value_name = "LEVEL")]
     #[serde(default)]
     pub transaction_isolation: Option<GivenIsolation>,
+
+    /// The isolation level of SQL sessions, instead of `client.isolation`: read-uncommitted, read-committed, repeatable-read, serializable, or `server` for the server's default
+    #[arg(long, value_name = "LEVEL", value_parser = session_isolation)]
+    #[serde(default)]
+    pub session_isolation: Option<Isolation>,
 
     /// How long a lock is held without a keep-alive, in the lock workload
     #[arg(long, value_name = "DURATION")]
@@ -336,6 +342,11 @@ pub struct Campaign {
     #[serde(default)]
     pub check_memory: Option<Bytes>,
 
+    /// The programs that must be installed where the nodes run; only in a file
+    #[arg(skip)]
+    #[serde(default)]
+    pub requires: Vec<String>,
+
     /// Faults at given times; only in a file
     #[arg(skip)]
     #[serde(default)]
@@ -344,7 +355,7 @@ pub struct Campaign {
     /// The cluster under test; only in a file
     #[arg(skip)]
     #[serde(default)]
-    pub cluster: Option<Description>,
+    pub cluster: Option<ClusterDescription>,
 
     /// The simulated network and cluster; only in a file
     #[arg(skip)]
@@ -355,6 +366,10 @@ pub struct Campaign {
     #[arg(skip)]
     #[serde(skip)]
     pub folder: PathBuf,
+}
+
+fn session_isolation(word: &str) -> Result<Isolation, de::value::Error> {
+    Isolation::deserialize(de::value::StrDeserializer::new(word))
 }
 
 /// The table `[cluster]` of a simulated cluster is the campaign's `simulation`. Whether it was one.
@@ -556,6 +571,7 @@ impl Campaign {
             key_count: over.key_count.or(own(self.key_count)),
             blind_writes: over.blind_writes || self.blind_writes && is_random,
             transaction_isolation: over.transaction_isolation.or(self.transaction_isolation),
+            session_isolation: over.session_isolation.or(self.session_isolation),
             lease_ttl: over.lease_ttl.or(self.lease_ttl),
             fencing: over.fencing || self.fencing,
             nodes: over.nodes.or(self.nodes),
@@ -593,6 +609,7 @@ impl Campaign {
             check_timeout: over.check_timeout.or(self.check_timeout),
             check_memory: over.check_memory.or(self.check_memory),
             // There are no flags for these.
+            requires: self.requires,
             simulation: self.simulation,
             schedule: self.schedule,
             cluster: self.cluster,

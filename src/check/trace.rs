@@ -6,7 +6,7 @@
 
 use super::growing_traces::GrowingTraces;
 use crate::campaign::TraceLevel;
-use crate::plan::TrialPlan;
+use crate::plan::TrialSpec;
 use crate::store::file;
 use crate::text_file;
 use elenchus_checkers::consensus::{Consensus, Findings, NAME, Source};
@@ -258,7 +258,7 @@ pub struct Traces {
 
 impl Traces {
     /// The checker for a planned trial, if its nodes write traces.
-    pub fn of(trial: &Path, plan: &TrialPlan) -> Option<Traces> {
+    pub fn of(trial: &Path, plan: &TrialSpec) -> Option<Traces> {
         let has_traces = plan.system == "bundled" && plan.trace != TraceLevel::Off;
         has_traces
             .then(|| Traces { folder: trial.join(file::TRACE), forgetful: plan.has_fault(FaultName::Damage) })

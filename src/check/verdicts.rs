@@ -5,7 +5,7 @@
 use crate::campaign::OnCrash;
 use crate::check::trace::Traces;
 use crate::history_file::{self, HistoryError};
-use crate::plan::TrialPlan;
+use crate::plan::TrialSpec;
 use crate::registry::Registry;
 use crate::store::{self, TrialEnd, TrialRecord, file};
 use crate::text_file;
@@ -85,7 +85,7 @@ pub enum JudgeError {
 /// The files of a trial that the checkers need.
 pub struct RecordedTrial {
     /// What was planned.
-    pub plan: TrialPlan,
+    pub plan: TrialSpec,
     /// What happened.
     pub history: History,
     folder: PathBuf,
@@ -100,7 +100,7 @@ impl RecordedTrial {
     }
 
     /// The trial of a folder whose history was read.
-    pub(crate) fn of(folder: &Path, plan: TrialPlan, history: History) -> RecordedTrial {
+    pub(crate) fn of(folder: &Path, plan: TrialSpec, history: History) -> RecordedTrial {
         RecordedTrial { plan, history, folder: folder.into(), path: folder.join(file::HISTORY) }
     }
 
@@ -190,20 +190,20 @@ pub(crate) fn unreadable(folder: &Path, error: HistoryError) -> JudgeError {
 }
 
 /// The checkers of a planned workload.
-pub(crate) fn checkers(plan: &TrialPlan, registry: &Registry) -> Result<Vec<Box<dyn Checker>>, JudgeError> {
-    let workload = registry.planned_workload(plan, "");
+pub(crate) fn checkers(plan: &TrialSpec, registry: &Registry) -> Result<Vec<Box<dyn Checker>>, JudgeError> {
+    let workload = registry.workload_of(plan, "");
     Ok(workload.ok_or_else(|| JudgeError::Workload(plan.workload.clone()))?.checkers())
 }
 
 /// The checker of whether the healed cluster answers.
-pub(crate) fn recovery(plan: &TrialPlan) -> Box<dyn Checker> {
+pub(crate) fn recovery(plan: &TrialSpec) -> Box<dyn Checker> {
     // With fewer clients than nodes, no operation is sent to the last nodes: that they do not answer proves nothing.
     let reachable: Vec<NodeId> = plan.nodes.iter().take(plan.concurrency as usize).cloned().collect();
     Box::new(Recovery::new(reachable, plan.concurrency, plan.require_recovery))
 }
 
 /// The plan of the trial in `folder`.
-pub fn plan(folder: &Path) -> Result<TrialPlan, JudgeError> {
+pub fn plan(folder: &Path) -> Result<TrialSpec, JudgeError> {
     read_json(&folder.join(file::PLAN))
 }
 
@@ -239,7 +239,7 @@ pub fn discount_unfit(verdicts: &mut [Verdict]) {
 }
 
 /// Names the acknowledged writes that are missing after a power failure, if the trial is invalid and had one.
-pub fn describe_power_failures(folder: &Path, plan: &TrialPlan, verdicts: &mut [Verdict]) {
+pub fn describe_power_failures(folder: &Path, plan: &TrialSpec, verdicts: &mut [Verdict]) {
     let is_invalid = verdicts.iter().any(|verdict| verdict.validity == Validity::Invalid);
     if !is_invalid || !plan.has_fault(FaultName::Power) {
         return;

@@ -6,7 +6,7 @@ use super::signals::EndSignals;
 use super::{PlanArgs, StoreArgs, examine, interrupt, usage};
 use crate::campaign::Faults;
 use crate::cli::exit::Exit;
-use crate::plan::{Plan, TrialPlan};
+use crate::plan::{CampaignPlan, TrialSpec};
 use crate::registry::{Registry, SIMULATED};
 use crate::results::{self, Ending, Head, Results, ResultsError, Row};
 use crate::search::coverage_log::COVERAGE;
@@ -241,7 +241,7 @@ fn folder_name(seed: u64, shard: Shard) -> String {
 }
 
 /// All trials, ordered by seed.
-fn plan(args: &CampaignArgs, registry: &Registry) -> Result<Vec<TrialPlan>, String> {
+fn plan(args: &CampaignArgs, registry: &Registry) -> Result<Vec<TrialSpec>, String> {
     if args.plan.campaign.test_count.is_some() {
         return Err("--test-count: use --count for the seeds of a campaign".into());
     }
@@ -280,7 +280,7 @@ fn plan(args: &CampaignArgs, registry: &Registry) -> Result<Vec<TrialPlan>, Stri
                 one.campaign.priorities = one.campaign.priorities.or(Some(DEPTH));
             }
             one.campaign.test_count = Some(args.count);
-            let (Plan { trials, .. }, _) = one.plan(registry)?;
+            let (CampaignPlan { trials, .. }, _) = one.plan(registry)?;
             cells.push(trials.into_iter());
         }
     }
@@ -295,10 +295,10 @@ fn plan(args: &CampaignArgs, registry: &Registry) -> Result<Vec<TrialPlan>, Stri
 fn resume_search(
     args: &CampaignArgs,
     folder: &Path,
-    trials: &[TrialPlan],
+    trials: &[TrialSpec],
     results: &Results,
 ) -> Result<(Option<CoverageLog>, Option<Guide>), String> {
-    if !trials.iter().any(TrialPlan::is_simulated) {
+    if !trials.iter().any(TrialSpec::is_simulated) {
         return Ok((None, None));
     }
     let at = |error: std::io::Error| format!("{}/{COVERAGE}: {error}", folder.display());
@@ -335,7 +335,7 @@ struct Runner<'a> {
     folder: &'a Path,
     shown: bool,
     began: Instant,
-    trials: &'a [TrialPlan],
+    trials: &'a [TrialSpec],
     todo: &'a [usize],
     progress: Mutex<Progress>,
     /// Signalled when a result has arrived that the next plan may need.
@@ -455,7 +455,7 @@ impl Runner<'_> {
     }
 
     /// Runs one trial and judges it.
-    fn run_trial(&self, trial: usize, plan: &TrialPlan, judge: &mut Judge) -> Row {
+    fn run_trial(&self, trial: usize, plan: &TrialSpec, judge: &mut Judge) -> Row {
         let folder = self.folder.join(format!("{trial:05}-{}-{}", plan.workload, plan.seed.0));
         let keep = match self.args.keep {
             Keep::Bad => examine::Keep::Bad,

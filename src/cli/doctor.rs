@@ -3,7 +3,7 @@
 use super::{PlanArgs, usage};
 use crate::cli::exit::Exit;
 use crate::doctor::{Finding, has_all_needed, hosts, machine, needs};
-use crate::plan::Plan;
+use crate::plan::CampaignPlan;
 use crate::plan::support::TestbedKind;
 use crate::registry::Registry;
 use clap::Args;
@@ -27,7 +27,7 @@ pub fn run(args: &DoctorArgs, registry: &Registry) -> Exit {
         Err(why) => return usage(&why),
     };
     let mut findings = machine::examine();
-    let planned = Plan::of(registry, &campaign, 0, None).map(|plan| plan.trials[0].clone());
+    let planned = CampaignPlan::of(registry, &campaign, 0, None).map(|plan| plan.trials[0].clone());
     findings.extend(needs::isolation(&campaign, &findings));
     let testbed = match &campaign.cluster {
         Some(description) if description.external || description.hosts.is_some() => None,

@@ -3,7 +3,7 @@
 use super::check::Judge;
 use super::trial::carry_out_traced;
 use crate::check::verdicts::{self, Verdicts};
-use crate::plan::TrialPlan;
+use crate::plan::TrialSpec;
 use crate::registry::Registry;
 use crate::results::{Ending, Found, Row};
 use crate::search::Coverage;
@@ -29,7 +29,7 @@ pub enum Keep {
 pub fn examine(
     registry: &Registry,
     trial: usize,
-    plan: &TrialPlan,
+    plan: &TrialSpec,
     folder: &Path,
     judge: &mut Judge,
     keep: Keep,
@@ -75,7 +75,7 @@ pub fn examine(
 
 fn verdicts(
     registry: &Registry,
-    plan: &TrialPlan,
+    plan: &TrialSpec,
     folder: &Path,
     judge: &mut Judge,
     keep: Keep,

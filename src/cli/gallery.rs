@@ -8,7 +8,7 @@ use super::{StoreArgs, broken, usage};
 use crate::campaign::quantity::Span;
 use crate::campaign::{BugName, Campaign, Faults, Nodes};
 use crate::cli::exit::Exit;
-use crate::plan::{Plan, TrialPlan};
+use crate::plan::{CampaignPlan, TrialSpec};
 use crate::registry::Registry;
 use crate::results::gallery::{self, BuildResult};
 use crate::results::{Ending, Row};
@@ -183,7 +183,7 @@ struct Runner<'a> {
 
 impl Runner<'_> {
     /// The trial of a seed, with a bug or of the correct build.
-    fn plan(&self, bug: Option<&'static KnownBug>, seed: u64) -> Result<TrialPlan, String> {
+    fn plan(&self, bug: Option<&'static KnownBug>, seed: u64) -> Result<TrialSpec, String> {
         let count = NODES[(seed / 2 % NODES.len() as u64) as usize].max(self.protocol.nodes_min());
         let nodes = NodeId::numbered(count).iter().map(ToString::to_string).collect();
         let campaign = Campaign {
@@ -206,7 +206,7 @@ impl Runner<'_> {
             check_timeout: Some(Span(Duration::from_secs(120))),
             ..Campaign::default()
         };
-        let plan = Plan::of(self.registry, &campaign, seed, None).map_err(|why| why.to_string())?;
+        let plan = CampaignPlan::of(self.registry, &campaign, seed, None).map_err(|why| why.to_string())?;
         plan.trials.into_iter().next().ok_or_else(|| "there is no trial to run".into())
     }
 

@@ -28,7 +28,7 @@ mod trial;
 
 use crate::campaign::Campaign;
 use crate::cli::exit::Exit;
-use crate::plan::{Plan, TrialPlan};
+use crate::plan::{CampaignPlan, TrialSpec};
 use crate::registry::Registry;
 use crate::store::Store;
 use crate::terminal;
@@ -201,7 +201,7 @@ fn command(registry: &Registry) -> clap::Command {
 fn plan(args: &PlanArgs, registry: &Registry) -> Exit {
     match args.plan(registry) {
         Ok((mut plan, _)) => {
-            plan.trials = plan.trials.into_iter().map(TrialPlan::with_drawn).collect();
+            plan.trials = plan.trials.into_iter().map(TrialSpec::with_drawn).collect();
             output!("{}", serde_json::to_string_pretty(&plan).expect("a plan is plain data"));
             Exit::Valid
         }
@@ -220,12 +220,12 @@ impl PlanArgs {
     }
 
     /// The plan, and the file's text if there is a file.
-    fn plan(&self, registry: &Registry) -> Result<(Plan, Option<String>), String> {
+    fn plan(&self, registry: &Registry) -> Result<(CampaignPlan, Option<String>), String> {
         let (campaign, text) = self.campaign()?;
         let name = self.file.as_ref().map(|path| path.display().to_string());
         let plan =
-            Plan::of(registry, &campaign, fresh_seed(), name.as_deref()).map_err(
-                |impossible| match &name {
+            CampaignPlan::of(registry, &campaign, fresh_seed(), name.as_deref()).map_err(|impossible| {
+                match &name {
                     // The key may come from the file or from a flag; the message names both, since flags
                     // override the file.
                     Some(file) if impossible.at.is_some() => {
@@ -246,8 +246,8 @@ impl PlanArgs {
                         format!("{file}: cluster: {}", impossible.what)
                     }
                     _ => format!("--{impossible}"),
-                },
-            )?;
+                }
+            })?;
         Ok((plan, text))
     }
 }

@@ -6,7 +6,7 @@ use super::trial::carry_out;
 use super::{PlanArgs, broken, usage};
 use crate::check::verdicts;
 use crate::cli::exit::Exit;
-use crate::plan::TrialPlan;
+use crate::plan::TrialSpec;
 use crate::registry::Registry;
 use crate::shrink::ScriptedRun;
 use crate::store::{self, file, is_trial};
@@ -92,7 +92,7 @@ fn is_script(path: &Path) -> bool {
     let is_json = path.is_file() && path.extension().is_some_and(|extension| extension == "json");
     // A plan without a script is run as a trial. A file that is no plan is refused later, by the reader of
     // scripts.
-    is_json && verdicts::read_json::<TrialPlan>(path).map_or(true, |plan| plan.script.is_some())
+    is_json && verdicts::read_json::<TrialSpec>(path).map_or(true, |plan| plan.script.is_some())
 }
 
 /// Runs a script, and reports whether it shows its violation.
@@ -120,7 +120,7 @@ fn run_script(path: &Path, registry: &Registry) -> Exit {
 }
 
 /// The one trial that the flags and the file describe, always simulated.
-fn simulated(args: &ReplayArgs, registry: &Registry) -> Result<TrialPlan, String> {
+fn simulated(args: &ReplayArgs, registry: &Registry) -> Result<TrialSpec, String> {
     let mut one = args.plan.clone();
     one.campaign.sim = true;
     one.campaign.test_count = None;
@@ -128,7 +128,7 @@ fn simulated(args: &ReplayArgs, registry: &Registry) -> Result<TrialPlan, String
     plan.trials.into_iter().next().ok_or_else(|| "there is no trial to run".into())
 }
 
-fn carry_out_in(registry: &Registry, plan: &TrialPlan, folder: &Path) -> Result<(), String> {
+fn carry_out_in(registry: &Registry, plan: &TrialSpec, folder: &Path) -> Result<(), String> {
     fs::create_dir_all(folder)
         .and_then(|()| store::write_json(&folder.join(file::PLAN), plan))
         .map_err(|e| format!("{}: {e}", folder.display()))?;
@@ -136,7 +136,7 @@ fn carry_out_in(registry: &Registry, plan: &TrialPlan, folder: &Path) -> Result<
 }
 
 /// Compares two runs, and returns their number of lines. An error names the first line that differs.
-fn compare(first: &Path, second: &Path, plan: &TrialPlan) -> Result<usize, String> {
+fn compare(first: &Path, second: &Path, plan: &TrialSpec) -> Result<usize, String> {
     let mut files = vec![PathBuf::from(file::HISTORY)];
     files.extend(plan.nodes.iter().map(|node| Path::new(file::TRACE).join(format!("{node}.jsonl"))));
     let mut lines = 0;

@@ -4,7 +4,7 @@ use super::{broken, usage};
 use crate::campaign::quantity::Span;
 use crate::check::verdicts;
 use crate::cli::exit::Exit;
-use crate::plan::TrialPlan;
+use crate::plan::TrialSpec;
 use crate::registry::Registry;
 use crate::shrink::{self, Shrinker, Size, Trials};
 use crate::store::{file, is_trial};
@@ -77,13 +77,13 @@ pub fn run(args: &ShrinkArgs, registry: &Registry) -> Exit {
     }
 }
 
-fn describe(plan: &TrialPlan) -> String {
+fn describe(plan: &TrialSpec) -> String {
     let until_ns = plan.script.as_ref().map_or(0, |script| script.until_ns);
     format!("{}, {:.3} s", Size::of(plan), until_ns as f64 / 1e9)
 }
 
 /// The plan with the script to be reduced, and the folder for the result.
-fn source(args: &ShrinkArgs, registry: &Registry) -> Result<(TrialPlan, PathBuf), String> {
+fn source(args: &ShrinkArgs, registry: &Registry) -> Result<(TrialSpec, PathBuf), String> {
     let folder = &args.folder;
     if folder.is_file() {
         let plan = script(folder)?;
@@ -98,9 +98,9 @@ fn source(args: &ShrinkArgs, registry: &Registry) -> Result<(TrialPlan, PathBuf)
 }
 
 /// Reads a plan with a script.
-pub(super) fn script(path: &Path) -> Result<TrialPlan, String> {
-    let plan: TrialPlan = verdicts::read_json(path).map_err(|e| e.to_string())?;
+pub(super) fn script(path: &Path) -> Result<TrialSpec, String> {
+    let plan: TrialSpec = verdicts::read_json(path).map_err(|e| e.to_string())?;
     let script = plan.script.as_ref().ok_or_else(|| format!("{}: it has no script", path.display()))?;
-    script.check(&plan).map_err(|why| format!("{}: {why}", path.display()))?;
+    script.fits(&plan).map_err(|why| format!("{}: {why}", path.display()))?;
     Ok(plan)
 }

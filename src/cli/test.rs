@@ -6,7 +6,7 @@ use super::trial::carry_out;
 use super::{PlanArgs, StoreArgs, broken, usage};
 use crate::check::verdicts::{self, Verdicts};
 use crate::cli::exit::Exit;
-use crate::plan::{Plan, TrialPlan};
+use crate::plan::{CampaignPlan, TrialSpec};
 use crate::registry::Registry;
 use crate::store::utc;
 use crate::store::{self, Store, file};
@@ -128,8 +128,8 @@ fn why(folder: &Path, exit: Exit, trouble: Option<String>) -> String {
 
 fn prepare(
     store: &Store,
-    plan: &Plan,
-    trial: &TrialPlan,
+    plan: &CampaignPlan,
+    trial: &TrialSpec,
     text: Option<&str>,
     time: &str,
 ) -> std::io::Result<PathBuf> {
@@ -143,7 +143,7 @@ fn prepare(
 }
 
 /// Runs one trial, judges it and writes its report. The second result is why the trial failed, if it did.
-fn one(registry: &Registry, trial: &TrialPlan, folder: &Path, args: &TestArgs) -> (Exit, Option<String>) {
+fn one(registry: &Registry, trial: &TrialSpec, folder: &Path, args: &TestArgs) -> (Exit, Option<String>) {
     if !args.json {
         print_plan(trial, folder);
     }
@@ -187,7 +187,7 @@ fn one(registry: &Registry, trial: &TrialPlan, folder: &Path, args: &TestArgs) -
     (exit, trouble)
 }
 
-fn print_plan(trial: &TrialPlan, folder: &Path) {
+fn print_plan(trial: &TrialSpec, folder: &Path) {
     let mut faults: Vec<String> = trial.nemesis.iter().map(ToString::to_string).collect();
     faults.extend(match trial.schedule.len() {
         0 => None,
@@ -232,7 +232,7 @@ fn print_verdicts(verdicts: &Verdicts) {
     }
 }
 
-fn print_closing(trial: &TrialPlan, folder: &Path, verdicts: &Verdicts, store: &StoreArgs) {
+fn print_closing(trial: &TrialSpec, folder: &Path, verdicts: &Verdicts, store: &StoreArgs) {
     output!("\n{}", folder.join(file::REPORT).join("index.html").display());
     if verdicts.validity != Validity::Valid {
         output!("run it again: {}{}", trial.again, store.as_flag());
@@ -257,7 +257,7 @@ fn closing(validity: Validity) -> &'static str {
     }
 }
 
-fn print_json(trial: &TrialPlan, folder: &Path, verdicts: &Verdicts) {
+fn print_json(trial: &TrialSpec, folder: &Path, verdicts: &Verdicts) {
     let line = serde_json::json!({
         "folder": folder,
         "seed": trial.seed.0,

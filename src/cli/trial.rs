@@ -11,7 +11,7 @@ pub mod process;
 
 use crate::check::verdicts;
 use crate::local::{self, Status, TestbedRequest};
-use crate::plan::TrialPlan;
+use crate::plan::TrialSpec;
 use crate::registry::{Registry, fresh_prefix};
 use crate::run::TestbedChoice;
 use crate::store::{TrialEnd, TrialRecord, file};
@@ -19,14 +19,14 @@ use std::path::Path;
 
 /// Runs a planned trial; `folder` has its plan, and receives its output. An error says why the trial failed;
 /// the history up to then can still be judged.
-pub(super) fn carry_out(registry: &Registry, trial: &TrialPlan, folder: &Path) -> Result<(), String> {
+pub(super) fn carry_out(registry: &Registry, trial: &TrialSpec, folder: &Path) -> Result<(), String> {
     carry_out_traced(registry, trial, folder, true)
 }
 
 /// The same; a simulated trial writes its nodes' traces only if `traced`.
 pub(super) fn carry_out_traced(
     registry: &Registry,
-    trial: &TrialPlan,
+    trial: &TrialSpec,
     folder: &Path,
     traced: bool,
 ) -> Result<(), String> {
@@ -38,13 +38,13 @@ pub(super) fn carry_out_traced(
     carry_out_here(registry, trial, folder, traced)
 }
 
-fn carry_out_here(registry: &Registry, trial: &TrialPlan, folder: &Path, traced: bool) -> Result<(), String> {
+fn carry_out_here(registry: &Registry, trial: &TrialSpec, folder: &Path, traced: bool) -> Result<(), String> {
     // A simulation has no data of earlier trials, and must not differ from one run to the next.
     let prefix = if trial.is_simulated() { String::new() } else { fresh_prefix() };
     let erased = registry
-        .planned_workload(trial, &prefix)
+        .workload_of(trial, &prefix)
         .ok_or_else(|| format!("there is no workload `{}`", trial.workload))?;
-    let run = |testbed| erased.run(trial, &prefix, testbed, folder).map_err(|error| error.to_string());
+    let run = |testbed| erased.run_trial(trial, &prefix, testbed, folder).map_err(|error| error.to_string());
     let cluster = trial.cluster.as_ref();
     if trial.system == "memory" {
         return run(TestbedChoice::Memory);

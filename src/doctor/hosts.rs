@@ -5,14 +5,14 @@
 
 use super::Finding;
 use crate::agent::Availability;
-use crate::plan::TrialPlan;
+use crate::plan::TrialSpec;
 use crate::shell::quoted;
 use crate::ssh::client::{Purpose, SshCause, SshError, SshHost};
 use crate::ssh::{ANSWER_MAX, Helper, accesses, examine_unit, unit_names};
 use crate::tasks;
 use elenchus_core::process::NodeId;
 use elenchus_nemeses::FaultName;
-use elenchus_systems::described::description::Description;
+use elenchus_systems::described::description::ClusterDescription;
 use serde::Deserialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -27,14 +27,14 @@ const SPACE_MIN: u64 = 64 << 20;
 const CLOCK_OFFSET_MAX_MS: i64 = 1000;
 
 /// Checks every host of the plan, if it has any.
-pub fn examine(plan: &TrialPlan) -> Vec<Finding> {
-    let on_hosts = |description: &&Description| description.hosts.is_some();
+pub fn examine(plan: &TrialSpec) -> Vec<Finding> {
+    let on_hosts = |description: &&ClusterDescription| description.hosts.is_some();
     let Some(description) = plan.cluster.as_ref().filter(on_hosts) else { return vec![] };
     check_all(plan, description)
         .unwrap_or_else(|why| vec![Finding::no("hosts", why, "the campaign", "see the reason").needed()])
 }
 
-fn check_all(plan: &TrialPlan, description: &Description) -> Result<Vec<Finding>, String> {
+fn check_all(plan: &TrialSpec, description: &ClusterDescription) -> Result<Vec<Finding>, String> {
     let ssh = description.ssh.clone().unwrap_or_default();
     let is_named = |fault: &FaultName| {
         plan.schedule.iter().any(|scheduled| scheduled.fault.name() == fault.as_str())

@@ -3,10 +3,10 @@
 use super::{Finding, machine};
 use crate::campaign::Campaign;
 use crate::local::{IsolationRequest, vdso};
-use crate::plan::TrialPlan;
+use crate::plan::TrialSpec;
 use crate::planner::Impossible;
 use elenchus_nemeses::FaultName;
-use elenchus_systems::described::description::{Client, Description, Ready};
+use elenchus_systems::described::description::{Client, ClusterDescription, Ready};
 use std::collections::BTreeSet;
 use std::net::{TcpStream, ToSocketAddrs};
 use std::os::unix::fs::PermissionsExt;
@@ -17,7 +17,7 @@ use std::time::Duration;
 const CONNECT_MAX: Duration = Duration::from_secs(1);
 
 /// Whether the campaign can be planned here. This includes its templates, faults, ports and users.
-pub fn plan(planned: &Result<TrialPlan, Impossible>) -> Finding {
+pub fn plan(planned: &Result<TrialSpec, Impossible>) -> Finding {
     let what = "the campaign";
     match planned {
         Ok(plan) => {
@@ -33,7 +33,7 @@ pub fn plan(planned: &Result<TrialPlan, Impossible>) -> Finding {
 
 /// Whether the nodes can be isolated as the campaign needs it, given the checks of the machine.
 pub fn isolation(campaign: &Campaign, machine: &[Finding]) -> Option<Finding> {
-    let is_local = |description: &Description| !description.external && description.hosts.is_none();
+    let is_local = |description: &ClusterDescription| !description.external && description.hosts.is_none();
     let described = campaign.cluster.as_ref().is_some_and(is_local);
     if !described && campaign.isolation != Some(IsolationRequest::Namespaces) {
         return None;
@@ -49,7 +49,7 @@ pub fn isolation(campaign: &Campaign, machine: &[Finding]) -> Option<Finding> {
 }
 
 /// What the description of a cluster names.
-pub fn cluster(description: &Description, folder: &Path) -> Vec<Finding> {
+pub fn cluster(description: &ClusterDescription, folder: &Path) -> Vec<Finding> {
     let mut findings: Vec<Finding> = Vec::new();
     // Programs of nodes on SSH hosts are checked there.
     let nodes = if description.hosts.is_some() { BTreeSet::new() } else { node_programs(description) };
@@ -62,7 +62,7 @@ pub fn cluster(description: &Description, folder: &Path) -> Vec<Finding> {
 }
 
 /// Whether the clock fault is limited because the nodes' program can wait until a time of the wall clock.
-pub fn clock(description: &Description, folder: &Path) -> Option<Finding> {
+pub fn clock(description: &ClusterDescription, folder: &Path) -> Option<Finding> {
     let name = description.command.first().filter(|program| !is_created_by_trial(program))?;
     let calls = vdso::wall_clock_waits(&locate(name, folder)?);
     let why = format!(
@@ -74,7 +74,7 @@ pub fn clock(description: &Description, folder: &Path) -> Option<Finding> {
 }
 
 /// Corrects the machine's result for the fault `membership`, which needs commands from the campaign.
-pub fn membership(description: &Description, findings: &mut [Finding]) {
+pub fn membership(description: &ClusterDescription, findings: &mut [Finding]) {
     let what = format!("fault {}", FaultName::Membership);
     let finding = findings.iter_mut().find(|finding| finding.what == what && finding.ok);
     if let (Some(finding), None) = (finding, &description.membership) {
@@ -85,7 +85,7 @@ pub fn membership(description: &Description, findings: &mut [Finding]) {
 }
 
 /// The client program, if the client is one.
-fn client_program(description: &Description) -> Option<String> {
+fn client_program(description: &ClusterDescription) -> Option<String> {
     match &description.client {
         Client::Exec { command, .. } => {
             command.first().filter(|program| !is_created_by_trial(program)).cloned()
@@ -96,7 +96,7 @@ fn client_program(description: &Description) -> Option<String> {
 
 /// The programs of nodes and of commands on their machines, each once. Programs whose name is a placeholder
 /// are created by the trial.
-pub(super) fn node_programs(description: &Description) -> BTreeSet<String> {
+pub(super) fn node_programs(description: &ClusterDescription) -> BTreeSet<String> {
     let ready = match &description.ready {
         Ready::Command(command) => Some(command),
         _ => None,
@@ -115,7 +115,10 @@ pub(super) fn node_programs(description: &Description) -> BTreeSet<String> {
 }
 
 /// Files next to the campaign that the client's command names, if they are missing.
-fn missing_files<'d>(description: &'d Description, folder: &'d Path) -> impl Iterator<Item = Finding> + 'd {
+fn missing_files<'d>(
+    description: &'d ClusterDescription,
+    folder: &'d Path,
+) -> impl Iterator<Item = Finding> + 'd {
     let command = if let Client::Exec { command, .. } = &description.client { &command[..] } else { &[] };
     let files = command.iter().skip(1).filter_map(|word| word.strip_prefix("{campaign}/"));
     let missing = files.filter(|file| !file.contains('{') && !folder.join(file).exists());

@@ -6,7 +6,8 @@ mod drawn;
 pub mod script;
 pub mod support;
 
-pub use drawn::drawn_from;
+#[allow(deprecated)]
+pub use crate::released::{Plan, TrialPlan, drawn_from};
 
 use crate::campaign::quantity::{Bytes, Share, Span};
 use crate::campaign::{Consistency, GivenIsolation, OnCrash, TraceLevel, Values};
@@ -19,7 +20,7 @@ use elenchus_reference::ballot::Quorums;
 use elenchus_reference::consensus::Settings;
 use elenchus_reference::protocols::{self, NodeSettings, Protocol, RAFT};
 use elenchus_reference::sim::Simulation;
-use elenchus_systems::described::description::Description;
+use elenchus_systems::described::description::ClusterDescription;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -27,11 +28,12 @@ use std::time::Duration;
 /// All trials of a campaign.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
-pub struct Plan {
+#[non_exhaustive]
+pub struct CampaignPlan {
     /// The version of this format.
     pub version: u32,
     /// The trials, in their order.
-    pub trials: Vec<TrialPlan>,
+    pub trials: Vec<TrialSpec>,
 }
 
 /// The transactions that are generated, and how a store in memory isolates them.
@@ -71,7 +73,8 @@ impl TransactionShape {
 /// One trial, every choice explicit.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
-pub struct TrialPlan {
+#[non_exhaustive]
+pub struct TrialSpec {
     /// The campaign's name.
     pub name: String,
     /// The system under test.
@@ -150,7 +153,16 @@ pub struct TrialPlan {
     pub trace: TraceLevel,
     /// The described cluster, if there is one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub cluster: Option<Description>,
+    pub cluster: Option<ClusterDescription>,
+    /// The programs that must be installed where the nodes run.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub requires: Vec<String>,
+    /// Whether a write must succeed after the final reads. Absent in plans of earlier versions.
+    #[serde(default)]
+    pub recovery_probe: bool,
+    /// Whether the transaction workloads check for lost writes. Absent in plans of earlier versions.
+    #[serde(default)]
+    pub durability: bool,
     /// Whether it is a violation if a node does not answer after healing.
     pub require_recovery: bool,
     /// What a node that ends by itself means.
@@ -179,7 +191,7 @@ pub struct TrialPlan {
     pub again: String,
 }
 
-impl TrialPlan {
+impl TrialSpec {
     /// How many operations are requested; `None` if the rate does not determine it.
     pub fn requested(&self) -> Option<u64> {
         (!self.waits && self.rate > 0.0).then_some((self.rate * self.time_limit.0.as_secs_f64()) as u64)

@@ -3,7 +3,7 @@
 //! A script in a plan replaces the workload's generator and the nemesis. The script of a recorded trial repeats it; with some
 //! items removed it is a smaller trial. A shrunk violation is stored as a script, and can be kept as a regression test.
 
-use crate::plan::TrialPlan;
+use crate::plan::TrialSpec;
 use elenchus_checkers::recovery;
 use elenchus_core::fault::{Cut, Fault, FaultId, Proof, Target};
 use elenchus_core::fault_log::{self, Span};
@@ -86,7 +86,7 @@ pub struct ScriptedFault {
 
 impl Script {
     /// The script of a recorded trial. An error names the event that has no JSON form.
-    pub fn of(plan: &TrialPlan, history: &History, violation: ViolationKind) -> Result<Script, String> {
+    pub fn recorded(plan: &TrialSpec, history: &History, violation: ViolationKind) -> Result<Script, String> {
         let slots = plan.concurrency;
         let calls = history.invocations().map(|index| history.event(index));
         let operations = calls.map(|call| step(&call, slots)).collect::<Result<_, _>>()?;
@@ -135,7 +135,7 @@ impl Script {
     }
 
     /// Whether a plan can follow it; an error says why not.
-    pub fn check(&self, plan: &TrialPlan) -> Result<(), String> {
+    pub fn fits(&self, plan: &TrialSpec) -> Result<(), String> {
         if plan.simulation.is_none() {
             return Err("script: only a simulated trial can follow one".into());
         }

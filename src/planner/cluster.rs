@@ -4,7 +4,7 @@ use super::{Impossible, impossible};
 use crate::campaign::{Campaign, Nodes};
 use crate::local::IsolationRequest;
 use elenchus_core::process::NodeId;
-use elenchus_systems::described::description::{Description, InvalidDescription};
+use elenchus_systems::described::description::{Client, ClusterDescription, InvalidDescription};
 
 /// A described cluster needs namespaces, because its nodes find each other by address.
 pub(super) fn isolation(campaign: &Campaign) -> IsolationRequest {
@@ -24,8 +24,25 @@ pub(super) fn hosts(campaign: &Campaign) -> Result<Option<Vec<NodeId>>, Impossib
     Ok(Some(nodes.0.iter().map(|name| NodeId::new(name)).collect()))
 }
 
+/// The programs that the campaign requires, with `{campaign}` replaced by its directory.
+pub(super) fn requires(campaign: &Campaign) -> Result<Vec<String>, Impossible> {
+    let program = |name: &String| {
+        if name.trim().is_empty() || name.replace("{campaign}", "").contains('{') {
+            let what = format!(
+                "`{name}` is not a program: use a name in PATH or a path; the only placeholder is {{campaign}}"
+            );
+            return Err(impossible("requires", what));
+        }
+        Ok(name.replace("{campaign}", &campaign.folder.to_string_lossy()))
+    };
+    campaign.requires.iter().map(program).collect()
+}
+
 /// Checks the description of the cluster against this machine.
-pub(super) fn described(campaign: &Campaign, nodes: &[NodeId]) -> Result<Option<Description>, Impossible> {
+pub(super) fn described(
+    campaign: &Campaign,
+    nodes: &[NodeId],
+) -> Result<Option<ClusterDescription>, Impossible> {
     let Some(description) = &campaign.cluster else {
         let flag = campaign.ssh_private_key.as_ref().map(|_| "ssh-private-key");
         let flag = flag.or(campaign.username.as_ref().map(|_| "username"));
@@ -59,12 +76,21 @@ pub(super) fn described(campaign: &Campaign, nodes: &[NodeId]) -> Result<Option<
         // Only root can run nodes as another user, and only root needs to.
         description.user = None;
     }
+    if let (Some(level), Client::Postgres(database) | Client::Mysql(database)) =
+        (campaign.session_isolation, &mut description.client)
+    {
+        database.isolation = level;
+    }
     reached(campaign, &mut description, nodes)?;
     Ok(Some(description))
 }
 
 /// Merges the SSH options of flags and file, and refuses impossible ones.
-fn reached(campaign: &Campaign, description: &mut Description, nodes: &[NodeId]) -> Result<(), Impossible> {
+fn reached(
+    campaign: &Campaign,
+    description: &mut ClusterDescription,
+    nodes: &[NodeId],
+) -> Result<(), Impossible> {
     let flags = [
         ("ssh-private-key", campaign.ssh_private_key.is_some()),
         ("username", campaign.username.is_some()),
@@ -106,7 +132,7 @@ fn reached(campaign: &Campaign, description: &mut Description, nodes: &[NodeId])
 }
 
 /// Refuses names that are not nodes, and nodes without an address.
-fn strangers(description: &Description, nodes: &[NodeId]) -> Result<(), Impossible> {
+fn strangers(description: &ClusterDescription, nodes: &[NodeId]) -> Result<(), Impossible> {
     let known = |name: &&String| nodes.iter().any(|node| node.as_str() == name.as_str());
     let keyed = [("node", description.node.keys().find(|name| !known(name)))];
     let keyed =

@@ -22,6 +22,8 @@ pub(super) fn again(program: &str, campaign: &Campaign, seed: Seed, file: Option
     flag("max-writes-per-key", campaign.max_writes_per_key.map(|n| n.to_string()));
     flag("key-count", campaign.key_count.map(|n| n.to_string()));
     flag("transaction-isolation", campaign.transaction_isolation.map(|given| given.word().to_owned()));
+    let word = |level| serde_json::json!(level).as_str().map(str::to_owned);
+    flag("session-isolation", campaign.session_isolation.and_then(word));
     flag("lease-ttl", campaign.lease_ttl.map(|s| s.to_string()));
     flag("nodes", campaign.nodes.as_ref().map(|n| n.0.join(",")));
     flag("concurrency", campaign.concurrency.map(|c| c.to_string()));

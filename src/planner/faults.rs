@@ -13,7 +13,7 @@ use elenchus_nemeses::mix::Aim;
 use elenchus_nemeses::{FaultName, KindOptions, NemesisOptions, ScheduledFault};
 use elenchus_reference::protocols::Protocol;
 use elenchus_reference::replica::Reads;
-use elenchus_systems::described::description::Description;
+use elenchus_systems::described::description::ClusterDescription;
 use std::fmt::Display;
 use std::time::Duration;
 
@@ -103,7 +103,7 @@ fn join(words: &[impl Display]) -> String {
 }
 
 /// Whether the leaders of the cluster can be found.
-fn knows_leaders(cluster: Option<&Description>, protocol: &Protocol) -> bool {
+fn knows_leaders(cluster: Option<&ClusterDescription>, protocol: &Protocol) -> bool {
     cluster.map_or(protocol.has_leader, |description| description.leader.is_some())
 }
 
@@ -206,7 +206,7 @@ fn check_kind(
         Some(description) if description.has_units() && support::of_units(fault).is_err() => {
             support::of_units(fault).map_err(str::to_owned)
         }
-        Some(Description { membership: None, .. }) if fault == FaultName::Membership => {
+        Some(ClusterDescription { membership: None, .. }) if fault == FaultName::Membership => {
             Err("`cluster.membership` is missing".to_owned())
         }
         None if fault == FaultName::Membership && !protocol.changes_members => {
@@ -222,14 +222,14 @@ fn check_kind(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::plan::{Plan, TrialPlan, drawn_from};
+    use crate::plan::{CampaignPlan, TrialSpec};
     use crate::registry::Registry;
     use elenchus_core::fault::Fault;
 
-    fn planned(text: &str) -> Result<TrialPlan, Impossible> {
+    fn planned(text: &str) -> Result<TrialSpec, Impossible> {
         let campaign = Campaign::parse(text).unwrap_or_else(|error| panic!("{text}: {error}"));
         let registry = Registry::builtin();
-        Plan::of(&registry, &campaign, 7, None).map(|mut plan| plan.trials.remove(0))
+        CampaignPlan::of(&registry, &campaign, 7, None).map(|mut plan| plan.trials.remove(0))
     }
 
     #[track_caller]
@@ -259,7 +259,7 @@ mod tests {
 
     #[test]
     fn a_plan_has_all_shapes_and_targets() {
-        let text = |plan: &TrialPlan| serde_json::to_string(&plan.nemesis_options).expect("plain data");
+        let text = |plan: &TrialSpec| serde_json::to_string(&plan.nemesis_options).expect("plain data");
         let plan = planned("sim = true\n[nemesis.kill]\ntargets = [\"one\"]\n[nemesis.partition]")
             .expect("possible");
         assert_eq!(
@@ -277,7 +277,7 @@ mod tests {
         let listed = plan.clone().with_drawn();
         assert_eq!(listed.drawn.as_ref(), Some(&plan.drawn_faults(false)));
         assert_eq!(listed.clone().with_drawn(), listed);
-        let reduced = TrialPlan { nemesis: vec![FaultName::Kill], ..listed };
+        let reduced = TrialSpec { nemesis: vec![FaultName::Kill], ..listed };
         let scheduled = reduced.drawn_faults(false);
         assert!(
             !scheduled.is_empty() && scheduled.iter().all(|fault| matches!(fault.fault, Fault::Kill { .. }))
@@ -289,9 +289,9 @@ mod tests {
         let plan = planned("sim = true\nnemesis = \"partition\"").expect("possible");
         let mut old = serde_json::to_value(&plan).expect("plain data");
         old.as_object_mut().expect("an object").remove("nemesis-options").expect("new plans have it");
-        let old: TrialPlan = serde_json::from_value(old).expect("old plans can be read");
+        let old: TrialSpec = serde_json::from_value(old).expect("old plans can be read");
         let scheduled = old.drawn_faults(false);
-        assert_eq!(scheduled, elenchus_nemeses::plan::draw_legacy(&drawn_from(&old, false)));
+        assert_eq!(scheduled, elenchus_nemeses::plan::draw_legacy(&old.schedule_options(false)));
         assert!(scheduled.iter().all(|fault| fault.fault.is_at_leaders()));
         assert_eq!(old.clone().with_drawn(), old, "it stays as it is");
     }

@@ -20,7 +20,7 @@ mod simulation;
 use crate::campaign::quantity::{Bytes, Concurrency, Span};
 use crate::campaign::{Campaign, RANDOM, TraceLevel, Values};
 use crate::local::IsolationRequest;
-use crate::plan::{Plan, TransactionShape, TrialPlan, converges, lease_ttl, ok_min, silence_max};
+use crate::plan::{CampaignPlan, TransactionShape, TrialSpec, converges, lease_ttl, ok_min, silence_max};
 use crate::registry::{self, Registry, SystemEntry};
 use elenchus_checkers::convergence::CONVERGENCE_TIME_MAX;
 use elenchus_core::process::NodeId;
@@ -45,7 +45,7 @@ fn impossible(key: &'static str, what: impl Into<String>) -> Impossible {
     Impossible { key, what: what.into(), at: None }
 }
 
-impl Plan {
+impl CampaignPlan {
     /// Makes every choice. `seed` is used where the campaign names none; `file` is how the user named the
     /// campaign file, for the command that runs a trial again.
     pub fn of(
@@ -53,7 +53,7 @@ impl Plan {
         campaign: &Campaign,
         seed: u64,
         file: Option<&str>,
-    ) -> Result<Plan, Impossible> {
+    ) -> Result<CampaignPlan, Impossible> {
         let first = Seed(campaign.seed.unwrap_or(seed));
         let count = campaign.test_count.unwrap_or(1);
         if count == 0 {
@@ -63,20 +63,20 @@ impl Plan {
             .map(|i| {
                 // The first trial has the seed itself, so that `--seed` can repeat each of them.
                 let seed = if i == 0 { first } else { Seed(first.nth(u64::from(i)).0 >> 12) };
-                TrialPlan::of(registry, campaign, seed, file)
+                TrialSpec::of(registry, campaign, seed, file)
             })
             .collect::<Result<_, _>>()?;
-        Ok(Plan { version: 1, trials })
+        Ok(CampaignPlan { version: 1, trials })
     }
 }
 
-impl TrialPlan {
+impl TrialSpec {
     fn of(
         registry: &Registry,
         campaign: &Campaign,
         seed: Seed,
         file: Option<&str>,
-    ) -> Result<TrialPlan, Impossible> {
+    ) -> Result<TrialSpec, Impossible> {
         let asked = campaign;
         let varied = asked.vary.then(|| simulation::varied(asked, seed)).transpose()?;
         let campaign = varied.as_ref().unwrap_or(asked);
@@ -107,7 +107,7 @@ impl TrialPlan {
         }
         contradictions(campaign, system, &workload)?;
         let schedule = faults::written(campaign, system, protocol, &nodes, time_limit.0)?;
-        let mut plan = TrialPlan {
+        let mut plan = TrialSpec {
             name: name(campaign, &workload)?,
             system: system.name.into(),
             values: campaign.values.unwrap_or(Values::Unique),
@@ -130,6 +130,9 @@ impl TrialPlan {
             simulation: simulation::simulation(campaign, system)?,
             trace: trace(campaign, system)?,
             cluster: cluster::described(campaign, &nodes)?,
+            requires: cluster::requires(campaign)?,
+            recovery_probe: true,
+            durability: true,
             require_recovery: campaign.require_recovery,
             on_crash: campaign.on_crash.unwrap_or_default(),
             converges: campaign.converges.unwrap_or_else(converges),
@@ -154,15 +157,15 @@ impl TrialPlan {
         };
         protocol::check(protocol, &plan)?;
         capable(registry, &plan)?;
-        plan.waits = registry.planned_workload(&plan, "").is_some_and(|trial| trial.waits());
+        plan.waits = registry.workload_of(&plan, "").is_some_and(|trial| trial.waits());
         Ok(plan)
     }
 }
 
 /// Refuses a workload if the clients of the system do not support its requests.
-fn capable(registry: &Registry, plan: &TrialPlan) -> Result<(), Impossible> {
-    let offered = registry.offered(plan);
-    let needed = registry.planned_workload(plan, "").map_or(&[][..], |trial| trial.needs());
+fn capable(registry: &Registry, plan: &TrialSpec) -> Result<(), Impossible> {
+    let offered = registry.capabilities(plan);
+    let needed = registry.workload_of(plan, "").map_or(&[][..], |trial| trial.needs());
     let lacking: Vec<&str> =
         needed.iter().filter(|need| !offered.contains(need)).map(|need| need.name()).collect();
     if lacking.is_empty() {
@@ -214,6 +217,11 @@ fn contradictions(campaign: &Campaign, system: &SystemEntry, workload: &str) -> 
     if campaign.transaction_isolation.is_some() && system.name != "memory" {
         let what = "only the store of `--system memory` has this option; other systems isolate transactions as they do";
         return Err(impossible("transaction-isolation", what));
+    }
+    let is_sql = campaign.cluster.as_ref().is_some_and(|cluster| cluster.client.database().is_some());
+    if campaign.session_isolation.is_some() && !is_sql {
+        let what = "only the clients `postgres` and `mysql` have SQL sessions; `--consistency` selects the level to check";
+        return Err(impossible("session-isolation", what));
     }
     if workload != "lock" && (campaign.lease_ttl.is_some() || campaign.fencing) {
         let key = if campaign.fencing { "fencing" } else { "lease-ttl" };
@@ -363,11 +371,11 @@ mod tests {
     use super::*;
     use crate::plan::support::{self, TestbedKind};
     use elenchus_nemeses::FaultName;
-    use elenchus_systems::described::description::Description;
+    use elenchus_systems::described::description::ClusterDescription;
 
     #[test]
     fn an_empty_campaign_has_the_documented_defaults() {
-        let plan = Plan::of(&Registry::builtin(), &Campaign::default(), 7, None)
+        let plan = CampaignPlan::of(&Registry::builtin(), &Campaign::default(), 7, None)
             .expect("the default can be planned");
         let trial = &plan.trials[0];
         assert_eq!(
@@ -383,8 +391,10 @@ mod tests {
     fn the_same_campaign_and_seed_give_the_same_plan_byte_for_byte() {
         let campaign = Campaign { test_count: Some(3), ..Campaign::default() };
         let text = |seed| {
-            serde_json::to_string(&Plan::of(&Registry::builtin(), &campaign, seed, None).expect("plannable"))
-                .expect("json")
+            serde_json::to_string(
+                &CampaignPlan::of(&Registry::builtin(), &campaign, seed, None).expect("plannable"),
+            )
+            .expect("json")
         };
         assert_eq!(text(1), text(1));
         assert_ne!(text(1), text(2));
@@ -395,19 +405,19 @@ mod tests {
         let campaign =
             Campaign { system: Some("memory".into()), nemesis: "kill".parse().ok(), ..Campaign::default() };
         let refused =
-            Plan::of(&Registry::builtin(), &campaign, 1, None).expect_err("memory cannot be killed");
+            CampaignPlan::of(&Registry::builtin(), &campaign, 1, None).expect_err("memory cannot be killed");
         assert!(refused.key == "nemesis" && refused.what.contains("kill"), "{refused}");
     }
 
     #[test]
     fn a_workload_that_the_clients_do_not_support_is_refused() {
         let campaign = Campaign { workload: Some("lock".into()), ..Campaign::default() };
-        let refused =
-            Plan::of(&Registry::builtin(), &campaign, 1, None).expect_err("the bundled cluster has no locks");
+        let refused = CampaignPlan::of(&Registry::builtin(), &campaign, 1, None)
+            .expect_err("the bundled cluster has no locks");
         assert!(refused.key == "workload" && refused.what.contains("offer lock;"), "{refused}");
         let memory = |fencing| {
             let campaign = Campaign { system: Some("memory".into()), fencing, ..campaign.clone() };
-            Plan::of(&Registry::builtin(), &campaign, 1, None)
+            CampaignPlan::of(&Registry::builtin(), &campaign, 1, None)
         };
         assert!(memory(false).is_ok() && memory(true).is_ok());
     }
@@ -415,7 +425,7 @@ mod tests {
     #[test]
     fn options_without_effect_are_refused() {
         let refused = |campaign: Campaign| {
-            Plan::of(&Registry::builtin(), &campaign, 1, None).expect_err("it would be ignored").key
+            CampaignPlan::of(&Registry::builtin(), &campaign, 1, None).expect_err("it would be ignored").key
         };
         let set = Campaign { workload: Some("set".into()), ..Campaign::default() };
         assert_eq!(refused(Campaign { fencing: true, ..set.clone() }), "fencing");
@@ -435,7 +445,8 @@ mod tests {
             for fault in FaultName::ALL {
                 let Err(why) = support::possible(fault, ground) else { continue };
                 let campaign = Campaign { nemesis: fault.as_str().parse().ok(), ..campaign.clone() };
-                let refused = Plan::of(&Registry::builtin(), &campaign, 1, None).expect_err("it is denied");
+                let refused =
+                    CampaignPlan::of(&Registry::builtin(), &campaign, 1, None).expect_err("it is denied");
                 assert!(refused.key == "nemesis" && refused.what.contains(why), "{refused}");
                 denied += 1;
             }
@@ -453,7 +464,7 @@ mod tests {
         std::fs::remove_file(&path).expect("it is ours");
         let plan = |nemesis: &str| {
             let campaign = Campaign { nemesis: nemesis.parse().ok(), ..units.clone() };
-            Plan::of(&Registry::builtin(), &campaign, 1, None)
+            CampaignPlan::of(&Registry::builtin(), &campaign, 1, None)
         };
         for fault in FaultName::ALL {
             match support::of_units(fault) {
@@ -467,7 +478,7 @@ mod tests {
         let all = plan("all").expect("what can be had");
         assert!(all.trials[0].nemesis.iter().all(|fault| support::of_units(*fault).is_ok()));
         assert!(all.trials[0].nemesis.contains(&FaultName::Clock));
-        assert!(all.trials[0].cluster.as_ref().is_some_and(Description::is_unwiped));
+        assert!(all.trials[0].cluster.as_ref().is_some_and(ClusterDescription::is_unwiped));
     }
 
     #[test]
@@ -475,7 +486,7 @@ mod tests {
         let plan = |nemesis: &str| {
             let isolation = Some(IsolationRequest::Proxy);
             let campaign = Campaign { isolation, nemesis: nemesis.parse().ok(), ..Campaign::default() };
-            Plan::of(&Registry::builtin(), &campaign, 1, None)
+            CampaignPlan::of(&Registry::builtin(), &campaign, 1, None)
         };
         let all = plan("all").expect("what can be had");
         assert!(all.trials[0].nemesis.contains(&FaultName::Packets));
@@ -492,7 +503,7 @@ mod tests {
             );
             let text = format!("isolation = \"proxy\"\n[[schedule]]\n{strike}\n");
             let campaign = Campaign::parse(&text).expect(trouble);
-            let planned = Plan::of(&Registry::builtin(), &campaign, 1, None);
+            let planned = CampaignPlan::of(&Registry::builtin(), &campaign, 1, None);
             let why = planned.err().map(|refused| format!("{}: {}", refused.key, refused.what));
             assert_eq!(why.is_none(), can, "{trouble}: {why:?}");
             assert!(why.is_none_or(|why| why.contains("schedule") && why.contains("streams of bytes")));
@@ -504,7 +515,8 @@ mod tests {
         let taken = std::net::TcpListener::bind("127.0.0.1:0").expect("a free port");
         let port = taken.local_addr().expect("bound").port();
         let campaign = Campaign { port_base: Some(port), nodes: "1".parse().ok(), ..Campaign::default() };
-        let refused = Plan::of(&Registry::builtin(), &campaign, 1, None).expect_err("the port is taken");
+        let refused =
+            CampaignPlan::of(&Registry::builtin(), &campaign, 1, None).expect_err("the port is taken");
         assert!(refused.key == "port-base" && refused.what.contains(&port.to_string()), "{refused}");
     }
 }

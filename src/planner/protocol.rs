@@ -2,7 +2,7 @@
 
 use super::{Impossible, impossible};
 use crate::campaign::{BugName, Campaign};
-use crate::plan::TrialPlan;
+use crate::plan::TrialSpec;
 use crate::registry::{self, SystemEntry};
 use elenchus_core::client::Capability;
 use elenchus_reference::ballot::Quorums;
@@ -63,7 +63,7 @@ pub(super) fn options(campaign: &Campaign, protocol: &Protocol) -> Result<Vec<St
 }
 
 /// Refuses nodes, quorums and options with which the protocol cannot create a replica.
-pub(super) fn check(protocol: &Protocol, plan: &TrialPlan) -> Result<(), Impossible> {
+pub(super) fn check(protocol: &Protocol, plan: &TrialSpec) -> Result<(), Impossible> {
     let common = Simulation::default().settings(Peer(0), plan.nodes.len() as u16, plan.seed);
     let make = |settings: &NodeSettings, key| {
         (protocol.make)(settings).map(drop).map_err(|why| impossible(key, why))

@@ -9,7 +9,7 @@ use super::site::MakeSystem;
 use super::startup::{SystemConnector, await_nodes, setup_limit, start_nodes};
 use super::testbed::{NOTHING_LEFT, described, listen, local, runtime};
 use crate::local::LocalTestbed;
-use crate::plan::TrialPlan;
+use crate::plan::TrialSpec;
 use elenchus_core::client::Connector;
 use elenchus_core::system::System;
 use elenchus_systems::described::DescribedSystem;
@@ -33,7 +33,7 @@ type Tried<T> = Result<Option<T>, Failed>;
 /// program adds.
 pub fn on_local<T>(
     make: Option<MakeSystem>,
-    plan: &TrialPlan,
+    plan: &TrialSpec,
     testbed: LocalTestbed,
     folder: &Path,
     body: impl AsyncFnOnce(Client<'_>) -> T,
@@ -71,7 +71,7 @@ pub fn on_local<T>(
 }
 
 /// Connects to an external cluster and calls `body` with its clients.
-pub fn on_external<T>(plan: &TrialPlan, folder: &Path, body: impl AsyncFnOnce(Client<'_>) -> T) -> Tried<T> {
+pub fn on_external<T>(plan: &TrialSpec, folder: &Path, body: impl AsyncFnOnce(Client<'_>) -> T) -> Tried<T> {
     let description = plan.cluster.as_ref().ok_or_else(|| Failed::Setup("no cluster is described".into()))?;
     let described = Rc::new(described::external(description, plan, folder).map_err(Failed::Setup)?);
     let system: Rc<dyn System> = described.clone();

@@ -2,7 +2,7 @@
 
 use super::Failed;
 use super::event_loop::{End, Log};
-use crate::plan::TrialPlan;
+use crate::plan::TrialSpec;
 use crate::store::{self, TrialEnd, TrialRecord, file, utc};
 use elenchus_core::format::jsonl::Header;
 use elenchus_core::value::Value;
@@ -17,7 +17,7 @@ use std::time::{Duration, Instant, SystemTime};
 pub(super) struct Trial<'t, W: ?Sized> {
     pub workload: Rc<W>,
     /// The plan, without the faults that the testbed had to leave out.
-    pub plan: TrialPlan,
+    pub plan: TrialSpec,
     pub folder: &'t Path,
     pub record: TrialRecord,
     pub setup: SetupLog,
@@ -33,7 +33,7 @@ impl<'t, W: Workload + ?Sized> Trial<'t, W> {
     /// Writes the trial's record for the first time.
     pub fn begin(
         workload: Rc<W>,
-        plan: &TrialPlan,
+        plan: &TrialSpec,
         prefix: &str,
         isolation: Isolation,
         folder: &'t Path,
@@ -73,7 +73,7 @@ impl<'t, W: Workload + ?Sized> Trial<'t, W> {
 }
 
 /// The record of a trial that begins now.
-pub(super) fn record(plan: &TrialPlan, isolation: Isolation, prefix: &str) -> TrialRecord {
+pub(super) fn record(plan: &TrialSpec, isolation: Isolation, prefix: &str) -> TrialRecord {
     // The history of a simulated trial names this time, and must be the same for the same seed.
     let began = if plan.is_simulated() { SystemTime::UNIX_EPOCH } else { SystemTime::now() };
     TrialRecord {
@@ -93,7 +93,7 @@ pub(super) fn record(plan: &TrialPlan, isolation: Isolation, prefix: &str) -> Tr
 }
 
 /// The first line of the trial's history.
-pub(super) fn header(plan: &TrialPlan, record: &TrialRecord) -> Header {
+pub(super) fn header(plan: &TrialSpec, record: &TrialRecord) -> Header {
     Header {
         name: plan.name.clone(),
         workload: plan.workload.clone(),

@@ -32,7 +32,7 @@ pub mod workload;
 pub use testbed::TestbedChoice;
 pub use testbed::simulated::{ScriptRun, run_script};
 
-use crate::plan::TrialPlan;
+use crate::plan::TrialSpec;
 use context::Trial;
 use elenchus_core::workload::Workload;
 use event_loop::{End, EventLoopError};
@@ -67,7 +67,7 @@ pub enum Failed {
 /// Carries a trial out. The keys of its clients begin with `prefix`.
 pub fn run<W: Workload + ?Sized>(
     workload: Rc<W>,
-    plan: &TrialPlan,
+    plan: &TrialSpec,
     prefix: &str,
     choice: TestbedChoice,
     folder: &Path,

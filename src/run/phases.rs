@@ -6,7 +6,7 @@ use super::event_loop::{End, Limits, Log, Runner, Silent};
 use super::progress::Progress;
 use super::script_generator::ScriptGenerator;
 use crate::local::IsolationMode;
-use crate::plan::TrialPlan;
+use crate::plan::TrialSpec;
 use crate::plan::script::Script;
 use crate::store::file;
 use elenchus_core::fault::FAULT_TIMEOUT;
@@ -53,7 +53,7 @@ fn drive_to_final_reads<W: Workload + ?Sized>(
     mut runner: Runner<'_, W>,
     main: Boxed<W::Op, W::Ret>,
     workload: &W,
-    plan: &TrialPlan,
+    plan: &TrialSpec,
 ) -> Result<End, Failed> {
     let last = Rc::new(RefCell::new(workload.final_generator(&shape(plan))));
     let mut end = runner.run(&mut Observed { active: main, observer: last.clone() })?;
@@ -69,7 +69,7 @@ fn drive_to_final_reads<W: Workload + ?Sized>(
 /// Each operation and each fault happens at the time that the script gives. A trial that is interrupted ends at once.
 pub(super) fn drive_scripted<W: Workload + ?Sized>(
     workload: &W,
-    plan: &TrialPlan,
+    plan: &TrialSpec,
     script: &Script,
     log: Log,
     world: &mut dyn World<W::Op, W::Ret>,
@@ -90,11 +90,11 @@ pub(super) fn drive_scripted<W: Workload + ?Sized>(
     Ok(runner.run(&mut last)?)
 }
 
-fn shape(plan: &TrialPlan) -> Shape {
+fn shape(plan: &TrialSpec) -> Shape {
     Shape { seed: plan.stream("clients"), concurrency: plan.concurrency, nodes: plan.nodes.len() as u32 }
 }
 
-fn limits(plan: &TrialPlan) -> Limits {
+fn limits(plan: &TrialSpec) -> Limits {
     Limits { operation: plan.timeout.0, fault: FAULT_TIMEOUT }
 }
 

@@ -1,7 +1,7 @@
 //! What a system that a user's program adds must know of a trial.
 
 use crate::local::addresses::Addresses;
-use crate::plan::TrialPlan;
+use crate::plan::TrialSpec;
 use crate::store::file;
 use elenchus_core::process::NodeId;
 use elenchus_core::random::Seed;
@@ -17,20 +17,22 @@ pub type MakeSystem = fn(&Site<'_>) -> Result<Rc<dyn System>, String>;
 /// A trial as the system of a user's program sees it: its nodes, their addresses and their folders.
 #[derive(Clone, Copy, Debug)]
 pub struct Site<'t> {
-    plan: &'t TrialPlan,
-    addresses: &'t Addresses,
-    folder: &'t Path,
+    pub(crate) nodes: &'t [NodeId],
+    pub(crate) seed: Seed,
+    pub(crate) timeout: Duration,
+    pub(crate) addresses: &'t Addresses,
+    pub(crate) folder: &'t Path,
 }
 
 impl<'t> Site<'t> {
     /// The site of a planned trial, whose folder is `folder`.
-    pub fn new(plan: &'t TrialPlan, addresses: &'t Addresses, folder: &'t Path) -> Site<'t> {
-        Site { plan, addresses, folder }
+    pub(crate) fn of(plan: &'t TrialSpec, addresses: &'t Addresses, folder: &'t Path) -> Site<'t> {
+        Site { nodes: &plan.nodes, seed: plan.seed, timeout: plan.timeout.0, addresses, folder }
     }
 
     /// The nodes.
     pub fn nodes(&self) -> &'t [NodeId] {
-        &self.plan.nodes
+        self.nodes
     }
 
     /// The address on which a node must listen, and to which clients connect.
@@ -59,11 +61,11 @@ impl<'t> Site<'t> {
 
     /// The number that fixes the trial's choices.
     pub fn seed(&self) -> Seed {
-        self.plan.seed
+        self.seed
     }
 
     /// When an operation is in doubt.
     pub fn timeout(&self) -> Duration {
-        self.plan.timeout.0
+        self.timeout
     }
 }

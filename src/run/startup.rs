@@ -3,7 +3,7 @@
 use super::Failed;
 use super::context::SetupLog;
 use super::live::LiveCluster;
-use crate::plan::TrialPlan;
+use crate::plan::TrialSpec;
 use elenchus_core::LocalFuture;
 use elenchus_core::client::{Capability, Client, Connector};
 use elenchus_core::cluster::Cluster;
@@ -23,7 +23,7 @@ const PREPARE_RETRIES: u32 = 5;
 const PREPARE_PAUSE: Duration = Duration::from_millis(500);
 
 /// How long the cluster of this trial may take to come up.
-pub(super) fn setup_limit(plan: &TrialPlan) -> Duration {
+pub(super) fn setup_limit(plan: &TrialSpec) -> Duration {
     let described = plan.cluster.as_ref().and_then(|cluster| cluster.start_timeout);
     described.map_or(SETUP_LIMIT, |span| span.0)
 }
@@ -32,7 +32,7 @@ pub(super) fn setup_limit(plan: &TrialPlan) -> Duration {
 pub(super) async fn start_nodes(
     cluster: &LiveCluster,
     system: &dyn System,
-    plan: &TrialPlan,
+    plan: &TrialSpec,
     setup: &mut SetupLog,
 ) -> Result<(), Failed> {
     install(system, setup).await?;
@@ -69,7 +69,7 @@ async fn set_up(system: &dyn System, setup: &mut SetupLog) -> Result<(), Failed>
 /// Waits until the nodes of an external cluster answer and one of them leads.
 pub(super) async fn await_nodes(
     system: &dyn System,
-    plan: &TrialPlan,
+    plan: &TrialSpec,
     setup: &mut SetupLog,
 ) -> Result<(), Failed> {
     install(system, setup).await?;
@@ -102,7 +102,7 @@ async fn install(system: &dyn System, setup: &mut SetupLog) -> Result<(), Failed
 pub(super) async fn prepare<W: Workload + ?Sized, S: Future<Output = ()>>(
     workload: &W,
     connector: &dyn Connector,
-    plan: &TrialPlan,
+    plan: &TrialSpec,
     pause: impl Fn(Duration) -> S,
 ) -> Result<(), Failed> {
     let offered = connector.capabilities();

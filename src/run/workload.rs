@@ -2,7 +2,9 @@
 
 use super::any_workload::{AnyWorkload, Untyped};
 use super::{Failed, ScriptRun, TestbedChoice};
+#[allow(deprecated)]
 use crate::plan::TrialPlan;
+use crate::plan::TrialSpec;
 use elenchus_core::checker::Checker;
 use elenchus_core::client::Capability;
 use elenchus_core::workload::Workload;
@@ -12,7 +14,33 @@ use std::time::Instant;
 
 /// A workload whose operation types are hidden.
 pub trait ErasedWorkload {
-    /// Carries a trial out and leaves its files in `folder`; see [`super::run`].
+    /// Runs a trial and leaves its files in `folder`; see [`super::run`].
+    #[allow(deprecated)]
+    fn run_trial(
+        &self,
+        plan: &TrialSpec,
+        prefix: &str,
+        testbed: TestbedChoice,
+        folder: &Path,
+    ) -> Result<(), Failed> {
+        self.run(&plan.clone().into(), prefix, testbed, folder)
+    }
+
+    /// Runs the plan's script in memory; see [`super::run_script`].
+    #[allow(deprecated)]
+    fn run_trial_script(
+        &self,
+        plan: &TrialSpec,
+        enough: Option<&str>,
+        deadline: Option<Instant>,
+        with_lines: bool,
+    ) -> Result<ScriptRun, Failed> {
+        self.run_script(&plan.clone().into(), enough, deadline, with_lines)
+    }
+
+    /// The predecessor of [`ErasedWorkload::run_trial`].
+    #[deprecated(note = "use `run_trial`")]
+    #[allow(deprecated)]
     fn run(
         &self,
         plan: &TrialPlan,
@@ -21,7 +49,9 @@ pub trait ErasedWorkload {
         folder: &Path,
     ) -> Result<(), Failed>;
 
-    /// Carries the plan's script out in memory; see [`super::run_script`].
+    /// The predecessor of [`ErasedWorkload::run_trial_script`].
+    #[deprecated(note = "use `run_trial_script`")]
+    #[allow(deprecated)]
     fn run_script(
         &self,
         plan: &TrialPlan,
@@ -50,9 +80,9 @@ pub fn erase<W: Workload>(workload: W) -> Box<dyn ErasedWorkload> {
 struct Erased(Rc<AnyWorkload>);
 
 impl ErasedWorkload for Erased {
-    fn run(
+    fn run_trial(
         &self,
-        plan: &TrialPlan,
+        plan: &TrialSpec,
         prefix: &str,
         testbed: TestbedChoice,
         folder: &Path,
@@ -60,6 +90,28 @@ impl ErasedWorkload for Erased {
         super::run(self.0.clone(), plan, prefix, testbed, folder)
     }
 
+    fn run_trial_script(
+        &self,
+        plan: &TrialSpec,
+        enough: Option<&str>,
+        deadline: Option<Instant>,
+        with_lines: bool,
+    ) -> Result<ScriptRun, Failed> {
+        super::run_script(&self.0, plan, enough, deadline, with_lines)
+    }
+
+    #[allow(deprecated)]
+    fn run(
+        &self,
+        plan: &TrialPlan,
+        prefix: &str,
+        testbed: TestbedChoice,
+        folder: &Path,
+    ) -> Result<(), Failed> {
+        self.run_trial(&plan.clone().into(), prefix, testbed, folder)
+    }
+
+    #[allow(deprecated)]
     fn run_script(
         &self,
         plan: &TrialPlan,
@@ -67,7 +119,7 @@ impl ErasedWorkload for Erased {
         deadline: Option<Instant>,
         with_lines: bool,
     ) -> Result<ScriptRun, Failed> {
-        super::run_script(&self.0, plan, enough, deadline, with_lines)
+        self.run_trial_script(&plan.clone().into(), enough, deadline, with_lines)
     }
 
     fn needs(&self) -> &'static [Capability] {

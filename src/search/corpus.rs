@@ -4,7 +4,7 @@
 //! number of its new states relative to the number that was expected ([`super::Known::expected`]).
 
 use super::reached::Gain;
-use crate::plan::TrialPlan;
+use crate::plan::TrialSpec;
 use elenchus_core::random::Rng;
 
 /// The score of a trial that reached as many new states as expected.
@@ -20,7 +20,7 @@ pub struct Entry {
     /// The trial.
     pub trial: usize,
     /// The plan, with its faults written out.
-    pub plan: TrialPlan,
+    pub plan: TrialSpec,
     /// When the role of any node changed, in milliseconds.
     pub turns: Vec<u64>,
     score: u64,
@@ -35,7 +35,7 @@ pub struct Corpus {
 
 impl Corpus {
     /// Adds a trial if its score is high enough.
-    pub fn offer(&mut self, plan: TrialPlan, gain: &Gain, expected: Option<f64>) {
+    pub fn offer(&mut self, plan: TrialSpec, gain: &Gain, expected: Option<f64>) {
         let score = match expected {
             None => SCORE_EXPECTED,
             Some(expected) => (gain.new.len() as f64 * SCORE_EXPECTED as f64 / (1.0 + expected)) as u64,
@@ -52,7 +52,7 @@ impl Corpus {
 
     /// Draws an entry with this workload and these faults. A high score makes it more likely, earlier draws
     /// less likely.
-    pub fn choose(&mut self, like: &TrialPlan, rng: &mut Rng) -> Option<&Entry> {
+    pub fn choose(&mut self, like: &TrialSpec, rng: &mut Rng) -> Option<&Entry> {
         let weight = |entry: &Entry| {
             let fits = entry.plan.workload == like.workload && entry.plan.nemesis == like.nemesis;
             if fits { entry.score * 1_000 / (1 + entry.chosen) } else { 0 }

@@ -7,7 +7,7 @@
 use super::corpus::Corpus;
 use super::mutation::mutate;
 use super::reached::{Gain, Known};
-use crate::plan::TrialPlan;
+use crate::plan::TrialSpec;
 use elenchus_core::random::Seed;
 use std::collections::VecDeque;
 
@@ -17,13 +17,13 @@ pub const LAG: usize = 4;
 /// The planner.
 #[derive(Debug)]
 pub struct Guide {
-    fresh: Vec<TrialPlan>,
+    fresh: Vec<TrialSpec>,
     seed: Seed,
     corpus: Corpus,
     known: Known,
     next: usize,
     /// Plans whose results have not been used yet.
-    open: VecDeque<TrialPlan>,
+    open: VecDeque<TrialSpec>,
     /// The results of those plans, as far as there are any.
     gains: VecDeque<Gain>,
 }
@@ -34,14 +34,14 @@ pub struct Planned {
     /// Its place in the campaign.
     pub trial: usize,
     /// What is to be done.
-    pub plan: TrialPlan,
+    pub plan: TrialSpec,
     /// The trial whose schedule was mutated, if the schedule is not new.
     pub parent: Option<usize>,
 }
 
 impl Guide {
     /// `fresh` are the trials that the campaign would run without guidance.
-    pub fn new(fresh: Vec<TrialPlan>, seed: Seed) -> Guide {
+    pub fn new(fresh: Vec<TrialSpec>, seed: Seed) -> Guide {
         Guide {
             fresh,
             seed: seed.stream("search"),
@@ -100,11 +100,11 @@ impl Guide {
 mod tests {
     use super::*;
     use crate::campaign::{Campaign, Faults};
-    use crate::plan::Plan;
+    use crate::plan::CampaignPlan;
     use crate::registry::Registry;
     use crate::search::Coverage;
 
-    fn fresh(count: u32) -> Vec<TrialPlan> {
+    fn fresh(count: u32) -> Vec<TrialSpec> {
         let campaign = Campaign {
             sim: true,
             seed: Some(5),
@@ -112,11 +112,11 @@ mod tests {
             nemesis: Some(Faults::All),
             ..Campaign::default()
         };
-        Plan::of(&Registry::builtin(), &campaign, 0, None).unwrap().trials
+        CampaignPlan::of(&Registry::builtin(), &campaign, 0, None).unwrap().trials
     }
 
     /// Coverage that depends on the plan.
-    fn reach(plan: &TrialPlan) -> Coverage {
+    fn reach(plan: &TrialSpec) -> Coverage {
         let text = serde_json::to_string(plan).unwrap();
         let mut rng = Seed(0).stream(&text).rng();
         let states = (0..500).filter(|n| rng.chance(1, n + 1)).collect();

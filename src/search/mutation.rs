@@ -5,7 +5,7 @@
 //! With a new seed it is the parent's schedule in another trial.
 
 use super::corpus::Entry;
-use crate::plan::TrialPlan;
+use crate::plan::TrialSpec;
 use elenchus_core::random::{Rng, Seed};
 use elenchus_core::small::OrderByKey;
 use elenchus_nemeses::{FaultName, ScheduledFault};
@@ -80,7 +80,7 @@ const STREAMS: [&str; 5] = ["universe", "raft", "clients", "slots", "rate"];
 pub const DEPTH: u32 = 3;
 
 /// Mutates the schedule of `parent` for the trial `fresh`; `other` is an entry of the same kind.
-pub fn mutate(parent: &Entry, other: &Entry, fresh: &TrialPlan, rng: &mut Rng) -> TrialPlan {
+pub fn mutate(parent: &Entry, other: &Entry, fresh: &TrialSpec, rng: &mut Rng) -> TrialSpec {
     let mut child = parent.plan.clone();
     if rng.chance(1, 2) {
         child.seed = fresh.seed;
@@ -113,7 +113,7 @@ pub fn mutate(parent: &Entry, other: &Entry, fresh: &TrialPlan, rng: &mut Rng) -
     child
 }
 
-fn millis(plan: &TrialPlan) -> u64 {
+fn millis(plan: &TrialSpec) -> u64 {
     u64::try_from(plan.time_limit.0.as_millis()).unwrap_or(u64::MAX)
 }
 
@@ -121,7 +121,7 @@ fn change_one(
     faults: &mut Vec<ScheduledFault>,
     change: Mutation,
     turns: &[u64],
-    fresh: &TrialPlan,
+    fresh: &TrialSpec,
     rng: &mut Rng,
 ) {
     let turn = |rng: &mut Rng| (!turns.is_empty()).then(|| rng.pick(turns) + rng.below(AFTER_ROLE_CHANGE_MS));
@@ -159,11 +159,11 @@ fn change_one(
 }
 
 /// Draws a fault of one of these kinds, as the schedule of a new trial has it.
-fn drawn(kinds: &[FaultName], fresh: &TrialPlan, rng: &mut Rng) -> Option<ScheduledFault> {
+fn drawn(kinds: &[FaultName], fresh: &TrialSpec, rng: &mut Rng) -> Option<ScheduledFault> {
     if kinds.is_empty() {
         return None;
     }
-    let mut alone = TrialPlan { nemesis: vec![*rng.pick(kinds)], drawn: None, ..fresh.clone() };
+    let mut alone = TrialSpec { nemesis: vec![*rng.pick(kinds)], drawn: None, ..fresh.clone() };
     alone.reseeded.insert("nemesis".into(), Seed(rng.next_u64()));
     let drawn = alone.drawn_faults(false);
     (!drawn.is_empty()).then(|| rng.pick(&drawn).clone())

@@ -6,7 +6,7 @@
 
 use super::passes::Size;
 use super::trials::Reproduction;
-use crate::plan::TrialPlan;
+use crate::plan::TrialSpec;
 use crate::plan::script::{Script, ScriptedFault, ScriptedOperation};
 use elenchus_checkers::consensus;
 use elenchus_core::small::OrderByKey;
@@ -33,7 +33,7 @@ const EVERY_NTH: [usize; 3] = [32, 8, 2];
 
 /// Keeps few operations: those that prove the violation, those on its key, those of the last seconds, or
 /// every nth one.
-pub fn operations(plan: &TrialPlan, reproduction: &Reproduction) -> Vec<TrialPlan> {
+pub fn operations(plan: &TrialSpec, reproduction: &Reproduction) -> Vec<TrialSpec> {
     smaller(
         plan,
         operation_sets(plan, reproduction)
@@ -43,7 +43,7 @@ pub fn operations(plan: &TrialPlan, reproduction: &Reproduction) -> Vec<TrialPla
 }
 
 /// Keeps at most two faults and no operation, which is enough for many violations of the protocol.
-pub fn faults_only(plan: &TrialPlan) -> Vec<TrialPlan> {
+pub fn faults_only(plan: &TrialSpec) -> Vec<TrialSpec> {
     let Some(script) = plan.script.as_ref().filter(|script| script.violation.checker == consensus::NAME)
     else {
         return Vec::new();
@@ -59,7 +59,7 @@ pub fn faults_only(plan: &TrialPlan) -> Vec<TrialPlan> {
 }
 
 /// Keeps a few operations close together and no fault, which is enough for many violations that clients see.
-pub fn operations_only(plan: &TrialPlan, reproduction: &Reproduction) -> Vec<TrialPlan> {
+pub fn operations_only(plan: &TrialSpec, reproduction: &Reproduction) -> Vec<TrialSpec> {
     let paced = |operations: &Vec<ScriptedOperation>| {
         let alone = |gap: u64| {
             with(plan, |script| {
@@ -79,7 +79,7 @@ pub fn operations_only(plan: &TrialPlan, reproduction: &Reproduction) -> Vec<Tri
 }
 
 /// Keeps only the last moments, moved to the beginning of the trial.
-pub fn last_moments(plan: &TrialPlan, reproduction: &Reproduction) -> Vec<TrialPlan> {
+pub fn last_moments(plan: &TrialSpec, reproduction: &Reproduction) -> Vec<TrialSpec> {
     let mut all = Vec::new();
     for window in WINDOWS {
         let from = reproduction.at.0.saturating_sub(window * MS);
@@ -103,14 +103,14 @@ pub fn last_moments(plan: &TrialPlan, reproduction: &Reproduction) -> Vec<TrialP
 }
 
 /// The plan with a snapshot after every so many entries, if its snapshots are less frequent.
-pub fn with_snapshots(plan: &TrialPlan, every: u64) -> Option<TrialPlan> {
+pub fn with_snapshots(plan: &TrialSpec, every: u64) -> Option<TrialSpec> {
     let simulation = plan.simulation.filter(|simulation| simulation.snapshot_every > every)?;
     let simulation = Simulation { snapshot_every: every, ..simulation };
-    Some(TrialPlan { simulation: Some(simulation), ..plan.clone() })
+    Some(TrialSpec { simulation: Some(simulation), ..plan.clone() })
 }
 
 /// Sets of operations that may be enough.
-fn operation_sets(plan: &TrialPlan, reproduction: &Reproduction) -> Vec<Vec<ScriptedOperation>> {
+fn operation_sets(plan: &TrialSpec, reproduction: &Reproduction) -> Vec<Vec<ScriptedOperation>> {
     let Some(script) = &plan.script else { return Vec::new() };
     let slots = plan.concurrency.max(1);
     let proves = |step: &ScriptedOperation| {
@@ -165,19 +165,19 @@ fn shift_time(at: u64, from: u64) -> u64 {
 }
 
 /// The plans that are smaller than `plan`, each once, the smallest first.
-fn smaller(plan: &TrialPlan, all: impl IntoIterator<Item = TrialPlan>) -> Vec<TrialPlan> {
-    let size = |plan: &TrialPlan| {
+fn smaller(plan: &TrialSpec, all: impl IntoIterator<Item = TrialSpec>) -> Vec<TrialSpec> {
+    let size = |plan: &TrialSpec| {
         let Size { faults, operations, nodes } = Size::of(plan);
         faults + operations + nodes
     };
-    let mut smaller: Vec<TrialPlan> = all.into_iter().filter(|one| size(one) < size(plan)).collect();
+    let mut smaller: Vec<TrialSpec> = all.into_iter().filter(|one| size(one) < size(plan)).collect();
     smaller.order_by_key(size);
     smaller.dedup();
     smaller
 }
 
 /// The plan with a changed script.
-pub fn with(plan: &TrialPlan, change: impl FnOnce(&mut Script)) -> TrialPlan {
+pub fn with(plan: &TrialSpec, change: impl FnOnce(&mut Script)) -> TrialSpec {
     let mut plan = plan.clone();
     if let Some(script) = &mut plan.script {
         change(script);
@@ -190,11 +190,11 @@ mod tests {
     use super::*;
     use crate::shrink::sample;
 
-    fn script(plan: &TrialPlan) -> &Script {
+    fn script(plan: &TrialSpec) -> &Script {
         plan.script.as_ref().unwrap()
     }
 
-    fn are_smaller_and_in_order(plan: &TrialPlan, all: &[TrialPlan]) {
+    fn are_smaller_and_in_order(plan: &TrialSpec, all: &[TrialSpec]) {
         let sizes: Vec<usize> = all.iter().map(|one| script(one).size(one.nodes.len())).collect();
         assert!(!sizes.is_empty() && sizes.is_sorted(), "{sizes:?}");
         assert!(sizes.iter().all(|size| *size < script(plan).size(plan.nodes.len())));
@@ -259,11 +259,11 @@ mod tests {
         let plan = sample::plan("linearizability");
         let all = last_moments(&plan, &sample::reproduction(&plan));
         are_smaller_and_in_order(&plan, &all);
-        let is_proof = |one: &&TrialPlan| {
+        let is_proof = |one: &&TrialSpec| {
             let values: Vec<_> = script(one).operations.iter().map(|step| step.value.clone()).collect();
             values == [serde_json::Value::Null, 104.into()]
         };
-        let proofs: Vec<&TrialPlan> = all.iter().filter(is_proof).collect();
+        let proofs: Vec<&TrialSpec> = all.iter().filter(is_proof).collect();
         assert!(proofs.iter().any(|one| script(one).faults.is_empty()));
         assert!(proofs.iter().any(|one| script(one).faults.len() == 1));
         assert!(proofs.iter().all(|one| script(one).operations[0].at_ns < 9_000 * MS));

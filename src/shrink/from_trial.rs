@@ -2,7 +2,7 @@
 
 use super::trials::ScriptedRun;
 use crate::check::verdicts::{self, Verdicts};
-use crate::plan::TrialPlan;
+use crate::plan::TrialSpec;
 use crate::plan::script::{Script, ViolationKind};
 use crate::registry::Registry;
 use crate::store::file;
@@ -14,7 +14,7 @@ use std::path::Path;
 /// The plan of a trial's folder, with the trial written out as a script. `keep` is the violation that must
 /// stay, as `CHECKER` or `CHECKER/CLASS`; by default it is the invariant that broke first, or what the first
 /// checker found. An error says why the trial cannot be shrunk.
-pub fn script_of_trial(registry: &Registry, folder: &Path, keep: Option<&str>) -> Result<TrialPlan, String> {
+pub fn script_of_trial(registry: &Registry, folder: &Path, keep: Option<&str>) -> Result<TrialSpec, String> {
     let mut plan = verdicts::plan(folder).map_err(|e| e.to_string())?;
     if !plan.is_simulated() {
         return Err(
@@ -29,7 +29,7 @@ pub fn script_of_trial(registry: &Registry, folder: &Path, keep: Option<&str>) -
     let path = folder.join(file::HISTORY);
     let bytes = std::fs::read(&path).map_err(|e| format!("{}: {e}", path.display()))?;
     let recording = jsonl::read(&bytes).map_err(|e| format!("{}: {e}", path.display()))?;
-    let whole = Script::of(&plan, &recording.history, violation)?;
+    let whole = Script::recorded(&plan, &recording.history, violation)?;
     plan.nemesis.clear();
     plan.schedule.clear();
     plan.drawn = None;
@@ -42,7 +42,7 @@ pub fn script_of_trial(registry: &Registry, folder: &Path, keep: Option<&str>) -
 }
 
 /// If invariants were broken, selects the first one: later violations may be consequences of it.
-fn first_broken(registry: &Registry, plan: &mut TrialPlan) -> Result<(), String> {
+fn first_broken(registry: &Registry, plan: &mut TrialSpec) -> Result<(), String> {
     let Some(script) = plan.script.as_ref().filter(|script| script.violation.checker == consensus::NAME)
     else {
         return Ok(());

@@ -4,7 +4,7 @@ use super::causality::{CausalGraph, TrialOutput};
 use super::diagram;
 use super::narrative::{Subject, narrate};
 use super::trials::ScriptedRun;
-use crate::plan::TrialPlan;
+use crate::plan::TrialSpec;
 use crate::plan::script::{Script, ScriptedOperation, ViolationKind};
 use crate::registry::Registry;
 use elenchus_core::event::Kind;
@@ -15,7 +15,7 @@ use elenchus_core::time::Time;
 const AT_NS: u64 = 3_000_000_000;
 
 /// The diagram of an operation, as an SVG file and as text.
-pub fn draw(registry: &Registry, plan: &TrialPlan) -> Result<(String, String), String> {
+pub fn draw(registry: &Registry, plan: &TrialSpec) -> Result<(String, String), String> {
     let (f, value) = match plan.workload.as_str() {
         "decide" => ("cas", serde_json::json!([null, 1])),
         "register" => ("write", 1.into()),
@@ -41,7 +41,7 @@ pub fn draw(registry: &Registry, plan: &TrialPlan) -> Result<(String, String), S
         faults: Vec::new(),
         operations: vec![operation(0, AT_NS / 2), operation(1, AT_NS)],
     };
-    let plan = TrialPlan { script: Some(script), concurrency: 1, ..plan.clone() };
+    let plan = TrialSpec { script: Some(script), concurrency: 1, ..plan.clone() };
     let run = ScriptedRun::complete(registry, &plan)?;
     let recording = jsonl::read(&run.rehearsal.history).map_err(|error| error.to_string())?;
     let output = TrialOutput {

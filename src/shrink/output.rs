@@ -5,7 +5,7 @@ use super::diagram;
 use super::narrative::{Narrative, Subject, narrate};
 use super::trials::ScriptedRun;
 use crate::check::verdicts::Verdicts;
-use crate::plan::TrialPlan;
+use crate::plan::TrialSpec;
 use crate::plan::script::Script;
 use crate::registry::Registry;
 use crate::report;
@@ -23,7 +23,7 @@ use std::fs;
 use std::path::Path;
 
 /// Runs a script and writes its trial into `folder`, in place of what was there. Returns the verdicts.
-pub fn write(registry: &Registry, plan: &TrialPlan, folder: &Path) -> Result<Verdicts, String> {
+pub fn write(registry: &Registry, plan: &TrialSpec, folder: &Path) -> Result<Verdicts, String> {
     let at = |error: std::io::Error| format!("{}: {error}", folder.display());
     if folder.exists() {
         fs::remove_dir_all(folder).map_err(at)?;
@@ -31,11 +31,10 @@ pub fn write(registry: &Registry, plan: &TrialPlan, folder: &Path) -> Result<Ver
     fs::create_dir_all(folder).map_err(at)?;
     store::write_json(&folder.join(file::PLAN), plan).map_err(at)?;
     store::write_json(&folder.join(file::SHRUNK_PLAN), plan).map_err(at)?;
-    let trial = registry
-        .planned_workload(plan, "")
-        .ok_or_else(|| format!("there is no workload `{}`", plan.workload))?;
+    let trial =
+        registry.workload_of(plan, "").ok_or_else(|| format!("there is no workload `{}`", plan.workload))?;
     let testbed = TestbedChoice::Simulated { traced: true };
-    trial.run(plan, "", testbed, folder).map_err(|failed| failed.to_string())?;
+    trial.run_trial(plan, "", testbed, folder).map_err(|failed| failed.to_string())?;
     let run = ScriptedRun::complete(registry, plan)?;
     let verdicts = Verdicts::of(run.verdicts.clone());
     store::write_json(&folder.join(file::VERDICTS), &verdicts).map_err(at)?;
@@ -48,7 +47,7 @@ pub fn write(registry: &Registry, plan: &TrialPlan, folder: &Path) -> Result<Ver
 }
 
 /// The narrative of the violation that the script must show, if it shows it.
-fn narrative(plan: &TrialPlan, run: &ScriptedRun) -> Result<Option<Narrative>, String> {
+fn narrative(plan: &TrialSpec, run: &ScriptedRun) -> Result<Option<Narrative>, String> {
     let Some(script) = &plan.script else { return Ok(None) };
     let rehearsal = &run.rehearsal;
     let recording = jsonl::read(&rehearsal.history).map_err(|error| error.to_string())?;

@@ -8,7 +8,7 @@ use super::coarse;
 use super::ddmin::ddmin;
 use super::random_search;
 use super::trials::{Reproduction, Trials};
-use crate::plan::TrialPlan;
+use crate::plan::TrialSpec;
 use crate::plan::script::Script;
 use elenchus_core::fault::{Cut, Fault, Target};
 use elenchus_core::process::NodeId;
@@ -98,7 +98,7 @@ pub struct Size {
 
 impl Size {
     /// The size of a plan's script.
-    pub fn of(plan: &TrialPlan) -> Size {
+    pub fn of(plan: &TrialSpec) -> Size {
         let script = plan.script.as_ref();
         Size {
             faults: script.map_or(0, |script| script.faults.len()),
@@ -125,21 +125,21 @@ impl Display for Size {
 /// Reduces a script.
 pub struct Shrinker<'t, 'r> {
     trials: &'t Trials<'r>,
-    best: TrialPlan,
+    best: TrialSpec,
     /// The violation as the smallest plan shows it.
     reproduction: Reproduction,
 }
 
 impl<'t, 'r> Shrinker<'t, 'r> {
     /// Begins with a plan that has a script; `None` if the script does not show the violation.
-    pub fn begin(trials: &'t Trials<'r>, plan: TrialPlan) -> Option<Shrinker<'t, 'r>> {
+    pub fn begin(trials: &'t Trials<'r>, plan: TrialSpec) -> Option<Shrinker<'t, 'r>> {
         plan.script.as_ref()?;
         let (_, best, reproduction) = trials.first(&[plan])?;
         Some(Shrinker { trials, best, reproduction })
     }
 
     /// The smallest plan so far.
-    pub fn best(&self) -> &TrialPlan {
+    pub fn best(&self) -> &TrialSpec {
         &self.best
     }
 
@@ -188,12 +188,12 @@ impl<'t, 'r> Shrinker<'t, 'r> {
     }
 
     /// The smallest plan with a changed script.
-    fn with(&self, change: impl FnOnce(&mut Script)) -> TrialPlan {
+    fn with(&self, change: impl FnOnce(&mut Script)) -> TrialSpec {
         coarse::with(&self.best, change)
     }
 
     /// Replaces the smallest plan by the first of these that shows the violation. Returns its position.
-    fn take(&mut self, candidates: &[TrialPlan]) -> Option<usize> {
+    fn take(&mut self, candidates: &[TrialSpec]) -> Option<usize> {
         let (number, best, reproduction) = self.trials.first(candidates)?;
         (self.best, self.reproduction) = (best, reproduction);
         Some(number)
@@ -251,7 +251,7 @@ impl<'t, 'r> Shrinker<'t, 'r> {
     /// Tries scripts that differ much from the current one; smaller scripts close to it may not show the
     /// violation.
     fn reduce_coarsely(&mut self) {
-        let all: [(Vec<TrialPlan>, u64); 3] = [
+        let all: [(Vec<TrialSpec>, u64); 3] = [
             (coarse::faults_only(&self.best), COARSE_SEEDS),
             (coarse::operations_only(&self.best, &self.reproduction), COARSE_SEEDS),
             (coarse::last_moments(&self.best, &self.reproduction), SET_SEEDS),
@@ -285,7 +285,7 @@ impl<'t, 'r> Shrinker<'t, 'r> {
     }
 
     /// As `take`, with so many seeds for each plan.
-    fn take_with_seeds(&mut self, candidates: &[TrialPlan], seeds: u64) -> Option<usize> {
+    fn take_with_seeds(&mut self, candidates: &[TrialSpec], seeds: u64) -> Option<usize> {
         let (number, best, reproduction) = self.trials.first_with_seeds(candidates, seeds)?;
         (self.best, self.reproduction) = (best, reproduction);
         Some(number)
@@ -296,7 +296,7 @@ impl<'t, 'r> Shrinker<'t, 'r> {
             std::mem::take(items(self.best.clone().script.as_mut().expect("the first plan has a script")));
         ddmin(all, &mut |candidates: &[Vec<T>]| {
             let plan = |list: &Vec<T>| self.with(|script| items(script).clone_from(list));
-            let plans: Vec<TrialPlan> = candidates.iter().map(plan).collect();
+            let plans: Vec<TrialSpec> = candidates.iter().map(plan).collect();
             self.take(&plans)
         });
     }
@@ -309,7 +309,7 @@ impl<'t, 'r> Shrinker<'t, 'r> {
                 .into_iter()
                 .map(|gone| gone.into_iter().fold(self.best.clone(), |plan, node| without(&plan, &node)));
             let one_less = nodes.iter().rev().map(|node| without(&self.best, node));
-            let candidates: Vec<TrialPlan> = match nodes.len() {
+            let candidates: Vec<TrialSpec> = match nodes.len() {
                 0..=4 => one_less.collect(),
                 _ if nodes_min(&self.best) > 3 => one_less.collect(),
                 _ => fewest.chain(one_less).collect(),
@@ -330,7 +330,7 @@ impl<'t, 'r> Shrinker<'t, 'r> {
         ];
         // With frequent snapshots, fewer operations cause one.
         let often = SNAPSHOTS.into_iter().filter_map(|every| coarse::with_snapshots(&self.best, every));
-        let often: Vec<TrialPlan> = often.collect();
+        let often: Vec<TrialSpec> = often.collect();
         self.take(&often);
         for change in changes {
             let mut plan = self.best.clone();
@@ -356,7 +356,7 @@ impl<'t, 'r> Shrinker<'t, 'r> {
                 return;
             }
             let gaps = [MS, (end - start) / 8, (end - start) / 2];
-            let candidates: Vec<TrialPlan> = gaps
+            let candidates: Vec<TrialSpec> = gaps
                 .into_iter()
                 .filter(|gap| *gap < end - start)
                 .map(|gap| self.with(|script| close(script, start, end - start - gap)))
@@ -369,7 +369,7 @@ impl<'t, 'r> Shrinker<'t, 'r> {
 
 /// The fewest nodes of a smaller script. With liars all stay: fewer nodes tolerate fewer of them, so that the
 /// violation would no longer show a bug.
-pub(super) fn nodes_min(plan: &TrialPlan) -> usize {
+pub(super) fn nodes_min(plan: &TrialSpec) -> usize {
     if plan.has_fault(FaultName::Byzantine) { plan.nodes.len() } else { plan.nodes_min() }
 }
 
@@ -424,7 +424,7 @@ fn close(script: &mut Script, start: u64, by: u64) {
 }
 
 /// The plan without a node. Its clients use other nodes, and faults no longer affect it.
-pub(super) fn without(plan: &TrialPlan, gone: &NodeId) -> TrialPlan {
+pub(super) fn without(plan: &TrialSpec, gone: &NodeId) -> TrialSpec {
     let mut plan = plan.clone();
     plan.nodes.retain(|node| node != gone);
     let nodes = &plan.nodes;

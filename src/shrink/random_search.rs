@@ -6,7 +6,7 @@
 use super::coarse;
 use super::passes::{Size, nodes_min, without};
 use super::trials::Reproduction;
-use crate::plan::TrialPlan;
+use crate::plan::TrialSpec;
 use crate::plan::script::{ScriptedFault, ScriptedOperation};
 use elenchus_checkers::consensus;
 use elenchus_core::fault::{Cut, Fault, Target};
@@ -38,7 +38,7 @@ const AFTER_FAULTS: u64 = 4_000 * MS;
 const AFTER_OPERATIONS: u64 = 500 * MS;
 
 /// Draws a script that is smaller than the plan's; `None` if there can be none.
-pub fn draw(plan: &TrialPlan, reproduction: &Reproduction, seed: Seed) -> Option<TrialPlan> {
+pub fn draw(plan: &TrialSpec, reproduction: &Reproduction, seed: Seed) -> Option<TrialSpec> {
     let mut rng = seed.rng();
     let script = plan.script.as_ref()?;
     let Size { faults, operations, nodes } = Size::of(plan);
@@ -62,7 +62,7 @@ pub fn draw(plan: &TrialPlan, reproduction: &Reproduction, seed: Seed) -> Option
 }
 
 /// The operations to draw from: the last ones, and only those on the key of the violation if it has one.
-fn pool(plan: &TrialPlan, reproduction: &Reproduction) -> Vec<ScriptedOperation> {
+fn pool(plan: &TrialSpec, reproduction: &Reproduction) -> Vec<ScriptedOperation> {
     let Some(script) = &plan.script else { return Vec::new() };
     let concerns = |step: &&ScriptedOperation| {
         reproduction.key.is_none() || step.key().map(|key| key.to_string()) == reproduction.key
@@ -125,11 +125,11 @@ fn draw_operations(
 
 /// The plan with these faults and operations in a random order at random times.
 fn at_random(
-    plan: &TrialPlan,
+    plan: &TrialSpec,
     faults: Vec<ScriptedFault>,
     operations: Vec<ScriptedOperation>,
     rng: &mut Rng,
-) -> TrialPlan {
+) -> TrialSpec {
     let mut plan = plan.clone();
     let Some(script) = &mut plan.script else { return plan };
     let after = if faults.is_empty() { AFTER_OPERATIONS } else { AFTER_FAULTS };
@@ -182,7 +182,7 @@ mod tests {
     use crate::shrink::sample;
     use std::collections::BTreeSet;
 
-    fn draws(plan: &TrialPlan) -> Vec<TrialPlan> {
+    fn draws(plan: &TrialSpec) -> Vec<TrialSpec> {
         (0..400).filter_map(|number| draw(plan, &sample::reproduction(plan), Seed(3).nth(number))).collect()
     }
 
@@ -196,7 +196,7 @@ mod tests {
             assert_eq!(draws.len(), 400);
             for draw in &draws {
                 let drawn = draw.script.as_ref().unwrap();
-                drawn.check(draw).unwrap();
+                drawn.fits(draw).unwrap();
                 let kinds: BTreeSet<&str> =
                     drawn.faults.iter().map(|scripted| scripted.fault.name()).collect();
                 assert_eq!(kinds.len(), drawn.faults.len(), "no two of a kind");
@@ -232,10 +232,10 @@ mod tests {
     #[test]
     fn every_script_is_smaller_and_follows_from_the_seed() {
         let large = sample::plan("linearizability");
-        let again: Vec<TrialPlan> = draws(&large);
+        let again: Vec<TrialSpec> = draws(&large);
         assert!(draws(&large) == again);
         let small = again.into_iter().find(|draw| Size::of(draw).operations == 3).unwrap();
-        let whole = |plan: &TrialPlan| plan.script.as_ref().unwrap().size(plan.nodes.len());
+        let whole = |plan: &TrialSpec| plan.script.as_ref().unwrap().size(plan.nodes.len());
         assert!(draws(&small).iter().all(|draw| whole(draw) < whole(&small)));
     }
 

@@ -3,7 +3,7 @@
 use super::trials::Reproduction;
 use crate::campaign::{Campaign, Faults};
 use crate::plan::script::{Script, ScriptedFault, ScriptedOperation, ViolationKind};
-use crate::plan::{Plan, TrialPlan};
+use crate::plan::{CampaignPlan, TrialSpec};
 use crate::registry::Registry;
 use elenchus_core::fault::{Cut, CutMode, Fault, FaultId, Link, Shape, Target};
 use elenchus_core::process::NodeId;
@@ -13,9 +13,9 @@ use elenchus_core::time::Time;
 pub const MS: u64 = 1_000_000;
 
 /// Five nodes, two partitions, a kill and a pause, and an operation every 100 ms on one of three keys for 12 s.
-pub fn plan(checker: &str) -> TrialPlan {
+pub fn plan(checker: &str) -> TrialSpec {
     let campaign = Campaign { sim: true, seed: Some(5), nemesis: Some(Faults::All), ..Campaign::default() };
-    let mut plan = Plan::of(&Registry::builtin(), &campaign, 0, None).unwrap().trials.remove(0);
+    let mut plan = CampaignPlan::of(&Registry::builtin(), &campaign, 0, None).unwrap().trials.remove(0);
     let node = |number: usize| NodeId::new(&format!("n{number}"));
     let cut = |from, to| Fault::Partition {
         shape: Shape::OneWay,
@@ -53,7 +53,7 @@ pub fn plan(checker: &str) -> TrialPlan {
 }
 
 /// A contradiction of key 2 at 10.5 s, proved by the operations of 10.1 and 10.4 s.
-pub fn reproduction(plan: &TrialPlan) -> Reproduction {
+pub fn reproduction(plan: &TrialSpec) -> Reproduction {
     let proof = [101u32, 104].map(|number| (number % plan.concurrency, Time(u64::from(number) * 100 * MS)));
     Reproduction { at: Time(10_500 * MS), calls: proof.to_vec(), key: Some("2".into()) }
 }

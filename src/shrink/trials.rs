@@ -5,7 +5,7 @@
 //! keeps the seed that showed the violation.
 
 use crate::check::verdicts;
-use crate::plan::TrialPlan;
+use crate::plan::TrialSpec;
 use crate::plan::script::Script;
 use crate::registry::{ErasedWorkload, Registry};
 use crate::run::ScriptRun;
@@ -35,22 +35,23 @@ pub struct ScriptedRun {
 
 impl ScriptedRun {
     /// Runs a script to its end, with the traces of all nodes.
-    pub fn complete(registry: &Registry, plan: &TrialPlan) -> Result<ScriptedRun, String> {
+    pub fn complete(registry: &Registry, plan: &TrialSpec) -> Result<ScriptedRun, String> {
         let trial = trial(registry, plan)?;
-        let rehearsal = trial.run_script(plan, None, None, true).map_err(|failed| failed.to_string())?;
+        let rehearsal =
+            trial.run_trial_script(plan, None, None, true).map_err(|failed| failed.to_string())?;
         let verdicts = judge(&*trial, plan, &rehearsal)?;
         Ok(ScriptedRun { verdicts, rehearsal })
     }
 }
 
-fn trial(registry: &Registry, plan: &TrialPlan) -> Result<Box<dyn ErasedWorkload>, String> {
-    registry.planned_workload(plan, "").ok_or_else(|| format!("there is no workload `{}`", plan.workload))
+fn trial(registry: &Registry, plan: &TrialSpec) -> Result<Box<dyn ErasedWorkload>, String> {
+    registry.workload_of(plan, "").ok_or_else(|| format!("there is no workload `{}`", plan.workload))
 }
 
 /// Judges a trial by all checkers.
 fn judge(
     trial: &dyn ErasedWorkload,
-    plan: &TrialPlan,
+    plan: &TrialSpec,
     rehearsal: &ScriptRun,
 ) -> Result<Vec<Verdict>, String> {
     let recording = jsonl::read(&rehearsal.history).map_err(|error| error.to_string())?;
@@ -86,17 +87,17 @@ pub fn seen_at(anomaly: &Anomaly) -> Option<Time> {
 
 /// Runs a script, and returns the violation if the trial shows it. A trial that fails or misses the deadline
 /// shows nothing.
-fn shows(registry: &Registry, plan: &TrialPlan, deadline: Instant) -> Option<Reproduction> {
+fn shows(registry: &Registry, plan: &TrialSpec, deadline: Instant) -> Option<Reproduction> {
     let script = plan.script.as_ref()?;
     let (violation, end) = (&script.violation, Time(script.until_ns));
     let trial = trial(registry, plan).ok()?;
     if violation.checker == consensus::NAME {
-        let rehearsal = trial.run_script(plan, Some(&violation.class), Some(deadline), false).ok()?;
+        let rehearsal = trial.run_trial_script(plan, Some(&violation.class), Some(deadline), false).ok()?;
         let is_found = rehearsal.findings.counts.contains_key(violation.class.as_str());
         let at = rehearsal.broken_at.unwrap_or(end);
         return is_found.then_some(Reproduction { at, calls: Vec::new(), key: None });
     }
-    let rehearsal = trial.run_script(plan, None, Some(deadline), false).ok()?;
+    let rehearsal = trial.run_trial_script(plan, None, Some(deadline), false).ok()?;
     let verdicts = judge(&*trial, plan, &rehearsal).ok()?;
     let verdict = verdicts.iter().find(|verdict| verdict.checker == violation.checker)?;
     let is_class = |verdict: &&Verdict| {
@@ -148,8 +149,8 @@ impl<'a> Trials<'a> {
     }
 
     /// The first of these plans that shows the violation, with the seed that showed it.
-    pub fn first(&self, plans: &[TrialPlan]) -> Option<(usize, TrialPlan, Reproduction)> {
-        let place = |(number, plan): (usize, &TrialPlan)| {
+    pub fn first(&self, plans: &[TrialSpec]) -> Option<(usize, TrialSpec, Reproduction)> {
+        let place = |(number, plan): (usize, &TrialSpec)| {
             seeds(plan.script.as_ref()).into_iter().map(move |seed| (number, seed)).collect::<Vec<_>>()
         };
         self.first_of(plans, &plans.iter().enumerate().flat_map(place).collect::<Vec<_>>(), self.deadline)
@@ -158,28 +159,28 @@ impl<'a> Trials<'a> {
     /// The same with each of so many seeds: all plans with one seed, then all with the next.
     pub fn first_with_seeds(
         &self,
-        plans: &[TrialPlan],
+        plans: &[TrialSpec],
         seeds: u64,
-    ) -> Option<(usize, TrialPlan, Reproduction)> {
+    ) -> Option<(usize, TrialSpec, Reproduction)> {
         let turn = |seed| (0..plans.len()).map(move |number| (number, seed));
         self.first_of(plans, &(0..seeds).flat_map(turn).collect::<Vec<_>>(), self.attempt_deadline())
     }
 
     /// The same with each plan's own seed only.
-    pub fn first_with_own_seed(&self, plans: &[TrialPlan]) -> Option<(usize, TrialPlan, Reproduction)> {
+    pub fn first_with_own_seed(&self, plans: &[TrialSpec]) -> Option<(usize, TrialSpec, Reproduction)> {
         let own =
-            |(number, plan): (usize, &TrialPlan)| (number, plan.script.as_ref().map_or(0, |s| s.variant));
+            |(number, plan): (usize, &TrialSpec)| (number, plan.script.as_ref().map_or(0, |s| s.variant));
         self.first_of(plans, &plans.iter().enumerate().map(own).collect::<Vec<_>>(), self.attempt_deadline())
     }
 
     fn first_of(
         &self,
-        plans: &[TrialPlan],
+        plans: &[TrialSpec],
         all: &[(usize, u64)],
         until: Instant,
-    ) -> Option<(usize, TrialPlan, Reproduction)> {
-        let (next, best) = (AtomicUsize::new(0), Mutex::new(None::<(usize, TrialPlan, Reproduction)>));
-        let is_better = |place: usize, best: &Option<(usize, TrialPlan, Reproduction)>| {
+    ) -> Option<(usize, TrialSpec, Reproduction)> {
+        let (next, best) = (AtomicUsize::new(0), Mutex::new(None::<(usize, TrialSpec, Reproduction)>));
+        let is_better = |place: usize, best: &Option<(usize, TrialSpec, Reproduction)>| {
             best.as_ref().is_none_or(|(found, ..)| place < *found)
         };
         let work = || {
@@ -212,7 +213,7 @@ impl<'a> Trials<'a> {
     }
 }
 
-fn with_seed(plan: &TrialPlan, seed: u64) -> TrialPlan {
+fn with_seed(plan: &TrialSpec, seed: u64) -> TrialSpec {
     let mut plan = plan.clone();
     if let Some(script) = &mut plan.script {
         script.variant = seed;

@@ -2,12 +2,12 @@
 
 use crate::ssh::client::{Access, Config, LocalUser};
 use elenchus_core::process::NodeId;
-use elenchus_systems::described::description::Description;
+use elenchus_systems::described::description::ClusterDescription;
 use elenchus_systems::described::hosts::Ssh;
 use std::path::{Path, PathBuf};
 
 /// The SSH settings for the hosts of these nodes, in their order.
-pub fn accesses(description: &Description, nodes: &[NodeId]) -> Result<Vec<Access>, String> {
+pub fn accesses(description: &ClusterDescription, nodes: &[NodeId]) -> Result<Vec<Access>, String> {
     let hosts = description.hosts.as_ref().ok_or("the description names no hosts")?;
     let ssh = description.ssh.clone().unwrap_or_default();
     let home = PathBuf::from(std::env::var_os("HOME").unwrap_or_else(|| "/".into()));

@@ -5,7 +5,7 @@ use super::system_host::SshSystemHost;
 use super::undo::{self, HostList, agent_folder};
 use super::{ANSWER_MAX, FETCH_MAX, LOGIN_MAX, UPLOAD_MAX, accesses, on_all_hosts};
 use crate::agent::{AgentHost, AgentMachines, Availability, Connect, Stream};
-use crate::plan::TrialPlan;
+use crate::plan::TrialSpec;
 use crate::run::live::DataFolder;
 use crate::run::shutdown::{KEPT_MAX, fresh};
 use crate::shell::quoted;
@@ -16,7 +16,7 @@ use elenchus_core::process::NodeId;
 use elenchus_core::system::System;
 use elenchus_nemeses::FaultName;
 use elenchus_systems::described::Placement;
-use elenchus_systems::described::description::Description;
+use elenchus_systems::described::description::ClusterDescription;
 use std::hash::{BuildHasher, RandomState};
 use std::io;
 use std::net::{IpAddr, ToSocketAddrs};
@@ -39,8 +39,8 @@ impl SshTestbed {
     /// Connects to all hosts in parallel, checks them and writes the list of hosts; nothing is changed on
     /// them yet.
     pub async fn reach(
-        plan: &TrialPlan,
-        description: &Description,
+        plan: &TrialSpec,
+        description: &ClusterDescription,
         here: &Path,
     ) -> Result<SshTestbed, String> {
         let ssh = description.ssh.clone().unwrap_or_default();
@@ -70,7 +70,7 @@ impl SshTestbed {
 
     /// Installs the helper where it is missing, and starts the agents. Returns a report, a line for each
     /// host.
-    pub async fn start_agents(&self, description: &Description) -> Result<Vec<String>, String> {
+    pub async fn start_agents(&self, description: &ClusterDescription) -> Result<Vec<String>, String> {
         let clock = description.ssh.as_ref().is_some_and(|ssh| ssh.host_clock);
         let started = on_all_hosts(&self.hosts, |host| {
             let agent = AgentSetup {

@@ -6,7 +6,7 @@ use crate::agent::Availability;
 use crate::shell::quoted;
 use crate::ssh::client::{Purpose, SshCause, SshError, SshHost};
 use elenchus_core::process::NodeId;
-use elenchus_systems::described::description::Description;
+use elenchus_systems::described::description::ClusterDescription;
 use elenchus_systems::described::template::NodeVariables;
 use serde::Deserialize;
 use std::collections::BTreeMap;
@@ -31,7 +31,7 @@ pub(crate) async fn examine_unit(host: &SshHost, helper: &str, unit: &str) -> Re
 }
 
 /// The names of these nodes' units. Placeholders are filled as far as that is possible without a trial.
-pub(crate) fn unit_names(description: &Description, nodes: &[NodeId]) -> BTreeMap<NodeId, String> {
+pub(crate) fn unit_names(description: &ClusterDescription, nodes: &[NodeId]) -> BTreeMap<NodeId, String> {
     let address = |node: &str| {
         let place = description.hosts.as_ref().and_then(|hosts| hosts.place(node));
         place.map(|place| place.address().to_owned()).unwrap_or_default()

@@ -23,6 +23,7 @@ pub mod exec;
 pub mod http;
 pub mod http_client;
 pub mod memory;
+mod released;
 #[cfg(unix)]
 pub mod simulated;
 pub mod sql;

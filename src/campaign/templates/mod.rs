@@ -36,7 +36,7 @@ pub fn named(name: &str) -> Option<Starter> {
 mod tests {
     use super::*;
     use crate::campaign::Campaign;
-    use crate::plan::Plan;
+    use crate::plan::CampaignPlan;
     use crate::registry::Registry;
 
     /// The lines that are comments only because they are choices: keys, and tables of them.
@@ -58,7 +58,7 @@ mod tests {
     fn every_starter_can_be_planned_as_it_is() {
         for starter in STARTERS {
             let campaign = Campaign::parse(starter.text).unwrap_or_else(|e| panic!("{}: {e}", starter.name));
-            let plan = Plan::of(&Registry::builtin(), &campaign, 1, None);
+            let plan = CampaignPlan::of(&Registry::builtin(), &campaign, 1, None);
             let plan = plan.unwrap_or_else(|e| panic!("{}: {e}", starter.name));
             assert!(plan.trials[0].nodes.len() >= 3, "{}", starter.name);
         }
@@ -69,7 +69,7 @@ mod tests {
         let bundled = with_choices(named("bundled").expect("there is one").text);
         let campaign = Campaign::parse(&bundled).expect("well formed");
         assert_eq!((campaign.schedule.len(), campaign.seed, campaign.bug.len()), (1, Some(7), 1));
-        Plan::of(&Registry::builtin(), &campaign, 1, None).expect("it can be planned");
+        CampaignPlan::of(&Registry::builtin(), &campaign, 1, None).expect("it can be planned");
         // A table in the middle of another ends it, so only these keys are tried.
         let etcd = with_choices(named("etcd").expect("there is one").text);
         let description = Campaign::parse(&etcd).expect("well formed").cluster.expect("a cluster");

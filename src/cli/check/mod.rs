@@ -39,7 +39,7 @@ use super::usage;
 use crate::campaign::quantity::{Bytes, Span};
 use crate::check::verdicts::{self, Verdicts};
 use crate::cli::exit::Exit;
-use crate::plan::TrialPlan;
+use crate::plan::TrialSpec;
 use crate::registry::Registry;
 use crate::report::{self, ReportError};
 use crate::store::{file, is_trial};
@@ -349,7 +349,7 @@ pub struct Judge(Watchdog);
 
 impl Judge {
     /// Begins to judge a live trial that is about to run in this folder.
-    pub fn begin(&mut self, folder: &Path, plan: &TrialPlan) {
+    pub fn begin(&mut self, folder: &Path, plan: &TrialSpec) {
         // A simulation keeps a processor busy, and may write its history twice.
         if !plan.is_simulated() {
             self.0.begin(&job_of(folder, plan));
@@ -371,7 +371,7 @@ impl Judge {
     }
 }
 
-fn job_of(folder: &Path, plan: &TrialPlan) -> Job {
+fn job_of(folder: &Path, plan: &TrialSpec) -> Job {
     Job {
         path: folder.into(),
         format: None,

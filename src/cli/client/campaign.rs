@@ -8,7 +8,7 @@ use super::{CheckArgs, Exit, Finding, Running, TestedClient, usage};
 use crate::campaign::{Campaign, Nodes};
 use crate::cli::{broken, fresh_seed};
 use crate::local::{self, Status, TestbedRequest};
-use crate::plan::{Plan, TrialPlan};
+use crate::plan::{CampaignPlan, TrialSpec};
 use crate::planner::Impossible;
 use crate::registry::Registry;
 use crate::run::client_check::{self, Client};
@@ -59,7 +59,7 @@ pub(super) fn check(args: &CheckArgs, path: &Path, registry: &Registry) -> Exit 
 }
 
 /// The campaign as a trial without faults, with these nodes; by default with one if possible, else with all.
-fn plan(path: &Path, nodes: Option<Nodes>, registry: &Registry) -> Result<TrialPlan, String> {
+fn plan(path: &Path, nodes: Option<Nodes>, registry: &Registry) -> Result<TrialSpec, String> {
     let (campaign, _) = Campaign::read(path).map_err(|error| error.to_string())?;
     let offered = campaign.cluster.as_ref().map(|description| description.client.capabilities());
     let is_watcher = offered.is_some_and(|offered| !offered.contains(&Capability::Kv));
@@ -77,8 +77,8 @@ fn plan(path: &Path, nodes: Option<Nodes>, registry: &Registry) -> Result<TrialP
         ..campaign
     };
     let fixed = quiet.cluster.as_ref().is_some_and(|cluster| cluster.external || cluster.hosts.is_some());
-    let one = |campaign: Campaign| -> Result<TrialPlan, Impossible> {
-        Ok(Plan::of(registry, &campaign, fresh_seed(), None)?.trials.remove(0))
+    let one = |campaign: Campaign| -> Result<TrialSpec, Impossible> {
+        Ok(CampaignPlan::of(registry, &campaign, fresh_seed(), None)?.trials.remove(0))
     };
     let describe = |why: Impossible| format!("{}: {why}", path.display());
     if fixed && nodes.is_some() {
@@ -95,7 +95,7 @@ fn plan(path: &Path, nodes: Option<Nodes>, registry: &Registry) -> Result<TrialP
     one(single).or_else(|_| one(quiet)).map_err(describe)
 }
 
-fn on_local_testbed(args: &CheckArgs, registry: &Registry, plan: &TrialPlan, folder: &Path) -> Exit {
+fn on_local_testbed(args: &CheckArgs, registry: &Registry, plan: &TrialSpec, folder: &Path) -> Exit {
     let body = |testbed| {
         let found =
             client_check::on_local(registry.maker(&plan.system), plan, testbed, folder, async |client| {
@@ -129,10 +129,10 @@ fn shown(args: &CheckArgs, findings: Option<Vec<Finding>>) -> Exit {
 async fn examine(
     args: &CheckArgs,
     registry: &Registry,
-    plan: &TrialPlan,
+    plan: &TrialSpec,
     client: Client<'_>,
 ) -> Vec<Finding> {
-    let offered = registry.offered(plan);
+    let offered = registry.capabilities(plan);
     let node = &plan.nodes[0];
     let program = |node_info: &Node| {
         let program = client.described.and_then(|system: &DescribedSystem| system.program(node, node_info));

@@ -6,7 +6,7 @@
 use crate::local::IsolationMode;
 use crate::local::disk::damage;
 use crate::local::disk::{Disk, Lost};
-use crate::plan::TrialPlan;
+use crate::plan::TrialSpec;
 use crate::tasks;
 use elenchus_core::cluster::HeldBack;
 use elenchus_core::fault::{DiskFault, FileDamage, Loss};
@@ -56,7 +56,7 @@ struct Storage {
 
 impl Disks {
     /// The data folders of a planned trial, each with a simulated disk if the plan has power or disk faults.
-    pub fn new(plan: &TrialPlan, system: &dyn System, means: IsolationMode) -> Result<Disks, String> {
+    pub fn new(plan: &TrialSpec, system: &dyn System, means: IsolationMode) -> Result<Disks, String> {
         let folders = DataFolder::all(plan, system)?;
         if folders.iter().any(|(_, folder)| folder.ails) && means == IsolationMode::Proxy {
             let why = "power and disk faults need namespaces, which this machine does not grant";
@@ -121,7 +121,7 @@ impl Disks {
 
 impl DataFolder {
     /// The data folders of a planned trial; none if no fault needs them.
-    pub fn all(plan: &TrialPlan, system: &dyn System) -> Result<Vec<(NodeId, DataFolder)>, String> {
+    pub fn all(plan: &TrialSpec, system: &dyn System) -> Result<Vec<(NodeId, DataFolder)>, String> {
         let wants = |fault| plan.has_fault(fault);
         let (ails, is_damaged) =
             (wants(FaultName::Power) || wants(FaultName::Disk), wants(FaultName::Damage));

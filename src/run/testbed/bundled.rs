@@ -1,7 +1,7 @@
 //! The bundled cluster on this machine: the addresses and options of its nodes.
 
 use crate::local::LocalTestbed;
-use crate::plan::TrialPlan;
+use crate::plan::TrialSpec;
 use crate::store::file;
 use elenchus_reference::bug::UnknownBug;
 use elenchus_reference::node::NodeOptions;
@@ -14,7 +14,7 @@ use std::path::Path;
 use std::time::Duration;
 
 /// The system of a planned trial. Its nodes are further processes of this program.
-pub fn system(plan: &TrialPlan, testbed: &LocalTestbed, folder: &Path) -> Result<BundledSystem, String> {
+pub fn system(plan: &TrialSpec, testbed: &LocalTestbed, folder: &Path) -> Result<BundledSystem, String> {
     let program =
         std::env::current_exe().map_err(|e| format!("the path of this program is not known: {e}"))?;
     let program =

@@ -1,10 +1,10 @@
 //! A described cluster on this machine, or an external one: the addresses and folders of its nodes.
 
 use crate::local::LocalTestbed;
-use crate::plan::TrialPlan;
+use crate::plan::TrialSpec;
 use crate::store::file;
 use elenchus_core::process::NodeId;
-use elenchus_systems::described::description::Description;
+use elenchus_systems::described::description::ClusterDescription;
 use elenchus_systems::described::{DescribedSystem, LocalHost, Placement};
 use nix::unistd::{User, getgrouplist};
 use std::ffi::CString;
@@ -14,8 +14,8 @@ use std::rc::Rc;
 
 /// The system of a planned trial on this machine.
 pub fn system(
-    description: &Description,
-    plan: &TrialPlan,
+    description: &ClusterDescription,
+    plan: &TrialSpec,
     testbed: &LocalTestbed,
     folder: &Path,
 ) -> Result<DescribedSystem, String> {
@@ -28,13 +28,13 @@ pub fn system(
         let address = testbed.addresses.listen(node).ip().to_string();
         placement(node, address, &folder)
     });
-    DescribedSystem::new(description.clone(), placements.collect())
+    DescribedSystem::from_description(description.clone(), placements.collect())
 }
 
 /// The system of an external cluster.
 pub fn external(
-    description: &Description,
-    plan: &TrialPlan,
+    description: &ClusterDescription,
+    plan: &TrialSpec,
     folder: &Path,
 ) -> Result<DescribedSystem, String> {
     let folder = absolute(folder)?;
@@ -44,7 +44,7 @@ pub fn external(
         std::fs::create_dir_all(&logs).map_err(|error| format!("{}: {error}", logs.display()))?;
         Ok(placement(node, host, &folder))
     };
-    DescribedSystem::new(
+    DescribedSystem::from_description(
         description.clone(),
         plan.nodes.iter().map(placement).collect::<Result<_, String>>()?,
     )

@@ -3,7 +3,7 @@
 use super::nodes::Nodes;
 use super::{Testbed, bundled, described, runtime};
 use crate::local::LocalTestbed;
-use crate::plan::TrialPlan;
+use crate::plan::TrialSpec;
 use crate::run::Failed;
 use crate::run::context::{Isolation, Trial};
 use crate::run::interrupt::{Stop, announce};
@@ -99,12 +99,12 @@ pub(in crate::run) fn output(folder: &Path) -> impl Fn(&NodeId) -> PathBuf + use
 /// The system of a planned trial on this machine.
 pub(in crate::run) fn system(
     make: Option<MakeSystem>,
-    plan: &TrialPlan,
+    plan: &TrialSpec,
     testbed: &LocalTestbed,
     folder: &Path,
 ) -> Result<Rc<dyn System>, String> {
     if let Some(make) = make {
-        return make(&Site::new(plan, &testbed.addresses, folder));
+        return make(&Site::of(plan, &testbed.addresses, folder));
     }
     Ok(match &plan.cluster {
         Some(description) => Rc::new(described::system(description, plan, testbed, folder)?),

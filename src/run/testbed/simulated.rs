@@ -2,7 +2,7 @@
 
 use super::Testbed;
 use crate::check::trace_names::TraceNames;
-use crate::plan::TrialPlan;
+use crate::plan::TrialSpec;
 use crate::run::Failed;
 use crate::run::context::{Isolation, Trial, header, record};
 use crate::run::event_loop::{Log, Pages};
@@ -113,13 +113,13 @@ pub struct ScriptRun {
 /// deadline, so that nodes in an endless loop cannot hold it up.
 pub fn run_script<W: Workload + ?Sized>(
     workload: &Rc<W>,
-    plan: &TrialPlan,
+    plan: &TrialSpec,
     enough: Option<&str>,
     deadline: Option<Instant>,
     with_lines: bool,
 ) -> Result<ScriptRun, Failed> {
     let script = plan.script.as_ref().ok_or_else(|| Failed::Setup("the plan has no script".into()))?;
-    script.check(plan).map_err(Failed::Setup)?;
+    script.fits(plan).map_err(Failed::Setup)?;
     let mut observer = TraceObserver::new(plan);
     observer.enough = enough.map(str::to_owned);
     observer.deadline = deadline;
@@ -147,7 +147,7 @@ pub fn run_script<W: Workload + ?Sized>(
 /// The world of a plan. Its cluster has a leader and its workload is prepared.
 fn world<W: Workload + ?Sized>(
     workload: &Rc<W>,
-    plan: &TrialPlan,
+    plan: &TrialSpec,
     observer: &Rc<RefCell<TraceObserver>>,
 ) -> Result<SimWorld<W>, Failed> {
     let simulated = Rc::new(cluster(plan).map_err(Failed::Setup)?);
@@ -174,7 +174,7 @@ fn world<W: Workload + ?Sized>(
 }
 
 /// The cluster of a plan, before its nodes run.
-fn cluster(plan: &TrialPlan) -> Result<elenchus_systems::simulated::Simulated, String> {
+fn cluster(plan: &TrialSpec) -> Result<elenchus_systems::simulated::Simulated, String> {
     let protocol = plan.protocol()?;
     let simulation = plan.simulation.unwrap_or_default();
     let variant = plan.script.as_ref().map_or(0, |script| script.variant);
@@ -240,14 +240,14 @@ struct TraceObserver {
 }
 
 impl TraceObserver {
-    fn new(plan: &TrialPlan) -> TraceObserver {
+    fn new(plan: &TrialSpec) -> TraceObserver {
         let consensus = Consensus::new();
         let forgets = plan.has_fault(FaultName::Damage);
         let consensus = if forgets { consensus.with_forgetful_disks() } else { consensus };
         TraceObserver { consensus, names: TraceNames::of(&plan.nodes), ..TraceObserver::default() }
     }
 
-    fn keep_files(&mut self, plan: &TrialPlan, folder: &Path) -> Result<(), Failed> {
+    fn keep_files(&mut self, plan: &TrialSpec, folder: &Path) -> Result<(), Failed> {
         let folder = folder.join(file::TRACE);
         for node in &plan.nodes {
             let path = folder.join(format!("{node}.jsonl"));

@@ -7,7 +7,7 @@ use super::nodes::Nodes;
 use super::{Testbed, listen, runtime};
 use crate::agent::AgentMachines;
 use crate::local::journal::Journal;
-use crate::plan::TrialPlan;
+use crate::plan::TrialSpec;
 use crate::run::Failed;
 use crate::run::context::{Isolation, Trial};
 use crate::run::interrupt::{Listening, Stop};
@@ -22,7 +22,7 @@ use elenchus_core::workload::Workload;
 use elenchus_core::world::World;
 use elenchus_nemeses::FaultName;
 use elenchus_systems::described::DescribedSystem;
-use elenchus_systems::described::description::Description;
+use elenchus_systems::described::description::ClusterDescription;
 use std::path::PathBuf;
 use std::rc::Rc;
 use tokio::runtime::Runtime;
@@ -146,11 +146,12 @@ impl<W: Workload + ?Sized> Ssh<W> {
     fn start_nodes(
         &mut self,
         trial: &mut Trial<'_, W>,
-        description: Description,
+        description: ClusterDescription,
         stop: Stop,
     ) -> Result<bool, Failed> {
         let hosts = self.hosts.as_ref().expect("the hosts are reached");
-        let system = DescribedSystem::new(description, hosts.placements()).map_err(Failed::Setup)?;
+        let system =
+            DescribedSystem::from_description(description, hosts.placements()).map_err(Failed::Setup)?;
         self.units = system.units();
         let system: Rc<dyn System> = Rc::new(system);
         self.system = Some(system.clone());
@@ -216,7 +217,7 @@ fn unless_stopped<T>(
 
 /// Removes faults from the plan that some host does not allow, and returns the reasons. It is an error if the user named
 /// one of them.
-fn leave_out(plan: &mut TrialPlan, lacking: Vec<(FaultName, String)>) -> Result<Vec<String>, String> {
+fn leave_out(plan: &mut TrialSpec, lacking: Vec<(FaultName, String)>) -> Result<Vec<String>, String> {
     let is_named = |fault: FaultName| {
         plan.nemesis_named || plan.schedule.iter().any(|scheduled| scheduled.fault.name() == fault.as_str())
     };

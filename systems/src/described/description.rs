@@ -1,5 +1,8 @@
 //! The description of a user's system: `[cluster]` of a campaign file.
 
+#[allow(deprecated)]
+pub use crate::released::{Description, Leader};
+
 use super::hosts::{Hosts, Ssh};
 use super::template::{NodeVariables, Template, TemplateError};
 use crate::etcd;
@@ -17,7 +20,8 @@ use std::path::{Component, Path, PathBuf};
 /// already running.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
-pub struct Description {
+#[non_exhaustive]
+pub struct ClusterDescription {
     /// The program of a node (an absolute path, or a name in `PATH`) and its arguments.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub command: Vec<String>,
@@ -72,7 +76,7 @@ pub struct Description {
     pub start_timeout: Option<Span>,
     /// How to find the leader, if there is one.
     #[serde(default)]
-    pub leader: Option<Leader>,
+    pub leader: Option<LeaderProbe>,
     /// How members are removed and added, if that is possible.
     #[serde(default)]
     pub membership: Option<Membership>,
@@ -229,7 +233,8 @@ pub enum Ready {
 /// How to test whether a node leads, by its answer in JSON.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
-pub struct Leader {
+#[non_exhaustive]
+pub struct LeaderProbe {
     /// The URL of the request.
     #[serde(default)]
     pub http: Option<String>,
@@ -247,6 +252,9 @@ pub struct Leader {
     /// The pointer to the term (epoch, view).
     #[serde(default)]
     pub term: Option<String>,
+    /// How long a node may take to answer; by default [`LEADER_TIMEOUT`](elenchus_core::system::LEADER_TIMEOUT).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub timeout: Option<Span>,
 }
 
 /// How members are removed and added: shell commands that send requests to the other nodes.
@@ -397,6 +405,23 @@ fn etcd_address() -> String {
     "{ip}:{port.client}".into()
 }
 
+/// The environment variables that hold the secrets of these settings, each with its key.
+pub(crate) fn secrets<'d>(
+    env: &'d BTreeMap<String, Secret>,
+    node: &'d BTreeMap<String, NodeSettings>,
+    client: &'d Client,
+) -> Vec<(String, &'d str)> {
+    let common = env.iter().map(|(name, secret)| (format!("env.{name}"), secret));
+    let own = node.iter().flat_map(|(node, own)| {
+        own.env.iter().map(move |(name, secret)| (format!("node.{node}.env.{name}"), secret))
+    });
+    let all = common.chain(own).chain(client.secrets()).filter_map(|(key, secret)| match secret {
+        Secret::Env { env } => Some((key, env.as_str())),
+        Secret::Plain(_) => None,
+    });
+    all.collect()
+}
+
 /// An error in a description.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error("cluster.{key}: {what}")]
@@ -407,7 +432,7 @@ pub struct InvalidDescription {
     pub what: String,
 }
 
-impl Description {
+impl ClusterDescription {
     /// Checks the description for errors that would prevent a trial.
     pub fn check(&self) -> Result<(), InvalidDescription> {
         let invalid = |key: &str, what: &str| InvalidDescription { key: key.into(), what: what.into() };
@@ -449,6 +474,11 @@ impl Description {
             && leader.http.is_some() == leader.command.is_some()
         {
             return Err(invalid("leader", "needs either `http` or `command`"));
+        }
+        // Looking up the leader is part of injecting a fault, which must be done within `FAULT_TIMEOUT`.
+        let timeout = self.leader.as_ref().and_then(|leader| leader.timeout);
+        if timeout.is_some_and(|span| !(10..=5_000).contains(&span.0.as_millis())) {
+            return Err(invalid("leader.timeout", "must be between 10ms and 5s"));
         }
         let named = self.files.keys().map(|name| ("files", name));
         for (key, name) in named.chain(self.upload.keys().map(|name| ("upload", name))) {
@@ -589,20 +619,12 @@ impl Description {
 
     /// All environment variables with secrets, each with its key.
     pub fn secrets(&self) -> Vec<(String, &str)> {
-        let common = self.env.iter().map(|(name, secret)| (format!("env.{name}"), secret));
-        let own = self.node.iter().flat_map(|(node, own)| {
-            own.env.iter().map(move |(name, secret)| (format!("node.{node}.env.{name}"), secret))
-        });
-        let all = common.chain(own).chain(self.client.secrets()).filter_map(|(key, secret)| match secret {
-            Secret::Env { env } => Some((key, env.as_str())),
-            Secret::Plain(_) => None,
-        });
-        all.collect()
+        secrets(&self.env, &self.node, &self.client)
     }
 
     /// The same description for a plan: with the contents of other files. `folder` is the folder of the
     /// campaign file.
-    pub fn resolved(mut self, folder: &Path) -> Result<Description, InvalidDescription> {
+    pub fn resolved(mut self, folder: &Path) -> Result<ClusterDescription, InvalidDescription> {
         if !self.campaign.is_empty() {
             let what = "is set automatically: leave it out".into();
             return Err(InvalidDescription { key: "campaign".into(), what });
@@ -739,7 +761,7 @@ mod tests {
 
     #[test]
     fn the_error_for_a_wrong_form_lists_the_possible_forms() {
-        let refused = |text: &str| serde_json::from_str::<Description>(text).unwrap_err().to_string();
+        let refused = |text: &str| serde_json::from_str::<ClusterDescription>(text).unwrap_err().to_string();
         let with =
             |ready: &str, client: &str| refused(&format!(r#"{{ "ready": {ready}, "client": {client} }}"#));
         let etcd = r#"{ "kind": "etcd" }"#;
@@ -748,7 +770,9 @@ mod tests {
         assert!(with(r#""up""#, etcd).contains("unknown variant `up`"));
         assert!(with(r#"{ "tcp": "x" }"#, r#"{ "kind": "etcd", "foo": 1 }"#).contains("unknown field `foo`"));
         let table = "client = { kind = \"etcd\" }\nready = { tcp = \"x\", within = \"5s\" }";
-        assert!(toml::from_str::<Description>(table).unwrap_err().to_string().contains("one of { tcp"));
+        assert!(
+            toml::from_str::<ClusterDescription>(table).unwrap_err().to_string().contains("one of { tcp")
+        );
     }
 
     #[test]
@@ -757,7 +781,7 @@ mod tests {
             let text = format!(
                 r#"{{ "command": ["db"], "ports": {{ "client": 1 }}, "client": {{ "kind": "mysql", {keys} }} }}"#
             );
-            let description: Description = serde_json::from_str(&text).expect("keys");
+            let description: ClusterDescription = serde_json::from_str(&text).expect("keys");
             let checked = description.check().and_then(|()| description.resolved(folder).map(drop));
             checked.expect_err("the certificates are of no use").to_string()
         };

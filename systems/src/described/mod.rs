@@ -21,29 +21,32 @@ use crate::exec::{self, ExecConnector, Program};
 use crate::http_client::HttpConnector;
 use crate::sql::SqlConnector;
 use crate::sql::description::SqlDescription;
-use description::{Client, Content, Description, Secret};
+use description::{Client, ClusterDescription, Content, Secret};
 use elenchus_core::LocalFuture;
 use elenchus_core::client::Connector;
 use elenchus_core::host::Host;
 use elenchus_core::outcome::Cause;
 use elenchus_core::process::NodeId;
-use elenchus_core::system::{Assumptions, Leadership, Membership, Primaries, Spawn, System};
+use elenchus_core::system::{Assumptions, LEADER_TIMEOUT, Leadership, Membership, Primaries, Spawn, System};
 pub use local_host::LocalHost;
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
+use std::time::Duration;
 use template::NodeVariables;
 
 /// A described cluster on its testbed.
 pub struct DescribedSystem {
-    description: Description,
+    description: ClusterDescription,
     nodes: Vec<NodeId>,
     variables: Vec<NodeVariables>,
     placements: Vec<Placement>,
     connector: Rc<dyn Connector>,
     /// Nodes that were added to the running cluster.
     joined: RefCell<BTreeSet<NodeId>>,
+    /// The results of the `setup` commands that have succeeded. A second attempt continues after them.
+    set_up: RefCell<Vec<String>>,
 }
 
 /// The location of a node.
@@ -64,7 +67,10 @@ pub struct Placement {
 
 impl DescribedSystem {
     /// The cluster of these nodes. Their folders are created by [`System::install`].
-    pub fn new(description: Description, placements: Vec<Placement>) -> Result<DescribedSystem, String> {
+    pub fn from_description(
+        description: ClusterDescription,
+        placements: Vec<Placement>,
+    ) -> Result<DescribedSystem, String> {
         let variables =
             (1..).zip(&placements).map(|(index, placement)| variables(&description, index, placement));
         let variables = variables.collect::<Result<Vec<NodeVariables>, String>>()?;
@@ -96,6 +102,7 @@ impl DescribedSystem {
             placements,
             connector,
             joined: RefCell::default(),
+            set_up: RefCell::default(),
         })
     }
 
@@ -202,7 +209,7 @@ fn database(client: &Client, names: &[NodeId], fill: &dyn Fn(usize, &str) -> Str
 }
 
 fn variables(
-    description: &Description,
+    description: &ClusterDescription,
     index: usize,
     placement: &Placement,
 ) -> Result<NodeVariables, String> {
@@ -255,15 +262,15 @@ impl System for DescribedSystem {
                     .ok_or_else(|| Cause::from(format!("cluster.setup: there is no node {name}")))?,
             };
             let (placement, user) = (&self.placements[me], self.description.user.as_deref());
-            let mut results = Vec::new();
-            for step in &setup.run {
+            let done = self.set_up.borrow().len();
+            for step in &setup.run[done..] {
                 let step = self.description.fill(step, me, &self.variables);
                 let ended = probe::shell(&step, &*placement.host, &placement.folder, user)
                     .await
                     .map_err(|why| Cause::from(format!("cluster.setup on {}: {why}", placement.node)))?;
-                results.push(format!("set up on {}: {step}: {ended}", placement.node));
+                self.set_up.borrow_mut().push(format!("set up on {}: {step}: {ended}", placement.node));
             }
-            Ok(results)
+            Ok(self.set_up.borrow().clone())
         })
     }
 
@@ -338,5 +345,10 @@ impl Primaries for DescribedSystem {
             let fill = |text: &String| self.description.fill(text, me, &self.variables);
             probe::leads(leader, fill, self.target(me)).await
         })
+    }
+
+    fn leader_timeout(&self) -> Duration {
+        let timeout = self.description.leader.as_ref().and_then(|leader| leader.timeout);
+        timeout.map_or(LEADER_TIMEOUT, |span| span.0)
     }
 }

@@ -1,7 +1,7 @@
 //! Commands and requests that do not come from clients, each with a time limit: whether a node answers,
 //! whether it leads, and install steps.
 
-use super::description::{Leader, Ready};
+use super::description::{LeaderProbe, Ready};
 use crate::http::{self, Connection};
 use elenchus_core::host::{Host, Ran};
 use elenchus_core::outcome::Cause;
@@ -62,7 +62,7 @@ pub(super) async fn ready(
 
 /// Asks the node whether it leads.
 pub(super) async fn leads(
-    leader: &Leader,
+    leader: &LeaderProbe,
     fill: impl Fn(&String) -> String,
     target: Target<'_>,
 ) -> Result<Leadership, Cause> {

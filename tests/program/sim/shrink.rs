@@ -3,7 +3,7 @@
 use super::Folder;
 use crate::common::live::turn;
 use elenchus::check::verdicts;
-use elenchus::plan::TrialPlan;
+use elenchus::plan::TrialSpec;
 use elenchus::plan::script::{Script, ViolationKind};
 use elenchus::registry::Registry;
 use elenchus::shrink::ScriptedRun;
@@ -34,7 +34,7 @@ fn is_shrunk(minimum: &Minimum) {
     let (code, said) = folder.run(&format!("shrink {} --time 300s", trial.display()));
     assert_eq!(code, Some(0), "{bug}: {said}");
     let path = trial.join("shrunk/shrunk.json");
-    let plan: TrialPlan = verdicts::read_json(&path).unwrap();
+    let plan: TrialSpec = verdicts::read_json(&path).unwrap();
     let script = plan.script.as_ref().unwrap();
     let size = script.size(plan.nodes.len());
     let least = faults + operations + nodes;
@@ -44,7 +44,7 @@ fn is_shrunk(minimum: &Minimum) {
     let (code, said) = folder.run(&format!("replay {}", trial.join("shrunk").display()));
     assert!(code == Some(1) && said.contains("identical"), "{bug}: {said}");
     let fixed = folder.0.join("fixed.json");
-    let text = serde_json::to_string(&TrialPlan { bugs: Vec::new(), ..plan.clone() }).unwrap();
+    let text = without_bugs(plan.clone());
     std::fs::write(&fixed, text).unwrap();
     let (code, said) = folder.run(&format!("replay {}", fixed.display()));
     // Without the bug a client may get no answer, which is `unknown` and not valid.
@@ -77,7 +77,7 @@ fn a_script_repeats_its_trial() {
         let history = std::fs::read(trial.join("history.jsonl")).unwrap();
         let recording = elenchus_core::format::jsonl::read(&history).unwrap();
         let violation = ViolationKind { checker: "linearizability".into(), class: "none".into() };
-        plan.script = Some(Script::of(&plan, &recording.history, violation).unwrap());
+        plan.script = Some(Script::recorded(&plan, &recording.history, violation).unwrap());
         let again = ScriptedRun::complete(&Registry::builtin(), &plan).unwrap().rehearsal.history;
         // Events of the nemesis differ: faults that failed, and targets that were chosen late.
         let clients = |bytes: &[u8]| -> Vec<String> {
@@ -104,8 +104,8 @@ fn the_result_of_shrinking_depends_on_the_bug() {
     let (code, said) = folder.run("shrink store/latest --time 20s");
     assert_eq!(code, Some(0), "{said}");
     let shrunk = folder.0.join("store/latest/shrunk/shrunk.json");
-    let plan: TrialPlan = verdicts::read_json(&shrunk).unwrap();
-    let text = serde_json::to_string(&TrialPlan { bugs: Vec::new(), ..plan }).unwrap();
+    let plan: TrialSpec = verdicts::read_json(&shrunk).unwrap();
+    let text = without_bugs(plan);
     std::fs::write(folder.0.join("mended.json"), text).unwrap();
     let (code, said) = folder.run("replay mended.json");
     assert!(code == Some(0) || code == Some(2), "{said}");
@@ -192,4 +192,10 @@ fn gate_only_a_missing_recovery_is_shrunk_to_a_script_that_needs_the_bug() {
     let script = std::fs::read_to_string(folder.0.join("small/shrunk.json")).unwrap();
     std::fs::write(folder.0.join("mended.json"), script.replace("\"leave-gaps\"", "")).unwrap();
     assert_eq!(folder.run("replay mended.json").0, Some(0));
+}
+
+/// The text of the same plan for a correct cluster.
+fn without_bugs(mut plan: TrialSpec) -> String {
+    plan.bugs.clear();
+    serde_json::to_string(&plan).unwrap()
 }
