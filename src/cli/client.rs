@@ -16,13 +16,16 @@ use crate::cli::exit::Exit;
 use crate::registry::Registry;
 use clap::{Args, Subcommand};
 use elenchus_core::client::Capability;
-use elenchus_systems::conformance::{Finding, Program as Running, Subject, TestedClient};
+use elenchus_systems::conformance::{Check, Program as Running, Subject, TestedClient};
 use elenchus_systems::described::description::Offered;
 use elenchus_systems::described::template::{NodeVariables, Template};
 use elenchus_systems::exec::{Node, Program, START_LIMIT};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
+
+/// How long an answer may take by default.
+const TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Arguments of `client`.
 #[derive(Debug, Args)]
@@ -40,7 +43,7 @@ enum ClientCommand {
 /// Arguments of `client check`.
 #[derive(Debug, Args)]
 struct CheckArgs {
-    /// Test the client of this campaign (etcd, http or exec), with one node that is started for it or with
+    /// Test the client of this campaign, of any kind, with one node that is started for it or with
     /// its external cluster
     #[arg(long, value_name = "FILE", conflicts_with_all = ["command", "node", "ip", "port", "capabilities"])]
     campaign: Option<PathBuf>,
@@ -59,7 +62,7 @@ struct CheckArgs {
     /// The number of nodes that are started for the campaign's client; by default one, if the cluster can be of one
     #[arg(long, value_name = "NUMBER", requires = "campaign")]
     nodes: Option<Nodes>,
-    /// How long to wait for an answer
+    /// How long to wait for an answer; by default 3s, or the campaign's timeout if that is longer
     #[arg(long, value_name = "DURATION")]
     timeout: Option<Span>,
     /// Print JSON
@@ -106,8 +109,8 @@ fn check_program(args: &CheckArgs) -> Exit {
     let program = |node: &Node| args.program(&words, node);
     let client = TestedClient::Program(Running { program: &program, node: args.node() });
     let capabilities = args.capabilities.iter().map(|offered| offered.capability()).collect();
-    let subject = args.subject(client, capabilities, START_LIMIT);
-    let findings = tokio::task::LocalSet::new().block_on(&runtime, subject.examine());
+    let subject = args.subject(client, capabilities, (TIMEOUT, START_LIMIT));
+    let findings = tokio::task::LocalSet::new().block_on(&runtime, subject.run());
     args.show(&findings)
 }
 
@@ -117,26 +120,31 @@ impl CheckArgs {
         &self,
         client: TestedClient<'a>,
         capabilities: Vec<Capability>,
-        start_timeout: Duration,
+        (timeout, start_timeout): (Duration, Duration),
     ) -> Subject<'a> {
         Subject {
             client,
             capabilities,
             prefix: format!("elenchus-check-{}-{}", std::process::id(), super::fresh_seed()),
-            timeout: self.timeout.map_or(Duration::from_secs(3), |span| span.0),
+            timeout: self.timeout.map_or(timeout, |span| span.0),
             start_timeout,
         }
     }
 
     /// Prints the results.
-    fn show(&self, findings: &[Finding]) -> Exit {
+    fn show(&self, findings: &[Check]) -> Exit {
         if self.json {
             show::json(findings);
         } else {
             show::table(findings, self.verbose);
         }
-        let is_good = findings.iter().all(|finding| finding.result.is_ok());
-        if is_good { Exit::Valid } else { Exit::Invalid }
+        if findings.iter().all(Check::has_passed) {
+            Exit::Valid
+        } else if findings.iter().any(|check| check.violation().is_some()) {
+            Exit::Invalid
+        } else {
+            Exit::Unknown
+        }
     }
 
     /// The command, with its placeholders parsed.

@@ -2,6 +2,7 @@
 
 #![allow(deprecated)]
 
+use crate::conformance::{Check, Line, Status, Subject, Violation};
 use crate::described::description::{
     Client, ClusterDescription, Content, InvalidDescription, LeaderProbe, Membership, NodeSettings, Ready,
     Secret, Setup, Wipe,
@@ -132,6 +133,32 @@ impl DescribedSystem {
     #[deprecated(note = "use `DescribedSystem::from_description`")]
     pub fn new(description: Description, placements: Vec<Placement>) -> Result<DescribedSystem, String> {
         DescribedSystem::from_description(description.into(), placements)
+    }
+}
+
+/// The predecessor of [`Check`], which documents the fields.
+#[deprecated(note = "use `Check`")]
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[allow(missing_docs)]
+pub struct Finding {
+    pub name: &'static str,
+    pub result: Result<String, Violation>,
+    pub lines: Vec<Line>,
+}
+
+impl Subject<'_> {
+    /// The predecessor of [`Subject::run`]. The text of a check that did not run begins with `not run`.
+    #[deprecated(note = "use `Subject::run`, which tells checks that did not run from those that passed")]
+    pub async fn examine(&self) -> Vec<Finding> {
+        let finding = |Check { name, status, lines }| {
+            let result = match status {
+                Status::Passed(text) => Ok(text),
+                Status::NotRun(why) => Ok(format!("not run: {why}")),
+                Status::Failed(violation) => Err(violation),
+            };
+            Finding { name, result, lines }
+        };
+        self.run().await.into_iter().map(finding).collect()
     }
 }
 

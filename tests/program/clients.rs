@@ -197,6 +197,67 @@ fn protocol_errors_of_a_client_are_reported_with_a_remedy() {
     });
 }
 
+/// A client that greets its node when it opens and before each put, as drivers of databases do, and answers every error
+/// with the key in its argument.
+const GREETING_CLIENT: &str = r#"
+import json, socket, sys
+def ask(request):
+    global link
+    if link is None:
+        link = socket.create_connection(address, timeout=1).makefile("rw")
+    link.write(json.dumps(request) + "\n")
+    link.flush()
+    return json.loads(link.readline())
+link = None
+for line in sys.stdin:
+    request = json.loads(line)
+    try:
+        if request["op"] == "open":
+            host, port = request["addresses"]["client"].split(":")
+            address = (host, int(port))
+            if sys.argv[1] == "picky" and port != sys.argv[2]:
+                raise OSError("wrong certificate")
+        if request["op"] in ("open", "put"):
+            error = "fail"
+            ask({"op": "get", "key": "greeting"})
+        error = "fail" if sys.argv[1] == "fail" else "info"
+        if request["op"] in ("get", "put", "cas"):
+            answer = ask(request)
+        else:
+            answer = {"ok": None} if request["op"] == "open" else {"fail": "not supported"}
+    except (OSError, ValueError) as why:
+        link, answer = None, {"fail" if request["op"] == "open" else error: str(why)}
+    print(json.dumps({"id": request["id"], **answer}), flush=True)
+"#;
+
+#[test]
+fn a_client_with_a_handshake_is_checked_on_a_real_connection() {
+    if !is_here("python3") {
+        return;
+    }
+    let (store, folder) = (store_in_python(), Store::new("greeting"));
+    let client = folder.0.join("client.py");
+    std::fs::write(&client, GREETING_CLIENT).expect("our own directory");
+    let client = client.to_str().expect("text");
+    let run = |(manner, code, start): (&str, i32, &str)| {
+        let output = check(&store, &["python3", client, manner, &store.1.to_string()]);
+        expect_code(&output, code);
+        let said = text(&output.stdout);
+        for name in ["hang-up", "silence"] {
+            assert!(
+                said.lines().any(|line| line.starts_with(&format!("{start:4} {name}"))),
+                "{manner}: {said}"
+            );
+        }
+        assert_eq!(said.contains("not run"), manner == "picky", "{said}");
+    };
+    std::thread::scope(|scope| {
+        for case in [("info", 0, "ok"), ("fail", 1, "bad"), ("picky", 2, "--")] {
+            scope.spawn(move || run(case));
+        }
+    });
+}
+
 #[test]
 fn every_offered_capability_is_tested() {
     if !is_here("python3") {

@@ -4,7 +4,7 @@
 //! SSH hosts are not supported: nodes run there only during a trial. Start a node by hand, and test the
 //! program with it.
 
-use super::{CheckArgs, Exit, Finding, Running, TestedClient, usage};
+use super::{Check, CheckArgs, Exit, Running, TestedClient, usage};
 use crate::campaign::{Campaign, Nodes};
 use crate::cli::{broken, fresh_seed};
 use crate::local::{self, Status, TestbedRequest};
@@ -69,6 +69,10 @@ fn plan(path: &Path, nodes: Option<Nodes>, registry: &Registry) -> Result<TrialS
         consistency: None,
         fencing: false,
         lease_ttl: None,
+        max_txn_length: None,
+        max_writes_per_key: None,
+        key_count: None,
+        blind_writes: false,
         concurrency: None,
         nemesis: "none".parse().ok(),
         schedule: Vec::new(),
@@ -112,6 +116,7 @@ fn on_local_testbed(args: &CheckArgs, registry: &Registry, plan: &TrialSpec, fol
         Ok(ended) => match ended.controller {
             Some(Status::Exited(0)) => Exit::Valid,
             Some(Status::Exited(1)) => Exit::Invalid,
+            Some(Status::Exited(2)) => Exit::Unknown,
             _ => Exit::Broken,
         },
         Err(why) => broken(&why.to_string()),
@@ -119,19 +124,14 @@ fn on_local_testbed(args: &CheckArgs, registry: &Registry, plan: &TrialSpec, fol
 }
 
 /// Prints the results; there are none if the user interrupted the tests.
-fn shown(args: &CheckArgs, findings: Option<Vec<Finding>>) -> Exit {
+fn shown(args: &CheckArgs, findings: Option<Vec<Check>>) -> Exit {
     match findings {
         Some(findings) => args.show(&findings),
         None => broken("interrupted: not all checks have run"),
     }
 }
 
-async fn examine(
-    args: &CheckArgs,
-    registry: &Registry,
-    plan: &TrialSpec,
-    client: Client<'_>,
-) -> Vec<Finding> {
+async fn examine(args: &CheckArgs, registry: &Registry, plan: &TrialSpec, client: Client<'_>) -> Vec<Check> {
     let offered = registry.capabilities(plan);
     let node = &plan.nodes[0];
     let program = |node_info: &Node| {
@@ -149,7 +149,7 @@ async fn examine(
         Some(description::Client::Exec { start_timeout, .. }) => start_timeout.0,
         _ => START_LIMIT,
     };
-    args.subject(tried, offered, start_timeout).examine().await
+    args.subject(tried, offered, (plan.timeout.0.max(super::TIMEOUT), start_timeout)).run().await
 }
 
 /// A temporary folder.

@@ -1,30 +1,42 @@
 //! Prints the results of `client check`.
 
-use elenchus_systems::conformance::{Finding, Line};
+use elenchus_systems::conformance::{Check, Line};
 
-/// A line for each check, with the exchanged lines if it failed.
-pub fn table(findings: &[Finding], verbose: bool) {
-    let width = findings.iter().map(|finding| finding.name.len()).max().unwrap_or(0);
-    for finding in findings {
-        let (mark, text) = match &finding.result {
-            Ok(note) => ("ok ", note.as_str()),
-            Err(bad) => ("bad", bad.what.as_str()),
+/// A line for each check, with the exchanged lines if it did not pass.
+pub fn table(checks: &[Check], verbose: bool) {
+    let width = checks.iter().map(|check| check.name.len()).max().unwrap_or(0);
+    for check in checks {
+        let (mark, prefix) = match status(check) {
+            NOT_RUN => ("--", "not run: "),
+            word => (word, ""),
         };
-        output!("{mark}  {:width$}  {text}", finding.name);
-        if verbose || finding.result.is_err() {
-            for line in &finding.lines {
+        output!("{mark:3}  {:width$}  {prefix}{}", check.name, check.text());
+        if verbose || !check.has_passed() {
+            for line in &check.lines {
                 let (way, text) = parts(line);
                 output!("     {:width$}  {way:8} {}", "", short(text));
             }
         }
-        if let Err(bad) = &finding.result {
+        if let Some(bad) = check.violation() {
             output!("     {:width$}  fix      {}", "", bad.remedy);
         }
     }
-    let bad = findings.iter().filter(|finding| finding.result.is_err()).count();
-    match bad {
-        0 => output!("{} checks, all ok", findings.len()),
-        bad => output!("{bad} of {} checks failed", findings.len()),
+    let count = |word| checks.iter().filter(|check| status(check) == word).count();
+    match (checks.len(), count("bad"), count(NOT_RUN)) {
+        (all, 0, 0) => output!("{all} checks, all ok"),
+        (all, bad, 0) => output!("{bad} of {all} checks failed"),
+        (all, 0, not_run) => output!("{not_run} of {all} checks did not run; the others are ok"),
+        (all, bad, not_run) => output!("{bad} of {all} checks failed, and {not_run} did not run"),
+    }
+}
+
+const NOT_RUN: &str = "not-run";
+
+fn status(check: &Check) -> &'static str {
+    match check.violation() {
+        Some(_) => "bad",
+        None if check.has_passed() => "ok",
+        None => NOT_RUN,
     }
 }
 
@@ -41,17 +53,18 @@ fn short(text: &str) -> String {
 }
 
 /// The results as JSON.
-pub fn json(findings: &[Finding]) {
+pub fn json(findings: &[Check]) {
     let checks = findings.iter().map(|finding| {
         let lines = finding.lines.iter().map(parts).map(|(way, text)| serde_json::json!({ way: text }));
         let mut check = serde_json::json!({
             "name": finding.name,
-            "ok": finding.result.is_ok(),
+            "ok": finding.has_passed(),
+        "status": status(finding),
             "lines": lines.collect::<Vec<_>>(),
         });
-        match &finding.result {
-            Ok(note) => check["note"] = note.as_str().into(),
-            Err(bad) => {
+        match finding.violation() {
+            None => check["note"] = finding.text().into(),
+            Some(bad) => {
                 check["what"] = bad.what.as_str().into();
                 check["mend"] = bad.remedy.into();
             }

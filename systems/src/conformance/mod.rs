@@ -10,6 +10,7 @@
 //! | `operations`, `locks` | the answers to each operation that the client offers |
 //! | `protocol` | how a program follows the protocol: ids, order, unknown operations, the end of its input |
 //! | `unavailable` | the answers of a program if its node cannot be reached or does not answer |
+//! | `relay` | breaks the connections between a program and its node |
 //! | `client` | the interface of a client under test |
 //! | `session` | a running client program |
 
@@ -17,8 +18,12 @@ mod client;
 mod locks;
 mod operations;
 mod protocol;
+mod relay;
 mod session;
 mod unavailable;
+
+#[allow(deprecated)]
+pub use crate::released::Finding;
 
 use crate::exec::{self, Node};
 use client::{Connection, TestClient, Transcript};
@@ -65,13 +70,55 @@ pub struct Program<'a> {
 
 /// The result of one check.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Finding {
-    /// The check.
+#[non_exhaustive]
+pub struct Check {
+    /// Its name.
     pub name: &'static str,
-    /// A description of the right answers, or of the violation.
-    pub result: Result<String, Violation>,
+    /// How it ended.
+    pub status: Status,
     /// All messages.
     pub lines: Vec<Line>,
+}
+
+/// How a check ended.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Status {
+    /// The answers were right; the text describes them.
+    Passed(String),
+    /// An answer was wrong.
+    Failed(Violation),
+    /// It could not be run, for this reason, and says nothing about the client.
+    NotRun(String),
+}
+
+impl From<Violation> for Status {
+    fn from(violation: Violation) -> Status {
+        Status::Failed(violation)
+    }
+}
+
+impl Check {
+    fn of(name: &'static str, result: CheckResult, lines: &Transcript) -> Check {
+        Check { name, status: result.map_or_else(Status::Failed, Status::Passed), lines: lines.take() }
+    }
+
+    /// Whether it ran and the answers were right.
+    pub fn has_passed(&self) -> bool {
+        matches!(self.status, Status::Passed(_))
+    }
+
+    /// The wrong answer, if there was one.
+    pub fn violation(&self) -> Option<&Violation> {
+        if let Status::Failed(violation) = &self.status { Some(violation) } else { None }
+    }
+
+    /// What was seen, what was wrong, or why it did not run.
+    pub fn text(&self) -> &str {
+        let (Status::Passed(text) | Status::NotRun(text) | Status::Failed(Violation { what: text, .. })) =
+            &self.status;
+        text
+    }
 }
 
 /// A wrong answer of a client.
@@ -104,19 +151,19 @@ fn violation<T>(what: impl Into<String>, remedy: &'static str) -> Result<T, Viol
 
 impl Subject<'_> {
     /// Runs all checks, one after the other. Must be called inside a `LocalSet`.
-    pub async fn examine(&self) -> Vec<Finding> {
+    pub async fn run(&self) -> Vec<Check> {
         self.boxed_checks().await
     }
 
     /// The code of a future is compiled by the crate that polls it, unless it is boxed.
     #[inline(never)]
-    fn boxed_checks(&self) -> elenchus_core::LocalFuture<'_, Vec<Finding>> {
+    fn boxed_checks(&self) -> elenchus_core::LocalFuture<'_, Vec<Check>> {
         Box::pin(self.checks())
     }
 
-    async fn checks(&self) -> Vec<Finding> {
+    async fn checks(&self) -> Vec<Check> {
         let mut findings = vec![self.check_open().await];
-        if findings[0].result.is_err() {
+        if !findings[0].has_passed() {
             return findings;
         }
         operations::all(self, &mut findings).await;
@@ -127,7 +174,7 @@ impl Subject<'_> {
         findings
     }
 
-    async fn check_open(&self) -> Finding {
+    async fn check_open(&self) -> Check {
         match &self.client {
             TestedClient::Program(program) => protocol::opens(self, program).await,
             TestedClient::Any { node, .. } => {
@@ -141,13 +188,13 @@ impl Subject<'_> {
         &self,
         name: &'static str,
         check: impl AsyncFnOnce(&mut dyn TestClient, &MoreClients<'_>) -> CheckResult,
-    ) -> Finding {
+    ) -> Check {
         let clients = MoreClients { subject: self, lines: Transcript::default(), opened: Cell::new(0) };
         let result = match clients.open().await {
             Ok(mut client) => check(&mut *client, &clients).await,
             Err(bad) => Err(bad),
         };
-        Finding { name, result, lines: clients.lines.take() }
+        Check::of(name, result, &clients.lines)
     }
 
     /// Starts the program, opens it, and runs the check.
@@ -156,28 +203,14 @@ impl Subject<'_> {
         name: &'static str,
         program: &Program<'_>,
         check: impl AsyncFnOnce(&mut Session) -> CheckResult,
-    ) -> Finding {
-        self.check_program(name, program, &program.node, async |session| {
-            session.open().await?;
-            check(session).await
-        })
-        .await
-    }
-
-    /// Starts the program for this node and runs the check.
-    async fn check_program(
-        &self,
-        name: &'static str,
-        program: &Program<'_>,
-        node: &Node,
-        check: impl AsyncFnOnce(&mut Session) -> CheckResult,
-    ) -> Finding {
+    ) -> Check {
         let lines = Transcript::default();
-        let result = match self.start(program, node, lines.clone()) {
-            Ok(mut session) => check(&mut session).await,
-            Err(bad) => Err(bad),
+        let checked = async {
+            let mut session = self.start(program, &program.node, lines.clone())?;
+            session.open().await?;
+            check(&mut session).await
         };
-        Finding { name, result, lines: lines.take() }
+        Check::of(name, checked.await, &lines)
     }
 
     fn start(&self, program: &Program<'_>, node: &Node, lines: Transcript) -> Result<Session, Violation> {

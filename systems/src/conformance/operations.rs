@@ -1,7 +1,7 @@
 //! Tests the answers to each operation that a client offers.
 
 use super::client::{TestClient, describe};
-use super::{CheckResult, DELAY_MAX, Finding, Subject, Violation, locks, violation};
+use super::{Check, CheckResult, DELAY_MAX, Subject, Violation, locks, violation};
 use elenchus_core::client::{Capability, Request, Response};
 use elenchus_core::outcome::{Failure, Outcome};
 use elenchus_core::value::Value;
@@ -14,7 +14,7 @@ pub(super) const MUST_SUCCEED: &str =
     "this works on a healthy node: see the reason it gives, and the program's standard error";
 
 /// Tests all operations that the client claims to offer.
-pub(super) async fn all(subject: &Subject<'_>, findings: &mut Vec<Finding>) {
+pub(super) async fn all(subject: &Subject<'_>, findings: &mut Vec<Check>) {
     let key = |name: &str| subject.key(name);
     if subject.offers(Capability::Kv) {
         let absent = get(&key("absent"));
@@ -161,7 +161,7 @@ async fn deletes(client: &mut dyn TestClient, key: &str) -> CheckResult {
 }
 
 /// The requested duration of a watch.
-const WATCH_TIME: Duration = Duration::from_millis(300);
+pub(super) const WATCH_TIME: Duration = Duration::from_millis(300);
 
 async fn watches(client: &mut dyn TestClient, prefix: &str) -> CheckResult {
     let mut published = Vec::new();

@@ -3,7 +3,7 @@
 
 use super::operations::{get, holds, put};
 use super::session::{Output, Session};
-use super::{CheckResult, Finding, Program, Subject, violation};
+use super::{Check, CheckResult, Program, Subject, violation};
 use elenchus_core::value::Value;
 use serde_json::{Map, Value as Json, json};
 use std::time::Duration;
@@ -12,14 +12,14 @@ use std::time::Duration;
 const END_MAX: Duration = Duration::from_secs(2);
 
 /// Tests `open`.
-pub(super) async fn opens(subject: &Subject<'_>, program: &Program<'_>) -> Finding {
+pub(super) async fn opens(subject: &Subject<'_>, program: &Program<'_>) -> Check {
     let answered =
         async |session: &mut Session| Ok(format!("answered after {} ms", session.took.as_millis()));
     subject.check_opened("open", program, answered).await
 }
 
 /// Runs all these checks.
-pub(super) async fn all(subject: &Subject<'_>, program: &Program<'_>, findings: &mut Vec<Finding>) {
+pub(super) async fn all(subject: &Subject<'_>, program: &Program<'_>, findings: &mut Vec<Check>) {
     let key = |name: &str| subject.key(name);
     findings
         .push(subject.check_opened("ids", program, async |session| ids(session, &key("ids")).await).await);
@@ -124,7 +124,7 @@ async fn garbage(session: &mut Session, key: &str) -> CheckResult {
 }
 
 /// Tests two programs at the same time.
-async fn together(subject: &Subject<'_>) -> Finding {
+async fn together(subject: &Subject<'_>) -> Check {
     let key = subject.key("together");
     subject
         .check_client("together", async |first, clients| {

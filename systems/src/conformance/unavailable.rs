@@ -1,264 +1,221 @@
-//! Tests the answers of a client whose node cannot be reached, closes the connection or does not answer.
-//! Wrong answers here cause wrong verdicts.
+//! Checks what a client program answers when its node is down, closes the connection or does not reply. Wrong
+//! answers here cause wrong verdicts.
 //!
-//! The node is a listener in this process, so it is known whether a request reached it: the key, as it is or in
-//! base64, is then in the received bytes. A client that has only greeted the node may say `fail`. The outcome of
-//! a put that did arrive is in doubt: `fail` would be wrong, because the node may have executed it.
+//! The client talks to the real node through a [`Relay`], so any protocol works, also with a handshake or TLS. A
+//! write may take several round trips, and `fail` is correct if one before the commit is lost. The connection is
+//! therefore broken at each round trip in turn, and a second client reads whether the write took effect.
 //!
-//! After `fail` a client is used again. It must then connect anew, or its slot would be silent for the rest of
-//! the trial.
+//! After `fail` a client is used again. It must then reconnect, or its slot would be silent for the rest of the
+//! trial.
 
-use super::operations::{get, put};
+use super::client::{Transcript, describe};
+use super::operations::{WATCH_TIME, get, put};
+use super::relay::{Break, Relay, Symptom};
 use super::session::Session;
-use super::{CheckResult, Finding, Program, Subject, violation};
-use crate::exec::{Node, protocol};
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD as BASE64;
-use elenchus_core::client::Response;
+use super::{Check, Program, Status, Subject, Violation};
+use crate::exec::protocol;
+use elenchus_core::client::{Capability, Request, Response};
 use elenchus_core::outcome::Outcome;
 use elenchus_core::value::Value;
-use std::cell::RefCell;
-use std::rc::Rc;
 use std::time::Duration;
-use tokio::io::AsyncReadExt;
-use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::Notify;
+use tokio::net::TcpListener;
+use tokio::time::sleep;
 
-/// How long the listener waits for the rest of a request before it closes the connection.
+/// The pause between two reads.
 const PAUSE: Duration = Duration::from_millis(100);
-
-/// Runs all these checks.
-pub(super) async fn all(subject: &Subject<'_>, program: &Program<'_>, findings: &mut Vec<Finding>) {
-    let key = subject.key("doubt");
-    for (name, behavior) in
-        [("no-node", Behavior::Absent), ("hang-up", Behavior::Closes), ("silence", Behavior::Silent)]
-    {
-        let finding = match Listener::bind(behavior).await {
-            Ok(listener) => {
-                let node = listener.node(&program.node);
-                subject
-                    .check_program(name, program, &node, async |session| {
-                        check_put(session, &listener, &key).await
-                    })
-                    .await
-            }
-            Err(error) => {
-                let what = format!("no port could be opened: {error}");
-                Finding { name, result: violation(what, "try again"), lines: Vec::new() }
-            }
-        };
-        findings.push(finding);
-    }
-    findings.push(check_reconnect(subject, program).await);
-}
-
+/// How often a key is read before a write counts as not executed.
+const READS_MAX: usize = 5;
+/// The most round trips of one write. Beyond them the check is reported as not run.
+const REPLIES_MAX: u32 = 16;
 /// How often a client may fail after its connection broke.
 const FAILURES_MAX: usize = 5;
 
-/// Breaks the client's connections to a running node, and checks that it works again.
-async fn check_reconnect(subject: &Subject<'_>, program: &Program<'_>) -> Finding {
-    let relay = match Relay::start(&program.node).await {
-        Ok(relay) => relay,
-        Err(error) => {
-            let result = violation(format!("no port could be opened: {error}"), "try again");
-            return Finding { name: "reconnect", result, lines: Vec::new() };
-        }
-    };
-    let key = subject.key("reconnect");
-    subject
-        .check_program("reconnect", program, &relay.node, async |session| {
-            session.open().await?;
-            session.ask(&put(&key, Value::Int(1))).await?;
-            relay.cut.notify_waiters();
-            for failures in 0..=FAILURES_MAX {
-                match session.ask(&get(&key)).await {
-                    Ok(Outcome::Ok(_)) => return Ok(format!("works again after {failures} failures")),
-                    // After a doubt, or if it ends, another program is started.
-                    Ok(Outcome::Info(why)) => return Ok(format!("info: {why}")),
-                    Err(bad) => return Ok(format!("in doubt: {}", bad.what)),
-                    Ok(Outcome::Fail(_)) => tokio::time::sleep(PAUSE).await,
-                }
+/// Runs all these checks.
+pub(super) async fn all(subject: &Subject<'_>, program: &Program<'_>, checks: &mut Vec<Check>) {
+    let mut tester = Tester { subject, program, lines: Transcript::default(), last_reply: 1 };
+    for name in ["no-node", "hang-up", "silence", "reconnect"] {
+        let status = match name {
+            _ if !subject.offers(Capability::Kv) && !subject.offers(Capability::Watch) => {
+                Err(Status::NotRun("it needs a client that offers kv or watch".into()))
             }
-            violation(
-                format!(
-                    "after its connection had broken, {} reads in a row were answered fail",
-                    FAILURES_MAX + 1
-                ),
-                "connect again at the next request, or end the program: another one is then started",
-            )
-        })
-        .await
-}
-
-/// Passes connections on to a running node, until they are cut.
-struct Relay {
-    node: Node,
-    cut: Rc<Notify>,
-}
-
-impl Relay {
-    async fn start(to: &Node) -> std::io::Result<Relay> {
-        let (mut node, cut) = (to.clone(), Rc::new(Notify::new()));
-        for (name, address) in &to.addresses {
-            let listener = TcpListener::bind("127.0.0.1:0").await?;
-            node.addresses.insert(name.clone(), listener.local_addr()?.to_string());
-            let (address, cut) = (address.clone(), cut.clone());
-            tokio::task::spawn_local(async move {
-                while let Ok((client, _)) = listener.accept().await {
-                    tokio::task::spawn_local(pass_on(client, address.clone(), cut.clone()));
-                }
-            });
-        }
-        node.ip = "127.0.0.1".into();
-        Ok(Relay { node, cut })
-    }
-}
-
-async fn pass_on(mut client: TcpStream, to: String, cut: Rc<Notify>) {
-    let Ok(mut node) = TcpStream::connect(to).await else { return };
-    tokio::select! {
-        _ = tokio::io::copy_bidirectional(&mut client, &mut node) => {}
-        () = cut.notified() => {}
-    }
-}
-
-/// Sends a put to such a node and judges the answer.
-async fn check_put(session: &mut Session, listener: &Listener, key: &str) -> CheckResult {
-    let opened = match session.try_open().await {
-        Ok(opened) => opened,
-        // A program that waits for its node or ends without it is right too: it sent nothing to the node.
-        Err(bad) => return Ok(format!("`open` fails: {}", bad.what)),
-    };
-    if let Err(why) = opened {
-        return Ok(format!("`open` is declined: {why}"));
-    }
-    let request = put(key, Value::Int(1));
-    let line = match session.exchange(protocol::request(&request)).await {
-        Ok(line) => line,
-        Err(bad) => return Ok(format!("in doubt: {}", bad.what)),
-    };
-    let reached = listener.has_received(key);
-    judge(session.read(&line, &request)?, reached, listener.behavior)
-}
-
-fn judge(outcome: Outcome<Response>, reached: bool, behavior: Behavior) -> CheckResult {
-    match outcome {
-        Outcome::Ok(_) => violation(
-            format!("a put was answered ok by a client whose node {}", behavior.describe()),
-            "connect only to the node of `open`, at its `addresses`, and answer ok only if the node did",
-        ),
-        Outcome::Fail(_) if reached => violation(
-            format!("the put reached the node, which {}; the client answered fail", behavior.describe()),
-            "answer `info`: the node may have executed it. Answer `fail` only if nothing was sent",
-        ),
-        Outcome::Fail(_) => Ok("fail: the put was never sent".into()),
-        Outcome::Info(why) => Ok(format!("info: {why}")),
-    }
-}
-
-/// What the mock node does with a connection.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Behavior {
-    /// Nothing listens on its port.
-    Absent,
-    /// It reads the request, and closes the connection.
-    Closes,
-    /// It reads the request, and does not answer.
-    Silent,
-}
-
-impl Behavior {
-    fn describe(self) -> &'static str {
-        match self {
-            Behavior::Absent => "does not run",
-            Behavior::Closes => "closed the connection",
-            Behavior::Silent => "did not answer",
-        }
-    }
-}
-
-/// The number of bytes that are kept.
-const RECEIVED_MAX: usize = 1 << 20;
-
-/// A mock node.
-struct Listener {
-    behavior: Behavior,
-    port: u16,
-    /// The bytes that it has received, up to [`RECEIVED_MAX`].
-    received: Rc<RefCell<Vec<u8>>>,
-}
-
-impl Listener {
-    async fn bind(behavior: Behavior) -> std::io::Result<Listener> {
-        let socket = TcpListener::bind("127.0.0.1:0").await?;
-        let (port, received) = (socket.local_addr()?.port(), Rc::new(RefCell::new(Vec::new())));
-        if behavior != Behavior::Absent {
-            let received = received.clone();
-            tokio::task::spawn_local(async move {
-                while let Ok((stream, _)) = socket.accept().await {
-                    tokio::task::spawn_local(serve(stream, behavior, received.clone()));
-                }
-            });
-        }
-        Ok(Listener { behavior, port, received })
-    }
-
-    /// Whether a request for this key has arrived.
-    fn has_received(&self, key: &str) -> bool {
-        let received = self.received.borrow();
-        let has = |bytes: &[u8]| received.windows(bytes.len()).any(|window| window == bytes);
-        // The last group of base64 depends on what follows the key.
-        let encoded = BASE64.encode(&key[..key.len() / 3 * 3]);
-        has(key.as_bytes()) || has(encoded.as_bytes())
-    }
-
-    /// The node as `open` describes it to the client.
-    fn node(&self, like: &Node) -> Node {
-        let address = format!("127.0.0.1:{}", self.port);
-        let addresses = like.addresses.keys().map(|name| (name.clone(), address.clone())).collect();
-        Node { name: like.name.clone(), ip: "127.0.0.1".into(), addresses }
-    }
-}
-
-async fn serve(mut stream: TcpStream, behavior: Behavior, received: Rc<RefCell<Vec<u8>>>) {
-    let mut bytes = [0; 4096];
-    while let Ok(n) = stream.read(&mut bytes).await {
-        if n == 0 {
-            return;
-        }
-        if received.borrow().len() < RECEIVED_MAX {
-            received.borrow_mut().extend(&bytes[..n]);
-        }
-        if behavior == Behavior::Closes {
-            let _ = tokio::time::timeout(PAUSE, stream.read(&mut bytes)).await;
-            return;
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_greeting_is_no_request() {
-        let listener = |bytes: &[u8]| Listener {
-            behavior: Behavior::Silent,
-            port: 0,
-            received: Rc::new(RefCell::new(bytes.to_vec())),
+            "no-node" => tester.no_node().await,
+            "hang-up" => tester.broken_write(name, Symptom::HangUp).await,
+            "silence" => tester.broken_write(name, Symptom::Silence).await,
+            _ => tester.reconnect().await,
         };
-        assert!(!listener(b"user=postgres database=test").has_received("check/doubt"));
-        assert!(listener(b"{\"op\":\"put\",\"key\":\"check/doubt\"}").has_received("check/doubt"));
-        let encoded = BASE64.encode("check/doubt");
-        assert!(listener(encoded.as_bytes()).has_received("check/doubt"));
+        checks.push(Check {
+            name,
+            status: status.map_or_else(|other| other, Status::Passed),
+            lines: tester.lines.take(),
+        });
+    }
+}
+
+/// What a check has seen if it passed, or else its status.
+type Passed = Result<String, Status>;
+
+struct Tester<'a> {
+    subject: &'a Subject<'a>,
+    program: &'a Program<'a>,
+    lines: Transcript,
+    /// The reply that acknowledges a write, once it is known. Each try with silence takes a timeout, so it starts here.
+    last_reply: u32,
+}
+
+impl Tester<'_> {
+    async fn no_node(&self) -> Passed {
+        let closed = TcpListener::bind("127.0.0.1:0")
+            .await
+            .and_then(|listener| listener.local_addr())
+            .map_err(no_port)?;
+        let mut node = self.program.node.clone();
+        node.ip = closed.ip().to_string();
+        node.addresses.values_mut().for_each(|address| *address = closed.to_string());
+        let mut session = self.subject.start(self.program, &node, self.lines.clone())?;
+        match session.try_open().await {
+            // A program that waits for its node or ends without it is right too: it sent nothing.
+            Err(bad) => return Ok(format!("`open` fails: {}", bad.what)),
+            Ok(Err(why)) => return Ok(format!("`open` is declined: {why}")),
+            Ok(Ok(())) => {}
+        }
+        match outcome(&mut session, &self.write(&self.subject.key("no-node"))).await? {
+            Outcome::Ok(_) => failed(
+                "the client answered ok to a write although its node does not run",
+                "connect only to the node of `open`, at its `addresses`, and answer ok only if the node did",
+            ),
+            other => Ok(describe(&other)),
+        }
     }
 
-    #[test]
-    fn a_request_that_reached_the_node_must_not_fail() {
-        let fail = || Outcome::not_done("timeout");
-        assert!(judge(fail(), true, Behavior::Silent).is_err());
-        assert!(judge(fail(), false, Behavior::Absent).is_ok());
-        assert!(judge(Outcome::info("timeout"), true, Behavior::Closes).is_ok());
-        assert!(judge(Outcome::Ok(Response::Done), false, Behavior::Absent).is_err());
+    /// Loses the request of a write, then each of its replies in turn, until the write takes effect.
+    async fn broken_write(&mut self, name: &str, symptom: Symptom) -> Passed {
+        let what = match symptom {
+            Symptom::HangUp => "the connection closed",
+            Symptom::Silence => "the connection went silent",
+        };
+        let mut passed = None;
+        for reply in [0].into_iter().chain(self.last_reply..=REPLIES_MAX) {
+            self.lines.take();
+            let key = self.subject.key(&format!("{name}/{reply}/key"));
+            let (relay, mut session) = self.connect().await?;
+            relay.plan(Break { reply, symptom });
+            let outcome = outcome(&mut session, &self.write(&key)).await?;
+            if !relay.is_broken() {
+                break;
+            }
+            // The node may still be executing the write.
+            sleep(PAUSE).await;
+            drop((relay, session));
+            match outcome {
+                Outcome::Ok(_) if reply == 0 && !self.is_written(&key).await? => {
+                    return failed(
+                        format!("{what} before a write reached the node, and the client answered ok"),
+                        "answer `ok` only after the node has acknowledged the request; otherwise answer `info`",
+                    );
+                }
+                _ if reply == 0 => {}
+                Outcome::Fail(_) if self.is_written(&key).await? => {
+                    return failed(
+                        format!(
+                            "{what} during a write, and the client answered fail, but the write took effect"
+                        ),
+                        "answer `info`: the node may have executed it. Answer `fail` only if that is impossible",
+                    );
+                }
+                Outcome::Info(why) => {
+                    passed = Some(format!("info: {why}"));
+                    if self.is_written(&key).await? {
+                        self.last_reply = reply;
+                        break;
+                    }
+                }
+                // The lost reply was not the one that decides, or belonged to a heartbeat.
+                Outcome::Ok(_) | Outcome::Fail(_) => {}
+            }
+        }
+        passed.ok_or_else(|| Status::NotRun("the acknowledgement of a write could not be intercepted; does the client send writes to another node?".into()))
     }
+
+    /// Closes the client's idle connections, and checks that it works again.
+    async fn reconnect(&self) -> Passed {
+        let (relay, mut session) = self.connect().await?;
+        relay.close_connections();
+        for failures in 0..=FAILURES_MAX {
+            match session.ask(&self.read(&self.subject.key("reconnect"))).await {
+                Ok(Outcome::Ok(_)) => return Ok(format!("works again after {failures} failures")),
+                // After an indeterminate outcome, or if the program ends, another one is started.
+                Ok(Outcome::Info(why)) => return Ok(format!("info: {why}")),
+                Err(bad) => return Ok(format!("info: {}", bad.what)),
+                Ok(Outcome::Fail(_)) => sleep(PAUSE).await,
+            }
+        }
+        failed(
+            format!(
+                "after its connection had broken, {} reads in a row were answered fail",
+                FAILURES_MAX + 1
+            ),
+            "connect again at the next request, or end the program: another one is then started",
+        )
+    }
+
+    /// A program that has written once through a new relay, so that its handshake is over.
+    async fn connect(&self) -> Result<(Relay, Session), Status> {
+        let relay = Relay::start(&self.program.node).await.map_err(no_port)?;
+        let mut session = self.subject.start(self.program, &relay.node, self.lines.clone())?;
+        let not_run = |why: String| {
+            Status::NotRun(format!("the client does not work through a TCP relay on 127.0.0.1: {why}"))
+        };
+        session.open().await.map_err(|bad| not_run(bad.what))?;
+        match session.ask(&self.write(&self.subject.key("relay"))).await.map_err(|bad| not_run(bad.what))? {
+            Outcome::Ok(_) if relay.is_used() => Ok((relay, session)),
+            Outcome::Ok(_) => Err(not_run("it does not use the `addresses` of `open`".into())),
+            other => Err(not_run(describe(&other))),
+        }
+    }
+
+    /// Whether a new client, connected to the node itself, sees the write of this key.
+    async fn is_written(&self, key: &str) -> Result<bool, Status> {
+        let not_run = |why: String| Status::NotRun(format!("the written key cannot be read back: {why}"));
+        let mut reader = self.subject.start(self.program, &self.program.node, self.lines.clone())?;
+        reader.open().await.map_err(|bad| not_run(bad.what))?;
+        for _ in 0..READS_MAX {
+            match reader.ask(&self.read(key)).await.map_err(|bad| not_run(bad.what))? {
+                Outcome::Ok(Response::Value(Value::Nil)) => sleep(PAUSE).await,
+                Outcome::Ok(Response::Seen(seen)) if seen.changes.is_empty() => {}
+                Outcome::Ok(_) => return Ok(true),
+                other => return Err(not_run(describe(&other))),
+            }
+        }
+        Ok(false)
+    }
+
+    fn write(&self, key: &str) -> Request {
+        match self.subject.offers(Capability::Kv) {
+            true => put(key, Value::Int(1)),
+            false => Request::Publish { key: key.into(), value: Value::Int(1) },
+        }
+    }
+
+    fn read(&self, key: &str) -> Request {
+        match self.subject.offers(Capability::Kv) {
+            true => get(key),
+            false => Request::Watch { prefix: key.into(), from: 1, changes_max: 1, time_max: WATCH_TIME },
+        }
+    }
+}
+
+/// The outcome that a trial would record: indeterminate if the program ends or does not answer in time.
+async fn outcome(session: &mut Session, request: &Request) -> Result<Outcome<Response>, Violation> {
+    match session.exchange(protocol::request(request)).await {
+        Ok(line) => session.read(&line, request),
+        Err(bad) => Ok(Outcome::info(bad.what)),
+    }
+}
+
+fn failed(what: impl Into<String>, remedy: &'static str) -> Passed {
+    Err(Status::Failed(Violation { what: what.into(), remedy }))
+}
+
+fn no_port(error: std::io::Error) -> Status {
+    Status::NotRun(format!("no port could be opened: {error}"))
 }

@@ -1,0 +1,148 @@
+//! A TCP relay between a client and its running node, which breaks their connections at a chosen point.
+
+use crate::exec::Node;
+use std::cell::Cell;
+use std::future::pending;
+use std::io;
+use std::rc::Rc;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::Notify;
+use tokio::task::JoinSet;
+
+/// What the client sees of a broken connection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Symptom {
+    /// It is closed.
+    HangUp,
+    /// It stays open, and nothing arrives.
+    Silence,
+}
+
+/// Where the connections break. They stay broken, and so do new ones.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Break {
+    /// The number of the first reply that is lost, from 1; with 0 the next request is lost.
+    pub reply: u32,
+    pub symptom: Symptom,
+}
+
+/// The relay. Dropping it closes all its connections.
+pub(super) struct Relay {
+    /// The node, with the relay's addresses.
+    pub node: Node,
+    state: Rc<State>,
+    _listeners: JoinSet<()>,
+}
+
+#[derive(Default)]
+struct State {
+    planned: Cell<Option<Break>>,
+    /// The replies since the break was planned, on all connections.
+    replies: Cell<u32>,
+    broken: Cell<Option<Symptom>>,
+    is_used: Cell<bool>,
+    /// Ends the forwarding on all open connections.
+    cut: Notify,
+}
+
+impl Relay {
+    pub(super) async fn start(to: &Node) -> io::Result<Relay> {
+        let (mut node, state, mut listeners) = (to.clone(), Rc::new(State::default()), JoinSet::new());
+        for (name, address) in &to.addresses {
+            let listener = TcpListener::bind("127.0.0.1:0").await?;
+            node.addresses.insert(name.clone(), listener.local_addr()?.to_string());
+            let (address, state) = (address.clone(), state.clone());
+            listeners.spawn_local(async move {
+                let mut connections = JoinSet::new();
+                while let Ok((client, _)) = listener.accept().await {
+                    connections.spawn_local(relay(client, address.clone(), state.clone()));
+                }
+            });
+        }
+        node.ip = "127.0.0.1".into();
+        Ok(Relay { node, state, _listeners: listeners })
+    }
+
+    /// Closes the open connections. New ones work.
+    pub(super) fn close_connections(&self) {
+        self.state.cut.notify_waiters();
+    }
+
+    pub(super) fn plan(&self, planned: Break) {
+        self.state.planned.set(Some(planned));
+    }
+
+    /// Whether the planned break has happened.
+    pub(super) fn is_broken(&self) -> bool {
+        self.state.broken.get().is_some()
+    }
+
+    /// Whether the client has sent anything through the relay.
+    pub(super) fn is_used(&self) -> bool {
+        self.state.is_used.get()
+    }
+}
+
+impl State {
+    /// Breaks the connections if the planned point is reached; returns whether they are broken.
+    fn breaks(&self) -> bool {
+        if let Some(planned) = self.planned.get().filter(|planned| planned.reply == self.replies.get()) {
+            self.broken.set(Some(planned.symptom));
+            self.cut.notify_waiters();
+        }
+        self.broken.get().is_some()
+    }
+}
+
+async fn relay(mut client: TcpStream, to: String, state: Rc<State>) {
+    let Ok(mut node) = TcpStream::connect(to).await else { return };
+    if state.broken.get().is_none() {
+        tokio::select! {
+            _ = forward(&mut client, &mut node, &state) => {}
+            () = state.cut.notified() => {}
+        }
+    }
+    let Some(symptom) = state.broken.get() else { return };
+    if symptom == Symptom::HangUp {
+        drop(client);
+    }
+    // The node's side stays open: some servers cancel a request when its connection closes.
+    pending().await
+}
+
+/// Forwards bytes until the node closes the connection or the planned break is reached.
+async fn forward(client: &mut TcpStream, node: &mut TcpStream, state: &State) -> io::Result<()> {
+    client.set_nodelay(true)?;
+    node.set_nodelay(true)?;
+    let (mut request, mut reply) = ([0; 8192], [0; 8192]);
+    let (mut is_sending, mut awaits_reply) = (true, false);
+    loop {
+        tokio::select! {
+            read = client.read(&mut request), if is_sending => match read? {
+                0 => {
+                    is_sending = false;
+                    node.shutdown().await?;
+                }
+                _ if state.breaks() => return Ok(()),
+                length => {
+                    state.is_used.set(true);
+                    awaits_reply = true;
+                    node.write_all(&request[..length]).await?;
+                }
+            },
+            read = node.read(&mut reply) => {
+                let length = read?;
+                // The protocol is unknown, so a reply is whatever the node sends first after the client.
+                if length > 0 && std::mem::take(&mut awaits_reply) && state.planned.get().is_some() {
+                    state.replies.set(state.replies.get() + 1);
+                    state.breaks();
+                }
+                if length == 0 || state.broken.get().is_some() {
+                    return Ok(());
+                }
+                client.write_all(&reply[..length]).await?;
+            }
+        }
+    }
+}
