@@ -14,7 +14,7 @@ use elenchus_core::verdict::{Validity, Verdict};
 use serde_json::{Value as Json, json};
 
 /// Gives `unknown` if a kind of fault that was requested by name, or a fault that was written out in the
-/// campaign, never hit while an operation was open.
+/// campaign, never hit while an operation was open, or if a removed member did not rejoin.
 #[derive(Clone, Debug, Default)]
 pub struct Faults {
     requested: Vec<String>,
@@ -72,6 +72,7 @@ impl Checker for Faults {
             .map(|kind| missed(kind, &kinds[kind.as_str()]))
             .collect();
         missed.extend(missed_written(&self.written, &spans));
+        missed.extend(spans.iter().filter_map(lost_member));
         let hit = spans.iter().filter(|span| span.hit_while_open()).count();
         let verdict = if !missed.is_empty() {
             let why = with_unfit(missed.join("; "), &spans);
@@ -103,6 +104,15 @@ fn with_unfit(why: String, spans: &[Span]) -> String {
         Some((fault, unfit)) if !why.contains(&unfit) => format!("{why}; {fault}: {unfit}"),
         _ => why,
     }
+}
+
+/// Why a membership fault failed, if its node was removed and the last attempt to add it again did not succeed. The
+/// rest of the trial then ran on a smaller cluster than was asked for.
+fn lost_member(span: &Span) -> Option<String> {
+    let is_lost =
+        span.fault == "membership" && span.hit() && span.healed.is_some() && span.proof_healed.is_none();
+    let error = span.errors.last().filter(|_| is_lost)?;
+    Some(format!("a membership fault failed, because the removed node did not rejoin ({error})"))
 }
 
 fn missed(kind: &str, spans: &[&Span]) -> String {
@@ -204,6 +214,25 @@ mod tests {
         let verdict = check(&[], kill(true).into_iter().chain([refused]).chain(open).collect());
         assert!(verdict.why.ends_with(&format!("; clock: {unfit}")), "{}", verdict.why);
         assert!(!verdict.figures.contains_key(UNFIT_FIGURE), "it never hit");
+    }
+
+    #[test]
+    fn a_member_that_does_not_rejoin_fails_its_fault() {
+        let proof = || Ok(Proof { nodes: vec![], links: vec![], hit: true, text: "removed".into() });
+        let fault = Fault::Membership { nodes: Target::Primaries };
+        let mut entries = vec![
+            encode_inject(FaultId(1), &fault),
+            encode_injected(FaultId(1), "membership", &proof()),
+            encode_healed(FaultId(1), "membership", &Err("n2: not ready".into())),
+        ];
+        let verdict = |entries: Vec<fault_log::Entry>| {
+            let events = (10..).zip(entries).map(|(ms, entry)| entry.into_event(Time(ms * 1_000_000)));
+            check(&["membership"], events.chain(call(0, "read", 5, 15, Kind::Ok)).collect())
+        };
+        let lost = verdict(entries.clone());
+        assert!(lost.validity == Validity::Unknown && lost.why.contains("n2: not ready"), "{}", lost.why);
+        entries.push(encode_healed(FaultId(1), "membership", &proof()));
+        assert_eq!(verdict(entries).validity, Validity::Valid, "it joined at the second attempt");
     }
 
     #[test]

@@ -50,6 +50,7 @@ fn injected(effects: &[(NodeId, Effect)]) -> String {
 fn healed(effects: &[(NodeId, Effect)]) -> String {
     let part = |(node, effect): &(NodeId, Effect)| match effect.run_state {
         RunState::Down => format!("{node}: still down because of another fault"),
+        _ if !effect.hit => format!("{node}: is a member"),
         _ => format!("{node}: added again as a new member"),
     };
     effects.iter().map(part).collect::<Vec<_>>().join("; ")
@@ -97,7 +98,7 @@ mod tests {
         trial.cluster.hang("leave n5");
         trial.abandon(0, &Fault::Membership { nodes: nodes(&["n5"]) });
         trial.cluster.recover();
-        trial.heal(0);
+        assert_eq!(trial.heal(0).text, "n5: is a member", "it may never have left");
         assert!(trial.cluster.calls().contains(&"join n5".to_owned()));
         assert!(trial.cluster.is_healthy());
     }

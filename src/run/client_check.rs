@@ -79,7 +79,7 @@ pub fn on_external<T>(plan: &TrialSpec, folder: &Path, body: impl AsyncFnOnce(Cl
     let (_listening, stop) = listen(&runtime, NOTHING_LEFT)?;
     let mut setup = SetupLog::new(folder);
     let ready = async {
-        let ready = tokio::time::timeout(setup_limit(plan), await_nodes(&*system, plan, &mut setup)).await;
+        let ready = tokio::time::timeout(setup_limit(plan), await_nodes(&system, plan, &mut setup)).await;
         ready.unwrap_or_else(|_| Err(setup.overdue(setup_limit(plan))))
     };
     until_stopped(&runtime, stop, ready, &system, Some(&*described), body)

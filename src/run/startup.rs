@@ -2,7 +2,7 @@
 
 use super::Failed;
 use super::context::SetupLog;
-use super::live::LiveCluster;
+use super::live::{LiveCluster, leaders};
 use crate::plan::TrialSpec;
 use elenchus_core::LocalFuture;
 use elenchus_core::client::{Capability, Client, Connector};
@@ -18,6 +18,10 @@ use std::time::Duration;
 const SETUP_LIMIT: Duration = Duration::from_secs(30);
 /// The pause between two questions whether something is ready.
 const POLL: Duration = Duration::from_millis(50);
+/// How long the set-up waits for a leader before it runs without one.
+const LEADER_GRACE: Duration = Duration::from_secs(3);
+/// How long the leader probe of an external cluster may take at least.
+const EXTERNAL_PATIENCE: Duration = Duration::from_secs(3);
 /// How often preparing the workload is tried again, and after which pause.
 const PREPARE_RETRIES: u32 = 5;
 const PREPARE_PAUSE: Duration = Duration::from_millis(500);
@@ -51,28 +55,57 @@ pub(super) async fn start_nodes(
         }
         setup.line(&format!("{node} is ready"));
     }
-    if system.primaries().is_some() {
-        while cluster.leaders().await.is_empty() {
+    set_up(system, plan, setup, async || cluster.leaders().await).await
+}
+
+/// Sets the cluster up, and waits for its leader.
+///
+/// Some clusters elect a leader only after their set-up, and the set-up of others needs one. So it waits for a leader
+/// only briefly, and if it fails without one, it is repeated when there is one.
+async fn set_up(
+    system: &dyn System,
+    plan: &TrialSpec,
+    setup: &mut SetupLog,
+    leaders: impl AsyncFn() -> Result<Vec<NodeId>, Cause>,
+) -> Result<(), Failed> {
+    let await_leader = async |setup: &mut SetupLog, context: &str| {
+        let mut last = None;
+        while let Err(why) = leaders().await {
+            if last.as_ref() != Some(&why) {
+                setup.line(&format!("{context}waiting for a leader: {why}"));
+                last = Some(why);
+            }
             tokio::time::sleep(POLL).await;
         }
         setup.line("the cluster has a leader");
+    };
+    let grace = LEADER_GRACE.min(setup_limit(plan) / 4);
+    let mut lacks_leader =
+        system.primaries().is_some() && tokio::time::timeout(grace, await_leader(setup, "")).await.is_err();
+    if plan.cluster.as_ref().is_some_and(|cluster| cluster.setup.is_some()) {
+        setup.line("running cluster.setup");
     }
-    set_up(system, setup).await
-}
-
-async fn set_up(system: &dyn System, setup: &mut SetupLog) -> Result<(), Failed> {
-    let lines = system.set_up().await.map_err(|why| Failed::Setup(why.to_string()))?;
-    lines.iter().for_each(|line| setup.line(line));
+    let mut steps = system.set_up().await;
+    if let (Err(why), true) = (&steps, lacks_leader) {
+        await_leader(setup, &format!("{why}; ")).await;
+        lacks_leader = false;
+        setup.line("repeating the set-up");
+        steps = system.set_up().await;
+    }
+    steps.map_err(|why| Failed::Setup(why.to_string()))?.iter().for_each(|line| setup.line(line));
+    if lacks_leader {
+        await_leader(setup, "").await;
+    }
     Ok(())
 }
 
 /// Waits until the nodes of an external cluster answer and one of them leads.
 pub(super) async fn await_nodes(
-    system: &dyn System,
+    system: &Rc<dyn System>,
     plan: &TrialSpec,
     setup: &mut SetupLog,
 ) -> Result<(), Failed> {
-    install(system, setup).await?;
+    install(&**system, setup).await?;
     for node in &plan.nodes {
         while let Err(why) = system.ready(node).await {
             setup.line(&format!("{node} is not ready: {why}"));
@@ -80,16 +113,12 @@ pub(super) async fn await_nodes(
         }
         setup.line(&format!("{node} is ready"));
     }
-    let Some(primaries) = system.primaries() else { return set_up(system, setup).await };
-    loop {
-        for node in &plan.nodes {
-            if primaries.leads(node).await.is_ok_and(|leadership| leadership.leads) {
-                setup.line(&format!("{node} leads"));
-                return set_up(system, setup).await;
-            }
-        }
-        tokio::time::sleep(POLL).await;
-    }
+    // No fault looks for the leader of an external cluster, which may be far away.
+    let leaders = async || {
+        let found = leaders::find(system, &plan.nodes, EXTERNAL_PATIENCE).await?;
+        Ok(found.into_iter().map(|(node, _)| node).collect())
+    };
+    set_up(&**system, plan, setup, leaders).await
 }
 
 async fn install(system: &dyn System, setup: &mut SetupLog) -> Result<(), Failed> {

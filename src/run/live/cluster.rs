@@ -1,5 +1,6 @@
 //! A running cluster: the machines of its nodes, and the system that they belong to.
 
+use super::leaders;
 use super::machines::{Machines, NodeAction, NodeEffect};
 use super::watch::{Leaders, RecordNote};
 use crate::local::{self, Exits};
@@ -7,23 +8,24 @@ use crate::store::file;
 use crate::tasks;
 use elenchus_core::LocalFuture;
 use elenchus_core::cluster::{Cluster, HeldBack, Lost, ProcessCounts};
-use elenchus_core::fault::{ClockFault, DiskFault, FaultId, FileDamage, Lie, Limit, Link, Loss, PacketFault};
+use elenchus_core::fault::{
+    ClockFault, DiskFault, FAULT_TIMEOUT, FaultId, FileDamage, Lie, Limit, Link, Loss, PacketFault,
+};
 use elenchus_core::outcome::Cause;
 use elenchus_core::process::NodeId;
 use elenchus_core::small::SmallMap;
 use elenchus_core::system::System;
 use std::cell::RefCell;
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::time::Duration;
-use tokio::task::JoinHandle;
+use tokio::time::{Instant, timeout_at};
 
-/// How long a node may take to say whether it is the leader. A paused node does not answer.
-const ANSWER_LIMIT: Duration = Duration::from_millis(300);
-
-/// How long a new member may take to answer. If the membership changes again before it has started, it may fail: etcd exits
-/// in this case.
-const JOINED_LIMIT: Duration = Duration::from_secs(3);
+/// How long adding a member may take until it is ready. It is below the limit of a fault, so that the error has the reason.
+const JOIN_LIMIT: Duration = FAULT_TIMEOUT.saturating_sub(Duration::from_secs(1));
+/// How long a removal waits for a member that is still joining.
+const JOINING_WAIT: Duration = Duration::from_secs(3);
 /// The pause between two questions whether it answers.
 const READY_PAUSE: Duration = Duration::from_millis(50);
 
@@ -38,6 +40,8 @@ pub struct LiveCluster {
     affected: RefCell<SmallMap<NodeId, ProcessCounts>>,
     output: Box<dyn Fn(&NodeId) -> PathBuf>,
     seen: Leaders,
+    /// The nodes that are being added again, and have not been ready since.
+    joining: RefCell<BTreeSet<NodeId>>,
 }
 
 impl LiveCluster {
@@ -65,6 +69,7 @@ impl LiveCluster {
             affected: RefCell::default(),
             output: Box::new(output),
             seen: Leaders::default(),
+            joining: RefCell::default(),
         })
     }
 
@@ -116,28 +121,30 @@ impl LiveCluster {
         found
     }
 
-    /// The nodes that say that they are the leader, with their terms. All nodes are asked at once.
-    pub async fn leaders(&self) -> Vec<(NodeId, u64)> {
-        let asked: Vec<JoinHandle<Option<(NodeId, u64)>>> = self
-            .nodes
-            .iter()
-            .map(|node| {
-                let (system, node) = (self.system.clone(), node.clone());
-                tasks::spawn_local(async move {
-                    let asked = system.primaries()?.leads(&node);
-                    let leadership = tokio::time::timeout(ANSWER_LIMIT, asked).await.ok()?.ok()?;
-                    leadership.leads.then_some((node.clone(), leadership.term))
-                })
-            })
-            .collect();
-        let mut leaders = Vec::new();
-        for answer in asked {
-            leaders.extend(answer.await.ok().flatten());
-        }
+    /// The nodes that report that they are the leader; without one, an error with what the nodes answered.
+    pub async fn leaders(&self) -> Result<Vec<NodeId>, Cause> {
+        let leaders = leaders::find(&self.system, &self.nodes, Duration::ZERO).await?;
         for (node, term) in &leaders {
             self.seen.record_leader(node, *term);
         }
-        leaders
+        Ok(leaders.into_iter().map(|(node, _)| node).collect())
+    }
+
+    /// Waits until a node that was added again is ready; an error says why it is not.
+    async fn await_member(&self, node: &NodeId, deadline: Instant) -> Result<(), Cause> {
+        let mut why = Cause::from("no answer");
+        while let Ok(ready) = timeout_at(deadline, self.system.ready(node)).await {
+            let Err(cause) = ready else {
+                self.joining.borrow_mut().remove(node);
+                return Ok(());
+            };
+            why = cause;
+            if Instant::now() + READY_PAUSE >= deadline {
+                break;
+            }
+            tokio::time::sleep(READY_PAUSE).await;
+        }
+        Err(why)
     }
 
     /// Does this to the node's processes, and keeps which these were.
@@ -275,6 +282,15 @@ impl Cluster for LiveCluster {
     fn leave<'a>(&'a self, node: &'a NodeId) -> LocalFuture<'a, Result<(), Cause>> {
         Box::pin(async move {
             let membership = self.system.membership().ok_or("this system has no way to remove members")?;
+            // A node that has not joined has no vote. Removing the next one as well would shrink the cluster for good.
+            let joining: Vec<NodeId> = self.joining.borrow().iter().cloned().collect();
+            let deadline = Instant::now() + JOINING_WAIT;
+            for other in joining.iter().filter(|other| *other != node) {
+                let ready = self.await_member(other, deadline).await;
+                ready.map_err(|why| {
+                    format!("not removed, because {other} has not rejoined the cluster: {why}")
+                })?;
+            }
             // The data of a member may be deleted only after its removal. Otherwise a majority could lose entries.
             membership.remove(node).await?;
             self.machines.act(node, NodeAction::Kill).await?;
@@ -285,19 +301,18 @@ impl Cluster for LiveCluster {
     fn join<'a>(&'a self, node: &'a NodeId) -> LocalFuture<'a, Result<(), Cause>> {
         Box::pin(async move {
             let membership = self.system.membership().ok_or("this system has no way to add members")?;
+            let deadline = Instant::now() + JOIN_LIMIT;
+            self.joining.borrow_mut().insert(node.clone());
             membership.add(node).await?;
             self.start(node).await?;
-            let answers = async {
-                while self.system.ready(node).await.is_err() {
-                    tokio::time::sleep(READY_PAUSE).await;
-                }
-            };
-            let _ = tokio::time::timeout(JOINED_LIMIT, answers).await;
-            Ok(())
+            let ready = self.await_member(node, deadline).await;
+            ready.map_err(|why| {
+                format!("it was started as a new member, but is not ready after {JOIN_LIMIT:?}: {why}").into()
+            })
         })
     }
 
     fn primaries<'a>(&'a self) -> LocalFuture<'a, Result<Vec<NodeId>, Cause>> {
-        Box::pin(async move { Ok(self.leaders().await.into_iter().map(|(node, _)| node).collect()) })
+        Box::pin(self.leaders())
     }
 }

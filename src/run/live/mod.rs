@@ -7,6 +7,7 @@
 mod clients;
 mod cluster;
 mod disks;
+pub(super) mod leaders;
 mod local;
 mod machines;
 mod watch;

@@ -20,7 +20,8 @@ const INTERVAL: Duration = Duration::from_millis(100);
 /// Asks all nodes regularly for the leader. The cluster records changes.
 pub async fn leaders(cluster: Rc<LiveCluster>) {
     loop {
-        cluster.leaders().await;
+        // A cluster under faults often has no leader.
+        let _ = cluster.leaders().await;
         tokio::time::sleep(INTERVAL).await;
     }
 }

@@ -46,7 +46,7 @@ impl<W: Workload + ?Sized> Testbed<W> for External<W> {
             LiveWorld::new(runtime, workload.clone(), connector.clone(), &plan.nodes, plan.concurrency);
         let (world, _) = self.started.insert((world, listening));
         ready_or_stopped(world, stop, async {
-            let ready = tokio::time::timeout(setup_limit(plan), await_nodes(&*system, plan, setup)).await;
+            let ready = tokio::time::timeout(setup_limit(plan), await_nodes(&system, plan, setup)).await;
             ready.unwrap_or_else(|_| Err(setup.overdue(setup_limit(plan))))?;
             prepare(&**workload, &*connector, plan, tokio::time::sleep).await
         })

@@ -36,11 +36,11 @@ pub(super) async fn ready(
         Ready::Started => Ok(()),
         Ready::Tcp(address) => {
             let address = fill(address);
-            limited(tokio::net::TcpStream::connect(&address), &address).await.map(drop)
+            limited(tokio::net::TcpStream::connect(&address), &address, ANSWER_MAX).await.map(drop)
         }
         Ready::Http(url) => {
             let url = fill(url);
-            let answer = ask(&url, None).await?;
+            let answer = ask(&url, None, ANSWER_MAX).await?;
             match answer.status {
                 200..=299 => Ok(()),
                 status => Err(format!("{url} answered with status {status}").into()),
@@ -66,13 +66,20 @@ pub(super) async fn leads(
     fill: impl Fn(&String) -> String,
     target: Target<'_>,
 ) -> Result<Leadership, Cause> {
+    let limit = leader.timeout.map_or(ANSWER_MAX, |span| span.0.max(ANSWER_MAX));
     let text = match (&leader.http, &leader.command) {
-        (Some(url), _) => ask(&fill(url), leader.post.clone()).await?.body.to_vec(),
-        (None, Some(command)) => run(&command.iter().map(&fill).collect::<Vec<_>>(), &target).await?,
+        (Some(url), _) => ask(&fill(url), leader.post.clone(), limit).await?.body.to_vec(),
+        (None, Some(command)) => {
+            run_within(&command.iter().map(&fill).collect::<Vec<_>>(), &target, limit).await?
+        }
         (None, None) => return Err("the description of `leader` has neither `http` nor `command`".into()),
     };
-    let answer: Value =
-        serde_json::from_slice(&text).map_err(|error| format!("leader: the answer is not JSON: {error}"))?;
+    let shown = || String::from_utf8_lossy(&text).trim().chars().take(200).collect::<String>();
+    let answer: Value = serde_json::from_slice(&text)
+        .map_err(|error| format!("the answer is not JSON ({error}): `{}`", shown()))?;
+    if answer.pointer(&leader.leader).is_none() {
+        return Err(format!("the answer has no value at `{}`: `{}`", leader.leader, shown()).into());
+    }
     Ok(leadership(&answer, &leader.leader, &fill(&leader.is), leader.term.as_deref()))
 }
 
@@ -93,7 +100,7 @@ fn plain(value: &Value) -> String {
     value.as_str().map_or_else(|| value.to_string(), str::to_owned)
 }
 
-async fn ask(url: &str, post: Option<String>) -> Result<http::Answer, Cause> {
+async fn ask(url: &str, post: Option<String>, limit: Duration) -> Result<http::Answer, Cause> {
     let (address, path) = http::split_url(url)?;
     let request = async {
         let mut connection = Connection::open(&address).await.map_err(|error| error.to_string())?;
@@ -103,25 +110,29 @@ async fn ask(url: &str, post: Option<String>) -> Result<http::Answer, Cause> {
         };
         answer.map_err(|error| error.to_string())
     };
-    limited(request, url).await
+    limited(request, url, limit).await
 }
 
 async fn limited<T, E: std::fmt::Display>(
     request: impl Future<Output = Result<T, E>>,
     what: &str,
+    limit: Duration,
 ) -> Result<T, Cause> {
-    match tokio::time::timeout(ANSWER_MAX, request).await {
+    match tokio::time::timeout(limit, request).await {
         Ok(Ok(answer)) => Ok(answer),
         Ok(Err(error)) => Err(format!("{what}: {error}").into()),
-        Err(_) => Err(format!("{what}: no answer within {ANSWER_MAX:?}").into()),
+        Err(_) => Err(format!("{what}: no answer within {limit:?}").into()),
     }
 }
 
 /// Runs a command and returns its output.
 pub(super) async fn run(command: &[String], target: &Target<'_>) -> Result<Vec<u8>, Cause> {
+    run_within(command, target, ANSWER_MAX).await
+}
+
+async fn run_within(command: &[String], target: &Target<'_>, limit: Duration) -> Result<Vec<u8>, Cause> {
     let what = command.join(" ");
-    let ran =
-        target.host.run(command, target.folder, ANSWER_MAX).await.map_err(|why| format!("{what}: {why}"))?;
+    let ran = target.host.run(command, target.folder, limit).await.map_err(|why| format!("{what}: {why}"))?;
     match ran.is_success {
         true => Ok(ran.stdout),
         false => {

@@ -1,0 +1,47 @@
+//! Asks the nodes of a cluster which of them is the leader.
+
+use crate::tasks;
+use elenchus_core::outcome::Cause;
+use elenchus_core::process::NodeId;
+use elenchus_core::system::{Leadership, System};
+use std::rc::Rc;
+use std::time::Duration;
+
+/// The nodes that report that they are the leader, with their terms. All nodes are asked at once, and may take the
+/// system's leader timeout to answer, or `patience` if that is longer. Without a leader, the error has the last error of
+/// a probe.
+pub async fn find(
+    system: &Rc<dyn System>,
+    nodes: &[NodeId],
+    patience: Duration,
+) -> Result<Vec<(NodeId, u64)>, Cause> {
+    let spawn = |node: &NodeId| tasks::spawn_local(ask(system.clone(), node.clone(), patience));
+    let (mut leaders, mut errors) = (Vec::new(), Vec::new());
+    for (node, asked) in nodes.iter().zip(nodes.iter().map(spawn).collect::<Vec<_>>()) {
+        match asked.await.unwrap_or_else(|error| Err(error.to_string().into())) {
+            Ok(leadership) => leaders.extend(leadership.leads.then(|| (node.clone(), leadership.term))),
+            Err(why) => errors.push(format!("{node}: {why}")),
+        }
+    }
+    const NONE: &str = "no node reports that it is the leader";
+    match errors.last() {
+        _ if !leaders.is_empty() => Ok(leaders),
+        None => Err(NONE.into()),
+        Some(last) => {
+            Err(format!("{NONE} (the probe failed on {} of {} nodes; {last})", errors.len(), nodes.len())
+                .into())
+        }
+    }
+}
+
+async fn ask(system: Rc<dyn System>, node: NodeId, patience: Duration) -> Result<Leadership, Cause> {
+    let primaries = system.primaries().ok_or("this system does not report its leader")?;
+    let limit = primaries.leader_timeout().max(patience);
+    let setting = if system.name() == crate::registry::DESCRIBED {
+        ", which `cluster.leader.timeout` sets"
+    } else {
+        ""
+    };
+    let answer = tokio::time::timeout(limit, primaries.leads(&node)).await;
+    answer.unwrap_or_else(|_| Err(format!("no answer within {limit:?}{setting}").into()))
+}
