@@ -44,22 +44,29 @@ pub fn run(args: &DoctorArgs, registry: &Registry) -> Exit {
     {
         findings.extend(needs::clock(description, &campaign.folder));
     }
+    for required in planned.iter().flat_map(needs::required) {
+        if findings.iter().all(|finding| finding.what != required.what) {
+            findings.push(required);
+        }
+    }
     findings.extend(planned.iter().flat_map(hosts::examine));
     findings.push(needs::plan(&planned));
     let well = has_all_needed(&findings);
+    let has_requires = !campaign.requires.is_empty();
+    let unchecked: Vec<String> =
+        campaign.cluster.iter().flat_map(|cluster| needs::unchecked(cluster, has_requires)).collect();
     if args.json {
-        output!("{}", serde_json::json!({ "ok": well, "findings": findings }));
+        output!("{}", serde_json::json!({ "ok": well, "findings": findings, "not_checked": unchecked }));
     } else {
         show(&findings);
         let missing = findings.iter().filter(|finding| finding.needed && !finding.ok).count();
         match missing {
-            0 if campaign.cluster.as_ref().is_some_and(|cluster| cluster.external) => output!(
-                "\nThe campaign has everything it needs here. No client has logged in: `client check --campaign FILE` tries that."
-            ),
-            0 => output!("\nThe campaign has everything it needs."),
+            0 if unchecked.is_empty() => output!("\nThe campaign has everything it needs."),
+            0 => output!("\nNothing that was checked is missing."),
             1 => output!("\n1 requirement of the campaign is missing."),
             many => output!("\n{many} requirements of the campaign are missing."),
         }
+        unchecked.iter().for_each(|what| output!("Not checked: {what}."));
     }
     if well { Exit::Valid } else { Exit::Invalid }
 }

@@ -45,7 +45,7 @@ fn check_all(plan: &TrialSpec, description: &ClusterDescription) -> Result<Vec<F
         sudo: ssh.sudo,
         clock: if ssh.host_clock { "host" } else { "processes" },
         named: FaultName::ALL.into_iter().filter(is_named).collect(),
-        programs: super::needs::node_programs(description),
+        programs: super::needs::node_programs(description).into_iter().chain(plan.requires.clone()).collect(),
         units: unit_names(description, &plan.nodes),
     };
     let accesses = accesses(description, &plan.nodes)?;

@@ -6,8 +6,10 @@ use crate::local::{IsolationRequest, vdso};
 use crate::plan::TrialSpec;
 use crate::planner::Impossible;
 use elenchus_nemeses::FaultName;
-use elenchus_systems::described::description::{Client, ClusterDescription, Ready};
+use elenchus_systems::described::description::{Client, ClusterDescription, Ready, Secret};
 use std::collections::BTreeSet;
+use std::fs::File;
+use std::io::Read;
 use std::net::{TcpStream, ToSocketAddrs};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
@@ -59,6 +61,82 @@ pub fn cluster(description: &ClusterDescription, folder: &Path) -> Vec<Finding> 
     findings.extend(description.secrets().into_iter().map(|(key, variable)| secret(&key, variable)));
     findings.extend(description.addresses.iter().map(|(node, address)| connection(node, address)));
     findings
+}
+
+/// Whether the programs of `requires` are installed on this machine. On SSH hosts they are checked there.
+pub fn required(plan: &TrialSpec) -> Vec<Finding> {
+    if plan.cluster.as_ref().is_some_and(|cluster| cluster.hosts.is_some()) {
+        return Vec::new();
+    }
+    // The scripts of a node find programs in the `PATH` that the campaign gives it.
+    let node_path = plan.cluster.as_ref().and_then(|cluster| match cluster.env.get("PATH")? {
+        Secret::Plain(path) => Some(path.replace("{campaign}", &cluster.campaign)),
+        Secret::Env { env } => std::env::var(env).ok(),
+    });
+    let check = |name: &String| {
+        let mut paths =
+            node_path.iter().flat_map(std::env::split_paths).map(|directory| directory.join(name));
+        match paths.find(|path| is_program(path)) {
+            Some(path) => Finding::yes(format!("program {name}"), path.display().to_string()).needed(),
+            None => program(name, Path::new("")),
+        }
+    };
+    plan.requires.iter().map(check).collect()
+}
+
+/// What a trial of this cluster needs and `doctor` cannot see.
+pub fn unchecked(description: &ClusterDescription, has_requires: bool) -> Vec<String> {
+    let own = description.node.values().filter_map(|own| own.command.as_ref());
+    let mut commands = own.chain([&description.command]);
+    let probes = [
+        if let Ready::Command(command) = &description.ready { Some(command) } else { None },
+        description.leader.as_ref().and_then(|leader| leader.command.as_ref()),
+    ];
+    let scripts = [
+        ("command", commands.any(|command| is_opaque(command))),
+        ("wipe", !description.wipe.steps().is_empty()),
+        ("install", !description.install.is_empty()),
+        ("setup", description.setup.is_some()),
+        ("ready", probes[0].is_some_and(|command| is_opaque(command))),
+        ("leader", probes[1].is_some_and(|command| is_opaque(command))),
+        ("stop", description.stop.as_ref().is_some_and(|command| is_opaque(command))),
+        ("membership", description.membership.is_some()),
+    ];
+    let keys: Vec<String> =
+        scripts.iter().filter(|(_, is_set)| *is_set).map(|(key, _)| format!("`{key}`")).collect();
+    let mut unchecked = Vec::new();
+    if !keys.is_empty() {
+        let hint = if has_requires {
+            ", except those in `requires`"
+        } else {
+            "; list them in `requires = [\"PROGRAM\", …]`"
+        };
+        unchecked.push(format!("the programs that the scripts in {} run{hint}", keys.join(", ")));
+    }
+    if description.external || matches!(description.client, Client::Exec { .. }) {
+        unchecked.push("whether the client connects and works; `elenchus client check` tests that".into());
+    }
+    unchecked
+}
+
+/// Whether a command runs other programs than its first word: it is a script, or starts with an interpreter or a wrapper.
+fn is_opaque(command: &[String]) -> bool {
+    const RUNNERS: [&str; 14] = [
+        "sh", "bash", "dash", "zsh", "env", "nice", "sudo", "timeout", "taskset", "python", "perl", "ruby",
+        "node", "java",
+    ];
+    let Some(program) = command.first() else { return false };
+    let name = program
+        .rsplit('/')
+        .next()
+        .unwrap_or(program)
+        .trim_end_matches(|c: char| c.is_ascii_digit() || c == '.');
+    let is_script = || {
+        let mut start = [0; 2];
+        let file = locate(program, Path::new("")).and_then(|path| File::open(path).ok());
+        file.is_some_and(|mut file| file.read_exact(&mut start).is_ok()) && start == *b"#!"
+    };
+    program.contains('{') || RUNNERS.contains(&name) || is_script()
 }
 
 /// Whether the clock fault is limited because the nodes' program can wait until a time of the wall clock.

@@ -24,7 +24,7 @@ pub(super) fn hosts(campaign: &Campaign) -> Result<Option<Vec<NodeId>>, Impossib
     Ok(Some(nodes.0.iter().map(|name| NodeId::new(name)).collect()))
 }
 
-/// The programs that the campaign requires, with `{campaign}` replaced by its directory.
+/// The programs that the campaign requires. Paths are relative to its directory.
 pub(super) fn requires(campaign: &Campaign) -> Result<Vec<String>, Impossible> {
     let program = |name: &String| {
         if name.trim().is_empty() || name.replace("{campaign}", "").contains('{') {
@@ -33,7 +33,8 @@ pub(super) fn requires(campaign: &Campaign) -> Result<Vec<String>, Impossible> {
             );
             return Err(impossible("requires", what));
         }
-        Ok(name.replace("{campaign}", &campaign.folder.to_string_lossy()))
+        let name = name.replace("{campaign}", &campaign.folder.to_string_lossy());
+        Ok(if name.contains('/') { campaign.folder.join(name).to_string_lossy().into_owned() } else { name })
     };
     campaign.requires.iter().map(program).collect()
 }

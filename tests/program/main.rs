@@ -22,3 +22,4 @@ mod protocols;
 mod released;
 mod report;
 mod sim;
+mod startup;

@@ -1,0 +1,109 @@
+//! From a campaign file to a cluster that works: required programs, set-up, the leader probe, and members that rejoin.
+
+use crate::common::live::turn;
+use crate::common::{Store, events, is_here, required};
+
+/// A campaign for the example's store, with these keys at its top and in `[cluster]`.
+fn campaign(top: &str, cluster: &str) -> String {
+    let example = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/python-client");
+    format!(
+        r#"rate = 20
+concurrency = 1
+ok-min = "1%"
+{top}
+[cluster]
+command = ["python3", "{example}/store.py", "{{node}}", "{{ip}}", "{{port.client}}", "0", "{{peers:{{ip}}:{{port.client}}}}"]
+ports = {{ client = 7000 }}
+client = {{ kind = "exec", command = ["python3", "{example}/client.py"] }}
+{cluster}
+"#
+    )
+}
+
+/// Runs a command on the campaign; `None` if this machine cannot run its nodes.
+fn run(store: &Store, command: &str, campaign: &str) -> Option<(Option<i32>, String)> {
+    if !is_here("python3") {
+        return None;
+    }
+    std::fs::write(store.0.join("campaign.toml"), campaign).expect("our own directory");
+    let (code, said) = store.run(&format!("{command} campaign.toml"));
+    if (said.contains("no isolation") || said.contains("allows no namespaces")) && !required("namespaces") {
+        eprintln!("skipped: the kernel grants no namespaces");
+        return None;
+    }
+    Some((code, said))
+}
+
+/// A short trial of one node, which leads once the file `leads` is in its directory.
+fn one_node(probe: &str, more: &str) -> String {
+    let ready = r#"ready = { tcp = "{ip}:{port.client}" }"#;
+    let command = format!(r#"["sh", "-c", "{probe}; test -e leads && echo [true] || echo [false]"]"#);
+    let cluster =
+        format!("{ready}\n{more}\n[cluster.leader]\ncommand = {command}\nleader = \"/0\"\nis = \"true\"");
+    campaign("nodes = 1\nnemesis = \"none\"\ntime-limit = \"2s\"", &cluster)
+}
+
+#[test]
+fn the_set_up_may_create_the_leader_or_need_one() {
+    let (_turn, store) = (turn(), Store::new("set-up"));
+    let founds = one_node("true", r#"setup = { run = ["touch leads"] }"#);
+    let Some((code, said)) = run(&store, "test", &founds) else { return };
+    assert_eq!(code, Some(0), "{said}");
+    // The election ends only after the second command has failed, and the first one cannot be repeated.
+    let needs =
+        one_node("true", r#"setup = { run = ["mkdir once", "test -e leads || { touch leads; false; }"] }"#);
+    let (code, said) = run(&store, "test", &needs).expect("it ran before");
+    assert_eq!(code, Some(0), "{said}");
+}
+
+#[test]
+fn a_slow_leader_probe_is_named_and_can_be_allowed() {
+    let (_turn, store) = (turn(), Store::new("slow-probe"));
+    let slow = |more: &str| one_node("sleep 0.5", &format!("install = [\"touch leads\"]\n{more}"));
+    let Some((code, said)) = run(&store, "test", &slow("start-timeout = \"8s\"")) else { return };
+    assert_eq!(code, Some(255), "{said}");
+    assert!(said.contains("n1: no answer within 300ms") && said.contains("cluster.leader.timeout"), "{said}");
+    let (code, said) = run(&store, "test", &(slow("") + "timeout = \"4s\"")).expect("it ran before");
+    assert_eq!(code, Some(0), "{said}");
+    let (code, said) = run(&store, "plan", &(slow("") + "timeout = \"1m\"")).expect("it ran before");
+    assert!(code == Some(254) && said.contains("leader.timeout"), "{said}");
+}
+
+#[test]
+fn required_programs_are_checked_and_the_rest_is_named() {
+    let store = Store::new("requires");
+    let requiring = |programs: &str| campaign(&format!("requires = [{programs}]"), "");
+    let Some((code, said)) = run(&store, "doctor", &requiring("")) else { return };
+    assert!(code == Some(0) && !said.contains("everything it needs"), "{said}");
+    assert!(said.contains("Not checked: the programs that the scripts in `command` run"), "{said}");
+    let missing = requiring(r#""sh", "elenchus-no-such-server""#);
+    for (command, expected) in [("doctor", 1), ("test", 255)] {
+        let (code, said) = run(&store, command, &missing).expect("it ran before");
+        assert!(code == Some(expected) && said.contains("program elenchus-no-such-server"), "{said}");
+    }
+}
+
+#[test]
+#[ignore = "it waits for a member that joins late; .ci/run runs it"]
+fn gate_only_no_further_member_is_removed_while_one_has_not_rejoined() {
+    let (_turn, store) = (turn(), Store::new("rejoin"));
+    let removal = |at: &str, node: &str| {
+        format!(
+            "[[schedule]]\nat = \"{at}\"\nfor = \"500ms\"\nfault = {{ membership = {{ nodes = \"{node}\" }} }}\n"
+        )
+    };
+    // A removed node is ready again only after 16 s, which outlasts the trial and one attempt to add it.
+    let cluster = r#"ready = { command = ["bash", "-c", "! find . -name stuck -newermt '-16 seconds' | grep -q . && : <>/dev/tcp/{ip}/{port.client}"] }
+membership = { remove = "touch stuck {campaign}/removed-{node}", add = "true" }"#;
+    let top = format!(
+        "nodes = 3\ntime-limit = \"6s\"\nconverges = false\n{}{}",
+        removal("1s", "n2"),
+        removal("4s", "n3")
+    );
+    let Some((code, said)) = run(&store, "test", &campaign(&top, cluster)) else { return };
+    assert!(code == Some(2) && said.contains("not removed, because n2 has not rejoined"), "{said}");
+    assert!(store.0.join("removed-n2").exists() && !store.0.join("removed-n3").exists(), "{said}");
+    let history = serde_json::Value::from(events(&store.0.join("store/latest"))).to_string();
+    let (failed, added) = (history.find("is not ready after 9s"), history.find("n2: added again"));
+    assert!(failed.is_some() && failed < added, "{history}");
+}
