@@ -74,7 +74,7 @@ frozen! {
         again: String,
     }
     converted { cluster: Option<Description> }
-    added { requires: Vec::new(), recovery_probe: false, durability: false }
+    added { build: None, requires: Vec::new(), recovery_probe: false, durability: false }
 }
 
 #[allow(missing_docs)]

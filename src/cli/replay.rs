@@ -6,7 +6,7 @@ use super::trial::carry_out;
 use super::{PlanArgs, broken, usage};
 use crate::check::verdicts;
 use crate::cli::exit::Exit;
-use crate::plan::TrialSpec;
+use crate::plan::{TrialSpec, this_build};
 use crate::registry::Registry;
 use crate::shrink::ScriptedRun;
 use crate::store::{self, file, is_trial};
@@ -72,7 +72,15 @@ pub fn run(args: &ReplayArgs, registry: &Registry) -> Exit {
     if let Err(why) = carry_out_in(registry, &plan, &second) {
         return broken(&why);
     }
-    match compare(&first, &second, &plan) {
+    let mut compared = compare(&first, &second, &plan);
+    if note_other_build(&plan) && compared.is_err() {
+        message!(
+            "elenchus: the stored history differs, so the plan is run twice and the new history is checked"
+        );
+        let third = scratch.0.join("third");
+        compared = carry_out_in(registry, &plan, &third).and_then(|()| compare(&second, &third, &plan));
+    }
+    match compared {
         Ok(lines) => output!("identical: {lines} lines of history and traces, seed {}", plan.seed.0),
         Err(why) => return broken(&why),
     }
@@ -88,6 +96,17 @@ pub fn run(args: &ReplayArgs, registry: &Registry) -> Exit {
     }
 }
 
+/// Prints a note if another build made the plan, and returns whether it did.
+fn note_other_build(plan: &TrialSpec) -> bool {
+    let is_other = plan.build.as_deref() != Some(this_build());
+    if is_other {
+        message!(
+            "elenchus: note: this plan comes from another version or build, and may run differently now"
+        );
+    }
+    is_other
+}
+
 fn is_script(path: &Path) -> bool {
     let is_json = path.is_file() && path.extension().is_some_and(|extension| extension == "json");
     // A plan without a script is run as a trial. A file that is no plan is refused later, by the reader of
@@ -101,6 +120,7 @@ fn run_script(path: &Path, registry: &Registry) -> Exit {
         Ok(plan) => plan,
         Err(why) => return usage(&why),
     };
+    note_other_build(&plan);
     let verdicts = match ScriptedRun::complete(registry, &plan) {
         Ok(run) => run.verdicts,
         Err(why) => return broken(&why),
@@ -162,7 +182,7 @@ fn difference(name: &Path, one: &[u8], other: &[u8]) -> String {
     let lines = one.split(|&byte| byte == b'\n').zip(other.split(|&byte| byte == b'\n'));
     let at = lines.take_while(|(one, other)| one == other).count();
     format!(
-        "{}: line {} differs; was the trial run by another version?\n  then: {}\n  now:  {}",
+        "{}: line {} differs\n  then: {}\n  now:  {}",
         name.display(),
         at + 1,
         line(one, at),

@@ -2,9 +2,12 @@
 //!
 //! The module `planner` makes plans from campaigns.
 
+mod build;
 mod drawn;
 pub mod script;
 pub mod support;
+
+pub(crate) use build::this_build;
 
 #[allow(deprecated)]
 pub use crate::released::{Plan, TrialPlan, drawn_from};
@@ -189,6 +192,9 @@ pub struct TrialSpec {
     pub check_memory: Bytes,
     /// The command that repeats this trial.
     pub again: String,
+    /// The build of the program that made the plan. Absent in plans of earlier versions.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub build: Option<String>,
 }
 
 impl TrialSpec {

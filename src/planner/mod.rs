@@ -20,7 +20,9 @@ mod simulation;
 use crate::campaign::quantity::{Bytes, Concurrency, Span};
 use crate::campaign::{Campaign, RANDOM, TraceLevel, Values};
 use crate::local::IsolationRequest;
-use crate::plan::{CampaignPlan, TransactionShape, TrialSpec, converges, lease_ttl, ok_min, silence_max};
+use crate::plan::{
+    CampaignPlan, TransactionShape, TrialSpec, converges, lease_ttl, ok_min, silence_max, this_build,
+};
 use crate::registry::{self, Registry, SystemEntry};
 use elenchus_checkers::convergence::CONVERGENCE_TIME_MAX;
 use elenchus_core::process::NodeId;
@@ -143,6 +145,7 @@ impl TrialSpec {
             check_timeout: campaign.check_timeout.unwrap_or(Span(Duration::from_secs(60))),
             check_memory: campaign.check_memory.unwrap_or(Bytes(2 << 30)),
             again: command::again(registry.program_name(), asked, seed, file),
+            build: Some(this_build().into()),
             workload,
             nodes,
             time_limit,

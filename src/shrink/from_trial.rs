@@ -21,6 +21,7 @@ pub fn script_of_trial(registry: &Registry, folder: &Path, keep: Option<&str>) -
             "only simulated trials can be shrunk: real processes do not repeat a trial by its seed".into()
         );
     }
+    plan.build = Some(crate::plan::this_build().into());
     if plan.script.is_some() {
         return Ok(plan);
     }

@@ -1,24 +1,64 @@
-//! What a release stored opens in this version. `tests/released/baa6c8e.tar.gz` has trials and a campaign that the
-//! program of commit `baa6c8e` wrote, without their reports and with some of the nodes' traces left out.
+//! What a release stored opens in this version. `tests/released/COMMIT.tar.gz` has trials and a campaign that the
+//! program of that commit wrote, without their reports and with some of the nodes' traces left out.
 
 use crate::common::{Store, expect_code, in_path, json, program, skip, text};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
-const ARCHIVE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released/baa6c8e.tar.gz");
+/// A release, and what its store holds.
+struct Release {
+    commit: &'static str,
+    /// The trials, each with its exit code.
+    trials: &'static [(&'static str, i32)],
+    /// The number of trials of the campaign.
+    count: usize,
+    /// The flags of the campaign beside those of its first trial.
+    flags: &'static str,
+}
 
-/// The stored files, in a folder of their own.
-fn released() -> Option<(Store, PathBuf)> {
+const RELEASES: [Release; 2] = [
+    Release {
+        commit: "baa6c8e",
+        trials: &[
+            ("live-valid", 0),
+            ("live-invalid2", 1),
+            ("sim-valid", 0),
+            ("sim-invalid", 1),
+            ("sim-set", 0),
+            ("sim-bank", 0),
+            ("sim-counter", 0),
+        ],
+        count: 6,
+        flags: "",
+    },
+    Release {
+        commit: "5cf4355",
+        trials: &[
+            ("live-append", 0),
+            ("memory-skew", 1),
+            ("postgres", 0),
+            ("sim-invalid", 1),
+            ("sim-multi-raft", 0),
+            ("sim-pbft", 0),
+        ],
+        count: 4,
+        flags: "--search guided",
+    },
+];
+
+/// Runs a test with the store of each release, unpacked into a temporary directory.
+fn for_each_release(test: impl Fn(&Release, &Store, &Path)) {
     if in_path("tar").is_none() {
-        skip("tar", "tar is not in PATH");
-        return None;
+        return skip("tar", "tar is not in PATH");
     }
-    let store = Store::new("released");
-    let unpacked = Command::new("tar").arg("-xzf").arg(ARCHIVE).arg("-C").arg(&store.0).output();
-    expect_code(&unpacked.expect("tar starts"), 0);
-    let folder = store.0.join("store");
-    Some((store, folder))
+    for release in &RELEASES {
+        let store = Store::new(release.commit);
+        let archive = format!("{}/tests/released/{}.tar.gz", env!("CARGO_MANIFEST_DIR"), release.commit);
+        let unpacked = Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(&store.0).output();
+        expect_code(&unpacked.expect("tar starts"), 0);
+        test(release, &store, &store.0.join("store"));
+    }
 }
 
 /// The only trial of this name.
@@ -33,63 +73,78 @@ fn run(command: &str, path: &Path) -> Output {
 
 #[test]
 fn stored_trials_keep_their_verdicts_and_get_a_report() {
-    let Some((_store, folder)) = released() else { return };
-    for (name, code) in [
-        ("live-valid", 0),
-        ("live-invalid2", 1),
-        ("sim-valid", 0),
-        ("sim-invalid", 1),
-        ("sim-set", 0),
-        ("sim-bank", 0),
-        ("sim-counter", 0),
-    ] {
-        let trial = trial(&folder, name);
-        let before = json(&trial.join("verdicts.json"))["validity"].clone();
-        expect_code(&run("check", &trial), code);
-        assert_eq!(json(&trial.join("verdicts.json"))["validity"], before, "{name}");
-        expect_code(&run("report", &trial), 0);
-        assert!(trial.join("report/index.html").is_file(), "{name}");
-    }
+    for_each_release(|release, _, folder| {
+        for &(name, code) in release.trials {
+            let trial = trial(folder, name);
+            let before = json(&trial.join("verdicts.json"))["validity"].clone();
+            expect_code(&run("check", &trial), code);
+            assert_eq!(json(&trial.join("verdicts.json"))["validity"], before, "{name}");
+            expect_code(&run("report", &trial), 0);
+            assert!(trial.join("report/index.html").is_file(), "{name}");
+        }
+    });
 }
 
 #[test]
 fn options_about_the_model_replace_the_plan_of_a_trial() {
-    let Some((_store, folder)) = released() else { return };
-    let trial = trial(&folder, "sim-invalid");
-    let output = Command::new(program())
-        .args(["check", "--condition", "sequential"])
-        .arg(&trial)
-        .output()
-        .expect("the program starts");
-    let said = text(&output.stdout);
-    assert!(said.contains("sequential") && !said.contains("linearizability"), "{said}");
+    for_each_release(|_, _, folder| {
+        let trial = trial(folder, "sim-invalid");
+        let output = Command::new(program())
+            .args(["check", "--condition", "sequential"])
+            .arg(&trial)
+            .output()
+            .expect("the program starts");
+        let said = text(&output.stdout);
+        assert!(said.contains("sequential") && !said.contains("linearizability"), "{said}");
+    });
 }
 
 #[test]
 fn a_stored_script_shows_its_violation_again() {
-    let Some((_store, folder)) = released() else { return };
-    let output = run("replay", &trial(&folder, "sim-invalid").join("shrunk/shrunk.json"));
-    expect_code(&output, 1);
-    assert!(text(&output.stdout).contains("linearizability"), "{}", text(&output.stdout));
+    for_each_release(|_, _, folder| {
+        let output = run("replay", &trial(folder, "sim-invalid").join("shrunk/shrunk.json"));
+        expect_code(&output, 1);
+        assert!(text(&output.stdout).contains("linearizability"), "{}", text(&output.stdout));
+        assert!(text(&output.stderr).contains("another version"), "{}", text(&output.stderr));
+    });
+}
+
+#[test]
+fn a_stored_simulation_is_run_and_checked_with_a_note() {
+    for_each_release(|release, _, folder| {
+        let (name, _) = release.trials.last().expect("a valid simulation");
+        let trial = trial(folder, name);
+        // As if the simulator had changed since.
+        fs::write(trial.join("history.jsonl"), "").expect("it is ours");
+        let output = run("replay", &trial);
+        expect_code(&output, 0);
+        let said = text(&output.stderr);
+        assert!(said.contains("another version") && said.contains("history differs"), "{said}");
+    });
 }
 
 #[test]
 fn a_stored_campaign_is_merged_and_continued() {
-    let Some((store, folder)) = released() else { return };
-    let results = folder.join("campaign/campaign-1/results.jsonl");
-    let output = run("merge", &results);
-    expect_code(&output, 0);
-    assert!(text(&output.stdout).contains("6 of 6 trials"), "{}", text(&output.stdout));
-    // As if the campaign had been interrupted in its fifth trial.
-    let whole = fs::read_to_string(&results).expect("it is there");
-    let begun: String = whole.split_inclusive('\n').take(5).collect();
-    fs::write(&results, begun).expect("it is ours");
-    let first = &whole.lines().next().expect("a head");
-    let first: serde_json::Value = serde_json::from_str(first).expect("a line of JSON");
-    let command = first["first"].as_str().expect("a command").replace("elenchus test", "campaign --count 6");
-    let (code, said) = store.run(&format!("{command} --store store"));
-    assert_eq!(code, Some(0), "{said}");
-    assert!(said.contains("6 trials, 4 of them done before"), "{said}");
-    let after = fs::read_to_string(&results).expect("it is there");
-    assert_eq!(after.lines().count(), 7, "{after}");
+    for_each_release(|&Release { count, flags, .. }, store, folder| {
+        let results = folder.join("campaign/campaign-1/results.jsonl");
+        let output = run("merge", &results);
+        expect_code(&output, 0);
+        assert!(
+            text(&output.stdout).contains(&format!("{count} of {count} trials")),
+            "{}",
+            text(&output.stdout)
+        );
+        // As if the campaign had been interrupted with two trials to go.
+        let whole = fs::read_to_string(&results).expect("it is there");
+        let begun: String = whole.split_inclusive('\n').take(count - 1).collect();
+        fs::write(&results, begun).expect("it is ours");
+        let first = &whole.lines().next().expect("a head");
+        let first: serde_json::Value = serde_json::from_str(first).expect("a line of JSON");
+        let command = first["first"].as_str().expect("a command").replace("elenchus test", "campaign");
+        let (code, said) = store.run(&format!("{command} --count {count} {flags} --store store"));
+        assert_eq!(code, Some(0), "{said}");
+        assert!(said.contains(&format!("{count} trials, {} of them done before", count - 2)), "{said}");
+        let after = fs::read_to_string(&results).expect("it is there");
+        assert_eq!(after.lines().count(), count + 1, "{after}");
+    });
 }
