@@ -1,0 +1,131 @@
+//! The client: translates the requests of workloads to those of the store. It sends each request once, to its
+//! own node.
+//!
+//! After an error the outcome is in doubt. It is a failure only if the store answers that the request was not
+//! executed.
+
+use elenchus_core::LocalFuture;
+use elenchus_core::client::{Capability, Client, Connector, Request, Response};
+use elenchus_core::outcome::{Cause, Failure, Outcome};
+use elenchus_core::process::{NodeId, Process};
+use elenchus_core::value::Value;
+use serde_json::{Value as Json, json};
+use std::collections::BTreeMap;
+use std::io;
+use std::net::SocketAddr;
+use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufStream};
+use tokio::net::TcpStream;
+
+/// What the store supports.
+pub const OFFERED: &[Capability] = &[Capability::Kv, Capability::Append];
+
+/// Opens clients.
+pub struct ShelfConnector {
+    addresses: BTreeMap<NodeId, SocketAddr>,
+}
+
+impl ShelfConnector {
+    /// Clients of the nodes at these addresses.
+    pub fn new(addresses: BTreeMap<NodeId, SocketAddr>) -> ShelfConnector {
+        ShelfConnector { addresses }
+    }
+
+    /// A connection to a node.
+    pub async fn open(&self, node: &NodeId) -> io::Result<Connection> {
+        Ok(Connection(BufStream::new(TcpStream::connect(self.addresses[node]).await?)))
+    }
+}
+
+impl Connector for ShelfConnector {
+    fn capabilities(&self) -> &[Capability] {
+        OFFERED
+    }
+
+    fn connect<'a>(
+        &'a self,
+        node: &'a NodeId,
+        _process: Process,
+    ) -> LocalFuture<'a, Result<Box<dyn Client>, Cause>> {
+        Box::pin(async move {
+            let connection = self.open(node).await.map_err(|error| Cause::from(error.to_string()))?;
+            Ok(Box::new(connection) as Box<dyn Client>)
+        })
+    }
+}
+
+/// A connection to one node.
+pub struct Connection(BufStream<TcpStream>);
+
+impl Connection {
+    /// Sends one request and waits for its answer.
+    pub async fn ask(&mut self, request: &Json) -> io::Result<Json> {
+        self.0.write_all(format!("{request}\n").as_bytes()).await?;
+        self.0.flush().await?;
+        let mut answer = String::new();
+        match self.0.read_line(&mut answer).await? {
+            0 => Err(io::ErrorKind::UnexpectedEof.into()),
+            _ => Ok(serde_json::from_str(&answer)?),
+        }
+    }
+}
+
+impl Client for Connection {
+    fn call<'a>(&'a mut self, request: &'a Request) -> LocalFuture<'a, Outcome<Response>> {
+        Box::pin(async move {
+            let Some(encoded) = encode(request) else {
+                return Outcome::not_done("the store does not support this request");
+            };
+            match self.ask(&encoded).await {
+                Ok(answer) => decode(request, &answer),
+                Err(error) => Outcome::info(error.to_string()),
+            }
+        })
+    }
+}
+
+fn encode(request: &Request) -> Option<Json> {
+    Some(match request {
+        Request::Get { key } => json!({ "op": "get", "key": key }),
+        Request::Put { key, value } => json!({ "op": "put", "key": key, "value": json_of(value)? }),
+        Request::Cas { key, from, to } => {
+            json!({ "op": "cas", "key": key, "from": json_of(from)?, "to": json_of(to)? })
+        }
+        Request::Append { key, text } => json!({ "op": "append", "key": key, "text": text }),
+        Request::Delete { key } => json!({ "op": "delete", "key": key }),
+        _ => return None,
+    })
+}
+
+fn decode(request: &Request, answer: &Json) -> Outcome<Response> {
+    if let Some(why) = answer["not-done"].as_str() {
+        return Outcome::not_done(why.to_owned());
+    }
+    if let Some(saw) = answer.get("refused") {
+        return Outcome::Fail(Failure::Refused(value(saw).map(Response::Value)));
+    }
+    match request {
+        Request::Get { .. } => match answer.get("value").and_then(value) {
+            Some(value) => Outcome::Ok(Response::Value(value)),
+            None => Outcome::info(format!("an invalid answer: {answer}")),
+        },
+        _ => Outcome::Ok(Response::Done),
+    }
+}
+
+fn json_of(value: &Value) -> Option<Json> {
+    match value {
+        Value::Nil => Some(Json::Null),
+        Value::Int(number) => Some(json!(number)),
+        Value::Str(text) => Some(json!(&**text)),
+        _ => None,
+    }
+}
+
+fn value(json: &Json) -> Option<Value> {
+    match json {
+        Json::Null => Some(Value::Nil),
+        Json::Number(number) => number.as_i64().map(Value::Int),
+        Json::String(text) => Some(Value::str(text)),
+        _ => None,
+    }
+}

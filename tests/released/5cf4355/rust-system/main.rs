@@ -1,0 +1,41 @@
+//! `elenchus` with two more systems: a small store, correct and with a bug.
+//!
+//! | module | contents |
+//! |---|---|
+//! | `node` | the store, which runs on each node |
+//! | `client` | the client of one node, for workloads |
+//! | `system` | the adapter: how a node is started, when it is ready, which node leads |
+//!
+//! The nodes run this program too, with a special first argument.
+
+mod client;
+mod node;
+mod system;
+
+use elenchus::registry::Registry;
+use std::process::ExitCode;
+
+fn main() -> ExitCode {
+    let mut arguments = std::env::args().skip(1);
+    if arguments.next().as_deref() == Some(system::NODE) {
+        return node::run(&arguments.collect::<Vec<_>>());
+    }
+    elenchus::main(
+        Registry::builtin()
+            .program("rust-system")
+            .system(
+                "shelf",
+                "the first node has all keys, on its disk; the others ask it",
+                200.0,
+                client::OFFERED,
+                system::shelf,
+            )
+            .system(
+                "forgetful",
+                "the same, but with nothing on its disk",
+                200.0,
+                client::OFFERED,
+                system::forgetful,
+            ),
+    )
+}
