@@ -12,6 +12,7 @@ mod element;
 mod reads;
 
 use crate::exhibits::count;
+use crate::linearizability::Spent;
 use crate::models::set::{SetOp, SetRet, SetVocabulary};
 use crate::vacuity::Coverage;
 use element::{Element, Status};
@@ -91,8 +92,8 @@ struct Report {
     linearizable: bool,
     coverage: Coverage,
     reads: usize,
-    bytes: usize,
-    unexamined: usize,
+    /// For each set that was not examined, the limit that was reached.
+    unexamined: Vec<Spent>,
     /// The number of elements with each status, by its name, and the first of them.
     statuses: SmallMap<&'static str, (usize, Vec<String>)>,
     anomalies: Vec<(Status, Anomaly)>,
@@ -109,9 +110,9 @@ impl Report {
         for operation in operations {
             self.coverage.count(&operation.outcome);
         }
-        let Some(reads) = Reads::new(initial, operations, budget, &mut self.bytes) else {
-            self.unexamined += 1;
-            return;
+        let reads = match Reads::new(initial, operations, budget) {
+            Ok(reads) => reads,
+            Err(spent) => return self.unexamined.push(spent),
         };
         self.reads += reads.len();
         for operation in operations {
@@ -145,8 +146,8 @@ impl Report {
             let mut verdict = Verdict::new(NAME, Validity::Invalid, why);
             verdict.class = Some(first.class.clone());
             verdict
-        } else if self.unexamined > 0 {
-            let why = format!("{} of {keys} sets were not examined: the budget ran out", self.unexamined);
+        } else if let Some(spent) = self.unexamined.first() {
+            let why = format!("{} of {keys} sets were not examined: {}", self.unexamined.len(), spent.why());
             Verdict::new(NAME, Validity::Unknown, why)
         } else if self.reads == 0 {
             Verdict::new(NAME, Validity::Unknown, "no read succeeded, so nothing was examined")

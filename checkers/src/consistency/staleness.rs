@@ -41,9 +41,10 @@ use std::time::Duration;
 
 pub(super) const NAME: &str = "staleness";
 
-/// The most time for the search for one `k`.
+/// The most time for the search for one `k`. If it runs out, the figures are bounds; the verdict does not
+/// depend on them.
 const SEARCH_TIME: Duration = Duration::from_secs(2);
-/// The most operations of a key for which a search is tried.
+/// The most operations of a key for which a search is tried. Longer keys get bounds too.
 const SEARCHED_MAX: usize = 2_000;
 
 /// How stale the reads of one register were.
@@ -83,8 +84,14 @@ pub fn judge(register: &Register, operations: &[RegisterOperation], budget: &Bud
                     anomaly(register, operations, ("future-read", sentence), (&[write], read)),
                 );
             }
-            Measured::Unclear(why) if finding.key.is_nil() => open.push(why.to_owned()),
-            Measured::Unclear(why) => open.push(format!("of key {}, {why}", finding.key)),
+            Measured::Unclear(why) => {
+                let key =
+                    if finding.key.is_nil() { String::new() } else { format!("of key {}, ", finding.key) };
+                open.push(match &finding.answer {
+                    Answer::Unknown { why: limit, .. } => format!("{key}{why}: {limit}"),
+                    _ => format!("{key}{why}"),
+                });
+            }
         }
     }
     let stale = worst.unwrap_or(Stale {

@@ -77,14 +77,13 @@ impl<'h> Element<'h> {
         if self.first_seen.is_some_and(|read| !self.added_before(read.done)) {
             return Status::Unexpected;
         }
-        if let Some(missing) = self.missing_from {
-            let again = self.last_seen.is_some_and(|seen| seen.call > missing.call);
-            return if again { Status::Stale } else { Status::Lost };
-        }
-        match (self.twice_in, self.followed) {
-            (Some(_), _) => Status::Duplicated,
-            (None, true) => Status::Stable,
-            (None, false) => Status::Never,
+        match self.missing_from {
+            Some(missing) if self.last_seen.is_none_or(|seen| seen.call <= missing.call) => Status::Lost,
+            // An eventually consistent set may be stale, so staleness must not hide a duplicate.
+            _ if self.twice_in.is_some() => Status::Duplicated,
+            Some(_) => Status::Stale,
+            None if self.followed => Status::Stable,
+            None => Status::Never,
         }
     }
 

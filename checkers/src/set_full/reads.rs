@@ -2,6 +2,7 @@
 
 use super::SetOperation;
 use super::element::Element;
+use crate::linearizability::Spent;
 use crate::models::set::{SetOp, SetRet};
 use elenchus_core::budget::Budget;
 use elenchus_core::event::Index;
@@ -27,14 +28,13 @@ pub(super) struct Reads<'h> {
 }
 
 impl<'h> Reads<'h> {
-    /// The reads of a set that contains `initial` at first. `None` if the budget ran out; `bytes` is the
-    /// memory that the reads of all sets hold.
+    /// The reads of a set that contains `initial` at first. The error is the limit that was reached.
     pub(super) fn new(
         initial: &'h BTreeSet<Value>,
         operations: &[&'h SetOperation],
         budget: &Budget,
-        bytes: &mut usize,
-    ) -> Option<Reads<'h>> {
+    ) -> Result<Reads<'h>, Spent> {
+        let mut bytes = 0;
         let mut all =
             Reads { reads: Vec::new(), numbers: HashMap::new(), values: Vec::new(), initial: initial.len() };
         for element in initial {
@@ -46,9 +46,12 @@ impl<'h> Reads<'h> {
                     all.intern(element);
                 }
                 (SetOp::Read { .. }, Outcome::Ok(SetRet::Elements(elements))) => {
-                    *bytes += elements.len() * size_of::<u32>() + size_of::<Read<'_>>();
-                    if budget.is_over() || *bytes > budget.memory_max {
-                        return None;
+                    bytes += elements.len() * size_of::<u32>() + size_of::<Read<'_>>();
+                    if budget.is_over() {
+                        return Err(Spent::Time);
+                    }
+                    if bytes > budget.memory_max {
+                        return Err(Spent::Memory);
                     }
                     let read = all.read(operation, elements);
                     all.reads.push(read);
@@ -56,7 +59,7 @@ impl<'h> Reads<'h> {
                 (SetOp::Read { .. }, _) => {}
             }
         }
-        Some(all)
+        Ok(all)
     }
 
     pub(super) fn len(&self) -> usize {

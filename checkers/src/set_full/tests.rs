@@ -81,6 +81,12 @@ fn an_element_missing_for_a_while_is_stale() {
 }
 
 #[test]
+fn a_stale_element_can_also_be_duplicated() {
+    check("+1 r r11", SetFull::eventual(), Validity::Invalid, Some("duplicated"));
+    check("+1 r11 r r1", SetFull::eventual(), Validity::Invalid, Some("duplicated"));
+}
+
+#[test]
 fn an_add_in_doubt_may_be_read_or_not_but_must_stay_once_read() {
     valid("+2 +1? r2 r2");
     valid("+2 +1? r2 r12 r12");

@@ -175,7 +175,7 @@ impl<'h> KnownChanges<'h> {
 
     /// The unplaced writes whose bounds lie between these revisions.
     pub(super) fn unplaced_between(&self, from: i64, to: i64) -> impl Iterator<Item = &UnplacedWrite<'h>> {
-        self.unplaced.iter().filter(move |write| from <= write.after + 1 && write.before <= to)
+        self.unplaced.iter().filter(move |write| from <= write.after.saturating_add(1) && write.before <= to)
     }
 
     /// The highest revision of an acknowledged write.

@@ -19,6 +19,7 @@
 mod known_changes;
 
 use crate::exhibits::count;
+use crate::linearizability::Spent;
 use crate::models::watch::{WatchOp, WatchRet, WatchVocabulary};
 use crate::vacuity::Coverage;
 use elenchus_core::budget::Budget;
@@ -254,7 +255,7 @@ impl Violations {
         } else if let Some(written_twice) = &known.written_twice {
             unknown(format!("{written_twice} was written twice, so that its changes cannot be distinguished"))
         } else if unexamined > 0 {
-            unknown(format!("{unexamined} of {watched} watches were not examined: the budget ran out"))
+            unknown(format!("{unexamined} of {watched} watches were not examined: {}", Spent::Time.why()))
         } else if changes == 0 {
             unknown("no watch showed any change, so nothing was examined".into())
         } else if let Some(why) = coverage.vacuous().or_else(|| behind(operations, known)) {
