@@ -29,7 +29,7 @@ use std::collections::{HashMap, HashSet};
 
 /// The maximum number of entries and states examined; after that the generic search takes over.
 const WORK_MAX: usize = 20_000_000;
-/// The maximum size of the remembered states in bytes.
+/// The same for the size of the remembered states in bytes.
 const BYTES_MAX: usize = 32 << 20;
 
 /// Whether these operations of one key are linearizable; `None` if that takes too long.
@@ -196,18 +196,30 @@ impl Search {
             .take_while(|at| self.observations[*at].call < due)
             .filter(|at| !is_in(*at))
             .collect();
+        // `ahead` has no bit for this observation, so the generic search takes over.
         if open.last().is_some_and(|last| *last >= next + 64) {
             return None;
         }
         open.sort_by_key(|at| self.observations[*at].done);
+        let first = into.len();
         for at in open {
             let Observation { saw, removes, call, .. } = self.observations[at];
+            let own = into.len();
             let time = state.time.max(call);
             let mut order = state.order.clone();
             order.ahead |= 1 << (at - next);
             match saw {
                 Some(value) => self.see_value(State { order, time }, (value, removes), due, into),
                 None => self.find_empty(State { order, time }, due, into),
+            }
+            // An observation that changes nothing is made at once. Otherwise all subsets of concurrent
+            // peeks and empty dequeues would be tried.
+            if let [only] = &into[own..]
+                && (only.time, only.order.front) == (state.time, state.order.front)
+                && only.order.removed == state.order.removed
+            {
+                into.drain(first..own);
+                break;
             }
         }
         Some(())

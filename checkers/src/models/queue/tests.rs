@@ -372,3 +372,18 @@ fn decoding_reverses_encoding() {
     assert!(v.decode_op("enqueue", None, &Value::Nil).is_err());
     assert!(v.decode_op("push", None, &Value::Int(1)).is_err());
 }
+
+#[test]
+fn many_concurrent_empty_dequeues_are_not_tried_in_every_order() {
+    let operation = |(op, outcome), call, done| {
+        let (process, called) = (Process(call), Time::ZERO);
+        QueueOperation { process, op, outcome, call, done, called, ended: None }
+    };
+    for (last, expected) in [("d1", true), ("d_", false)] {
+        let mut operations: Vec<_> = (0..50).map(|i| operation(kind("d_"), i, 99 - i)).collect();
+        let rest = ["e1", "e1", "d1", last].into_iter().zip(50..);
+        operations.extend(rest.map(|(name, i)| operation(kind(name), 2 * i, 2 * i + 1)));
+        let tasks: Vec<_> = crate::linearizability::Task::all(&operations).collect();
+        assert_eq!(repeated::is_linearizable(&Queue::default(), &tasks), Some(expected));
+    }
+}
