@@ -19,7 +19,8 @@ use elenchus_core::trace::{Line, Node, Role, name};
 pub struct States {
     names: Vec<Node>,
     nodes: Vec<NodeState>,
-    /// The hash of each state, by a second one that needs no sorting.
+    /// The hash of each state, by a second one that needs no sorting. A collision undercounts the states,
+    /// on which no verdict depends.
     seen: FastMap<u64, u64>,
     /// The terms, logs and commit indices of all nodes.
     ranks: [Ranks; 3],

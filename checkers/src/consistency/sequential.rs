@@ -45,7 +45,7 @@ pub(super) const NAME: &str = "sequential";
 
 const CLASS: &str = "not-sequential";
 const SATISFIED: &str = "one order that keeps the order of each process explains everything";
-/// The most time for the check of linearizability.
+/// The most time for the check of linearizability. If it runs out, the search decides.
 const LINEARIZABILITY_MAX: Duration = Duration::from_secs(5);
 
 /// The verdict on operations given in the order of their calls.

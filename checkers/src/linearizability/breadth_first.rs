@@ -38,7 +38,9 @@ pub(super) struct BreadthFirst<'s, 'm, 'b, W> {
     recorded_max: usize,
 }
 
+/// The first threshold for collecting unused states. No state that is in use is dropped.
 const STATES_MAX: usize = 1 << 13;
+/// The same for recorded steps.
 const RECORDED_MAX: usize = 1 << 14;
 
 impl<'s, 'm, 'b, W: SlotSet> BreadthFirst<'s, 'm, 'b, W> {

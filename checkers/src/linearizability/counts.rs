@@ -34,6 +34,7 @@ pub(super) struct Counts {
     cache: Box<[(CountsId, u32, CountsId)]>,
 }
 
+/// The most cached results. A hit compares the whole key, and a miss is computed again.
 const CACHE_MAX: usize = 1024;
 
 impl Counts {

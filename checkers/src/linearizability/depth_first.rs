@@ -50,7 +50,7 @@ pub(super) struct DepthFirst<'s, 'm, 'b, W> {
     bytes_max: usize,
 }
 
-/// The most branches to keep.
+/// The most branches to keep. Once one is dropped, this search can no longer refute.
 const BRANCHES_MAX: usize = 1 << 16;
 
 /// Whether a branch reached the end of the log.

@@ -199,7 +199,8 @@ impl<W: SlotSet> Antichain<W> {
     }
 }
 
-/// The number of better configurations with which one is compared before it is kept.
+/// The number of better configurations with which one is compared before it is kept. Keeping a dominated
+/// configuration only costs time.
 const COMPARED_MAX: usize = 256;
 
 /// Removes configurations that are no better than another one, comparing the open `blind` writes too.

@@ -235,7 +235,8 @@ impl KeyResult {
     }
 }
 
-/// The steps that the search may take to find an earlier failure than the one that the shortcut found.
+/// The steps that the search may take to find an earlier failure than the one that the shortcut found. If
+/// they run out, the refutation of the shortcut stands.
 const STEPS_MAX: u64 = 2_000_000;
 
 /// Runs `answer` for one key within the budget.

@@ -25,7 +25,8 @@ use super::usage::{BudgetUsage, Spent};
 use elenchus_core::small::sort_by_number;
 use std::collections::BinaryHeap;
 
-/// The most pairs of state and observer that are tried; beyond it every state counts as observable.
+/// The most pairs of state and observer that are tried; beyond it every state counts as observable. Like the
+/// two limits below, it only turns off a reduction, which makes the search larger.
 const PAIRS_MAX: usize = 20_000_000;
 /// The most sources for which it is tested whether a state grows into them.
 const SOURCES_MAX: usize = 1 << 10;

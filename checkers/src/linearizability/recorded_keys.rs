@@ -16,6 +16,7 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 /// The operations of a longer key are first offered to the model one at a time. Tests do so with all keys.
+/// Unless the model accepts them all, the key is checked as usual.
 const HELD_MAX: usize = if cfg!(test) { 0 } else { 1 << 14 };
 
 /// The result of a key, and what the verdict counts of it.

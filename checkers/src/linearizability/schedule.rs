@@ -130,7 +130,7 @@ struct Grouping<'g, 's> {
 }
 
 /// The number of classes that are compared with an operation of which the model gives neither source nor
-/// target.
+/// target. An operation without a match gets a new class, which only makes the search larger.
 const COMPARED_MAX: usize = 512;
 
 impl Grouping<'_, '_> {

@@ -28,7 +28,8 @@ use super::task::Position;
 use super::usage::{BudgetUsage, Spent};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-/// The number of configurations that the breadth-first search visits before depth first is tried.
+/// The number of configurations that the breadth-first search visits before depth first is tried. This limit
+/// and the three below only choose the strategy: the last search to run is bounded by the budget alone.
 const FIRST_BREADTH_MAX: u64 = 10_000;
 /// The number of configurations for each step of the schedule that the depth-first search may visit if it has
 /// no thread of its own.

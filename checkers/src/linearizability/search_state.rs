@@ -499,6 +499,7 @@ impl<'s, 'm, 'b, W: SlotSet> SearchState<'s, 'm, 'b, W> {
                     continue;
                 }
             } else {
+                // 0 allows every next operation, so a class that does not fit only loses the pruning.
                 to.pending_class = u16::try_from(class + 1).unwrap_or(0);
             }
             if counted {

@@ -130,7 +130,8 @@ fn failed_at<M: Insight>(tasks: &[Task<'_, M>], id: u32) -> Option<Refuted> {
     Some(Refuted { id, at, partial: Vec::new() })
 }
 
-/// Longer lists of contradicting operations do not help to find the return.
+/// Longer lists of contradicting operations do not help to find the return. The key is already refuted by
+/// then.
 const HINT_MAX: usize = 32;
 
 /// The last return of these operations, if they are few.

@@ -39,9 +39,10 @@ pub(super) struct States<'s, W> {
     transition_cache: Box<[(u32, u32, u32)]>,
 }
 
-/// The number of calls after which the cached results of a state are dropped as a whole.
+/// The number of calls after which the cached results of a state are dropped as a whole. They are then
+/// computed again.
 const LATEST_CALLS_MAX: usize = 64;
-/// The most transitions that are cached.
+/// The most transitions that are cached. A hit compares the whole key, and a miss asks the model again.
 const TRANSITIONS_MAX: usize = 1 << 12;
 
 impl<'s, W: SlotSet> States<'s, W> {

@@ -17,7 +17,8 @@ use elenchus_core::outcome::{Failure, Outcome};
 use elenchus_core::process::Process;
 use elenchus_core::verdict::Anomaly;
 
-/// The configurations that the search may visit for a single release.
+/// The configurations that the search may visit for a single release. The limits of this module apply after
+/// the history was refuted, and only affect the explanation.
 const RELEASE_MAX: u64 = 10_000;
 /// The configurations that the search for the longest order may visit.
 const LONGEST_MAX: u64 = 200_000;

@@ -15,7 +15,8 @@ use elenchus_core::operation::Operation;
 use elenchus_core::outcome::{Failure, Outcome};
 use std::sync::atomic::AtomicUsize;
 
-/// The step limit for testing one set. A set that is not decided by then is not reduced in this way.
+/// The step limit for testing one set. A set that is not decided by then is not reduced in this way. The key
+/// is refuted in any case.
 const STEPS_MAX: u64 = 500_000;
 
 /// The step limit for the longest partial linearization.

@@ -8,7 +8,7 @@
 use super::observations::{Observations, Seen, Task};
 use crate::linearizability::{Position, Shortcut};
 
-/// Contradictions with more operations than this are not reported.
+/// A contradiction with more operations than this still refutes the history, but they are not listed.
 pub(super) const CONTRADICTION_MAX: usize = 256;
 
 /// Sums of amounts up to each position.

@@ -14,7 +14,8 @@ use super::observations::Seen;
 use crate::linearizability::{Position, Shortcut};
 use std::collections::BTreeMap;
 
-/// The maximum number of steps for one gap.
+/// The maximum number of steps for one gap. After that the gap counts neither as filled nor as unfillable,
+/// and the search decides.
 const STEPS_MAX: u32 = 2_000;
 
 /// The available adds: their number for each amount.

@@ -9,7 +9,7 @@ use crate::linearizability::NEVER;
 use std::collections::HashSet;
 use std::hash::Hash;
 
-/// Larger sets are not reduced: it would take too long.
+/// Larger sets are not reduced: it would take too long. They refute the history all the same.
 const CONFLICT_MAX: usize = 64;
 
 /// Some operations of a history, and the others that could explain them.

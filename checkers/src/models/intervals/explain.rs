@@ -42,7 +42,8 @@ pub(in crate::models) struct Explainer<'c, 'h, M: Model, V> {
     pub removed_first: &'c RemovedFirst<'c, 'h, M, V>,
 }
 
-/// The maximum number of pairs of operations that are compared.
+/// The maximum number of pairs of operations that are compared. Like the other limits of this module, it can
+/// only make the explanation less specific.
 const PAIRS_MAX: usize = 1_000_000;
 
 impl<'h, M: Model, V: Copy + Eq + Display> Explainer<'_, 'h, M, V> {

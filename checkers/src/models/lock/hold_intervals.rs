@@ -31,7 +31,7 @@ use elenchus_core::value::Value;
 
 /// No task.
 const NONE: u32 = u32::MAX;
-/// A denial is not examined if its holder has more operations than this.
+/// A denial is left to the search if its holder has more operations than this.
 const DENIAL_SCAN_MAX: u32 = 64;
 
 /// A span in which some permits must be held.

@@ -17,7 +17,8 @@ use std::collections::HashSet;
 
 type LockOperation = Operation<LockOp, LockRet>;
 
-/// Larger witnesses are not completed with the other operations of their holds.
+/// Larger witnesses are not completed with the other operations of their holds. This only affects what is
+/// shown.
 const WITNESS_MAX: usize = 24;
 
 /// The operations to show, sorted by call.

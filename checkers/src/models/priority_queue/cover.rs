@@ -39,7 +39,7 @@ use crate::models::intervals::slots::Slot;
 use crate::models::intervals::uncovered::Uncovered;
 use crate::models::intervals::{Decision, Intervals, NO_OPERATION, OpSpan};
 
-/// How often deadlines are tightened, and for how many operations each time.
+/// How often deadlines are tightened, and for how many operations each time. After that the search decides.
 const ROUNDS_MAX: usize = 8;
 const UNPLACED_MAX: usize = 1_000;
 

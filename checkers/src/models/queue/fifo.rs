@@ -107,7 +107,8 @@ fn effect<'h>(task: &Task<'h, Queue>) -> Effect<&'h Value> {
     }
 }
 
-/// If more values than this were not removed in time, they are not listed one by one.
+/// If more values than this were not removed in time, they are not listed one by one. It also bounds the
+/// look-ahead of a guessed order, which is verified before it is accepted.
 const LISTED_MAX: usize = 64;
 
 /// The part of the judgement that depends on dequeues in doubt. All other conditions hold already.

@@ -21,7 +21,8 @@ pub(super) type ValueId = u32;
 /// No value.
 pub(super) const NONE: ValueId = ValueId::MAX;
 
-/// So many values that cannot have been set are compared to report the earliest.
+/// So many values that cannot have been set are compared to report the earliest. Any one of them refutes the
+/// history.
 const IMPOSSIBLE_MAX: usize = 64;
 
 /// The initial value.

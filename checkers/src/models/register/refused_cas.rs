@@ -30,13 +30,15 @@ pub(super) enum Placement {
     Unknown,
 }
 
-/// How often the order of the chains is built.
+/// How often the order of the chains is built. After that the search decides, as it does after the next two
+/// limits.
 const ORDERS_MAX: usize = 48;
 /// How many values all these orders may have together, which limits the time for long histories.
 const WORK_MAX: usize = 30_000_000;
 /// How many refused cas may be compared with every value.
 const SCANS_MAX: usize = 64;
-/// How many neighbours in the order of values are tried first for a refused cas.
+/// How many neighbours in the order of values are tried first for a refused cas. If none fits, all values are
+/// tried.
 const NEAR: usize = 12;
 
 /// Finds places for the refused cas between chains that fit together.

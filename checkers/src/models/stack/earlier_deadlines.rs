@@ -11,7 +11,7 @@ use crate::models::intervals::deadlines::Deadline;
 use crate::models::intervals::slots::Slot;
 use std::hash::Hash;
 
-/// The maximum number of steps for guesses.
+/// The maximum number of steps for guesses. Giving up a guess proves nothing, so the search decides.
 const STEPS_MAX: usize = 50_000_000;
 
 /// The last and the first slot of an operation without a slot, and its value if it has one.

@@ -19,7 +19,8 @@ use crate::models::intervals::slots::{Slot, in_order};
 use crate::models::intervals::uncovered::Uncovered;
 use crate::models::intervals::{Interval, Intervals, OpSpan};
 
-/// The maximum number of times that the rules are applied.
+/// The maximum number of times that the rules are applied. Stopping early leaves later deadlines, which
+/// refute less; a history is accepted only if all values can be eliminated.
 const ROUNDS_MAX: usize = 6;
 
 /// The cause of a deadline is the interval of the value below, or one of these.

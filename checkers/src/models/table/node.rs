@@ -4,7 +4,7 @@ use elenchus_core::format::ReadError;
 use elenchus_core::small::OrderByKey;
 use std::ops::Range;
 
-/// The maximum nesting of collections.
+/// The maximum nesting of collections. A deeper table is rejected.
 const DEPTH_MAX: usize = 16;
 
 /// A value and its position in bytes.

@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 /// Stands for any state.
 const ANY: &str = "*";
-/// The maximum number of states.
+/// The maximum number of states. A table with more is rejected.
 const STATES_MAX: usize = 10_000;
 
 pub(super) fn parse(text: &str) -> Result<Table, ReadError> {
