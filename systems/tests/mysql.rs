@@ -7,6 +7,9 @@ mod needs;
 #[path = "../../tests/common/ports.rs"]
 mod ports;
 
+#[path = "mysql/sessions.rs"]
+mod sessions;
+
 mod certificates;
 mod requests;
 
@@ -62,7 +65,7 @@ impl Server {
         let folder = std::env::temp_dir().join(format!("elenchus-my-{}-{name}", std::process::id()));
         let _ = std::fs::remove_dir_all(&folder);
         let (data, users) = (format!("--datadir={}", folder.display()), folder.with_extension("sql"));
-        let statements = "CREATE USER elenchus@'%';\nGRANT ALL ON *.* TO elenchus@'%';\n\
+        let statements = "CREATE USER elenchus@'%';\nGRANT ALL ON *.* TO elenchus@'%' WITH GRANT OPTION;\n\
                           CREATE USER encrypted@'%' REQUIRE SSL;\nGRANT ALL ON *.* TO encrypted@'%';\n";
         std::fs::write(&users, statements).expect("a file");
         // Servers that share this folder delete each other's temporary tables.
@@ -110,7 +113,7 @@ impl Server {
 
     /// A connection without a client of Elenchus.
     async fn connection(&self) -> Conn {
-        let address = format!("mysql://elenchus@127.0.0.1:{}/test", self.port);
+        let address = format!("mysql://elenchus@127.0.0.1:{}/test?prefer_socket=false", self.port);
         Conn::from_url(&address).await.expect("a connection")
     }
 }

@@ -5,6 +5,9 @@
 #[path = "postgres/server.rs"]
 mod server;
 
+#[path = "postgres/sessions.rs"]
+mod sessions;
+
 mod certificates;
 mod requests;
 
@@ -45,6 +48,15 @@ fn with(server: Option<Server>, body: impl AsyncFnOnce(&Server)) {
         drop(connect(&connector(server.port, "serializable")).await);
         body(&server).await;
     });
+}
+
+/// A superuser's connection without a client of Elenchus.
+async fn admin(server: &Server) -> tokio_postgres::Client {
+    let address = format!("host=127.0.0.1 port={} user=postgres", server.port);
+    let (admin, connection) =
+        tokio_postgres::connect(&address, tokio_postgres::NoTls).await.expect("the server answers");
+    tokio::task::spawn_local(connection);
+    admin
 }
 
 fn int(n: i64) -> Outcome<Response> {
@@ -150,6 +162,7 @@ fn a_transaction_that_has_failed_is_never_reported_as_committed() {
         for key in ["a", "b"] {
             assert_eq!(value_of(&mut *client, key).await, Value::Nil);
         }
+        assert_not_done(&client.call(&append("a", "\0")).await, "22021");
         assert_eq!(client.call(&put("a", 2)).await, Outcome::Ok(Response::Done));
     });
 }
@@ -158,11 +171,13 @@ fn a_transaction_that_has_failed_is_never_reported_as_committed() {
 #[test]
 fn a_commit_that_does_not_wait_for_its_standby_is_in_doubt() {
     with_server("standby", async |server| {
+        let admin = admin(server).await;
+        // By default this would keep the warning from the client.
+        admin
+            .batch_execute("ALTER ROLE postgres SET client_min_messages = error")
+            .await
+            .expect("a superuser");
         let mut client = connect(&connector(server.port, "serializable")).await;
-        let address = format!("host=127.0.0.1 port={} user=postgres", server.port);
-        let (admin, connection) =
-            tokio_postgres::connect(&address, tokio_postgres::NoTls).await.expect("the server answers");
-        tokio::task::spawn_local(connection);
         for statement in ["ALTER SYSTEM SET synchronous_standby_names = 'absent'", "SELECT pg_reload_conf()"]
         {
             admin.batch_execute(statement).await.expect("a superuser");

@@ -27,7 +27,8 @@ pub struct SqlDescription {
     /// The number of tables over which the keys are spread.
     #[serde(default = "tables")]
     pub tables: u32,
-    /// Statements with which each connection begins, for settings of the session.
+    /// Statements with which each connection begins, for settings of the session. With PostgreSQL's protocol, those
+    /// that change a setting are repeated in each transaction.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub session: Vec<String>,
     /// Whether connections are encrypted.
@@ -108,7 +109,7 @@ impl Isolation {
     }
 }
 
-/// More tables take too long to create when a client connects.
+/// More tables take too long to create.
 const TABLES_MAX: u32 = 100;
 
 impl SqlDescription {

@@ -6,9 +6,12 @@
 //! a server rolls back what a lost connection leaves. After it, and for a statement of its own, the outcome is
 //! in doubt, unless the error is one of those after which nothing was changed.
 //!
+//! The clients rely on no default of the server, and on no session state that a connection pool can lose.
+//!
 //! | module | purpose |
 //! |---|---|
 //! | [`description`] | the keys in a campaign file |
+//! | `nodes` | opens connections, creates the tables, and records what the servers report |
 //! | `requests` | the statements of each request |
 //! | `session` | what the clients need of a connection |
 //! | `tls` | encrypted connections |
@@ -16,6 +19,7 @@
 
 pub mod description;
 mod mysql;
+mod nodes;
 mod postgres;
 mod requests;
 mod session;
@@ -26,8 +30,11 @@ use elenchus_core::LocalFuture;
 use elenchus_core::client::{Capability, Client, Connector, Interactive, Request, Response};
 use elenchus_core::outcome::{Cause, Failure, Outcome};
 use elenchus_core::process::{NodeId, Process};
+use nodes::Node;
+pub use nodes::ServerInfo;
 use requests::{Answer, Failed, Requests};
-use session::{Session, Settings};
+use session::{Scope, Session, Settings};
+use std::cell::OnceCell;
 use std::rc::Rc;
 use std::time::Duration;
 use tls::Encryption;
@@ -38,7 +45,7 @@ pub const CAPABILITIES: &[Capability] = &[Capability::Kv, Capability::Append, Ca
 /// Opens clients of a database.
 pub struct SqlConnector {
     protocol: Protocol,
-    nodes: Vec<(NodeId, Result<Rc<Settings>, Cause>)>,
+    nodes: Vec<(NodeId, Result<Rc<Node>, Cause>)>,
 }
 
 impl SqlConnector {
@@ -50,15 +57,40 @@ impl SqlConnector {
         nodes: impl IntoIterator<Item = (NodeId, String)>,
     ) -> SqlConnector {
         let encryption = Encryption::new(description).map(Rc::new);
-        let settings = |address: String| {
+        let creating = Rc::default();
+        let settings = |address: String| -> Result<Settings, Cause> {
             let (host, port) = address.rsplit_once(':').ok_or("the address has no port")?;
             let host = host.trim_start_matches('[').trim_end_matches(']').to_owned();
             let port = port.parse().map_err(|_| Cause::from(format!("{address} has an invalid port")))?;
             let (password, description) = (password.clone(), description.clone());
-            Ok(Rc::new(Settings { host, port, password, description, encryption: encryption.clone()? }))
+            let encryption = encryption.clone()?;
+            Ok(Settings { host, port, password, description, encryption, schema: OnceCell::new() })
         };
-        let nodes = nodes.into_iter().map(|(node, address)| (node, settings(address)));
+        let nodes = nodes.into_iter().map(|(name, address)| {
+            let node = settings(address).map(|settings| Node::new(name.clone(), settings, &creating));
+            (name, node.map(Rc::new))
+        });
         SqlConnector { protocol, nodes: nodes.collect() }
+    }
+
+    /// Logs in to each node and creates the missing tables, so that no client has to within its
+    /// [`connect_limit`](Connector::connect_limit). Returns a line about each node, or an error if no node is usable.
+    ///
+    /// Without this call, the first client that finds no tables creates them.
+    pub async fn set_up(&self) -> Result<Vec<String>, Cause> {
+        let node = |(name, node): &(NodeId, Result<Rc<Node>, Cause>)| {
+            node.clone().map_err(|why| Cause::from(format!("{name}: {why}")))
+        };
+        let nodes = self.nodes.iter().map(node).collect::<Result<Vec<_>, Cause>>()?;
+        match self.protocol {
+            Protocol::Postgres => nodes::set_up::<postgres::Postgres>(&nodes).await,
+            Protocol::Mysql => nodes::set_up::<mysql::Mysql>(&nodes).await,
+        }
+    }
+
+    /// What the servers have reported to the connections so far. A node has several entries if its answer changed.
+    pub fn servers(&self) -> Vec<ServerInfo> {
+        self.nodes.iter().flat_map(|(_, node)| node).flat_map(|node| node.servers()).collect()
     }
 }
 
@@ -68,7 +100,7 @@ impl Connector for SqlConnector {
     }
 
     fn connect_limit(&self) -> Duration {
-        // The server starts a process or a thread for each connection, and the first one creates the tables.
+        // The server starts a process or a thread for each connection.
         Duration::from_secs(3)
     }
 
@@ -79,27 +111,27 @@ impl Connector for SqlConnector {
     ) -> LocalFuture<'a, Result<Box<dyn Client>, Cause>> {
         Box::pin(async move {
             let known = self.nodes.iter().find(|(name, _)| name == node);
-            let (_, settings) =
+            let (_, node) =
                 known.ok_or_else(|| Cause::from(format!("{node} is not a node of this cluster")))?;
-            let settings = settings.clone()?;
+            let node = node.clone()?;
             match self.protocol {
-                Protocol::Postgres => SqlClient::<postgres::Postgres>::open(settings).await,
-                Protocol::Mysql => SqlClient::<mysql::Mysql>::open(settings).await,
+                Protocol::Postgres => SqlClient::<postgres::Postgres>::open(node).await,
+                Protocol::Mysql => SqlClient::<mysql::Mysql>::open(node).await,
             }
         })
     }
 }
 
 struct SqlClient<S> {
-    settings: Rc<Settings>,
+    node: Rc<Node>,
     session: S,
     reads: usize,
 }
 
 impl<S: Session + 'static> SqlClient<S> {
-    async fn open(settings: Rc<Settings>) -> Result<Box<dyn Client>, Cause> {
-        let session = S::open(&settings).await?;
-        Ok(Box::new(SqlClient { settings, session, reads: 0 }))
+    async fn open(node: Rc<Node>) -> Result<Box<dyn Client>, Cause> {
+        let session: S = node.open().await?;
+        Ok(Box::new(SqlClient { node, session, reads: 0 }))
     }
 }
 
@@ -161,20 +193,20 @@ impl<S: Session> SqlClient<S> {
     /// Opens a new connection if the last one has ended with its server. Nothing was sent yet.
     async fn reconnect(&mut self) -> Result<(), Cause> {
         if self.session.is_closed() {
-            let opened = S::open(&self.settings).await;
-            self.session = opened.map_err(|why| Cause::from(format!("no connection: {why}")))?;
+            let opened = self.node.open().await;
+            self.session = opened.map_err(|why| Cause::from(format!("no connection: {}", why.text)))?;
         }
         Ok(())
     }
 
-    fn requests(&mut self) -> Requests<'_, S> {
-        let tables = self.settings.description.tables;
-        Requests { session: &mut self.session, tables, reads: &mut self.reads }
+    fn requests(&mut self, scope: Scope) -> Requests<'_, S> {
+        let tables = self.node.settings.description.tables;
+        Requests { session: &mut self.session, scope, tables, reads: &mut self.reads }
     }
 
     /// Executes one statement, which is a transaction of its own.
     async fn statement(&mut self, request: &Request) -> Outcome<Response> {
-        match self.requests().execute(request).await {
+        match self.requests(Scope::Alone).execute(request).await {
             Ok(Answer::Done(response)) => Outcome::Ok(response),
             Ok(Answer::Refused(saw)) => Outcome::Fail(Failure::Refused(saw.map(Response::Value))),
             Err(Failed::Database(error)) if !only_reads(request) && !error.is_certain => {
@@ -217,7 +249,7 @@ impl<S: Session> SqlClient<S> {
     /// Executes a request of a transaction. After an error the transaction has ended: without a COMMIT the server
     /// never commits, also if the connection was lost.
     async fn step(&mut self, request: &Request) -> Result<Answer, Cause> {
-        match self.requests().execute(request).await {
+        match self.requests(Scope::Transaction).execute(request).await {
             Ok(answer) => Ok(answer),
             Err(failed) => {
                 // Some errors take back one statement only, and the transaction is still open.
@@ -239,8 +271,8 @@ impl<S: Session> SqlClient<S> {
     }
 }
 
-/// The statements of a transaction with these requests, as a reader would type them. The clients send the same with
-/// parameters, and find rows by `i` instead of `k` in every other read.
+/// The statements of a transaction with these requests, as a reader would type them. The clients send the same,
+/// but find rows by `i` instead of `k` in every other read.
 pub fn script(protocol: Protocol, tables: u32, requests: &[Request]) -> Vec<String> {
     let statement = |request: &Request| match protocol {
         Protocol::Postgres => requests::typed::<postgres::Postgres>(tables, request),

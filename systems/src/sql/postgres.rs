@@ -1,28 +1,39 @@
 //! PostgreSQL's protocol and dialect: <https://www.postgresql.org/docs/15/errcodes-appendix.html>.
+//!
+//! A pool in transaction mode gives each transaction any of its server connections, so nothing here outlives a
+//! transaction: each one sets what it needs in the message that begins it, and no statement is prepared by name.
 
 use super::description::Protocol;
-use super::session::{Effect, Error, Session, Settings, Sql, Statement, table_names};
+use super::session::{
+    Effect, Error, Inspection, OpenError, Scope, Session, Settings, Sql, Statement, table_names,
+};
 use super::tls;
-use elenchus_core::outcome::Cause;
 use postgres_native_tls::MakeTlsConnector;
 use std::cell::Cell;
 use std::future::poll_fn;
 use std::rc::Rc;
-use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::task::JoinHandle;
 use tokio_postgres::config::SslMode;
 use tokio_postgres::error::{DbError, Severity};
 use tokio_postgres::types::{ToSql, Type};
-use tokio_postgres::{AsyncMessage, Client, Config, Connection, NoTls, Socket};
+use tokio_postgres::{
+    AsyncMessage, Client, Config, Connection, NoTls, SimpleQueryMessage, SimpleQueryRow, Socket,
+};
 
-/// How often a client looks for the tables, which another client may be creating, and the pause in between.
-const LOOKS_MAX: u32 = 20;
-const LOOK_PAUSE: Duration = Duration::from_millis(40);
+/// The version, the isolation level and the schema of a transaction. YugabyteDB reports the level that was asked
+/// for, and the one that it runs in a setting of its own.
+const INSPECT: &str = "SELECT version(), \
+    coalesce(current_setting('yb_effective_transaction_isolation_level', true), \
+             current_setting('transaction_isolation')), \
+    quote_ident(current_schema())";
 
 /// A connection to a database that speaks the protocol.
 pub(super) struct Postgres {
     pub client: Client,
+    settings: Rc<Settings>,
+    /// The statements that begin each transaction.
+    begin: String,
     driver: JoinHandle<()>,
     /// Whether the server has warned that a commit is on no standby.
     is_unreplicated: Rc<Cell<bool>>,
@@ -36,33 +47,79 @@ impl Drop for Postgres {
 }
 
 impl Session for Postgres {
-    async fn open(settings: &Settings) -> Result<Postgres, Cause> {
-        let Settings { host, port, password, description, encryption } = settings;
+    async fn open(settings: &Rc<Settings>) -> Result<Postgres, OpenError> {
+        let Settings { host, port, password, description, encryption, .. } = &**settings;
         let (user, database) = Protocol::Postgres.defaults();
+        let user = description.user.as_deref().unwrap_or(user);
         let mut config = Config::new();
-        config.host(host).port(*port).application_name("elenchus");
-        config.user(description.user.as_deref().unwrap_or(user));
+        config.host(host).port(*port).application_name("elenchus").user(user);
         config.dbname(description.database.as_deref().unwrap_or(database));
         if let Some(password) = password {
             config.password(password);
         }
         let session = match &encryption.postgres {
-            None => config.connect(NoTls).await.map(Postgres::driven),
+            None => config.connect(NoTls).await.map(|connected| Postgres::driven(connected, settings)),
             Some(tls) => {
                 config.ssl_mode(SslMode::Require);
-                config.connect(MakeTlsConnector::new(tls.clone())).await.map(Postgres::driven)
+                let connected = config.connect(MakeTlsConnector::new(tls.clone())).await;
+                connected.map(|connected| Postgres::driven(connected, settings))
             }
         };
-        let session = session.map_err(in_words)?;
-        if let Some(level) = description.isolation.sql() {
-            let set = format!("SET SESSION CHARACTERISTICS AS TRANSACTION ISOLATION LEVEL {level}");
-            session.client.batch_execute(&set).await.map_err(in_words)?;
-        }
+        let session = session.map_err(|error| match refuses_login(&error) {
+            true => OpenError::refused(user, &error.into()),
+            false => Error::from(error).into(),
+        })?;
         for statement in &description.session {
-            session.client.batch_execute(statement).await.map_err(in_words)?;
+            let sent = session.client.batch_execute(statement).await;
+            sent.map_err(|error| OpenError::during(&format!("`{statement}` failed"), error.into()))?;
         }
-        session.create_tables(description.tables).await?;
         Ok(session)
+    }
+
+    async fn inspect(&mut self) -> Result<Inspection, Error> {
+        let (description, schema) = (&self.settings.description, &self.settings.schema);
+        // The index of the last table is created last.
+        let query = format!(
+            "{}; {INSPECT}, (SELECT count(*) FROM pg_indexes \
+             WHERE schemaname = current_schema() AND indexname = 'elenchus_{}_i'); ROLLBACK",
+            self.begin,
+            description.tables - 1
+        );
+        let answer = self.client.simple_query(&query).await?;
+        let row = rows(&answer).next().ok_or_else(|| Error::indeterminate("the server has no version"))?;
+        if let Some(current) = row.try_get(2)? {
+            schema.get_or_init(|| current.to_owned());
+        }
+        let version = row.try_get(0)?.unwrap_or_default();
+        let isolation = match row.try_get(1)?.unwrap_or_default() {
+            // PostgreSQL accepts and reports this level, but runs the next one.
+            "read uncommitted" => "read committed",
+            level => level,
+        };
+        let inspection = Inspection {
+            version: product(version).to_owned(),
+            isolation: isolation.to_owned(),
+            has_tables: row.try_get(3)? == Some("1"),
+        };
+        self.begin = begin(&self.settings, description.isolation.sql());
+        Ok(inspection)
+    }
+
+    async fn create_tables(&mut self) -> Result<(), Error> {
+        let create: String = table_names(self.settings.description.tables)
+            .map(|table| {
+                format!(
+                    "CREATE TABLE IF NOT EXISTS {table} (k TEXT PRIMARY KEY, i TEXT NOT NULL, v TEXT NOT NULL); \
+                     CREATE INDEX IF NOT EXISTS {table}_i ON {table} (i);"
+                )
+            })
+            .collect();
+        let transaction = format!("{}; {create} COMMIT", begin(&self.settings, None));
+        let created = self.client.simple_query(&transaction).await;
+        self.roll_back_on_error(created).await?;
+        // It says nothing about the next commit.
+        self.is_unreplicated.set(false);
+        Ok(())
     }
 
     fn is_closed(&self) -> bool {
@@ -92,19 +149,35 @@ impl Session for Postgres {
         Sql { text, parameters }
     }
 
-    async fn execute(&mut self, table: &str, statement: Statement<'_>) -> Result<Effect, Error> {
-        let Sql { text, parameters } = Postgres::sql(table, statement);
+    async fn execute(
+        &mut self,
+        table: &str,
+        statement: Statement<'_>,
+        scope: Scope,
+    ) -> Result<Effect, Error> {
+        let sql = Postgres::sql(table, statement);
+        if scope == Scope::Alone {
+            // One message for the whole transaction, so that it takes one round trip and holds its locks no longer
+            // than a plain statement. Such a message cannot have parameters.
+            let transaction = format!("{}; {}; COMMIT", self.begin, sql.inlined(literal));
+            let answer = self.client.simple_query(&transaction).await;
+            let answer = self.roll_back_on_error(answer).await?;
+            self.check_replication()?;
+            let row = rows(&answer).last();
+            let value = row.map(|row| row.try_get(0)).transpose()?.flatten().map(str::to_owned);
+            return Ok(Effect { value, has_changed: row.is_some() });
+        }
         let typed: Vec<(&(dyn ToSql + Sync), Type)> =
-            parameters.iter().map(|text| (text as &(dyn ToSql + Sync), Type::TEXT)).collect();
+            sql.parameters.iter().map(|text| (text as &(dyn ToSql + Sync), Type::TEXT)).collect();
         // Without a statement that is prepared first, this is one exchange of messages.
-        let rows = self.client.query_typed(&text, &typed).await?;
-        self.check_replication()?;
+        let rows = self.client.query_typed(&sql.text, &typed).await?;
         let value = rows.first().map(|row| row.try_get(0)).transpose()?;
         Ok(Effect { value, has_changed: !rows.is_empty() })
     }
 
     async fn begin(&mut self) -> Result<(), Error> {
-        Ok(self.client.batch_execute("BEGIN").await?)
+        let begun = self.client.batch_execute(&self.begin).await;
+        self.roll_back_on_error(begun).await
     }
 
     /// PostgreSQL answers the COMMIT of a failed transaction with ROLLBACK and without an error, so that it
@@ -123,7 +196,10 @@ impl Session for Postgres {
 
 impl Postgres {
     /// A session over this connection, whose messages a task of its own receives.
-    fn driven<T>((client, mut connection): (Client, Connection<Socket, T>)) -> Postgres
+    fn driven<T>(
+        (client, mut connection): (Client, Connection<Socket, T>),
+        settings: &Rc<Settings>,
+    ) -> Postgres
     where
         T: AsyncRead + AsyncWrite + Unpin + 'static,
     {
@@ -137,7 +213,16 @@ impl Postgres {
                 }
             }
         });
-        Postgres { client, driver, is_unreplicated }
+        let begin = begin(settings, settings.description.isolation.sql());
+        Postgres { client, settings: settings.clone(), begin, driver, is_unreplicated }
+    }
+
+    /// Ends the failed transaction that an error in a message with `BEGIN` leaves open.
+    async fn roll_back_on_error<T>(&mut self, answer: Result<T, tokio_postgres::Error>) -> Result<T, Error> {
+        if answer.is_err() {
+            self.roll_back().await;
+        }
+        Ok(answer?)
     }
 
     /// The warning arrives before the answer to the commit.
@@ -146,34 +231,73 @@ impl Postgres {
             return Ok(());
         }
         let text = "committed, but perhaps on no standby: the wait for synchronous replication was cancelled";
-        Err(Error { text: text.into(), is_certain: false })
+        Err(Error::indeterminate(text))
     }
+}
 
-    /// Creates the tables. A standby cannot, and waits until it has them from its primary.
-    async fn create_tables(&self, tables: u32) -> Result<(), Cause> {
-        let create: String = table_names(tables)
-            .map(|table| {
-                format!(
-                    "CREATE TABLE IF NOT EXISTS {table} (k TEXT PRIMARY KEY, i TEXT NOT NULL, v TEXT NOT NULL); \
-                     CREATE INDEX IF NOT EXISTS {table}_i ON {table} (i);"
-                )
-            })
-            .collect();
-        let last = format!("SELECT 1 FROM pg_indexes WHERE indexname = 'elenchus_{}_i'", tables - 1);
-        let mut why = Cause::from("the tables are missing");
-        for _ in 0..LOOKS_MAX {
-            match self.client.query_typed(&last, &[]).await {
-                Ok(rows) if !rows.is_empty() => return Ok(()),
-                Ok(_) => {}
-                Err(error) => why = in_words(error),
-            }
-            // Of two clients that create a table at once, one gets an error, although the table then exists.
-            if let Err(error) = self.client.batch_execute(&create).await {
-                why = in_words(error);
-                tokio::time::sleep(LOOK_PAUSE).await;
-            }
+/// The statements that begin a transaction at this level, with all settings that it depends on.
+fn begin(settings: &Settings, level: Option<&str>) -> String {
+    let mut begin =
+        level.map_or_else(|| "BEGIN".to_owned(), |level| format!("BEGIN ISOLATION LEVEL {level}"));
+    for statement in settings.description.session.iter().filter(|statement| is_setting(statement)) {
+        // The line break ends a comment.
+        begin += &format!("; {statement}\n");
+    }
+    if let Some(schema) = settings.schema.get() {
+        begin += &format!("; SET LOCAL search_path = {schema}");
+    }
+    // The server reports a commit that is on no standby only by a warning.
+    begin + "; SET LOCAL client_min_messages = warning"
+}
+
+/// Whether these statements only change settings of the session, so that each transaction can repeat them.
+fn is_setting(statements: &str) -> bool {
+    let statements = statements.to_ascii_lowercase();
+    statements.split(';').all(|statement| {
+        let mut words =
+            statement.split(|c: char| c.is_whitespace() || c == '(').filter(|word| !word.is_empty());
+        match (words.next(), words.next()) {
+            // CockroachDB's SET CLUSTER SETTING is permanent, and not allowed in a transaction.
+            (Some("set"), second) => second != Some("cluster"),
+            (Some("select"), Some("set_config" | "pg_catalog.set_config")) | (None, _) => true,
+            (Some(first), _) => first.starts_with("--") && !statement.trim().contains('\n'),
         }
-        Err(format!("the tables could not be created: {why}").into())
+    })
+}
+
+/// A string constant. This form does not depend on `standard_conforming_strings` or `backslash_quote`.
+fn literal(text: &str) -> String {
+    // A zero byte would end the message. As an escape it is refused by the server, like in a parameter.
+    format!("E'{}'", text.replace('\\', r"\\").replace('\'', "''").replace('\0', r"\000"))
+}
+
+/// The rows of the statement before the one that ends the transaction, from the last to the first.
+fn rows(answer: &[SimpleQueryMessage]) -> impl Iterator<Item = &SimpleQueryRow> {
+    // Each of the two statements ends with a message that says it is complete.
+    answer.iter().rev().skip(2).map_while(|message| match message {
+        SimpleQueryMessage::Row(row) => Some(row),
+        _ => None,
+    })
+}
+
+/// The result of `version()` without the platform and the compiler.
+fn product(version: &str) -> &str {
+    let end = [" (", " on ", ", "].iter().filter_map(|rest| version.find(rest)).min();
+    &version[..end.unwrap_or(version.len())]
+}
+
+/// Whether this error of a new connection means that the user, the password or the database is not accepted.
+fn refuses_login(error: &tokio_postgres::Error) -> bool {
+    let Some(said) = error.as_db_error() else {
+        // The server asks for a password, and the campaign has none.
+        return std::error::Error::source(error).is_some_and(|why| why.to_string() == "password missing");
+    };
+    match said.code().code() {
+        // Invalid authorization, a wrong password, no such database, no right to connect to it.
+        "28000" | "28P01" | "3D000" | "42501" => true,
+        // PgBouncer has one code for all its errors.
+        "08P01" => ["authentication failed", "no such"].iter().any(|text| said.message().contains(text)),
+        _ => false,
     }
 }
 
@@ -181,18 +305,16 @@ impl From<tokio_postgres::Error> for Error {
     fn from(error: tokio_postgres::Error) -> Error {
         let Some(said) = error.as_db_error() else {
             let source = std::error::Error::source(&error).map(ToString::to_string);
-            let text = source.unwrap_or_else(|| error.to_string());
-            return Error { text: tls::in_words(text), is_certain: false };
+            return Error::indeterminate(tls::in_words(source.unwrap_or_else(|| error.to_string())));
         };
         let ends_session = matches!(said.parsed_severity(), Some(Severity::Fatal | Severity::Panic));
-        let (code, text) = (said.code().code(), said.message());
-        let is_certain = !ends_session && is_certain(code, text, said.detail());
-        Error { text: format!("{code}: {text}"), is_certain }
+        let (code, message) = (said.code().code(), said.message());
+        let mut text = format!("{code}: {message}");
+        for (label, more) in [("DETAIL", said.detail()), ("HINT", said.hint())] {
+            text.extend(more.map(|more| format!("; {label}: {more}")));
+        }
+        Error { text, is_certain: !ends_session && is_certain(code, message, said.detail()) }
     }
-}
-
-fn in_words(error: tokio_postgres::Error) -> Cause {
-    Error::from(error).text.into()
 }
 
 /// Whether this warning says that a transaction was committed without its synchronous standby, so that a failover may
@@ -224,7 +346,39 @@ fn is_certain(code: &str, message: &str, detail: Option<&str>) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::is_certain;
+    use super::{is_certain, is_setting, product};
+
+    #[test]
+    fn only_settings_are_repeated_in_each_transaction() {
+        for setting in [
+            "SET synchronous_commit = remote_apply",
+            " set\nrole bob; SET work_mem = '1MB'; -- why",
+            "SELECT set_config('synchronous_commit', 'off', false)",
+        ] {
+            assert!(is_setting(setting), "{setting}");
+        }
+        for other in [
+            "CREATE SCHEMA bob",
+            "SET role bob; CREATE TEMPORARY TABLE t (a int)",
+            "-- why\nCREATE SCHEMA bob",
+            "SET CLUSTER SETTING kv.rangefeed.enabled = true",
+            "SELECT pg_advisory_lock(1)",
+        ] {
+            assert!(!is_setting(other), "{other}");
+        }
+    }
+
+    #[test]
+    fn a_version_is_shown_without_its_platform() {
+        for (version, shown) in [
+            ("PostgreSQL 15.4 (Debian 15.4-1) on x86_64-pc-linux-gnu, compiled by gcc", "PostgreSQL 15.4"),
+            ("PostgreSQL 11.2-YB-2.20.0.0-b0 on x86_64-pc-linux-gnu", "PostgreSQL 11.2-YB-2.20.0.0-b0"),
+            ("CockroachDB CCL v25.2.0 (x86_64-pc-linux-gnu, built 2025/05/09)", "CockroachDB CCL v25.2.0"),
+            ("Other", "Other"),
+        ] {
+            assert_eq!(product(version), shown);
+        }
+    }
 
     #[test]
     fn an_ambiguous_result_and_unknown_codes_are_in_doubt() {

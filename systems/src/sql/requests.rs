@@ -3,7 +3,7 @@
 //! Each key is a row of one of several tables, with its name in the primary key and again in a column with an
 //! index of its own. Reads use one or the other in turn, since these are different paths of a database.
 
-use super::session::{Effect, Error, Session, Statement};
+use super::session::{Effect, Error, Scope, Session, Statement};
 use crate::stored_text::{text, value};
 use elenchus_core::client::{Request, Response};
 use elenchus_core::outcome::Cause;
@@ -45,6 +45,7 @@ const KEY_COLUMNS: [&str; 2] = ["k", "i"];
 /// Executes requests over one connection.
 pub(super) struct Requests<'c, S> {
     pub session: &'c mut S,
+    pub scope: Scope,
     pub tables: u32,
     /// The number of reads so far.
     pub reads: &'c mut usize,
@@ -95,7 +96,7 @@ impl<S: Session> Requests<'_, S> {
 
     async fn run(&mut self, statement: Statement<'_>) -> Result<Effect, Failed> {
         let table = table_of(statement.key(), self.tables);
-        self.session.execute(&table, statement).await.map_err(Failed::Database)
+        self.session.execute(&table, statement, self.scope).await.map_err(Failed::Database)
     }
 }
 
@@ -119,21 +120,5 @@ pub(super) fn typed<S: Session>(tables: u32, request: &Request) -> Option<String
         _ => return None,
     };
     let sql = S::sql(&table_of(statement.key(), tables), statement);
-    let literal = |at: usize| format!("'{}'", sql.parameters.get(at).unwrap_or(&"").replace('\'', "''"));
-    // A parameter is `?`, in their order, or `$1`, by its number.
-    let (mut typed, mut next, mut rest) = (String::new(), 0, sql.text.chars().peekable());
-    while let Some(char) = rest.next() {
-        match (char, rest.peek().and_then(|digit| digit.to_digit(10))) {
-            ('$', Some(number)) => {
-                rest.next();
-                typed.push_str(&literal(number as usize - 1));
-            }
-            ('?', _) => {
-                typed.push_str(&literal(next));
-                next += 1;
-            }
-            _ => typed.push(char),
-        }
-    }
-    Some(typed)
+    Some(sql.inlined(|text| format!("'{}'", text.replace('\'', "''"))))
 }

@@ -3,6 +3,7 @@
 use super::description::SqlDescription;
 use super::tls::Encryption;
 use elenchus_core::outcome::Cause;
+use std::cell::OnceCell;
 use std::rc::Rc;
 
 /// Where and as what clients connect.
@@ -12,6 +13,62 @@ pub(super) struct Settings {
     pub password: Option<String>,
     pub description: SqlDescription,
     pub encryption: Rc<Encryption>,
+    /// PostgreSQL's schema with the tables, quoted. The first connection to the node determines it.
+    pub schema: OnceCell<String>,
+}
+
+/// Why a connection could not be opened.
+#[derive(Debug)]
+pub(super) struct OpenError {
+    pub text: String,
+    /// Whether the server refused the login, so that trying again is useless.
+    pub is_refused: bool,
+}
+
+impl OpenError {
+    pub fn refused(user: &str, error: &Error) -> OpenError {
+        let text = format!(
+            "the server refused the login of user `{user}` ({}); check `user`, `password` and `database` \
+             in the campaign's client",
+            error.text
+        );
+        OpenError { text, is_refused: true }
+    }
+
+    /// An error that occurred while doing `what`.
+    pub fn during(what: &str, error: Error) -> OpenError {
+        OpenError { text: format!("{what}: {}", error.text), is_refused: false }
+    }
+}
+
+impl From<Error> for OpenError {
+    fn from(error: Error) -> OpenError {
+        OpenError { text: error.text, is_refused: false }
+    }
+}
+
+impl From<OpenError> for Cause {
+    fn from(error: OpenError) -> Cause {
+        error.text.into()
+    }
+}
+
+/// What the server reports about a session.
+pub(super) struct Inspection {
+    /// The product and its version.
+    pub version: String,
+    /// The isolation level that transactions run at, in the server's spelling.
+    pub isolation: String,
+    pub has_tables: bool,
+}
+
+/// The transaction that a statement belongs to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Scope {
+    /// Its own, which commits with it.
+    Alone,
+    /// The one that [`Session::begin`] opened.
+    Transaction,
 }
 
 /// An error of the database or of the connection.
@@ -21,6 +78,13 @@ pub(super) struct Error {
     pub text: String,
     /// Whether the statement, or the transaction that was to be committed, has certainly changed nothing.
     pub is_certain: bool,
+}
+
+impl Error {
+    /// An error that proves nothing about the outcome.
+    pub fn indeterminate(text: impl Into<String>) -> Error {
+        Error { text: text.into(), is_certain: false }
+    }
 }
 
 /// A statement on the row of one key. The table is given by its name.
@@ -62,6 +126,29 @@ pub(super) struct Sql<'s> {
     pub parameters: Vec<&'s str>,
 }
 
+impl Sql<'_> {
+    /// The statement with each parameter replaced by its `literal`.
+    pub fn inlined(&self, literal: impl Fn(&str) -> String) -> String {
+        let literal = |at: usize| literal(self.parameters.get(at).unwrap_or(&""));
+        // A parameter is `?`, in their order, or `$1`, by its number.
+        let (mut inlined, mut next, mut rest) = (String::new(), 0, self.text.chars().peekable());
+        while let Some(char) = rest.next() {
+            match (char, rest.peek().and_then(|digit| digit.to_digit(10))) {
+                ('$', Some(number)) => {
+                    rest.next();
+                    inlined.push_str(&literal(number as usize - 1));
+                }
+                ('?', _) => {
+                    inlined.push_str(&literal(next));
+                    next += 1;
+                }
+                _ => inlined.push(char),
+            }
+        }
+        inlined
+    }
+}
+
 /// What a statement did.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Effect {
@@ -73,8 +160,14 @@ pub(super) struct Effect {
 
 /// An open connection. It is closed when dropped, and the server then rolls back what is not committed.
 pub(super) trait Session: Sized {
-    /// Connects, chooses the isolation level and creates the tables that are missing.
-    async fn open(settings: &Settings) -> Result<Self, Cause>;
+    /// Logs in and applies the settings that the client needs, and those of the user.
+    async fn open(settings: &Rc<Settings>) -> Result<Self, OpenError>;
+
+    /// Asks the server about the session, inside a transaction that begins like all others.
+    async fn inspect(&mut self) -> Result<Inspection, Error>;
+
+    /// Creates the tables that are missing.
+    async fn create_tables(&mut self) -> Result<(), Error>;
 
     /// Whether the connection is known to be closed.
     fn is_closed(&self) -> bool;
@@ -82,8 +175,10 @@ pub(super) trait Session: Sized {
     /// The statement in the dialect of the database.
     fn sql<'s>(table: &str, statement: Statement<'s>) -> Sql<'s>;
 
-    async fn execute(&mut self, table: &str, statement: Statement<'_>) -> Result<Effect, Error>;
+    async fn execute(&mut self, table: &str, statement: Statement<'_>, scope: Scope)
+    -> Result<Effect, Error>;
 
+    /// Begins a transaction. After an error there is none.
     async fn begin(&mut self) -> Result<(), Error>;
 
     /// Commits the transaction. Without an error it has been committed.

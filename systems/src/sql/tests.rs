@@ -14,7 +14,8 @@ fn the_commit_of_a_failed_transaction_is_an_error() {
     let Some(server) = server::Server::start("commit") else { return };
     let description = serde_json::from_str("{}").expect("every key has a default");
     let (host, encryption) = ("127.0.0.1".into(), Rc::default());
-    let settings = Settings { host, port: server.port, password: None, description, encryption };
+    let (port, schema) = (server.port, Default::default());
+    let settings = Rc::new(Settings { host, port, password: None, description, encryption, schema });
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
     LocalSet::new().block_on(&runtime, async {
         let mut session = loop {

@@ -3,7 +3,7 @@
 #[path = "../../../tests/common/needs.rs"]
 pub mod needs;
 #[path = "../../../tests/common/ports.rs"]
-mod ports;
+pub mod ports;
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::{Pid, Uid};
@@ -19,8 +19,8 @@ pub struct Server {
     pub port: u16,
 }
 
-/// A program of PostgreSQL, as its own user where this process is root's: it refuses to run as root.
-fn program(name: &str) -> Command {
+/// A program of PostgreSQL, or one with an absolute path, as its own user where this process is root's: it refuses to run as root.
+pub fn program(name: &str) -> Command {
     let path = Path::new(PROGRAMS).join(name);
     if !Uid::effective().is_root() {
         return Command::new(path);

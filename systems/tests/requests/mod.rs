@@ -26,6 +26,11 @@ pub async fn no_connection(connector: &SqlConnector) -> String {
     }
 }
 
+/// The isolation levels that the connector's servers have reported.
+pub fn levels(connector: &SqlConnector) -> Vec<String> {
+    connector.servers().into_iter().map(|server| server.isolation).collect()
+}
+
 pub fn get(key: &str) -> Request {
     Request::Get { key: key.into() }
 }
