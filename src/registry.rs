@@ -284,7 +284,10 @@ const WORKLOADS: &[WorkloadEntry] = &[
     WorkloadEntry {
         name: "bank",
         about: "move money between accounts in transactions; the sum must never change",
-        make: Make::Current(|WorkloadSetup { prefix, .. }| erase(Bank::new(prefix))),
+        make: Make::Current(|WorkloadSetup { plan, prefix, .. }| {
+            let level = plan.consistency.level().filter(|_| plan.consistency != Default::default());
+            erase(Bank::new(prefix).with_level(level))
+        }),
     },
     WorkloadEntry {
         name: "append",

@@ -151,7 +151,7 @@ pub struct Campaign {
     #[serde(default)]
     pub values: Option<Values>,
 
-    /// What is judged: of registers linearizable, or a condition of `elenchus list`, under which clients read from followers if possible; of transactions (append, wr, long-fork, write-skew) a level of isolation
+    /// What is judged: of registers linearizable, or a condition of `elenchus list`, under which clients read from followers if possible; of transactions (append, wr, long-fork, write-skew, bank) a level of isolation
     #[arg(long, value_name = "CONDITION")]
     #[serde(default)]
     pub consistency: Option<Consistency>,
@@ -451,7 +451,7 @@ impl Consistency {
 pub const RANDOM: [&str; 2] = ["append", "wr"];
 
 /// The workloads that are judged by levels of isolation.
-const TRANSACTIONAL: [&str; 4] = ["append", "wr", "long-fork", "write-skew"];
+pub(crate) const TRANSACTIONAL: [&str; 5] = ["append", "wr", "long-fork", "write-skew", "bank"];
 
 impl Default for Consistency {
     fn default() -> Consistency {
@@ -811,7 +811,7 @@ mod tests {
             file().overridden_by(flags).consistency.map(|consistency| consistency.to_string())
         };
         assert_eq!(
-            (with("wr").as_deref(), with("register"), with("bank")),
+            (with("wr").as_deref(), with("register"), with("set")),
             (Some("serializable"), None, None)
         );
     }

@@ -4,6 +4,7 @@
 //! `cli::check` starts.
 
 mod growing_traces;
+pub(crate) mod sql_sessions;
 pub mod trace;
 pub(crate) mod trace_names;
 pub mod verdicts;

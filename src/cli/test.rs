@@ -4,6 +4,7 @@ use super::check;
 use super::junit::{self, TestCase};
 use super::trial::carry_out;
 use super::{PlanArgs, StoreArgs, broken, usage};
+use crate::check::sql_sessions;
 use crate::check::verdicts::{self, Verdicts};
 use crate::cli::exit::Exit;
 use crate::plan::{CampaignPlan, TrialSpec};
@@ -224,7 +225,12 @@ fn print_plan(trial: &TrialSpec, folder: &Path) {
 fn print_verdicts(verdicts: &Verdicts) {
     output!();
     for verdict in &verdicts.verdicts {
-        output!("{:>8}  {:16} {}", word(verdict.validity), verdict.checker, in_line(&verdict.why));
+        let why = sql_sessions::parts(verdict).map_or(verdict.why.as_str(), |(summary, _)| summary);
+        output!("{:>8}  {:16} {}", word(verdict.validity), verdict.checker, in_line(why));
+    }
+    for warning in verdicts.verdicts.iter().filter_map(sql_sessions::parts).flat_map(|(_, warnings)| warnings)
+    {
+        output!("\nwarning: {}", in_line(warning));
     }
     for anomaly in verdicts.verdicts.iter().flat_map(|v| &v.anomalies).take(3) {
         output!("\n{}", in_line(&anomaly.sentence));

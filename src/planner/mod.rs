@@ -5,12 +5,14 @@
 //!
 //! | module | what it decides |
 //! |---|---|
+//! | `bank` | whether the isolation level promises what the bank workload checks |
 //! | `cluster` | nodes, hosts, isolation, and whether the described cluster is possible |
 //! | `faults` | which faults are injected, with which shapes and targets |
 //! | `protocol` | the protocol of the bundled cluster, its quorums and bugs |
 //! | `simulation` | the simulated network |
 //! | `command` | the command that repeats a trial |
 
+mod bank;
 mod cluster;
 mod command;
 mod faults;
@@ -160,6 +162,7 @@ impl TrialSpec {
         };
         protocol::check(protocol, &plan)?;
         capable(registry, &plan)?;
+        bank::check(campaign, &plan)?;
         plan.waits = registry.workload_of(&plan, "").is_some_and(|trial| trial.waits());
         Ok(plan)
     }

@@ -3,6 +3,7 @@
 //! A report never judges. Its validity is the worst verdict in `verdicts.json`, and problems with plots or
 //! tables do not change it.
 
+use crate::check::sql_sessions;
 use crate::report::faults::{ClusterEvent, FaultRow, Leader, cluster_events, leaders};
 use crate::report::folder::Folder;
 use crate::report::operations::{Operations, Role, node_of, text_of};
@@ -236,6 +237,8 @@ fn facts(folder: &Folder, operations: &Operations, end: u64) -> Vec<(String, Str
     };
     fact("workload", header.workload.clone());
     fact("protocol", folder.plan.entry("protocol"));
+    let sessions = folder.verdicts.iter().find_map(sql_sessions::parts);
+    fact("SQL sessions", sessions.map(|(summary, _)| summary.to_owned()));
     fact("faults", folder.plan.entry("nemesis"));
     fact("bugs switched on", folder.plan.entry("bugs"));
     fact("nodes", Some(header.nodes.join(", ")));
@@ -259,6 +262,8 @@ fn remarks(folder: &Folder, operations: &Operations, drawn: usize, timed: bool) 
             remarks.push(format!("The trial did not complete: it was {how}{why}."));
         }
     }
+    let warnings = folder.verdicts.iter().filter_map(sql_sessions::parts).flat_map(|(_, warnings)| warnings);
+    remarks.extend(warnings.map(|warning| format!("Warning: {warning}.")));
     if folder.trial.entry("wiped").as_deref() == Some("false") {
         remarks.push(
             "The cluster was not wiped before the trial, so that it may have data of earlier trials. The keys of this trial have \

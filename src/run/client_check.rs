@@ -59,7 +59,8 @@ pub fn on_local<T>(
     let ready = async {
         let started = start_nodes(&cluster, &*system, plan, &mut setup);
         let started = tokio::time::timeout(setup_limit(plan), started).await;
-        started.unwrap_or_else(|_| Err(setup.overdue(setup_limit(plan))))
+        started.unwrap_or_else(|_| Err(setup.overdue(setup_limit(plan))))?;
+        described::set_up_sql(described.as_ref().and_then(|system| system.sql()).as_deref(), &mut setup).await
     };
     let stop: Stop = Box::pin(async move { drop(interrupts.next().await) });
     let tried = until_stopped(&runtime, stop, ready, &system, described.as_deref(), body);
@@ -80,7 +81,8 @@ pub fn on_external<T>(plan: &TrialSpec, folder: &Path, body: impl AsyncFnOnce(Cl
     let mut setup = SetupLog::new(folder);
     let ready = async {
         let ready = tokio::time::timeout(setup_limit(plan), await_nodes(&system, plan, &mut setup)).await;
-        ready.unwrap_or_else(|_| Err(setup.overdue(setup_limit(plan))))
+        ready.unwrap_or_else(|_| Err(setup.overdue(setup_limit(plan))))?;
+        described::set_up_sql(described.sql().as_deref(), &mut setup).await
     };
     until_stopped(&runtime, stop, ready, &system, Some(&*described), body)
 }

@@ -2,11 +2,13 @@
 
 use super::Failed;
 use super::event_loop::{End, Log};
+use crate::check::sql_sessions;
 use crate::plan::TrialSpec;
 use crate::store::{self, TrialEnd, TrialRecord, file, utc};
 use elenchus_core::format::jsonl::Header;
 use elenchus_core::value::Value;
 use elenchus_core::workload::Workload;
+use elenchus_systems::sql::SqlConnector;
 use std::fs::File;
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -21,6 +23,8 @@ pub(super) struct Trial<'t, W: ?Sized> {
     pub folder: &'t Path,
     pub record: TrialRecord,
     pub setup: SetupLog,
+    /// The connector, if the system is a SQL database.
+    pub sql: Option<Rc<SqlConnector>>,
 }
 
 /// How the nodes are isolated from each other, and why so.
@@ -39,7 +43,8 @@ impl<'t, W: Workload + ?Sized> Trial<'t, W> {
         folder: &'t Path,
     ) -> Result<Trial<'t, W>, Failed> {
         let record = record(plan, isolation, prefix);
-        let trial = Trial { workload, plan: plan.clone(), folder, record, setup: SetupLog::new(folder) };
+        let trial =
+            Trial { workload, plan: plan.clone(), folder, record, setup: SetupLog::new(folder), sql: None };
         trial.keep_record()?;
         Ok(trial)
     }
@@ -50,6 +55,14 @@ impl<'t, W: Workload + ?Sized> Trial<'t, W> {
         store::write_json(&path, &self.record).map_err(|error| Failed::Folder { path, error })
     }
 
+    /// Writes what the servers of a SQL database have reported to the trial's connections.
+    fn keep_sql_servers(&self) -> Result<(), Failed> {
+        let Some(sql) = &self.sql else { return Ok(()) };
+        let (path, servers) =
+            (self.folder.join(file::SQL_SERVERS), sql_sessions::Servers::new(sql.servers()));
+        store::write_json(&path, &servers).map_err(|error| Failed::Folder { path, error })
+    }
+
     /// Writes how the trial ended.
     pub fn finish(mut self, end: Result<End, Failed>) -> Result<(), Failed> {
         self.record.ended = Some(utc::extended(SystemTime::now()));
@@ -58,7 +71,7 @@ impl<'t, W: Workload + ?Sized> Trial<'t, W> {
             Ok(End::Interrupted) => (TrialEnd::Interrupted, Some("the user ended the trial early".into())),
             Err(failed) => (TrialEnd::Broken, Some(failed.to_string())),
         };
-        let kept = self.keep_record();
+        let kept = self.keep_record().and(self.keep_sql_servers());
         // The cause of a broken trial comes first: it may be the reason why the record cannot be written either.
         let end = end?;
         kept?;

@@ -17,6 +17,8 @@ pub mod file {
     pub const PLAN: &str = "plan.json";
     /// The settings that were really used, and how the trial ended.
     pub const TRIAL: &str = "trial.json";
+    /// The versions and isolation levels that the servers of a SQL database reported.
+    pub const SQL_SERVERS: &str = "sql-servers.json";
     /// The history.
     pub const HISTORY: &str = "history.jsonl";
     /// The verdict on the nodes' traces, which a simulation gives while it runs.

@@ -1,7 +1,7 @@
 //! The example campaigns of SQL databases: what each isolation level promises holds, and what it does not promise
 //! is found.
 //!
-//! The tests need PostgreSQL and MariaDB with Galera, and are skipped without them; `ELENCHUS_REQUIRE` makes a skip
+//! The tests need PostgreSQL, PgBouncer and MariaDB with Galera, and are skipped without them; `ELENCHUS_REQUIRE` makes a skip
 //! a failure.
 
 use crate::common::live::{User, command, is_root, nothing_left, turn};
@@ -10,6 +10,7 @@ use std::path::Path;
 
 /// The programs of the databases.
 const POSTGRES: (&str, &str) = ("postgres", "/usr/lib/postgresql/15/bin/postgres");
+const PGBOUNCER: (&str, &str) = ("pgbouncer", "/usr/sbin/pgbouncer");
 const MARIADB: (&str, &str) = ("mariadb", "/usr/sbin/mariadbd");
 const GALERA: (&str, &str) = ("galera", "/usr/lib/galera/libgalera_smm.so");
 
@@ -45,6 +46,10 @@ fn run(
         return None;
     }
     assert_eq!(output.status.code(), Some(code), "{said}");
+    if let Ok(page) = std::fs::read_to_string(store.0.join("latest/report/index.html")) {
+        assert!(page.contains("<dt>SQL sessions</dt>"), "the report names the level that ran");
+        assert_eq!(page.contains("<li>Warning: "), said.contains("\nwarning: "), "{said}");
+    }
     nothing_left(&store);
     Some(said)
 }
@@ -83,10 +88,60 @@ fn serializable_transactions_of_postgresql_are_valid() {
     // The first kill of this seed is late. On a slow disk, recovery from an early one can last until the next.
     let more = [&LIMITS[..], &["--seed", "3"]].concat();
     for user in [User::Myself, User::Nobody] {
-        run(user, POSTGRES, "postgres/campaign.toml", SAME, &more, 0);
+        let Some(said) = run(user, POSTGRES, "postgres/campaign.toml", SAME, &more, 0) else { return };
+        assert!(said.contains("PostgreSQL 15.") && said.contains(" at SERIALIZABLE\n"), "{said}");
+        assert!(!said.contains("warning"), "{said}");
         if !is_root() {
             return;
         }
+    }
+}
+
+/// A trial without faults.
+const SHORT: [&str; 4] = ["--time-limit", "6s", "--nemesis", "none"];
+
+#[test]
+fn a_refused_login_ends_the_trial_and_says_so() {
+    let change = ("kind = ", "user = \"stranger\"\nkind = ");
+    let Some(said) = run(User::Myself, POSTGRES, "postgres/campaign.toml", change, &SHORT, 255) else {
+        return;
+    };
+    assert!(said.contains("n1: the server refused the login of user `stranger` (28000"), "{said}");
+}
+
+#[test]
+#[ignore = "slow: the gate runs it"]
+fn gate_only_sessions_that_are_stronger_than_the_checked_level_are_a_warning() {
+    let trial = |more: &[&str]| {
+        let more = [&SHORT[..], &["--consistency", "snapshot-isolation"], more].concat();
+        run(User::Myself, POSTGRES, "postgres/campaign.toml", SAME, &more, 0)
+    };
+    let Some(said) = trial(&[]) else { return };
+    assert!(said.contains("\nwarning: the sessions ran at SERIALIZABLE, which is stronger"), "{said}");
+    assert!(said.contains("`--session-isolation repeatable-read`"), "{said}");
+    let said =
+        trial(&["--session-isolation", "repeatable-read", "--workload", "bank"]).expect("it ran before");
+    assert!(said.contains(" at REPEATABLE READ\n") && !said.contains("warning"), "{said}");
+    assert!(said.contains("a total of 800, as snapshot-isolation requires"), "{said}");
+}
+
+#[test]
+#[ignore = "slow: the gate runs it"]
+fn gate_only_postgresql_behind_pgbouncer_is_valid() {
+    let more = [&SHORT[..], &["--rate", "500"]].concat();
+    let said = run(User::Myself, PGBOUNCER, "pgbouncer/campaign.toml", SAME, &more, 0);
+    assert!(said.is_none_or(|said| said.contains(" at SERIALIZABLE\n")));
+}
+
+#[test]
+#[ignore = "slow: the gate runs it"]
+fn gate_only_mariadb_is_valid_without_autocommit_and_with_chained_transactions() {
+    // At SERIALIZABLE, the locks of a transaction that is left open would hide its stale reads.
+    let more = [&SHORT[..], &["--workload", "register", "--session-isolation", "repeatable-read"]].concat();
+    for setting in ["--autocommit=0", "--completion-type=CHAIN"] {
+        let option = "\"--skip-name-resolve\",";
+        let change = format!("{option} \"{setting}\",");
+        run(User::Myself, MARIADB, "mariadb/campaign.toml", (option, &change), &more, 0);
     }
 }
 

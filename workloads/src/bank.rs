@@ -8,13 +8,17 @@ use crate::final_reads::FinalReads;
 use crate::store::integer;
 use elenchus_checkers::bank::BankChecker;
 use elenchus_checkers::models::bank::{BankOp, BankRet, BankVocabulary};
+use elenchus_checkers::transactions::{self, Level};
 use elenchus_core::LocalFuture;
+use elenchus_core::budget::Budget;
 use elenchus_core::checker::Checker;
 use elenchus_core::client::{Capability, Client, Interactive, Request, Response};
 use elenchus_core::generator::{Action, Context, Generator, Next};
+use elenchus_core::history::{History, Malformed};
 use elenchus_core::outcome::{Cause, Failure, Outcome};
 use elenchus_core::random::Rng;
 use elenchus_core::value::Value;
+use elenchus_core::verdict::{Validity, Verdict};
 use elenchus_core::workload::{Call, Shape, Vocabulary, Workload};
 
 /// The number of accounts.
@@ -27,12 +31,24 @@ const AMOUNT_MAX: u64 = 5;
 /// The workload.
 pub struct Bank {
     prefix: String,
+    level: Option<&'static Level>,
 }
 
 impl Bank {
     /// A bank whose keys begin with this prefix.
     pub fn new(prefix: &str) -> Bank {
-        Bank { prefix: prefix.into() }
+        Bank { prefix: prefix.into(), level: None }
+    }
+
+    /// Names the isolation level that the user asked about, so that the verdict can say what it shows about it.
+    pub fn with_level(self, level: Option<&'static Level>) -> Bank {
+        Bank { level, ..self }
+    }
+
+    /// Whether this level guarantees that every read shows the same total. That takes both: no lost update, which
+    /// changes the total, and no read skew, which shows half of a transfer.
+    pub fn holds_at(level: &Level) -> bool {
+        transactions::named("consistent-view").is_some_and(|weakest| level.implies(weakest))
     }
 
     fn key(&self, account: i64) -> String {
@@ -194,7 +210,36 @@ impl Workload for Bank {
     }
 
     fn checkers(&self) -> Vec<Box<dyn Checker>> {
-        vec![Box::new(BankChecker::new((0..ACCOUNTS).map(|account| (account, BALANCE)).collect()))]
+        let checker = BankChecker::new((0..ACCOUNTS).map(|account| (account, BALANCE)).collect());
+        match self.level {
+            None => vec![Box::new(checker)],
+            Some(level) => vec![Box::new(AtLevel { checker, level })],
+        }
+    }
+}
+
+/// The bank checker, with a verdict that says what it shows about an isolation level.
+struct AtLevel {
+    checker: BankChecker,
+    level: &'static Level,
+}
+
+impl Checker for AtLevel {
+    fn name(&self) -> &str {
+        self.checker.name()
+    }
+
+    fn check(&self, history: &History, budget: &Budget) -> Result<Verdict, Malformed> {
+        let (mut verdict, level) = (self.checker.check(history, budget)?, self.level.name);
+        match verdict.validity {
+            Validity::Valid => {
+                verdict.why +=
+                    &format!(", as {level} requires; to check all of {level}, use the workload append");
+            }
+            Validity::Invalid => verdict.why += &format!("; {level} does not allow that"),
+            Validity::Unknown => {}
+        }
+        Ok(verdict)
     }
 }
 

@@ -334,6 +334,7 @@ fn judge_trial(watchdog: &mut Watchdog, folder: &Path) -> Outcome {
     if let Answer::Verdicts(verdicts) = &mut outcome.answer {
         verdicts.extend(verdicts::cut_short(folder));
         verdicts.extend(verdicts::unwiped(folder));
+        verdicts.extend(crate::check::sql_sessions::verdict(folder, &plan));
         verdicts::describe_power_failures(folder, &plan, verdicts);
         verdicts::discount_unfit(verdicts);
         if let Err(e) = verdicts::keep(folder, &Verdicts::of(verdicts.clone())) {

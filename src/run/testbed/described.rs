@@ -2,10 +2,13 @@
 
 use crate::local::LocalTestbed;
 use crate::plan::TrialSpec;
+use crate::run::Failed;
+use crate::run::context::SetupLog;
 use crate::store::file;
 use elenchus_core::process::NodeId;
 use elenchus_systems::described::description::ClusterDescription;
 use elenchus_systems::described::{DescribedSystem, LocalHost, Placement};
+use elenchus_systems::sql::SqlConnector;
 use nix::unistd::{User, getgrouplist};
 use std::ffi::CString;
 use std::os::unix::fs::MetadataExt;
@@ -48,6 +51,18 @@ pub fn external(
         description.clone(),
         plan.nodes.iter().map(placement).collect::<Result<_, String>>()?,
     )
+}
+
+/// Logs in to a SQL database and creates its tables, before any client starts.
+pub(in crate::run) async fn set_up_sql(
+    sql: Option<&SqlConnector>,
+    setup: &mut SetupLog,
+) -> Result<(), Failed> {
+    let Some(sql) = sql else { return Ok(()) };
+    setup.line("logging in to the database and creating the tables");
+    let lines = sql.set_up().await.map_err(|why| Failed::Setup(why.to_string()))?;
+    lines.iter().for_each(|line| setup.line(line));
+    Ok(())
 }
 
 /// The address and the folders of a node, in the trial's folder.

@@ -34,11 +34,12 @@ impl<W: Workload + ?Sized> Testbed<W> for External<W> {
         let description = trial.plan.cluster.as_ref();
         let description = description.ok_or_else(|| Failed::Setup("no cluster is described".into()))?;
         let system = described::external(description, &trial.plan, trial.folder).map_err(Failed::Setup)?;
+        trial.sql = system.sql();
         let system: Rc<dyn System> = Rc::new(system);
         self.logs = Some(Collector::new(system.clone(), &trial.plan.nodes, trial.folder));
         trial.record.assumptions = system.assumptions().lines;
         trial.keep_record()?;
-        let Trial { workload, plan, setup, .. } = trial;
+        let Trial { workload, plan, setup, sql, .. } = trial;
         let connector: Rc<dyn Connector> = Rc::new(SystemConnector(system.clone()));
         let runtime = runtime()?;
         let (listening, stop) = listen(&runtime, NOTHING_LEFT)?;
@@ -48,6 +49,7 @@ impl<W: Workload + ?Sized> Testbed<W> for External<W> {
         ready_or_stopped(world, stop, async {
             let ready = tokio::time::timeout(setup_limit(plan), await_nodes(&system, plan, setup)).await;
             ready.unwrap_or_else(|_| Err(setup.overdue(setup_limit(plan))))?;
+            described::set_up_sql(sql.as_deref(), setup).await?;
             prepare(&**workload, &*connector, plan, tokio::time::sleep).await
         })
     }

@@ -48,7 +48,15 @@ impl<W: Workload + ?Sized> Testbed<W> for Local<W> {
         // Standard error, so that standard output is valid JSON with `--json`.
         message!("isolation: {}", testbed.isolation);
         let runtime = runtime()?;
-        let system = system(self.make, &trial.plan, &testbed, trial.folder).map_err(Failed::Setup)?;
+        let system: Rc<dyn System> = match (self.make, &trial.plan.cluster) {
+            (None, Some(description)) => {
+                let system = described::system(description, &trial.plan, &testbed, trial.folder);
+                let system = system.map_err(Failed::Setup)?;
+                trial.sql = system.sql();
+                Rc::new(system)
+            }
+            (make, _) => system(make, &trial.plan, &testbed, trial.folder).map_err(Failed::Setup)?,
+        };
         self.logs = Some(Collector::new(system.clone(), &trial.plan.nodes, trial.folder));
         trial.record.assumptions = system.assumptions().lines;
         trial.keep_record()?;
@@ -96,18 +104,15 @@ pub(in crate::run) fn output(folder: &Path) -> impl Fn(&NodeId) -> PathBuf + use
     move |node| logs.join(node.as_str()).join("output.log")
 }
 
-/// The system of a planned trial on this machine.
+/// The system of a planned trial on this machine: a user's own, or the bundled cluster.
 pub(in crate::run) fn system(
     make: Option<MakeSystem>,
     plan: &TrialSpec,
     testbed: &LocalTestbed,
     folder: &Path,
 ) -> Result<Rc<dyn System>, String> {
-    if let Some(make) = make {
-        return make(&Site::of(plan, &testbed.addresses, folder));
+    match make {
+        Some(make) => make(&Site::of(plan, &testbed.addresses, folder)),
+        None => Ok(Rc::new(bundled::system(plan, testbed, folder)?)),
     }
-    Ok(match &plan.cluster {
-        Some(description) => Rc::new(described::system(description, plan, testbed, folder)?),
-        None => Rc::new(bundled::system(plan, testbed, folder)?),
-    })
 }

@@ -1,5 +1,6 @@
 //! Nodes that the trial itself starts and stops, on this machine or on SSH hosts.
 
+use super::described::set_up_sql;
 use crate::run::Failed;
 use crate::run::context::Trial;
 use crate::run::interrupt::Stop;
@@ -28,11 +29,12 @@ impl Nodes {
         mut stop: Stop,
     ) -> Result<bool, Failed> {
         let Nodes { system, connector, machines, cluster } = self;
-        let Trial { workload, plan, setup, .. } = trial;
+        let Trial { workload, plan, setup, sql, .. } = trial;
         let limit = setup_limit(plan);
         let started = world.block_on(async {
             let started = async {
                 start_nodes(cluster, &**system, plan, setup).await?;
+                set_up_sql(sql.as_deref(), setup).await?;
                 prepare(&**workload, &**connector, plan, tokio::time::sleep).await?;
                 machines.settle().await.map_err(|why| Failed::Setup(why.to_string()))
             };

@@ -153,6 +153,7 @@ impl<W: Workload + ?Sized> Ssh<W> {
         let system =
             DescribedSystem::from_description(description, hosts.placements()).map_err(Failed::Setup)?;
         self.units = system.units();
+        trial.sql = system.sql();
         let system: Rc<dyn System> = Rc::new(system);
         self.system = Some(system.clone());
         trial.record.assumptions = system.assumptions().lines;

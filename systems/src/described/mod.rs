@@ -43,6 +43,8 @@ pub struct DescribedSystem {
     variables: Vec<NodeVariables>,
     placements: Vec<Placement>,
     connector: Rc<dyn Connector>,
+    /// The same connector, if the cluster is a SQL database.
+    sql: Option<Rc<SqlConnector>>,
     /// Nodes that were added to the running cluster.
     joined: RefCell<BTreeSet<NodeId>>,
     /// The results of the `setup` commands that have succeeded. A second attempt continues after them.
@@ -76,13 +78,16 @@ impl DescribedSystem {
         let variables = variables.collect::<Result<Vec<NodeVariables>, String>>()?;
         let names: Vec<NodeId> = placements.iter().map(|placement| placement.node.clone()).collect();
         let fill = |me: usize, text: &str| description.fill(text, me, &variables);
+        let mut sql = None;
         let connector: Rc<dyn Connector> = match &description.client {
             Client::Etcd { address, serializable } => {
                 let addresses = names.iter().enumerate().map(|(me, node)| (node.clone(), fill(me, address)));
                 Rc::new(EtcdConnector::new(addresses.collect(), *serializable))
             }
             Client::Http(http) => Rc::new(HttpConnector::new((**http).clone(), &names, fill)),
-            Client::Postgres(_) | Client::Mysql(_) => Rc::new(database(&description.client, &names, &fill)),
+            Client::Postgres(_) | Client::Mysql(_) => {
+                sql.insert(Rc::new(database(&description.client, &names, &fill))).clone()
+            }
             Client::Exec { command, start_timeout, .. } => {
                 let programs = placements.iter().enumerate().map(|(me, placement)| Program {
                     command: command.iter().map(|word| fill(me, word)).collect(),
@@ -101,9 +106,15 @@ impl DescribedSystem {
             variables,
             placements,
             connector,
+            sql,
             joined: RefCell::default(),
             set_up: RefCell::default(),
         })
+    }
+
+    /// The connector, if the cluster is a SQL database.
+    pub fn sql(&self) -> Option<Rc<SqlConnector>> {
+        self.sql.clone()
     }
 
     /// The client program of this node, with other addresses; `None` if the client is not a program.

@@ -1,0 +1,220 @@
+//! Reports the isolation level that a SQL trial really ran at, and warns if it does not match the level that was asked
+//! for or the one that is checked.
+
+use super::verdicts::read_json;
+use crate::campaign::TRANSACTIONAL;
+use crate::plan::TrialSpec;
+use crate::store::file;
+use elenchus_checkers::transactions::{Level, named};
+use elenchus_core::verdict::{Validity, Verdict};
+use elenchus_systems::sql::ServerInfo;
+use elenchus_systems::sql::description::Protocol;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use std::path::Path;
+
+const CHECKER: &str = "sql-sessions";
+/// Precedes each warning in the verdict's reason, so that whatever shows the reason shows the warnings.
+const WARNING: &str = "; warning: ";
+
+/// SQL's isolation levels, the weakest first.
+const SQL_LEVELS: [&str; 4] = ["read-uncommitted", "read-committed", "repeatable-read", "serializable"];
+const READ_UNCOMMITTED: usize = 0;
+const READ_COMMITTED: usize = 1;
+const REPEATABLE_READ: usize = 2;
+const SERIALIZABLE: usize = 3;
+
+/// `sql-servers.json`.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Servers {
+    version: u32,
+    servers: Vec<ServerInfo>,
+}
+
+impl Servers {
+    pub fn new(servers: Vec<ServerInfo>) -> Servers {
+        Servers { version: 1, servers }
+    }
+}
+
+/// The verdict on the sessions of the trial in `folder`; `None` if it recorded none, as older trials did not.
+pub(crate) fn verdict(folder: &Path, plan: &TrialSpec) -> Option<Verdict> {
+    let path = Some(folder.join(file::SQL_SERVERS)).filter(|path| path.exists())?;
+    match read_json::<Servers>(&path) {
+        Ok(Servers { servers, .. }) => of(&servers, plan),
+        Err(error) => Some(Verdict::new(
+            CHECKER,
+            Validity::Unknown,
+            format!("the level that ran is not known: {error}"),
+        )),
+    }
+}
+
+/// The summary and the warnings of a verdict on sessions; `None` for the verdicts of other checkers.
+pub(crate) fn parts(verdict: &Verdict) -> Option<(&str, impl Iterator<Item = &str>)> {
+    let mut parts = (verdict.checker == CHECKER).then(|| verdict.why.split(WARNING))?;
+    Some((parts.next()?, parts))
+}
+
+fn of(servers: &[ServerInfo], plan: &TrialSpec) -> Option<Verdict> {
+    let (protocol, client) = plan.cluster.as_ref()?.client.database().filter(|_| !servers.is_empty())?;
+    let asked = json!(client.isolation);
+    let asked = asked.as_str().filter(|asked| SQL_LEVELS.contains(asked));
+    let mut warnings = Vec::new();
+    for server in servers {
+        let differs = asked.filter(|asked| *asked != server.isolation).map(|asked| {
+            let (asked, ran) = (in_sql(asked), in_sql(&server.isolation));
+            format!(
+                "the sessions asked for {asked}, but {} ran them at {ran}; the verdict is about {ran}",
+                server.version
+            )
+        });
+        for warning in differs.into_iter().chain(mismatch(server, protocol, plan)) {
+            if !warnings.contains(&warning) {
+                warnings.push(warning);
+            }
+        }
+    }
+    let why = warnings.iter().fold(summary(servers), |why, warning| why + WARNING + warning);
+    let verdict = Verdict::new(CHECKER, Validity::Valid, why).with_figure("servers", json!(servers));
+    Some(verdict.with_figure("warnings", warnings))
+}
+
+/// Each version and level, with its nodes unless all agree.
+fn summary(servers: &[ServerInfo]) -> String {
+    let mut groups: Vec<(String, Vec<&str>)> = Vec::new();
+    for server in servers {
+        let text = format!("{} at {}", server.version, in_sql(&server.isolation));
+        match groups.iter_mut().find(|(known, _)| *known == text) {
+            Some((_, nodes)) => nodes.push(&server.node),
+            None => groups.push((text, vec![&server.node])),
+        }
+    }
+    if let [(text, _)] = &groups[..] {
+        return text.clone();
+    }
+    groups.iter().map(|(text, nodes)| format!("{text} ({})", nodes.join(", "))).collect::<Vec<_>>().join(", ")
+}
+
+/// A warning if the sessions on this server are stronger or weaker than the level that the workload checks.
+fn mismatch(server: &ServerInfo, protocol: Protocol, plan: &TrialSpec) -> Option<String> {
+    let checked = plan.consistency.level().filter(|_| TRANSACTIONAL.contains(&plan.workload.as_str()))?;
+    let ran = SQL_LEVELS.iter().position(|level| *level == server.isolation)?;
+    let (level, sessions) = (checked.name, in_sql(&server.isolation));
+    // PostgreSQL runs READ UNCOMMITTED as READ COMMITTED, so it has no weaker sessions to offer.
+    let weakest = if protocol == Protocol::Postgres { READ_COMMITTED } else { READ_UNCOMMITTED };
+    let matching = counterpart(checked).max(weakest);
+    // The literature's repeatable read forbids write skew. What these servers call so does not.
+    let has_snapshots = protocol == Protocol::Postgres || server.version.starts_with("TiDB");
+    let homonym = (has_snapshots && level == "repeatable-read").then_some(
+        "this server's REPEATABLE READ is snapshot isolation, which allows write skew, unlike `--consistency \
+         repeatable-read`; check it with `--consistency snapshot-isolation`",
+    );
+    // Whatever the level, the bank checks only its total, for which a snapshot is enough.
+    let needed = if plan.workload == "bank" { REPEATABLE_READ } else { matching };
+    if ran > matching {
+        return Some(format!(
+            "the sessions ran at {sessions}, which is stronger than the level being checked ({level}), so this trial \
+             says nothing about {}; to test that, add `--session-isolation {}`{}",
+            in_sql(SQL_LEVELS[matching]),
+            SQL_LEVELS[matching],
+            homonym.map_or_else(String::new, |homonym| format!(". Note that {homonym}"))
+        ));
+    }
+    if ran < needed {
+        return Some(format!(
+            "the sessions ran at {sessions}, which is weaker than the level being checked ({level}), so a violation \
+             need not be a bug; choose matching levels with `--session-isolation` and `--consistency`"
+        ));
+    }
+    homonym.filter(|_| plan.workload != "bank").map(str::to_owned)
+}
+
+/// The weakest SQL level that is meant to provide `level`, as an index into [`SQL_LEVELS`]. SQL's levels say nothing
+/// about the order of sessions or real time, so those parts of a level do not count.
+fn counterpart(level: &Level) -> usize {
+    let is_within = |name| named(name).is_some_and(|known| known.implies(level));
+    if is_within("strong-read-uncommitted") {
+        READ_UNCOMMITTED
+    } else if is_within("strong-read-committed") {
+        READ_COMMITTED
+    } else if named("serializable").is_some_and(|known| level.implies(known)) {
+        SERIALIZABLE
+    } else {
+        REPEATABLE_READ
+    }
+}
+
+/// `REPEATABLE READ` for `repeatable-read`. Capitals tell SQL's levels from those of the literature.
+fn in_sql(level: &str) -> String {
+    level.replace('-', " ").to_uppercase()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::campaign::Campaign;
+    use crate::plan::CampaignPlan;
+    use crate::registry::Registry;
+
+    /// The summary and the warnings for a trial whose nodes ran at the levels `ran`.
+    fn said(kind: &str, check: (&str, &str), asked: &str, ran: &[&str]) -> (String, Vec<String>) {
+        let file = format!(
+            "workload = '{}'\nconsistency = '{}'\n[cluster]\nexternal = true\n\
+             addresses = {{ n1 = '127.0.0.1:1' }}\nclient = {{ kind = '{kind}', isolation = '{asked}' }}",
+            check.0, check.1
+        );
+        let campaign = Campaign::parse(&file).expect("a campaign");
+        let plan = CampaignPlan::of(&Registry::builtin(), &campaign, 1, None).expect("a plan");
+        let server = |(n, level)| json!({ "node": format!("n{n}"), "version": "DB 1", "isolation": level });
+        let servers = serde_json::from_value((1..).zip(ran).map(server).collect::<serde_json::Value>());
+        let servers: Vec<ServerInfo> = servers.expect("servers");
+        let verdict = of(&servers, &plan.trials[0]).expect("a verdict");
+        let (summary, warnings) = parts(&verdict).expect("its own verdict");
+        (summary.to_owned(), warnings.map(str::to_owned).collect())
+    }
+
+    #[test]
+    fn matching_levels_need_no_warning() {
+        for (kind, check, sessions) in [
+            ("postgres", ("append", "strict-serializable"), "serializable"),
+            ("postgres", ("wr", "strong-session-snapshot-isolation"), "repeatable-read"),
+            ("postgres", ("append", "read-uncommitted"), "read-committed"),
+            ("postgres", ("bank", "serializable"), "repeatable-read"),
+            ("postgres", ("register", "linearizable"), "read-committed"),
+            ("mysql", ("append", "repeatable-read"), "repeatable-read"),
+            ("mysql", ("append", "strong-read-committed"), "read-committed"),
+        ] {
+            let (summary, warnings) = said(kind, check, sessions, &[sessions, sessions]);
+            assert_eq!((summary, warnings), (format!("DB 1 at {}", in_sql(sessions)), vec![]), "{check:?}");
+        }
+    }
+
+    #[test]
+    fn other_sessions_than_the_checked_level_are_a_warning() {
+        for (kind, check, sessions, expected) in [
+            ("mysql", ("append", "repeatable-read"), "serializable", "`--session-isolation repeatable-read`"),
+            ("mysql", ("wr", "read-uncommitted"), "read-committed", "`--session-isolation read-uncommitted`"),
+            ("postgres", ("wr", "read-uncommitted"), "serializable", "`--session-isolation read-committed`"),
+            ("postgres", ("bank", "snapshot-isolation"), "serializable", "stronger"),
+            ("postgres", ("append", "repeatable-read"), "serializable", "`--consistency snapshot-isolation`"),
+            ("postgres", ("append", "repeatable-read"), "repeatable-read", "allows write skew"),
+            ("postgres", ("append", "serializable"), "repeatable-read", "weaker"),
+            ("mysql", ("bank", "serializable"), "read-committed", "weaker"),
+        ] {
+            let (_, warnings) = said(kind, check, sessions, &[sessions]);
+            assert!(matches!(&warnings[..], [one] if one.contains(expected)), "{check:?}: {warnings:?}");
+        }
+    }
+
+    #[test]
+    fn a_node_that_ran_another_level_is_named() {
+        let (check, ran) = (("append", "read-committed"), ["read-committed", "serializable", "serializable"]);
+        let (summary, warnings) = said("postgres", check, "read-committed", &ran);
+        assert_eq!(summary, "DB 1 at READ COMMITTED (n1), DB 1 at SERIALIZABLE (n2, n3)");
+        assert_eq!(warnings.len(), 2, "{warnings:?}");
+        assert!(warnings[0].contains("asked for READ COMMITTED, but DB 1 ran them at SERIALIZABLE"));
+        // The server's own choice contradicts nothing that was asked for.
+        assert_eq!(said("postgres", check, "server", &ran[..1]).1, [""; 0]);
+    }
+}
