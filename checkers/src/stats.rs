@@ -128,7 +128,9 @@ fn errors(history: &History) -> Vec<(String, usize)> {
             Some([word, _found]) if word.as_text() == Some("refused") => word,
             _ => error,
         };
-        let text = error.as_text().map_or_else(|| error.to_string(), str::to_owned);
+        let mut text = error.as_text().map_or_else(|| error.to_string(), str::to_owned);
+        // The same holds for the detail of a PostgreSQL error, which names processes and transactions.
+        text.truncate(text.find("; DETAIL: ").unwrap_or(text.len()));
         *counts.entry(text).or_default() += count;
     }
     let mut errors: Vec<(String, usize)> = counts.into_iter().collect();
