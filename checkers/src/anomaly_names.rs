@@ -10,7 +10,7 @@ pub(crate) fn anomaly_name(class: &str) -> String {
         "G1a" => "aborted read",
         "G1b" => "intermediate read",
         "G-single-item-process" | "G-single-item-realtime" => "stale read",
-        "internal" => "non-repeatable read",
+        "internal" => return "internal anomaly".to_owned(),
         class if class.starts_with("G0") => "dirty write",
         class if class.starts_with("G1c") => "circular reads",
         class if class.starts_with("G-single") => "read skew",

@@ -44,7 +44,7 @@ impl TypeMismatch {
     }
 }
 
-/// The most values of the evidence that are compared.
+/// The most values of the evidence that are compared. Only a warning depends on it.
 const COMPARED_MAX: usize = 1 << 12;
 
 /// Finds a value that was read according to the evidence of an invalid verdict, that no operation wrote, and
@@ -145,6 +145,7 @@ fn typed(value: &Value) -> String {
 /// value of a cas.
 fn read_by<'h>(event: &EventRef<'h>) -> Vec<&'h Value> {
     match (event.kind, event.f, event.value.as_items()) {
+        (Kind::Ok, _, Some(steps)) if is_transaction(steps) => of_steps(steps, &["r", "read"]),
         (Kind::Ok, "cas", _) => Vec::new(),
         (Kind::Ok, ..) => singles(event.value),
         (Kind::Fail, ..) => event.error.map(singles).unwrap_or_default(),
@@ -156,9 +157,28 @@ fn read_by<'h>(event: &EventRef<'h>) -> Vec<&'h Value> {
 /// The single values that an invocation writes.
 fn written_by<'h>(call: &EventRef<'h>) -> Vec<&'h Value> {
     match (call.f, call.value.as_items()) {
+        (_, Some(steps)) if is_transaction(steps) => of_steps(steps, &["w", "write", "append"]),
         ("cas", Some([_, to])) => vec![to],
         _ => singles(call.value),
     }
+}
+
+/// The function and the value of a transaction's step, such as `[:append key value]`.
+fn step(item: &Value) -> Option<(&str, &Value)> {
+    match item.as_items()? {
+        [f, _, value] => Some((f.as_text()?, value)),
+        _ => None,
+    }
+}
+
+fn is_transaction(items: &[Value]) -> bool {
+    items.iter().any(|item| step(item).is_some())
+}
+
+/// The single values in the steps with these functions.
+fn of_steps<'h>(steps: &'h [Value], functions: &[&str]) -> Vec<&'h Value> {
+    let steps = steps.iter().filter_map(step).filter(|(f, _)| functions.contains(f));
+    steps.flat_map(|(_, value)| singles(value)).collect()
 }
 
 /// A value, or those in a list, a set or a map of values.
@@ -189,7 +209,9 @@ mod tests {
         let checker = (entry.checker)(&Default::default()).expect("nothing was chosen");
         let verdict = checker.check(&history, &Budget::unlimited()).expect("it decodes");
         let found = type_mismatch(&history, &verdict);
-        if let Some(found) = found.as_ref().filter(|_| model != "set") {
+        if let Some(found) =
+            found.as_ref().filter(|_| !["set", "list-append", "rw-register"].contains(&model))
+        {
             assert!(verdict.why.contains(&found.sentence()), "{}", verdict.why);
         }
         found
@@ -230,6 +252,16 @@ mod tests {
         );
         assert_mismatch("kv", &[("put", "5", "5"), ("get", "nil", "\"5\"")], "the text \"5\"");
         assert_mismatch("set", &[("add", "5", "5"), ("read", "nil", "[\"5\"]")], "the text \"5\"");
+    }
+
+    #[test]
+    fn the_steps_of_transactions_are_compared() {
+        let words = "event 3: the text \"9\" was read, and the number 9 was written (event 0)";
+        let (append, write) = ("[[:append :a 9]]", "[[:w :a 9]]");
+        let lists = [("txn", append, append), ("txn", "[[:r :a nil]]", "[[:r :a [\"9\"]]]")];
+        assert_mismatch("list-append", &lists, words);
+        let registers = [("txn", write, write), ("txn", "[[:r :a nil]]", "[[:r :a \"9\"]]")];
+        assert_mismatch("rw-register", &registers, words);
     }
 
     #[test]

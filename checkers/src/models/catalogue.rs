@@ -155,7 +155,7 @@ pub const CATALOGUE: &[Entry] = &[
         about: "transactions that append to lists and read them; judged by levels of isolation",
         functions: &["txn"],
         needs: &[],
-        checker: |_| Ok(Box::new(Isolation::unnamed(Objects::Lists))),
+        checker: |choices| isolation(Objects::Lists, choices),
         beside: &[],
     },
     Entry {
@@ -163,7 +163,7 @@ pub const CATALOGUE: &[Entry] = &[
         about: "transactions that read and write registers; judged by levels of isolation",
         functions: &["txn"],
         needs: &[],
-        checker: |_| Ok(Box::new(Isolation::unnamed(Objects::Registers))),
+        checker: |choices| isolation(Objects::Registers, choices),
         beside: &[],
     },
     Entry {
@@ -393,6 +393,10 @@ fn kv(choices: &Choices) -> Result<Box<dyn Checker>, String> {
 fn element_set(choices: &Choices) -> Result<Linearizability<ElementSet, ElementSetVocabulary>, String> {
     let initial = set::initial_elements(choices.initial.as_ref())?;
     Ok(Linearizability::new(ElementSet { initial }, ElementSetVocabulary).of(choices.subject))
+}
+
+fn isolation(objects: Objects, choices: &Choices) -> Result<Box<dyn Checker>, String> {
+    Ok(Box::new(Isolation::unnamed(objects).starting_as(choices.initial.as_ref())?))
 }
 
 fn set_of_elements(choices: &Choices) -> Result<Box<dyn Checker>, String> {

@@ -1,9 +1,11 @@
 //! Sentences that say what a few transactions prove.
 
-use super::cycles::Cycle;
+use super::Objects;
+use super::cycles::{Cycle, CycleKind, Proof};
 use super::finding::{Anomaly, Finding};
 use super::graph::{EITHER, Kind, NEXT, PROCESS, REALTIME, RW, WR, WW};
-use super::steps::{End, Transactions};
+use super::shown::UNPLACED;
+use super::steps::{End, Step, Transactions, key_name};
 use elenchus_core::history::History;
 use elenchus_core::small::OrderByKey;
 use elenchus_core::time::Time;
@@ -14,69 +16,71 @@ use elenchus_core::verdict::{self, Exhibit};
 pub(super) struct Explainer<'t, 'h> {
     pub history: &'h History,
     pub all: &'t Transactions<'h>,
-    /// The versions of steps, as in [`super::lists::Shown`].
+    /// The versions of steps, as in [`super::shown::Shown`].
     pub versions: &'t [u32],
-    /// What a write does: `appended` or `wrote`.
-    pub wrote: &'static str,
-    /// The same as a participle: `appended` or `written`.
-    pub written: &'static str,
+    pub objects: Objects,
 }
 
 /// The longest value that a sentence has whole, in characters.
 const VALUE_MAX: usize = 60;
-/// How many links of a cycle are explained in its sentence.
+/// How many links of a cycle are explained in its sentence. The witness has all of its transactions.
 const LINKS_MAX: usize = 8;
+/// The most steps that a transaction is shown with in full, if a few of them prove an anomaly.
+const STEPS_MAX: usize = 12;
 
 impl Explainer<'_, '_> {
     /// The anomaly that a few steps prove.
     pub fn finding(&self, finding: &Finding) -> verdict::Anomaly {
         let Finding { anomaly, steps } = finding;
-        let mut transactions: Vec<u32> = steps.iter().map(|step| self.all.transaction_of(*step)).collect();
-        let guilty = *transactions.last().expect("each finding has a step");
-        transactions.sort_unstable();
-        transactions.dedup();
-        let key = self.all.keys[self.all.steps[steps[0] as usize].key as usize];
+        let guilty = self.all.transaction_of(steps[0]);
+        let (object, key) = self.all.keys[self.all.steps[steps[0] as usize].key as usize];
+        let key = object.map_or(key, |object| &self.history.keys()[object as usize]);
+        let exhibit = |number: u32| self.exhibit(number, number == guilty, None, Some(finding));
         verdict::Anomaly {
             class: anomaly.name().into(),
             key: Some(key.to_string()),
-            sentence: self.sentence(*anomaly, steps),
-            operations: transactions
-                .iter()
-                .map(|number| self.exhibit(*number, *number == guilty, None))
-                .collect(),
+            sentence: self.sentence(finding),
+            operations: finding.transactions(self.all).into_iter().map(exhibit).collect(),
             context: vec![],
         }
     }
 
     /// The anomaly of a cycle. Its transactions are called T1, T2… in the order of the cycle.
-    pub fn cycle(&self, anomaly: Anomaly, cycle: &Cycle) -> verdict::Anomaly {
-        let count = cycle.links.len();
+    pub fn cycle(&self, anomaly: Anomaly, proof: &Proof) -> verdict::Anomaly {
+        let links = shown_links(&proof.cycle);
+        let count = links.len();
         let name = |at: usize| format!("T{}", at % count + 1);
         let link = |(at, (from, kind)): (usize, &(u32, Kind))| {
-            let to = cycle.links[(at + 1) % count].0;
             let (first, second) = (name(at), name(at + 1));
-            format!(
-                "{first} precedes {second}, because {}",
-                self.reason((*from, &first), (to, &second), *kind)
-            )
+            let reason = self.reason((*from, &first), (links[(at + 1) % count].0, &second), *kind);
+            format!("{first} precedes {second}, because {reason}")
         };
-        let mut links: Vec<String> = cycle.links.iter().enumerate().take(LINKS_MAX).map(link).collect();
+        let mut clauses: Vec<String> = links.iter().enumerate().take(LINKS_MAX).map(link).collect();
         if count > LINKS_MAX {
-            links.push(format!("and so on, until T{count} precedes T1"));
+            clauses.push(format!("and so on, until T{count} precedes T1"));
         }
-        let mut operations: Vec<Exhibit> = (0..)
-            .zip(&cycle.links)
-            .map(|(at, (number, _))| self.exhibit(*number, true, Some(&name(at))))
-            .collect();
+        if proof.is_one_case {
+            clauses.push(
+                "no read shows the order of some writes, but every other order has a cycle, too".into(),
+            );
+        } else if proof.kind != CycleKind::Writes && proof.cycle.kind() == CycleKind::Writes {
+            clauses.push(
+                "this assumes that the indeterminate ones committed, since their writes were read".into(),
+            );
+        }
+        let exhibit =
+            |(at, (number, _)): (usize, &(u32, Kind))| self.exhibit(*number, true, Some(&name(at)), None);
+        let mut operations: Vec<Exhibit> = links.iter().enumerate().map(exhibit).collect();
         operations.order_by_key(|exhibit| exhibit.call);
+        let object = self.all.all[links[0].0 as usize].object;
+        let clauses = clauses.join("; ");
         verdict::Anomaly {
             class: anomaly.name().into(),
-            key: None,
+            key: object.map(|object| self.history.keys()[object as usize].to_string()),
             sentence: match count {
-                2 => format!("two transactions would each have to precede the other: {}", links.join("; ")),
+                2 => format!("two transactions would each have to precede the other: {clauses}"),
                 _ => format!(
-                    "{count} transactions would each have to precede the next, and the last one the first: {}",
-                    links.join("; ")
+                    "{count} transactions would each have to precede the next, and the last one the first: {clauses}"
                 ),
             },
             operations,
@@ -84,26 +88,35 @@ impl Explainer<'_, '_> {
         }
     }
 
-    /// The links of a cycle, for a drawing: from, to, and what the second transaction did.
+    /// The links of a cycle, for a drawing: from, to, and how the two are related.
     pub fn links(&self, cycle: &Cycle) -> Vec<[String; 3]> {
         let count = cycle.links.len();
         let name = |at: usize| format!("T{}", at % count + 1);
         let verb = |kind: Kind| match kind {
-            WW => "overwrites",
+            WW | NEXT | EITHER => "is overwritten by",
             WR => "is read by",
-            RW | NEXT | EITHER => "missed",
+            RW => "missed",
             _ => "ended before",
         };
-        let link = |(at, (_, kind)): (usize, &(u32, Kind))| [name(at), name(at + 1), verb(*kind).to_owned()];
-        cycle.links.iter().enumerate().map(link).collect()
+        let link = |(at, (_, kind)): (usize, (u32, Kind))| [name(at), name(at + 1), verb(kind).to_owned()];
+        shown_links(cycle).into_iter().enumerate().map(link).collect()
     }
 
-    fn exhibit(&self, number: u32, guilty: bool, name: Option<&str>) -> Exhibit {
+    fn exhibit(&self, number: u32, guilty: bool, name: Option<&str>, finding: Option<&Finding>) -> Exhibit {
         let transaction = &self.all.all[number as usize];
-        let steps: Vec<String> = self.all.range(number).map(|step| self.describe(step)).collect();
+        // A long transaction would bury the steps that matter.
+        let range = self.all.range(number);
+        let is_shown = |step: &u32| {
+            range.len() <= STEPS_MAX || finding.is_none_or(|finding| finding.steps.contains(step))
+        };
+        let steps = range.clone().map(|step| step as u32);
+        let mut steps: Vec<String> = steps
+            .map(|step| if is_shown(&step) { self.describe(step, finding) } else { "…".to_owned() })
+            .collect();
+        steps.dedup_by(|one, other| one == "…" && other == "…");
         let ended = match transaction.end {
             End::Committed => "",
-            End::InDoubt => " (in doubt)",
+            End::InDoubt => " (indeterminate)",
             End::Aborted => " (aborted)",
         };
         let name = name.map_or_else(String::new, |name| format!("{name}: "));
@@ -121,191 +134,182 @@ impl Explainer<'_, '_> {
     }
 
     /// `append 5 to x`, `read [1 5] from x`
-    fn describe(&self, step: usize) -> String {
-        let step = &self.all.steps[step];
-        let (key, value) = (self.all.keys[step.key as usize], shortened(step.value));
-        match (step.is_write, self.wrote) {
-            (true, "appended") => format!("append {value} to {key}"),
-            (true, _) => format!("write {value} to {key}"),
+    fn describe(&self, step: u32, finding: Option<&Finding>) -> String {
+        let value = self.value(step, finding);
+        let step = &self.all.steps[step as usize];
+        let (_, key) = self.all.keys[step.key as usize];
+        match (step.is_write, self.objects) {
+            (true, Objects::Lists) => format!("append {value} to {key}"),
+            (true, Objects::Registers) => format!("write {value} to {key}"),
             (false, _) => format!("read {value} from {key}"),
         }
     }
 
-    fn sentence(&self, anomaly: Anomaly, steps: &[u32]) -> String {
-        let step = |at: usize| &self.all.steps[steps[at] as usize];
-        let value = |at: usize| format!("`{}`", shortened(step(at).value));
+    /// The value of a step. Of a long list it keeps the elements that a finding is about.
+    fn value(&self, step: u32, finding: Option<&Finding>) -> String {
+        let mut focus = Vec::new();
+        if let Some(Finding { anomaly, steps }) = finding.filter(|finding| finding.steps.contains(&step)) {
+            let list = self.all.list(step);
+            let positions = |element| (0..list.len()).filter(move |at| &list[*at] == element).take(2);
+            for other in steps.iter().filter(|other| **other != step) {
+                match self.all.steps[*other as usize] {
+                    Step { is_write: true, value, .. } => focus.extend(positions(value)),
+                    _ => {
+                        focus.push(list.iter().zip(self.all.list(*other)).take_while(|(a, b)| a == b).count())
+                    }
+                }
+            }
+            if *anomaly == Anomaly::GarbageRead {
+                focus.extend(positions(self.unwritten(step)));
+            }
+        }
+        shortened(self.all.steps[step as usize].value, &focus)
+    }
+
+    fn key(&self, step: u32) -> String {
+        key_name(self.history, self.all.keys[self.all.steps[step as usize].key as usize])
+    }
+
+    /// What a write does, as a past tense and as a participle.
+    fn verbs(&self) -> (&'static str, &'static str) {
+        if self.objects == Objects::Lists { ("appended", "appended") } else { ("wrote", "written") }
+    }
+
+    /// Each sentence begins with the process that is blamed.
+    fn sentence(&self, finding: &Finding) -> String {
+        let Finding { anomaly, steps } = finding;
+        let value = |at: usize| format!("`{}`", self.value(steps[at], Some(finding)));
         let process = |at: usize| {
             format!("process {}", self.all.all[self.all.transaction_of(steps[at]) as usize].process)
         };
-        let key = format!("key {}", self.all.keys[step(0).key as usize]);
-        let (wrote, written) = (self.wrote, self.written);
+        let (key, (wrote, written)) = (self.key(steps[0]), self.verbs());
+        let did = match self.all.steps[steps[0] as usize].is_write {
+            true => format!("{} {wrote} {} to {key}", process(0), value(0)),
+            false => format!("{} read {} from {key}", process(0), value(0)),
+        };
+        if *anomaly == Anomaly::GarbageRead {
+            return format!(
+                "{did}, and no transaction {wrote} `{}`",
+                shortened(self.unwritten(steps[0]), &[])
+            );
+        }
+        let (other, its) = (process(1), value(1));
         match anomaly {
-            Anomaly::GarbageRead => {
-                format!(
-                    "{} read {} from {key}, and no transaction {wrote} `{}`",
-                    process(0),
-                    value(0),
-                    self.unknown(steps[0])
-                )
-            }
             Anomaly::DuplicateElements => {
-                format!("{} read {} from {key}, which has an element twice", process(0), value(0))
+                format!("{did}, which contains {its} twice; {other} {wrote} it once")
             }
             Anomaly::CyclicVersions => {
                 format!(
-                    "{} {wrote} {} to {key} after {} was read there, which depends on it",
-                    process(0),
-                    value(0),
-                    value(1)
-                )
-            }
-            Anomaly::IncompatibleOrder if step(0).is_write => format!(
-                "{} {wrote} {} and then {} to {key}, and they were read in another order",
-                process(0),
-                value(0),
-                value(1)
-            ),
-            Anomaly::IncompatibleOrder => format!(
-                "{} read {} from {key} and {} read {}: neither is a beginning of the other",
-                process(0),
-                value(0),
-                process(1),
-                value(1)
-            ),
-            Anomaly::AbortedRead => format!(
-                "{} read {} from {key}, although {} had {written} {} in a transaction that aborted",
-                process(1),
-                value(1),
-                process(0),
-                value(0)
-            ),
-            Anomaly::IntermediateRead => format!(
-                "{} read {} from {key}, although {} wrote more to it in the transaction that {wrote} {}",
-                process(1),
-                value(1),
-                process(0),
-                value(0)
-            ),
-            Anomaly::DirtyUpdate => format!(
-                "{} {wrote} {} to {key} after {}, which {} had {written} in a transaction that aborted",
-                process(1),
-                value(1),
-                value(0),
-                process(0)
-            ),
-            Anomaly::FutureRead => {
-                format!(
-                    "{} read {} from {key} before it {wrote} {} in the same transaction",
-                    process(1),
-                    value(1),
+                    "{did} after it had read a write of {other}, whose {its} in turn depends on {}",
                     value(0)
                 )
             }
-            Anomaly::Internal => {
-                let (one, other) = (value(0), value(1));
-                format!("{} read {one} and then {other} from {key} in one transaction", process(1))
+            Anomaly::IncompatibleOrder if steps.len() == 3 => {
+                format!("{did}, although {other} {wrote} {its} before {} in one transaction", value(2))
             }
-            Anomaly::MissedOwnWrite => format!(
-                "{} read {} from {key}, although it had {written} {} earlier in the same transaction",
-                process(1),
-                value(1),
-                value(0)
+            Anomaly::IncompatibleOrder => {
+                format!("{did} and {other} read {its}: neither is a prefix of the other")
+            }
+            Anomaly::AbortedRead => {
+                format!("{did}, although {other} had {written} {its} in a transaction that aborted")
+            }
+            Anomaly::IntermediateRead => {
+                format!("{did}, although {other} wrote more to it in the transaction that {wrote} {its}")
+            }
+            Anomaly::DirtyUpdate => format!(
+                "{did} after {its}, which {other} had {written} in a transaction that aborted; {} read both",
+                process(2)
             ),
-            Anomaly::FracturedRead => format!(
-                "{} saw a part of a transaction of {}: it read {key} as {}, without {}",
-                process(1),
-                process(0),
-                value(1),
-                value(0)
-            ),
-            Anomaly::CausalViolation => format!(
-                "{} read {} from {key}, without {}, although what it had done or seen followed that write of {}",
-                process(1),
-                value(1),
-                value(0),
-                process(0)
-            ),
-            Anomaly::LostUpdate => format!(
-                "{} read {} from {key} and {wrote} {}, and missed {}, which {} {wrote}",
-                process(0),
-                value(0),
-                value(1),
+            Anomaly::FutureRead => format!("{did} before it {wrote} {its} in the same transaction"),
+            Anomaly::Internal if steps.len() == 3 => format!(
+                "{did}, in which {} of {} follows {its}, although the same transaction had {written} {its} before \
+                 this read: its own appends must be last",
                 value(2),
                 process(2)
             ),
-            Anomaly::Cycle(..) => unreachable!("a cycle has links"),
+            Anomaly::Internal => {
+                format!("{did} after it had read {its} in the same transaction: a non-repeatable read")
+            }
+            Anomaly::MissedOwnWrite => {
+                format!("{did}, although it had {written} {its} earlier in the same transaction")
+            }
+            Anomaly::FracturedRead => {
+                format!(
+                    "{did} and missed {its}, although it saw another write of that transaction of {other}"
+                )
+            }
+            Anomaly::CausalViolation => {
+                format!("{did} and missed {its}, although that write of {other} causally precedes the read")
+            }
+            Anomaly::LostUpdate => {
+                format!("{did} and {wrote} {its}, and missed {}, which {} {wrote}", value(2), process(2))
+            }
+            Anomaly::GarbageRead | Anomaly::Cycle(..) => unreachable!("these have no second step"),
         }
     }
 
-    /// The first element of a read that no transaction wrote.
-    fn unknown(&self, read: u32) -> String {
-        let read = &self.all.steps[read as usize];
-        let written: std::collections::HashSet<&Value> = self
-            .all
-            .steps
-            .iter()
-            .filter(|step| step.is_write && step.key == read.key)
-            .map(|step| step.value)
-            .collect();
-        let elements = read.value.as_items().unwrap_or(std::slice::from_ref(read.value));
-        elements.iter().find(|element| !written.contains(element)).map_or_else(String::new, shortened)
+    /// The value of a read, or the first element of its list, that no transaction wrote.
+    fn unwritten(&self, read: u32) -> &Value {
+        let Step { key, value, .. } = self.all.steps[read as usize];
+        let writes = self.all.steps.iter().filter(|step| step.is_write && step.key == key);
+        let written: std::collections::HashSet<&Value> = writes.map(|step| step.value).collect();
+        let element = self.all.list(read).iter().find(|element| !written.contains(element));
+        element.filter(|_| self.objects == Objects::Lists).unwrap_or(value)
+    }
+
+    /// The steps of two transactions on one key that best show an edge of this kind.
+    fn cause(&self, a: u32, b: u32, kind: Kind) -> Option<(u32, u32)> {
+        let (steps, version) = (&self.all.steps, |step: usize| self.versions[step]);
+        let has_read = |transaction: u32, other: usize| {
+            let Step { key, value, .. } = steps[other];
+            let is_same = |step: &Step<'_>| !step.is_write && step.key == key && step.value == value;
+            self.all.is_committed(transaction) && self.all.steps_of(transaction).iter().any(is_same)
+        };
+        let is_register = self.objects == Objects::Registers;
+        // Known positions are the best evidence. Where the order is open, a read that precedes a write is next.
+        let rank = |one: usize, other: usize| {
+            let (first, second) = (version(one), version(other));
+            match (kind, steps[one].is_write, steps[other].is_write) {
+                (WW, true, true) if first < second => Some(u32::from(second == UNPLACED)),
+                (WW, true, true) if is_register && has_read(b, one) => Some(2),
+                (EITHER, true, true) if first == UNPLACED && second == UNPLACED => Some(0),
+                (WR, true, false) if is_register => (steps[one].value == steps[other].value).then_some(0),
+                (WR, true, false) if first < second && second != UNPLACED => Some(second - first),
+                (RW | NEXT, false, true) if first <= second && first != UNPLACED => Some(0),
+                (RW | NEXT, false, true) if is_register && first == UNPLACED => {
+                    let rank = if has_read(b, one) { 1 } else { 2 + u32::from(has_read(a, other)) };
+                    (steps[one].value != steps[other].value).then_some(rank)
+                }
+                _ => None,
+            }
+        };
+        let writes = |key: u32| self.all.steps_of(a).iter().any(|step| step.is_write && step.key == key);
+        let pairs = self.all.range(a).flat_map(|one| self.all.range(b).map(move |other| (one, other)));
+        let pairs = pairs.filter(|(one, other)| steps[*one].key == steps[*other].key);
+        let pairs = pairs.filter(|(one, _)| kind != NEXT || writes(steps[*one].key));
+        let best = pairs.filter_map(|(one, other)| Some((rank(one, other)?, one, other))).min();
+        best.map(|(_, one, other)| (one as u32, other as u32))
     }
 
     /// Why a transaction must precede another one.
     fn reason(&self, (a, first): (u32, &str), (b, second): (u32, &str), kind: Kind) -> String {
-        let pairs = |of: fn(bool, bool) -> bool| {
-            let inside = self.all.range(b);
-            self.all.range(a).flat_map(move |one| inside.clone().map(move |other| (one, other))).filter(
-                move |(one, other)| {
-                    let (one, other) = (&self.all.steps[*one], &self.all.steps[*other]);
-                    one.key == other.key && of(one.is_write, other.is_write)
-                },
-            )
-        };
-        let version = |step: usize| self.versions[step];
-        let value = |step: usize| format!("`{}`", shortened(self.all.steps[step].value));
-        let key = |step: usize| format!("key {}", self.all.keys[self.all.steps[step].key as usize]);
-        let (wrote, written) = (self.wrote, self.written);
-        let found = match kind {
-            WW => {
-                let pair = pairs(|a, b| a && b).find(|(one, other)| version(*one) < version(*other));
-                let pair = pair.or_else(|| pairs(|a, b| a && b).next());
-                pair.map(|(one, other)| {
-                    let (old, new) = (value(one), value(other));
-                    format!("{second} {wrote} {new} to {} after {old} of {first}", key(one))
-                })
-            }
-            WR => {
-                let is_same =
-                    |one: usize, other: usize| self.all.steps[one].value == self.all.steps[other].value;
-                let pair = pairs(|a, b| a && !b).find(|(one, other)| is_same(*one, *other));
-                let seen = || pairs(|a, b| a && !b).rfind(|(one, other)| version(*one) < version(*other));
-                let pair = pair.or_else(seen);
-                pair.map(|(one, _)| {
-                    format!("{second} read {} from {}, which {first} had {written}", value(one), key(one))
-                })
-            }
-            RW | NEXT => {
-                let pair = pairs(|a, b| !a && b).find(|(one, other)| version(*one) <= version(*other));
-                let pair = pair.or_else(|| pairs(|a, b| !a && b).next());
-                pair.map(|(one, other)| {
-                    let (seen, missed) = (value(one), value(other));
-                    format!(
-                        "{first} read {seen} from {} and missed {missed}, which {second} {wrote}",
-                        key(one)
-                    )
-                })
-            }
-            EITHER => pairs(|a, b| a && b).next().map(|(one, other)| {
-                let (one, other, key) = (value(one), value(other), key(one));
-                let order = "in an order that no read shows (the other order leads to a cycle, too)";
-                format!("they {wrote} {one} and {other} to {key} {order}")
-            }),
-            PROCESS => Some(format!("{first} ended before {second} began in the same process")),
-            REALTIME => Some(self.earlier((a, first), (b, second))),
-            _ => None,
-        };
-        found.unwrap_or_else(|| "of what they read and wrote".into())
+        match kind {
+            PROCESS => return format!("{first} ended before {second} began in the same process"),
+            REALTIME => return self.earlier((a, first), (b, second)),
+            _ => {}
+        }
+        let Some((one, other)) = self.cause(a, b, kind) else { return "of what they read and wrote".into() };
+        let (key, (wrote, written)) = (self.key(one), self.verbs());
+        let [one, other] = [one, other].map(|step| format!("`{}`", self.value(step, None)));
+        match kind {
+            WW => format!("{second} {wrote} {other} to {key} after {one} of {first}"),
+            WR => format!("{second} read {one} from {key}, which {first} had {written}"),
+            RW => format!("{first} read {one} from {key} and missed {other}, which {second} {wrote}"),
+            NEXT => format!(
+                "{first} updated {key} from {one}, so {other} of {second} comes later unless an update was lost"
+            ),
+            _ => format!("they {wrote} {one} and {other} to {key}, suppose in this order"),
+        }
     }
 
     fn earlier(&self, (a, first): (u32, &str), (b, second): (u32, &str)) -> String {
@@ -321,16 +325,25 @@ impl Explainer<'_, '_> {
     }
 }
 
-fn shortened(value: &Value) -> String {
-    let text = value.to_string();
-    match text.char_indices().nth(VALUE_MAX) {
-        None => text,
-        // The end of a list is what differs.
-        Some((end, _)) if value.as_items().is_some() => {
-            let tail: String =
-                text.chars().rev().take(VALUE_MAX / 2).collect::<Vec<_>>().into_iter().rev().collect();
-            format!("{}… …{tail}", &text[..end / 2])
-        }
-        Some((end, _)) => format!("{}…", &text[..end]),
+/// The links of a cycle as they are explained. [`NEXT`] stands for an overwritten write, or else an overwritten read.
+/// A cycle without any other overwritten read is named after the second case, so one link shows that.
+fn shown_links(cycle: &Cycle) -> Vec<(u32, Kind)> {
+    let mut links = cycle.links.clone();
+    if let Some(link) = links.iter_mut().find(|(_, kind)| *kind == NEXT).filter(|_| !cycle.has(RW)) {
+        link.1 = RW;
     }
+    links
+}
+
+/// A value as text. A long list keeps its ends, and the elements at and beside the positions of `focus`.
+fn shortened(value: &Value, focus: &[usize]) -> String {
+    let text = value.to_string();
+    let Some((end, _)) = text.char_indices().nth(VALUE_MAX) else { return text };
+    let Some(items) = value.as_items() else { return format!("{}…", &text[..end]) };
+    let is_shown =
+        |at: usize| at == 0 || at + 3 >= items.len() || focus.iter().any(|near| near.abs_diff(at) <= 1);
+    let item = |(at, item)| if is_shown(at) { shortened(item, &[]) } else { "…".to_owned() };
+    let mut items: Vec<String> = items.iter().enumerate().map(item).collect();
+    items.dedup_by(|one, other| one == "…" && other == "…");
+    format!("[{}]", items.join(" "))
 }

@@ -1,6 +1,8 @@
 //! Anomalies of transactions, with the names that are usual for them (Adya 1999; Kingsbury & Alvaro 2020).
 
 use super::cycles::{CycleKind, Order};
+use super::steps::Transactions;
+use std::collections::BTreeMap;
 
 /// A kind of anomaly.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -23,7 +25,7 @@ pub enum Anomaly {
     FutureRead,
     /// A transaction did not read what it had written before.
     MissedOwnWrite,
-    /// A transaction read a key twice and saw different values.
+    /// Another transaction's write appeared between two steps of a transaction on one key.
     Internal,
     /// Another transaction wrote between the read and the write of one key.
     LostUpdate,
@@ -76,26 +78,30 @@ impl Anomaly {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Finding {
     pub anomaly: Anomaly,
-    /// The steps that contradict one another; which is which follows from the anomaly.
+    /// The steps that contradict one another. The first is the one that is blamed.
     pub steps: Vec<u32>,
 }
 
-/// The findings of a history: how many there are of each anomaly, and the first few.
-#[derive(Clone, Debug, Default)]
-pub(super) struct Findings {
-    pub first: Vec<Finding>,
-    pub counts: std::collections::BTreeMap<Anomaly, usize>,
+impl Finding {
+    /// The transactions of its steps, in ascending order.
+    pub fn transactions(&self, all: &Transactions<'_>) -> Vec<u32> {
+        let mut transactions: Vec<u32> = self.steps.iter().map(|step| all.transaction_of(*step)).collect();
+        transactions.sort_unstable();
+        transactions.dedup();
+        transactions
+    }
 }
 
-impl Findings {
-    /// How many findings of one anomaly are kept.
-    const KEPT_MAX: usize = 4;
+/// The findings of a history, by their anomaly.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Findings(pub BTreeMap<Anomaly, Vec<Finding>>);
 
+impl Findings {
     pub fn add(&mut self, anomaly: Anomaly, steps: Vec<u32>) {
-        let count = self.counts.entry(anomaly).or_default();
-        *count += 1;
-        if *count <= Self::KEPT_MAX {
-            self.first.push(Finding { anomaly, steps });
-        }
+        self.0.entry(anomaly).or_default().push(Finding { anomaly, steps });
+    }
+
+    pub fn of(&self, anomaly: Anomaly) -> &[Finding] {
+        self.0.get(&anomaly).map_or(&[], Vec::as_slice)
     }
 }

@@ -19,6 +19,8 @@ pub(super) const REALTIME: Kind = 1 << 5;
 
 /// Both wrote a key and no transaction read either value, so that one of them overwrote the other; the cycle exists in both cases.
 pub(super) const EITHER: Kind = 1 << 6;
+/// Continues the [`RW`] edges that lead to an auxiliary node: the second overwrote what those transactions read.
+pub(super) const FAN: Kind = 1 << 7;
 
 /// An edge, before the graph is built.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,8 +30,9 @@ pub(super) struct Edge {
     pub kind: Kind,
 }
 
-/// A graph whose first nodes are transactions. The others stand for moments: all transactions that ended before such a
-/// moment lead to it, and it leads to all that began after it. That needs far fewer edges than all pairs.
+/// A graph whose first nodes are transactions. The others are auxiliary, and replace the edges between all pairs of two
+/// sets: the transactions that ended before a moment and those that began after it, or the readers of a version and the
+/// writers of later ones.
 pub(super) struct Graph {
     /// Where the edges of each node begin.
     offsets: Vec<u32>,
@@ -77,6 +80,52 @@ impl Graph {
         let range = self.offsets[node as usize] as usize..self.offsets[node as usize + 1] as usize;
         let edges = self.targets[range.clone()].iter().copied().zip(self.kinds[range].iter().copied());
         edges.filter(move |(_, kind)| kind & mask != 0)
+    }
+
+    /// The transactions that overwrote what this one read.
+    pub fn overwriters(&self, node: u32) -> impl Iterator<Item = u32> + '_ {
+        self.edges(node, RW).flat_map(|(to, _)| {
+            let direct = self.is_transaction(to).then_some(to);
+            direct
+                .into_iter()
+                .chain(direct.is_none().then(|| self.edges(to, FAN)).into_iter().flatten().map(|(to, _)| to))
+        })
+    }
+
+    /// The number of nodes and edges.
+    pub fn size(&self) -> usize {
+        self.offsets.len() + self.targets.len()
+    }
+
+    /// All edges of these kinds.
+    pub fn all_edges(&self, mask: Kind) -> impl Iterator<Item = Edge> + '_ {
+        (0..self.nodes())
+            .flat_map(move |from| self.edges(from, mask).map(move |(to, kind)| Edge { from, to, kind }))
+    }
+
+    /// The edges of a kind that lie on a cycle of edges in `mask`.
+    pub fn on_cycles(&self, kind: Kind, mask: Kind) -> Vec<Edge> {
+        let mut component = vec![None; self.nodes() as usize];
+        for (number, members) in (0u32..).zip(self.components(mask)) {
+            members.iter().for_each(|node| component[*node as usize] = Some(number));
+        }
+        let of = |node: u32| component[node as usize];
+        self.all_edges(kind).filter(|edge| of(edge.from).is_some() && of(edge.from) == of(edge.to)).collect()
+    }
+
+    /// The graph whose cycles are those of this one without two overwritten reads in succession. Each node has a second
+    /// form, which is reached by an overwritten read and left by the edges of `others` only.
+    pub fn doubled(&self, others: Kind) -> Graph {
+        let nodes = self.nodes();
+        let mut edges = Vec::new();
+        for Edge { from, to, kind } in self.all_edges(others | RW | FAN) {
+            match kind {
+                RW => edges.push(Edge { from, to: to + nodes, kind }),
+                FAN => edges.push(Edge { from: from + nodes, to: to + nodes, kind }),
+                _ => edges.extend([from, from + nodes].map(|from| Edge { from, to, kind })),
+            }
+        }
+        Graph { period: nodes, ..Graph::new(self.transactions, 2 * nodes, &edges) }
     }
 
     /// The strongly connected components with more than one node, of the graph with these kinds of edges (Tarjan 1972).

@@ -3,81 +3,31 @@
 //! Every state of a list is a beginning of each later one. The longest list that a committed transaction read
 //! therefore has all versions up to there, in their order; what was appended and never read comes after them.
 
-use super::finding::{Anomaly, Findings};
-use super::graph::{Edge, NEXT, RW, WR, WW};
-use super::steps::{End, Transactions};
+use super::dirty_lists;
+use super::finding::Anomaly;
+use super::graph::{Edge, RW, WR};
+use super::shown::{Shown, UNPLACED};
+use super::steps::{ByKey, End, Transactions};
 use crate::fast_hash::FastMap;
 use elenchus_core::value::Value;
 use std::ops::Range;
 
-/// What the lists of a history show.
-#[derive(Clone, Default)]
-pub(super) struct Shown {
-    /// The order that they prove between transactions.
-    pub edges: Vec<Edge>,
-    /// Anomalies that a few reads prove by themselves.
-    pub findings: Findings,
-    /// For each key of which nothing is concluded, since a value was appended to it twice, the second step.
-    pub repeated: Vec<u32>,
-    /// For each key with several transactions that appended what was never read: these transactions.
-    pub unordered: Vec<Vec<u32>>,
-    /// For each write the number of versions of its key before it, or [`UNREAD`]; for each read of a committed transaction
-    /// the number of versions that it saw.
-    pub versions: Vec<u32>,
-}
-
-impl Shown {
-    /// Nothing yet.
-    pub fn of(all: &Transactions<'_>) -> Shown {
-        Shown { versions: vec![UNREAD; all.steps.len()], ..Shown::default() }
-    }
-}
-
-/// The version of a write that no read has: behind all others.
-pub(super) const UNREAD: u32 = u32::MAX;
-
-/// The steps of a history in the order of their keys.
-pub(super) struct ByKey {
-    /// Where the steps of each key begin.
-    offsets: Vec<u32>,
-    /// The steps and their transactions, in the order of the log within a key.
-    pub steps: Vec<(u32, u32)>,
-}
-
 /// No step: no known transaction appended this element.
 const UNKNOWN: u32 = u32::MAX;
 
-/// The versions of one key.
-struct Versions<'h> {
-    /// The longest list that was read, and the step that read it.
-    longest: &'h [Value],
-    longest_read: u32,
-    /// The write of each element: its position in the key's steps, or [`UNKNOWN`].
-    writers: Range<usize>,
-    /// Whether an order can be concluded.
-    is_sound: bool,
-}
-
-/// How many of the transactions that appended what was never read are connected to each reader of the last known
-/// version. Those that ended first are: what began later must follow them.
-const UNREAD_MAX: usize = 8;
-
 /// Finds the order and the anomalies that the lists prove.
 pub(super) fn examine(all: &Transactions<'_>) -> Shown {
-    let mut examiner = Examiner {
-        all,
-        by_key: ByKey::of(all),
-        shown: Shown::of(all),
-        writers: Vec::new(),
-        has_happened: all.all.iter().map(|transaction| transaction.end == End::Committed).collect(),
-        elements: Elements::default(),
-    };
+    let by_key = ByKey::of(all);
+    let steps = |key: u32| &by_key.steps[by_key.range(key)];
+    let mut examiner = Examiner { all, shown: Shown::of(all) };
+    let (mut elements, mut appends) = (Elements::default(), Vec::new());
     let keys = 0..all.keys.len() as u32;
-    let versions: Vec<Versions<'_>> = keys.map(|key| examiner.versions(key)).collect();
-    // Which transactions in doubt have happened is known only now.
-    for (key, versions) in versions.iter().enumerate() {
-        if versions.is_sound {
-            examiner.connect(key as u32, versions);
+    let versions: Vec<_> =
+        keys.clone().map(|key| examiner.versions(steps(key), &mut elements, &mut appends)).collect();
+    // Which indeterminate transactions have happened is known only now.
+    for (key, versions) in keys.zip(versions) {
+        if let Some((longest_read, range)) = versions {
+            examiner.connect(steps(key), longest_read, &appends[range]);
         }
     }
     examiner.shown
@@ -85,349 +35,157 @@ pub(super) fn examine(all: &Transactions<'_>) -> Shown {
 
 struct Examiner<'t, 'h> {
     all: &'t Transactions<'h>,
-    by_key: ByKey,
     shown: Shown,
-    /// The writers of all keys' versions, one key after the other.
-    writers: Vec<u32>,
-    /// For each transaction whether it is known to have committed.
-    has_happened: Vec<bool>,
-    elements: Elements<'h>,
+}
+
+/// The transactions that read the last known version of a key.
+#[derive(Default)]
+struct LastReaders {
+    all: Vec<u32>,
+    /// The first append that was based on such a read.
+    update: Option<u32>,
 }
 
 impl<'h> Examiner<'_, 'h> {
-    /// The list that a step read.
-    fn list(&self, step: u32) -> &'h [Value] {
-        self.all.steps[step as usize].value.as_items().unwrap_or_default()
+    fn is_write(&self, step: u32) -> bool {
+        self.all.steps[step as usize].is_write
     }
 
-    /// Determines the versions of a key, and checks what all reads have in common with them.
-    fn versions(&mut self, key: u32) -> Versions<'h> {
-        let range = self.by_key.range(key);
-        let begin = self.writers.len();
-        let mut versions =
-            Versions { longest: &[], longest_read: UNKNOWN, writers: begin..begin, is_sound: true };
-        self.elements.clear();
-        for at in range.clone() {
-            let (step, transaction) = self.by_key.steps[at];
-            let act = self.all.steps[step as usize];
-            if act.is_write {
-                if self.elements.insert(act.value, at as u32).is_some() {
-                    self.shown.repeated.push(step);
-                    versions.is_sound = false;
-                    return versions;
-                }
-            } else if self.all.all[transaction as usize].end == End::Committed {
-                let list = self.list(step);
-                self.shown.versions[step as usize] = list.len() as u32;
-                if list.len() > versions.longest.len() {
-                    (versions.longest, versions.longest_read) = (list, step);
-                }
+    /// Determines the versions of a key: its longest read, and where in `appends` the step and the transaction
+    /// that wrote each element are. `None`: they have no such order, and the reason is in [`Shown`].
+    fn versions(
+        &mut self,
+        steps: &[(u32, u32)],
+        elements: &mut Elements<'h>,
+        appends: &mut Vec<(u32, u32)>,
+    ) -> Option<(u32, Range<usize>)> {
+        let all = self.all;
+        elements.clear();
+        for (at, (step, _)) in (0..).zip(steps) {
+            if self.is_write(*step) && elements.insert(all.steps[*step as usize].value, at).is_some() {
+                self.shown.repeated.push(*step);
+                return None;
             }
         }
-        versions.is_sound = self.has_one_order(range.clone(), &versions);
-        let writers = versions.longest.iter().map(|element| self.elements.get(element).unwrap_or(UNKNOWN));
-        self.writers.extend(writers);
-        versions.writers = begin..self.writers.len();
-        self.check_writers(range, &mut versions);
-        versions
-    }
-
-    /// Whether every read is a beginning of the longest one.
-    fn has_one_order(&mut self, range: Range<usize>, versions: &Versions<'h>) -> bool {
-        let mut has_one_order = true;
-        for at in range {
-            let (step, transaction) = self.by_key.steps[at];
-            let is_read = !self.all.steps[step as usize].is_write;
-            if !is_read || self.all.all[transaction as usize].end != End::Committed {
-                continue;
-            }
-            let list = self.list(step);
-            if list != &versions.longest[..list.len()] {
-                self.shown.findings.add(Anomaly::IncompatibleOrder, vec![step, versions.longest_read]);
-                has_one_order = false;
-            }
-        }
-        has_one_order
-    }
-
-    /// Checks the versions against the transactions that wrote them.
-    fn check_writers(&mut self, range: Range<usize>, versions: &mut Versions<'h>) {
-        let writers = &self.writers[versions.writers.clone()];
-        let (mut garbage, mut aborted, mut duplicate) = (None, None, None);
-        for (position, writer) in writers.iter().enumerate() {
-            if *writer == UNKNOWN {
-                garbage = garbage.or(Some(position));
-                continue;
-            }
-            let (step, transaction) = self.by_key.steps[*writer as usize];
-            match &mut self.shown.versions[step as usize] {
-                place @ &mut UNREAD => *place = position as u32,
-                _ => duplicate = duplicate.or(Some(position)),
-            }
-            match self.all.all[transaction as usize].end {
-                End::Aborted => aborted = aborted.or(Some((position, step))),
-                End::InDoubt => self.has_happened[transaction as usize] = true,
-                End::Committed => {}
-            }
-        }
-        let mut add = |anomaly, steps| self.shown.findings.add(anomaly, steps);
-        // The first transaction in the log that read an element shows it best.
-        let reader = |position: usize| {
-            let reads = range.clone().map(|at| self.by_key.steps[at]);
-            let has = |(step, transaction): &(u32, u32)| {
-                let act = self.all.steps[*step as usize];
-                let ended = self.all.all[*transaction as usize].end;
-                !act.is_write
-                    && ended == End::Committed
-                    && act.value.as_items().is_some_and(|list| list.len() > position)
-            };
-            reads.clone().find(has).map_or(versions.longest_read, |(step, _)| step)
+        let append_of = |element: &Value| elements.get(element).map(|at| steps[at as usize]);
+        let reads =
+            steps.iter().filter(|(step, own)| !all.steps[*step as usize].is_write && all.is_committed(*own));
+        let reads = reads.map(|(step, _)| *step);
+        let longest_read = reads.clone().max_by_key(|read| all.list(*read).len());
+        let longest = longest_read.map_or(&[][..], |read| all.list(read));
+        let begin = appends.len();
+        let place = |(position, element): (u32, &Value)| {
+            let Some((append, writer)) = append_of(element) else { return false };
+            appends.push((append, writer));
+            let is_new = std::mem::replace(&mut self.shown.versions[append as usize], position) == UNPLACED;
+            is_new && all.all[writer as usize].end != End::Aborted
         };
-        if let Some(position) = garbage {
-            add(Anomaly::GarbageRead, vec![reader(position)]);
+        if !(reads.clone().all(|read| longest.starts_with(all.list(read))) && (0..).zip(longest).all(place)) {
+            appends.drain(begin..).for_each(|(append, _)| self.shown.versions[append as usize] = UNPLACED);
+            dirty_lists::examine(all, steps, append_of, &mut self.shown);
+            return None;
         }
-        if let Some((position, step)) = aborted {
-            add(Anomaly::AbortedRead, vec![step, reader(position)]);
-            let later = writers[position + 1..].iter().filter(|writer| **writer != UNKNOWN);
-            let later = later.map(|writer| self.by_key.steps[*writer as usize]);
-            let committed =
-                |(_, transaction): &(u32, u32)| self.all.all[*transaction as usize].end == End::Committed;
-            if let Some((after, _)) = later.clone().find(committed) {
-                add(Anomaly::DirtyUpdate, vec![step, after]);
-            }
-        }
-        if let Some(position) = duplicate {
-            add(Anomaly::DuplicateElements, vec![reader(position)]);
-            versions.is_sound = false;
-        }
+        reads.for_each(|read| self.shown.versions[read as usize] = all.list(read).len() as u32);
+        appends[begin..].iter().for_each(|(_, writer)| self.shown.has_happened[*writer as usize] = true);
+        Some((longest_read.unwrap_or(UNKNOWN), begin..appends.len()))
     }
 
     /// Adds the order that the versions of a key prove, and the anomalies of single transactions.
-    fn connect(&mut self, key: u32, versions: &Versions<'h>) {
-        let range = self.by_key.range(key);
-        let chain = Chain::of(self, versions);
-        for pair in chain.writers.windows(2).filter(|pair| pair[0].1 != pair[1].1) {
-            self.shown.edges.push(Edge { from: pair[0].1, to: pair[1].1, kind: WW });
+    fn connect(&mut self, steps: &[(u32, u32)], longest_read: u32, chain: &[(u32, u32)]) {
+        let is_unread = |(step, own): &&(u32, u32)| {
+            self.is_write(*step)
+                && self.shown.versions[*step as usize] == UNPLACED
+                && self.shown.has_happened[*own as usize]
+        };
+        let mut unread: Vec<u32> = steps.iter().filter(is_unread).map(|(_, own)| *own).collect();
+        unread.dedup();
+        self.shown.order_writers(self.all, chain.iter().map(|(_, writer)| *writer), unread.iter().copied());
+        let mut readers = LastReaders::default();
+        for own in steps.chunk_by(|one, other| one.1 == other.1) {
+            let writes: Vec<u32> =
+                own.iter().map(|(step, _)| *step).filter(|step| self.is_write(*step)).collect();
+            self.check_own_order(own[0].1, &writes, longest_read);
+            if self.all.is_committed(own[0].1) {
+                self.connect_transaction(own, &writes, chain, &mut readers);
+            }
         }
-        let mut unread = self.unread(range.clone());
-        if let Some((_, last)) = chain.writers.last() {
-            let edge = |(_, to): &(u32, u32)| Edge { from: *last, to: *to, kind: WW };
-            self.shown.edges.extend(unread.iter().filter(|(_, to)| to != last).map(edge));
-        }
+        readers.all.dedup();
+        self.shown.order_readers(&readers.all, &unread);
         if unread.len() > 1 {
-            self.shown.unordered.push(unread.iter().map(|(_, transaction)| *transaction).collect());
+            self.shown.unordered.push(unread);
         }
-        unread.sort_by_key(|(_, transaction)| (self.all.all[*transaction as usize].done, *transaction));
-        let mut at = range.start;
-        while at < range.end {
-            let transaction = self.by_key.steps[at].1;
-            let own = self.by_key.steps[at..range.end].iter().take_while(|(_, other)| *other == transaction);
-            let steps = at..at + own.count();
-            at = steps.end;
-            self.check_own_order(steps.clone());
-            if self.all.all[transaction as usize].end == End::Committed {
-                self.connect_transaction(transaction, steps, &chain, &unread);
-            }
-        }
-    }
-
-    /// The appends that happened and that no read has, with their transactions. Of several by one transaction the last.
-    fn unread(&self, range: Range<usize>) -> Vec<(u32, u32)> {
-        let mut unread: Vec<(u32, u32)> = Vec::new();
-        for (step, transaction) in &self.by_key.steps[range] {
-            let is_write = self.all.steps[*step as usize].is_write;
-            let is_unread = self.shown.versions[*step as usize] == UNREAD;
-            if is_write && is_unread && self.has_happened[*transaction as usize] {
-                match unread.last_mut().filter(|(_, last)| last == transaction) {
-                    Some(last) => last.0 = *step,
-                    None => unread.push((*step, *transaction)),
-                }
-            }
-        }
-        unread
     }
 
     /// Checks that what a transaction appended is in the list in its order.
-    fn check_own_order(&mut self, steps: Range<usize>) {
-        let appends = self.by_key.steps[steps].iter().map(|(step, _)| *step);
-        let appends: Vec<u32> = appends.filter(|step| self.all.steps[*step as usize].is_write).collect();
-        let positions = &self.shown.versions;
-        let wrong = appends.windows(2).find(|pair| {
-            let [first, second] = [pair[0], pair[1]].map(|step| positions[step as usize]);
-            second < first
-        });
-        if let Some(pair) = wrong {
-            self.shown.findings.add(Anomaly::IncompatibleOrder, pair.to_vec());
+    fn check_own_order(&mut self, own: u32, writes: &[u32], longest_read: u32) {
+        let position = |step: u32| self.shown.versions[step as usize];
+        if let Some(pair) = writes.windows(2).find(|pair| position(pair[1]) < position(pair[0])) {
+            self.shown.findings.add(Anomaly::IncompatibleOrder, vec![longest_read, pair[0], pair[1]]);
+            if self.all.is_committed(own) {
+                self.shown.without_order = Some(self.all.steps[pair[0] as usize].key);
+            }
         }
     }
 
     /// Checks the steps of one committed transaction on one key, and connects it to the writers of what it read.
-    fn connect_transaction(&mut self, own: u32, steps: Range<usize>, chain: &Chain, unread: &[(u32, u32)]) {
-        let all = self.all;
-        // What the transaction has appended so far, and the length of the version that it saw before.
-        let (mut appended, mut seen): (Vec<u32>, Option<(usize, u32)>) = (Vec::new(), None);
-        let writes_unread = unread.iter().any(|(_, transaction)| *transaction == own);
-        let writes: Vec<u32> = steps
-            .clone()
-            .map(|at| self.by_key.steps[at].0)
-            .filter(|step| all.steps[*step as usize].is_write)
-            .collect();
-        for at in steps {
-            let step = self.by_key.steps[at].0;
-            if all.steps[step as usize].is_write {
-                appended.push(step);
+    fn connect_transaction(
+        &mut self,
+        steps: &[(u32, u32)],
+        writes: &[u32],
+        chain: &[(u32, u32)],
+        readers: &mut LastReaders,
+    ) {
+        // How many appends precede the step; the transaction's first read, and how many other elements it saw.
+        let (mut appended, mut first_read) = (0, None);
+        for &(step, own) in steps {
+            if self.is_write(step) {
+                appended += 1;
                 continue;
             }
-            let list = self.list(step);
-            let position = |append: &u32| self.shown.versions[*append as usize] as usize;
-            let before = list.len().checked_sub(appended.len());
-            let before = before.filter(|before| appended.iter().map(position).eq(*before..list.len()));
-            let future = writes[appended.len()..].iter().find(|append| position(append) < list.len());
-            let anomaly = match (future, before) {
-                (Some(append), _) => Some((Anomaly::FutureRead, *append)),
-                (None, None) => {
-                    Some((Anomaly::MissedOwnWrite, *appended.last().expect("nothing fits any list")))
+            let (earlier, later) = writes.split_at(appended);
+            let seen = &chain[..self.all.list(step).len()];
+            let is_seen = |append: &&u32| (self.shown.versions[**append as usize] as usize) < seen.len();
+            let (future, missed) =
+                (later.iter().find(is_seen), earlier.iter().find(|append| !is_seen(append)));
+            // The list without the transaction's own appends at its end.
+            let others = seen.len() - seen.iter().rev().take_while(|(_, writer)| *writer == own).count();
+            let finding = match (future, missed) {
+                (Some(append), _) => Some((Anomaly::FutureRead, vec![step, *append])),
+                (None, Some(append)) => Some((Anomaly::MissedOwnWrite, vec![step, *append])),
+                (None, None) if others + appended > seen.len() => {
+                    let first = earlier.iter().min_by_key(|append| self.shown.versions[**append as usize]);
+                    first.map(|append| (Anomaly::Internal, vec![step, *append, seen[others - 1].0]))
                 }
-                (None, Some(before)) => {
-                    let earlier = seen.filter(|(length, _)| *length != before);
-                    earlier.map(|(_, earlier)| (Anomaly::Internal, earlier))
+                (None, None) => {
+                    let differs = first_read.filter(|(_, length)| *length != others);
+                    differs.map(|(read, _)| (Anomaly::Internal, vec![step, read]))
                 }
             };
-            if let Some((anomaly, other)) = anomaly {
-                self.shown.findings.add(anomaly, vec![other, step]);
+            if let Some((anomaly, steps)) = finding {
+                self.shown.findings.add(anomaly, steps);
             }
-            let before = before.unwrap_or(list.len());
-            if appended.is_empty() && seen.is_none() && !writes.is_empty() {
-                self.check_update(own, (step, list.len()), &writes, chain, unread);
-            }
-            seen = seen.or(Some((before, step)));
-            if let Some((last, writer)) = chain.before(before).filter(|(_, writer)| *writer != own) {
+            if let Some(&(last, writer)) = seen[..others].last() {
                 self.shown.edges.push(Edge { from: writer, to: own, kind: WR });
                 // Only the last version of a transaction may be seen by others.
-                if !self.is_last(last, writer) {
-                    self.shown.findings.add(Anomaly::IntermediateRead, vec![last, step]);
+                if !self.all.is_last_write(last, writer) {
+                    self.shown.findings.add(Anomaly::IntermediateRead, vec![step, last]);
                 }
             }
-            match chain.after(list.len()) {
-                Some((_, writer)) if writer == own => {}
-                Some((_, writer)) => self.shown.edges.push(Edge { from: own, to: writer, kind: RW }),
-                None => {
-                    let kind = if writes_unread { NEXT } else { RW };
-                    let others = unread.iter().filter(|(_, other)| *other != own).take(UNREAD_MAX);
-                    let edge = |(_, to): &(u32, u32)| Edge { from: own, to: *to, kind };
-                    self.shown.edges.extend(others.map(edge));
+            let next = chain.get(seen.len());
+            match next {
+                Some((_, writer)) if *writer == own => {}
+                Some((_, writer)) => self.shown.edges.push(Edge { from: own, to: *writer, kind: RW }),
+                None => readers.all.push(own),
+            }
+            if let Some(&update) = writes.first().filter(|_| step == steps[0].0 && future.is_none()) {
+                // Of the updates of the last known version, only one can come next.
+                let next = next.map_or_else(|| *readers.update.get_or_insert(update), |(next, _)| *next);
+                if !writes.contains(&next) {
+                    self.shown.findings.add(Anomaly::LostUpdate, vec![step, update, next]);
                 }
             }
+            first_read = first_read.or(Some((step, others)));
         }
-    }
-
-    /// Whether a transaction appended nothing to the key after this step.
-    fn is_last(&self, step: u32, transaction: u32) -> bool {
-        let key = self.all.steps[step as usize].key;
-        let later = &self.all.steps[step as usize + 1..self.all.range(transaction).end];
-        !later.iter().any(|other| other.is_write && other.key == key)
-    }
-
-    /// Checks that nothing came between the version that a transaction read and the one that it then wrote.
-    fn check_update(
-        &mut self,
-        own: u32,
-        (read, length): (u32, usize),
-        writes: &[u32],
-        chain: &Chain,
-        unread: &[(u32, u32)],
-    ) {
-        let other = match chain.after(length) {
-            Some((_, writer)) if writer == own => return,
-            Some((step, _)) => Some(step),
-            // Two transactions read the last known version, and both appended to it.
-            None => unread.iter().filter(|(_, other)| *other != own).map(|(step, _)| *step).find(|step| {
-                let transaction = self.transaction_of(*step);
-                let key = self.all.steps[*step as usize].key;
-                let mut on_key = self.all.steps_of(transaction).iter().filter(|other| other.key == key);
-                on_key.next().is_some_and(|first| {
-                    let list = first.value.as_items().unwrap_or_default();
-                    !first.is_write
-                        && self.all.all[transaction as usize].end == End::Committed
-                        && list.len() == length
-                })
-            }),
-        };
-        if let Some(other) = other {
-            self.shown.findings.add(Anomaly::LostUpdate, vec![read, writes[0], other]);
-        }
-    }
-
-    fn transaction_of(&self, step: u32) -> u32 {
-        self.all.transaction_of(step)
-    }
-}
-
-/// The known versions of a key whose writers have not aborted.
-struct Chain {
-    /// The step and the transaction that wrote each.
-    writers: Vec<(u32, u32)>,
-    /// For each length of the list how many of these versions it has; empty if all versions are known.
-    lengths: Vec<u32>,
-}
-
-impl Chain {
-    fn of(examiner: &Examiner<'_, '_>, versions: &Versions<'_>) -> Chain {
-        let known = &examiner.writers[versions.writers.clone()];
-        let mut chain = Chain { writers: Vec::with_capacity(known.len()), lengths: Vec::new() };
-        let mut lengths = vec![0];
-        for writer in known {
-            let written = (*writer != UNKNOWN).then(|| examiner.by_key.steps[*writer as usize]);
-            let is_aborted = |transaction: u32| examiner.all.all[transaction as usize].end == End::Aborted;
-            chain.writers.extend(written.filter(|(_, transaction)| !is_aborted(*transaction)));
-            lengths.push(chain.writers.len() as u32);
-        }
-        if chain.writers.len() < known.len() {
-            chain.lengths = lengths;
-        }
-        chain
-    }
-
-    /// The number of versions in a list of this length.
-    fn count(&self, length: usize) -> usize {
-        self.lengths.get(length).map_or(length, |count| *count as usize)
-    }
-
-    /// The last version in a list of this length: its step and transaction.
-    fn before(&self, length: usize) -> Option<(u32, u32)> {
-        self.writers[..self.count(length)].last().copied()
-    }
-
-    /// The first version after a list of this length: its step and transaction.
-    fn after(&self, length: usize) -> Option<(u32, u32)> {
-        self.writers.get(self.count(length)).copied()
-    }
-}
-
-impl ByKey {
-    pub fn of(all: &Transactions<'_>) -> ByKey {
-        let mut offsets = vec![0u32; all.keys.len() + 2];
-        for step in &all.steps {
-            offsets[step.key as usize + 2] += 1;
-        }
-        for key in 2..offsets.len() {
-            offsets[key] += offsets[key - 1];
-        }
-        let mut steps = vec![(0, 0); all.steps.len()];
-        for transaction in 0..all.all.len() as u32 {
-            for step in all.range(transaction) {
-                let at = &mut offsets[all.steps[step].key as usize + 1];
-                steps[*at as usize] = (step as u32, transaction);
-                *at += 1;
-            }
-        }
-        offsets.pop();
-        ByKey { offsets, steps }
-    }
-
-    /// The positions of a key's steps.
-    pub fn range(&self, key: u32) -> Range<usize> {
-        self.offsets[key as usize] as usize..self.offsets[key as usize + 1] as usize
     }
 }
 
@@ -441,6 +199,7 @@ struct Elements<'h> {
 }
 
 impl<'h> Elements<'h> {
+    /// Other elements go into the map.
     const NEAR_MAX: i64 = 1 << 16;
 
     fn clear(&mut self) {

@@ -3,26 +3,55 @@
 //! Each key is written once, and several keys are read at once. Under snapshot isolation all reads fit one order of the
 //! writes, so that of two reads one saw at least what the other did. Parallel snapshot isolation lacks that.
 
+use super::cycles::through;
+use super::graph::{Edge, Graph, WR};
+use super::steps::{Key, key_name};
+use crate::fast_hash::FastMap;
 use elenchus_core::budget::Budget;
 use elenchus_core::checker::Checker;
 use elenchus_core::event::{Index, Kind};
 use elenchus_core::history::{History, Malformed};
 use elenchus_core::small::OrderByKey;
-use elenchus_core::value::Value;
 use elenchus_core::verdict::{Anomaly, Exhibit, Validity, Verdict};
-use std::collections::BTreeMap;
 
 /// The checker of reads that saw writes in different orders.
 #[derive(Clone, Copy, Debug)]
 pub struct LongFork;
 
 const NAME: &str = "long-fork";
+/// How many forks are explained. One is enough for the verdict.
+const FORKS_MAX: usize = 8;
 
 /// One read of several keys.
 struct Read<'h> {
     done: Index,
-    /// The keys that had a value, in their order.
-    present: Vec<&'h Value>,
+    /// Each key, and whether it had a value.
+    keys: Vec<(Key<'h>, bool)>,
+}
+
+/// The successful reads of several keys.
+fn reads(history: &History) -> Result<Vec<Read<'_>>, Malformed> {
+    let mut reads = Vec::new();
+    let completions = history.invocations().filter_map(|call| history.partner(call));
+    for done in completions.filter(|done| history.kind(*done) == Kind::Ok) {
+        let malformed = || Malformed {
+            index: done,
+            what: format!("expected the steps of a transaction, found {}", history.value(done)),
+        };
+        let object = history.partner(done).and_then(|call| history.key_id(call));
+        // Only a transaction's first step on a key shows its snapshot.
+        let (mut keys, mut touched) = (Vec::new(), FastMap::default());
+        for step in history.value(done).as_items().unwrap_or_default() {
+            let Some([f, key, value]) = step.as_items() else { return Err(malformed()) };
+            if touched.insert(key, ()).is_none() && matches!(f.as_text(), Some("r" | "read")) {
+                keys.push(((object, key), !value.is_nil()));
+            }
+        }
+        if keys.len() > 1 {
+            reads.push(Read { done, keys });
+        }
+    }
+    Ok(reads)
 }
 
 impl Checker for LongFork {
@@ -31,47 +60,31 @@ impl Checker for LongFork {
     }
 
     fn check(&self, history: &History, _budget: &Budget) -> Result<Verdict, Malformed> {
-        // Reads of the same keys can be compared.
-        let mut groups: BTreeMap<Vec<&Value>, Vec<Read<'_>>> = BTreeMap::new();
-        for done in history.invocations().filter_map(|call| history.partner(call)) {
-            if history.kind(done) != Kind::Ok {
-                continue;
-            }
-            let (mut keys, mut present) = (Vec::new(), Vec::new());
-            for step in history.value(done).as_items().unwrap_or_default() {
-                match step.as_items() {
-                    Some([f, key, value]) if matches!(f.as_text(), Some("r" | "read")) => {
-                        keys.push(key);
-                        present.extend((!value.is_nil()).then_some(key));
-                    }
-                    Some([_, _, _]) => {}
-                    _ => {
-                        let what =
-                            format!("expected the steps of a transaction, found {}", history.value(done));
-                        return Err(Malformed { index: done, what });
-                    }
-                }
-            }
-            keys.sort();
-            present.sort();
-            if keys.len() > 1 {
-                groups.entry(keys).or_default().push(Read { done, present });
+        let reads = reads(history)?;
+        // A read follows the write of each key that it saw, and precedes those of its other keys.
+        let count = reads.len() as u32;
+        let (mut writes, mut edges) = (FastMap::default(), Vec::new());
+        for (number, read) in (0..).zip(&reads) {
+            for (key, is_present) in &read.keys {
+                let next = count + writes.len() as u32;
+                let write = *writes.entry(key).or_insert(next);
+                let (from, to) = if *is_present { (write, number) } else { (number, write) };
+                edges.push(Edge { from, to, kind: WR });
             }
         }
-        let count: usize = groups.values().map(Vec::len).sum();
-        if count < 2 {
-            return Ok(Verdict::new(NAME, Validity::Unknown, "no two reads of several keys succeeded"));
+        if edges.len() == writes.len() {
+            let why = "no two successful reads of several keys have a key in common, so nothing was examined";
+            return Ok(Verdict::new(NAME, Validity::Unknown, why));
         }
-        let mut forks = Vec::new();
-        for reads in groups.values_mut() {
-            // If each read has all that the one before has, they fit one order.
-            reads.order_by_key(|read| (read.present.len(), read.done));
-            let has_all =
-                |pair: &&[Read<'_>]| pair[0].present.iter().all(|key| pair[1].present.contains(key));
-            forks.extend(
-                reads.windows(2).find(|pair| !has_all(pair)).map(|pair| anomaly(history, &pair[0], &pair[1])),
-            );
-        }
+        let graph = Graph::new(count, count + writes.len() as u32, &edges);
+        let mut components = graph.components(WR);
+        components.iter_mut().for_each(|members| members.sort_unstable());
+        components.sort_unstable();
+        let fork = |members: &Vec<u32>| {
+            let cycle = through(&graph.part(members), WR, WR)?.among(members);
+            Some(anomaly(history, cycle.links.iter().map(|(read, _)| &reads[*read as usize]).collect()))
+        };
+        let forks: Vec<Anomaly> = components.iter().take(FORKS_MAX).filter_map(fork).collect();
         let Some(first) = forks.first() else {
             let why = format!("{count} reads fit one order of the writes");
             return Ok(Verdict::new(NAME, Validity::Valid, why));
@@ -83,28 +96,40 @@ impl Checker for LongFork {
     }
 }
 
-fn anomaly(history: &History, one: &Read<'_>, other: &Read<'_>) -> Anomaly {
-    let only = |a: &Read<'_>, b: &Read<'_>| {
-        let key = a.present.iter().find(|key| !b.present.contains(key));
-        key.map(ToString::to_string).unwrap_or_default()
+/// The anomaly of reads of which each lacks a key that the next one has. The one that ended last is blamed.
+fn anomaly(history: &History, mut reads: Vec<&Read<'_>>) -> Anomaly {
+    let count = reads.len();
+    let last = (0..count).max_by_key(|at| reads[*at].done).unwrap_or(0);
+    reads.rotate_left(last);
+    let missed = |at: usize| {
+        let is_seen_next = |(key, is_present): &&(Key<'_>, bool)| {
+            !is_present && reads[(at + 1) % count].keys.contains(&(*key, true))
+        };
+        let (key, _) = reads[at % count].keys.iter().find(is_seen_next).expect("the two are linked by a key");
+        key_name(history, *key)
     };
     let process = |read: &Read<'_>| history.process(read.done).0;
-    let exhibit = |read: &Read<'_>, guilty: bool| {
+    let clause = |at: usize| {
+        format!(
+            "process {} found a value in {} but none in {}",
+            process(reads[at]),
+            missed(at + count - 1),
+            missed(at)
+        )
+    };
+    let clauses: Vec<String> = (0..count).map(clause).collect();
+    let sentence = format!("{}: no order of the writes explains that", clauses.join(", and "));
+    let exhibit = |(at, read): (usize, &&Read<'_>)| {
         let call = history.partner(read.done).expect("it is a completion");
         let (called, ended) = (history.time(call), Some(history.time(read.done)));
         let text = format!("read {}", history.value(read.done));
-        Exhibit { call, done: Some(read.done), process: process(read), text, called, ended, guilty }
+        Exhibit { call, done: Some(read.done), process: process(read), text, called, ended, guilty: at == 0 }
     };
-    let sentence = format!(
-        "process {} saw the write of key {} and not that of key {}, and process {} the other way round",
-        process(one),
-        only(one, other),
-        only(other, one),
-        process(other)
-    );
-    let mut operations = vec![exhibit(one, false), exhibit(other, true)];
+    let mut operations: Vec<Exhibit> = reads.iter().enumerate().map(exhibit).collect();
     operations.order_by_key(|exhibit| exhibit.call);
-    Anomaly { class: NAME.into(), key: None, sentence, operations, context: vec![] }
+    let ((object, _), _) = reads[0].keys[0];
+    let key = object.map(|object| history.keys()[object as usize].to_string());
+    Anomaly { class: NAME.into(), key, sentence, operations, context: vec![] }
 }
 
 #[cfg(test)]

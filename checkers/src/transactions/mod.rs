@@ -7,13 +7,16 @@
 //!
 //! | module | contents |
 //! |---|---|
-//! | `checker` | the checker, its verdict and what it rules out |
+//! | `checker`, `evidence` | the checker and its verdict; which anomalies it shows |
+//! | `examined` | the anomalies of a history, and the levels that hold |
 //! | `levels` | the levels, and what each excludes |
-//! | `steps` | transactions as the algorithms use them |
-//! | `lists` | versions of lists, whose order their reads show |
-//! | `registers`, `serial`, `orders` | versions of registers, whose order may be open; a search for one, and the proof that there is none |
+//! | `steps`, `shown` | transactions as the algorithms use them; the edges that their steps prove |
+//! | `lists`, `dirty_lists` | versions of lists, whose order their reads show |
+//! | `unread` | a search for an order of the appends that no read shows |
+//! | `registers`, `open_keys` | versions of registers, whose order may be open |
+//! | `serial`, `orders` | a search for such an order, and the proof that there is none |
 //! | `time` | the order of processes and of real time |
-//! | `graph`, `cycles` | the graph, and the worst kind of its cycles |
+//! | `graph`, `cycles`, `tangles` | the graph, its cycles, and the worst kind of them |
 //! | `visibility` | transactions that were seen in part, and causality |
 //! | `vocabulary` | the recorded form, for workloads |
 //! | `finding`, `explain` | anomalies and their sentences |
@@ -22,18 +25,25 @@
 
 mod checker;
 mod cycles;
+mod dirty_lists;
+mod evidence;
+mod examined;
 mod explain;
 mod finding;
 mod graph;
 mod levels;
 mod lists;
 mod long_fork;
+mod open_keys;
 mod orders;
 mod registers;
 mod serial;
+mod shown;
 pub mod simulation;
 mod steps;
+mod tangles;
 mod time;
+mod unread;
 mod visibility;
 mod vocabulary;
 

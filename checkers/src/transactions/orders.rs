@@ -3,18 +3,17 @@
 //! Of two versions of a key one is the first. If each choice closes a cycle that the level excludes, the history violates
 //! the level. If one does, the other choice holds, and may decide further pairs.
 
-use super::cycles::{Cycle, CycleKind, Order, allowed, doubled, shortest};
-use super::finding::Anomaly;
-use super::graph::{EITHER, Edge, Graph, Kind, NEXT, PROCESS, REALTIME, RW, WR};
+use super::cycles::{Cycle, Proof, allowed, shortest, simple, transactions_only};
+use super::graph::{EITHER, Edge, Graph, Kind, RW};
 use super::levels::{Excluded, Level};
 use super::registers::OpenKey;
+
+// This search only ever proves a violation. If a limit ends it, the level stays undecided.
 
 /// How many pairs of versions are examined.
 const PAIRS_MAX: usize = 300;
 /// With how many versions before it, and after it, a version is compared, if their transactions are on no cycle.
 const NEAR: usize = 4;
-/// How many edges all searches may follow.
-const EDGES_MAX: usize = 20_000_000;
 
 /// Two versions of a key, with the transactions that read them.
 struct Pair<'k> {
@@ -25,25 +24,15 @@ struct Pair<'k> {
 }
 
 /// Finds versions of the open keys that have no possible order under this level. Those that transactions of `members` wrote
-/// are compared with each other, and then with their neighbours; the list is sorted.
+/// are compared with each other, and then with their neighbours; the list is sorted. All searches together follow
+/// at most `edges_max` edges.
 pub(super) fn contradiction(
     graph: &Graph,
-    edges: &[Edge],
     level: &Level,
     open: &[OpenKey],
     members: &[u32],
-) -> Option<(Anomaly, Cycle)> {
-    let Found { kind, order, cycle } = impossible(graph, edges, level, open, members)?;
-    Some((Anomaly::Cycle(kind, order), cycle))
-}
-
-fn impossible(
-    graph: &Graph,
-    edges: &[Edge],
-    level: &Level,
-    open: &[OpenKey],
-    members: &[u32],
-) -> Option<Found> {
+    edges_max: usize,
+) -> Option<Proof> {
     let is_member = |transaction: u32| members.binary_search(&transaction).is_ok();
     let readers: Vec<Vec<Vec<u32>>> = open.iter().map(OpenKey::readers_of_versions).collect();
     let (mut pairs, mut beside) = (Vec::new(), Vec::new());
@@ -64,11 +53,11 @@ fn impossible(
     }
     pairs.extend(beside);
     pairs.truncate(PAIRS_MAX);
-    let mut search =
-        Search { nodes: graph.nodes(), edges: edges.to_vec(), level, left: EDGES_MAX, graph: None };
+    let edges = graph.all_edges(Kind::MAX).collect();
+    let mut search = Search { nodes: graph.nodes(), edges, level, left: edges_max, graph: None };
     search.build(graph.transactions);
     // What the decisions so far rest on.
-    let mut proof: Option<Found> = None;
+    let mut proof: Option<Proof> = None;
     loop {
         let mut decided = Vec::new();
         for pair in &mut pairs {
@@ -76,14 +65,14 @@ fn impossible(
             let first = search.cycle_if((a, b), readers[0]);
             let second = search.cycle_if((b, a), readers[1]);
             let (order, found) = match (first, second) {
-                (Some(one), Some(other)) => return proof.into_iter().chain([one, other]).reduce(Found::and),
+                (Some(one), Some(other)) => return proof.into_iter().chain([one, other]).reduce(Proof::or),
                 (Some(found), None) => (((b, a), readers[1]), found),
                 (None, Some(found)) => (((a, b), readers[0]), found),
                 (None, None) => continue,
             };
             if !std::mem::replace(&mut pair.is_decided, true) {
                 decided.push(order);
-                proof = proof.into_iter().chain([found]).reduce(Found::and);
+                proof = proof.into_iter().chain([found]).reduce(Proof::or);
             }
         }
         if decided.is_empty() || search.left == 0 {
@@ -95,27 +84,6 @@ fn impossible(
             search.edges.extend(readers.map(|reader| Edge { from: *reader, to: then, kind: RW }));
         }
         search.build(graph.transactions);
-    }
-}
-
-/// A cycle, and what a level must exclude so that there is none.
-struct Found {
-    kind: CycleKind,
-    order: Order,
-    cycle: Cycle,
-}
-
-impl Found {
-    /// Both: one of the cycles exists, so that only a level that excludes both is violated. The cycle that reads show is
-    /// the clearer one.
-    fn and(self, other: Found) -> Found {
-        let clarity = |found: &Found| {
-            let has_either = found.cycle.links.iter().any(|(_, kind)| *kind == EITHER);
-            (!has_either, found.kind)
-        };
-        let (kind, order) = (self.kind.max(other.kind), self.order.max(other.order));
-        let cycle = if clarity(&other) > clarity(&self) { other.cycle } else { self.cycle };
-        Found { kind, order, cycle }
     }
 }
 
@@ -136,11 +104,11 @@ impl Search<'_> {
     fn build(&mut self, transactions: u32) {
         let graph = Graph::new(transactions, self.nodes, &self.edges);
         let mask = allowed(self.level.cycles, self.level.order) | EITHER;
-        self.graph = Some(if self.is_doubled() { doubled(&graph, mask).0 } else { graph });
+        self.graph = Some(if self.is_doubled() { graph.doubled(mask) } else { graph });
     }
 
     /// The cycle that exists if the version of the first transaction comes before that of the second.
-    fn cycle_if(&mut self, (first, then): (u32, u32), readers: &[u32]) -> Option<Found> {
+    fn cycle_if(&mut self, (first, then): (u32, u32), readers: &[u32]) -> Option<Proof> {
         let graph = self.graph.as_ref().expect("it is built");
         let mask =
             if self.is_doubled() { Kind::MAX } else { allowed(self.level.cycles, self.level.order) | EITHER };
@@ -161,32 +129,8 @@ impl Search<'_> {
                 .find_map(|reader| path(start, *reader).map(|(_, links)| (*reader, RW, links)));
         }
         let (from, kind, rest) = found?;
-        let rest = rest.into_iter().filter(|(node, _)| graph.is_transaction(*node));
-        let rest = rest.map(|(node, kind)| (node % graph.period, kind));
-        let cycle = Cycle { links: std::iter::once((from, kind)).chain(rest).collect() };
-        Some(Found { kind: kind_of(&cycle), order: order_of(&cycle), cycle })
-    }
-}
-
-fn kind_of(cycle: &Cycle) -> CycleKind {
-    let kinds: Vec<Kind> = cycle.links.iter().map(|(_, kind)| *kind).collect();
-    let reads = kinds.iter().filter(|kind| **kind == RW).count();
-    let is_adjacent = (0..kinds.len()).any(|at| kinds[at] == RW && kinds[(at + 1) % kinds.len()] == RW);
-    match reads {
-        0 if kinds.contains(&NEXT) => CycleKind::Single,
-        0 if kinds.contains(&WR) => CycleKind::Information,
-        0 => CycleKind::Writes,
-        1 => CycleKind::Single,
-        _ if is_adjacent => CycleKind::Any,
-        _ => CycleKind::Nonadjacent,
-    }
-}
-
-fn order_of(cycle: &Cycle) -> Order {
-    let has = |kind: Kind| cycle.links.iter().any(|(_, other)| *other == kind);
-    match (has(REALTIME), has(PROCESS)) {
-        (true, _) => Order::RealTime,
-        (false, true) => Order::Process,
-        (false, false) => Order::None,
+        let links: Vec<_> = std::iter::once((from, kind)).chain(rest).collect();
+        let links = transactions_only(graph, links);
+        Some(Proof::of(Cycle { links: if self.is_doubled() { simple(links) } else { links } }))
     }
 }

@@ -5,9 +5,9 @@
 //! open: the history is invalid only if every possible order is, and valid if one is found that is.
 
 use super::finding::Anomaly;
-use super::graph::{Edge, NEXT, RW, WR, WW};
-use super::lists::{ByKey, Shown};
-use super::steps::{End, Transactions};
+use super::graph::{Edge, RW, WR, WW};
+use super::shown::Shown;
+use super::steps::{ByKey, End, Transactions};
 use crate::fast_hash::FastMap;
 use elenchus_core::value::Value;
 use std::ops::Range;
@@ -23,7 +23,7 @@ pub(super) struct Registers {
 pub(super) struct OpenKey {
     /// The versions, each after the one that its writer had read.
     pub versions: Vec<Version>,
-    /// The reads: the step, its transaction, and the version that it saw (`None`: the initial one).
+    /// The reads, in the order of their steps: the step, its transaction, and the version that it saw (`None`: the initial one).
     reads: Vec<Read>,
 }
 
@@ -57,19 +57,33 @@ enum Seen {
     Garbage,
 }
 
+/// The initial value of each key: `initial` itself, or its entry for the key if it is a map.
+fn initial_values<'v>(all: &Transactions<'_>, initial: &'v Value) -> Vec<&'v Value> {
+    let Value::Map(pairs) = initial else { return vec![initial; all.keys.len()] };
+    let exact: FastMap<&Value, &Value> = pairs.iter().map(|(key, value)| (key, value)).collect();
+    // JSON has no keywords, and its objects have no numbers as keys.
+    let name = |key: &Value| key.as_text().map_or_else(|| key.to_string(), str::to_owned);
+    let named: FastMap<String, &Value> = pairs.iter().map(|(key, value)| (name(key), value)).collect();
+    let of = |key: &Value| exact.get(key).or_else(|| named.get(&name(key))).copied();
+    all.keys.iter().map(|(_, key)| of(key).unwrap_or(&Value::Nil)).collect()
+}
+
 /// Finds the order and the anomalies that the registers prove.
-pub(super) fn examine(all: &Transactions<'_>) -> Registers {
+pub(super) fn examine(all: &Transactions<'_>, initial: &Value) -> Registers {
     let mut examiner = Examiner {
         all,
         by_key: ByKey::of(all),
         shown: Shown::of(all),
         seen: vec![Seen::Initial; all.steps.len()],
-        has_happened: all.all.iter().map(|transaction| transaction.end == End::Committed).collect(),
         open: Vec::new(),
     };
     let keys = 0..all.keys.len() as u32;
-    let is_sound: Vec<bool> = keys.clone().map(|key| examiner.find_writers(key)).collect();
-    // Which transactions in doubt have happened is known only now.
+    let is_sound: Vec<bool> = keys
+        .clone()
+        .zip(initial_values(all, initial))
+        .map(|(key, initial)| examiner.find_writers(key, initial))
+        .collect();
+    // Which indeterminate transactions have happened is known only now.
     for key in keys.filter(|key| is_sound[*key as usize]) {
         examiner.connect(key);
     }
@@ -82,13 +96,12 @@ struct Examiner<'t, 'h> {
     shown: Shown,
     /// What each read of a committed transaction saw.
     seen: Vec<Seen>,
-    has_happened: Vec<bool>,
     open: Vec<OpenKey>,
 }
 
 impl Examiner<'_, '_> {
-    /// Finds the write that each read of a key saw. The result is false if a value was written twice.
-    fn find_writers(&mut self, key: u32) -> bool {
+    /// Finds the write that each read of a key saw. The result is false if values do not identify it.
+    fn find_writers(&mut self, key: u32, initial: &Value) -> bool {
         let range = self.by_key.range(key);
         let mut writes: FastMap<&Value, u32> = FastMap::default();
         for (step, _) in self.by_key.steps[range.clone()].iter().filter(|(step, _)| self.write(*step)) {
@@ -96,6 +109,17 @@ impl Examiner<'_, '_> {
                 self.shown.repeated.push(*step);
                 return false;
             }
+        }
+        let reads_initial = |(step, own): &(u32, u32)| {
+            !self.write(*step)
+                && self.all.is_committed(*own)
+                && self.all.steps[*step as usize].value == initial
+        };
+        if let Some(write) =
+            writes.get(initial).filter(|_| self.by_key.steps[range.clone()].iter().any(reads_initial))
+        {
+            self.shown.repeated.push(*write);
+            return false;
         }
         for at in range {
             let (step, transaction) = self.by_key.steps[at];
@@ -105,7 +129,7 @@ impl Examiner<'_, '_> {
             let value = self.all.steps[step as usize].value;
             let seen = match writes.get(value) {
                 Some(write) => Seen::Write(*write),
-                None if value.is_nil() => Seen::Initial,
+                None if value == initial => Seen::Initial,
                 None => Seen::Garbage,
             };
             self.seen[step as usize] = seen;
@@ -114,8 +138,8 @@ impl Examiner<'_, '_> {
                 Seen::Write(write) => {
                     let writer = self.all.transaction_of(write);
                     match self.all.all[writer as usize].end {
-                        End::Aborted => self.shown.findings.add(Anomaly::AbortedRead, vec![write, step]),
-                        End::InDoubt => self.has_happened[writer as usize] = true,
+                        End::Aborted => self.shown.findings.add(Anomaly::AbortedRead, vec![step, write]),
+                        End::InDoubt => self.shown.has_happened[writer as usize] = true,
                         End::Committed => {}
                     }
                 }
@@ -145,7 +169,7 @@ impl Examiner<'_, '_> {
             at = steps.end;
             let before = self.check_transaction(own, steps.clone(), &mut reads);
             let last = self.by_key.steps[steps].iter().rev().find(|(step, _)| self.write(*step));
-            if let Some((step, _)) = last.filter(|_| self.has_happened[own as usize]) {
+            if let Some((step, _)) = last.filter(|_| self.shown.has_happened[own as usize]) {
                 of_transaction.insert(own, versions.len() as u32);
                 versions.push(Version { transaction: own, step: *step, before: Before::Unknown });
                 // What its writer had read becomes a version below, when all are known.
@@ -205,36 +229,29 @@ impl Examiner<'_, '_> {
                 && write > step
                 && self.all.transaction_of(write) == own
             {
-                self.shown.findings.add(Anomaly::FutureRead, vec![write, step]);
+                self.shown.findings.add(Anomaly::FutureRead, vec![step, write]);
                 continue;
             }
             if let Seen::Write(write) = found
                 && self.all.transaction_of(write) != own
-                && !self.is_last(write)
+                && !self.all.is_last_write(write, self.all.transaction_of(write))
             {
-                self.shown.findings.add(Anomaly::IntermediateRead, vec![write, step]);
+                self.shown.findings.add(Anomaly::IntermediateRead, vec![step, write]);
             }
             if let Some(write) = written {
                 if found != Seen::Write(write) {
-                    self.shown.findings.add(Anomaly::MissedOwnWrite, vec![write, step]);
+                    self.shown.findings.add(Anomaly::MissedOwnWrite, vec![step, write]);
                     reads.push((step, own, found));
                 }
                 continue;
             }
             if let Some((earlier, _)) = seen.filter(|(_, other)| *other != found) {
-                self.shown.findings.add(Anomaly::Internal, vec![earlier, step]);
+                self.shown.findings.add(Anomaly::Internal, vec![step, earlier]);
             }
             reads.push((step, own, found));
             seen = Some((step, found));
         }
         before
-    }
-
-    /// Whether the transaction of a write wrote nothing else to the key after it.
-    fn is_last(&self, write: u32) -> bool {
-        let key = self.all.steps[write as usize].key;
-        let later = write as usize + 1..self.all.range(self.all.transaction_of(write)).end;
-        !self.all.steps[later].iter().any(|other| other.is_write && other.key == key)
     }
 
     /// Adds what holds in every order of the versions.
@@ -248,39 +265,35 @@ impl Examiner<'_, '_> {
                 let from = versions[before as usize].transaction;
                 self.shown.edges.push(Edge { from, to: version.transaction, kind: WW });
             }
-            // Nothing is concluded from the positions of such versions.
-            key.steps_of(self.all, version).for_each(|step| self.shown.versions[step] = 0);
         }
-        let ended = |version: &u32| self.all.all[versions[*version as usize].transaction as usize].done;
-        children.values_mut().for_each(|next| next.sort_by_key(ended));
-        for (_, own, version) in reads {
-            let before = version.map_or(Before::Initial, Before::Version);
-            let next = children.get(&before).into_iter().flatten().map(|next| &versions[*next as usize]);
-            // A transaction that read the version and wrote the next one comes before all others that follow it.
-            let writes = next.clone().any(|next| next.transaction == *own);
-            let kind = if writes { NEXT } else { RW };
-            let others = next.filter(|next| next.transaction != *own).take(Self::CHILDREN_MAX);
-            self.shown.edges.extend(others.map(|next| Edge { from: *own, to: next.transaction, kind }));
+        let mut readers: FastMap<Before, Vec<u32>> = FastMap::default();
+        for (step, own, version) in reads {
+            if version.is_none() {
+                self.shown.versions[*step as usize] = 0;
+            }
+            readers.entry(version.map_or(Before::Initial, Before::Version)).or_default().push(*own);
         }
-        let mut keys: Vec<&Before> = children.keys().collect();
-        keys.sort();
-        for before in keys {
-            let next = children[before].iter().map(|next| &versions[*next as usize]);
-            let updates: Vec<&Version> = next.filter(|next| next.before == *before).take(2).collect();
-            // The one that ended first was overlooked.
-            if let [other, one] = updates[..] {
-                let read = reads.iter().find(|(_, own, _)| *own == one.transaction).map(|(step, ..)| *step);
-                let steps = vec![read.unwrap_or(one.step), one.step, other.step];
-                self.shown.findings.add(Anomaly::LostUpdate, steps);
+        for before in std::iter::once(Before::Initial).chain((0..versions.len() as u32).map(Before::Version))
+        {
+            let (Some(readers), Some(next)) = (readers.get_mut(&before), children.get(&before)) else {
+                continue;
+            };
+            let next = next.iter().map(|next| &versions[*next as usize]);
+            readers.dedup();
+            self.shown.order_readers(readers, &next.clone().map(|next| next.transaction).collect::<Vec<_>>());
+            // The update that ended first was overlooked.
+            let updates = next.filter(|next| next.before == before);
+            if let Some(first) = updates.clone().min_by_key(|one| self.all.all[one.transaction as usize].done)
+            {
+                for one in updates.filter(|one| one.step != first.step) {
+                    self.shown.findings.add(Anomaly::LostUpdate, key.lost_update(one, first));
+                }
             }
         }
         if let Some((one, other)) = cyclic(versions) {
             self.shown.findings.add(Anomaly::CyclicVersions, vec![one.step, other.step]);
         }
     }
-
-    /// How many versions that may follow the same one are connected to each of its readers.
-    const CHILDREN_MAX: usize = 8;
 }
 
 /// The only possible order of the versions, if there is only one.
@@ -351,8 +364,19 @@ impl OpenKey {
             position[*version as usize] = at;
             self.steps_of(all, &versions[*version as usize]).for_each(|step| shown.versions[step] = at);
         }
-        let pairs = order.windows(2).map(|pair| (transaction(pair[0]), transaction(pair[1])));
-        shown.edges.extend(pairs.map(|(from, to)| Edge { from, to, kind: WW }));
+        shown.order_writers(all, order.iter().map(|version| transaction(*version)), std::iter::empty());
+        for (at, version) in order.iter().map(|version| &versions[*version as usize]).enumerate() {
+            let expected = match version.before {
+                Before::Unknown => continue,
+                Before::Initial => 0,
+                Before::Version(before) => position[before as usize] as usize + 1,
+            };
+            if expected < at {
+                shown
+                    .findings
+                    .add(Anomaly::LostUpdate, self.lost_update(version, &versions[order[expected] as usize]));
+            }
+        }
         for (step, own, version) in reads {
             let seen = version.map_or(0, |version| position[version as usize] + 1);
             shown.versions[*step as usize] = seen;
@@ -361,6 +385,14 @@ impl OpenKey {
                 shown.edges.push(Edge { from: *own, to: next, kind: RW });
             }
         }
+    }
+
+    /// The steps that show that the writer of one version missed another: its read, its write and the other write.
+    fn lost_update(&self, version: &Version, missed: &Version) -> Vec<u32> {
+        let own = &self.reads[self.reads.partition_point(|(_, own, _)| *own < version.transaction)..];
+        let mut own = own.iter().take_while(|(_, own, _)| *own == version.transaction);
+        let read = own.find(|(.., seen)| seen.map_or(Before::Initial, Before::Version) == version.before);
+        vec![read.expect("its writer read the version before it").0, version.step, missed.step]
     }
 
     /// For each version the transactions that read it.
@@ -380,7 +412,7 @@ impl OpenKey {
     /// Edges that hold if transactions respect real time, which nearly all systems do: a version that is read after another
     /// write had ended follows it, and one that was written before another write began is read before it.
     pub fn likely(&self, all: &Transactions<'_>) -> Vec<Edge> {
-        /// How many other writes are compared with each version: the nearest ones.
+        /// How many other writes are compared with each version: the nearest ones. These edges only guide a search.
         const NEAR: usize = 16;
         let one = |version: u32| &all.all[self.versions[version as usize].transaction as usize];
         let (mut by_call, mut by_end): (Vec<u32>, Vec<u32>) =

@@ -10,6 +10,8 @@ use crate::fast_hash::{FastMap, hash_of};
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, BinaryHeap};
 
+// This search only proposes an order, which is then checked. If a limit ends it, the level stays undecided.
+
 /// How many nodes may be taken back in all, for each node of the graph.
 const UNDONE_PER_NODE: usize = 50;
 /// How often the same order of two transactions may be learned, if the opposite was learned in between.
@@ -59,7 +61,7 @@ pub(super) fn places(graph: &Graph, mask: Kind, keys: &[OpenKey]) -> Option<Vec<
             present: vec![None; keys.len()],
             done: Vec::with_capacity(before.len()),
             places: vec![NOT_EXECUTED; before.len()],
-            free: Free { round, nodes: BinaryHeap::new() },
+            free: Free { round, transactions: graph.transactions, nodes: BinaryHeap::new() },
             waiting: vec![BTreeSet::new(); keys.len()],
             learned: FastMap::default(),
             readers: readers.clone(),
@@ -105,6 +107,8 @@ struct Execution<'g> {
 struct Free {
     /// Which attempt this is.
     round: u32,
+    /// The nodes from this one on are auxiliary, and must not delay their successors.
+    transactions: u32,
     /// Each with its rank.
     nodes: BinaryHeap<Reverse<(u64, u32)>>,
 }
@@ -115,7 +119,8 @@ impl Free {
             0 => 0,
             round => hash_of(&(round, node)) % SHIFT_MAX,
         };
-        self.nodes.push(Reverse((u64::from(node) + shift, node)));
+        let rank = if node < self.transactions { u64::from(node) + shift } else { 0 };
+        self.nodes.push(Reverse((rank, node)));
     }
 
     fn pop(&mut self) -> Option<u32> {

@@ -24,6 +24,8 @@ pub(super) struct Transaction {
     /// The position of its completion, or [`NEVER`] if it is in doubt: it may take effect at any later time.
     pub done: Index,
     pub process: u32,
+    /// Its independent object. Transactions on different objects share neither keys nor an order in time.
+    pub object: Option<u32>,
     pub end: End,
     first: u32,
     end_of_steps: u32,
@@ -46,8 +48,11 @@ pub(super) struct Step<'h> {
 pub(super) struct Transactions<'h> {
     pub all: Vec<Transaction>,
     pub steps: Vec<Step<'h>>,
-    pub keys: Vec<&'h Value>,
+    pub keys: Vec<Key<'h>>,
 }
+
+/// An independent object, as a position in [`History::keys`], and a key within it.
+pub(super) type Key<'h> = (Option<u32>, &'h Value);
 
 impl<'h> Transactions<'h> {
     /// Decodes the transactions of a history whose writes have this name: `append` or `w`.
@@ -62,7 +67,7 @@ impl<'h> Transactions<'h> {
                 Kind::Fail => End::Aborted,
                 Kind::Invoke | Kind::Info => End::InDoubt,
             };
-            let first = found.steps.len() as u32;
+            let (first, object) = (found.steps.len() as u32, history.key_id(call));
             // Only the completion of a committed transaction has answers; others often have an error there.
             let event = completion.filter(|_| end == End::Committed).unwrap_or(call);
             let malformed = |what: String| Malformed { index: event, what };
@@ -87,13 +92,14 @@ impl<'h> Transactions<'h> {
                 if !is_write && write == APPEND && !value.is_nil() && value.as_items().is_none() {
                     return Err(malformed(format!("expected a list as the answer of a read, found {value}")));
                 }
-                let key = numbers.of(key, &mut found.keys);
+                let key = numbers.of(object, key, &mut found.keys);
                 found.steps.push(Step { key, is_write, value });
             }
             found.all.push(Transaction {
                 call,
                 done: completion.filter(|_| end != End::InDoubt).unwrap_or(NEVER),
                 process: history.process(call).0,
+                object,
                 end,
                 first,
                 end_of_steps: found.steps.len() as u32,
@@ -116,6 +122,66 @@ impl<'h> Transactions<'h> {
     /// The steps of a transaction.
     pub fn steps_of(&self, transaction: u32) -> &[Step<'h>] {
         &self.steps[self.range(transaction)]
+    }
+
+    /// Whether a transaction is known to have committed.
+    pub fn is_committed(&self, transaction: u32) -> bool {
+        self.all[transaction as usize].end == End::Committed
+    }
+
+    /// The list that a step read.
+    pub fn list(&self, step: u32) -> &'h [Value] {
+        self.steps[step as usize].value.as_items().unwrap_or_default()
+    }
+
+    /// Whether the transaction of a write wrote nothing else to the key after it.
+    pub fn is_last_write(&self, write: u32, transaction: u32) -> bool {
+        let key = self.steps[write as usize].key;
+        let later = &self.steps[write as usize + 1..self.range(transaction).end];
+        !later.iter().any(|other| other.is_write && other.key == key)
+    }
+}
+
+/// The steps of a history in the order of their keys.
+pub(super) struct ByKey {
+    /// Where the steps of each key begin.
+    offsets: Vec<u32>,
+    /// The steps and their transactions, in the order of the log within a key.
+    pub steps: Vec<(u32, u32)>,
+}
+
+impl ByKey {
+    pub fn of(all: &Transactions<'_>) -> ByKey {
+        let mut offsets = vec![0u32; all.keys.len() + 2];
+        for step in &all.steps {
+            offsets[step.key as usize + 2] += 1;
+        }
+        for key in 2..offsets.len() {
+            offsets[key] += offsets[key - 1];
+        }
+        let mut steps = vec![(0, 0); all.steps.len()];
+        for transaction in 0..all.all.len() as u32 {
+            for step in all.range(transaction) {
+                let at = &mut offsets[all.steps[step].key as usize + 1];
+                steps[*at as usize] = (step as u32, transaction);
+                *at += 1;
+            }
+        }
+        offsets.pop();
+        ByKey { offsets, steps }
+    }
+
+    /// The positions of a key's steps.
+    pub fn range(&self, key: u32) -> Range<usize> {
+        self.offsets[key as usize] as usize..self.offsets[key as usize + 1] as usize
+    }
+}
+
+/// `key :x`, or `key :x of object 7` in a history with independent objects.
+pub(super) fn key_name(history: &History, (object, key): Key<'_>) -> String {
+    match object {
+        Some(object) => format!("key {key} of object {}", history.keys()[object as usize]),
+        None => format!("key {key}"),
     }
 }
 
@@ -161,19 +227,21 @@ fn not_steps(value: &Value) -> String {
 #[derive(Default)]
 struct KeyNumbers<'h> {
     small: Vec<u32>,
-    others: FastMap<&'h Value, u32>,
+    others: FastMap<Key<'h>, u32>,
 }
 
 impl<'h> KeyNumbers<'h> {
-    fn of(&mut self, key: &'h Value, keys: &mut Vec<&'h Value>) -> u32 {
+    fn of(&mut self, object: Option<u32>, key: &'h Value, keys: &mut Vec<Key<'h>>) -> u32 {
+        /// Other keys go into the map.
         const SMALL_MAX: usize = 1 << 22;
         const NEW: u32 = u32::MAX;
         let mut add = || {
-            keys.push(key);
+            keys.push((object, key));
             keys.len() as u32 - 1
         };
-        let small = key.as_int().and_then(|n| usize::try_from(n).ok()).filter(|n| *n < SMALL_MAX);
-        let Some(n) = small else { return *self.others.entry(key).or_insert_with(add) };
+        let small =
+            key.as_int().and_then(|n| usize::try_from(n).ok()).filter(|n| *n < SMALL_MAX && object.is_none());
+        let Some(n) = small else { return *self.others.entry((object, key)).or_insert_with(add) };
         if n >= self.small.len() {
             self.small.resize((n + 1).next_power_of_two(), NEW);
         }

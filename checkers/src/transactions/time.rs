@@ -1,41 +1,43 @@
 //! The order of processes and of real time.
 
 use super::graph::{Edge, PROCESS, REALTIME};
-use super::steps::{End, NEVER, Transactions};
+use super::steps::{End, Transactions};
 use crate::fast_hash::FastMap;
 
-/// Adds the order of each process, and that of real time. The result is the number of nodes: those that are no
-/// transactions stand for moments, so that the edges are as many as the transactions, and not as many as their pairs.
-pub(super) fn connect(all: &Transactions<'_>, edges: &mut Vec<Edge>) -> u32 {
-    let mut latest: FastMap<u32, u32> = FastMap::default();
-    let mut nodes = all.all.len() as u32;
-    // The completions in the order of the log.
-    let mut ended: Vec<(u32, u32)> = Vec::with_capacity(all.all.len());
-    let happened = |transaction: &&(u32, &super::steps::Transaction)| {
-        transaction.1.end == End::Committed && transaction.1.done != NEVER
-    };
-    ended.extend((0..).zip(&all.all).filter(|one| happened(&one)).map(|(number, one)| (one.done, number)));
+/// Adds the order of each process, and that of real time, within each independent object. The result is the new number
+/// of nodes: the added ones stand for moments, so that the edges are as many as the transactions, and not as many as
+/// their pairs.
+pub(super) fn connect(all: &Transactions<'_>, mut nodes: u32, edges: &mut Vec<Edge>) -> u32 {
+    let mut latest: FastMap<(Option<u32>, u32), u32> = FastMap::default();
+    // The latest moment of each object, and whether a transaction has begun after it.
+    let mut moments: FastMap<Option<u32>, (u32, bool)> = FastMap::default();
+    let committed = (0..).zip(&all.all).filter(|(_, one)| one.end == End::Committed);
+    let mut ended: Vec<(u32, u32)> = committed.map(|(number, one)| (one.done, number)).collect();
     ended.sort_unstable();
-    let (mut ended, mut moment) = (ended.into_iter().peekable(), None);
-    for (number, transaction) in (0..).zip(&all.all) {
-        if transaction.end == End::Aborted {
-            continue;
-        }
-        if let Some(before) = latest.get(&transaction.process) {
-            edges.push(Edge { from: *before, to: number, kind: PROCESS });
-        }
+    let mut ended = ended.into_iter().peekable();
+    for (number, transaction) in (0..).zip(&all.all).filter(|(_, one)| one.end != End::Aborted) {
+        let process = (transaction.object, transaction.process);
+        edges.extend(latest.get(&process).map(|from| Edge { from: *from, to: number, kind: PROCESS }));
         if transaction.end == End::Committed {
-            latest.insert(transaction.process, number);
+            latest.insert(process, number);
         }
-        let mut is_new = false;
-        while let Some((_, before)) = ended.next_if(|(done, _)| *done < transaction.call) {
-            if !is_new {
-                edges.extend(moment.map(|moment| Edge { from: moment, to: nodes, kind: REALTIME }));
-                (moment, is_new, nodes) = (Some(nodes), true, nodes + 1);
-            }
-            edges.push(Edge { from: before, to: nodes - 1, kind: REALTIME });
+        while let Some((_, from)) = ended.next_if(|(done, _)| *done < transaction.call) {
+            let object = all.all[from as usize].object;
+            let to = match moments.get(&object).copied() {
+                Some((moment, false)) => moment,
+                past => {
+                    edges.extend(past.map(|(from, _)| Edge { from, to: nodes, kind: REALTIME }));
+                    moments.insert(object, (nodes, false));
+                    nodes += 1;
+                    nodes - 1
+                }
+            };
+            edges.push(Edge { from, to, kind: REALTIME });
         }
-        edges.extend(moment.map(|moment| Edge { from: moment, to: number, kind: REALTIME }));
+        if let Some((moment, is_past)) = moments.get_mut(&transaction.object) {
+            edges.push(Edge { from: *moment, to: number, kind: REALTIME });
+            *is_past = true;
+        }
     }
     nodes
 }

@@ -1,138 +1,141 @@
 //! What a transaction must see of others: all or nothing of each, and what happened before it (Liu et al. 2024, AWDIT).
+//!
+//! A reader that misses a write precedes its writer. If it also follows that writer, both are on a cycle with one
+//! overwritten read, so only the transactions of one tangle need to be compared.
 
+use super::cycles::topological_order;
 use super::finding::Anomaly;
-use super::graph::{Edge, Graph, Kind, PROCESS, WR};
-use super::lists::{Shown, UNREAD};
-use super::steps::{End, Transactions};
+use super::graph::{Edge, PROCESS, WR};
+use super::shown::{Shown, UNPLACED};
+use super::steps::Transactions;
+use super::tangles::Tangle;
 use crate::fast_hash::FastMap;
+use elenchus_core::small::OrderByKey;
 
-/// The most numbers that the clocks of all transactions may have at once.
-const CLOCKS_MAX: usize = 200_000_000;
+/// How many processes the vector clocks cover in one pass. More processes take more passes, but no more memory.
+const BATCH: usize = 32;
 
-/// Finds reads that miss a write of a transaction that the reader had seen otherwise, or of one that happened before.
-pub(super) fn check(all: &Transactions<'_>, shown: &mut Shown, edges: &[Edge]) {
-    fractured(all, shown, edges);
-    uncausal(all, shown, edges);
+/// The reads of a transaction that have a known version and precede its own writes to their keys.
+fn external_reads<'t>(
+    all: &'t Transactions<'_>,
+    versions: &'t [u32],
+    own: u32,
+) -> impl Iterator<Item = usize> + 't {
+    let steps = all.range(own);
+    steps.clone().filter(move |read| {
+        let key = all.steps[*read].key;
+        !all.steps[*read].is_write
+            && versions[*read] != UNPLACED
+            && !all.steps[steps.start..*read].iter().any(|step| step.is_write && step.key == key)
+    })
 }
 
-/// The step by which a transaction missed something of another one, and the write that it missed.
-fn missed(all: &Transactions<'_>, versions: &[u32], reader: u32, writer: u32) -> Option<(u32, u32)> {
-    let own = all.range(reader);
-    for read in own.clone().filter(|step| !all.steps[*step].is_write) {
-        let key = all.steps[read].key;
-        if own
-            .clone()
-            .take_while(|step| *step < read)
-            .any(|step| all.steps[step].is_write && all.steps[step].key == key)
-        {
-            continue;
-        }
-        let length = versions[read];
-        let misses = |step: &usize| {
-            let written = &all.steps[*step];
-            written.is_write && written.key == key && versions[*step] >= length
-        };
-        if let Some(write) = all.range(writer).find(misses) {
-            return Some((read as u32, write as u32));
-        }
-    }
-    None
-}
-
-fn fractured(all: &Transactions<'_>, shown: &mut Shown, edges: &[Edge]) {
-    for edge in edges.iter().filter(|edge| edge.kind == WR) {
-        if let Some((read, write)) = missed(all, &shown.versions, edge.to, edge.from) {
-            shown.findings.add(Anomaly::FracturedRead, vec![write, read]);
-        }
-    }
-}
-
-/// One process's writes to a key: the number of the transaction in the process, and the step of its last write.
-type Writes = FastMap<(u32, u32), Vec<(u32, u32)>>;
-
-fn uncausal(all: &Transactions<'_>, shown: &mut Shown, edges: &[Edge]) {
-    const BEFORE: Kind = WR | PROCESS;
-    let count = all.all.len() as u32;
-    // Processes have numbers from 0 on, and each transaction its number in its process.
-    let mut processes: FastMap<u32, u32> = FastMap::default();
-    let mut places = Vec::with_capacity(all.all.len());
-    let mut lengths: Vec<u32> = Vec::new();
-    let mut writes = Writes::default();
-    for (number, transaction) in (0u32..).zip(&all.all) {
-        let next = processes.len() as u32;
-        let process = *processes.entry(transaction.process).or_insert(next);
-        if process == next {
-            lengths.push(0);
-        }
-        lengths[process as usize] += 1;
-        let place = lengths[process as usize];
-        places.push((process, place));
-        let happened = |step: &usize| transaction.end == End::Committed || shown.versions[*step] != UNREAD;
-        if transaction.end != End::Aborted && all.range(number).any(|step| happened(&step)) {
-            for step in all.range(number).filter(|step| all.steps[*step].is_write) {
-                writes.entry((all.steps[step].key, process)).or_default().push((place, step as u32));
-            }
-        }
-    }
-    let processes = lengths.len();
-    if processes.saturating_mul(all.all.len()) > CLOCKS_MAX {
-        return;
-    }
-    let graph = Graph::new(
-        count,
-        count,
-        &edges.iter().copied().filter(|edge| edge.kind & BEFORE != 0).collect::<Vec<_>>(),
-    );
-    let mut before = vec![0u32; all.all.len()];
-    (0..count).for_each(|node| graph.edges(node, BEFORE).for_each(|(to, _)| before[to as usize] += 1));
-    let mut clocks: Vec<Vec<u32>> = vec![Vec::new(); all.all.len()];
-    let mut free: Vec<u32> = (0..count).rev().filter(|node| before[*node as usize] == 0).collect();
-    while let Some(number) = free.pop() {
-        let mut clock = std::mem::take(&mut clocks[number as usize]);
-        clock.resize(processes, 0);
-        if all.all[number as usize].end == End::Committed
-            && let Some((read, write)) = missing(all, shown, &writes, number, &clock)
-        {
-            shown.findings.add(Anomaly::CausalViolation, vec![write, read]);
-        }
-        let (process, place) = places[number as usize];
-        clock[process as usize] = clock[process as usize].max(place);
-        for (to, _) in graph.edges(number, BEFORE) {
-            let other = &mut clocks[to as usize];
-            other.resize(processes, 0);
-            other.iter_mut().zip(&clock).for_each(|(other, own)| *other = (*other).max(*own));
-            before[to as usize] -= 1;
-            if before[to as usize] == 0 {
-                free.push(to);
-            }
+/// Finds reads that miss a write of a transaction from which the reader read something else.
+pub(super) fn fractured(all: &Transactions<'_>, tangle: &Tangle, shown: &mut Shown) {
+    let mut pairs: Vec<(u32, u32)> = tangle.part.all_edges(WR).map(|edge| (edge.to, edge.from)).collect();
+    pairs.sort_unstable();
+    pairs.dedup();
+    let versions = &shown.versions;
+    for (reader, writer) in pairs {
+        let [reader, writer] = [reader, writer].map(|node| tangle.transactions()[node as usize]);
+        let missed = external_reads(all, versions, reader).find_map(|read| {
+            let is_missed = |write: &usize| {
+                let step = &all.steps[*write];
+                step.is_write && step.key == all.steps[read].key && versions[*write] >= versions[read]
+            };
+            all.range(writer).find(is_missed).map(|write| vec![read as u32, write as u32])
+        });
+        if let Some(steps) = missed {
+            shown.findings.add(Anomaly::FracturedRead, steps);
         }
     }
 }
 
-/// A read of a transaction that misses a write which had happened before by this clock.
-fn missing(
+/// For each process its writes that happened, in order: the node and the step.
+fn writes_by_process(all: &Transactions<'_>, tangle: &Tangle, shown: &Shown) -> Vec<Vec<(u32, usize)>> {
+    let mut processes: Vec<Vec<(u32, usize)>> = Vec::new();
+    let mut numbers: FastMap<u32, usize> = FastMap::default();
+    for (node, own) in (0..).zip(tangle.transactions()).filter(|(_, own)| shown.has_happened[**own as usize])
+    {
+        let process = all.all[*own as usize].process;
+        for write in all.range(*own).filter(|step| all.steps[*step].is_write) {
+            let number = *numbers.entry(process).or_insert_with(|| {
+                processes.push(Vec::new());
+                processes.len() - 1
+            });
+            processes[number].push((node, write));
+        }
+        // What a process does after an indeterminate transaction need not follow it.
+        if !all.is_committed(*own) {
+            numbers.remove(&process);
+        }
+    }
+    processes
+}
+
+/// Finds reads that miss a write that happened before them, in a tangle whose reads and processes form no cycle.
+/// `may_continue` is asked between two passes, with the size of one. The result is false if it ended the search.
+pub(super) fn uncausal(
     all: &Transactions<'_>,
-    shown: &Shown,
-    writes: &Writes,
-    number: u32,
-    clock: &[u32],
-) -> Option<(u32, u32)> {
-    let own = all.range(number);
-    for read in own.clone().filter(|step| !all.steps[*step].is_write) {
-        let key = all.steps[read].key;
-        if all.steps[own.start..read].iter().any(|step| step.is_write && step.key == key) {
-            continue;
-        }
-        let length = shown.versions[read];
-        for (process, seen) in (0u32..).zip(clock).filter(|(_, seen)| **seen > 0) {
-            let Some(written) = writes.get(&(key, process)) else { continue };
-            let last = written.partition_point(|(place, _)| place <= seen);
-            if let Some((_, write)) =
-                written[..last].last().filter(|(_, write)| shown.versions[*write as usize] >= length)
-            {
-                return Some((read as u32, *write));
-            }
+    tangle: &Tangle,
+    shown: &mut Shown,
+    mut may_continue: impl FnMut(usize) -> bool,
+) -> bool {
+    let position = topological_order(&tangle.part, WR | PROCESS);
+    let mut edges: Vec<Edge> = tangle.part.all_edges(WR | PROCESS).collect();
+    edges.order_by_key(|edge| position[edge.from as usize]);
+    let mut reads: FastMap<u32, Vec<(u32, usize)>> = FastMap::default();
+    for (node, own) in (0..).zip(tangle.transactions()) {
+        for read in external_reads(all, &shown.versions, *own) {
+            reads.entry(all.steps[read].key).or_default().push((node, read));
         }
     }
-    None
+    let count = tangle.transactions().len();
+    // For each node and each process of the batch: its writers below this node happened before.
+    let mut clocks = vec![[0u32; BATCH]; count];
+    let mut lanes: Vec<Option<usize>> = vec![None; count];
+    for (pass, batch) in writes_by_process(all, tangle, shown).chunks(BATCH).enumerate() {
+        if pass > 0 && !may_continue(tangle.part.size()) {
+            return false;
+        }
+        clocks.fill([0; BATCH]);
+        lanes.fill(None);
+        // Each write's key, lane, node and step.
+        let mut writes: Vec<(u32, usize, u32, usize)> = Vec::new();
+        for (lane, process) in batch.iter().enumerate() {
+            for &(node, write) in process {
+                lanes[node as usize] = Some(lane);
+                writes.push((all.steps[write].key, lane, node, write));
+            }
+        }
+        for &Edge { from, to, .. } in &edges {
+            let mut clock = clocks[from as usize];
+            lanes[from as usize].into_iter().for_each(|lane| clock[lane] = from + 1);
+            clocks[to as usize].iter_mut().zip(clock).for_each(|(own, other)| *own = other.max(*own));
+        }
+        writes.sort_unstable();
+        let mut found = Vec::new();
+        for written in writes.chunk_by(|one, other| (one.0, one.1) == (other.0, other.1)) {
+            let (key, lane, ..) = written[0];
+            for &(reader, read) in reads.get(&key).into_iter().flatten() {
+                // A process writes its versions in order, or else there is a cycle of writes.
+                let before = written.partition_point(|(_, _, node, _)| *node < clocks[reader as usize][lane]);
+                let last = written[..before].last().map(|(.., write)| *write);
+                found.extend(
+                    last.filter(|write| shown.versions[*write] >= shown.versions[read])
+                        .map(|write| (read, write)),
+                );
+            }
+        }
+        found.sort_unstable();
+        found.dedup_by_key(|(read, _)| *read);
+        for (read, write) in &found {
+            shown.findings.add(Anomaly::CausalViolation, vec![*read as u32, *write as u32]);
+        }
+        // More passes would only add evidence.
+        if !found.is_empty() {
+            break;
+        }
+    }
+    true
 }

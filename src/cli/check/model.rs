@@ -139,7 +139,8 @@ fn candidate(job: &Job, entry: &Entry, choices: &Choices) -> Result<Candidate, N
     }
     if let Some(objects) = objects.filter(|_| !job.conditions.is_empty()) {
         let levels = job.conditions.iter().map(|name| level(name)).collect::<Result<_, _>>();
-        let checker = Box::new(Isolation::new(objects, levels.map_err(NoModel::Wrong)?));
+        let checker = Isolation::new(objects, levels.map_err(NoModel::Wrong)?);
+        let checker = Box::new(checker.starting_as(choices.initial.as_ref()).map_err(wrong)?);
         let name = entry.name.to_owned();
         return Ok(Candidate { name, checkers: vec![checker], is_lenient: false, doubt: None });
     }

@@ -1,6 +1,10 @@
 //! The checker against the definitions, on small histories.
 
+mod cases;
+mod limits;
+mod padding;
 mod small;
+mod witnesses;
 
 use super::simulation::{Given, Simulation};
 use super::*;
@@ -8,8 +12,16 @@ use elenchus_core::budget::Budget;
 use elenchus_core::checker::Checker;
 use elenchus_core::event::Kind as End;
 use elenchus_core::random::{Rng, Seed};
-use elenchus_core::verdict::Validity;
+use elenchus_core::verdict::{Validity, Verdict};
 use small::{Small, Step};
+use std::ops::Range;
+
+/// The seeds of a property: `ELENCHUS_SEEDS` is `FROM..TO` or a count.
+fn seeds(default: u64) -> Range<u64> {
+    let Ok(text) = std::env::var("ELENCHUS_SEEDS") else { return 0..default };
+    let (from, to) = text.split_once("..").unwrap_or(("0", &text));
+    from.parse().expect("a number")..to.parse().expect("a number")
+}
 
 /// A random small history. Most answers come from an execution, so that many histories are nearly right.
 fn random(rng: &mut Rng, objects: Objects, count: usize, steps_max: u64, keys: u64) -> Vec<Small> {
@@ -83,59 +95,95 @@ fn random(rng: &mut Rng, objects: Objects, count: usize, steps_max: u64, keys: u
     all
 }
 
-/// Whether the checker allows a history; `None`: it cannot decide that.
-fn allows(all: &[Small], objects: Objects, level: &str) -> Option<bool> {
-    let history = small::history(all, objects);
-    let checker = Isolation::new(objects, vec![named(level).expect("a level")]);
-    match checker.check(&history, &Budget::unlimited()).expect("a verdict").validity {
-        Validity::Valid => Some(true),
-        Validity::Invalid => Some(false),
-        Validity::Unknown => None,
-    }
+/// Concurrent transactions that read only initial versions, so that no read shows the order of their writes.
+fn unread(rng: &mut Rng, count: usize) -> Vec<Small> {
+    let one = |number: usize| {
+        let mut steps: Vec<Step> =
+            (0..4).filter(|_| rng.chance(1, 4)).map(|key| Step::Read(key, vec![])).collect();
+        let is_blind = |key: &usize| !steps.contains(&Step::Read(*key, vec![]));
+        let keys: Vec<usize> =
+            (0..4).filter(|key| rng.chance(if is_blind(key) { 4 } else { 1 }, 10)).collect();
+        steps.extend(keys.into_iter().map(|key| Step::Append(key, number as i64 + 1)));
+        Small { process: number as u32, call: number, done: count + number, end: End::Ok, steps }
+    };
+    (0..count).map(one).collect()
 }
 
-/// Checks that the verdict on each level is that of the definition, if it is decided.
-fn expect_definitions(
-    all: &[Small],
-    objects: Objects,
-    name: &str,
-) -> [(&'static str, bool, Option<bool>); 9] {
-    let expected = [
-        ("read-committed", small::is_read_committed(all, objects, Order::None)),
-        ("strong-read-committed", small::is_read_committed(all, objects, Order::RealTime)),
-        ("causal", small::is_causal(all, objects)),
-        ("snapshot-isolation", small::is_snapshot_isolated(all, objects, Order::None)),
-        ("strong-session-snapshot-isolation", small::is_snapshot_isolated(all, objects, Order::Process)),
-        ("strong-snapshot-isolation", small::is_snapshot_isolated(all, objects, Order::RealTime)),
-        ("serializable", small::is_serializable(all, objects, Order::None)),
-        ("strong-session-serializable", small::is_serializable(all, objects, Order::Process)),
-        ("strict-serializable", small::is_serializable(all, objects, Order::RealTime)),
-    ];
-    expected.map(|(level, expected)| {
-        let found = allows(all, objects, level);
-        assert!(
-            found.is_none_or(|found| found == expected),
-            "{name}: {level} should be {expected}\n{all:#?}"
-        );
-        (level, expected, found)
-    })
+/// A random history that is read committed, if one is found soon: the stronger levels differ only on those.
+fn plausible(rng: &mut Rng, objects: Objects) -> Vec<Small> {
+    if rng.chance(1, 4) {
+        return unread(rng, 3);
+    }
+    let (count, steps) = if rng.chance(1, 2) { (3, 3) } else { (4, 2) };
+    let mut all = random(rng, objects, count, steps, 2);
+    for _ in 0..rng.below(8) {
+        if allows(&all, objects, level("read-committed")) != Some(true) {
+            all = random(rng, objects, count, steps, 2);
+        }
+    }
+    all
+}
+
+fn level(name: &str) -> &'static Level {
+    named(name).expect("a level")
+}
+
+fn verdict(all: &[Small], objects: Objects, level: &'static Level) -> Verdict {
+    let history = small::history(all, objects);
+    Isolation::new(objects, vec![level]).check(&history, &Budget::unlimited()).expect("a verdict")
+}
+
+/// Whether the checker allows a history; `None`: it cannot decide that.
+fn allows(all: &[Small], objects: Objects, level: &'static Level) -> Option<bool> {
+    decided(&verdict(all, objects, level))
+}
+
+fn decided(verdict: &Verdict) -> Option<bool> {
+    (verdict.validity != Validity::Unknown).then_some(verdict.validity == Validity::Valid)
+}
+
+/// Checks that the verdict on each level is that of the definition if it is decided, and so are the levels that it calls
+/// possible or ruled out. The result is the number of undecided levels, if there is anything to decide.
+fn expect_definitions(all: &[Small], objects: Objects, name: &str) -> usize {
+    let holds: Vec<&Level> = LEVELS.iter().filter(|level| small::satisfies(all, objects, level)).collect();
+    let mut undecided = 0;
+    for asked in LEVELS {
+        let verdict = verdict(all, objects, asked);
+        let context = || format!("{name}, {}: {}\n{all:?}", asked.name, verdict.why);
+        assert!(decided(&verdict).is_none_or(|found| found == holds.contains(&asked)), "{}", context());
+        for (figure, expected) in [("possible", true), ("ruled_out", false)] {
+            for other in verdict.figures[figure].as_array().expect("a list") {
+                let other = level(other.as_str().expect("a name"));
+                assert_eq!(holds.contains(&other), expected, "{} is {figure}: {}", other.name, context());
+            }
+        }
+        let is_excused =
+            ["nothing was examined", "incompatible-order"].iter().any(|why| verdict.why.contains(why));
+        undecided += usize::from(decided(&verdict).is_none() && !is_excused);
+    }
+    undecided
 }
 
 fn compare(objects: Objects) {
-    let seeds: u64 = std::env::var("ELENCHUS_SEEDS").map_or(4_000, |n| n.parse().expect("a number"));
-    let mut counts = std::collections::BTreeMap::<(&str, bool, Option<bool>), usize>::new();
-    for seed in 0..seeds {
-        let mut rng = Seed(seed).rng();
-        let (count, steps) = if seed % 2 == 0 { (3, 3) } else { (4, 2) };
-        let all = random(&mut rng, objects, count, steps, 2);
-        for (level, expected, found) in expect_definitions(&all, objects, &format!("seed {seed}")) {
-            *counts.entry((level, expected, found)).or_default() += 1;
-        }
+    let seeds = seeds(2_000);
+    let mut undecided = 0;
+    for seed in seeds.clone() {
+        let all = plausible(&mut Seed(seed).rng(), objects);
+        undecided += expect_definitions(&all, objects, &format!("seed {seed}"));
     }
-    println!("{counts:?}");
-    let decided: usize =
-        counts.iter().filter(|((_, _, found), _)| found.is_some()).map(|(_, count)| count).sum();
-    assert!(decided * 100 >= counts.values().sum::<usize>() * 99, "too many are undecided: {counts:?}");
+    let allowed = if objects == Objects::Lists { 0 } else { seeds.count() * LEVELS.len() / 100 };
+    assert!(undecided <= allowed, "{undecided} verdicts are unknown");
+}
+
+#[test]
+fn definitions_agree_on_the_order_of_unread_appends() {
+    for seed in seeds(600) {
+        let all = unread(&mut Seed(seed).rng(), 4 + seed as usize % 2);
+        let level = level("snapshot-isolation");
+        let expected = small::satisfies(&all, Objects::Lists, level);
+        let has_read = all.iter().flat_map(|one| &one.steps).any(|step| matches!(step, Step::Read(..)));
+        assert_eq!(allows(&all, Objects::Lists, level), has_read.then_some(expected), "seed {seed}: {all:?}");
+    }
 }
 
 #[test]

@@ -3,6 +3,7 @@
 
 use super::super::Objects;
 use super::super::cycles::Order;
+use super::super::levels::{Excluded, Level};
 use elenchus_core::event::{Event, Kind};
 use elenchus_core::history::History;
 use elenchus_core::process::Process;
@@ -113,7 +114,7 @@ fn execute(one: &Small, lists: &Lists, objects: Objects) -> Option<Lists> {
 }
 
 /// Whether one after the other explains all answers.
-pub fn is_serializable(transactions: &[Small], objects: Objects, order: Order) -> bool {
+fn is_serializable(transactions: &[Small], objects: Objects, order: Order) -> bool {
     fn next(left: &[&Small], lists: &Lists, objects: Objects, order: Order) -> bool {
         left.is_empty()
             || (0..left.len()).any(|at| {
@@ -128,7 +129,7 @@ pub fn is_serializable(transactions: &[Small], objects: Objects, order: Order) -
 }
 
 /// Whether snapshots explain all answers, if of two that overlap and write one key only the first commits.
-pub fn is_snapshot_isolated(transactions: &[Small], objects: Objects, order: Order) -> bool {
+fn is_snapshot_isolated(transactions: &[Small], objects: Objects, order: Order) -> bool {
     #[derive(Clone)]
     struct Open<'s> {
         one: &'s Small,
@@ -332,6 +333,30 @@ impl Versions<'_> {
         self.reads().filter_map(from).filter(|(a, b)| a != b).collect()
     }
 
+    fn dependencies(&self) -> Vec<(usize, usize)> {
+        [self.writes_order(), self.read_from()].concat()
+    }
+
+    /// Each reader with each other transaction that wrote a later version than it read.
+    fn missed(&self) -> Vec<(usize, usize)> {
+        let later = |(number, key, list, _): (usize, usize, Vec<i64>, Vec<i64>)| {
+            self.list(key)[list.len()..].iter().map(move |element| (number, self.writer(key, *element)))
+        };
+        self.reads().flat_map(later).filter(|(a, b)| a != b).collect()
+    }
+
+    /// Whether each write directly follows the version that it is based on: the first one that its transaction read of a
+    /// list, or the last one of a register.
+    fn keeps_updates(&self) -> bool {
+        self.world.iter().enumerate().all(|(number, one)| {
+            appended(one).all(|(key, _)| {
+                let reads = reads_before_write(one, key);
+                let read = if self.objects == Objects::Lists { reads.first() } else { reads.last() };
+                read.is_none_or(|read| self.writer(key, self.list(key)[self.seen(key, read).len()]) == number)
+            })
+        })
+    }
+
     fn ordered(&self, order: Order) -> Vec<(usize, usize)> {
         let all = 0..self.world.len();
         all.clone()
@@ -369,8 +394,75 @@ impl<I: Iterator<Item = (usize, i64)>> LastElement for I {
     }
 }
 
+/// Whether a history satisfies a level.
+pub fn satisfies(transactions: &[Small], objects: Objects, level: &Level) -> bool {
+    let committed_and = |holds: &dyn Fn(&Versions<'_>) -> bool| {
+        some_order(transactions, objects, |versions| {
+            versions.are_reads_committed() && versions.is_acyclic(&versions.dependencies()) && holds(versions)
+        })
+    };
+    match level.cycles {
+        Excluded::Writes => is_read_uncommitted(transactions, objects, level.order),
+        Excluded::Information if level.keeps_updates => committed_and(&|versions| versions.keeps_updates()),
+        Excluded::Information => is_read_committed(transactions, objects, level.order),
+        Excluded::Fractured => committed_and(&|versions| {
+            let read_from = versions.read_from();
+            versions.world.iter().all(|one| one.end != Kind::Ok || is_internal(one, objects))
+                && versions
+                    .missed()
+                    .into_iter()
+                    .all(|(reader, writer)| !read_from.contains(&(writer, reader)))
+        }),
+        Excluded::Uncausal => is_causal(transactions, objects),
+        Excluded::Single => committed_and(&|versions| {
+            let reaches = versions.closure(&versions.dependencies());
+            versions.missed().into_iter().all(|(reader, writer)| !reaches[writer][reader])
+        }),
+        Excluded::Nonadjacent => is_snapshot_isolated(transactions, objects, level.order),
+        Excluded::Any if level.is_internal => is_serializable(transactions, objects, level.order),
+        Excluded::Any => committed_and(&|versions| {
+            versions.is_acyclic(&[versions.dependencies(), versions.missed()].concat())
+        }),
+    }
+}
+
+/// The reads of a key by which a transaction saw other transactions before its first write to the key.
+fn reads_before_write(one: &Small, key: usize) -> Vec<&[i64]> {
+    let first = one.steps.iter().position(|step| matches!(step, Step::Append(other, _) if *other == key));
+    let is_own = |element: &i64| appended(one).any(|it| it == (key, *element));
+    let reads = one.steps[..first.unwrap_or(0)].iter().filter_map(|step| match step {
+        Step::Read(other, list) if *other == key && !list.iter().any(is_own) => Some(&list[..]),
+        _ => None,
+    });
+    reads.filter(|_| one.end == Kind::Ok).collect()
+}
+
+/// Read uncommitted: no G0. Reads of lists show the order of the appends that committed, and a write to a register
+/// follows the version that its transaction had read.
+fn is_read_uncommitted(transactions: &[Small], objects: Objects, order: Order) -> bool {
+    some_order(transactions, objects, |versions| {
+        let mut pairs = [versions.writes_order(), versions.ordered(order)].concat();
+        let is_committed = |key: usize, element: &i64| versions.list(key).contains(element);
+        if objects == Objects::Lists {
+            let fits = |(_, key, mut list, _): (usize, usize, Vec<i64>, Vec<i64>)| {
+                list.retain(|element| is_committed(key, element));
+                versions.list(key).starts_with(&list)
+            };
+            return versions.reads().all(fits) && versions.is_acyclic(&pairs);
+        }
+        for (number, one) in versions.world.iter().enumerate() {
+            for (key, _) in appended(one) {
+                let read = reads_before_write(one, key).pop().and_then(<[i64]>::first);
+                let read = read.filter(|value| is_committed(key, value));
+                pairs.extend(read.map(|value| (versions.writer(key, *value), number)));
+            }
+        }
+        versions.is_acyclic(&pairs)
+    })
+}
+
 /// Read committed by Adya's definition: no G0 and no G1.
-pub fn is_read_committed(transactions: &[Small], objects: Objects, order: Order) -> bool {
+fn is_read_committed(transactions: &[Small], objects: Objects, order: Order) -> bool {
     some_order(transactions, objects, |versions| {
         versions.are_reads_committed() && {
             let pairs = [versions.writes_order(), versions.read_from(), versions.ordered(order)].concat();
@@ -380,7 +472,7 @@ pub fn is_read_committed(transactions: &[Small], objects: Objects, order: Order)
 }
 
 /// Causal consistency: no read misses a write that had happened before (Biswas & Enea 2019, for lists).
-pub fn is_causal(transactions: &[Small], objects: Objects) -> bool {
+fn is_causal(transactions: &[Small], objects: Objects) -> bool {
     some_order(transactions, objects, |versions| {
         if !versions.are_reads_committed() {
             return false;
@@ -400,7 +492,7 @@ pub fn is_causal(transactions: &[Small], objects: Objects) -> bool {
 }
 
 /// Whether all reads of a transaction fit one state and its own appends.
-pub fn is_internal(one: &Small, objects: Objects) -> bool {
+fn is_internal(one: &Small, objects: Objects) -> bool {
     let mut known: BTreeMap<usize, Vec<i64>> = BTreeMap::new();
     let mut own = Lists::new();
     one.steps.iter().all(|step| match step {

@@ -1,0 +1,97 @@
+//! Chooses the anomalies that a verdict shows, each under one name.
+//!
+//! The same transactions often match several definitions: a lost update is also a G-single cycle, and so is a fractured
+//! read. The most specific name that needs the fewest assumptions about time is shown. The verdict does not depend on
+//! this choice, as long as one anomaly is left.
+
+use super::cycles::{CycleKind, Order, Proof};
+use super::examined::{self, Examined};
+use super::finding::{Anomaly, Finding};
+use super::levels::Level;
+use super::steps::Transactions;
+use elenchus_core::small::{OrderByKey, SmallSet};
+
+/// How many anomalies are shown.
+const ANOMALIES_MAX: usize = 8;
+/// How many of them may have the same name.
+const SAME_NAME_MAX: usize = 4;
+
+/// What proves an anomaly.
+pub(super) enum Evidence<'e> {
+    Steps(&'e Finding),
+    Cycle(Anomaly, &'e Proof),
+}
+
+impl Evidence<'_> {
+    fn anomaly(&self) -> Anomaly {
+        match self {
+            Evidence::Steps(finding) => finding.anomaly,
+            Evidence::Cycle(anomaly, _) => *anomaly,
+        }
+    }
+
+    /// Its transactions, in ascending order.
+    fn transactions(&self, all: &Transactions<'_>) -> Vec<u32> {
+        match self {
+            Evidence::Steps(finding) => finding.transactions(all),
+            Evidence::Cycle(_, proof) => {
+                let mut transactions: Vec<u32> = proof.cycle.links.iter().map(|(node, _)| *node).collect();
+                transactions.sort_unstable();
+                transactions
+            }
+        }
+    }
+}
+
+fn is_subset(part: &[u32], whole: &[u32]) -> bool {
+    part.iter().all(|transaction| whole.binary_search(transaction).is_ok())
+}
+
+/// The anomalies that these levels exclude: one of each name first, the worst before the others.
+pub(super) fn select<'e>(
+    all: &Transactions<'_>,
+    examined: &'e Examined,
+    levels: &[&Level],
+) -> Vec<Evidence<'e>> {
+    let is_excluded = |anomaly: Anomaly| levels.iter().any(|level| level.excludes(anomaly));
+    let cycles = examined.cycles.iter().filter(|(anomaly, _)| is_excluded(*anomaly));
+    let mut candidates: Vec<Evidence<'_>> =
+        cycles.map(|(anomaly, proof)| Evidence::Cycle(examined::name(*anomaly, proof), proof)).collect();
+    let has_single =
+        candidates.iter().any(|cycle| matches!(cycle.anomaly(), Anomaly::Cycle(CycleKind::Single, _)));
+    let findings = &examined.shown.findings;
+    if is_excluded(Anomaly::LostUpdate) {
+        // Also lost updates that are not shown must not appear under another name.
+        candidates.retain(|cycle| {
+            let transactions = cycle.transactions(all);
+            let is_part = |lost: &Finding| is_subset(&lost.transactions(all), &transactions);
+            cycle.anomaly() < Anomaly::Cycle(CycleKind::Single, Order::None)
+                || !findings.of(Anomaly::LostUpdate).iter().any(is_part)
+        });
+    }
+    for (anomaly, found) in &findings.0 {
+        let is_case_of_single = matches!(anomaly, Anomaly::FracturedRead | Anomaly::CausalViolation);
+        if is_excluded(*anomaly) && !(has_single && is_case_of_single) {
+            candidates.extend(found.iter().take(SAME_NAME_MAX).map(Evidence::Steps));
+        }
+    }
+    candidates.order_by_key(|evidence| match evidence.anomaly() {
+        anomaly @ Anomaly::Cycle(_, order) => (order, anomaly),
+        Anomaly::CausalViolation => (Order::Process, Anomaly::CausalViolation),
+        anomaly => (Order::None, anomaly),
+    });
+    let mut shown: Vec<(Anomaly, Vec<u32>)> = Vec::new();
+    candidates.retain(|evidence| {
+        let (anomaly, own) = (evidence.anomaly(), evidence.transactions(all));
+        let is_same = |(name, other): &(Anomaly, Vec<u32>)| {
+            *other == own || (*name != anomaly && (is_subset(other, &own) || is_subset(&own, other)))
+        };
+        let is_new = !shown.iter().any(is_same);
+        shown.extend(is_new.then_some((anomaly, own)));
+        is_new
+    });
+    candidates.order_by_key(Evidence::anomaly);
+    let mut names = SmallSet::new();
+    let (first, more): (Vec<_>, Vec<_>) = candidates.into_iter().partition(|one| names.insert(one.anomaly()));
+    first.into_iter().chain(more).take(ANOMALIES_MAX).collect()
+}

@@ -1,0 +1,185 @@
+//! The anomalies of a history whose versions have a known order, and the levels that it satisfies.
+
+use super::cycles::{CycleKind, Order, Proof};
+use super::finding::Anomaly;
+use super::graph::{Graph, RW, WR};
+use super::levels::{LEVELS, Level};
+use super::shown::Shown;
+use super::steps::Transactions;
+use super::tangles::{self, Search, Tangle};
+use super::{time, visibility};
+use elenchus_core::budget::Budget;
+use std::collections::BTreeMap;
+
+/// How many edges the searches that are not linear may follow, for each order. A level that depends on a search that ran
+/// out is undecided.
+pub(super) const EDGES_MAX: usize = 50_000_000;
+
+/// What is asked, and what it may cost.
+pub(super) struct Effort<'e> {
+    pub levels: &'e [&'static Level],
+    pub budget: &'e Budget,
+    pub edges_max: usize,
+}
+
+/// What a history shows about the isolation of its transactions.
+pub(super) struct Examined {
+    pub shown: Shown,
+    /// The cycles, each with the anomaly that it proves.
+    pub cycles: Vec<(Anomaly, Proof)>,
+    /// Anomalies that may have been missed, each with the reason.
+    pub gaps: Vec<(Anomaly, String)>,
+    /// The levels that hold on all keys that could be examined.
+    pub holds: Vec<&'static Level>,
+    /// Whether a transaction read what another one wrote.
+    pub has_read: bool,
+    /// The transactions that lie on cycles, in ascending order.
+    pub tangled: Vec<u32>,
+}
+
+/// The order between transactions that these edges prove, with that of time.
+pub(super) fn graph(all: &Transactions<'_>, shown: &mut Shown) -> Graph {
+    let mut edges = std::mem::take(&mut shown.edges);
+    let nodes = time::connect(all, shown.nodes, &mut edges);
+    Graph::new(all.all.len() as u32, nodes, &edges)
+}
+
+/// Finds the anomalies of a history, from what its lists or registers show.
+pub(super) fn examine(all: &Transactions<'_>, mut shown: Shown, effort: &Effort<'_>) -> Examined {
+    let has_read = shown.edges.iter().any(|edge| edge.kind == WR);
+    let graph = graph(all, &mut shown);
+    let timed = tangles::of(&graph, Order::RealTime, &shown.unordered);
+    let mut tangled: Vec<u32> = timed.iter().flat_map(Tangle::transactions).copied().collect();
+    tangled.sort_unstable();
+    let mut examined =
+        Examined { shown, cycles: Vec::new(), gaps: Vec::new(), holds: Vec::new(), has_read, tangled };
+    if let Some(key) = examined.shown.without_order {
+        let why = format!(
+            "the reads of key {} fit no order of its appends (incompatible-order), so dirty writes cannot be checked",
+            all.keys[key as usize].1
+        );
+        examined.gaps.push((Anomaly::Cycle(CycleKind::Writes, Order::None), why));
+    }
+    if !timed.is_empty() {
+        let mut known = None;
+        for order in [Order::None, Order::Process] {
+            let tangles = tangles::of(&graph, order, &examined.shown.unordered);
+            known = examined.find_cycles(all, &tangles, (order, known), effort);
+            // A history that allows snapshots has no read that misses what it depends on.
+            if order == Order::Process && known.is_some_and(|kind| kind < CycleKind::Any) {
+                examined.check_visibility(all, &tangles, effort);
+            }
+        }
+        examined.find_cycles(all, &timed, (Order::RealTime, known), effort);
+    }
+    let is_decided = |level: &Level| !examined.gaps.iter().any(|(anomaly, _)| level.excludes(*anomaly));
+    let levels = LEVELS.iter().chain(effort.levels.iter().copied());
+    examined.holds = levels.filter(|level| !examined.is_ruled_out(level) && is_decided(level)).collect();
+    examined
+}
+
+impl Examined {
+    /// Adds the worst cycle under an order, if it is worse than the kind that is known. The result is the worst kind.
+    fn find_cycles(
+        &mut self,
+        all: &Transactions<'_>,
+        tangles: &[Tangle],
+        (order, known): (Order, Option<CycleKind>),
+        effort: &Effort<'_>,
+    ) -> Option<CycleKind> {
+        let mut search = Search { all, order, known, edges_left: effort.edges_max, is_exhausted: false };
+        // Without time and without a read that is known to be overwritten, such a cycle is a lost update.
+        let is_lost_update = |proof: &Proof| {
+            (proof.kind, proof.order) == (CycleKind::Single, Order::None)
+                && !proof.is_one_case
+                && !proof.cycle.has(RW)
+        };
+        search
+            .worst(tangles)
+            .into_iter()
+            .filter(|proof| !is_lost_update(proof))
+            .for_each(|proof| self.add(proof));
+        if (order, search.known) == (Order::None, Some(CycleKind::Single))
+            && self.shown.findings.of(Anomaly::LostUpdate).is_empty()
+        {
+            let cycle = tangles.iter().find_map(Tangle::lost_update);
+            self.cycles.extend(cycle.map(|cycle| (Anomaly::LostUpdate, Proof::of(cycle))));
+        }
+        if search.is_exhausted {
+            let why =
+                format!("the search for cycles reached its limit of {} edges (EDGES_MAX)", effort.edges_max);
+            self.gaps.push((Anomaly::Cycle(CycleKind::Single, order), why));
+        }
+        if search.known.is_some() && !self.cycles.iter().any(|(_, proof)| proof.kind == CycleKind::Any) {
+            tangles::write_skew(tangles, order).into_iter().for_each(|cycle| self.add(Proof::of(cycle)));
+        }
+        search.known
+    }
+
+    fn check_visibility(&mut self, all: &Transactions<'_>, tangles: &[Tangle], effort: &Effort<'_>) {
+        tangles.iter().for_each(|tangle| visibility::fractured(all, tangle, &mut self.shown));
+        // Such a cycle rules out causal consistency already, and leaves the clocks without an order.
+        let is_circular = |(_, proof): &(Anomaly, Proof)| proof.kind <= CycleKind::Information;
+        if self.cycles.iter().any(is_circular) {
+            return;
+        }
+        let depends = |level: &&Level| level.excludes(Anomaly::CausalViolation) && !self.is_ruled_out(level);
+        let is_asked = effort.levels.iter().any(depends);
+        // If no verdict depends on it, the check only completes the list of possible levels.
+        let mut left = effort.edges_max;
+        let mut may_continue = |edges: usize| {
+            left = left.saturating_sub(edges);
+            (is_asked || left > 0) && !effort.budget.is_over()
+        };
+        if !tangles.iter().all(|tangle| visibility::uncausal(all, tangle, &mut self.shown, &mut may_continue))
+        {
+            let why = "the check of causality reached the time limit (--timeout)";
+            self.gaps.push((Anomaly::CausalViolation, why.to_owned()));
+        }
+    }
+
+    pub fn add(&mut self, proof: Proof) {
+        self.cycles.push((Anomaly::Cycle(proof.kind, proof.order), proof));
+    }
+
+    /// How often each anomaly was found. Of each kind of cycle only one is looked for.
+    pub fn counts(&self) -> BTreeMap<Anomaly, usize> {
+        let cycles = self.cycles.iter().map(|(anomaly, proof)| (name(*anomaly, proof), 1));
+        cycles.chain(self.shown.findings.0.iter().map(|(anomaly, all)| (*anomaly, all.len()))).collect()
+    }
+
+    pub fn is_ruled_out(&self, level: &Level) -> bool {
+        let cycles = self.cycles.iter().map(|(anomaly, _)| anomaly);
+        cycles.chain(self.shown.findings.0.keys()).any(|anomaly| level.excludes(*anomaly))
+    }
+
+    /// Why a level neither holds nor is ruled out.
+    pub fn why_undecided(&self, level: &Level) -> &str {
+        let gap = self.gaps.iter().find(|(anomaly, _)| level.excludes(*anomaly));
+        &gap.expect("a level without a gap is decided").1
+    }
+
+    /// The weakest levels that the history rules out.
+    pub fn weakest_ruled_out(&self) -> Vec<&'static str> {
+        let out = || LEVELS.iter().filter(|level| self.is_ruled_out(level));
+        let is_weakest = |level: &&Level| !out().any(|other| other != *level && level.implies(other));
+        out().filter(is_weakest).map(|level| level.name).collect()
+    }
+
+    /// The strongest levels that were checked on all keys, and hold.
+    pub fn strongest_holding(&self) -> Vec<&'static str> {
+        let holding =
+            || LEVELS.iter().filter(|level| self.holds.contains(level) && self.shown.repeated.is_empty());
+        let is_strongest = |level: &&Level| !holding().any(|other| other != *level && other.implies(level));
+        holding().filter(is_strongest).map(|level| level.name).collect()
+    }
+}
+
+/// The name of a cycle follows its links. A cycle of writes through an indeterminate transaction is still G0, although it
+/// only rules out what G1c does.
+pub(super) fn name(proven: Anomaly, proof: &Proof) -> Anomaly {
+    match proven {
+        Anomaly::Cycle(_, order) => Anomaly::Cycle(proof.cycle.kind(), order),
+        other => other,
+    }
+}

@@ -1,0 +1,110 @@
+//! Sentences, names and witnesses agree with each other, on random invalid histories.
+
+use super::*;
+use elenchus_core::verdict::{Anomaly as Shown, Exhibit};
+
+/// The numbers that directly follow a prefix in a text.
+fn numbers_after(prefix: &str, text: &str) -> Vec<u32> {
+    let number = |rest: &str| rest.split(|c: char| !c.is_ascii_digit()).next()?.parse().ok();
+    text.split(prefix).skip(1).filter_map(number).collect()
+}
+
+/// The values that a text quotes.
+fn quoted(text: &str) -> Vec<&str> {
+    text.split('`').skip(1).step_by(2).collect()
+}
+
+/// The witness has the processes that the sentence names and no others. The first one is marked, and no other.
+pub(super) fn expect_named_operations(anomaly: &Shown) {
+    let named = numbers_after("process ", &anomaly.sentence);
+    assert!(
+        named.iter().all(|process| anomaly.operations.iter().any(|one| one.process == *process)),
+        "{anomaly:?}"
+    );
+    assert!(anomaly.operations.iter().all(|one| named.contains(&one.process)), "{anomaly:?}");
+    let marked: Vec<u32> =
+        anomaly.operations.iter().filter(|one| one.guilty).map(|one| one.process).collect();
+    assert_eq!(marked, named[..1], "{anomaly:?}");
+}
+
+fn expect_finding(anomaly: &Shown) {
+    expect_named_operations(anomaly);
+    let (values, key) = (quoted(&anomaly.sentence), numbers_after("key ", &anomaly.sentence)[0]);
+    let has = |one: &Exhibit, value: &str| {
+        ["to", "from"].iter().any(|word| one.text.contains(&format!(" {value} {word} {key}")))
+    };
+    assert!(anomaly.operations.iter().any(|one| one.guilty && has(one, values[0])), "{anomaly:?}");
+    assert!(values.iter().all(|value| anomaly.operations.iter().any(|one| has(one, value))), "{anomaly:?}");
+}
+
+fn expect_cycle(anomaly: &Shown, links: &[serde_json::Value]) {
+    let Shown { class, sentence, operations, .. } = anomaly;
+    assert!(operations.iter().all(|one| one.guilty) && operations.len() == links.len(), "{anomaly:?}");
+    let text = |number: u32| {
+        let found = operations.iter().find(|one| one.text.starts_with(&format!("T{number}: ")));
+        &found.unwrap_or_else(|| panic!("T{number} is missing: {anomaly:?}")).text
+    };
+    for clause in sentence.split("; ").filter(|clause| clause.contains(" precedes ")) {
+        let (first, second) = (text(numbers_after("T", clause)[0]), text(numbers_after("T", clause)[1]));
+        assert!(!clause.contains("of what they read"), "{anomaly:?}");
+        if let ([read, missed], true) = (&quoted(clause)[..], clause.contains(" missed ")) {
+            let key = numbers_after("key ", clause)[0];
+            assert!(first.contains(&format!("read {read} from {key}")), "{anomaly:?}");
+            assert!(second.contains(&format!(" {missed} to {key}")), "{anomaly:?}");
+            assert!(!read.split(['[', ' ', ']']).any(|element| element == *missed), "{anomaly:?}");
+        }
+    }
+    let count = |verb: &str| links.iter().filter(|link| link[2] == verb).count();
+    let missed = count("missed");
+    assert_eq!(sentence.matches(" missed ").count(), missed, "{anomaly:?}");
+    let is_adjacent =
+        (0..links.len()).any(|at| [at, (at + 1) % links.len()].iter().all(|at| links[*at][2] == "missed"));
+    let name = match missed {
+        0 if count("is read by") == 0 => "G0",
+        0 => "G1c",
+        1 => "G-single",
+        _ if is_adjacent => "G2",
+        _ => "G-nonadjacent",
+    };
+    assert!(class.starts_with(name) || (class == "lost-update" && missed == 1), "{anomaly:?}");
+    let is_timed = class.ends_with("-process") || class.ends_with("-realtime");
+    assert!(is_timed == (count("ended before") > 0) || sentence.contains("every other order"), "{anomaly:?}");
+}
+
+fn expect_witnesses(objects: Objects) {
+    let mut classes = std::collections::BTreeSet::new();
+    for seed in seeds(1_000) {
+        let rng = &mut Seed(seed).rng();
+        let all = match seed % 4 {
+            0 => random(rng, objects, 6, 3, 3),
+            1 => unread(rng, 5),
+            _ => plausible(rng, objects),
+        };
+        for level in LEVELS {
+            let verdict = verdict(&all, objects, level);
+            assert_eq!(verdict.validity == Validity::Invalid, !verdict.anomalies.is_empty());
+            let mut witnesses = std::collections::BTreeSet::new();
+            for anomaly in &verdict.anomalies {
+                let calls: Vec<_> = anomaly.operations.iter().map(|one| one.call).collect();
+                assert!(witnesses.insert(calls), "seed {seed}: two names for one anomaly: {verdict:?}");
+                let cycles = verdict.figures["cycles"].as_array().expect("a list");
+                match cycles.iter().find(|cycle| cycle["class"] == anomaly.class.as_str()) {
+                    Some(cycle) => expect_cycle(anomaly, cycle["links"].as_array().expect("a list")),
+                    None => expect_finding(anomaly),
+                }
+                classes.insert(anomaly.class.clone());
+            }
+        }
+    }
+    assert!(classes.len() >= 15, "too few kinds of anomalies were seen: {classes:?}");
+}
+
+#[test]
+fn witnesses_of_lists_match_their_sentences() {
+    expect_witnesses(Objects::Lists);
+}
+
+#[test]
+fn witnesses_of_registers_match_their_sentences() {
+    expect_witnesses(Objects::Registers);
+}
