@@ -142,7 +142,11 @@ async fn post(connection: &mut Connection, path: &str, body: &Json) -> Result<Js
         RequestError::Doubt(why) => CallError::Doubt(why),
     })?;
     let Ok(body) = serde_json::from_slice::<Json>(&answer.body) else {
-        return Err(CallError::Doubt(format!("status {}, and the answer is not JSON", answer.status)));
+        let (status, text) = (answer.status, String::from_utf8_lossy(&answer.body));
+        return Err(CallError::Doubt(format!(
+            "status {status}, and the answer is not JSON: {}",
+            text.trim()
+        )));
     };
     match answer.status {
         200 => Ok(body),

@@ -60,7 +60,7 @@ impl Program {
 }
 
 /// How many bytes are read from the end of its output.
-const LAST_OUTPUT_MAX: usize = 300;
+const LAST_OUTPUT_MAX: usize = 8 << 10;
 
 /// Opens clients by starting programs.
 #[derive(Clone, Debug)]

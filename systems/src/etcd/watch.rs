@@ -78,12 +78,7 @@ impl WatchState {
 
     /// Reads a message; an error if it is not one of a watch.
     fn line(&mut self, line: &[u8]) -> Result<(), String> {
-        let unexpected = || {
-            format!(
-                "unexpected message of the gateway: {}",
-                String::from_utf8_lossy(line).chars().take(200).collect::<String>()
-            )
-        };
+        let unexpected = || format!("unexpected message of the gateway: {}", String::from_utf8_lossy(line));
         let said: Json = serde_json::from_slice(line).map_err(|_| unexpected())?;
         if said["error"].is_object() || said["error"].is_string() {
             self.end = Some(End::Cut);

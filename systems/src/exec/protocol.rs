@@ -113,7 +113,7 @@ fn parsed(line: &str, id: u64) -> Result<Object, Cause> {
     match answer.get("id") {
         Some(found) if *found == json!(id) => Ok(answer),
         Some(found) => Err(format!("the client answered request {found}, expected {id}").into()),
-        None => Err(format!("the client's answer has no id: {}", short(line)).into()),
+        None => Err(format!("the client's answer has no id: {line}").into()),
     }
 }
 
@@ -122,11 +122,7 @@ fn reason(answer: &Object) -> Option<String> {
 }
 
 fn invalid(line: &str) -> Cause {
-    format!("the client printed a line that is no answer: {}", short(line)).into()
-}
-
-fn short(line: &str) -> String {
-    line.chars().take(80).collect()
+    format!("the client printed a line that is no answer: {line}").into()
 }
 
 fn text(json: &Json) -> String {

@@ -88,11 +88,9 @@ pub(super) fn said(answer: &Answer, secrets: &[String]) -> String {
     let body = secrets.fold(String::from_utf8_lossy(&answer.body).into_owned(), |body, secret| {
         body.replace(secret.as_str(), "(secret)")
     });
-    let short: String = body.trim().chars().filter(|c| !c.is_control()).take(80).collect();
-    if short.is_empty() {
-        format!("status {}", answer.status)
-    } else {
-        format!("status {}: {short}", answer.status)
+    match body.trim() {
+        "" => format!("status {}", answer.status),
+        body => format!("status {}: {body}", answer.status),
     }
 }
 

@@ -180,7 +180,7 @@ impl HttpClient {
         let (held, version) = match self.read(key).await {
             Outcome::Ok(read) => read,
             // Only a read was sent.
-            Outcome::Fail(_) => return Outcome::not_done("the key could not be read"),
+            Outcome::Fail(failure) => return unread(failure),
             Outcome::Info(why) => return Outcome::not_done(why),
         };
         if held != *from {
@@ -204,7 +204,7 @@ impl HttpClient {
     async fn append(&mut self, key: &str, text: &str) -> Outcome<Response> {
         let held = match self.read(key).await {
             Outcome::Ok((held, _)) => held,
-            Outcome::Fail(_) => return Outcome::not_done("the key could not be read"),
+            Outcome::Fail(failure) => return unread(failure),
             Outcome::Info(why) => return Outcome::not_done(why),
         };
         let before = match &held {
@@ -250,6 +250,14 @@ impl HttpClient {
             body: text.unwrap_or_default(),
         };
         self.connection.send(message).await
+    }
+}
+
+/// The outcome of a write whose preceding read failed.
+fn unread<R>(failure: Failure<R>) -> Outcome<Response> {
+    match failure {
+        Failure::NotDone(why) => Outcome::not_done(format!("the key could not be read: {why}")),
+        Failure::Refused(_) => Outcome::not_done("the read was refused"),
     }
 }
 

@@ -94,6 +94,14 @@ fn an_append_is_a_get_and_a_cas_from_its_value() {
 }
 
 #[test]
+fn the_error_of_a_read_before_a_write_is_kept_whole() {
+    let text: &'static str = format!("{}\nlast line", "long ".repeat(100)).leak();
+    let append = Request::Append { key: "k".into(), text: "x".into() };
+    let (outcome, _) = outcome_of(&[("500 Oops", text)], append);
+    assert_eq!(outcome, Outcome::not_done(format!("the key could not be read: status 500: {text}")));
+}
+
+#[test]
 fn a_secret_in_the_answer_is_removed_from_messages() {
     let secret: &'static str = std::env::var("PATH").expect("there is a path").leak();
     let put = Request::Put { key: "k".into(), value: Value::Int(1) };
