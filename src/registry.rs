@@ -343,7 +343,12 @@ fn transactions(of: WorkloadSetup<'_>, objects: Objects, pattern: Pattern) -> Bo
         can_append: of.offered.contains(&Capability::Append),
     };
     let level = of.plan.consistency.level().expect("the planner refuses what is no level");
-    erase(Transactions::new(of.prefix, options, level))
+    let (workload, plan) = (Transactions::new(of.prefix, options, level), of.plan);
+    let has_final_reads = plan.script.as_ref().is_none_or(|script| script.ends_with_workload());
+    erase(match plan.durability && plan.converges && has_final_reads {
+        true => workload.with_durability(plan.nodes.clone(), plan.concurrency),
+        false => workload,
+    })
 }
 
 /// A prefix that no other trial has, whatever its seed: data that earlier trials left in a cluster is not read.

@@ -8,11 +8,10 @@
 //! returned its value before and after the other did.
 
 use crate::exhibits::count;
-use crate::trial::{Call, Placement, calls_after};
+use crate::trial::{Call, Placement, calls_after, final_phase};
 use elenchus_core::budget::Budget;
 use elenchus_core::checker::Checker;
 use elenchus_core::event::Kind;
-use elenchus_core::fault_log;
 use elenchus_core::history::{History, Malformed};
 use elenchus_core::process::NodeId;
 use elenchus_core::small::OrderByKey;
@@ -29,9 +28,11 @@ pub const CONVERGENCE_TIME_MAX: Duration = Duration::from_secs(30);
 #[derive(Clone, Debug)]
 pub struct Convergence {
     placement: Placement,
+    reads_transactions: bool,
 }
 
-const NAME: &str = "convergence";
+/// The checker's name in verdicts.
+pub const NAME: &str = "convergence";
 const CLASS: &str = "diverged-replicas";
 /// The number of keys that are described; the figures have the number of all.
 const KEYS_MAX: usize = 8;
@@ -54,7 +55,26 @@ struct Diverged<'h> {
 impl Convergence {
     /// A checker for a trial on `nodes` with `concurrency` slots.
     pub fn new(nodes: Vec<NodeId>, concurrency: u32) -> Convergence {
-        Convergence { placement: Placement { nodes, concurrency } }
+        Convergence { placement: Placement { nodes, concurrency }, reads_transactions: false }
+    }
+
+    /// The same checker, which also compares the final reads of the transaction workloads.
+    #[must_use]
+    pub fn with_transactions(self) -> Convergence {
+        Convergence { reads_transactions: true, ..self }
+    }
+
+    /// The key and the result of a successful read.
+    fn read<'h>(&self, call: &Call<'h>) -> Option<(Value, &'h Value)> {
+        let done = call.completion.filter(|done| done.kind == Kind::Ok)?;
+        match (call.invocation.f, done.value.as_items()) {
+            ("read", _) => Some((call.invocation.key.cloned().unwrap_or(Value::Nil), done.value)),
+            ("txn", Some([step])) if self.reads_transactions => match step.as_items()? {
+                [f, key, value] if f.as_text() == Some("r") => Some((key.clone(), value)),
+                _ => None,
+            },
+            _ => None,
+        }
     }
 
     /// Whether nodes have diverged in this history.
@@ -63,23 +83,18 @@ impl Convergence {
     }
 
     fn diverged<'h>(&'h self, history: &'h History) -> Vec<Diverged<'h>> {
-        let notes = fault_log::notes(history);
-        let Some(healed) = notes.iter().find(|n| n.f == "phase" && n.field("phase") == Some("final")) else {
-            return Vec::new();
-        };
+        let Some((phase, healed)) = final_phase(history) else { return Vec::new() };
         let mut keys: BTreeMap<Value, BTreeMap<usize, Answers<'h>>> = BTreeMap::new();
-        let reads = calls_after(history, healed.index)
-            .filter(|call| call.invocation.f == "read" && call.ended() == Kind::Ok);
-        for read in reads {
+        for read in calls_after(history, phase) {
             let Some(node) = self.placement.node_of(read.invocation.process) else { continue };
-            let Some(value) = read.completion.map(|done| comparable(done.value)) else { continue };
-            let nodes = keys.entry(read.invocation.key.cloned().unwrap_or(Value::Nil)).or_default();
+            let Some((key, value)) = self.read(&read) else { continue };
+            let (nodes, value) = (keys.entry(key).or_default(), comparable(value));
             match nodes.get_mut(&node) {
                 Some(answers) if answers.value == value => answers.last = read,
                 _ => drop(nodes.insert(node, Answers { value, first: read, last: read })),
             }
         }
-        let since = healed.time + CONVERGENCE_TIME_MAX;
+        let since = healed + CONVERGENCE_TIME_MAX;
         let diverged = keys.into_iter().filter(|(_, nodes)| is_diverged(nodes, since));
         let named = |(node, answers)| (&self.placement.nodes[node], answers);
         diverged
@@ -207,6 +222,7 @@ mod tests {
     use super::*;
     use crate::trial::testing::{call, history};
     use elenchus_core::event::Event;
+    use elenchus_core::fault_log;
     use elenchus_core::world::Note;
 
     /// Reads in the final phase, which begins after a second: seconds, node and value.
@@ -250,6 +266,23 @@ mod tests {
                    other nodes return";
         assert_eq!((verdict.validity, verdict.why.as_str()), (Validity::Invalid, why));
         assert_eq!(verdict.anomalies[0].operations[0].text, "read 7 elements");
+    }
+
+    #[test]
+    fn the_final_reads_of_transactions_are_compared_on_request() {
+        let note = Note { f: "phase", fields: vec![("phase", "final".into())] };
+        let read = |(at, node): (u64, u32)| {
+            let mut events = call(node, "txn", at, at + 5, Kind::Ok);
+            let list = Value::vector((0..=i64::from(node)).map(Value::Int));
+            events[1].value = Value::vector([Value::vector([Value::str("r"), Value::Int(4), list])]);
+            events
+        };
+        let reads = [(10, 0), (20, 1), (31_000, 0), (31_010, 1)].into_iter().flat_map(read);
+        let history = history(reads.chain([fault_log::encode_note(&note).into_event(Time::ZERO)]));
+        let checker = Convergence::new(NodeId::numbered(2), 2);
+        assert!(!checker.finds_any(&history));
+        let verdict = checker.with_transactions().check(&history, &Budget::unlimited()).expect("a verdict");
+        assert_eq!(verdict.why, "30 s after healing, key 4: n1 lacks 1, which other nodes return");
     }
 
     #[test]

@@ -12,7 +12,7 @@
 //! An answer is a success or a refusal: a store that declines a compare-and-set has read its state.
 
 use crate::exhibits::span;
-use crate::trial::joined;
+use crate::trial::{final_phase, joined};
 use elenchus_core::budget::Budget;
 use elenchus_core::checker::Checker;
 use elenchus_core::event::{Index, Kind};
@@ -125,9 +125,7 @@ impl Measurements {
         let faults = joined(spans.iter().map(|fault| fault.interval(end)).collect());
         let last_fault =
             spans.iter().filter_map(|fault| fault.until().or(fault.from())).map(|mark| mark.0).max();
-        let is_final = |note: &fault_log::Noted| note.f == "phase" && note.field("phase") == Some("final");
-        let main_phase_end =
-            fault_log::notes(history).iter().find(|note| is_final(note)).map(|note| note.index);
+        let main_phase_end = final_phase(history).map(|(index, _)| index);
         let mut measured =
             Measurements { answered_after_faults: last_fault.map(|_| 0), ..Measurements::default() };
         let (mut waiting, mut longest_ns) = (Waiting::default(), 0);

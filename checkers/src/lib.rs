@@ -18,6 +18,7 @@
 //! | [`consensus`] | the invariants of a consensus protocol, from the traces of its nodes |
 //! | [`faults`], [`recovery`] | the requested faults had an effect; the healed cluster answers |
 //! | [`convergence`] | all nodes return the same values in the end |
+//! | [`durability`] | the acknowledged writes of transactions are still there in the end |
 //! | [`crashes`] | nodes that ended by themselves |
 //! | [`power_failures`] | no verdict: which missing writes a power failure explains |
 //! | [`evidence`] | whether the trial showed enough for a pass |
@@ -35,6 +36,7 @@ pub mod consensus;
 pub mod consistency;
 pub mod convergence;
 pub mod crashes;
+pub mod durability;
 pub mod evidence;
 pub mod faults;
 pub mod guarded_set;
@@ -66,6 +68,7 @@ pub use compose::{Checks, check_all, check_all_watched};
 pub use consensus::Consensus;
 pub use convergence::Convergence;
 pub use crashes::Crashes;
+pub use durability::Durability;
 pub use evidence::Evidence;
 pub use faults::Faults;
 pub use linearizability::Linearizability;

@@ -1,105 +1,158 @@
-//! Whether every node of the healed cluster answered again.
+//! Whether the healed cluster answers on every node, and accepts a write.
 //!
 //! A note in the history marks the beginning of the final phase: all faults are healed, and clients observe
 //! every object on every node. A node that does not answer then was not examined, and neither was its data.
+//! Reads alone would pass a cluster that stays read-only, so a write to a fresh key follows them.
+
+mod answers;
+mod probe;
 
 use crate::exhibits::span;
-use crate::trial::{Placement, calls_after};
+use crate::trial::{Placement, calls_after, error_text, final_phase, quoted};
+use answers::{Answer, Healing, NodeAnswers};
 use elenchus_core::budget::Budget;
 use elenchus_core::checker::Checker;
-use elenchus_core::event::{Index, Kind};
-use elenchus_core::fault_log;
+use elenchus_core::event::Index;
 use elenchus_core::history::{History, Malformed};
 use elenchus_core::process::NodeId;
 use elenchus_core::small::json_object;
 use elenchus_core::time::Time;
 use elenchus_core::verdict::{Anomaly, Validity, Verdict};
+use probe::Probe;
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// The longest time from healing until every node has answered.
+/// How long after the start of the final phase every node must have answered, and writes are tried.
 pub const RECOVERY_TIME_MAX: Duration = Duration::from_secs(30);
 
+/// A longer pause between the requests to a node makes its recovery time imprecise, and is mentioned.
+const PAUSE_MAX: Duration = Duration::from_millis(500);
+
 /// Gives `unknown` (or `invalid`, if recovery is required) if a node gave no ok answer within 30 s of
-/// healing.
+/// the start of the final phase, or if no node accepted the probing write.
 #[derive(Clone, Debug)]
 pub struct Recovery {
     placement: Placement,
     required: bool,
+    expects_probe: bool,
 }
 
 /// The checker's name in verdicts.
 pub const NAME: &str = "recovery";
+const CLASS: &str = "no-recovery";
+
+/// What was found of reads or of writes. `invalid` stands only if recovery is required.
+type Finding = (Validity, String);
 
 impl Recovery {
     /// A checker for a trial on `nodes` with `concurrency` slots. With `required`, a missing recovery is a
     /// violation.
     pub fn new(nodes: Vec<NodeId>, concurrency: u32, required: bool) -> Recovery {
-        Recovery { placement: Placement { nodes, concurrency }, required }
+        Recovery { placement: Placement { nodes, concurrency }, required, expects_probe: false }
     }
 
-    /// For each node, how long after `since` it first answered an operation that was called after `since`.
-    fn answers(&self, history: &History, since: (Index, Time)) -> Vec<Option<Duration>> {
-        let mut first = vec![None; self.placement.nodes.len()];
-        for call in calls_after(history, since.0) {
-            let Some(done) = call.completion.filter(|completion| completion.kind == Kind::Ok) else {
-                continue;
-            };
-            let Some(node) = self.placement.node_of(call.invocation.process) else { continue };
-            let after = done.time.since(since.1);
-            first[node] = Some(first[node].map_or(after, |sooner: Duration| sooner.min(after)));
-        }
-        first
+    /// The same checker for a trial that tries a write after its final reads, and records the result in
+    /// `probe` notes. A history without an accepted write is then never valid.
+    #[must_use]
+    pub fn with_write_probe(self) -> Recovery {
+        Recovery { expects_probe: true, ..self }
     }
 
-    /// The most common error of nodes that gave no ok answer after `since`: a replica may refuse every request.
-    fn common_error(&self, history: &History, since: Index, answers: &[Option<Duration>]) -> Option<String> {
+    /// The most common error of these nodes after `since`: a replica may refuse every request.
+    fn common_error(&self, history: &History, since: Index, nodes: &[usize]) -> Option<String> {
         let mut counts: BTreeMap<String, usize> = BTreeMap::new();
         for call in calls_after(history, since) {
             let node = self.placement.node_of(call.invocation.process);
             let error = call.completion.and_then(|completion| completion.error);
-            if let Some(error) = error.filter(|_| node.is_some_and(|node| answers[node].is_none())) {
-                *counts
-                    .entry(error.as_text().map_or_else(|| error.to_string(), str::to_owned))
-                    .or_default() += 1;
+            if let Some(error) = error.filter(|_| node.is_some_and(|node| nodes.contains(&node))) {
+                *counts.entry(error_text(error)).or_default() += 1;
             }
         }
         counts.into_iter().max_by_key(|(_, count)| *count).map(|(error, _)| error)
     }
 
-    fn judge(&self, answers: &[Option<Duration>], error: Option<String>) -> Verdict {
-        let late = |answer: &Option<Duration>| answer.is_none_or(|after| after > RECOVERY_TIME_MAX);
-        let silent: Vec<&str> = self
-            .placement
-            .nodes
-            .iter()
-            .zip(answers)
-            .filter(|(_, answer)| late(answer))
-            .map(|(node, _)| node.as_str())
-            .collect();
+    fn reads(&self, history: &History, healing: &Healing, answers: &[NodeAnswers]) -> Finding {
+        let (phase, began) = healing.final_phase;
+        let is_late = |answer: Answer| answer.at.since(began) > RECOVERY_TIME_MAX;
+        let silent: Vec<usize> =
+            (0..answers.len()).filter(|node| answers[*node].in_final_phase.is_none_or(is_late)).collect();
         if silent.is_empty() {
-            let slowest = answers.iter().flatten().max().copied().unwrap_or_default();
-            let why = format!("every node answered within {} of healing", span(slowest));
-            return Verdict::new(NAME, Validity::Valid, why);
+            return (Validity::Valid, self.recovery_time(healing, answers));
         }
-        let error = error.map_or_else(String::new, |error| format!("; most common error: {error}"));
+        let names: Vec<&str> = silent.iter().map(|node| self.placement.nodes[*node].as_str()).collect();
+        let error = self.common_error(history, phase, &silent);
         let why = format!(
-            "{} of {} nodes gave no ok answer within {} of healing: {}{error}",
+            "after healing, {} of {} nodes gave no ok answer to the final reads within {}: {}{}",
             silent.len(),
             answers.len(),
             span(RECOVERY_TIME_MAX),
-            silent.join(", ")
+            names.join(", "),
+            error.map_or_else(String::new, |error| format!("; most common error: {}", quoted(&error)))
         );
-        if !self.required {
-            return Verdict::new(NAME, Validity::Unknown, why);
+        (Validity::Invalid, why)
+    }
+
+    fn recovery_time(&self, healing: &Healing, answers: &[NodeAnswers]) -> String {
+        let recovered = self.placement.nodes.iter().zip(answers);
+        let recovered = recovered.filter_map(|(node, answers)| Some((node, answers.recovered(healing)?)));
+        let (node, last) = recovered.max_by_key(|(_, answer)| answer.at).expect("every node answered");
+        let within = format!("every node answered within {}", span(healing.until(last.at)));
+        if !healing.had_faults {
+            format!("{within} of the start of the final reads")
+        } else if last.pause > PAUSE_MAX {
+            let pause = span(last.pause);
+            format!("{within} of healing (possibly sooner: {node} got no new request for {pause})")
+        } else {
+            format!("{within} of healing")
         }
-        let mut verdict = Verdict::new(NAME, Validity::Invalid, why.clone());
-        let class = "no-recovery".to_owned();
-        verdict.class = Some(class.clone());
-        verdict.anomalies =
-            vec![Anomaly { class, key: None, sentence: why, operations: Vec::new(), context: Vec::new() }];
-        verdict
+    }
+
+    fn writes(&self, probe: &Probe, healing: &Healing) -> Finding {
+        let after = |time: Time| span(healing.until(time));
+        let origin = if healing.had_faults { "healing" } else { "the start of the final reads" };
+        match probe {
+            Probe::Missing => (Validity::Unknown, "writes were not checked: the history has no probe".into()),
+            Probe::Skipped(why) => (Validity::Unknown, format!("writes were not checked: {why}")),
+            // The probe follows the final reads, so its time says nothing about when writes became possible.
+            Probe::Accepted { failed: None, .. } if !healing.had_faults => {
+                (Validity::Valid, "a write succeeded".into())
+            }
+            Probe::Accepted { at, failed: None } => {
+                (Validity::Valid, format!("a write succeeded when first tried, {} after healing", after(*at)))
+            }
+            Probe::Accepted { at, failed: Some(failed) } => {
+                let (at, failed) = (after(*at), after(*failed));
+                (Validity::Valid, format!("a write succeeded {at} after {origin}, but not yet at {failed}"))
+            }
+            Probe::Failed { attempts, node, error } => {
+                let excuse = match self.placement.without_client() {
+                    Some(nodes) => Some(format!(", but no client uses {nodes} (raise --concurrency)")),
+                    None => (!healing.is_complete).then(|| ", but a fault could not be healed".to_owned()),
+                };
+                let validity = if excuse.is_some() { Validity::Unknown } else { Validity::Invalid };
+                let (excuse, error) = (excuse.unwrap_or_default(), quoted(error));
+                let why = format!(
+                    "no write succeeded after healing ({attempts} tried){excuse}; last error, on {node}: {error}"
+                );
+                (validity, why)
+            }
+        }
+    }
+
+    /// Joins the findings, the worst first.
+    fn verdict(&self, reads: Finding, writes: Option<Finding>) -> Verdict {
+        let (validity, why) = match writes {
+            None => reads,
+            Some(writes) if writes.0 > reads.0 => (writes.0, format!("{}; {}", writes.1, reads.1)),
+            Some(writes) => (reads.0, format!("{}; {}", reads.1, writes.1)),
+        };
+        if validity != Validity::Invalid || !self.required {
+            return Verdict::new(NAME, validity.min(Validity::Unknown), why);
+        }
+        let (class, sentence) = (CLASS.to_owned(), why.clone());
+        let anomaly = Anomaly { class, key: None, sentence, operations: Vec::new(), context: Vec::new() };
+        Verdict { class: Some(CLASS.into()), anomalies: vec![anomaly], ..Verdict::new(NAME, validity, why) }
     }
 }
 
@@ -109,79 +162,37 @@ impl Checker for Recovery {
     }
 
     fn check(&self, history: &History, _budget: &Budget) -> Result<Verdict, Malformed> {
-        let phase = fault_log::notes(history)
-            .into_iter()
-            .find(|n| n.f == "phase" && n.field("phase") == Some("final"));
-        let Some(phase) = phase else {
-            let why =
-                "the trial ended before its final phase, so it is not known whether the cluster recovered";
-            return Ok(Verdict::new(NAME, Validity::Unknown, why));
+        let unknown = |why: &str| Ok(Verdict::new(NAME, Validity::Unknown, why));
+        let Some(phase) = final_phase(history) else {
+            return unknown(
+                "the trial ended before its final phase, so it is not known whether the cluster recovered",
+            );
         };
-        if self.placement.nodes.is_empty() || self.placement.concurrency == 0 {
-            return Ok(Verdict::new(
-                NAME,
-                Validity::Unknown,
-                "the nodes are not known, so recovery was not examined",
-            ));
+        if self.placement.reachable() == 0 {
+            return unknown("the nodes are not known, so recovery was not examined");
         }
-        let answers = self.answers(history, (phase.index, phase.time));
-        let nodes = self.placement.nodes.iter().zip(&answers);
-        let figures = json_object(
-            nodes.map(|(node, after)| (node.to_string(), json!(after.map(|after| after.as_millis() as u64)))),
-        );
-        let error = self.common_error(history, phase.index, &answers);
-        Ok(self.judge(&answers, error).with_figure("first_ok_ms", figures))
+        let healing = Healing::of(history, phase);
+        let answers = answers::by_node(history, &self.placement, &healing);
+        let probe = self.expects_probe.then(|| Probe::of(history));
+        let reads = self.reads(history, &healing, &answers);
+        let was_cut_short = history.latest_time().since(phase.1) < RECOVERY_TIME_MAX;
+        if reads.0 == Validity::Invalid && probe == Some(Probe::Missing) && was_cut_short {
+            return unknown(
+                "the trial ended during its final reads, so it is not known whether the cluster recovered",
+            );
+        }
+        let millis = |time: Time| healing.until(time).as_millis() as u64;
+        let first_ok = self.placement.nodes.iter().zip(&answers).map(|(node, answers)| {
+            (node.to_string(), json!(answers.recovered(&healing).map(|answer| millis(answer.at))))
+        });
+        let writes = probe.as_ref().map(|probe| self.writes(probe, &healing));
+        let verdict = self.verdict(reads, writes).with_figure("first_ok_ms", json_object(first_ok));
+        Ok(match probe {
+            Some(Probe::Accepted { at, .. }) => verdict.with_figure("write_ok_ms", millis(at)),
+            _ => verdict,
+        })
     }
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::trial::testing::{call, history};
-    use elenchus_core::event::Event;
-    use elenchus_core::world::Note;
-
-    fn last_phase(ms: u64) -> Event {
-        let note = Note { f: "phase", fields: vec![("phase", "final".into())] };
-        fault_log::encode_note(&note).into_event(Time(ms * 1_000_000))
-    }
-
-    fn check(required: bool, events: impl IntoIterator<Item = Event>) -> Verdict {
-        let recovery = Recovery::new(NodeId::numbered(2), 2, required);
-        recovery.check(&history(events), &Budget::unlimited()).expect("a verdict")
-    }
-
-    fn answered(second: [Event; 2]) -> impl Iterator<Item = Event> {
-        call(2, "read", 101, 150, Kind::Ok).into_iter().chain(second).chain([last_phase(100)])
-    }
-
-    #[test]
-    fn every_node_must_answer_after_healing() {
-        let verdict = check(true, answered(call(1, "read", 120, 130, Kind::Ok)));
-        assert_eq!(verdict.validity, Validity::Valid, "{}", verdict.why);
-        assert_eq!(serde_json::Value::from(verdict.figures)["first_ok_ms"]["n1"], 50);
-    }
-
-    #[test]
-    fn an_answer_from_before_too_late_or_not_ok_does_not_count() {
-        let before = call(1, "read", 50, 60, Kind::Ok);
-        let late = call(1, "read", 120, 30_200, Kind::Ok);
-        let failed = call(1, "read", 120, 130, Kind::Fail);
-        for second in [before, late, failed] {
-            let verdict = check(false, answered(second.clone()));
-            assert_eq!(verdict.validity, Validity::Unknown);
-            assert!(verdict.why.ends_with("n2"), "{}", verdict.why);
-            let verdict = check(true, answered(second));
-            assert_eq!(
-                (verdict.validity, verdict.class.as_deref()),
-                (Validity::Invalid, Some("no-recovery"))
-            );
-        }
-    }
-
-    #[test]
-    fn a_trial_without_a_final_phase_is_unknown() {
-        let verdict = check(true, call(0, "read", 1, 2, Kind::Ok));
-        assert_eq!(verdict.validity, Validity::Unknown);
-    }
-}
+mod tests;

@@ -3,7 +3,7 @@
 //! A function that never succeeded was not tested, so that the other checkers say little about it.
 
 use crate::fast_hash::FastMap;
-use crate::trial::{Placement, Tally, ended};
+use crate::trial::{Placement, Tally, ended, error_text, quoted};
 use elenchus_core::budget::Budget;
 use elenchus_core::checker::Checker;
 use elenchus_core::event::Kind;
@@ -63,13 +63,13 @@ impl Checker for Stats {
         match (verdict.validity, errors.first()) {
             (_, None) => {}
             (Validity::Unknown, Some((error, count))) => {
-                verdict.why.push_str(&format!("; most common error ({count} times): {error}"));
+                verdict.why.push_str(&format!("; most common error ({count} times): {}", quoted(error)));
             }
             _ => {
                 let most: Vec<String> = errors
                     .iter()
                     .take(2)
-                    .map(|(error, count)| format!("{count} × {}", short(error)))
+                    .map(|(error, count)| format!("{count} × {}", quoted(error)))
                     .collect();
                 verdict.why.push_str(&format!("; most common errors: {}", most.join(", ")));
             }
@@ -128,7 +128,7 @@ fn errors(history: &History) -> Vec<(String, usize)> {
             Some([word, _found]) if word.as_text() == Some("refused") => word,
             _ => error,
         };
-        let mut text = error.as_text().map_or_else(|| error.to_string(), str::to_owned);
+        let mut text = error_text(error);
         // The same holds for the detail of a PostgreSQL error, which names processes and transactions.
         text.truncate(text.find("; DETAIL: ").unwrap_or(text.len()));
         *counts.entry(text).or_default() += count;
@@ -136,15 +136,6 @@ fn errors(history: &History) -> Vec<(String, usize)> {
     let mut errors: Vec<(String, usize)> = counts.into_iter().collect();
     errors.order_by_key(|(_, count)| Reverse(*count));
     errors
-}
-
-/// The beginning of a long error.
-fn short(error: &str) -> String {
-    const MAX: usize = 60;
-    match error.char_indices().nth(MAX) {
-        Some((end, _)) => format!("{}…", &error[..end]),
-        None => error.to_owned(),
-    }
 }
 
 fn figures(by_f: &BTreeMap<&str, Tally>) -> Map<String, Json> {
@@ -230,10 +221,8 @@ mod tests {
             failed(3, "zero"),
         ];
         let verdict = check(&history(events.into_iter().flatten()));
-        let expected = format!(
-            "5 operations: 1 ok, 0 failed, 4 in doubt; most common errors: 2 × reset, 1 × {}…",
-            &long[..60]
-        );
+        let expected =
+            format!("5 operations: 1 ok, 0 failed, 4 in doubt; most common errors: 2 × reset, 1 × `{long}`");
         assert_eq!((verdict.validity, verdict.why), (Validity::Valid, expected));
         assert_eq!(verdict.figures["errors"][2], json!({ "error": "zero", "count": 1 }));
     }

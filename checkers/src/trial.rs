@@ -5,6 +5,7 @@ use elenchus_core::fault_log;
 use elenchus_core::history::{EventRef, History};
 use elenchus_core::process::{NodeId, Process};
 use elenchus_core::small::json_object;
+use elenchus_core::value::Value;
 use serde_json::{Map, Value as Json, json};
 
 /// A client operation, not decoded by a vocabulary.
@@ -20,11 +21,6 @@ impl Call<'_> {
             invocation: history.event(index),
             completion: history.partner(index).map(|done| history.event(done)),
         }
-    }
-
-    /// How it ended; without a completion it is in doubt.
-    pub(crate) fn ended(&self) -> Kind {
-        self.completion.map_or(Kind::Info, |completion| completion.kind)
     }
 }
 
@@ -48,9 +44,24 @@ pub(crate) fn working_calls(history: &History) -> impl Iterator<Item = Index> {
 
 /// The position in the log at which the final phase begins, or its end.
 pub(crate) fn working_until(history: &History) -> Index {
+    final_phase(history).map_or(history.len() as Index, |(index, _)| index)
+}
+
+/// Where and when the final phase begins, if the trial reached it.
+pub(crate) fn final_phase(history: &History) -> Option<fault_log::Mark> {
     let is_final = |note: &fault_log::Noted| note.f == "phase" && note.field("phase") == Some("final");
-    let phase = fault_log::notes(history).into_iter().find(is_final);
-    phase.map_or(history.len() as Index, |phase| phase.index)
+    fault_log::notes(history).into_iter().find(is_final).map(|note| (note.index, note.time))
+}
+
+/// The error of an operation as text.
+pub(crate) fn error_text(error: &Value) -> String {
+    error.as_text().map_or_else(|| error.to_string(), str::to_owned)
+}
+
+/// A whole error for a sentence. A long one is put in backticks, which lets the terminal shorten it.
+pub(crate) fn quoted(error: &str) -> String {
+    const PLAIN_MAX: usize = 60;
+    if error.len() > PLAIN_MAX { format!("`{error}`") } else { error.to_owned() }
 }
 
 /// The node of each process: slot `i` uses node `i mod nodes`. A process that ended in doubt is replaced by
@@ -66,6 +77,17 @@ impl Placement {
     pub(crate) fn node_of(&self, process: Process) -> Option<usize> {
         let slot = process.0.checked_rem(self.concurrency)?;
         (slot as usize).checked_rem(self.nodes.len())
+    }
+
+    /// How many nodes have a client. With fewer slots than nodes, the last nodes are sent nothing.
+    pub(crate) fn reachable(&self) -> usize {
+        self.nodes.len().min(self.concurrency as usize)
+    }
+
+    /// The names of the nodes that have no client, if there are any.
+    pub(crate) fn without_client(&self) -> Option<String> {
+        let names: Vec<&str> = self.nodes[self.reachable()..].iter().map(NodeId::as_str).collect();
+        (!names.is_empty()).then(|| names.join(", "))
     }
 }
 
@@ -126,7 +148,6 @@ pub(crate) mod testing {
     use super::*;
     use elenchus_core::event::Event;
     use elenchus_core::time::Time;
-    use elenchus_core::value::Value;
 
     pub fn event(ms: u64, process: Process, kind: Kind, f: &str) -> Event {
         Event {

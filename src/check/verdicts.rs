@@ -122,11 +122,11 @@ impl RecordedTrial {
         let beyond = FaultName::ALL.into_iter().filter(|kind| kind.is_beyond_assumptions());
         let beyond = beyond.filter(|kind| plan.has_fault(*kind));
         let beyond = beyond.map(|kind| kind.to_string()).chain(self.too_many_liars()).collect();
-        if let Some(script) = &plan.script {
+        if plan.script.is_some() {
             // A script shows one violation only. It need not examine anything else.
             let mut observers: Vec<Box<dyn Checker>> =
                 vec![Box::new(Availability::new()), Box::new(Perf::new())];
-            observers.extend(script.tests_recovery().then(|| recovery(plan)));
+            observers.extend(script_checker(plan));
             return observers;
         }
         let mut observers: Vec<Box<dyn Checker>> = vec![
@@ -141,7 +141,7 @@ impl RecordedTrial {
         if Crashes::has_any(&self.history) {
             observers.push(Box::new(Crashes::new(plan.on_crash == OnCrash::Fail)));
         }
-        let convergence = Convergence::new(plan.nodes.clone(), plan.concurrency);
+        let convergence = convergence(plan);
         if plan.converges && convergence.finds_any(&self.history) {
             observers.push(Box::new(convergence));
         }
@@ -196,10 +196,25 @@ pub(crate) fn checkers(plan: &TrialSpec, registry: &Registry) -> Result<Vec<Box<
 }
 
 /// The checker of whether the healed cluster answers.
-pub(crate) fn recovery(plan: &TrialSpec) -> Box<dyn Checker> {
-    // With fewer clients than nodes, no operation is sent to the last nodes: that they do not answer proves nothing.
-    let reachable: Vec<NodeId> = plan.nodes.iter().take(plan.concurrency as usize).cloned().collect();
-    Box::new(Recovery::new(reachable, plan.concurrency, plan.require_recovery))
+fn recovery(plan: &TrialSpec) -> Box<dyn Checker> {
+    let recovery = Recovery::new(plan.nodes.clone(), plan.concurrency, plan.require_recovery);
+    Box::new(if plan.recovery_probe { recovery.with_write_probe() } else { recovery })
+}
+
+/// The checker of whether the nodes agree in the end. Trials that were stored before the durability check did
+/// not compare the final reads of transactions, and keep their verdicts.
+fn convergence(plan: &TrialSpec) -> Convergence {
+    let convergence = Convergence::new(plan.nodes.clone(), plan.concurrency);
+    if plan.durability { convergence.with_transactions() } else { convergence }
+}
+
+/// The checker that a script needs for its violation, unless it is one of the workload's.
+pub(crate) fn script_checker(plan: &TrialSpec) -> Option<Box<dyn Checker>> {
+    match plan.script.as_ref()?.violation.checker.as_str() {
+        elenchus_checkers::recovery::NAME => Some(recovery(plan)),
+        elenchus_checkers::convergence::NAME => Some(Box::new(convergence(plan))),
+        _ => None,
+    }
 }
 
 /// The plan of the trial in `folder`.

@@ -4,7 +4,7 @@
 //! items removed it is a smaller trial. A shrunk violation is stored as a script, and can be kept as a regression test.
 
 use crate::plan::TrialSpec;
-use elenchus_checkers::recovery;
+use elenchus_checkers::{convergence, durability, recovery};
 use elenchus_core::fault::{Cut, Fault, FaultId, Proof, Target};
 use elenchus_core::fault_log::{self, Span};
 use elenchus_core::history::{EventRef, History};
@@ -102,7 +102,7 @@ impl Script {
             faults: fault_log::spans(history).iter().filter_map(scripted_fault).collect(),
             operations,
         };
-        if script.tests_recovery()
+        if script.ends_with_workload()
             && let Some(healed) = script.final_ns.take()
         {
             script.operations.retain(|step| step.at_ns < healed);
@@ -111,10 +111,16 @@ impl Script {
         Ok(script)
     }
 
-    /// Whether its violation is that the healed cluster does not answer. The final phase is then that of the
-    /// workload and no part of the script: without its reads, a correct cluster would not answer either.
+    /// Whether its violation is that the healed cluster does not answer, or accepts no write.
     pub fn tests_recovery(&self) -> bool {
         self.violation.checker == recovery::NAME
+    }
+
+    /// Whether the final phase is that of the workload, and not part of the script. That is so if the violation
+    /// is something that did not happen in the final phase: a script without some reads would show it on a
+    /// correct cluster too.
+    pub(crate) fn ends_with_workload(&self) -> bool {
+        [recovery::NAME, durability::NAME, convergence::NAME].contains(&self.violation.checker.as_str())
     }
 
     /// Applies `change` to every time.

@@ -3,9 +3,10 @@
 //! The event loop, the worlds and the testbeds are generic, and would be compiled again for each workload. They only pass
 //! operations on, so that they can do without their types.
 
+use super::probe::{ProbeWrite, SentWrites};
 use elenchus_core::LocalFuture;
 use elenchus_core::checker::Checker;
-use elenchus_core::client::{Capability, Client};
+use elenchus_core::client::{Capability, Client, Request};
 use elenchus_core::generator::{Action, Context, Event, Generator, Next, What};
 use elenchus_core::outcome::{Cause, Outcome};
 use elenchus_core::value::Value;
@@ -15,7 +16,17 @@ use std::fmt::Debug;
 use std::sync::Arc;
 
 /// Any workload.
-pub(super) type AnyWorkload = dyn Workload<Op = Opaque, Ret = Opaque>;
+pub(super) type AnyWorkload = dyn Probing;
+
+/// A workload that also executes the operations of [`Opaque::probe`].
+pub(super) trait Probing: Workload<Op = Opaque, Ret = Opaque> {
+    /// The write of the recovery probe; `None` if the client is not known to serve any.
+    fn probe_write(&self) -> Option<ProbeWrite>;
+}
+
+/// A request of the recovery probe, which goes straight to the client.
+#[derive(Debug, PartialEq)]
+struct ProbeRequest(Request);
 
 /// An operation or a result of any workload.
 #[derive(Clone, Debug)]
@@ -27,7 +38,7 @@ trait Contents: Any + Debug + Send + Sync {
 
 impl<T: Any + Debug + PartialEq + Send + Sync> Contents for T {
     fn equals(&self, other: &Opaque) -> bool {
-        self == other.typed::<T>()
+        Some(self) == other.get::<T>()
     }
 }
 
@@ -36,8 +47,17 @@ impl Opaque {
         Opaque(Arc::new(contents))
     }
 
+    /// The operation that sends this request. It has no encoding, and so cannot be recorded.
+    pub fn probe(request: Request) -> Opaque {
+        Opaque::new(ProbeRequest(request))
+    }
+
+    fn get<T: Any>(&self) -> Option<&T> {
+        (&*self.0 as &dyn Any).downcast_ref()
+    }
+
     fn typed<T: Any>(&self) -> &T {
-        (&*self.0 as &dyn Any).downcast_ref().expect("a workload gets only its own operations and results")
+        self.get().expect("a workload gets only its own operations and results")
     }
 }
 
@@ -47,8 +67,14 @@ impl PartialEq for Opaque {
     }
 }
 
-/// A workload or a generator with opaque operations.
-pub(super) struct Untyped<T>(pub T);
+/// A workload with opaque operations.
+pub(super) struct Untyped<W>(pub W, pub SentWrites);
+
+impl<W: Workload> Probing for Untyped<W> {
+    fn probe_write(&self) -> Option<ProbeWrite> {
+        self.1.best(self.0.needs())
+    }
+}
 
 impl<W: Workload> Vocabulary for Untyped<W> {
     type Op = Opaque;
@@ -85,19 +111,24 @@ impl<W: Workload> Workload for Untyped<W> {
     }
 
     fn prepare<'a>(&'a self, client: &'a mut dyn Client) -> LocalFuture<'a, Result<(), Cause>> {
-        self.0.prepare(client)
+        Box::pin(async move { self.0.prepare(&mut self.1.watching(client)).await })
     }
 
     fn call<'a>(&'a self, client: &'a mut dyn Client, op: &'a Opaque) -> LocalFuture<'a, Outcome<Opaque>> {
-        Box::pin(async move { self.0.call(client, op.typed()).await.map(Opaque::new) })
+        Box::pin(async move {
+            match op.get() {
+                Some(ProbeRequest(request)) => client.call(request).await.map(Opaque::new),
+                None => self.0.call(&mut self.1.watching(client), op.typed()).await.map(Opaque::new),
+            }
+        })
     }
 
     fn generator(&self, shape: &Shape) -> Box<dyn Generator<Opaque, Opaque>> {
-        Box::new(Untyped(self.0.generator(shape)))
+        Box::new(UntypedGenerator(self.0.generator(shape)))
     }
 
     fn final_generator(&self, shape: &Shape) -> Box<dyn Generator<Opaque, Opaque>> {
-        Box::new(Untyped(self.0.final_generator(shape)))
+        Box::new(UntypedGenerator(self.0.final_generator(shape)))
     }
 
     fn waits(&self) -> bool {
@@ -109,9 +140,10 @@ impl<W: Workload> Workload for Untyped<W> {
     }
 }
 
-impl<O: Contents + Clone, R: Contents + Clone> Generator<Opaque, Opaque>
-    for Untyped<Box<dyn Generator<O, R>>>
-{
+/// A generator with opaque operations.
+struct UntypedGenerator<O, R>(Box<dyn Generator<O, R>>);
+
+impl<O: Contents + Clone, R: Contents + Clone> Generator<Opaque, Opaque> for UntypedGenerator<O, R> {
     fn next(&mut self, cx: &mut Context) -> Next<Opaque> {
         let (slot, action) = match self.0.next(cx) {
             Next::Invoke(slot, action) => (slot, action),

@@ -1,12 +1,13 @@
 //! One trial: from its plan to a history on disk.
 //!
-//! [`run`] is its whole course: the testbed starts the nodes, clients and faults act together, all faults are healed, the
+//! `run` is its whole course: the testbed starts the nodes, clients and faults act together, all faults are healed, the
 //! clients send their last operations, the nodes stop. After the first event the history can be judged whatever else fails.
 //!
 //! | module | what it does |
 //! |---|---|
 //! | [`testbed`] | where the nodes run: memory, this machine, SSH hosts, an external cluster, the simulator |
 //! | `phases`, [`script_generator`] | what clients and nemesis do, drawn or written out |
+//! | `probe` | tries a write after the final reads |
 //! | [`event_loop`] | invokes operations and faults and records all events |
 //! | [`live`] | clients, nodes and faults in real time |
 //! | `startup`, [`shutdown`] | starts the nodes and waits until they are ready; stops them and keeps their logs |
@@ -21,6 +22,7 @@ pub mod event_loop;
 mod interrupt;
 pub mod live;
 mod phases;
+mod probe;
 pub mod progress;
 pub mod script_generator;
 pub mod shutdown;
@@ -30,14 +32,15 @@ pub mod testbed;
 pub mod workload;
 
 pub use testbed::TestbedChoice;
-pub use testbed::simulated::{ScriptRun, run_script};
+pub use testbed::simulated::ScriptRun;
 
 use crate::plan::TrialSpec;
+use any_workload::AnyWorkload;
 use context::Trial;
-use elenchus_core::workload::Workload;
 use event_loop::{End, EventLoopError};
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
+use testbed::simulated::run_script;
 
 /// A trial that could not be carried out. What its history holds can still be judged.
 #[derive(Debug, thiserror::Error)]
@@ -65,14 +68,14 @@ pub enum Failed {
 }
 
 /// Carries a trial out. The keys of its clients begin with `prefix`.
-pub fn run<W: Workload + ?Sized>(
-    workload: Rc<W>,
+fn run(
+    workload: Rc<AnyWorkload>,
     plan: &TrialSpec,
     prefix: &str,
     choice: TestbedChoice,
     folder: &Path,
 ) -> Result<(), Failed> {
-    let mut testbed = choice.open::<W>();
+    let mut testbed = choice.open::<AnyWorkload>();
     let mut trial = Trial::begin(workload, plan, prefix, testbed.isolation(), folder)?;
     let end = match testbed.provision(&mut trial) {
         Ok(true) => phases::drive(&trial, testbed.world()),

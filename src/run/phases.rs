@@ -1,26 +1,30 @@
-//! What happens in a trial: a main phase with operations and faults, then, with all faults healed, the last operations.
+//! What happens in a trial: a main phase with operations and faults, then, with all faults healed, the last operations
+//! and the recovery probe.
 
-use super::Failed;
+use super::any_workload::{AnyWorkload, Opaque};
 use super::context::{Trial, header};
 use super::event_loop::{End, Limits, Log, Runner, Silent};
 use super::progress::Progress;
 use super::script_generator::ScriptGenerator;
+use super::{Failed, probe};
 use crate::local::IsolationMode;
 use crate::plan::TrialSpec;
 use crate::plan::script::Script;
 use crate::store::file;
+use elenchus_checkers::durability;
 use elenchus_core::fault::FAULT_TIMEOUT;
-use elenchus_core::generator::{self, Boxed, Compose, Context, Event, Generator, Next};
-use elenchus_core::workload::{Shape, Workload};
+use elenchus_core::generator::{self, Boxed, Compose, Context, Event, Generator, Next, What};
+use elenchus_core::time::Time;
+use elenchus_core::workload::Shape;
 use elenchus_core::world::{Note, World};
 use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::Duration;
 
 /// Carries out both phases and writes the history.
-pub(super) fn drive<W: Workload + ?Sized>(
-    trial: &Trial<'_, W>,
-    world: &mut dyn World<W::Op, W::Ret>,
+pub(super) fn drive(
+    trial: &Trial<'_, AnyWorkload>,
+    world: &mut dyn World<Opaque, Opaque>,
 ) -> Result<End, Failed> {
     let path = trial.folder.join(file::HISTORY);
     let log = Log::create(&path, &header(&trial.plan, &trial.record));
@@ -33,52 +37,67 @@ pub(super) fn drive<W: Workload + ?Sized>(
 }
 
 /// Operations and faults are drawn while the trial runs.
-fn drive_drawn<W: Workload + ?Sized>(
-    trial: &Trial<'_, W>,
+fn drive_drawn(
+    trial: &Trial<'_, AnyWorkload>,
     log: Log,
-    world: &mut dyn World<W::Op, W::Ret>,
+    world: &mut dyn World<Opaque, Opaque>,
 ) -> Result<End, Failed> {
     let Trial { workload, plan, .. } = trial;
     let shape = shape(plan);
     let mut progress = Progress::new(plan.is_simulated(), (plan.time_limit.0, plan.final_limit.0));
     let runner = Runner::new(&**workload, world, &mut progress, log, plan.concurrency, limits(plan))
         .seeded(plan.stream("slots"));
-    let end = drive_to_final_reads(runner, main_generator(trial, &shape), &**workload, plan)?;
+    let end = drive_to_end(runner, main_generator(trial, &shape), &**workload, plan, &trial.record.prefix)?;
     progress.finish();
     Ok(end)
 }
 
-/// Runs the main phase, heals all faults, and runs the last operations of the workload.
-fn drive_to_final_reads<W: Workload + ?Sized>(
-    mut runner: Runner<'_, W>,
-    main: Boxed<W::Op, W::Ret>,
-    workload: &W,
+/// Runs the main phase, heals all faults, and runs the last operations of the workload and the recovery probe.
+fn drive_to_end(
+    mut runner: Runner<'_, AnyWorkload>,
+    main: Boxed<Opaque, Opaque>,
+    workload: &AnyWorkload,
     plan: &TrialSpec,
+    prefix: &str,
 ) -> Result<End, Failed> {
     let last = Rc::new(RefCell::new(workload.final_generator(&shape(plan))));
-    let mut end = runner.run(&mut Observed { active: main, observer: last.clone() })?;
+    let end = runner.run(&mut Observed { active: main, observer: last.clone() })?;
     runner.heal_all()?;
-    if end == End::Completed {
-        runner.note(&final_phase())?;
-        let mut last = Shared(last).time_limit(plan.final_limit.0);
-        end = runner.run(&mut last)?;
+    if end == End::Interrupted {
+        return Ok(end);
     }
-    Ok(end)
+    runner.note(&final_phase())?;
+    let (began, limit) = (runner.now(), plan.final_limit.0);
+    let last = Shared(last).time_limit(limit.saturating_add(overtime(workload, plan)));
+    let end = runner.run(&mut UntilFailure { child: last, after: began + limit, has_failed: false })?;
+    if end == End::Interrupted || !plan.recovery_probe {
+        return Ok(end);
+    }
+    let nodes = &plan.nodes[..plan.nodes.len().min(plan.concurrency as usize)];
+    Ok(probe::run(&mut runner, workload.probe_write(), nodes, prefix, began)?)
+}
+
+/// How long the final reads may continue after their limit, as long as they succeed. The durability check needs
+/// every written key from every node, and a long trial writes more keys than can be read within a fixed time.
+fn overtime(workload: &AnyWorkload, plan: &TrialSpec) -> Duration {
+    let checks_durability = workload.checkers().iter().any(|checker| checker.name() == durability::NAME);
+    plan.time_limit.0.saturating_mul(if checks_durability { plan.nodes.len() as u32 } else { 0 })
 }
 
 /// Each operation and each fault happens at the time that the script gives. A trial that is interrupted ends at once.
-pub(super) fn drive_scripted<W: Workload + ?Sized>(
-    workload: &W,
+pub(super) fn drive_scripted(
+    workload: &AnyWorkload,
     plan: &TrialSpec,
     script: &Script,
     log: Log,
-    world: &mut dyn World<W::Op, W::Ret>,
+    world: &mut dyn World<Opaque, Opaque>,
 ) -> Result<End, Failed> {
     let (mut main, last) = ScriptGenerator::phases(script, workload).map_err(Failed::Setup)?;
     let mut silent = Silent;
     let mut runner = Runner::new(workload, world, &mut silent, log, plan.concurrency, limits(plan));
-    if script.tests_recovery() {
-        return drive_to_final_reads(runner, Box::new(main), workload, plan);
+    if script.ends_with_workload() {
+        // A simulated cluster starts empty, so its keys have no prefix.
+        return drive_to_end(runner, Box::new(main), workload, plan, "");
     }
     let end = runner.run(&mut main)?;
     if end == End::Interrupted {
@@ -104,11 +123,11 @@ fn final_phase() -> Note {
 }
 
 /// Operations at the planned rate, and the faults of the schedule.
-fn main_generator<W: Workload + ?Sized>(trial: &Trial<'_, W>, shape: &Shape) -> Boxed<W::Op, W::Ret> {
+fn main_generator(trial: &Trial<'_, AnyWorkload>, shape: &Shape) -> Boxed<Opaque, Opaque> {
     let plan = &trial.plan;
     let limit = plan.time_limit.0;
     let work = trial.workload.generator(shape);
-    let work: Boxed<W::Op, W::Ret> = if plan.rate > 0.0 {
+    let work: Boxed<Opaque, Opaque> = if plan.rate > 0.0 {
         let mean = Duration::from_secs_f64(1.0 / plan.rate);
         work.stagger(mean, plan.stream("rate")).time_limit(limit).clients().boxed()
     } else {
@@ -149,3 +168,24 @@ impl<O, R> Generator<O, R> for Shared<O, R> {
         self.0.borrow_mut().update(cx, event);
     }
 }
+
+/// A generator that ends at the first operation that does not succeed after a given time.
+struct UntilFailure<G> {
+    child: G,
+    after: Time,
+    has_failed: bool,
+}
+
+impl<O, R, G: Generator<O, R>> Generator<O, R> for UntilFailure<G> {
+    fn next(&mut self, cx: &mut Context) -> Next<O> {
+        if self.has_failed { Next::Done } else { self.child.next(cx) }
+    }
+    fn update(&mut self, cx: &mut Context, event: &Event<O, R>) {
+        let is_failure = matches!(&event.what, What::Done(_, outcome) if !outcome.is_ok());
+        self.has_failed |= is_failure && event.time >= self.after;
+        self.child.update(cx, event);
+    }
+}
+
+#[cfg(test)]
+mod tests;

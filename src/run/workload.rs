@@ -1,6 +1,7 @@
 //! Workloads without their types, so that a registry can list them.
 
 use super::any_workload::{AnyWorkload, Untyped};
+use super::probe::SentWrites;
 use super::{Failed, ScriptRun, TestbedChoice};
 #[allow(deprecated)]
 use crate::plan::TrialPlan;
@@ -14,7 +15,7 @@ use std::time::Instant;
 
 /// A workload whose operation types are hidden.
 pub trait ErasedWorkload {
-    /// Runs a trial and leaves its files in `folder`; see [`super::run`].
+    /// Runs a trial and leaves its files in `folder`.
     #[allow(deprecated)]
     fn run_trial(
         &self,
@@ -26,7 +27,7 @@ pub trait ErasedWorkload {
         self.run(&plan.clone().into(), prefix, testbed, folder)
     }
 
-    /// Runs the plan's script in memory; see [`super::run_script`].
+    /// Runs the plan's script in memory.
     #[allow(deprecated)]
     fn run_trial_script(
         &self,
@@ -74,7 +75,7 @@ pub trait ErasedWorkload {
 
 /// Hides the types of a workload, for a [`Registry`](crate::registry::Registry).
 pub fn erase<W: Workload>(workload: W) -> Box<dyn ErasedWorkload> {
-    Box::new(Erased(Rc::new(Untyped(workload))))
+    Box::new(Erased(Rc::new(Untyped(workload, SentWrites::default()))))
 }
 
 struct Erased(Rc<AnyWorkload>);

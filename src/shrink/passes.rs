@@ -430,7 +430,7 @@ pub(super) fn without(plan: &TrialSpec, gone: &NodeId) -> TrialSpec {
     let nodes = &plan.nodes;
     let Some(script) = &mut plan.script else { return plan };
     // The last reads and their checker expect slot `i` on node `i mod nodes`.
-    let moves_all = script.tests_recovery();
+    let moves_all = script.ends_with_workload();
     for (slot, seat) in script.slot_nodes.iter_mut().enumerate() {
         if seat == gone || moves_all {
             seat.clone_from(&nodes[slot % nodes.len()]);

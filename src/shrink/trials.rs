@@ -57,8 +57,7 @@ fn judge(
     let recording = jsonl::read(&rehearsal.history).map_err(|error| error.to_string())?;
     let budget = Budget::new(JUDGING_TIME, MEMORY).with_threads(1);
     let mut checkers = trial.checkers();
-    checkers
-        .extend(plan.script.as_ref().is_some_and(Script::tests_recovery).then(|| verdicts::recovery(plan)));
+    checkers.extend(verdicts::script_checker(plan));
     let judged = check_all(checkers, &recording.history, &budget);
     let mut verdicts = judged.map_err(|malformed| malformed.to_string())?;
     let mut traced = rehearsal.findings.verdict();

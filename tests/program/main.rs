@@ -19,6 +19,7 @@ mod hosts;
 mod live;
 mod power;
 mod protocols;
+mod recovery;
 mod released;
 mod report;
 mod sim;

@@ -4,7 +4,8 @@
 //! node that does not answer is tried until the trial's time limit.
 //!
 //! If nodes answer differently, replicas may only be late: the objects in question are read on every node
-//! again, until all answers agree or [`CONVERGENCE_TIME_MAX`] is over.
+//! again, until all answers agree or [`CONVERGENCE_TIME_MAX`] is over. The same goes for objects that lack an
+//! acknowledged write on every node, if the workload has an [`Audit`].
 
 use elenchus_checkers::convergence::CONVERGENCE_TIME_MAX;
 use elenchus_core::generator::{Action, Context, Event, Generator, Next, What};
@@ -19,8 +20,17 @@ use std::time::Duration;
 const PAUSE: Duration = Duration::from_millis(100);
 /// The pause before objects are read again because the answers of the nodes differ.
 const REPEAT_PAUSE: Duration = Duration::from_secs(1);
-/// The number of objects that are read again.
+/// The number of objects that are read again while nothing changes. Checkers report only objects that were
+/// read at the end of the wait, and the last round has all that lack a write.
 const REPEATED_MAX: usize = 16;
+
+/// Follows the writes of a trial, to tell which objects lack one.
+pub(crate) trait Audit<O, R, K> {
+    /// Sees every event before the final reads.
+    fn observe(&mut self, event: &Event<O, R>);
+    /// Whether an acknowledged write to the object is missing from all of these answers.
+    fn lacks_write(&self, object: &K, answers: &[&R]) -> bool;
+}
 
 /// Reads every object that any operation has used, on every node.
 pub(crate) struct FinalReads<O, R, K> {
@@ -37,6 +47,9 @@ pub(crate) struct FinalReads<O, R, K> {
     answers: BTreeMap<K, BTreeMap<u32, R>>,
     /// When the first reads began, and when the current ones did.
     began: Option<(Time, Time)>,
+    audit: Option<Box<dyn Audit<O, R, K>>>,
+    /// How many objects lacked a write after the previous round.
+    lacking: usize,
 }
 
 /// The objects that are still to be read on one node.
@@ -57,7 +70,13 @@ impl<O, R, K: Ord + Clone> FinalReads<O, R, K> {
     ) -> Self {
         let objects = always.into_iter().map(|k| (k, ())).collect();
         let (open, answers) = (SmallMap::new(), BTreeMap::new());
-        FinalReads { nodes, used, read, agree, objects, lists: None, open, answers, began: None }
+        let (lists, began, audit) = (None, None, None);
+        FinalReads { nodes, used, read, agree, objects, lists, open, answers, began, audit, lacking: 0 }
+    }
+
+    /// The same reads, which also wait for writes that every node lacks.
+    pub(crate) fn with_audit(self, audit: impl Audit<O, R, K> + 'static) -> Self {
+        FinalReads { audit: Some(Box::new(audit)), ..self }
     }
 
     /// One list for each node that has a slot: other nodes cannot be read.
@@ -82,15 +101,36 @@ impl<O, R: Clone, K: Ord + Clone> FinalReads<O, R, K> {
         disputed.map(|(object, _)| object.clone()).take(REPEATED_MAX).collect()
     }
 
-    /// Lists the disputed objects again, unless there are none or the time is over. Returns whether it did.
+    /// The objects that lack a write on every node and are read again: all of them in the last round
+    /// and while writes are still appearing, otherwise a sample.
+    fn suspects(&mut self, is_last_round: bool) -> Vec<K> {
+        let Some(audit) = &self.audit else { return Vec::new() };
+        let lacks_write = |(object, answers): &(&K, &BTreeMap<u32, R>)| {
+            audit.lacks_write(object, &answers.values().collect::<Vec<_>>())
+        };
+        let mut suspects: Vec<K> = self.answers.iter().filter(lacks_write).map(|(k, _)| k.clone()).collect();
+        let before = std::mem::replace(&mut self.lacking, suspects.len());
+        if !is_last_round && suspects.len() >= before {
+            suspects.truncate(REPEATED_MAX);
+        }
+        suspects
+    }
+
+    /// Lists the objects in question again, unless there are none or the time is over. Returns whether it did.
     fn repeat(&mut self, now: Time, slots: u32) -> bool {
         let Some((first, last)) = self.began else { return false };
-        let disputed = self.disputed();
-        if disputed.is_empty() || last.since(first) >= CONVERGENCE_TIME_MAX {
+        if last.since(first) >= CONVERGENCE_TIME_MAX {
+            return false;
+        }
+        let mut again = self.suspects((now + REPEAT_PAUSE).since(first) >= CONVERGENCE_TIME_MAX);
+        again.extend(self.disputed());
+        again.sort();
+        again.dedup();
+        if again.is_empty() {
             return false;
         }
         for list in self.lists(slots) {
-            list.left = disputed.iter().cloned().collect();
+            list.left = again.iter().cloned().collect();
             list.not_before = now + REPEAT_PAUSE;
         }
         self.began = Some((first, now + REPEAT_PAUSE));
@@ -128,6 +168,9 @@ impl<O, R: Clone, K: Ord + Clone> Generator<O, R> for FinalReads<O, R, K> {
     }
 
     fn update(&mut self, cx: &mut Context, event: &Event<O, R>) {
+        if let Some(audit) = self.audit.as_mut().filter(|_| self.lists.is_none()) {
+            audit.observe(event);
+        }
         match &event.what {
             What::Invoked(op) if self.lists.is_none() => {
                 self.objects.extend((self.used)(op).into_iter().map(|object| (object, ())));
@@ -221,6 +264,44 @@ mod tests {
         assert_eq!(reads_until(Duration::ZERO), 2);
         assert_eq!(reads_until(Duration::from_secs(3)), 8);
         assert_eq!(reads_until(Duration::from_secs(300)), 62);
+    }
+
+    /// An answer says whether the object's write is there.
+    struct Written;
+
+    impl Audit<u32, bool, u32> for Written {
+        fn observe(&mut self, _event: &Event<u32, bool>) {}
+        fn lacks_write(&self, _object: &u32, answers: &[&bool]) -> bool {
+            answers.iter().all(|is_there| !**is_there)
+        }
+    }
+
+    /// When each of 100 objects is last read, in seconds, if all writes appear at this second.
+    fn last_reads(appear: u64) -> Vec<u64> {
+        let mut reads =
+            FinalReads::new(1, 0..100, |op| vec![*op], |object| *object, |a, b| a == b).with_audit(Written);
+        let (mut cx, mut last) = (Context::new(1), vec![0; 100]);
+        loop {
+            match reads.next(&mut cx) {
+                Next::Done => return last,
+                Next::Wait(until) => cx.now = until.expect("nothing is open"),
+                Next::Invoke(slot, Action::Client(op)) => {
+                    let second = cx.now.since(Time::ZERO).as_secs();
+                    last[op as usize] = second;
+                    let what = What::Done(op, Outcome::Ok(second >= appear));
+                    let event = Event { time: cx.now, slot, process: Process(slot.0), what };
+                    reads.update(&mut cx, &event);
+                }
+                Next::Invoke(..) => panic!("only client operations are expected"),
+            }
+        }
+    }
+
+    #[test]
+    fn all_objects_that_lack_a_write_are_read_until_it_appears_or_the_time_is_over() {
+        assert_eq!(last_reads(0), [0; 100]);
+        assert!(last_reads(5).iter().all(|second| (5..=6).contains(second)));
+        assert_eq!(last_reads(300), [30; 100]);
     }
 
     #[test]

@@ -11,7 +11,7 @@
 //! | [`set`] | add elements to sets, and read them | set |
 //! | [`watch`] | write keys, and watch all their changes on every node | watch |
 //! | [`bank`] | move money between accounts, and read them all | bank |
-//! | [`transactions`] | append to lists or write registers, several in one transaction | isolation |
+//! | [`transactions`] | append to lists or write registers, several in one transaction | isolation, durability |
 //! | [`counter`] | add to counters, and read them | linearizability |
 //! | [`lock`] | add elements to a set under a lock, and read it | mutual exclusion, fencing tokens, set |
 

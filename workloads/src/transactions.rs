@@ -6,15 +6,18 @@
 //! If a client cannot append, a transaction reads its keys, and then replaces all of their values together, if no other
 //! client has changed one. A conflict is a refusal and changes nothing.
 
-use crate::final_reads::FinalReads;
+use crate::final_reads::{Audit, FinalReads};
+use elenchus_checkers::durability::{Durability, WriteLog};
 use elenchus_checkers::transactions::{
     Answers, Isolation, Level, LongFork, Objects, Step, TransactionVocabulary,
 };
 use elenchus_core::LocalFuture;
 use elenchus_core::checker::Checker;
 use elenchus_core::client::{Capability, Client, Request, Response};
-use elenchus_core::generator::{Action, Context, Generator, Next};
+use elenchus_core::event::Index;
+use elenchus_core::generator::{Action, Context, Event, Generator, Next, What};
 use elenchus_core::outcome::{Failure, Outcome};
+use elenchus_core::process::{NodeId, Slot};
 use elenchus_core::random::Rng;
 use elenchus_core::small::SmallMap;
 use elenchus_core::value::Value;
@@ -56,12 +59,25 @@ pub struct Transactions {
     prefix: String,
     options: TransactionOptions,
     level: &'static Level,
+    durability: Option<Durability>,
 }
 
 impl Transactions {
     /// Transactions on keys that begin with this prefix, which must satisfy this level.
     pub fn new(prefix: &str, options: TransactionOptions, level: &'static Level) -> Transactions {
-        Transactions { prefix: prefix.into(), options, level }
+        Transactions { prefix: prefix.into(), options, level, durability: None }
+    }
+
+    /// The same workload, which also checks that no acknowledged write is lost in a trial on `nodes` with
+    /// `concurrency` slots.
+    #[must_use]
+    pub fn with_durability(self, nodes: Vec<NodeId>, concurrency: u32) -> Transactions {
+        Transactions { durability: Some(Durability::new(self.write_log(), nodes, concurrency)), ..self }
+    }
+
+    fn write_log(&self) -> WriteLog {
+        let log = WriteLog::new(self.options.objects, self.level);
+        if self.options.can_append { log } else { log.rewriting_read_keys() }
     }
 
     fn vocabulary(&self) -> TransactionVocabulary {
@@ -226,21 +242,55 @@ impl Workload for Transactions {
     }
 
     fn final_generator(&self, shape: &Shape) -> Box<dyn Generator<Vec<Step>, Answers>> {
-        Box::new(FinalReads::new(
+        let reads = FinalReads::new(
             shape.nodes,
             [0],
             |op: &Vec<Step>| op.iter().map(Step::key).collect(),
             |key| vec![Step::Read(*key)],
             |one, other| one == other,
-        ))
+        );
+        Box::new(match self.durability {
+            Some(_) => reads.with_audit(Writes { log: self.write_log(), events: 0, calls: SmallMap::new() }),
+            None => reads,
+        })
     }
 
     fn checkers(&self) -> Vec<Box<dyn Checker>> {
         let isolation = Isolation::new(self.options.objects, vec![self.level]).of_trial();
-        match self.options.pattern {
-            Pattern::LongFork => vec![Box::new(isolation), Box::new(LongFork)],
-            _ => vec![Box::new(isolation)],
+        let mut checkers: Vec<Box<dyn Checker>> = vec![Box::new(isolation)];
+        if self.options.pattern == Pattern::LongFork {
+            checkers.push(Box::new(LongFork));
         }
+        checkers.extend(self.durability.clone().map(|durability| Box::new(durability) as _));
+        checkers
+    }
+}
+
+/// The writes of a running trial.
+struct Writes {
+    log: WriteLog,
+    /// The number of events so far, which orders them as the history does.
+    events: Index,
+    /// The invocation of each open transaction.
+    calls: SmallMap<Slot, Index>,
+}
+
+impl Audit<Vec<Step>, Answers, i64> for Writes {
+    fn observe(&mut self, event: &Event<Vec<Step>, Answers>) {
+        self.events += 1;
+        match &event.what {
+            What::Invoked(_) => drop(self.calls.insert(event.slot, self.events)),
+            What::Done(steps, outcome) => {
+                let Some(call) = self.calls.remove(&event.slot) else { return };
+                self.log.record(steps, outcome, call, self.events);
+            }
+            _ => {}
+        }
+    }
+
+    fn lacks_write(&self, key: &i64, answers: &[&Answers]) -> bool {
+        let lists: Vec<&[i64]> = answers.iter().copied().flatten().map(Vec::as_slice).collect();
+        self.log.is_any_missing(*key, &lists)
     }
 }
 

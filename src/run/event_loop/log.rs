@@ -8,11 +8,12 @@ use elenchus_core::event::{Index, Kind};
 use elenchus_core::fault_log::Entry;
 use elenchus_core::format::jsonl::{self, Header};
 use elenchus_core::history::EventRef;
-use elenchus_core::outcome::{Failure, Outcome};
+use elenchus_core::outcome::{Cause, Failure, Outcome};
 use elenchus_core::process::Process;
 use elenchus_core::time::Time;
 use elenchus_core::value::Value;
 use elenchus_core::workload::{Call, Vocabulary};
+use std::borrow::Cow;
 use std::cell::RefCell;
 use std::fs::File;
 use std::io::{self, Write};
@@ -23,6 +24,18 @@ use std::time::Duration;
 
 /// How often the log checks that its file still exists.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
+
+/// The longest error that is stored whole, in bytes. A server may answer every request with megabytes.
+const ERROR_BYTES_MAX: usize = 16 << 10;
+
+/// The text of an error as the history has it.
+pub(in crate::run) fn stored_error(Cause(text): &Cause) -> Cow<'_, str> {
+    if text.len() <= ERROR_BYTES_MAX {
+        return Cow::Borrowed(text);
+    }
+    let end = (0..=ERROR_BYTES_MAX).rfind(|end| text.is_char_boundary(*end)).unwrap_or(0);
+    format!("{}… ({} more bytes)", &text[..end], text.len() - end).into()
+}
 
 /// An append-only `history.jsonl`, or the same in memory.
 pub struct Log {
@@ -101,7 +114,14 @@ impl Log {
                 self.line(time, process, Kind::Ok, &call, &value, None);
             }
             Outcome::Fail(Failure::NotDone(cause)) => {
-                self.line(time, process, Kind::Fail, &call, &call.value, Some(&Value::str(&cause.0)));
+                self.line(
+                    time,
+                    process,
+                    Kind::Fail,
+                    &call,
+                    &call.value,
+                    Some(&Value::str(&stored_error(cause))),
+                );
             }
             Outcome::Fail(Failure::Refused(saw)) => {
                 let saw = saw.as_ref().map(|ret| vocabulary.encode_ret(op, ret));
@@ -109,7 +129,14 @@ impl Log {
                 self.line(time, process, Kind::Fail, &call, &call.value, Some(&error));
             }
             Outcome::Info(cause) => {
-                self.line(time, process, Kind::Info, &call, &call.value, Some(&Value::str(&cause.0)));
+                self.line(
+                    time,
+                    process,
+                    Kind::Info,
+                    &call,
+                    &call.value,
+                    Some(&Value::str(&stored_error(cause))),
+                );
             }
         }
     }

@@ -13,6 +13,7 @@
 
 mod log;
 
+pub(super) use log::stored_error;
 pub use log::{Log, Pages};
 
 use elenchus_core::fault::{Fault, FaultId, Proof};
@@ -91,6 +92,10 @@ pub struct Runner<'t, V: Vocabulary + ?Sized> {
     names: SmallMap<FaultId, &'static str>,
     unhealed: SmallSet<FaultId>,
     batch: Vec<Order<V::Op>>,
+    /// Whether operations are recorded and shown to the observer.
+    records: bool,
+    /// Whether the user interrupted the trial while faults were healed. The next phase then ends at once.
+    is_interrupted: bool,
 }
 
 /// An operation that has not ended.
@@ -143,6 +148,8 @@ impl<'t, V: Vocabulary + ?Sized> Runner<'t, V> {
             names: SmallMap::new(),
             unhealed: SmallSet::new(),
             batch: Vec::new(),
+            records: true,
+            is_interrupted: false,
         }
     }
 
@@ -162,7 +169,27 @@ impl<'t, V: Vocabulary + ?Sized> Runner<'t, V> {
         end
     }
 
+    /// Runs operations that are not part of the history. After one that did not succeed, its slot gets a new
+    /// connection: the old one may be tied to a server that has lost its role.
+    pub(super) fn run_unrecorded(
+        &mut self,
+        generator: &mut dyn Generator<V::Op, V::Ret>,
+    ) -> Result<End, EventLoopError> {
+        self.records = false;
+        let end = self.run(generator);
+        self.records = true;
+        end
+    }
+
+    /// The time of the trial.
+    pub(super) fn now(&self) -> Time {
+        self.world.now()
+    }
+
     fn turns(&mut self, generator: &mut dyn Generator<V::Op, V::Ret>) -> Result<End, EventLoopError> {
+        if self.is_interrupted {
+            return Ok(End::Interrupted);
+        }
         loop {
             // Completions first: an operation that has ended must not look concurrent with the next ones.
             while let Some(wake) = self.poll() {
@@ -214,7 +241,7 @@ impl<'t, V: Vocabulary + ?Sized> Runner<'t, V> {
         while self.is_fault_changing() {
             let until = self.next_wake(None);
             let wake = self.world.wait(Some(until));
-            self.handle(wake, &mut Nothing)?;
+            self.is_interrupted |= self.handle(wake, &mut Nothing)?;
             self.expire(&mut Nothing);
             self.log.flush().map_err(EventLoopError::Log)?;
             self.act();
@@ -286,7 +313,9 @@ impl<'t, V: Vocabulary + ?Sized> Runner<'t, V> {
         *place = Some(Open { process, op: op.clone(), deadline });
         self.deadlines.insert((deadline, slot));
         self.cx.occupy(slot);
-        self.log.invocation(now, process, &self.vocabulary.encode_op(&op));
+        if self.records {
+            self.log.invocation(now, process, &self.vocabulary.encode_op(&op));
+        }
         self.batch.push(Order::Invoke(slot, process, op.clone()));
         self.show(slot, process, What::Invoked(op), now, generator);
         Ok(())
@@ -352,8 +381,10 @@ impl<'t, V: Vocabulary + ?Sized> Runner<'t, V> {
         }
         let Open { op, deadline, .. } = place.take().expect("it was just found open");
         self.deadlines.remove(&(deadline, slot));
-        self.log.completion(now, process, self.vocabulary, &op, &outcome);
-        self.cx.release(slot, outcome.is_info());
+        if self.records {
+            self.log.completion(now, process, self.vocabulary, &op, &outcome);
+        }
+        self.cx.release(slot, if self.records { outcome.is_info() } else { !outcome.is_ok() });
         self.show(slot, process, What::Done(op, outcome), now, generator);
     }
 
@@ -443,7 +474,9 @@ impl<'t, V: Vocabulary + ?Sized> Runner<'t, V> {
     ) {
         let event = Event { time: now, slot, process, what };
         self.cx.now = now;
-        self.observer.saw(&event);
+        if self.records {
+            self.observer.saw(&event);
+        }
         generator.update(&mut self.cx, &event);
     }
 }

@@ -4,6 +4,7 @@ use super::Testbed;
 use crate::check::trace_names::TraceNames;
 use crate::plan::TrialSpec;
 use crate::run::Failed;
+use crate::run::any_workload::AnyWorkload;
 use crate::run::context::{Isolation, Trial, header, record};
 use crate::run::event_loop::{Log, Pages};
 use crate::run::phases::drive_scripted;
@@ -111,8 +112,8 @@ pub struct ScriptRun {
 
 /// Carries a script out in memory. It ends as soon as an invariant of the class `enough` is violated, and fails at the
 /// deadline, so that nodes in an endless loop cannot hold it up.
-pub fn run_script<W: Workload + ?Sized>(
-    workload: &Rc<W>,
+pub(in crate::run) fn run_script(
+    workload: &Rc<AnyWorkload>,
     plan: &TrialSpec,
     enough: Option<&str>,
     deadline: Option<Instant>,

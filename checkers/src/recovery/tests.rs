@@ -1,0 +1,138 @@
+use super::*;
+use crate::trial::testing::{call, history};
+use Validity::{Invalid, Unknown, Valid};
+use elenchus_core::event::{Event, Kind};
+use elenchus_core::fault::{Fault, FaultId, Proof, Target};
+use elenchus_core::fault_log::{encode_heal, encode_healed, encode_inject, encode_note};
+use elenchus_core::world::Note;
+
+const MS: u64 = 1_000_000;
+
+fn note(ms: u64, f: &'static str, fields: &[(&'static str, &str)]) -> Vec<Event> {
+    let fields = fields.iter().map(|(name, value)| (*name, (*value).to_owned())).collect();
+    vec![encode_note(&Note { f, fields }).into_event(Time(ms * MS))]
+}
+
+fn read(process: u32, from: u64, to: u64, ended: Kind) -> Vec<Event> {
+    call(process, "read", from, to, ended).to_vec()
+}
+
+/// A kill whose healing begins at 1 s and ends at 1.3 s.
+fn kill(is_healed: bool) -> Vec<Event> {
+    let proof = Proof { nodes: vec![], links: vec![], hit: true, text: "started again".into() };
+    let healed = if is_healed { Ok(proof) } else { Err("it does not start".into()) };
+    vec![
+        encode_inject(FaultId(1), &Fault::Kill { nodes: Target::Primaries }).into_event(Time(500 * MS)),
+        encode_heal(FaultId(1), "kill").into_event(Time(1_000 * MS)),
+        encode_healed(FaultId(1), "kill", &healed).into_event(Time(1_300 * MS)),
+    ]
+}
+
+/// A final phase that begins at 9 s, in which n1 answers at once.
+fn final_reads(second: Vec<Event>) -> Vec<Event> {
+    [note(9_000, "phase", &[("phase", "final")]), read(2, 9_001, 9_002, Kind::Ok), second].concat()
+}
+
+fn answered() -> Vec<Event> {
+    final_reads(read(3, 9_001, 9_003, Kind::Ok))
+}
+
+fn refused(node: &str, failed_ns: &str, error: &str) -> Vec<Event> {
+    note(39_000, "probe", &[("node", node), ("attempts", "4"), ("failed-ns", failed_ns), ("error", error)])
+}
+
+fn checker(required: bool) -> Recovery {
+    Recovery::new(NodeId::numbered(2), 2, required)
+}
+
+fn check(recovery: Recovery, events: &[Vec<Event>]) -> Verdict {
+    recovery.check(&history(events.concat()), &Budget::unlimited()).expect("a verdict")
+}
+
+/// The validity without and with required recovery, and the reason.
+fn probed(events: &[Vec<Event>]) -> ([Validity; 2], String) {
+    let [optional, required] =
+        [false, true].map(|required| check(checker(required).with_write_probe(), events));
+    ([optional.validity, required.validity], optional.why)
+}
+
+#[test]
+fn every_node_must_answer_in_the_final_phase() {
+    let verdict = check(checker(true), &[answered()]);
+    let why = "every node answered within 3 ms of the start of the final reads";
+    assert_eq!((verdict.validity, verdict.why.as_str()), (Valid, why));
+    let before = read(1, 2_000, 2_010, Kind::Ok);
+    let late = read(1, 9_020, 39_200, Kind::Ok);
+    let failed = read(1, 9_020, 9_030, Kind::Fail);
+    for second in [before, late, failed] {
+        let events = [kill(true), final_reads(second)];
+        let verdict = check(checker(false), &events);
+        assert!(verdict.validity == Unknown && verdict.why.ends_with("n2"), "{}", verdict.why);
+        let verdict = check(checker(true), &events);
+        assert_eq!((verdict.validity, verdict.class.as_deref()), (Invalid, Some("no-recovery")));
+    }
+}
+
+#[test]
+fn a_trial_without_a_final_phase_is_unknown() {
+    assert_eq!(check(checker(true), &[read(0, 1, 2, Kind::Ok)]).validity, Unknown);
+}
+
+#[test]
+fn recovery_time_counts_from_the_start_of_the_last_healing() {
+    let restarting = [read(1, 1_100, 1_110, Kind::Ok), read(1, 2_400, 2_410, Kind::Fail)].concat();
+    let back = [read(0, 1_310, 1_320, Kind::Ok), read(1, 2_500, 2_600, Kind::Ok)].concat();
+    let verdict = check(checker(true), &[kill(true), restarting.clone(), back.clone(), answered()]);
+    assert_eq!(verdict.why, "every node answered within 1.60 s of healing");
+    assert_eq!(verdict.figures["first_ok_ms"], json!({ "n1": 320, "n2": 1_600 }));
+    let relapse = final_reads(read(3, 9_001, 15_000, Kind::Ok));
+    let verdict = check(checker(true), &[kill(true), restarting, back, relapse]);
+    assert!(verdict.why.starts_with("every node answered within 14.00 s of healing"), "{}", verdict.why);
+}
+
+#[test]
+fn time_in_which_a_node_was_not_asked_is_pointed_out() {
+    let why =
+        "every node answered within 8.00 s of healing (possibly sooner: n2 got no new request for 8.00 s)";
+    assert_eq!(check(checker(true), &[kill(true), answered()]).why, why);
+}
+
+#[test]
+fn one_accepted_write_is_enough() {
+    let with = |fields: &[(&'static str, &str)]| {
+        probed(&[kill(true), answered(), refused("n1", "5", "replica"), note(39_000, "probe", fields)])
+    };
+    let (validity, why) = with(&[("node", "n2"), ("ok-ns", "9100000000")]);
+    assert_eq!(validity, [Valid; 2]);
+    assert!(why.ends_with("; a write succeeded when first tried, 8.10 s after healing"), "{why}");
+    let (_, why) = with(&[("node", "n2"), ("ok-ns", "13000000000"), ("failed-ns", "12500000000")]);
+    assert!(why.ends_with("; a write succeeded 12.00 s after healing, but not yet at 11.50 s"), "{why}");
+}
+
+#[test]
+fn a_cluster_that_only_reads_has_not_recovered() {
+    let refusals = [refused("n1", "7", "read-only"), refused("n2", "5", "replica")].concat();
+    let (validity, why) = probed(&[kill(true), answered(), refusals.clone()]);
+    assert_eq!(validity, [Unknown, Invalid]);
+    let expected = "no write succeeded after healing (8 tried); last error, on n1: read-only; every node";
+    assert!(why.starts_with(expected), "{why}");
+    assert_eq!(probed(&[kill(false), answered(), refusals.clone()]).0, [Unknown; 2]);
+    let three_nodes = Recovery::new(NodeId::numbered(3), 2, true).with_write_probe();
+    let verdict = check(three_nodes, &[answered(), refusals]);
+    assert!(verdict.validity == Unknown && verdict.why.contains("no client uses n3"), "{}", verdict.why);
+}
+
+#[test]
+fn a_probe_that_did_not_run_is_neither_a_pass_nor_a_violation() {
+    let skipped = note(9_100, "probe", &[("skipped", "the workload only reads")]);
+    for probe in [Vec::new(), skipped, note(9_100, "probe", &[("ok-ns", "soon")])] {
+        let (validity, why) = probed(&[answered(), probe]);
+        assert!(validity == [Unknown; 2] && why.starts_with("writes were not checked"), "{why}");
+    }
+}
+
+#[test]
+fn a_node_is_not_accused_if_the_trial_ends_during_the_final_reads() {
+    assert_eq!(probed(&[final_reads(read(1, 9_020, 9_030, Kind::Fail))]).0, [Unknown; 2]);
+    assert_eq!(probed(&[final_reads(read(1, 9_020, 40_000, Kind::Fail))]).0, [Unknown, Invalid]);
+}
