@@ -12,7 +12,7 @@ pub use write_log::WriteLog;
 
 use crate::convergence::CONVERGENCE_TIME_MAX;
 use crate::exhibits::{count, span};
-use crate::transactions::{Answers, Objects, Step, TransactionVocabulary};
+use crate::transactions::{Objects, Step, TransactionVocabulary};
 use crate::trial::{Placement, final_phase};
 use elenchus_core::budget::Budget;
 use elenchus_core::checker::Checker;
@@ -48,8 +48,8 @@ type Reads = BTreeMap<i64, KeyReads>;
 struct KeyReads {
     /// What they returned; repetitions are left out.
     answers: Vec<Vec<i64>>,
-    /// The last call on each node, by the node's index.
-    last: BTreeMap<usize, Index>,
+    /// By the index of each node, the call of its last read and the index of that read's answer.
+    last: BTreeMap<usize, (Index, usize)>,
 }
 
 /// What the final reads show of the keys that have an acknowledged write.
@@ -95,10 +95,9 @@ impl Durability {
                 for (step, answer) in op.iter().zip(answers) {
                     let Step::Read(key) = step else { continue };
                     let of_key = reads.entry(*key).or_default();
-                    of_key.last.insert(node, call);
-                    if !of_key.answers.contains(&answer) {
-                        of_key.answers.push(answer);
-                    }
+                    let known = of_key.answers.iter().position(|known| *known == answer);
+                    of_key.last.insert(node, (call, known.unwrap_or(of_key.answers.len())));
+                    of_key.answers.extend(known.is_none().then_some(answer));
                 }
             }
         }
@@ -122,7 +121,7 @@ impl Durability {
             let answers: Vec<&[i64]> = reads.answers.iter().map(Vec::as_slice).collect();
             let missing = writes.missing(key, &answers);
             let Some(first) = missing.first() else { continue };
-            let waited = reads.last.values().filter(|call| is_after_wait(**call)).count();
+            let waited = reads.last.values().filter(|(call, _)| is_after_wait(*call)).count();
             if waited == self.placement.nodes.len() {
                 found.lost.push((key, first));
                 found.lost_writes += missing.len();
@@ -156,16 +155,24 @@ impl Durability {
         write: &Write,
         reads: &KeyReads,
     ) -> Result<Anomaly, Malformed> {
+        let value = write.value.expect("an acknowledged write has a value");
         let writer = history.operation(&self.vocabulary(), write.call)?;
-        let mut operations = vec![self.exhibit(&writer)];
-        let mut versions = Vec::new();
-        for call in reads.last.values() {
+        // Pictures cut long texts, so each begins with what matters.
+        let text = match (self.empty.objects, write.read.last()) {
+            (Objects::Lists, _) => format!("append {value} to {key}"),
+            (Objects::Registers, None) => format!("write {value} to {key}"),
+            (Objects::Registers, Some(read)) => format!("write {value} to {key} after reading {read}"),
+        };
+        let (mut operations, mut versions) = (vec![Exhibit::of(&writer, text)], Vec::new());
+        for (call, answer) in reads.last.values() {
+            let shown = self.shown(&reads.answers[*answer]);
+            let text = match self.empty.objects {
+                Objects::Lists => format!("read from {key}, without {value}: {shown}"),
+                Objects::Registers => format!("read {shown} from {key}"),
+            };
             let read = history.operation(&self.vocabulary(), *call)?;
-            if let Outcome::Ok(answers) = &read.outcome {
-                let of_key = read.op.iter().zip(answers).filter(|(step, _)| **step == Step::Read(key));
-                versions.extend(of_key.map(|(_, answer)| format!("`{}`", self.shown(answer))));
-            }
-            operations.push(Exhibit { guilty: true, ..self.exhibit(&read) });
+            operations.push(Exhibit { guilty: true, ..Exhibit::of(&read, text) });
+            versions.push(format!("`{shown}`"));
         }
         operations.order_by_key(|exhibit| exhibit.call);
         versions.sort();
@@ -176,25 +183,13 @@ impl Durability {
             (Objects::Registers, _) => ("wrote", format!("the older value {}", versions.join(" or "))),
         };
         let sentence = format!(
-            "process {} {wrote} `{}` to key {key} and the commit was acknowledged at {}, but {} s after \
+            "process {} {wrote} `{value}` to key {key} and the commit was acknowledged at {}, but {} s after \
              healing every node still returned {found}",
             writer.process.0,
-            write.value.expect("an acknowledged write has a value"),
             span(history.time(writer.done).since(Time::ZERO)),
             CONVERGENCE_TIME_MAX.as_secs(),
         );
         Ok(Anomaly { class: CLASS.into(), key: Some(key.to_string()), sentence, operations, context: vec![] })
-    }
-
-    /// `read nil from 4, write 1 to 5`
-    fn exhibit(&self, operation: &Operation<Vec<Step>, Answers>) -> Exhibit {
-        let answers = if let Outcome::Ok(answers) = &operation.outcome { &answers[..] } else { &[] };
-        let describe = |(step, answer): (&Step, &Vec<i64>)| match (step, self.empty.objects) {
-            (Step::Read(key), _) => format!("read {} from {key}", self.shown(answer)),
-            (Step::Write(key, value), Objects::Lists) => format!("append {value} to {key}"),
-            (Step::Write(key, value), Objects::Registers) => format!("write {value} to {key}"),
-        };
-        Exhibit::of(operation, operation.op.iter().zip(answers).map(describe).collect::<Vec<_>>().join(", "))
     }
 
     fn shown(&self, answer: &[i64]) -> String {

@@ -1,5 +1,6 @@
 //! The faults and the cluster's events as text, for tables and plots.
 
+use crate::report::escape::shorten;
 use crate::report::scene::FaultInterval;
 use elenchus_core::fault::{ClockFault, Cut, CutMode, Fault, Link, Shape, Target};
 use elenchus_core::fault_log::{Noted, Span};
@@ -112,6 +113,10 @@ fn words(note: &Noted) -> String {
         ("leader", Some(node), Some(term), _) => format!("{node} leads in term {term}"),
         ("leader", Some(node), None, _) => format!("{node} leads"),
         ("phase", _, _, Some(phase)) => format!("the {phase} phase of the trial begins"),
+        ("probe", Some(node), _, _) => match field("error").filter(|_| field("ok-ns").is_none()) {
+            Some(error) => format!("{node} did not accept a write: {}", shorten(error, 200)),
+            None => format!("{node} accepted a write"),
+        },
         ("exit", Some(node), _, _) => {
             format!("{node} ended by itself: {}", field("status").unwrap_or("the reason is not known"))
         }

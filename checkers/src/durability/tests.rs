@@ -102,7 +102,7 @@ fn the_witness_is_the_write_and_the_last_read_of_each_node() {
     let [anomaly] = &verdict.anomalies[..] else { panic!("one key is lost") };
     let shown: Vec<_> = anomaly.operations.iter().map(|op| (op.text.as_str(), op.guilty)).collect();
     let read = ("read 7 from 0", true);
-    assert_eq!(shown, [("read 7 from 0, write 8 to 0", false), read, read]);
+    assert_eq!(shown, [("write 8 to 0 after reading 7", false), read, read]);
     assert_eq!(anomaly.operations[0].process, 7);
     assert!(anomaly.operations[1..].iter().all(|read| read.called == Time(WAITED * 1_000_000)));
 }

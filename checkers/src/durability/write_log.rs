@@ -24,7 +24,7 @@ pub(super) struct Write {
     /// `None` if the transaction wrote back the list that it had read.
     pub value: Option<i64>,
     /// The versions of the register that the transaction had read before.
-    read: Vec<i64>,
+    pub read: Vec<i64>,
     pub call: Index,
     /// [`INDETERMINATE`] unless it was acknowledged.
     done: Index,
