@@ -40,7 +40,7 @@ fn errors_of_json_lines_have_a_position_and_what_was_expected() {
         12,
         "expected a process: a number below 4294967295 or \"nemesis\"",
     );
-    refuses(&after(r#"{"f":"ä","time":-1}"#), 2, 17, "expected an integer from 0 to 18446744073709551615");
+    refuses(&after(r#"{"f":"ä","time":-2}"#), 2, 17, "expected an integer from 0 to 18446744073709551615");
     refuses(&after(r#"{"f":"x","f":"y"}"#), 2, 14, "expected `f` only once");
     refuses(
         &after(r#"{"type":"okay"}"#),
@@ -80,6 +80,10 @@ fn a_missing_line_is_detected_by_its_index() {
         r#"{"index":2,"process":1,"type":"ok","f":"read"}"#,
     ];
     refuses(&lines.join("\n"), 2, 10, "expected index 1, found 2: a line is missing or added");
+    let from_one = lines.join("\n").replace(":2", ":3").replace(":0", ":1");
+    refuses(&from_one, 2, 10, "expected index 2, found 3: a line is missing or added");
+    let beheaded = format!("{{\"elenchus\":\"history\",\"version\":1}}\n{}", lines[1]);
+    refuses(&beheaded, 2, 10, "expected index 0, found 2: a line is missing or added");
 }
 
 #[test]

@@ -51,11 +51,18 @@ pub(super) fn has_object_a_line(text: &[u8]) -> bool {
 pub(super) struct Content {
     pub builder: HistoryBuilder,
     header: Option<Header>,
+    /// The index of the first event. Other programs count from 1, or export a part of a history.
+    first_index: u64,
 }
 
 impl Content {
     pub fn new(builder: HistoryBuilder) -> Content {
-        Content { builder, header: None }
+        Content { builder, header: None, first_index: 0 }
+    }
+
+    /// The index that the next event must have, if it has one.
+    pub fn next_index(&self) -> u64 {
+        self.first_index.saturating_add(self.builder.len() as u64)
     }
 
     /// Adds the object of a line.
@@ -64,7 +71,15 @@ impl Content {
     }
 
     pub fn finish(self, torn: Option<String>) -> Recording {
-        Recording { header: self.header, history: self.builder.seal(), torn, complaints: Vec::new() }
+        let first = self.first_index;
+        let excerpt = (first > 1).then(|| {
+            format!(
+                "the first event has index {first}: if earlier events are missing, use --initial to give \
+                 the state that they left"
+            )
+        });
+        let complaints = excerpt.into_iter().collect();
+        Recording { header: self.header, history: self.builder.seal(), torn, complaints }
     }
 }
 
@@ -134,7 +149,7 @@ impl<'a> Log<'a> {
             self.content.header = Some(header);
             return Ok(());
         }
-        let mut fields = read_fields(reader, &mut self.content.builder)?;
+        let mut fields = read_fields(reader, self.content)?;
         end(reader)?;
         fields.complete_transaction();
         if let Some(missing) = fields.missing() {
@@ -170,21 +185,25 @@ fn is_header(reader: &Reader<'_>) -> bool {
 }
 
 /// Reads the fields of an event, after its `{`.
-fn read_fields<'a>(
-    reader: &mut Reader<'a>,
-    builder: &mut HistoryBuilder,
-) -> Result<Fields<'a>, Box<ParseError>> {
+fn read_fields<'a>(reader: &mut Reader<'a>, content: &mut Content) -> Result<Fields<'a>, Box<ParseError>> {
     let mut fields = Fields::default();
     let mut first = true;
     while let Some(name) = reader.key(&mut first)? {
         reader.peek();
         let at = reader.at;
+        let builder = &mut content.builder;
         let set = match name.as_ref() {
+            "index" | "time" if skip_absent(reader) => Ok(()),
             "index" => {
-                let (position, index) = (builder.len() as u64, natural(reader, u64::MAX)?);
-                if index != position {
+                let index = natural(reader, u64::MAX)?;
+                // A log with a header is ours, and counts from 0.
+                if builder.is_empty() && content.header.is_none() {
+                    content.first_index = index;
+                }
+                let expected = content.next_index();
+                if index != expected {
                     let what =
-                        format!("expected index {position}, found {index}: a line is missing or added");
+                        format!("expected index {expected}, found {index}: a line is missing or added");
                     return Err(ParseError::new(at, what));
                 }
                 set_once(&mut fields.index, "index", index)
@@ -267,6 +286,17 @@ fn nodes(reader: &mut Reader<'_>) -> Result<Vec<NodeId>, Box<ParseError>> {
         _ => Err(refuse()),
     };
     names.iter().map(node).collect()
+}
+
+/// Skips null or -1, which Jepsen writes for an event without a time or an index.
+fn skip_absent(reader: &mut Reader<'_>) -> bool {
+    let start = reader.at;
+    let is_absent = matches!(reader.peek(), Some(b'-' | b'n'))
+        && reader.value(0).is_ok_and(|value| value.is_nil() || whole(&value) == Some(-1));
+    if !is_absent {
+        reader.at = start;
+    }
+    is_absent
 }
 
 /// Reads an integer from 0 to `max`.

@@ -87,7 +87,7 @@ impl Stream {
     #[inline(always)]
     fn add_plain(&mut self, event: PlainEvent, line: &str) -> Option<()> {
         let position = self.content.builder.len() as u64;
-        event.index.is_none_or(|index| u64::from(index) == position).then_some(())?;
+        event.index.is_none_or(|index| u64::from(index) == self.content.next_index()).then_some(())?;
         let draft = Draft {
             time: Time(event.time.unwrap_or(position)),
             process: event.process?,
