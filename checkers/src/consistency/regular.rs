@@ -49,7 +49,11 @@ pub fn judge(register: &Register, operations: &[RegisterOperation], _: &Budget) 
         let replaced_by = newest_at_call[i].filter(replaces);
         let (class, how) = match replaced_by {
             _ if source.is_none() && *value != register.initial => {
-                ("never-written", "no write before its end had".to_owned())
+                let writes = |o: &RegisterOperation| {
+                    (o.op.key(), o.op.sets()) == (key, Some(value)) && !matches!(o.outcome, Outcome::Fail(_))
+                };
+                let class = if operations.iter().any(writes) { "future-read" } else { "never-written" };
+                (class, "no write before its end had".to_owned())
             }
             Some(write) => (
                 "stale-read",

@@ -158,8 +158,8 @@ pub struct Telling {
     pub class: &'static str,
     /// A sentence that quotes the operations.
     pub sentence: String,
-    /// The calls of the operations that the sentence quotes. They are shown even if they are not part of the
-    /// proof.
+    /// The calls of the operations that the sentence quotes. They are shown with the proof. The first is the one
+    /// that the sentence blames, and is marked.
     pub named: Vec<Index>,
 }
 

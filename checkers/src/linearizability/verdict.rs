@@ -10,6 +10,7 @@ use elenchus_core::budget::Budget;
 use elenchus_core::event::Index;
 use elenchus_core::model::Model;
 use elenchus_core::operation::Operation;
+use elenchus_core::outcome::{Failure, Outcome};
 use elenchus_core::small::sort_by_number;
 use elenchus_core::verdict::{Anomaly, Exhibit, Validity, Verdict};
 use std::time::Duration;
@@ -67,6 +68,10 @@ pub(super) fn verdict<M: Insight>(
 pub(super) trait JudgedHistory {
     /// The position of an operation's call.
     fn call(&self, at: usize) -> Index;
+
+    /// The operations of a key without those that failed without effect and began after `failed` had returned.
+    /// They cannot explain it even if their failure was reported wrongly, so they are no evidence.
+    fn without_later_failures(&self, part: &[usize], failed: usize) -> Vec<usize>;
 
     /// The evidence on a refuted key, for a model whose shortcut is known to take this long.
     fn evidence(&self, part: &[usize], failed: usize, budget: (&Budget, Duration)) -> Evidence;
@@ -183,12 +188,18 @@ fn anomalies(
             Some(left) => budget.clone().within(left.saturating_sub(2 * took)),
             None => budget.clone(),
         };
+        let operations = judged.without_later_failures(&finding.operations, *failed);
+        let finding = &Finding { operations, answer: finding.answer.clone(), ..**finding };
         let found = judged.evidence(&finding.operations, *failed, (&limits, took));
         let partial = &found.partial[found.partial.len().saturating_sub(PARTIAL_MAX)..];
         let partial = partial.iter().map(|at| judged.call(*at)).collect();
         (judged.describe_anomaly(finding, found, &budget), partial)
     };
     refuted.iter().take(ANOMALIES_MAX).map(anomaly).collect()
+}
+
+fn is_not_done<O, R>(operation: &Operation<O, R>) -> bool {
+    matches!(operation.outcome, Outcome::Fail(Failure::NotDone(_)))
 }
 
 /// What the sentence says of evidence that was not made as small as it can be.
@@ -220,6 +231,11 @@ impl<M: Insight> JudgedHistory for ModelHistory<'_, M> {
         self.operations[at].call
     }
 
+    fn without_later_failures(&self, part: &[usize], failed: usize) -> Vec<usize> {
+        let is_later_failure = |other| is_not_done(other) && self.operations[failed].precedes(other);
+        part.iter().copied().filter(|at| !is_later_failure(&self.operations[*at])).collect()
+    }
+
     fn evidence(&self, part: &[usize], failed: usize, budget: (&Budget, Duration)) -> Evidence {
         evidence_after(self.model, self.operations, part, failed, budget)
     }
@@ -236,45 +252,53 @@ impl<M: Insight> JudgedHistory for ModelHistory<'_, M> {
         let mut case = Case { key, operations: of(&finding.operations), witness: of(&found.witness), guilty };
         // An explanation takes about as long as one call of the shortcut.
         let has_time = finding.took < QUICK || budget.remaining().is_none_or(|left| left > finding.took);
-        let explanation = if has_time { model.tell(&case) } else { case.plainly(model) };
+        let mut explanation = if has_time { model.tell(&case) } else { case.plainly(model) };
+        let (all, plain) = (case.witness.len(), case.plainly(model));
+        let is_named = |operation: &&Operation<M::Op, M::Ret>| explanation.named.contains(&operation.call);
+        let named: Vec<_> = case.operations.iter().copied().filter(is_named).collect();
+        let blamed = named.iter().find(|o| explanation.named[0] == o.call).copied().unwrap_or(guilty);
+        if !found.minimal {
+            // Nothing shows that these matter, unless the sentence names them.
+            case.witness.retain(|operation| !is_not_done(operation));
+            case.witness = exhibits::nearest(&case.witness, blamed, EXHIBITS_MAX);
+        }
+        // A superset of a witness is still a proof.
+        case.witness = [model.proof(&case), named, vec![blamed]].concat();
+        sort_by_number(&mut case.witness, |operation| u64::from(operation.call));
+        case.witness.dedup_by_key(|operation| operation.call);
+        if explanation == plain && found.minimal {
+            // This sentence counts the operations that are shown.
+            explanation = case.plainly(model);
+        }
         let mut sentence = format!("{}: {}", anomaly_name(explanation.class), explanation.sentence);
         if !found.minimal {
-            let all = case.witness.len();
-            case.witness = exhibits::nearest(&case.witness, guilty, EXHIBITS_MAX);
             sentence.push_str(&not_minimal(case.witness.len(), all));
         }
-        let mut shown = Vec::new();
         let exhibit = |operation: &Operation<M::Op, M::Ret>| {
             let mut exhibit = Exhibit::of(operation, model.describe(&operation.op, &operation.outcome));
-            exhibit.guilty = operation.call == guilty.call;
+            exhibit.guilty = operation.call == blamed.call;
             exhibit
         };
-        for operation in model.proof(&case) {
-            shown.push(exhibit(operation));
-        }
+        let shown: Vec<_> = case.witness.iter().map(|operation| exhibit(operation)).collect();
         let interval = |at: usize| (operations[at].call, operations[at].done);
-        let context =
-            context((&finding.operations, found.guilty), (&shown, &explanation.named), &interval, &|at| {
-                exhibit(&operations[at])
-            });
+        let centre = (blamed.call, blamed.done);
+        let context = context(&finding.operations, centre, &shown, &interval, &|at| exhibit(&operations[at]));
         Anomaly { class: explanation.class.to_owned(), key: case.key, sentence, operations: shown, context }
     }
 }
 
-/// The operations of a key that are shown beside its witness: those near the guilty one, and those that the
-/// sentence names. `interval` gives the call and the return of an operation.
+/// The operations of a key that are shown beside its witness: those nearest to `centre`. `interval` gives the
+/// call and the return of an operation.
 fn context(
-    (part, guilty): (&[usize], usize),
-    (shown, named): (&[Exhibit], &[Index]),
+    part: &[usize],
+    centre: (Index, Index),
+    shown: &[Exhibit],
     interval: &dyn Fn(usize) -> (Index, Index),
     exhibit: &dyn Fn(usize) -> Exhibit,
 ) -> Vec<Exhibit> {
-    let is_hidden = |call: Index| shown.iter().all(|other| other.call != call);
+    let is_hidden = |call: Index| shown.binary_search_by_key(&call, |other| other.call).is_err();
     let others: Vec<usize> = part.iter().copied().filter(|at| is_hidden(interval(*at).0)).collect();
     let intervals: Vec<_> = others.iter().map(|at| interval(*at)).collect();
-    let mut context = exhibits::nearest_intervals(&intervals, interval(guilty), CONTEXT_MAX);
-    context.extend((0..others.len()).filter(|at| named.contains(&intervals[*at].0)));
-    sort_by_number(&mut context, |at| u64::from(intervals[*at].0));
-    context.dedup_by_key(|at| intervals[*at].0);
-    context.into_iter().map(|at| exhibit(others[at])).collect()
+    let nearest = exhibits::nearest_intervals(&intervals, centre, CONTEXT_MAX);
+    nearest.into_iter().map(|at| exhibit(others[at])).collect()
 }

@@ -361,7 +361,8 @@ impl ValueRecord<'_> {
 
     fn unexpected(&self, key: &Value, value: &Value) -> Anomaly {
         let returned = self.returned.expect("an unexpected value was returned");
-        let because = match self.tried {
+        let tried = self.tried.filter(|tried| self.in_at_most > 0 || !returned.precedes(tried));
+        let because = match tried {
             None => "which was never enqueued".to_owned(),
             Some(tried) if self.in_at_most == 0 => {
                 format!("although its enqueue by process {} failed", tried.process)
@@ -369,7 +370,7 @@ impl ValueRecord<'_> {
             Some(tried) => format!("although process {} began to enqueue it only after that", tried.process),
         };
         let sentence = format!("process {} received {value}{}, {because}", returned.process, of(key));
-        anomaly("unexpected", key, sentence, self.tried, returned)
+        anomaly("unexpected", key, sentence, tried, returned)
     }
 }
 

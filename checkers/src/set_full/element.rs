@@ -108,7 +108,7 @@ impl<'h> Element<'h> {
     fn unexpected(&self, set: &str) -> (String, Vec<(&'h SetOperation, bool)>) {
         let read = self.first_seen.expect("an unexpected element was read");
         let mut shown = vec![(read, true)];
-        let reason = match (self.failed_add, self.adds.first()) {
+        let reason = match (self.failed_add.filter(|add| !read.precedes(add)), self.adds.first()) {
             (Some(add), _) => {
                 shown.push((add, false));
                 format!("although its add by process {} was answered as not done", add.process)

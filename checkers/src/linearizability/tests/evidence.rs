@@ -149,9 +149,8 @@ fn a_read_of_an_unwritten_value_is_shown_alone() {
 fn an_aborted_read_is_shown_with_the_failed_write() {
     assert_explained("|-w7x-|\n        |-r7-|", "aborted-read", "not done", &["write 7 failed", "! read 7"]);
     let history = "|-w1-| |-c2,7!1-|\n              |-r1-| |-r7-|";
-    // The cas could not have set 7 even if released, so it is not part of the proof.
-    assert_explained(history, "aborted-read", "not done", &["! read 7"]);
-    assert!(verdict(history).anomalies[0].context.iter().any(|e| e.text == "cas 2 → 7 refused, saw 1"));
+    // The proof does not need the cas, but the sentence names it.
+    assert_explained(history, "aborted-read", "not done", &["cas 2 → 7 refused, saw 1", "! read 7"]);
 }
 
 #[test]
@@ -180,7 +179,7 @@ fn two_cas_from_one_value_are_a_lost_update() {
         "|-w1-|  |-c1,2-|  |-r3-|\n      |----c1,3---|",
         "lost-update",
         "succeeded from the same value",
-        &["! cas 1 → 3", "cas 1 → 2"],
+        &["write 1", "! cas 1 → 3", "cas 1 → 2"],
     );
 }
 

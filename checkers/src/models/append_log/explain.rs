@@ -57,7 +57,9 @@ impl<'h> Explainer<'_, 'h> {
         a: &LogOperation,
         b: &LogOperation,
     ) -> Option<Telling> {
-        Some(Telling { class, sentence, named: vec![a.call, b.call, self.case.guilty.call] })
+        // The contradiction appears when the second of the two returns.
+        let named = if a.done > b.done { vec![a.call, b.call] } else { vec![b.call, a.call] };
+        Some(Telling { class, sentence, named })
     }
 
     /// "`append 7 → offset 4` by process 3"
@@ -83,8 +85,22 @@ impl<'h> Explainer<'_, 'h> {
         let (from, entries) = known_entries(guilty);
         let (offset, entry) = (from..).zip(entries).find(|(_, entry)| !appended.contains(entry))?;
         let (name, of) = (self.name(guilty), self.case.of_key());
-        let sentence = format!("{name} saw `{entry}` at offset {offset}{of}, which no operation appended");
-        self.explanation("phantom-entry", sentence, guilty, guilty)
+        let saw = format!("{name} saw `{entry}` at offset {offset}{of}");
+        let mut in_time = self.case.operations.iter().filter(|o| !guilty.precedes(o));
+        let Some(failed) = in_time.find(|o| matches!(&o.op.act, LogAct::Append(value) if value == entry))
+        else {
+            return self.explanation(
+                "phantom-entry",
+                format!("{saw}, which no operation appended"),
+                guilty,
+                guilty,
+            );
+        };
+        let sentence = format!(
+            "{saw}, although {} was reported as not done and no other operation appended it",
+            self.name(failed)
+        );
+        Some(Telling { class: "aborted-read", sentence, named: vec![guilty.call, failed.call] })
     }
 
     /// Two appends returned the same offset.

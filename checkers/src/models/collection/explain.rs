@@ -11,6 +11,7 @@ use elenchus_core::operation::Operation;
 use elenchus_core::outcome::{Failure, Outcome};
 use elenchus_core::small::OrderByKey;
 use elenchus_core::value::Value;
+use std::fmt::Display;
 
 /// A model of a collection that is judged without search.
 pub trait CollectionModel: Insight {
@@ -80,7 +81,11 @@ impl<M: CollectionModel> Explainer<'_, '_, M> {
             Reason::RemovedTwice { first, second } => {
                 let (value, of) = (self.value(*first)?, self.case.of_key());
                 let both = format!("{} and {} both {removed} {value}{of}", name(first), name(second));
-                (removed_twice, format!("{both}, which was {added} only once"), vec![*first, *second])
+                (
+                    removed_twice,
+                    format!("{both}, which was {added} only once"),
+                    self.by_return(&[*first, *second]),
+                )
             }
             Reason::NeverAdded { seen } => return self.never_added(*seen),
             Reason::AddedLater { seen, added: add } => {
@@ -125,7 +130,11 @@ impl<M: CollectionModel> Explainer<'_, '_, M> {
                         self.value(*second)?,
                     ),
                 };
-                ("two-heads", sentence, vec![*first, *last, *second, *second_last])
+                let named = match second == second_last {
+                    true => vec![*second, *first, *last],
+                    false => self.by_return(&[*first, *last, *second, *second_last]),
+                };
+                ("two-heads", sentence, named)
             }
             Reason::Overtaken { ahead: [inside, last], behind: [add, first], others }
                 if others.is_empty() =>
@@ -134,21 +143,21 @@ impl<M: CollectionModel> Explainer<'_, '_, M> {
                 let sentence = format!(
                     "{behind} overtook {ahead}{}: {}, but {} was called only after {} had returned",
                     self.case.of_key(),
-                    self.inside_before(*inside, &name(add)),
+                    self.inside_before(*inside, ahead, &name(add)),
                     name(last),
                     name(first)
                 );
-                ("out-of-order", sentence, vec![*inside, *add, *last, *first])
+                ("out-of-order", sentence, vec![*first, *inside, *add, *last])
             }
             Reason::NeverEmpty { empty, inside } => {
                 let found = format!("{} found nothing{}", name(empty), self.case.of_key());
                 let mut named = vec![*empty];
-                named.extend(inside.as_flattened());
+                named.extend(inside.as_flattened().iter().filter(|_| inside.len() == 1));
                 let sentence = match &inside[..] {
                     [[from, to]] => format!(
                         "{found}, although {} was certainly inside: {}, and {} was called only after it",
                         self.value(*to)?,
-                        self.inside_before(*from, "it"),
+                        self.inside_before(*from, &"it", "it"),
                         name(to)
                     ),
                     many => {
@@ -169,9 +178,9 @@ impl<M: CollectionModel> Explainer<'_, '_, M> {
                      {removed} that value by then",
                     name(first),
                     self.case.of_key(),
-                    self.inside_before(*inside, &name(add))
+                    self.inside_before(*inside, &"it", &name(add))
                 );
-                ("lost-value", sentence, values.as_flattened().to_vec())
+                ("lost-value", sentence, vec![*first, *inside, *add])
             }
             Reason::TooFewRemovals { empty, inside, .. } => {
                 let sentence = format!(
@@ -189,9 +198,11 @@ impl<M: CollectionModel> Explainer<'_, '_, M> {
     }
 
     fn never_added(&self, seen: u32) -> Option<Telling> {
-        let value = self.value(seen)?;
+        let (value, observer) = (self.value(seen)?, self.operation(seen)?);
         let undone = |o: &Operation<M::Op, M::Ret>| {
-            M::added_value(&o.op) == Some(value) && matches!(o.outcome, Outcome::Fail(Failure::NotDone(_)))
+            M::added_value(&o.op) == Some(value)
+                && matches!(o.outcome, Outcome::Fail(Failure::NotDone(_)))
+                && !observer.precedes(o)
         };
         let added = M::WORDING.added;
         let returned = format!("{} returned {value}{}", self.name(seen), self.case.of_key());
@@ -210,11 +221,15 @@ impl<M: CollectionModel> Explainer<'_, '_, M> {
     }
 
     fn explanation(&self, class: &'static str, sentence: String, named: &[u32]) -> Telling {
-        let mut named: Vec<_> =
-            named.iter().filter_map(|id| self.operation(*id)).map(|operation| operation.call).collect();
-        named.sort_unstable();
-        named.dedup();
+        let named = named.iter().filter_map(|id| self.operation(*id)).map(|o| o.call).collect();
         Telling { class, sentence, named }
+    }
+
+    /// Operations that contradict each other equally, the one that returned last first: it is blamed.
+    fn by_return(&self, ids: &[u32]) -> Vec<u32> {
+        let mut ids = ids.to_vec();
+        ids.order_by_key(|id| std::cmp::Reverse(self.operation(*id).map(|operation| operation.done)));
+        ids
     }
 
     fn operation(&self, id: u32) -> Option<&Operation<M::Op, M::Ret>> {
@@ -230,10 +245,10 @@ impl<M: CollectionModel> Explainer<'_, '_, M> {
     }
 
     /// How it is known that a value was inside before an operation began.
-    fn inside_before(&self, inside: u32, began: &str) -> String {
+    fn inside_before(&self, inside: u32, value: &dyn Display, began: &str) -> String {
         match self.operation(inside) {
             Some(_) => format!("{} had returned before {began} began", self.name(inside)),
-            None => "it was inside from the start".to_owned(),
+            None => format!("{value} was inside from the start"),
         }
     }
 

@@ -78,6 +78,14 @@ impl<'h> Observation<'_, 'h> {
         self.case.operations.iter().copied().filter(move |o| o.call != own)
     }
 
+    /// The last other operation with this property, from the witness if it has one, so that it need not grow.
+    fn last_other(&self, such: impl Fn(&&CounterOperation) -> bool) -> Option<&'h CounterOperation> {
+        let last = |of: &[&'h CounterOperation]| {
+            of.iter().copied().rfind(|o| o.call != self.operation.call && such(o))
+        };
+        last(&self.case.witness).or_else(|| last(&self.case.operations))
+    }
+
     /// Whether all amounts have the sign of this one.
     fn one_way(&self, sign: i64) -> bool {
         self.case.operations.iter().all(|o| !may_change(o) || o.op.amount().signum() * sign >= 0)
@@ -92,7 +100,7 @@ impl<'h> Observation<'_, 'h> {
         let same = |o: &&CounterOperation| {
             o.outcome.is_ok() && o.op.amount() != 0 && o.op.value_before(&o.outcome) == Some(self.value)
         };
-        let other = self.others().find(same)?;
+        let other = self.last_other(|o| !self.operation.precedes(o) && same(o))?;
         let sentence = format!(
             "{}, although {} found and changed the same value: the number was assigned twice",
             self.what_happened(),
@@ -112,7 +120,7 @@ impl<'h> Observation<'_, 'h> {
                 o.precedes(self.operation)
                     && left.is_some_and(|left| (left - self.value) * i128::from(sign) > 0)
             };
-            self.one_way(sign).then(|| self.others().filter(beyond).max_by_key(|o| o.call)).flatten()
+            self.one_way(sign).then(|| self.last_other(beyond)).flatten()
         };
         let (other, way) =
             further(1).map(|o| (o, "decreases")).or_else(|| further(-1).map(|o| (o, "increases")))?;

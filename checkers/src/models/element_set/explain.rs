@@ -101,7 +101,9 @@ impl<'h> Observation<'_, 'h> {
             let sentence = format!("{happened} before {} began", self.name(later));
             return Some(self.explanation("future-read", sentence, &[later]));
         }
-        let adds = |o: &&&ElementOperation| o.op.request == Request::Add;
+        let adds = |o: &&&ElementOperation| {
+            o.op.request == Request::Add && o.call != self.guilty.call && !self.guilty.precedes(o)
+        };
         Some(match self.case.operations.iter().filter(adds).find(|o| is_failed(o)) {
             Some(failed) => {
                 let why = format!(
@@ -117,7 +119,9 @@ impl<'h> Observation<'_, 'h> {
     /// Two operations had the same effect, and no operation can have undone the first one in between.
     fn same_effect(&self) -> Option<Telling> {
         let after = effect(self.guilty)?;
-        let same = |o: &&&ElementOperation| o.call != self.guilty.call && effect(o) == Some(after);
+        let same = |o: &&&ElementOperation| {
+            o.call != self.guilty.call && !self.guilty.precedes(o) && effect(o) == Some(after)
+        };
         let other = self.case.witness.iter().copied().find(|o| same(&o))?;
         let times = self.changes_to(!after).count() + usize::from(self.present_at_first() != after);
         if times >= 2 {

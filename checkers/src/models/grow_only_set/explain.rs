@@ -112,7 +112,7 @@ impl<'h> Read<'_, 'h> {
             .collect();
         let element = self.shown.iter().find(|element| !may.contains(element))?;
         let failed =
-            self.case.operations.iter().find(|o| {
+            self.case.operations.iter().filter(|o| !self.read.precedes(o)).find(|o| {
                 added(o) == Some(element) && matches!(o.outcome, Outcome::Fail(Failure::NotDone(_)))
             });
         let shows = self.shows(element);
@@ -162,16 +162,16 @@ impl<'h> Read<'_, 'h> {
             let sentence = format!("{}, which is an initial element", self.misses(element));
             return Some(self.explanation("lost-element", sentence, &[]));
         }
-        let before = || self.case.operations.iter().copied().filter(|o| o.precedes(self.read));
         let missing =
             |(element, o): (&'h Value, &'h SetOperation)| (!own.contains(element)).then_some((element, o));
-        let mut answered = before().rev().filter(|o| o.outcome.is_ok());
-        let by_add = answered.find_map(|o| missing((added(o)?, o)));
-        let by_read = || {
+        let last_known = |of: &[&'h SetOperation]| {
+            let before = || of.iter().copied().rev().filter(|o| o.precedes(self.read));
             let shows = |o: &'h SetOperation| shown(o)?.iter().find_map(|element| missing((element, o)));
-            before().rev().find_map(shows)
+            let by_add = before().filter(|o| o.outcome.is_ok()).find_map(|o| missing((added(o)?, o)));
+            by_add.or_else(|| before().find_map(shows))
         };
-        let (element, known) = by_add.or_else(by_read)?;
+        let (element, known) =
+            last_known(&self.case.witness).or_else(|| last_known(&self.case.operations))?;
         let delay =
             known.ended.map_or_else(String::new, |ended| format!("{} ", span(self.read.called.since(ended))));
         let how = if added(known).is_some() { "returned" } else { "had seen it" };

@@ -128,9 +128,7 @@ impl<'h, M: Model, V: Copy + Eq + Display> Explainer<'_, 'h, M, V> {
         sentence: String,
         named: [Option<OperationRef<'h, M>>; N],
     ) -> Option<Telling> {
-        let mut named: Vec<_> = named.into_iter().flatten().map(|operation| operation.call).collect();
-        named.sort_unstable();
-        named.dedup();
+        let named = named.into_iter().flatten().map(|operation| operation.call).collect();
         Some(Telling { class, sentence, named })
     }
 
@@ -139,7 +137,8 @@ impl<'h, M: Model, V: Copy + Eq + Display> Explainer<'_, 'h, M, V> {
         let unknown =
             |(_, value): &(_, V)| !self.initial.contains(value) && self.adds_of(*value).next().is_none();
         let (observer, value) = self.observations().find(unknown)?;
-        let refused = self.case.operations.iter().copied().find(|o| (self.effect)(o) == Effect::Add(value));
+        let mut in_time = self.case.operations.iter().copied().filter(|o| !observer.precedes(o));
+        let refused = in_time.find(|o| (self.effect)(o) == Effect::Add(value));
         let (happened, added) = (self.what_happened(observer), self.wording.added);
         let sentence = match refused {
             None => format!("{happened}, which was never {added}"),
@@ -148,7 +147,8 @@ impl<'h, M: Model, V: Copy + Eq + Display> Explainer<'_, 'h, M, V> {
                 format!("{happened}, although {refused} took no effect and no other operation {added} it")
             }
         };
-        self.explanation("phantom-value", sentence, [Some(observer), refused])
+        let class = if refused.is_some() { "aborted-value" } else { "phantom-value" };
+        self.explanation(class, sentence, [Some(observer), refused])
     }
 
     /// The value was added only by operations that began after it was seen.
@@ -251,7 +251,7 @@ impl<'h, M: Model, V: Copy + Eq + Display> Explainer<'_, 'h, M, V> {
         }
         let about_value = |effect: Effect<V>| value_of(effect) == Some(value);
         let mut shown = self.operations_with(about_value).filter(|o| is_certain(*o) && o.precedes(during));
-        let from = shown.next();
+        let from = shown.find(|o| !self.removes(o));
         if from.is_none() && !self.initial.contains(&value) {
             return None;
         }

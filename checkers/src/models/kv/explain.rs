@@ -130,21 +130,26 @@ impl<'c, 'h> Observation<'c, 'h> {
 
 /// The value contains a write that was reported as not done.
 fn aborted_read(observation: &Observation<'_, '_>) -> Option<Telling> {
-    let failed = observation.writer(|o| matches!(o.outcome, Outcome::Fail(Failure::NotDone(_))))?;
+    let in_time = |o: &KvOperation| !observation.case.guilty.precedes(o);
+    let failed =
+        observation.writer(|o| matches!(o.outcome, Outcome::Fail(Failure::NotDone(_))) && in_time(o))?;
     let why = format!(", although {} was reported as not done", observation.name(failed));
     Some(observation.explanation("aborted-read", &why, Some(failed)))
 }
 
 /// The value is impossible, regardless of the order of the writes.
 fn never_written(observation: &Observation<'_, '_>) -> Option<Telling> {
-    let alone = matches!(&observation.case.witness[..], [one] if one.call == observation.case.guilty.call);
+    let Case { witness, guilty, .. } = observation.case;
+    let is_later_refusal = |o: &KvOperation| matches!(o.outcome, Outcome::Fail(_)) && guilty.precedes(o);
+    let alone = witness.iter().all(|o| o.call == guilty.call || is_later_refusal(o));
     alone
         .then(|| observation.explanation("never-written", ", which no order of the writes can produce", None))
 }
 
 /// The value contains a write that began only after the operation had returned.
 fn future_read(observation: &Observation<'_, '_>) -> Option<Telling> {
-    let later = observation.writer(|o| observation.case.guilty.precedes(o))?;
+    let may_happen = |o: &KvOperation| !matches!(o.outcome, Outcome::Fail(_));
+    let later = observation.writer(|o| may_happen(o) && observation.case.guilty.precedes(o))?;
     let why = format!(" before {} began", observation.name(later));
     Some(observation.explanation("future-read", &why, Some(later)))
 }
@@ -167,7 +172,8 @@ fn missing_write(observation: &Observation<'_, '_>) -> Option<Telling> {
             && o.precedes(guilty)
             && writes(o).is_some_and(|written| !shows(observation.seen, &written))
     };
-    let change = operations.iter().filter(hidden).filter(kept).max_by_key(|o| o.call)?;
+    let in_witness = observation.case.witness.iter().filter(hidden).rfind(kept);
+    let change = in_witness.or_else(|| operations.iter().filter(hidden).rfind(kept))?;
     let written = writes(change)?;
     let delay =
         change.ended.map_or_else(String::new, |ended| format!("{} ", span(guilty.called.since(ended))));
@@ -176,7 +182,7 @@ fn missing_write(observation: &Observation<'_, '_>) -> Option<Telling> {
     let seen =
         |o: &&&KvOperation| observation.model.saw(&o.op, &o.outcome).is_some_and(|saw| shows(saw, &written));
     let readers: BTreeSet<_> = gets().filter(|o| change.precedes(o)).map(|o| o.process).collect();
-    if gets().any(|o| seen(&o)) || readers.len() < 3 {
+    if operations.iter().any(|o| seen(&o)) || readers.len() < 3 {
         return Some(observation.explanation("stale-read", &why, Some(change)));
     }
     why.push_str("; the acknowledged value was never seen, so it was lost");

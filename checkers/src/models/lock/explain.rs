@@ -9,6 +9,7 @@ use crate::linearizability::{Case, Telling};
 use elenchus_core::model::Model;
 use elenchus_core::operation::Operation;
 use elenchus_core::outcome::Outcome;
+use elenchus_core::small::OrderByKey;
 
 type LockOperation = Operation<LockOp, LockRet>;
 
@@ -54,8 +55,9 @@ struct Explainer<'c, 'h> {
 }
 
 impl<'h> Explainer<'_, 'h> {
+    /// The first of the named operations is blamed.
     fn explanation(&self, class: &'static str, sentence: String, named: &[&LockOperation]) -> Telling {
-        let named = named.iter().map(|o| o.call).chain([self.guilty.call]).collect();
+        let named = named.iter().map(|o| o.call).collect();
         Telling { class, sentence, named }
     }
 
@@ -81,7 +83,7 @@ impl<'h> Explainer<'_, 'h> {
             ),
             _ => return None,
         };
-        Some(self.explanation(class, sentence, &[]))
+        Some(self.explanation(class, sentence, &[self.guilty]))
     }
 
     /// Two acquires in the witness whose tokens do not increase.
@@ -99,7 +101,7 @@ impl<'h> Explainer<'_, 'h> {
                         "two holders of the lock{} received the same token {a}: {one} and {two}",
                         self.of
                     );
-                    return Some(self.explanation("token-repeated", sentence, &[first, second]));
+                    return Some(self.explanation("token-repeated", sentence, &[second, first]));
                 }
                 if a >= b && first.precedes(second) {
                     let sentence = format!(
@@ -107,7 +109,7 @@ impl<'h> Explainer<'_, 'h> {
                          received {b}",
                         self.of
                     );
-                    return Some(self.explanation("token-went-backwards", sentence, &[first, second]));
+                    return Some(self.explanation("token-went-backwards", sentence, &[second, first]));
                 }
             }
         }
@@ -116,7 +118,8 @@ impl<'h> Explainer<'_, 'h> {
 
     /// The holders in the witness together hold too many permits.
     fn holders(&self, permits: u64) -> Option<Telling> {
-        let mut holders: Vec<&Holder> = self.witness.iter().map(|o| &o.op.holder).collect();
+        let mut holders: Vec<&Holder> =
+            self.witness.iter().filter(|o| took_effect(o)).map(|o| &o.op.holder).collect();
         holders.sort_unstable();
         holders.dedup();
         if holders.contains(&&Holder::ANYBODY) {
@@ -126,9 +129,16 @@ impl<'h> Explainer<'_, 'h> {
         if let [holder] = holders[..] {
             return self.release_without_hold(holder);
         }
-        if wanted <= permits {
+        // A release that ends no hold does not make its process a holder.
+        let acquired = |holder: &&Holder| {
+            self.operations_of(holder).any(|o| effect(&o.op, &o.outcome) == Effect::Acquire)
+        };
+        holders.order_by_key(|holder| **holder != self.guilty.op.holder);
+        if wanted <= permits || !holders.iter().take(NAMED_MAX).all(acquired) {
             return None;
         }
+        let listed = holders.len().min(NAMED_MAX);
+        holders[..listed].sort_unstable();
         let named: Vec<String> = holders.iter().take(NAMED_MAX).map(|holder| self.hold(holder)).collect();
         let more = if holders.len() > NAMED_MAX {
             format!(" and {} more", holders.len() - NAMED_MAX)
@@ -149,8 +159,8 @@ impl<'h> Explainer<'_, 'h> {
         };
         let (why, of_others) = self.releases_between(&holders);
         let sentence = format!("{what}: {}{more}{why}", named.join("; "));
-        let shown = self.witness.iter().take(2 * NAMED_MAX).copied();
-        let named: Vec<&LockOperation> = shown.chain(of_others).collect();
+        let shown = holders[..listed].iter().flat_map(|holder| self.operations_of(holder));
+        let named: Vec<&LockOperation> = [self.guilty].into_iter().chain(shown).chain(of_others).collect();
         Some(self.explanation(class, sentence, &named))
     }
 
@@ -190,10 +200,14 @@ impl<'h> Explainer<'_, 'h> {
         own.map(|o| u64::from(o.op.permits)).max().unwrap_or(0)
     }
 
+    /// The acquires and releases of a holder that may have taken effect.
+    fn operations_of(&self, holder: &Holder) -> impl Iterator<Item = &'h LockOperation> {
+        self.all.iter().copied().filter(move |o| o.op.holder == *holder && took_effect(o))
+    }
+
     /// `process 3 (acquired at 4–7, released at 12–14)`
     fn hold(&self, holder: &Holder) -> String {
-        let own =
-            || self.all.iter().filter(|o| o.op.holder == *holder && !matches!(o.outcome, Outcome::Fail(_)));
+        let own = || self.operations_of(holder);
         let process = own().next().map_or_else(String::new, |o| format!("process {}", o.process));
         let mut acts: Vec<String> = own()
             .map(|o| match effect(&o.op, &o.outcome) {
@@ -212,9 +226,8 @@ impl<'h> Explainer<'_, 'h> {
         if !releases || self.guilty.op.holder != *holder {
             return None;
         }
-        let others: Vec<&LockOperation> =
-            self.witness.iter().copied().filter(|o| o.call != self.guilty.call).collect();
-        let before = others.iter().find(|o| effect(&o.op, &o.outcome) == Effect::Release);
+        let mut others = self.witness.iter().copied().filter(|o| o.done < self.guilty.done);
+        let before = others.rfind(|o| effect(&o.op, &o.outcome) == Effect::Release);
         let why = before
             .map_or_else(String::new, |o| format!(": process {} had released it at {}", o.process, span(o)));
         let sentence = format!(
@@ -223,7 +236,8 @@ impl<'h> Explainer<'_, 'h> {
             self.of,
             span(self.guilty)
         );
-        Some(self.explanation("release-without-hold", sentence, &others))
+        let named: Vec<&LockOperation> = [self.guilty].into_iter().chain(before).collect();
+        Some(self.explanation("release-without-hold", sentence, &named))
     }
 
     /// For a lock that any process may release: compares the numbers of acquires and releases before the
@@ -266,8 +280,13 @@ impl<'h> Explainer<'_, 'h> {
             }
             _ => return None,
         };
-        Some(self.explanation(class, sentence, &[]))
+        Some(self.explanation(class, sentence, &[self.guilty]))
     }
+}
+
+/// Whether an operation acquired or released the lock, or may have.
+fn took_effect(operation: &LockOperation) -> bool {
+    matches!(effect(&operation.op, &operation.outcome), Effect::Acquire | Effect::Release)
 }
 
 /// The position of an operation in the log: `4–7`, or `4 or later` if it is in doubt.

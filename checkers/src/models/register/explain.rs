@@ -95,10 +95,12 @@ impl Register {
         let count = case.witness.len();
         match possible.values().as_deref() {
             None | Some([]) => plain,
+            // The operation could have seen this value: its effect is what no order explains.
+            Some(values) if seen(case.guilty).is_some_and(|seen| values.contains(&seen)) => plain,
             Some(values) => {
                 let mut sentence =
                     format!("{happened}, but the register can only have held {}", either(values));
-                if count < WITNESS_SHOWN_MAX {
+                if (2..WITNESS_SHOWN_MAX).contains(&count) {
                     sentence.push_str(&format!(
                         ": no order of these {count} operations explains this, regardless of when the \
                          others took effect"
@@ -128,6 +130,9 @@ fn what_happened(case: &Case<'_, Register>) -> String {
             format!("process {process} read `{value}`{}", with_key("from", case))
         }
         (RegisterOp::Read { .. }, _) => format!("process {process} read{of}"),
+        (RegisterOp::Write { value, .. }, Outcome::Fail(_)) => {
+            format!("`write {value}`{of} by process {process} was refused")
+        }
         (RegisterOp::Write { value, .. }, _) => {
             format!("process {process} wrote `{value}`{}", with_key("to", case))
         }
@@ -194,7 +199,9 @@ impl<'c, 'h> ObservedValue<'c, 'h> {
         sentence: String,
         named: Option<&RegisterOperation>,
     ) -> Telling {
-        let named = [Some(self.case.guilty), named].into_iter().flatten().map(|o| o.call).collect();
+        // A reader looks for the origin of the value, even where the proof does not need it.
+        let origin = self.setters.iter().copied().rfind(|setter| !self.case.guilty.precedes(setter));
+        let named = [Some(self.case.guilty), named, origin].into_iter().flatten().map(|o| o.call).collect();
         Telling { class, sentence, named }
     }
 
@@ -203,9 +210,14 @@ impl<'c, 'h> ObservedValue<'c, 'h> {
         if self.initial || !self.setters.is_empty() {
             return None;
         }
-        let failed = self.case.operations.iter().find(|operation| would_set(operation) == Some(self.value));
+        let in_time = self.case.operations.iter().filter(|operation| !self.case.guilty.precedes(operation));
+        let failed = in_time.copied().find(|operation| would_set(operation) == Some(self.value));
         let happened = what_happened(self.case);
         Some(match failed {
+            None if self.case.guilty.outcome.is_ok() && self.case.guilty.op.mutates() => {
+                let why = format!("although no operation wrote `{}`", self.value);
+                self.explanation("never-written", format!("{happened}, {why}"), None)
+            }
             None => self.explanation("never-written", format!("{happened}, which no operation wrote"), None),
             // The cas saw its own effect, although it was refused.
             Some(own) if own.call == self.case.guilty.call => {
@@ -233,20 +245,42 @@ impl<'c, 'h> ObservedValue<'c, 'h> {
         Some(self.explanation("future-read", sentence, Some(first)))
     }
 
-    /// Two cas replaced a value that was set only once.
+    /// Two cas replaced the same value, which no operation can have set again between them.
     fn lost_update(&self) -> Option<Telling> {
-        let once = self.setters.len() + usize::from(self.initial) == 1;
-        if !once || !replaces(self.case.guilty, self.value) {
+        let guilty = self.case.guilty;
+        if !replaces(guilty, self.value) {
             return None;
         }
-        let other =
-            self.case.witness.iter().find(|o| o.call != self.case.guilty.call && replaces(o, self.value))?;
+        let others = self.case.witness.iter().filter(|o| o.call != guilty.call && replaces(o, self.value));
+        // Each candidate costs a pass over the history; a miss only makes the sentence less specific.
+        let other = others.rev().take(SUSPECTS_MAX).find(|other| !self.may_be_set_for_each(guilty, other))?;
+        let why = match self.setters.len() + usize::from(self.initial) {
+            1 => "which the register held only once".to_owned(),
+            _ => format!("and no operation can have written `{}` again in between", self.value),
+        };
         let sentence = format!(
-            "{}, although {} succeeded from the same value, which the register held only once",
+            "{}, although {} succeeded from the same value, {why}",
             what_happened(self.case),
             self.name(other)
         );
         Some(self.explanation("lost-update", sentence, Some(other)))
+    }
+
+    /// Whether two operations may each have found the value from another source: a setter, or the initial state.
+    fn may_be_set_for_each(&self, a: &RegisterOperation, b: &RegisterOperation) -> bool {
+        let before_both = |o: &RegisterOperation| o.precedes(a) && o.precedes(b);
+        let overwrites =
+            |o: &RegisterOperation| o.outcome.is_ok() && would_set(o).is_some_and(|set| set != self.value);
+        let overwrite = self.case.operations.iter().rfind(|o| overwrites(o) && before_both(o));
+        let is_source = |setter: &&&RegisterOperation| {
+            !(overwrite.is_some_and(|o| setter.precedes(o)) || a.precedes(setter) && b.precedes(setter))
+        };
+        let sources = || self.setters.iter().filter(is_source);
+        let fits = |first: &RegisterOperation, setter: &RegisterOperation, second: &RegisterOperation| {
+            !(setter.precedes(first) || second.precedes(setter) || second.precedes(first))
+        };
+        sources().count() + usize::from(self.initial && overwrite.is_none()) > 1
+            && sources().any(|setter| fits(a, setter, b) || fits(b, setter, a))
     }
 
     /// The value had been overwritten before it was seen.
@@ -278,10 +312,11 @@ impl<'c, 'h> ObservedValue<'c, 'h> {
             }
             (true, true) => {
                 let undone = match self.setters.as_slice() {
-                    [setter] => format!("{} took effect twice", self.name(setter)),
-                    _ => format!("an operation that set `{}` took effect twice", self.value),
+                    [] => String::new(),
+                    [setter] => format!(", or {} took effect twice", self.name(setter)),
+                    _ => format!(", or an operation that set `{}` took effect twice", self.value),
                 };
-                sentence.push_str("; the acknowledged value was seen, so it was lost later, or ");
+                sentence.push_str("; the acknowledged value was seen, so it was lost later");
                 sentence.push_str(&undone);
                 "reappeared"
             }

@@ -63,8 +63,15 @@ impl<'c> PossibleValues<'c> {
         let mut possible = Vec::new();
         for value in values {
             let (guilty, rest) = self.operations.split_last()?;
-            let op = RegisterOp::Read { key: guilty.op.key().clone() };
-            let outcome = Outcome::Ok(RegisterRet::Saw(value.clone()));
+            let key = guilty.op.key().clone();
+            // A read of nil may fit every state, a cas from nil never does.
+            let (op, outcome) = match self.model.is_seen(value) {
+                true => (RegisterOp::Read { key }, Outcome::Ok(RegisterRet::Saw(value.clone()))),
+                false => (
+                    RegisterOp::Cas { key, from: Value::Nil, to: Value::Nil },
+                    Outcome::Ok(RegisterRet::Done),
+                ),
+            };
             // This is the history that was refuted.
             if guilty.op == op && guilty.outcome == outcome {
                 continue;
