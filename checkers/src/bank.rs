@@ -5,6 +5,10 @@
 //! transfer, or the effect of a lost or repeated one. Not checked: whether all reads can be put in one order,
 //! which is a question of serializability.
 
+mod recorded;
+
+pub use recorded::RecordedBank;
+
 use crate::exhibits::{self, count};
 use crate::models::bank::{BankOp, BankRet, BankVocabulary};
 use crate::vacuity::Coverage;
@@ -26,6 +30,8 @@ pub struct BankChecker {
 type BankOperation = Operation<BankOp, BankRet>;
 
 const NAME: &str = "bank";
+const WRONG_TOTAL: &str = "wrong-total";
+const NEGATIVE_BALANCE: &str = "negative-balance";
 const ANOMALIES_MAX: usize = 8;
 const CONTEXT_MAX: usize = 8;
 
@@ -41,64 +47,16 @@ impl BankChecker {
         self
     }
 
-    /// The violation in the balances read, if there is one, the most severe first: its class and a
-    /// description.
-    fn violation(&self, balances: &BTreeMap<i64, i64>) -> Option<(&'static str, String)> {
-        if let Some(account) = balances.keys().find(|account| !self.initial.contains_key(account)) {
-            return Some(("unexpected-account", format!("read an account {account} that does not exist")));
-        }
-        if let Some(account) = self.initial.keys().find(|account| !balances.contains_key(account)) {
-            return Some(("missing-account", format!("did not find account {account}")));
-        }
-        let (total, expected) = (total(balances), total(&self.initial));
-        if total != expected {
-            return Some((
-                "wrong-total",
-                format!("read accounts that hold {total} together instead of {expected}"),
-            ));
-        }
-        let debt = balances.iter().find(|(_, balance)| **balance < 0);
-        debt.filter(|_| !self.debts_allowed)
-            .map(|(account, balance)| ("negative-balance", format!("read {balance} on account {account}")))
-    }
-
     fn judge(&self, operations: &[BankOperation], budget: &Budget) -> Verdict {
-        let (mut anomalies, mut wrong, mut reads, mut examined) = (Vec::new(), 0, 0, 0);
-        for operation in operations {
-            let Outcome::Ok(BankRet::Balances(balances)) = &operation.outcome else { continue };
-            reads += 1;
-            if budget.is_over() {
-                continue;
-            }
-            examined += 1;
-            let Some((class, what)) = self.violation(balances) else { continue };
-            wrong += 1;
-            if anomalies.len() < ANOMALIES_MAX {
-                anomalies.push(anomaly(operations, operation, class, &what));
-            }
-        }
+        let mut report = Report::default();
+        let expected = Expected { accounts: &self.initial, total: total(&self.initial) };
+        report.examine(operations, &expected, self.debts_allowed, budget);
         let coverage = coverage(operations);
-        let verdict = if let Some(first) = anomalies.first() {
-            let why = match wrong {
-                1 => first.sentence.clone(),
-                _ => format!("{}; {wrong} of {} are wrong", first.sentence, count(reads, "read")),
-            };
-            let mut verdict = Verdict::new(NAME, Validity::Invalid, why);
-            verdict.class = Some(first.class.clone());
-            verdict
-        } else if let Some(why) = vacuous(operations, &coverage) {
-            Verdict::new(NAME, Validity::Unknown, why)
-        } else if examined < reads {
-            let why = format!("only {examined} of {reads} reads were examined: the time allowed ran out");
-            Verdict::new(NAME, Validity::Unknown, why)
-        } else {
-            let why = format!("{} show a total of {}", count(reads, "read"), total(&self.initial));
-            Verdict::new(NAME, Validity::Valid, why)
+        let pass = match vacuous(operations, &coverage) {
+            Some(why) => Err(why),
+            None => Ok(format!("{} show a total of {}", count(report.reads, "read"), expected.total)),
         };
-        let mut verdict =
-            coverage.add_figures(verdict).with_figure("reads", reads).with_figure("reads_wrong", wrong);
-        verdict.anomalies = anomalies;
-        verdict
+        coverage.add_figures(report.verdict(pass))
     }
 }
 
@@ -112,32 +70,103 @@ impl Checker for BankChecker {
     }
 }
 
-/// The checker of a recorded bank, whose first balances may not be known.
-#[derive(Clone, Debug)]
-pub(crate) struct RecordedBank {
-    /// The balances before the first operation; without them those of the first read.
-    pub initial: Option<BTreeMap<i64, i64>>,
+/// What every read must show.
+struct Expected<'a> {
+    /// Only the keys count.
+    accounts: &'a BTreeMap<i64, i64>,
+    total: i128,
 }
 
-impl Checker for RecordedBank {
-    fn name(&self) -> &str {
-        NAME
+impl Expected<'_> {
+    /// The most severe violation in the balances read, if there is one: its class and a description.
+    fn violation(
+        &self,
+        balances: &BTreeMap<i64, i64>,
+        debts_allowed: bool,
+    ) -> Option<(&'static str, String)> {
+        if let Some(account) = balances.keys().find(|account| !self.accounts.contains_key(account)) {
+            return Some(("unexpected-account", format!("read an account {account} that does not exist")));
+        }
+        if let Some(account) = self.accounts.keys().find(|account| !balances.contains_key(account)) {
+            return Some(("missing-account", format!("did not find account {account}")));
+        }
+        let (total, expected) = (total(balances), self.total);
+        if total != expected {
+            return Some((
+                WRONG_TOTAL,
+                format!("read accounts that hold {total} together instead of {expected}"),
+            ));
+        }
+        let debt = balances.iter().find(|(_, balance)| **balance < 0);
+        debt.filter(|_| !debts_allowed)
+            .map(|(account, balance)| (NEGATIVE_BALANCE, format!("read {balance} on account {account}")))
+    }
+}
+
+/// The results of the reads of one or more banks.
+#[derive(Default)]
+struct Report {
+    anomalies: Vec<Anomaly>,
+    reads: usize,
+    examined: usize,
+    wrong: usize,
+}
+
+impl Report {
+    fn examine(
+        &mut self,
+        operations: &[BankOperation],
+        expected: &Expected<'_>,
+        debts_allowed: bool,
+        budget: &Budget,
+    ) {
+        for (read, balances) in reads(operations) {
+            self.reads += 1;
+            if budget.is_over() {
+                continue;
+            }
+            self.examined += 1;
+            let Some((class, what)) = expected.violation(balances, debts_allowed) else { continue };
+            self.wrong += 1;
+            if self.anomalies.len() < ANOMALIES_MAX {
+                self.anomalies.push(anomaly(operations, read, class, &what));
+            }
+        }
     }
 
-    fn check(&self, history: &History, budget: &Budget) -> Result<Verdict, Malformed> {
-        let operations = history.operations(&BankVocabulary)?;
-        let first = operations.iter().find_map(|operation| match &operation.outcome {
-            Outcome::Ok(BankRet::Balances(balances)) => Some(balances.clone()),
-            _ => None,
-        });
-        let Some(initial) = self.initial.clone().or(first) else {
-            return Ok(Verdict::new(NAME, Validity::Unknown, "no read succeeded, so nothing was examined"));
+    /// `pass` applies if no read is wrong: why the history is valid, or why it shows too little.
+    fn verdict(self, pass: Result<String, String>) -> Verdict {
+        let Report { anomalies, reads, examined, wrong } = self;
+        let (validity, why) = match (anomalies.first(), pass) {
+            (Some(first), _) if wrong == 1 => (Validity::Invalid, first.sentence.clone()),
+            (Some(first), _) => (
+                Validity::Invalid,
+                format!("{}; {wrong} of {} are wrong", first.sentence, count(reads, "read")),
+            ),
+            (None, Err(why)) => (Validity::Unknown, why),
+            (None, Ok(_)) if examined < reads => (
+                Validity::Unknown,
+                format!("only {examined} of {reads} reads were examined: the time allowed ran out"),
+            ),
+            (None, Ok(why)) => (Validity::Valid, why),
         };
-        let verdict = BankChecker::new(initial).judge(&operations, budget);
-        let is_whole = verdict.validity == Validity::Unknown && !budget.is_over();
-        // A recorded history is judged for itself, however little it shows.
-        Ok(if is_whole { Verdict { validity: Validity::Valid, ..verdict } } else { verdict })
+        let class = anomalies.first().map(|first| first.class.clone());
+        let verdict = Verdict { class, anomalies, ..Verdict::new(NAME, validity, why) };
+        verdict.with_figure("reads", reads).with_figure("reads_wrong", wrong)
     }
+}
+
+/// The successful reads, with their balances.
+fn reads(operations: &[BankOperation]) -> impl Iterator<Item = (&BankOperation, &BTreeMap<i64, i64>)> {
+    operations.iter().filter_map(|operation| match &operation.outcome {
+        Outcome::Ok(BankRet::Balances(balances)) => Some((operation, balances)),
+        _ => None,
+    })
+}
+
+/// Whether an operation is a transfer that may have taken effect.
+fn may_transfer(operation: &BankOperation) -> bool {
+    operation.op != BankOp::Read && !matches!(operation.outcome, Outcome::Fail(_))
 }
 
 /// The sum, in a type that cannot overflow.
@@ -168,9 +197,7 @@ fn vacuous(operations: &[BankOperation], coverage: &Coverage) -> Option<String> 
 }
 
 fn anomaly(operations: &[BankOperation], guilty: &BankOperation, class: &str, what: &str) -> Anomaly {
-    let maybe = |o: &&BankOperation| o.op != BankOp::Read && !matches!(o.outcome, Outcome::Fail(_));
-    let transfers: Vec<_> = operations.iter().filter(maybe).collect();
-    let exhibit = |operation: &BankOperation| Exhibit::of(operation, describe(operation));
+    let transfers: Vec<_> = operations.iter().filter(|o| may_transfer(o)).collect();
     let mut shown = exhibit(guilty);
     shown.guilty = true;
     Anomaly {
@@ -180,6 +207,10 @@ fn anomaly(operations: &[BankOperation], guilty: &BankOperation, class: &str, wh
         operations: vec![shown],
         context: exhibits::nearest(&transfers, guilty, CONTEXT_MAX).into_iter().map(exhibit).collect(),
     }
+}
+
+fn exhibit(operation: &BankOperation) -> Exhibit {
+    Exhibit::of(operation, describe(operation))
 }
 
 fn describe(operation: &BankOperation) -> String {

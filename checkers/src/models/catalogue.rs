@@ -2,16 +2,16 @@
 
 use super::append_log::{AppendLog, AppendLogVocabulary};
 use super::bag::{Bag, BagVocabulary};
-use super::bank::decode_balances;
 use super::counter::{Counter, CounterVocabulary};
 use super::element_set::{ElementSet, ElementSetVocabulary};
 use super::fenced_mutex::FencedMutex;
 use super::grow_only_set::GrowOnlySet;
 use super::ignore_nil_reads::with_nil_reads;
-use super::kv::{Kv, KvVocabulary};
+use super::initial_values::{InitialValues, PerKey, WithHistory};
+use super::kv::{Kv, KvOp, KvVocabulary};
 use super::lock::names::NamedLocks;
 use super::lock::{Holder, LockOp, LockRet, LockVocabulary, held_by_processes, paired, paired_permits};
-use super::multi_register::{MultiRegister, MultiRegisterVocabulary};
+use super::multi_register::{Independent, IndependentVocabulary, MultiRegister};
 use super::mutex::Mutex;
 use super::priority_queue::{Priority, PriorityQueue, PriorityQueueVocabulary};
 use super::queue::{Queue, QueueVocabulary};
@@ -25,11 +25,12 @@ use super::table::Table;
 use super::total_queue::TotalQueue;
 use crate::bank::RecordedBank;
 use crate::guarded_set::{FencingTokens, Guarded, MutualExclusion};
-use crate::linearizability::{Insight, Linearizability, Subject};
+use crate::linearizability::{Insight, Linearizability, Reading, Subject};
 use crate::transactions::{Isolation, LongFork, Objects};
 use crate::watch::WatchChecker;
 use elenchus_core::checker::Checker;
 use elenchus_core::value::Value;
+use elenchus_core::workload::Vocabulary;
 
 /// A model and how it is found and judged.
 pub struct Entry {
@@ -171,7 +172,7 @@ pub const CATALOGUE: &[Entry] = &[
         about: "each key is written once, and groups of keys are read at once: all reads fit one order of the writes",
         functions: &["txn", "read", "write"],
         needs: &["txn"],
-        checker: |_| Ok(Box::new(LongFork)),
+        checker: long_fork,
         beside: &[],
     },
     Entry {
@@ -351,43 +352,82 @@ pub fn named(name: &str) -> Option<&'static Entry> {
 }
 
 fn bank(choices: &Choices) -> Result<Box<dyn Checker>, String> {
-    let balances = match &choices.initial {
-        None => None,
-        Some(Value::Map(pairs)) => Some(decode_balances(pairs)?),
-        Some(other) => {
-            return Err(format!(
-                "expected the balance of each account, such as {{0 10 1 10}}, found {other}"
-            ));
-        }
-    };
-    Ok(Box::new(RecordedBank { initial: balances }))
+    Ok(Box::new(RecordedBank::new(choices.initial.as_ref())?))
 }
 
 fn register(choices: &Choices) -> Result<Box<dyn Checker>, String> {
-    let initial = choices.initial.clone().unwrap_or(Value::Nil);
-    let register = Register { initial, nil_reads: choices.nil_reads };
-    let checker = Linearizability::new(register, RegisterVocabulary).of(choices.subject);
-    Ok(match choices.failed_cas {
-        FailedCas::Refused => Box::new(checker.with_reading(failed_cas_is_refused)),
-        FailedCas::NotDone => Box::new(checker),
-    })
-}
-
-fn multi_register(choices: &Choices) -> Result<Box<dyn Checker>, String> {
-    let model = choices.initial.as_ref().map(MultiRegister::starting_as).transpose()?;
-    let model = MultiRegister { nil_reads: choices.nil_reads, ..model.unwrap_or_default() };
-    Ok(Box::new(Linearizability::new(model, MultiRegisterVocabulary).of(choices.subject)))
+    Ok(with_history_if_map(choices, |choices, values| {
+        let register = |initial| Register { initial, nil_reads: choices.nil_reads };
+        match values {
+            Some(values) => {
+                let model = PerKey::new(values, register, |_| false);
+                with_cas(model, RegisterVocabulary, failed_cas_is_refused, choices)
+            }
+            None => {
+                let model = register(choices.initial.clone().unwrap_or(Value::Nil));
+                with_cas(model, RegisterVocabulary, failed_cas_is_refused, choices)
+            }
+        }
+    }))
 }
 
 fn kv(choices: &Choices) -> Result<Box<dyn Checker>, String> {
-    let initial = choices.initial.clone().unwrap_or(Value::Nil);
-    let checker = Linearizability::new(Kv { initial, nil_reads: choices.nil_reads }, KvVocabulary);
-    Ok(match choices.failed_cas {
-        FailedCas::Refused => {
-            Box::new(checker.of(choices.subject).with_reading(super::kv::failed_cas_is_refused))
+    Ok(with_history_if_map(choices, |choices, values| {
+        let kv = |initial| Kv { initial, nil_reads: choices.nil_reads };
+        match values {
+            Some(values) => {
+                let model = PerKey::new(values, kv, |op| matches!(op, KvOp::Delete { .. }));
+                with_cas(model, KvVocabulary, super::kv::failed_cas_is_refused, choices)
+            }
+            None => {
+                let model = kv(choices.initial.clone().unwrap_or(Value::Nil));
+                with_cas(model, KvVocabulary, super::kv::failed_cas_is_refused, choices)
+            }
         }
-        FailedCas::NotDone => Box::new(checker.of(choices.subject)),
-    })
+    }))
+}
+
+/// Only the history shows whether an initial map has a value for each key, or is itself the value.
+fn with_history_if_map(
+    choices: &Choices,
+    make: fn(&Choices, Option<InitialValues>) -> Box<dyn Checker>,
+) -> Box<dyn Checker> {
+    let Some(initial @ Value::Map(_)) = choices.initial.clone() else { return make(choices, None) };
+    let choices = choices.clone();
+    Box::new(WithHistory(Box::new(move |history| make(&choices, InitialValues::of_keys(&initial, history)))))
+}
+
+/// The checker of a model with compare-and-set. `refuse` makes a refusal of a failed one.
+fn with_cas<M, V>(
+    model: M,
+    vocabulary: V,
+    refuse: Reading<V::Op, V::Ret>,
+    choices: &Choices,
+) -> Box<dyn Checker>
+where
+    V: Vocabulary,
+    M: Insight<Op = V::Op, Ret = V::Ret> + Send + 'static,
+{
+    let checker = Linearizability::new(model, vocabulary).of(choices.subject);
+    match choices.failed_cas {
+        FailedCas::Refused => Box::new(checker.with_reading(refuse)),
+        FailedCas::NotDone => Box::new(checker),
+    }
+}
+
+fn multi_register(choices: &Choices) -> Result<Box<dyn Checker>, String> {
+    let Choices { nil_reads, subject, .. } = *choices;
+    let make = move |initial| -> Box<dyn Checker> {
+        let model = Independent(MultiRegister { initial, nil_reads });
+        Box::new(Linearizability::new(model, IndependentVocabulary).of(subject))
+    };
+    let Some(initial) = choices.initial.clone() else { return Ok(make([].into())) };
+    if matches!(initial, Value::Map(_)) {
+        MultiRegister::starting_as(&initial)?;
+    }
+    Ok(Box::new(WithHistory(Box::new(move |history| {
+        make(InitialValues::of_steps(&initial, history).by_key)
+    }))))
 }
 
 fn element_set(choices: &Choices) -> Result<Linearizability<ElementSet, ElementSetVocabulary>, String> {
@@ -519,6 +559,11 @@ fn append_log(choices: &Choices) -> Result<Box<dyn Checker>, String> {
 fn guarded(fencing: bool, choices: &Choices) -> Result<Box<dyn Checker>, String> {
     refuse_initial_value("the lock is free and the set is empty", choices)?;
     Ok(Box::new(NamedLocks { checker: Box::new(Guarded { fencing }), numbers: true }))
+}
+
+fn long_fork(choices: &Choices) -> Result<Box<dyn Checker>, String> {
+    refuse_initial_value("no key has a value", choices)?;
+    Ok(Box::new(LongFork))
 }
 
 fn watch(choices: &Choices) -> Result<Box<dyn Checker>, String> {

@@ -79,6 +79,11 @@ pub fn transactions(history: &History) -> Option<Transactions> {
     Some(Transactions { first, append: steps.any(|(_, steps)| steps.iter().any(appends)) })
 }
 
+/// Whether a value is a list of steps, such as `[[:r x nil] [:append y 3]]`.
+pub fn is_transaction(value: &Value) -> bool {
+    steps(value).is_some()
+}
+
 /// The steps of a transaction, if the value is one.
 fn steps(value: &Value) -> Option<&[Value]> {
     const STEPS: [&str; 5] = ["r", "w", "read", "write", "append"];

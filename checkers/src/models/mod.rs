@@ -40,6 +40,7 @@ pub mod fit;
 pub mod grow_only_set;
 mod ignore_nil_reads;
 mod initial_value_hint;
+pub mod initial_values;
 mod interner;
 mod intervals;
 pub mod kv;

@@ -5,6 +5,10 @@
 //! earlier writes of the same transaction. A linearizable history of transactions is strictly serializable
 //! (Herlihy & Wing 1990, section 3.3).
 
+mod independent;
+
+pub(super) use independent::{Independent, IndependentVocabulary};
+
 use super::heap;
 use super::register::NilReads;
 use elenchus_core::model::Model;

@@ -1,9 +1,11 @@
 //! Reads a history: decompresses and parses the file, and selects the requested keys.
 
+use super::flags::no_effect;
 use super::job::{self, Job};
 use super::partial_results::ReportedFile;
 use crate::history_file::{self, HistoryError};
 use crate::store::file;
+use elenchus_checkers::models::fit;
 use elenchus_core::event::{Event, Kind};
 use elenchus_core::format::{self, Format, Recording, edn};
 use elenchus_core::history::{History, Malformed};
@@ -184,14 +186,26 @@ impl Input {
         if !split {
             return Ok(());
         }
-        self.recording.history = edn::split_keys(history).map_err(|malformed| malformed.to_string())?;
-        if asked.is_none() {
-            self.notes.push(
-                "all values are pairs, and reads have [key nil]: they were read as tuples of jepsen.independent \
-                 (use --tuples no if they are not)"
-                    .into(),
-            );
+        let split = edn::split_keys(history).map_err(|malformed| malformed.to_string())?;
+        let has_key = |index| split.key_id(index).is_some();
+        let answered = |call: &_| split.partner(*call).filter(|done| split.kind(*done) == Kind::Ok);
+        let mut without_key = split.invocations().filter(|call| !has_key(*call));
+        // The invocation decides which object an operation belongs to.
+        if let Some(call) = without_key.find(|call| answered(call).is_some_and(has_key)) {
+            let value = history.value(call);
+            return Err(format!(
+                "--tuples yes: event {call} must be invoked with [key value], found {value}"
+            ));
         }
+        drop(without_key);
+        if asked.is_none() {
+            let note = "all values are pairs [key value]: they were read as tuples of jepsen.independent \
+                        (use --tuples no if they are not)";
+            self.notes.push(note.into());
+        } else if split.keys().len() == history.keys().len() {
+            self.notes.push(no_effect("--tuples yes", "no operation without a key has a pair as its value"));
+        }
+        self.recording.history = split;
         Ok(())
     }
 
@@ -236,16 +250,18 @@ fn is_named(key: &Value, name: &str) -> bool {
 }
 
 /// Whether a history without keys can only be one of tuples: the value of every invocation is a pair, and
-/// reads have `[key nil]`. A plain read has no value when it is invoked.
+/// some are `[key nil]` or `[key transaction]`. A plain read has no value when it is invoked, and a plain
+/// transaction of two steps begins with a list.
 fn are_tuples(history: &History) -> bool {
-    let mut reads = 0;
+    let mut clear = 0;
     history.keys().is_empty()
         && history.invocations().all(|call| match history.value(call).as_items() {
-            Some([_, value]) => {
-                reads += usize::from(value.is_nil());
+            Some([key, value]) => {
+                clear +=
+                    usize::from(value.is_nil() || key.as_items().is_none() && fit::is_transaction(value));
                 true
             }
             _ => false,
         })
-        && reads > 0
+        && clear > 0
 }

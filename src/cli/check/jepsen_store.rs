@@ -1,11 +1,25 @@
 //! The histories in a store of Jepsen, which has a folder for each test and in it one for each run.
 
+use super::input::Input;
+use super::job::Job;
 use crate::store::is_trial;
+use elenchus_checkers::models::fit;
+use elenchus_checkers::transactions;
+use std::borrow::Cow;
 use std::fs;
+use std::io::Read;
 use std::path::{Path, PathBuf};
 
 /// The files of a run that have its history. The first one that exists is judged: the others repeat it.
-const HISTORIES: [&str; 3] = ["history.edn", "history.txt", "jepsen.log"];
+const HISTORIES: [&str; 3] = ["history.edn", "history.txt", LOG];
+const LOG: &str = "jepsen.log";
+
+/// The options with which Jepsen tests name the levels that they check. `--isolation` is not one of them: it is
+/// what the sessions ask for, and databases differ in what that promises.
+const LEVEL_OPTIONS: [&str; 3] = ["consistency-models", "consistency-model", "expected-consistency-model"];
+
+/// The command line and the options of a test are logged before its first operation.
+const HEAD_BYTES: u64 = 1 << 20;
 
 /// The histories at a path that a user named: of the folder of a run, of a test or of a whole store, the history of
 /// each run, sorted by name. Any other path is returned as it is.
@@ -29,4 +43,60 @@ fn runs(folder: &Path, depth: u32) -> Vec<PathBuf> {
     let mut folders: Vec<PathBuf> = entries.map(|entry| entry.path()).collect();
     folders.sort();
     folders.iter().flat_map(|folder| runs(folder, depth - 1)).collect()
+}
+
+/// The job with the isolation levels that the log of its run names, if it checks transactions and the user named
+/// no level. The note says where they come from, or why they are not used.
+pub(super) fn with_logged_levels<'j>(job: &'j Job, input: &Input) -> (Cow<'j, Job>, Option<String>) {
+    let path = Path::new(&job.path);
+    let log = path.with_file_name(LOG);
+    let is_of_run = HISTORIES.iter().any(|name| path.ends_with(name));
+    let has_levels = job.model.as_deref().is_none_or(|model| ["list-append", "rw-register"].contains(&model));
+    let applies = is_of_run && has_levels && fit::transactions(&input.recording.history).is_some();
+    let Some(levels) = applies.then(|| head(&log)).flatten().and_then(|head| logged_levels(&head)) else {
+        return (Cow::Borrowed(job), None);
+    };
+    let (named, log) = (levels.join(", "), log.display());
+    if !job.conditions.is_empty() {
+        return (Cow::Borrowed(job), Some(format!("--consistency overrides the level in {log}, {named}")));
+    }
+    // A pass for the other levels alone would not answer what the test asked.
+    if let Some(other) = levels.iter().find(|level| transactions::named(level).is_none()) {
+        let note = format!(
+            "warning: {log} names `{other}`, which cannot be checked; choose a level with --consistency"
+        );
+        return (Cow::Borrowed(job), Some(note));
+    }
+    let note = format!("checking {named}, as named in {log}; use --consistency for another level");
+    (Cow::Owned(Job { conditions: levels, ..job.clone() }), Some(note))
+}
+
+fn head(log: &Path) -> Option<String> {
+    let mut bytes = Vec::new();
+    fs::File::open(log).ok()?.take(HEAD_BYTES).read_to_end(&mut bytes).ok()?;
+    Some(String::from_utf8_lossy(&bytes).into_owned())
+}
+
+/// The levels on the command line of a run, or else in its map of options, which also has the defaults.
+fn logged_levels(log: &str) -> Option<Vec<String>> {
+    let command = log.split_once("Command line:").and_then(|(_, rest)| rest.trim_start().lines().next());
+    let options = log.split_once("Running test:").map(|(_, rest)| rest);
+    levels_after("--", command.unwrap_or_default()).or_else(|| levels_after(":", options?))
+}
+
+/// The value of the last option that names levels: `a,b`, `"a, b"`, `:a` or `[:a :b]`.
+fn levels_after(prefix: &str, text: &str) -> Option<Vec<String>> {
+    let value_of = |option: &str| {
+        let name = format!("{prefix}{option}");
+        let mut rests = text.rmatch_indices(&name).map(|(at, _)| &text[at + name.len()..]);
+        rests.find_map(|rest| rest.strip_prefix(['=', ' ', '\n', '\r']))
+    };
+    let value = LEVEL_OPTIONS.into_iter().find_map(value_of)?.trim_start().trim_start_matches('#');
+    let list = match value.strip_prefix(['"', '\'', '[', '(', '{']) {
+        Some(rest) => rest.split(['"', '\'', ']', ')', '}']).next()?,
+        None => value.split(|c: char| c.is_whitespace() || c == '}').next()?,
+    };
+    let names = list.split(|c: char| c == ',' || c.is_whitespace()).map(|name| name.trim_start_matches(':'));
+    let levels: Vec<String> = names.filter(|name| !["", "nil"].contains(name)).map(str::to_owned).collect();
+    (!levels.is_empty()).then_some(levels)
 }

@@ -13,7 +13,7 @@ use std::time::Duration;
 pub const REPORT: &str = "report";
 
 /// A history, and how to judge it.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Job {
     /// The file; `-` is standard input.
     pub path: OsString,
@@ -29,12 +29,16 @@ pub struct Job {
     pub nil_reads: Option<NilReading>,
     /// How a failed compare-and-set counts, if the user said so.
     pub failed_cas: Option<FailedCas>,
+    /// Whether the balances of a bank may be negative.
+    pub negative_balances: bool,
     /// The keys to judge; all if there are none.
     pub keys: Vec<String>,
     /// Whether values are jepsen.independent's tuples `[key value]`; detected if the user did not say.
     pub tuples: Option<bool>,
     /// How long the check may take after the file was read.
     pub timeout: Duration,
+    /// Whether the user set that limit.
+    pub has_timeout: bool,
     /// How many bytes the check may use.
     pub memory: usize,
     /// Whether that includes the history.
@@ -66,7 +70,8 @@ impl Job {
     /// Whether the user said how the history is to be judged.
     pub fn names_a_model(&self) -> bool {
         let Job { model, conditions, initial, nil_reads, failed_cas, keys, tuples, .. } = self;
-        let has_options = nil_reads.is_some() || failed_cas.is_some() || tuples.is_some();
+        let has_options =
+            nil_reads.is_some() || failed_cas.is_some() || tuples.is_some() || self.negative_balances;
         model.is_some() || initial.is_some() || has_options || !conditions.is_empty() || !keys.is_empty()
     }
 
@@ -147,6 +152,8 @@ pub struct Judged {
     pub verdicts: Vec<Verdict>,
     /// Likely mistakes of the clients that recorded the history.
     pub lints: Vec<LintMessage>,
+    /// Notes on the options, a sentence each.
+    pub notes: Vec<String>,
 }
 
 /// A likely mistake, as a message.

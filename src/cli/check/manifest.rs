@@ -19,7 +19,7 @@ pub struct Row {
 
 /// Reads the rows of a manifest. The first line names the columns: `file`, and any of `format`, `model`,
 /// `initial`, `consistency` (conditions or levels, separated by commas), `verdict` (or `expected`), `anomalies` (names that
-/// must be found, separated by commas) and `note` (which is for people). For a field that is empty or `-`, the value of `defaults` is used.
+/// must be found, separated by commas), `negative-balances` and `note` (which is for people). For a field that is empty or `-`, the value of `defaults` is used.
 /// Paths are relative to the manifest.
 pub fn read(path: &Path, defaults: &Job) -> Result<Vec<Row>, String> {
     let text = text_file::read(path).map_err(|e| format!("cannot read {}: {e}", path.display()))?;
@@ -33,8 +33,18 @@ pub fn read(path: &Path, defaults: &Job) -> Result<Vec<Row>, String> {
     }
 }
 
-const COLUMNS: [&str; 9] =
-    ["file", "format", "model", "initial", "consistency", "verdict", "expected", "anomalies", "note"];
+const COLUMNS: [&str; 10] = [
+    "file",
+    "format",
+    "model",
+    "initial",
+    "consistency",
+    "negative-balances",
+    "verdict",
+    "expected",
+    "anomalies",
+    "note",
+];
 
 /// An error in a manifest, with its position from 1.
 #[derive(Debug, PartialEq)]
@@ -91,7 +101,13 @@ fn columns(head: &Line<'_>) -> Result<Columns, ManifestError> {
         head.fields.iter().map(|(_, name)| unquoted(name).to_ascii_lowercase()).collect();
     // Spreadsheets also save empty columns beside a table.
     let used = 1 + names.iter().rposition(|name| !name.is_empty()).unwrap_or(0);
+    let mut seen = Vec::new();
     for ((at, _), name) in head.fields.iter().zip(&names[..used]) {
+        let column = if name == "expected" { "verdict" } else { name };
+        if column != "note" && seen.contains(&column) {
+            return Err(head.error(*at, format!("expected only one column `{column}`")));
+        }
+        seen.push(column);
         if !COLUMNS.contains(&name.as_str()) {
             let what =
                 format!("expected the columns {}, separated by tabs, found `{name}`", COLUMNS.join(", "));
@@ -116,6 +132,9 @@ fn row(columns: &Columns, line: &Line<'_>, folder: &Path, defaults: &Job) -> Res
         let is_value = column == "initial" && !columns.quoted && !field.starts_with("\"\"\"");
         let field = if is_value { field.to_owned() } else { unquoted(field) };
         set(&mut row, column, field, folder).map_err(|what| line.error(at, what))?;
+    }
+    if !row.anomalies.is_empty() {
+        row.expected.get_or_insert(Validity::Invalid);
     }
     super::validate(&row.job).map_err(|what| {
         // The message begins with a flag, which has the name of the column.
@@ -152,6 +171,13 @@ fn set(row: &mut Row, column: &str, field: String, folder: &Path) -> Result<(), 
         "initial" => row.job.initial = Some(field),
         "consistency" => row.job.conditions = names(&field),
         "anomalies" => row.anomalies = names(&field),
+        "negative-balances" => {
+            row.job.negative_balances = match field.to_ascii_lowercase().as_str() {
+                "yes" | "true" => true,
+                "no" | "false" => false,
+                _ => return Err(format!("expected yes or no, found `{field}`")),
+            }
+        }
         "note" => {}
         _ => row.expected = Some(verdict(&field)?),
     }
@@ -174,28 +200,9 @@ fn verdict(word: &str) -> Result<Validity, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::time::Duration;
 
     fn defaults() -> Job {
-        Job {
-            is_running: false,
-            memory_covers_history: false,
-            path: "-".into(),
-            format: None,
-            model: None,
-            conditions: Vec::new(),
-            initial: Some("7".into()),
-            nil_reads: None,
-            failed_cas: None,
-            keys: Vec::new(),
-            tuples: None,
-            timeout: Duration::from_secs(1),
-            memory: 1,
-            evidence: false,
-            report: None,
-            trial: false,
-            earlier: None,
-        }
+        Job { path: "-".into(), initial: Some("7".into()), ..Job::default() }
     }
 
     fn parsed(text: &str) -> Result<Vec<Row>, ManifestError> {

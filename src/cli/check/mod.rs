@@ -13,11 +13,14 @@
 //! | `limits` | sets the resource limits of the child process |
 //! | `input` | reads a history from a file |
 //! | `model` | chooses the model |
+//! | `flags` | refuses, or warns of, options that the model does not use |
+//! | `jepsen_store` | finds the histories of a Jepsen store, and the levels that its tests expected |
 //! | `page` | writes the report of a recorded history |
 //! | `show` | prints the results |
 //! | `stuck_models` | models that hang or crash, for tests |
 
 mod child;
+mod flags;
 mod input;
 mod jepsen_store;
 mod job;
@@ -45,7 +48,7 @@ use crate::report::{self, ReportError};
 use crate::store::{file, is_trial};
 pub(super) use child::program;
 use clap::{Args, ValueEnum};
-use elenchus_core::format::{Format, edn};
+use elenchus_core::format::Format;
 use job::Job;
 use manifest::Row;
 use serde::{Deserialize, Serialize};
@@ -55,6 +58,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::channel;
+use std::time::Duration;
 use watchdog::{Answer, Outcome, Watchdog};
 
 /// Arguments of `check`.
@@ -75,7 +79,8 @@ pub struct CheckArgs {
     /// be repeated
     #[arg(long = "condition", visible_alias = "consistency", value_name = "NAME", value_delimiter = ',')]
     conditions: Vec<String>,
-    /// The initial state of the object, as EDN; by default the model's (nil for a register)
+    /// The initial state of the object, as EDN, or a map with a value for each key; by default the model's
+    /// (nil for a register)
     #[arg(long, value_name = "EDN")]
     initial: Option<String>,
     /// The file's format: jsonl, edn, edn-lines, jepsen-log, porcupine-json; detected by default
@@ -93,9 +98,12 @@ pub struct CheckArgs {
     /// What a failed compare-and-set means
     #[arg(long, value_enum)]
     failed_cas: Option<FailedCas>,
-    /// The time limit for each file, after it was read
-    #[arg(long, default_value = "60s")]
-    timeout: Span,
+    /// Allow negative balances in a bank, like Jepsen's :negative-balances?
+    #[arg(long)]
+    negative_balances: bool,
+    /// The time limit for each file, after it was read [default: 60s]
+    #[arg(long)]
+    timeout: Option<Span>,
     /// The memory limit of the check, the history included [default: 2GiB besides the history]
     #[arg(long)]
     memory: Option<Bytes>,
@@ -224,9 +232,14 @@ fn judge_one(watchdog: &mut Watchdog, job: &Job) -> Outcome {
     let has_plan = has(file::PLAN) || has(file::JOURNAL);
     if has(file::HISTORY) && (!has_plan || job.names_a_model()) {
         let path = path.join(file::HISTORY).to_string_lossy().into_owned();
-        return watchdog.judge(&Job { path: path.into(), ..job.clone() });
+        let mut outcome = watchdog.judge(&Job { path: path.into(), ..job.clone() });
+        let note = "the options replace the plan of this trial: only its history is checked";
+        outcome.read.notes.extend(has_plan.then(|| note.to_owned()));
+        return outcome;
     }
-    judge_trial(watchdog, path)
+    let mut outcome = judge_trial(watchdog, path, job);
+    outcome.read.notes.extend(flags::trial_warnings(job));
+    outcome
 }
 
 /// Runs the process that judges.
@@ -236,6 +249,9 @@ pub fn judge(args: &JudgeArgs, registry: &Registry) -> Exit {
 
 /// Of so many files the reasons are found too, which takes a few times as long as the verdicts.
 const EXPLAINED_MAX: usize = 20;
+
+/// The time limit, if the user sets none.
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The memory of the search, if the user sets no limit.
 const MEMORY: usize = 2 << 30;
@@ -252,9 +268,11 @@ fn rows(args: &CheckArgs) -> Result<Vec<Row>, String> {
         initial: args.initial.clone(),
         nil_reads: args.nil_reads,
         failed_cas: args.failed_cas,
+        negative_balances: args.negative_balances,
         keys: args.keys.clone(),
         tuples: args.tuples.map(|tuples| tuples == YesNo::Yes),
-        timeout: args.timeout.0,
+        timeout: args.timeout.as_ref().map_or(TIMEOUT, |span| span.0),
+        has_timeout: args.timeout.is_some(),
         memory: args.memory.as_ref().map_or(MEMORY, |bytes| bytes.0),
         memory_covers_history: args.memory.is_some(),
         is_running: false,
@@ -272,10 +290,18 @@ fn rows(args: &CheckArgs) -> Result<Vec<Row>, String> {
         expected: None,
         anomalies: Vec::new(),
     };
-    let mut rows: Vec<Row> =
-        args.paths.iter().flat_map(|path| jepsen_store::histories(path)).map(|path| of_path(&path)).collect();
+    let mut named: Vec<Row> = args.paths.iter().map(of_path).collect();
     if let Some(manifest) = &args.manifest {
-        rows.extend(manifest::read(manifest, &usual)?);
+        let rows = manifest::read(manifest, &usual)?;
+        for warning in flags::manifest_warnings(&usual, &rows) {
+            message!("{}: {warning}", manifest.display());
+        }
+        named.extend(rows);
+    }
+    let mut rows = Vec::new();
+    for row in named {
+        let at = |path: PathBuf| Row { job: Job { path: path.into(), ..row.job.clone() }, ..row.clone() };
+        rows.extend(jepsen_store::histories(Path::new(&row.job.path)).into_iter().map(at));
     }
     if rows.iter().filter(|row| row.job.path == "-").count() > 1 {
         return Err("standard input can be read only once".into());
@@ -307,10 +333,7 @@ fn validate(job: &Job) -> Result<(), String> {
     }
     job.model.as_deref().map_or(Ok(()), model::validate)?;
     job.conditions.iter().try_for_each(|name| model::validate_condition(name))?;
-    job.initial
-        .as_deref()
-        .map_or(Ok(()), |text| edn::read_value(text).map(drop))
-        .map_err(|e| format!("--initial: {e}"))
+    flags::initial(job).map(drop)
 }
 
 /// Judges a trial's folder in a child process, and writes `verdicts.json`.
@@ -318,13 +341,20 @@ pub fn trial(folder: &Path) -> Result<Verdicts, String> {
     Judge::default().trial(folder)
 }
 
-/// Judges a trial's folder with the checkers and limits of its plan.
-fn judge_trial(watchdog: &mut Watchdog, folder: &Path) -> Outcome {
+/// Checks a trial's directory with the checkers of its plan, and with its limits unless `asked` sets others.
+fn judge_trial(watchdog: &mut Watchdog, folder: &Path, asked: &Job) -> Outcome {
     let plan = match verdicts::plan(folder) {
         Ok(plan) => plan,
         Err(e) => return Outcome { answer: Answer::Refused(e.to_string()), ..Outcome::default() },
     };
-    let mut outcome = watchdog.judge(&job_of(folder, &plan));
+    let mut job = job_of(folder, &plan);
+    if asked.has_timeout {
+        job.timeout = asked.timeout;
+    }
+    if asked.memory_covers_history {
+        job.memory = asked.memory;
+    }
+    let mut outcome = watchdog.judge(&job);
     if let Answer::Verdicts(verdicts) = &mut outcome.answer {
         match verdicts::consensus(folder) {
             Ok(verdict) => verdicts.extend(verdict),
@@ -359,7 +389,7 @@ impl Judge {
 
     /// Judges a trial's folder, and writes the verdicts into it.
     pub fn trial(&mut self, folder: &Path) -> Result<Verdicts, String> {
-        match judge_trial(&mut self.0, folder).answer {
+        match judge_trial(&mut self.0, folder, &Job::default()).answer {
             Answer::Verdicts(verdicts) => Ok(Verdicts::of(verdicts)),
             Answer::Refused(why) | Answer::Broken(why) => Err(why),
         }
@@ -375,21 +405,10 @@ impl Judge {
 fn job_of(folder: &Path, plan: &TrialSpec) -> Job {
     Job {
         path: folder.into(),
-        format: None,
-        model: None,
-        conditions: Vec::new(),
-        initial: None,
-        nil_reads: None,
-        failed_cas: None,
-        keys: Vec::new(),
-        tuples: None,
         timeout: plan.check_timeout.0,
         memory: plan.check_memory.0,
-        memory_covers_history: false,
-        is_running: false,
         evidence: true,
-        report: None,
         trial: true,
-        earlier: None,
+        ..Job::default()
     }
 }

@@ -6,6 +6,7 @@ use super::stuck_models;
 use super::{FailedCas, NilReading};
 use crate::text_file;
 use elenchus_checkers::Linearizability;
+use elenchus_checkers::bank::RecordedBank;
 use elenchus_checkers::consistency::{self, CONDITIONS};
 use elenchus_checkers::linearizability::Subject;
 use elenchus_checkers::models::catalogue::{self, CATALOGUE, Choices, Entry};
@@ -145,13 +146,18 @@ fn candidate(job: &Job, entry: &Entry, choices: &Choices) -> Result<Candidate, N
         return Ok(Candidate { name, checkers: vec![checker], is_lenient: false, doubt: None });
     }
     let checker = |name: &String| match consistency::named(name) {
-        Some(condition) => (condition.checker)(choices).map_err(wrong),
+        // As in a trial, a history without a successful read is `unknown`.
+        Some(condition) => {
+            (condition.checker)(&Choices { subject: Subject::Trial, ..choices.clone() }).map_err(wrong)
+        }
         None if name != LINEARIZABILITY => Err(NoModel::Wrong(format!(
             "--consistency: `{name}` is a level of transactions; the history has none"
         ))),
         None => (entry.checker)(choices).map_err(wrong),
     };
-    let checkers = if job.conditions.is_empty() {
+    let checkers = if job.conditions.is_empty() && job.negative_balances && entry.name == "bank" {
+        vec![Box::new(RecordedBank::new(choices.initial.as_ref()).map_err(wrong)?.allow_debts()) as _]
+    } else if job.conditions.is_empty() {
         entry.checkers(choices).map_err(wrong)?
     } else {
         registers(vec![entry])?;
@@ -254,7 +260,7 @@ pub fn validate_condition(name: &str) -> Result<(), String> {
 }
 
 /// The condition by default.
-const LINEARIZABILITY: &str = "linearizability";
+pub const LINEARIZABILITY: &str = "linearizability";
 
 fn unknown(name: &str) -> String {
     format!("--model: unknown model `{name}`; expected one of {}, or a FILE.toml", names())

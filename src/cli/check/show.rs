@@ -143,6 +143,11 @@ impl Shown<'_> {
             Agreement::NotExpected => String::new(),
             Agreement::Agrees => " (as expected)".into(),
             Agreement::Undecided => format!(" (expected {expected})"),
+            Agreement::Disagrees if self.expected == self.validity() => {
+                let missing: Vec<&str> =
+                    self.anomalies.iter().map(String::as_str).filter(|name| !self.has(name)).collect();
+                format!(" (DISAGREES: expected {})", missing.join(", "))
+            }
             Agreement::Disagrees => format!(" (DISAGREES: expected {expected})"),
         }
     }

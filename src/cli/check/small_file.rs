@@ -23,9 +23,10 @@ pub fn judge(job: &Job) -> Option<Outcome> {
     {
         return None;
     }
-    let (began, input) = (Instant::now(), input::read(job).ok()?);
-    let Judged { model, verdicts, lints } =
+    let (began, mut input) = (Instant::now(), input::read(job).ok()?);
+    let Judged { model, verdicts, lints, notes } =
         worker::judged(job, &input, &Budget::new(TIME_MAX, job.memory), false).ok()?;
+    input.notes.extend(notes);
     // A check that came near its deadline may have left out evidence.
     (began.elapsed() < TIME_MAX / 4).then(|| Outcome {
         read: input.summary(),

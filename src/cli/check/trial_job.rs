@@ -66,7 +66,7 @@ pub fn judge(
     send(&match verdicts {
         Ok((verdicts, recording)) => {
             *judged_trial = Some(JudgedTrial { folder: job.path.clone().into(), recording });
-            Message::Judged(Judged { model: None, verdicts, lints: Vec::new() })
+            Message::Judged(Judged { verdicts, ..Judged::default() })
         }
         Err(error) => Message::Refused(error.to_string()),
     })

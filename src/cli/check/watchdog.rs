@@ -267,9 +267,10 @@ impl JobState {
         }
     }
 
-    fn conclude(&mut self, Judged { model, verdicts, lints }: Judged) {
+    fn conclude(&mut self, Judged { model, verdicts, lints, notes }: Judged) {
         self.outcome.model = model;
         self.outcome.lints = lints;
+        self.outcome.read.notes.extend(notes);
         self.judged = true;
         // A violation is proven, even if a later process had no time for that part.
         let lost = Verdict::merge(&verdicts) != Validity::Invalid && !self.progress.anomalies.is_empty();

@@ -6,11 +6,12 @@ use super::input::{self, Input};
 use super::job::{Job, Judged, LintMessage, Message, REPORT, Read};
 use super::model::{self, Candidate, NoModel};
 use super::trial_job::JudgedTrial;
-use super::{limits, memory, page, partial_results, trial_job};
+use super::{flags, jepsen_store, limits, memory, page, partial_results, trial_job};
 use crate::cli::exit::Exit;
 use crate::registry::Registry;
 use elenchus_checkers::{check_all, check_all_watched, lint};
 use elenchus_core::budget::Budget;
+use elenchus_core::event::Kind;
 use elenchus_core::history::History;
 use elenchus_core::verdict::{Validity, Verdict};
 use std::io::{self, Write};
@@ -88,6 +89,7 @@ fn judge(job: &Job, registry: &Registry, judged_trial: &mut Option<JudgedTrial>)
         model: judged.model.clone(),
         verdicts: judged.verdicts.clone(),
         lints: judged.lints,
+        notes: judged.notes,
     }))?;
     match &job.report {
         None => Ok(()),
@@ -116,11 +118,29 @@ pub fn budget(job: &Job, began: Instant) -> Budget {
 
 /// The verdicts on a file. With `has_parent`, partial results are sent meanwhile.
 pub fn judged(job: &Job, input: &Input, budget: &Budget, has_parent: bool) -> Result<Judged, String> {
-    let mut judged = verdicts(job, input, budget, has_parent)?;
+    let (job, note) = jepsen_store::with_logged_levels(job, input);
+    let mut judged = verdicts(&job, input, budget, has_parent)?;
+    judged.notes.extend(note);
     if input.lacks_an_operation() {
         judged.verdicts.iter_mut().for_each(to_unknown);
     }
+    if !input.recording.history.events().any(|event| event.kind == Kind::Ok && !event.process.is_nemesis()) {
+        judged.verdicts.iter_mut().for_each(|verdict| without_success(&job, verdict));
+    }
     Ok(judged)
+}
+
+/// Rewrites a pass for a history in which no operation succeeded. It is `unknown`, except where the user asks
+/// whether the history is linearizable under a given model: Knossos and Porcupine answer that with yes.
+fn without_success(job: &Job, verdict: &mut Verdict) {
+    if verdict.validity != Validity::Valid {
+        return;
+    }
+    verdict.why = "no operation succeeded, so nothing was examined".to_owned();
+    match job.model.is_some() && verdict.checker == model::LINEARIZABILITY {
+        true => verdict.why += ": the history is trivially linearizable, and says nothing about the system",
+        false => verdict.validity = Validity::Unknown,
+    }
 }
 
 /// The verdicts by the model that the user named, or by the first one that fits. If several models fit, a
@@ -133,8 +153,16 @@ fn verdicts(job: &Job, input: &Input, budget: &Budget, has_parent: bool) -> Resu
     };
     let history = &input.recording.history;
     let alone = candidates.len() == 1;
-    let (mut first_error, mut refuted) = (None, None);
+    let (mut refusal, mut first_error) = (None, None);
+    let mut refuted: Option<(String, Vec<Verdict>, Vec<String>)> = None;
     for Candidate { name, checkers, is_lenient, doubt } in candidates {
+        let notes = match flags::warnings(job, &name, history) {
+            Ok(notes) => notes,
+            Err(why) => {
+                refusal.get_or_insert(why);
+                continue;
+            }
+        };
         let plain = alone && doubt.is_none();
         let checked = if has_parent && plain && !input.lacks_an_operation() {
             partial_results::watched(job, |watch| check_all_watched(checkers, history, budget, watch))
@@ -148,7 +176,7 @@ fn verdicts(job: &Job, input: &Input, budget: &Budget, has_parent: bool) -> Resu
                 return Ok(unclear(doubt.expect("there is one")));
             }
             (Ok(verdicts), None) if !plain && Verdict::merge(&verdicts) == Validity::Invalid => {
-                refuted = Some((name, verdicts));
+                refuted = Some((name, verdicts, notes));
             }
             (Ok(_), None) if is_lenient => {
                 let why =
@@ -157,9 +185,9 @@ fn verdicts(job: &Job, input: &Input, budget: &Budget, has_parent: bool) -> Resu
             }
             (Ok(verdicts), None) => {
                 let named = if plain { verdicts } else { with_model(&name, verdicts) };
-                return Ok(with_lints(input, name, named));
+                return Ok(Judged { notes, ..with_lints(input, name, named) });
             }
-            (Ok(verdicts), Some((first, _))) => {
+            (Ok(verdicts), Some((first, ..))) => {
                 let validity = Verdict::merge(&verdicts);
                 if validity != Validity::Invalid {
                     let word = if validity == Validity::Valid { "valid" } else { "undecided" };
@@ -180,11 +208,11 @@ fn verdicts(job: &Job, input: &Input, budget: &Budget, has_parent: bool) -> Resu
         }
     }
     match refuted {
-        Some((name, verdicts)) => {
+        Some((name, verdicts, notes)) => {
             let named = with_model(&name, verdicts);
-            Ok(with_lints(input, name, named))
+            Ok(Judged { notes, ..with_lints(input, name, named) })
         }
-        None => Err(first_error.expect("there is a candidate, and none decodes the history")),
+        None => Err(refusal.or(first_error).expect("there is a candidate, and none decodes the history")),
     }
 }
 
@@ -199,7 +227,7 @@ fn to_unknown(verdict: &mut Verdict) {
 /// No verdict, for this reason.
 fn unclear(why: String) -> Judged {
     let verdict = Verdict::new("check", Validity::Unknown, why);
-    Judged { model: None, verdicts: vec![verdict], lints: Vec::new() }
+    Judged { verdicts: vec![verdict], ..Judged::default() }
 }
 
 /// Adds the detected model to the reasons of the verdicts.
@@ -237,5 +265,5 @@ fn with_lints(input: &Input, name: String, mut verdicts: Vec<Verdict>) -> Judged
         sentence: mismatch.sentence(),
     });
     let lints = mismatches.chain(lints.iter().map(message)).collect();
-    Judged { model: Some(name), verdicts, lints }
+    Judged { model: Some(name), verdicts, lints, notes: Vec::new() }
 }

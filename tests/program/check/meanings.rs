@@ -4,7 +4,7 @@ use super::{line_of, refused};
 use crate::common::{Store, elenchus, expect_code, text};
 
 /// Completed operations in EDN, one after the other: process, function, argument and result.
-fn completed(operations: &[(u32, &str, &str, &str)]) -> String {
+pub(super) fn completed(operations: &[(u32, &str, &str, &str)]) -> String {
     let event = |(process, f, asked, said): &(u32, &str, &str, &str)| {
         [("invoke", asked), ("ok", said)]
             .map(|(kind, value)| format!("{{:process {process} :type :{kind} :f :{f} :value {value}}}\n"))
