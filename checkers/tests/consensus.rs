@@ -1,14 +1,17 @@
 //! Checks each invariant on a short trace that violates it, and on a correct variant.
 //!
-//! A trace is given as JSON lines; [`line`] adds the fields that all lines have.
+//! A trace is given as JSON lines; [`line`] adds the fields that all lines have. Every trace that goes
+//! through [`assert_valid`] or [`assert_violation`] must also keep its verdict under [`padding`].
 
 #[path = "consensus/decisions.rs"]
 mod decisions;
+#[path = "consensus/padding.rs"]
+mod padding;
 #[path = "consensus/quorums_and_ranges.rs"]
 mod quorums_and_ranges;
 
 use elenchus_checkers::consensus::{CLASSES, Consensus, Findings, Violation};
-use elenchus_core::trace::json;
+use elenchus_core::trace::{Line, json};
 use elenchus_core::verdict::Validity;
 
 /// A line of node `nid`. `role` is F, C or L; then term, vote, commit and last index; `more` is further JSON.
@@ -81,12 +84,13 @@ fn elected(nid: u64, by: u64, state: [u64; 4]) -> Vec<String> {
     ]
 }
 
+fn parse(text: &str) -> Line {
+    json::read(text.as_bytes()).unwrap_or_else(|e| panic!("{text}: {e}")).unwrap_or_else(|| panic!("{text}"))
+}
+
 fn findings(lines: &[String]) -> Findings {
     let mut checker = Consensus::new();
-    for text in lines {
-        let line = json::read(text.as_bytes()).unwrap_or_else(|e| panic!("{text}: {e}"));
-        checker.observe(&line.unwrap_or_else(|| panic!("{text}")));
-    }
+    lines.iter().for_each(|text| checker.observe(&parse(text)));
     checker.finish()
 }
 
@@ -94,6 +98,7 @@ fn findings(lines: &[String]) -> Findings {
 fn assert_valid(lines: &[String]) {
     let findings = findings(lines);
     assert_eq!(findings.violations, [], "{}", lines.join("\n"));
+    padding::assert_classes(&[], lines);
     // No prefix of the trace is a violation either.
     for end in 0..lines.len() {
         assert_eq!(crate::findings(&lines[..end]).violations, [], "the first {end} lines");
@@ -109,6 +114,7 @@ fn assert_violation(class: &str, says: &str, lines: &[String]) -> Violation {
     let first = findings.violations[0].clone();
     assert!(first.sentence.contains(says), "{}", first.sentence);
     assert!(CLASSES.contains(&class));
+    padding::assert_classes(&[class], lines);
     first
 }
 
@@ -126,6 +132,42 @@ fn a_term_has_one_leader() {
         &[lead(1, 3), lead(2, 4), lead(2, 3)],
     );
     assert_eq!((found.term, found.node.as_str()), (Some(3), "2"));
+}
+
+#[test]
+fn a_state_that_arrives_over_several_lines_is_checked() {
+    let partial = |name, more| format!(r#"{{"name":"{name}","nid":"2"{more}}}"#);
+    let leads = |nid| line(nid, "Ready", "L", [3, nid, 0, 0], "");
+    let term = partial("BecomeCandidate", r#","state":{"term":3}"#);
+    assert_violation(
+        "two-leaders",
+        "term 3",
+        &[leads(1), term.clone(), partial("BecomeLeader", ""), leads(2)],
+    );
+    let lines = [
+        term,
+        partial("Commit", r#","state":{"commit":6}"#),
+        line(2, "Ready", "F", [3, 0, 6, 6], ""),
+        line(1, "BecomeLeader", "L", [4, 1, 0, 5], ""),
+    ];
+    assert_violation("leader-lacks-committed", "without the entry 6", &lines);
+}
+
+#[test]
+fn a_committed_entry_is_not_replaced_on_its_own_node() {
+    let after = |change| [append(1, "F", [1, 0, 2, 2], 1, &[1, 1]), change];
+    let install = |term| line(1, "InstallSnapshot", "F", [3, 0, 2, 2], &format!(r#""base":[2,{term}]"#));
+    assert_valid(&after(append(1, "F", [3, 0, 2, 3], 2, &[1, 3])));
+    assert_valid(&after(install(1)));
+    for change in [append(1, "F", [3, 0, 2, 2], 2, &[3]), install(3)] {
+        assert_violation("committed-entries-differ", "term 3 at index 2", &after(change));
+    }
+}
+
+#[test]
+fn indices_at_the_ends_of_their_range_are_no_violation() {
+    assert_valid(&[append(1, "F", [1, 0, 0, 1], 0, &[1, 1])]);
+    assert_valid(&[append(1, "F", [1, 0, 0, u64::MAX], u64::MAX, &[1])]);
 }
 
 #[test]

@@ -10,7 +10,7 @@ use std::fs::File;
 use std::io::BufReader;
 
 /// The lines that a violation cites depend on the order in which the files are read. Traces up to this length are read
-/// again after a violation, so that a later `elenchus check` cites the same lines.
+/// again after a violation, so that a later `elenchus check` cites the same lines. The verdict is `invalid` either way.
 const READ_AGAIN_MAX: u64 = 1_000_000;
 
 pub(super) struct GrowingTraces<'t> {

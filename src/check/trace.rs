@@ -15,7 +15,7 @@ use elenchus_core::checker::{Checker, Incremental};
 use elenchus_core::format::{ReadError, encoding};
 use elenchus_core::history::{History, Malformed};
 use elenchus_core::small::SmallSet;
-use elenchus_core::trace::json;
+use elenchus_core::trace::{json, name};
 use elenchus_core::verdict::{Validity, Verdict};
 use elenchus_nemeses::FaultName;
 use serde::de::IgnoredAny;
@@ -23,6 +23,9 @@ use serde_json::error::Category;
 use std::fs;
 use std::io::{self, BufRead, BufReader, Read};
 use std::path::{Path, PathBuf};
+
+/// The lines between two looks at the budget. If it has run out, the verdict is not `valid`.
+const BUDGET_CHECK_LINES: u64 = 16_384;
 
 /// Why a trace cannot be judged.
 #[derive(Debug, thiserror::Error)]
@@ -157,7 +160,7 @@ impl TraceFile {
             }
             self.judge_line(judge)?;
             self.line.clear();
-            if self.number.is_multiple_of(16_384) && budget.is_over() {
+            if self.number.is_multiple_of(BUDGET_CHECK_LINES) && budget.is_over() {
                 return Ok(false);
             }
         }
@@ -182,11 +185,17 @@ impl TraceFile {
             return Ok(());
         };
         match json::read(&text[start..]) {
+            Ok(Some(line)) if line.name == name::APPEND && line.first == Some(0) => {
+                let what =
+                    "`first` is 0, but log indices start at 1: add 1 to every index in the trace".into();
+                return Err(TraceError::Line { path: self.path.clone(), number, what });
+            }
             Ok(Some(line)) => {
                 self.is_trace = true;
                 judge.observe_at(&line, self.source, number);
             }
             Ok(None) => {}
+            // The node crashed while it wrote this line, so it never took the step.
             Err(e) if e.classify() == Category::Eof => self.torn += 1,
             // A key of a trace may mean something else in a line of a log.
             Err(_) if is_log_object(text) => {}
@@ -205,8 +214,11 @@ impl TraceFile {
 /// Where the object of a trace begins in a line; a logger may have put a time and a level before it. `None`: the line
 /// is an ordinary line of a log.
 fn object_start(line: &[u8]) -> Option<usize> {
-    let find = |part: &[u8]| line.windows(part.len()).position(|window| window == part);
-    if line.starts_with(b"{") { Some(0) } else { find(b"\"nid\"").and_then(|_| find(b"{\"")) }
+    if line.starts_with(b"{") {
+        return Some(0);
+    }
+    let nid = line.windows(5).position(|window| window == b"\"nid\"")?;
+    (0..nid).find(|at| line[*at] == b'{' && line[at + 1..].trim_ascii_start().starts_with(b"\""))
 }
 
 /// Whether a line is an object of a log and no line of a trace, which names its node.
@@ -241,8 +253,10 @@ impl Judged {
         let mut verdict = self.findings.verdict();
         if self.cut_short && verdict.validity != Validity::Invalid {
             verdict.validity = Validity::Unknown;
-            verdict.why =
-                format!("the budget ran out before all lines were read; until then: {}", verdict.why);
+            verdict.why = format!(
+                "the time limit (--check-timeout) ran out before all lines were read; until then: {}",
+                verdict.why
+            );
         }
         if self.torn > 0 { verdict.with_figure("torn", self.torn) } else { verdict }
     }
@@ -293,5 +307,45 @@ impl Checker for Traces {
             Ok(judged) => judged.verdict(),
             Err(why) => Verdict::new(NAME, Validity::Unknown, format!("the traces cannot be judged: {why}")),
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::time::Duration;
+
+    const LEADS: &str = r#"{"name":"BecomeLeader","nid":"1","state":{"term":2}}"#;
+
+    fn check(test: &str, text: &str, budget: &Budget) -> Result<Verdict, TraceError> {
+        let path = std::env::temp_dir().join(format!("elenchus-trace-{test}-{}.jsonl", std::process::id()));
+        fs::write(&path, text).expect("a file");
+        let judged = judge(std::slice::from_ref(&path), Consensus::new(), budget);
+        fs::remove_file(&path).expect("our own file");
+        judged.map(|judged| judged.verdict())
+    }
+
+    #[test]
+    fn a_violation_after_the_time_limit_makes_the_verdict_unknown() {
+        let text = format!("{LEADS}\n").repeat(BUDGET_CHECK_LINES as usize) + &LEADS.replace('1', "3");
+        let whole = check("limit", &text, &Budget::unlimited()).unwrap();
+        assert_eq!(whole.validity, Validity::Invalid);
+        let cut = check("limit", &text, &Budget::new(Duration::ZERO, usize::MAX)).unwrap();
+        assert_eq!(cut.validity, Validity::Unknown);
+        assert!(cut.why.contains("--check-timeout"), "{}", cut.why);
+    }
+
+    #[test]
+    fn an_object_after_a_prefix_may_begin_with_a_space() {
+        let rival = LEADS.replace('1', "3").replace('{', "{ ");
+        let verdict = check("prefix", &format!("{LEADS}\nINFO {{raft}} {rival}\n"), &Budget::unlimited());
+        assert_eq!(verdict.unwrap().class.as_deref(), Some("two-leaders"));
+    }
+
+    #[test]
+    fn a_log_that_starts_at_index_0_is_refused() {
+        let append = r#"{"name":"Append","nid":"1","first":0,"entries":[[2]]}"#;
+        let error = check("zero", &format!("{LEADS}\n{append}\n"), &Budget::unlimited()).unwrap_err();
+        assert!(error.to_string().contains("line 2, `first` is 0"), "{error}");
     }
 }

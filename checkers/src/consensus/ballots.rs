@@ -1,7 +1,8 @@
 //! Paxos: what acceptors promise and accept, and what proposers make of it (Lamport 2001, section 2).
 //!
 //! An instance is a slot of a log, or a key; a promise without an instance is for all. Acceptors write `Promise`
-//! and `Accept` lines once these are durable, so that a restart must not undo them.
+//! and `Accept` lines once these are durable, so that a restart must not undo them. Zab's epochs are ballots
+//! too: a node promises an epoch, and accepts its history and its proposals.
 
 use crate::consensus::node_state::{LineContext, Location, NodeId};
 use crate::consensus::violation::{Details, Violations};
@@ -42,20 +43,27 @@ impl Ballots {
         self.chosen.len()
     }
 
-    pub fn observe(&mut self, context: &LineContext<'_>, violations: &mut Violations) {
-        let line = context.line;
+    /// With `has_epochs`, the sentence about a promise uses Zab's word for a ballot.
+    pub fn observe(&mut self, context: &LineContext<'_>, has_epochs: bool, violations: &mut Violations) {
+        let (line, word) = (context.line, if has_epochs { "epoch" } else { "ballot" });
         match &*line.name {
             name::INIT_STATE if self.may_forget => {
                 self.promised.retain(|(node, _), _| *node != context.node);
             }
             name::PROMISE => {
-                if let Some(ballot) = line.term {
-                    self.promise(context, ballot, line.index, violations);
+                let Some(ballot) = line.term else { return };
+                if self.keeps_promise(context, word, ballot, violations) {
+                    self.promised.insert((context.node, line.index), (ballot, context.location));
                 }
             }
             name::ACCEPT => {
-                let Some((ballot, instance)) = line.term.zip(line.index) else { return };
-                self.promise(context, ballot, Some(instance), violations);
+                let Some(ballot) = line.term else { return };
+                let is_kept = self.keeps_promise(context, word, ballot, violations);
+                // Accepting is a promise too, but only for its own instance.
+                let Some(instance) = line.index else { return };
+                if is_kept {
+                    self.promised.insert((context.node, Some(instance)), (ballot, context.location));
+                }
                 self.check_value(context, instance, ballot, violations);
             }
             name::PROPOSE => {
@@ -68,30 +76,29 @@ impl Ballots {
         }
     }
 
-    /// An acceptor promises a ballot, also by accepting in it.
-    fn promise(
-        &mut self,
+    /// Checks that an acceptor takes part in no lower ballot than it has promised.
+    fn keeps_promise(
+        &self,
         context: &LineContext<'_>,
+        word: &str,
         ballot: Ballot,
-        instance: Option<Instance>,
         violations: &mut Violations,
-    ) {
+    ) -> bool {
+        let instance = context.line.index;
         let known = |instance| self.promised.get(&(context.node, instance)).copied();
         let highest = known(None).into_iter().chain(known(instance)).max_by_key(|(ballot, _)| *ballot);
-        if let Some((earlier, at)) = highest.filter(|(earlier, _)| *earlier > ballot) {
-            let details = details("broke-promise", context, ballot, instance, at);
-            violations.add(&details, context.registry, || {
-                format!(
-                    "{} promised ballot {earlier} ({}) and then took part in ballot {ballot} ({}): a promise never goes \
-                     back, not even by a restart",
-                    context.registry.name(context.node),
-                    context.registry.describe(at),
-                    context.registry.describe(context.location)
-                )
-            });
-        } else {
-            self.promised.insert((context.node, instance), (ballot, context.location));
-        }
+        let Some((earlier, at)) = highest.filter(|(earlier, _)| *earlier > ballot) else { return true };
+        let details = details("broke-promise", context, ballot, instance, at);
+        violations.add(&details, context.registry, || {
+            format!(
+                "{} promised {word} {earlier} ({}) and then took part in {word} {ballot} ({}): a promise never goes \
+                 back, not even by a restart",
+                context.registry.name(context.node),
+                context.registry.describe(at),
+                context.registry.describe(context.location)
+            )
+        });
+        false
     }
 
     /// A ballot has one value.

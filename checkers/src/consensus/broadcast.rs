@@ -35,6 +35,11 @@ impl Broadcast {
         self.count
     }
 
+    /// Whether any transaction was broadcast or delivered so far.
+    pub fn is_used(&self) -> bool {
+        self.count > 0 || !self.changes.is_empty()
+    }
+
     pub fn observe(&mut self, context: &LineContext<'_>, violations: &mut Violations) {
         let line = context.line;
         match &*line.name {
@@ -110,8 +115,7 @@ impl Broadcast {
     /// Primary integrity: before a primary broadcasts, it has delivered what is delivered of earlier epochs.
     pub fn finish(&self, registry: &Registry, violations: &mut Violations) {
         for (epoch, (begun, location)) in &self.begun {
-            let earlier =
-                self.delivered.range(..epoch).map(|(_, latest)| latest).max_by_key(|(zxid, _)| *zxid);
+            let earlier = self.delivered.range(..epoch).next_back().map(|(_, latest)| latest);
             let Some((zxid, at)) = earlier.filter(|(zxid, _)| zxid > begun) else { continue };
             let details = Details {
                 class: "primary-lacks-delivered",

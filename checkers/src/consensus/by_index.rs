@@ -5,7 +5,7 @@
 
 use crate::fast_hash::FastMap;
 
-/// The indices of a page. A trace with scattered indices takes a page for each.
+/// The indices of a page, which only affects speed and memory. A trace with scattered indices takes a page for each.
 const PAGE: u64 = 16;
 
 #[derive(Debug)]

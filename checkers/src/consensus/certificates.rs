@@ -2,6 +2,7 @@
 //! Liskov 1999, section 4.5.1).
 
 use crate::consensus::node_state::{LineContext, Location};
+use crate::consensus::quorum_sizes::distinct;
 use crate::consensus::violation::{Details, Violations};
 use crate::fast_hash::FastMap;
 use elenchus_core::trace::name;
@@ -52,9 +53,7 @@ fn check_quorum(step: &str, context: &LineContext<'_>, violations: &mut Violatio
     let Some(quorum) = &context.line.quorum else { return };
     let liars = quorum.of.saturating_sub(1) / 3;
     let needed = quorum.of.midpoint(liars) + 1;
-    let distinct =
-        quorum.nodes.iter().enumerate().filter(|(at, node)| !quorum.nodes[..*at].contains(node)).count();
-    if (distinct as u64) < needed {
+    if distinct(quorum) < needed {
         violations.add(&Details::of("certificate-without-quorum", context, context.location), context.registry, || {
             format!(
                 "{} {step} with the votes of {quorum} only: it needs {needed} of {} nodes, so that any two certificates have \

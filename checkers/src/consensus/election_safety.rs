@@ -2,14 +2,16 @@
 //!
 //! Every line on which a node leads counts, not only that of its election.
 
-use crate::consensus::node_state::{LineContext, Location};
+use crate::consensus::node_state::{LineContext, Location, NodeId};
 use crate::consensus::violation::{Details, Violations};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Debug, Default)]
 pub(super) struct ElectionSafety {
     /// The first line of each term on which a node leads.
     leaders: BTreeMap<u64, Location>,
+    /// The further leaders of a term. Each is reported once.
+    rivals: BTreeSet<(u64, NodeId)>,
 }
 
 impl ElectionSafety {
@@ -20,11 +22,8 @@ impl ElectionSafety {
 
     pub fn observe(&mut self, context: &LineContext<'_>, violations: &mut Violations) {
         let Some(term) = context.leading_term() else { return };
-        if context.before.role == context.now.role && context.before.term == Some(term) {
-            return;
-        }
         let first = *self.leaders.entry(term).or_insert(context.location);
-        if first.node == context.node {
+        if first.node == context.node || !self.rivals.insert((term, context.node)) {
             return;
         }
         let details = Details {

@@ -117,6 +117,7 @@ impl Group {
 }
 
 /// Whether a line has only a message of another protocol than Raft. Most lines of such protocols do.
+/// The invariants that skip it all need a role, a term, a commit index or one of Raft's names.
 fn is_bare_message(line: &Line) -> bool {
     matches!(line, Line { role: None, term: None, commit: None, .. })
         && matches!(&*line.name, name::SEND_MESSAGE | name::RECEIVE_MESSAGE)

@@ -35,9 +35,7 @@ impl LeaderCompleteness {
     }
 
     pub fn observe(&mut self, context: &LineContext<'_>) {
-        if let Some((term, commit)) = context.line.term.zip(context.line.commit)
-            && (context.before.term, context.before.commit) != (Some(term), Some(commit))
-        {
+        if let Some((term, commit)) = context.line.term.zip(context.line.commit) {
             let known = self.commits.entry(term).or_insert((commit, context.location));
             if commit > known.0 {
                 *known = (commit, context.location);

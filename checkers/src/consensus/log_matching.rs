@@ -40,7 +40,7 @@ impl LogMatching {
         };
         let Some(first) = first else { return };
         let mut previous = context.now.log.as_ref().and_then(|log| log.term_at(first.checked_sub(1)?));
-        for (index, entry) in (first..).zip(&context.line.entries) {
+        for (index, entry) in (first..=u64::MAX).zip(&context.line.entries) {
             self.compare(index, entry, previous, context, violations);
             previous = Some(entry.term);
         }

@@ -19,8 +19,9 @@
 //! | `quorums` | leaders are elected and entries committed by majorities, entries in the leader's own term |
 //! | `intersection` | quorums intersect, also across changes of membership |
 //! | `monotonic` | terms and commit indices do not decrease |
-//! | `ballots` | Paxos: a promise never goes back, a ballot has one value, and what is chosen stays |
+//! | `ballots` | Paxos: a promise never goes back (in Zab too), a ballot has one value, and what is chosen stays |
 //! | `broadcast` | Zab: all nodes deliver the same transactions in one order, epoch by epoch |
+//! | `quorum_sizes` | Paxos and Zab: the quorums of the two phases are large enough to intersect |
 //! | `certificates` | PBFT: a certificate is a quorum, and correct nodes commit the same requests |
 //! | `versions` | quorums without a leader: an operation sees the writes before it |
 //! | `ranges` | Multi-Raft: a key belongs to one range, and a transaction is in all its ranges or in none |
@@ -44,6 +45,7 @@ mod monotonic;
 mod node_state;
 mod one_vote;
 mod persistent_state;
+mod quorum_sizes;
 mod quorums;
 mod ranges;
 mod state_machine_safety;
@@ -58,6 +60,7 @@ use elenchus_core::trace::{Line, name};
 use elenchus_core::verdict::{Anomaly, Validity, Verdict};
 use group::Group;
 use node_state::{Location, Registry};
+use quorum_sizes::QuorumSizes;
 use ranges::Ranges;
 use std::collections::BTreeMap;
 use versions::Versions;
@@ -82,6 +85,7 @@ pub struct Consensus {
     violations: Violations,
     ballots: Ballots,
     broadcast: Broadcast,
+    quorum_sizes: QuorumSizes,
     certificates: Certificates,
     versions: Versions,
     ranges: Ranges,
@@ -185,11 +189,13 @@ impl Consensus {
         let writer = &mut self.writers[node];
         writer.lines += 1;
         writer.has_lied |= line.name == name::LIE;
+        // The protocol promises nothing about a liar. The verdict says how many there were.
         if writer.has_lied {
             return;
         }
         let location = Location { node, file, line: number.unwrap_or(writer.lines) };
-        // After a violation, its repetitions are counted.
+        // This shortcut only skips checks that the node's previous line has passed with the same state. After a
+        // violation it is off, so that repetitions are counted.
         if self.violations.kept.is_empty()
             && line.group.is_none()
             && self.groups.get_mut(&None).is_some_and(|group| {
@@ -217,6 +223,10 @@ impl Consensus {
         } else if precedes_state(line) {
             stateless = Line { term: None, vote: None, commit: None, ..line.clone() };
             &stateless
+        } else if line.name == name::APPEND && line.first == Some(0) {
+            // Indices start at 1, so the log is unknown from here on. Files with such a line are refused.
+            stateless = Line { first: None, ..line.clone() };
+            &stateless
         } else {
             line
         };
@@ -229,11 +239,14 @@ impl Consensus {
             violations.name_group(group, known);
             self.ranges.observe(group, &context, violations);
         }
-        if line.message.is_none()
-            && !matches!(&*line.name, name::APPEND | name::PERSIST | name::COMMIT | name::REPLICATE)
-        {
-            self.ballots.observe(&context, violations);
+        // None of the following invariants reads these names, which most lines have.
+        let is_routine = line.name.starts_with("Send")
+            || line.name.starts_with("Receive")
+            || matches!(&*line.name, name::APPEND | name::PERSIST | name::COMMIT | name::REPLICATE);
+        if !is_routine {
+            self.ballots.observe(&context, self.broadcast.is_used(), violations);
             self.broadcast.observe(&context, violations);
+            self.quorum_sizes.observe(&context);
             self.certificates.observe(&context, violations);
             self.versions.observe(&context, violations);
         }
@@ -278,6 +291,7 @@ impl Consensus {
             }
         }
         self.broadcast.finish(&self.registry, &mut self.violations);
+        self.quorum_sizes.finish(&self.registry, &mut self.violations);
         self.violations.sort();
         Findings { violations: self.violations.kept, counts: self.violations.counts, examined }
     }

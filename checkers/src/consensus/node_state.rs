@@ -68,7 +68,6 @@ pub(super) struct NodeState {
 /// The state of the node before a line.
 #[derive(Clone, Debug)]
 pub(super) struct Before {
-    pub role: Option<Role>,
     pub term: Option<u64>,
     pub commit: Option<u64>,
     /// The previous configuration, if the line changes it.
@@ -116,7 +115,7 @@ impl LineContext<'_> {
 impl NodeState {
     /// The state as the next line finds it.
     pub fn as_before(&self) -> Before {
-        Before { role: self.role, term: self.term, commit: self.commit, config: None }
+        Before { term: self.term, commit: self.commit, config: None }
     }
 
     /// Whether a line about entries or heartbeats says the same of the node as its last line.
@@ -315,7 +314,7 @@ impl Registry {
     }
 }
 
-/// The index of a node with a small number.
+/// The index of a node with a small number. The bound only chooses between two maps.
 fn small(node: &Node) -> Option<usize> {
     match node {
         Node::Number(number) if *number < 64 => usize::try_from(*number).ok(),

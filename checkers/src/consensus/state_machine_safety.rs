@@ -42,6 +42,15 @@ impl StateMachineSafety {
         if context.line.name == name::STATE {
             self.compare_state(context, violations);
         }
+        // Entries that were compared must be compared again once they are replaced.
+        let replaced = match &*context.line.name {
+            name::APPEND => context.line.first,
+            name::INSTALL_SNAPSHOT => context.line.base.map(|base| base.index),
+            _ => None,
+        };
+        if let Some((first, (_, compared_up_to))) = replaced.zip(self.compared_up_to.get_mut(context.node)) {
+            *compared_up_to = first.saturating_sub(1).min(*compared_up_to);
+        }
         if context.line.commit.is_some() {
             self.compare_entries(context, violations);
         }
@@ -112,6 +121,7 @@ impl StateMachineSafety {
                     context.registry.describe(location)
                 )
             });
+            // The verdict is settled, and the entries after this one would only repeat it.
             return;
         }
     }

@@ -4,7 +4,8 @@ use crate::consensus::node_state::{LineContext, Location, NodeId, Registry};
 use serde::Serialize;
 use std::collections::BTreeMap;
 
-/// The number of violations of one class that are kept; the others are counted.
+/// The number of violations of one class that are kept; the others are counted. The first of each class is always
+/// kept, so this changes neither the verdict nor its class.
 const KEPT_MAX: u64 = 8;
 
 /// The classes, the most severe first.

@@ -45,6 +45,55 @@ fn a_promise_for_one_key_does_not_bind_others() {
 }
 
 #[test]
+fn a_line_that_also_names_its_message_is_checked() {
+    let accept = about(2, "Accept", 4, 5, 70).replacen('{', r#"{"msg":{"from":"1","to":"2"},"#, 1);
+    assert_violation("broke-promise", "ballot 4", &[promise(2, 9), accept]);
+}
+
+#[test]
+fn a_node_takes_nothing_from_an_epoch_before_the_one_it_accepted() {
+    let history = |epoch| promise(2, epoch).replace("Promise", "Accept");
+    let proposal = |epoch, counter| about(2, "Accept", epoch, counter, 70);
+    let after = |last| {
+        let first = [promise(2, 3), history(3), proposal(3, 1), about(2, "Deliver", 3, 1, 70)];
+        [&first[..], &[promise(2, 7), start(2, 2), last]].concat()
+    };
+    assert_violation("broke-promise", "promised epoch 7", &after(proposal(3, 2)));
+    assert_violation("broke-promise", "took part in epoch 5", &after(history(5)));
+    assert_valid(&after(history(7)));
+    assert_valid(&after(proposal(7, 1)));
+    // An `Accept` without an instance binds no other instance.
+    assert_valid(&[history(7), proposal(3, 2)]);
+}
+
+#[test]
+fn the_quorums_of_both_phases_add_up_to_more_than_all_nodes() {
+    let with = |name, nodes: &[u64], of: u64| {
+        let quorum = format!(r#"{{"quorum":{{"nodes":{nodes:?},"of":{of}}},"#);
+        about(1, name, 6, 1, 70).replacen('{', &quorum, 1)
+    };
+    let all = [1, 2, 3, 4, 5];
+    for first in ["Propose", "BecomeLeader"] {
+        for second in ["Choose", "Broadcast", "Deliver"] {
+            for (promises, accepts) in [(3, 3), (4, 2), (1, 5), (5, 1)] {
+                let lines = |promises| [with(first, &all[..promises], 5), with(second, &all[..accepts], 5)];
+                assert_valid(&lines(promises));
+                let says = format!("quorums of {} and {accepts} out of 5 nodes", promises - 1);
+                assert_violation("quorums-disjoint", &says, &lines(promises - 1));
+            }
+        }
+    }
+    let (promised, chosen) = (|nodes| with("Propose", nodes, 5), |nodes| with("Choose", nodes, 5));
+    // The smallest quorum counts, wherever it is, and a node counts once.
+    let lines = [chosen(&all), chosen(&[2, 1, 2]), chosen(&all[..4]), promised(&all[..3]), promised(&all)];
+    assert_violation("quorums-disjoint", "acknowledgements of {2, 1, 2}", &lines);
+    // One phase alone proves nothing, and neither do clusters of different sizes.
+    assert_valid(&[chosen(&[1])]);
+    assert_valid(&[promised(&[1])]);
+    assert_valid(&[with("Propose", &[1, 2], 3), chosen(&all[..3])]);
+}
+
+#[test]
 fn a_ballot_has_one_value() {
     let accept = |nid, digest| about(nid, "Accept", 4, 5, digest);
     assert_violation("ballot-with-two-values", "ballot 4", &[accept(1, 70), accept(2, 71)]);
