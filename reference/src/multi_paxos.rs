@@ -29,6 +29,8 @@ use elenchus_core::trace::{Line, Role as TraceRole, TraceMessage, name};
 use leader::{Leader, Preparation};
 use serde::{Deserialize, Serialize};
 
+#[allow(deprecated)]
+pub use crate::released::multi_paxos::Mistake;
 pub use registration::PROTOCOL;
 
 /// The position of a value in the log, from 1.
@@ -37,13 +39,15 @@ pub type Slot = u64;
 /// The commands of a slot.
 pub type Value = Vec<Command>;
 
-/// A mistake that can be switched on.
+/// A bug that can be switched on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Mistake {
+pub(crate) enum Flaw {
     /// Quorums of the two phases are disjoint: `q1 + q2 = n`.
     DisjointQuorums,
     /// A new leader leaves gaps as they are.
     LeaveGaps,
+    /// A leader executes chosen values that another node sends it.
+    LeaderLearnsValues,
 }
 
 /// A message between two nodes.
@@ -88,7 +92,7 @@ pub enum Record {
 #[derive(Debug)]
 pub struct MultiPaxos {
     quorums: Quorums,
-    mistake: Option<Mistake>,
+    flaw: Option<Flaw>,
     acceptor: Acceptor,
     /// The first slot whose value is not executed here.
     next: Slot,
@@ -113,10 +117,10 @@ enum Role {
 
 impl MultiPaxos {
     /// A node before its first start.
-    pub fn new(quorums: Quorums, mistake: Option<Mistake>) -> MultiPaxos {
+    pub(crate) fn with_flaw(quorums: Quorums, flaw: Option<Flaw>) -> MultiPaxos {
         MultiPaxos {
             quorums,
-            mistake,
+            flaw,
             acceptor: Acceptor::default(),
             next: 1,
             executed: SmallMap::new(),
@@ -126,8 +130,8 @@ impl MultiPaxos {
         }
     }
 
-    fn has(&self, mistake: Mistake) -> bool {
-        self.mistake == Some(mistake)
+    fn has(&self, flaw: Flaw) -> bool {
+        self.flaw == Some(flaw)
     }
 
     fn follow(&mut self, leader: Option<Peer>, node: &mut Node<Self>) {
@@ -252,6 +256,10 @@ impl Core for MultiPaxos {
                 }
             }
             Message::Missing { from: slot } => self.help(from, slot, node),
+            // These may have been chosen in a higher ballot. The leader's next `Chosen` would cover their slots,
+            // and its followers would execute what they accepted from it instead.
+            Message::Values { .. } | Message::Snapshot { .. }
+                if matches!(self.role, Role::Leader(_)) && !self.has(Flaw::LeaderLearnsValues) => {}
             Message::Values { first, values } => {
                 for (slot, value) in (first..).zip(values) {
                     if slot == self.next {

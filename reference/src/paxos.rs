@@ -192,6 +192,7 @@ impl Paxos {
             digest: Some(hash(&proposed)),
             first: instance,
             entries,
+            quorum: node.quorum(proposer.promises.keys().copied()),
             ..node.line(name::PROPOSE)
         });
         let earlier = proposer.proposed.take().map(|(_, acceptors)| acceptors).unwrap_or_default();

@@ -32,6 +32,8 @@ use elenchus_core::trace::{Line, Role as TraceRole, TraceMessage, name};
 use serde::{Deserialize, Serialize};
 use std::ops::Bound::{Excluded, Included};
 
+#[allow(deprecated)]
+pub use crate::released::zab::Mistake;
 pub use registration::PROTOCOL;
 
 /// The number of an epoch: of a primary.
@@ -49,13 +51,17 @@ pub struct Zxid {
 /// The changes of one transaction: the commands that the primary collected.
 pub type Changes = Vec<Command>;
 
-/// A mistake that can be switched on.
+/// A bug that can be switched on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Mistake {
+pub(crate) enum Flaw {
     /// A follower acknowledges the leader's history without storing it.
     AckUnstoredHistory,
     /// A new leader does not ask for the epochs and histories of a quorum.
     SkipDiscovery,
+    /// A follower takes proposals of its old epoch after it has accepted a newer one.
+    IgnoresPromise,
+    /// A node stops voting as soon as it has decided.
+    ElectionLivelock,
 }
 
 /// A message between two nodes.
@@ -123,7 +129,7 @@ pub enum Record {
 /// One node of a Zab cluster.
 #[derive(Debug)]
 pub struct Zab {
-    mistake: Option<Mistake>,
+    flaw: Option<Flaw>,
     accepted: Epoch,
     current: Epoch,
     /// Everything up to here is in the snapshot of the store.
@@ -158,6 +164,8 @@ struct Leader {
     followers: SmallMap<Peer, Epoch>,
     /// The followers that have accepted the epoch, with their starts and histories.
     accepted_by: SmallMap<Peer, (u64, History)>,
+    /// Those among them with which discovery ended.
+    discovered: Vec<Peer>,
     /// Up to which transaction each synchronized follower has stored its history.
     stored: SmallMap<Peer, Zxid>,
     /// Whether a quorum was synchronized, so that clients can be served.
@@ -168,11 +176,18 @@ struct Leader {
     heard: SmallSet<Peer>,
 }
 
+impl Leader {
+    /// The synchronized nodes that have stored this transaction.
+    fn holders(&self, zxid: Zxid) -> impl Iterator<Item = Peer> {
+        self.stored.iter().filter(move |(_, last)| **last >= zxid).map(|(peer, _)| *peer)
+    }
+}
+
 impl Zab {
     /// A node before its first start.
-    pub fn new(mistake: Option<Mistake>) -> Zab {
+    pub(crate) fn with_flaw(flaw: Option<Flaw>) -> Zab {
         Zab {
-            mistake,
+            flaw,
             accepted: 0,
             current: 0,
             base: Zxid::default(),
@@ -184,8 +199,8 @@ impl Zab {
         }
     }
 
-    fn has(&self, mistake: Mistake) -> bool {
-        self.mistake == Some(mistake)
+    fn has(&self, flaw: Flaw) -> bool {
+        self.flaw == Some(flaw)
     }
 
     /// The last transaction of the history.
@@ -202,6 +217,22 @@ impl Zab {
         self.transactions.insert(zxid, changes);
     }
 
+    /// Accepts an epoch. That is a promise to take no more transactions from the leaders of earlier ones.
+    fn promise(&mut self, epoch: Epoch, node: &mut Node<Self>) {
+        self.accepted = epoch;
+        self.has_progress(node);
+        node.store(Record::Accepted(epoch));
+        node.trace_when_stored(Line { term: Some(epoch), ..node.line(name::PROMISE) });
+    }
+
+    /// Adds a proposal to the history, and acknowledges it to its leader once it is durable.
+    fn accept(&mut self, leader: Peer, zxid: Zxid, changes: Changes, node: &mut Node<Self>) {
+        let (term, index, digest) = (Some(zxid.epoch), Some(zxid.counter), Some(hash(&changes)));
+        self.add(zxid, changes, node);
+        node.trace_when_stored(Line { term, index, digest, ..node.line(name::ACCEPT) });
+        node.send_when_stored(leader, Message::Ack { epoch: zxid.epoch, last: zxid });
+    }
+
     /// Delivers everything up to this transaction that the node has.
     fn deliver(&mut self, up_to: Zxid, node: &mut Node<Self>) {
         if up_to <= self.delivered {
@@ -209,7 +240,11 @@ impl Zab {
         }
         for (zxid, changes) in self.transactions.range((Excluded(self.delivered), Included(up_to))) {
             let (term, index) = (Some(zxid.epoch), Some(zxid.counter));
-            node.trace(Line { term, index, digest: Some(hash(changes)), ..node.line(name::DELIVER) });
+            let quorum = match &self.role {
+                Role::Leading(leader) => node.quorum(leader.holders(*zxid)),
+                _ => None,
+            };
+            node.trace(Line { term, index, digest: Some(hash(changes)), quorum, ..node.line(name::DELIVER) });
             changes.iter().for_each(|command| node.deliver(command));
             self.delivered = *zxid;
         }

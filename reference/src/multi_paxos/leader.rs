@@ -1,6 +1,6 @@
 //! The leader: phase 1 for all slots at once, then phase 2 for each of them.
 
-use super::{Accepted, Message, Mistake, MultiPaxos, Role, Slot, Value};
+use super::{Accepted, Flaw, Message, MultiPaxos, Role, Slot, Value};
 use crate::ballot::Ballot;
 use crate::consensus::{Command, Node, hash};
 use crate::protocol::{Peer, Tick};
@@ -76,14 +76,14 @@ impl MultiPaxos {
         if promises.len() < usize::from(self.quorums.promises) || !has_all {
             return;
         }
-        let ballot = *ballot;
+        let (ballot, quorum) = (*ballot, node.quorum(promises.keys().copied()));
         let last = promises.values().filter_map(|promise| promise.accepted.keys().next_back()).max();
         let last = last.copied().unwrap_or(0);
         let proposals: Vec<(Slot, Value)> = (self.next..=last)
             .filter_map(|slot| {
                 let reports = || promises.values().filter_map(|promise| promise.accepted.get(&slot));
                 let highest = reports().max_by_key(|accepted| accepted.ballot);
-                if self.has(Mistake::LeaveGaps) && highest.is_none() {
+                if self.has(Flaw::LeaveGaps) && highest.is_none() {
                     return None;
                 }
                 let value = highest.map(|accepted| accepted.value.clone()).unwrap_or_default();
@@ -105,7 +105,8 @@ impl MultiPaxos {
         let free = self.next.max(last + 1);
         let leader = Leader { ballot, waiting: Vec::new(), open: SmallMap::new(), free };
         self.role = Role::Leader(leader);
-        let line = Line { term: Some(ballot.0), ..self.line(name::BECOME_LEADER, TraceRole::Leader, node) };
+        let line =
+            Line { term: Some(ballot.0), quorum, ..self.line(name::BECOME_LEADER, TraceRole::Leader, node) };
         node.trace(line);
         proposals.into_iter().for_each(|(slot, value)| self.ask(slot, value, node));
         self.remind(node);
@@ -141,7 +142,7 @@ impl MultiPaxos {
         let Some(proposal) = leader.open.get_mut(&slot) else { return };
         proposal.accepted_by.insert(from);
         let before = self.next;
-        // Another node may have sent the values of the first slots.
+        // With `Flaw::LeaderLearnsValues`, the first slots may be executed already.
         leader.open = leader.open.split_off(&before);
         while let Role::Leader(leader) = &mut self.role
             && let Some((slot, first)) = leader.open.first_key_value()

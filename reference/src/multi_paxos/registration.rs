@@ -1,6 +1,6 @@
 //! Multi-Paxos among the protocols of the bundled cluster, and its known bugs.
 
-use super::{Mistake, MultiPaxos};
+use super::{Flaw, MultiPaxos};
 use crate::ballot::Quorums;
 use crate::bug::BugDescription;
 use crate::consensus::CoreReplica;
@@ -12,15 +12,15 @@ pub const PROTOCOL: Protocol = Protocol {
     name: "multi-paxos",
     about: "a log of chosen values with a stable leader and flexible quorums (Lamport 2001; Howard et al. 2016)",
     make: |settings| {
-        let mistake = settings.mistake(&MISTAKES)?;
-        let quorums = match mistake {
-            Some(Mistake::DisjointQuorums) => Quorums::halves(settings.common.peers),
+        let flaw = settings.mistake(&FLAWS)?;
+        let quorums = match flaw {
+            Some(Flaw::DisjointQuorums) => Quorums::halves(settings.common.peers),
             _ => {
                 let Quorums { promises, accepts } = settings.quorums();
                 Quorums::of(promises, accepts, settings.common.peers)?
             }
         };
-        Ok(Box::new(CoreReplica::new(settings.common.clone(), move || MultiPaxos::new(quorums, mistake))))
+        Ok(Box::new(CoreReplica::new(settings.common.clone(), move || MultiPaxos::with_flaw(quorums, flaw))))
     },
     bugs: &BUGS,
     offers: &[Capability::Kv, Capability::Append, Capability::Txn],
@@ -28,12 +28,15 @@ pub const PROTOCOL: Protocol = Protocol {
     ..Protocol::DEFAULT
 };
 
-const MISTAKES: [(&str, Mistake); 2] =
-    [("disjoint-quorums", Mistake::DisjointQuorums), ("leave-gaps", Mistake::LeaveGaps)];
+const FLAWS: [(&str, Flaw); 3] = [
+    ("disjoint-quorums", Flaw::DisjointQuorums),
+    ("leave-gaps", Flaw::LeaveGaps),
+    ("leader-learns-values", Flaw::LeaderLearnsValues),
+];
 
-const BUGS: [KnownBug; 2] = [
+const BUGS: [KnownBug; 3] = [
     KnownBug {
-        name: MISTAKES[0].0,
+        name: FLAWS[0].0,
         description: BugDescription {
             change: "Half of the nodes counts as a majority, so that `q1 + q2 = n`.",
             breaks: "A chosen value stays: the new leader may not have met any acceptor that knows it. Two halves of a \
@@ -47,7 +50,7 @@ const BUGS: [KnownBug; 2] = [
         },
     },
     KnownBug {
-        name: MISTAKES[1].0,
+        name: FLAWS[1].0,
         description: BugDescription {
             change: "A new leader proposes no no-op for slots in which its quorum has accepted nothing.",
             breaks: "Liveness: no command after the gap is ever executed.",
@@ -55,6 +58,19 @@ const BUGS: [KnownBug; 2] = [
                      them (paxos.go: \"TODO nil gap?\").",
             fault: "A crash or partition of a leader with several open slots, of which an earlier one is lost.",
             checker: "recovery: after healing, no node answers",
+        },
+    },
+    KnownBug {
+        name: FLAWS[2].0,
+        description: BugDescription {
+            change: "A leader executes chosen values, or installs a snapshot, that another node sends it.",
+            breaks: "One value per slot: the leader announces a slot as chosen that a higher ballot decided, and \
+                     its followers execute the value that they accepted from it.",
+            source: "Lamport 2001, section 2: messages can take arbitrarily long. The bundled Multi-Paxos had \
+                     this bug.",
+            fault: "A request for missing values is delayed until its sender leads a minority with an open \
+                    slot, which the majority has filled.",
+            checker: "the invariants of the traces; linearizability of the register workload",
         },
     },
 ];

@@ -1,6 +1,6 @@
 //! Phase 3: the leader proposes transactions, and commits what a quorum has stored.
 
-use super::{Changes, Epoch, Message, Role, Zab, Zxid};
+use super::{Changes, Epoch, Flaw, Message, Role, Zab, Zxid};
 use crate::consensus::{Node, hash};
 use crate::protocol::Peer;
 use elenchus_core::small::SmallSet;
@@ -25,13 +25,14 @@ impl Zab {
         let counter = if after.epoch == epoch { after.counter + 1 } else { 1 };
         let zxid = Zxid { epoch, counter };
         let (term, index, digest) = (Some(epoch), Some(counter), Some(hash(&changes)));
-        node.trace(Line { term, index, digest, ..node.line(name::BROADCAST) });
-        self.add(zxid, changes.clone(), node);
+        // The first transaction of an epoch relies on the quorum that was synchronized.
+        let quorum = if counter == 1 { node.quorum(leader.holders(after)) } else { None };
+        node.trace(Line { term, index, digest, quorum, ..node.line(name::BROADCAST) });
         let me = node.me();
         for to in followers.into_iter().filter(|to| *to != me) {
             node.send(to, Message::Propose { after, zxid, changes: changes.clone() });
         }
-        node.send_when_stored(me, Message::Ack { epoch, last: zxid });
+        self.accept(me, zxid, changes, node);
     }
 
     /// The leader proposes a transaction. One that does not follow the history is missed, which the next ping shows.
@@ -46,9 +47,10 @@ impl Zab {
         if !self.follows(from) {
             return;
         }
-        if zxid.epoch == self.current && after == self.last() {
-            self.add(zxid, changes, node);
-            node.send_when_stored(from, Message::Ack { epoch: zxid.epoch, last: zxid });
+        // The leader of a newer epoch was told this history, and would never learn of an addition.
+        let may_grow = self.current == self.accepted || self.has(Flaw::IgnoresPromise);
+        if may_grow && zxid.epoch == self.current && after == self.last() {
+            self.accept(from, zxid, changes, node);
         }
     }
 
@@ -92,6 +94,8 @@ impl Zab {
             node.send_to_others(&Message::Ping { epoch, last });
             // If the last commit was lost, a follower would otherwise answer old values until the next write.
             node.send_to_others(&Message::Commit { epoch, committed: self.delivered });
+        } else {
+            self.repeat_vote(node);
         }
         let next = node.after(node.heartbeat());
         node.wake_at(next);

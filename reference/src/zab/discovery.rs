@@ -1,6 +1,6 @@
 //! Phase 1: the leader begins an epoch above all that a quorum has accepted, and learns the histories of a quorum.
 
-use super::{Epoch, History, Message, Mistake, Record, Role, Zab};
+use super::{Epoch, Flaw, History, Message, Role, Zab};
 use crate::ballot::Ballot;
 use crate::consensus::Node;
 use crate::protocol::Peer;
@@ -8,13 +8,13 @@ use crate::protocol::Peer;
 impl Zab {
     /// A node follows this one, and has accepted an epoch.
     pub(super) fn follower_found(&mut self, from: Peer, accepted: Epoch, node: &mut Node<Self>) {
-        let quorum = if self.has(Mistake::SkipDiscovery) { 1 } else { node.majority() };
+        let quorum = if self.has(Flaw::SkipDiscovery) { 1 } else { node.majority() };
         let Role::Leading(leader) = &mut self.role else { return };
         if let Some(epoch) = leader.epoch {
             // A follower that has accepted a later epoch cannot follow this one.
             return match accepted > epoch {
                 true => self.look(node),
-                false => node.send(from, Message::NewEpoch { epoch }),
+                false => node.send_when_stored(from, Message::NewEpoch { epoch }),
             };
         }
         leader.followers.insert(from, accepted);
@@ -26,9 +26,7 @@ impl Zab {
         let epoch = Ballot(latest.max(self.accepted)).next_of(node.me(), node.peers().count()).0;
         leader.epoch = Some(epoch);
         let followers: Vec<Peer> = leader.followers.keys().copied().collect();
-        self.accepted = epoch;
-        self.has_progress(node);
-        node.store(Record::Accepted(epoch));
+        self.promise(epoch, node);
         followers.into_iter().for_each(|to| node.send_when_stored(to, Message::NewEpoch { epoch }));
     }
 
@@ -41,9 +39,7 @@ impl Zab {
             return self.look(node);
         }
         if epoch > self.accepted {
-            self.accepted = epoch;
-            self.has_progress(node);
-            node.store(Record::Accepted(epoch));
+            self.promise(epoch, node);
         }
         let (boot, history) = (node.boot(), self.history());
         node.send_when_stored(from, Message::AckEpoch { epoch, boot, history });
@@ -60,7 +56,7 @@ impl Zab {
         node: &mut Node<Self>,
     ) {
         let own = self.history();
-        let skips = self.has(Mistake::SkipDiscovery);
+        let skips = self.has(Flaw::SkipDiscovery);
         let quorum = if skips { 1 } else { node.majority() };
         let Role::Leading(leader) = &mut self.role else { return };
         if leader.epoch != Some(epoch) {

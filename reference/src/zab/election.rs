@@ -1,6 +1,6 @@
 //! Phase 0: the nodes tell each other how late their histories are, and follow the latest.
 
-use super::{History, Leader, Message, Role, Zab, Zxid};
+use super::{Flaw, History, Leader, Message, Role, Zab, Zxid};
 use crate::consensus::Node;
 use crate::protocol::Peer;
 use elenchus_core::small::SmallMap;
@@ -29,6 +29,14 @@ impl Zab {
         node.send_to_others(&Message::Vote(own));
         let next = node.after(node.heartbeat());
         node.wake_at(next);
+    }
+
+    /// A node that has decided goes on voting until its leader is established. The others may have ignored its
+    /// earlier votes, because they still followed the old leader, and cannot decide without one.
+    pub(super) fn repeat_vote(&self, node: &mut Node<Self>) {
+        if !self.has(Flaw::ElectionLivelock) {
+            node.send_to_others(&Message::Vote(self.history()));
+        }
     }
 
     /// Another node looks for a leader.
@@ -65,6 +73,7 @@ impl Zab {
     pub(super) fn join(&mut self, leader: Peer, node: &mut Node<Self>) {
         let is_joining = matches!(self.role, Role::Following { is_synchronized: false, .. });
         if is_joining {
+            self.repeat_vote(node);
             node.send(leader, Message::FollowerInfo { accepted: self.accepted });
         }
         let next = if is_joining { node.after(node.heartbeat()) } else { self.patience_until };

@@ -1,6 +1,6 @@
 //! Zab among the protocols of the bundled cluster, and its known bugs.
 
-use super::{Mistake, Zab};
+use super::{Flaw, Zab};
 use crate::bug::BugDescription;
 use crate::consensus::CoreReplica;
 use crate::protocols::{KnownBug, Protocol};
@@ -11,20 +11,24 @@ pub const PROTOCOL: Protocol = Protocol {
     name: "zab",
     about: "ZooKeeper's atomic broadcast, with reads from the own node (Junqueira et al. 2011)",
     make: |settings| {
-        let mistake = settings.mistake(&MISTAKES)?;
-        Ok(Box::new(CoreReplica::new(settings.common.clone(), move || Zab::new(mistake))))
+        let flaw = settings.mistake(&FLAWS)?;
+        Ok(Box::new(CoreReplica::new(settings.common.clone(), move || Zab::with_flaw(flaw))))
     },
     bugs: &BUGS,
     offers: &[Capability::Kv, Capability::Append, Capability::Txn, Capability::Peek],
     ..Protocol::DEFAULT
 };
 
-const MISTAKES: [(&str, Mistake); 2] =
-    [("ack-unstored-history", Mistake::AckUnstoredHistory), ("skip-discovery", Mistake::SkipDiscovery)];
+const FLAWS: [(&str, Flaw); 4] = [
+    ("ack-unstored-history", Flaw::AckUnstoredHistory),
+    ("skip-discovery", Flaw::SkipDiscovery),
+    ("zab-ignores-promise", Flaw::IgnoresPromise),
+    ("zab-election-livelock", Flaw::ElectionLivelock),
+];
 
-const BUGS: [KnownBug; 2] = [
+const BUGS: [KnownBug; 4] = [
     KnownBug {
-        name: MISTAKES[0].0,
+        name: FLAWS[0].0,
         description: BugDescription {
             change: "A follower keeps the history that it gets from a new leader in memory, and acknowledges it.",
             breaks: "Committed transactions survive: the leader counts a node that may lose them in a crash.",
@@ -36,7 +40,7 @@ const BUGS: [KnownBug; 2] = [
         },
     },
     KnownBug {
-        name: MISTAKES[1].0,
+        name: FLAWS[1].0,
         description: BugDescription {
             change: "A new leader chooses its epoch and the initial history alone, without the epochs and histories of a \
                      quorum.",
@@ -47,6 +51,29 @@ const BUGS: [KnownBug; 2] = [
                      truncate committed transactions.",
             fault: "A partition or crash while a leader is elected.",
             checker: "the invariants of the traces; linearizability of the register workload",
+        },
+    },
+    KnownBug {
+        name: FLAWS[2].0,
+        description: BugDescription {
+            change: "A follower that has accepted a new epoch still acknowledges proposals of its old one.",
+            breaks: "Committed transactions survive: the old leader commits one that the new leader never \
+                     learns of.",
+            source: "Junqueira et al. 2011, section IV, phase 1. The bundled Zab had this bug.",
+            fault: "The old leader returns to a follower that has accepted the new epoch but is not yet \
+                    synchronized in it, and that follower's `FollowerInfo` is lost or late.",
+            checker: "the invariants of the traces; linearizability of the register workload",
+        },
+    },
+    KnownBug {
+        name: FLAWS[3].0,
+        description: BugDescription {
+            change: "A node stops sending its vote as soon as it has chosen a leader.",
+            breaks: "Liveness: two survivors take turns, one deciding while the other still lacks a vote, so \
+                     that a connected majority elects no leader.",
+            source: "The bundled Zab had this bug.",
+            fault: "A leader that stays down while only a bare majority runs.",
+            checker: "availability: no node answers until the old leader returns",
         },
     },
 ];

@@ -1,6 +1,6 @@
 //! Phase 2: the followers take over the leader's history.
 
-use super::{Changes, Epoch, Message, Mistake, Record, Role, Zab, Zxid};
+use super::{Changes, Epoch, Flaw, Message, Record, Role, Zab, Zxid};
 use crate::consensus::{Node, State};
 use crate::protocol::Peer;
 use elenchus_core::trace::{Line, Role as TraceRole, name};
@@ -12,9 +12,9 @@ impl Zab {
         self.current = epoch;
         self.has_progress(node);
         node.store(Record::Current(epoch));
-        let Role::Leading(leader) = &self.role else { return };
-        let followers: Vec<Peer> = leader.accepted_by.keys().copied().collect();
-        followers.into_iter().for_each(|to| self.send_history(to, node));
+        let Role::Leading(leader) = &mut self.role else { return };
+        leader.discovered = leader.accepted_by.keys().copied().collect();
+        leader.discovered.clone().into_iter().for_each(|to| self.send_history(to, node));
     }
 
     /// Sends a follower what its history lacks. Its own is the same up to the last transaction that both have,
@@ -71,7 +71,7 @@ impl Zab {
             if zxid <= self.last() {
                 continue;
             }
-            match self.has(Mistake::AckUnstoredHistory) {
+            match self.has(Flaw::AckUnstoredHistory) {
                 true => drop(self.transactions.insert(zxid, changes)),
                 false => self.add(zxid, changes, node),
             }
@@ -80,6 +80,7 @@ impl Zab {
             self.current = self.accepted;
             self.has_progress(node);
             node.store(Record::Current(self.current));
+            node.trace_when_stored(Line { term: Some(self.current), ..node.line(name::ACCEPT) });
         }
         if let Role::Following { leader, .. } = self.role {
             let message = Message::AckLeader { epoch: self.current, last: self.last() };
@@ -103,8 +104,9 @@ impl Zab {
         }
         leader.is_established = true;
         let followers: Vec<Peer> = leader.stored.keys().copied().collect();
+        let quorum = node.quorum(leader.discovered.iter().copied());
         let line = self.line(name::BECOME_LEADER, TraceRole::Leader, node);
-        node.trace(Line { term: Some(epoch), ..line });
+        node.trace(Line { term: Some(epoch), quorum, ..line });
         self.deliver(self.last(), node);
         followers.into_iter().for_each(|to| self.send_up_to_date(to, node));
         self.ping(node);
