@@ -86,19 +86,20 @@ pub mod name {
     pub const SEND_MESSAGE: &str = "SendMessage";
     /// A message of another protocol than Raft was received.
     pub const RECEIVE_MESSAGE: &str = "ReceiveMessage";
-    /// An acceptor promised the ballot `term`, for the instance `index` or for all.
+    /// An acceptor promised the ballot or epoch `term`, for the instance `index` or for all.
     pub const PROMISE: &str = "Promise";
     /// A proposer proposed the value `digest` for the instance `index` in the ballot `term`. `entries` are the values
-    /// that its quorum had accepted, each with its ballot.
+    /// that its `quorum` had accepted, each with its ballot.
     pub const PROPOSE: &str = "Propose";
-    /// An acceptor accepted the value `digest` for the instance `index` in the ballot `term`.
+    /// An acceptor accepted the value `digest` for the instance `index` in the ballot `term`. In Zab: the
+    /// proposal `index` of the epoch `term`, or without `index` that epoch's initial history.
     pub const ACCEPT: &str = "Accept";
     /// The node knows that the value `digest` is chosen for the instance `index`. If it counted the acceptors
     /// itself, they are the `quorum`, and `entries` has the ballot in which each of them accepted.
     pub const CHOOSE: &str = "Choose";
     /// The primary of the epoch `term` broadcast its transaction `index` with the changes `digest`.
     pub const BROADCAST: &str = "Broadcast";
-    /// The node delivered the transaction `index` of the epoch `term`.
+    /// The node delivered the transaction `index` of the epoch `term`. A primary names the `quorum` that stored it.
     pub const DELIVER: &str = "Deliver";
     /// A replica of PBFT has the prepares of a `quorum` for the requests `digest` at the number `index` in the view `term`.
     pub const PREPARED: &str = "Prepared";

@@ -59,9 +59,11 @@ fn a_read_takes_the_newest_answer() {
 
 #[test]
 fn raft_is_judged_group_by_group() {
-    let lead = |nid, group: u32| line(nid, "BecomeLeader", json!({"gid": group, "state": {"term": 3}}));
+    let lead = |nid, group: u64| line(nid, "BecomeLeader", json!({"gid": group, "state": {"term": 3}}));
     assert_violation("two-leaders", "in range 2, node 1 leads", &[lead(1, 2), lead(2, 2)]);
     assert_valid(&[lead(1, 1), lead(2, 2)]);
+    assert_valid(&[lead(1, 1 << 40), lead(2, 2 << 40)]);
+    assert_violation("two-leaders", "node 1 leads", &[lead(1, 1 << 40), lead(2, 1 << 40)]);
 }
 
 #[test]

@@ -5,6 +5,7 @@
 //! the right type, otherwise the line is refused.
 
 use crate::format::push_u64;
+use crate::random::Seed;
 use crate::trace::{Config, Cut, EntryMark, Line, Mark, Node, Role, TraceMessage, name};
 use serde::de::{Error as _, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
@@ -288,7 +289,7 @@ impl Raw<'_> {
             digest: self.digest.map(|Digest(digest)| digest),
             config,
             cut: self.cut.map(|RawCut { offset, bytes }| Cut { offset, bytes }),
-            group: self.gid.and_then(|group| group.as_u64()?.try_into().ok()),
+            group: self.gid.and_then(|group| group.as_u64()).map(group_number),
             keys: self.keys.and_then(|keys| Some(Box::new(keys[0].as_u64()?..keys[1].as_u64()?))),
             quorum: self.quorum.and_then(|quorum| serde_json::from_value(quorum).ok()),
         })
@@ -327,6 +328,12 @@ impl RawMessage<'_> {
             bytes: self.bytes,
         }
     }
+}
+
+/// A group's number in 32 bits. A larger one is hashed: without it, the leaders of different groups would look like
+/// rivals.
+fn group_number(gid: u64) -> u32 {
+    u32::try_from(gid).unwrap_or_else(|_| Seed(gid).nth(0).0 as u32)
 }
 
 /// The same text, without an allocation if it is a known one.
@@ -419,7 +426,6 @@ impl<'de> Deserialize<'de> for EntryMark {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::random::Seed;
 
     fn text(line: &Line) -> String {
         line.to_string()
