@@ -125,14 +125,15 @@ pub fn run(args: &GalleryArgs, registry: &Registry) -> Exit {
     {
         return broken(&format!("cannot write {}: {e}", path.display()));
     }
-    exit(&builds)
+    exit(&builds, !args.bugs.is_empty())
 }
 
-/// The exit code: valid if every bug was found and the correct build has no violation.
-fn exit(builds: &[BuildResult]) -> Exit {
+/// The exit code: valid if every bug was found and the correct build has no violation. A bug that the campaign is
+/// known to miss counts only if it was asked for by name; it would otherwise hide that another one is missed.
+fn exit(builds: &[BuildResult], are_named: bool) -> Exit {
     let broken = builds.iter().any(|build| build.count(Ending::Broken) > 0);
     let alarm = builds.iter().any(|build| build.bug.is_none() && build.violations().next().is_some());
-    let missed = builds.iter().any(|build| build.bug.is_some() && build.first().is_none());
+    let missed = builds.iter().any(|build| build.is_missed() && (are_named || !build.is_out_of_reach()));
     match (alarm, broken, missed) {
         (true, ..) => Exit::Invalid,
         (_, true, _) => Exit::Broken,
