@@ -38,7 +38,7 @@ pub struct Isolation {
     is_trial: bool,
     /// The initial value of all registers, or a map with that of each.
     initial: Value,
-    /// [`EDGES_MAX`], except in tests of that limit.
+    /// `EDGES_MAX`, except in tests of that limit.
     pub(super) edges_max: usize,
 }
 

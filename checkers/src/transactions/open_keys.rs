@@ -74,6 +74,10 @@ impl Search<'_, '_> {
         let levels = self.effort.levels.iter();
         let order = levels.clone().map(|level| level.order).max().unwrap_or(Order::None);
         let strongest = levels.map(|level| level.cycles).max().unwrap_or(Excluded::Any);
+        // Up to read committed that order always fits, which saves the search.
+        if strongest <= Excluded::Information && self.try_order(self.topological(strongest, order)) {
+            return true;
+        }
         let timely = {
             let mut likely = self.shown.clone();
             self.open.iter().for_each(|key| likely.edges.extend(key.likely(self.all)));
@@ -82,7 +86,7 @@ impl Search<'_, '_> {
         };
         self.try_order(timely)
             || self.try_order(serial::places(&self.graph, cycles::allowed(Excluded::Any, order), &self.open))
-            || self.try_order(self.topological(strongest, order))
+            || (strongest > Excluded::Information && self.try_order(self.topological(strongest, order)))
     }
 
     /// Looks for the proof that no order satisfies a requested level.

@@ -15,38 +15,40 @@ use elenchus_core::small::OrderByKey;
 /// How many processes the vector clocks cover in one pass. More processes take more passes, but no more memory.
 const BATCH: usize = 32;
 
-/// The reads of a transaction that have a known version and precede its own writes to their keys.
-fn external_reads<'t>(
-    all: &'t Transactions<'_>,
-    versions: &'t [u32],
-    own: u32,
-) -> impl Iterator<Item = usize> + 't {
-    let steps = all.range(own);
-    steps.clone().filter(move |read| {
-        let key = all.steps[*read].key;
-        !all.steps[*read].is_write
-            && versions[*read] != UNPLACED
-            && !all.steps[steps.start..*read].iter().any(|step| step.is_write && step.key == key)
-    })
+/// For each key the transaction's read with the oldest version, of those that have a known version and precede its own
+/// writes to the key.
+fn oldest_reads(all: &Transactions<'_>, versions: &[u32], own: u32) -> FastMap<u32, usize> {
+    let mut reads = FastMap::default();
+    for step in all.range(own).rev() {
+        let key = all.steps[step].key;
+        if all.steps[step].is_write {
+            reads.remove(&key);
+        } else if versions[step] != UNPLACED
+            && reads.get(&key).is_none_or(|read| versions[step] <= versions[*read])
+        {
+            reads.insert(key, step);
+        }
+    }
+    reads
 }
 
 /// Finds reads that miss a write of a transaction from which the reader read something else.
 pub(super) fn fractured(all: &Transactions<'_>, tangle: &Tangle, shown: &mut Shown) {
-    let mut pairs: Vec<(u32, u32)> = tangle.part.all_edges(WR).map(|edge| (edge.to, edge.from)).collect();
+    let (members, versions) = (tangle.transactions(), &shown.versions);
+    let pair = |edge: Edge| (members[edge.to as usize], members[edge.from as usize]);
+    let mut pairs: Vec<(u32, u32)> = tangle.part.all_edges(WR).map(pair).collect();
     pairs.sort_unstable();
     pairs.dedup();
-    let versions = &shown.versions;
-    for (reader, writer) in pairs {
-        let [reader, writer] = [reader, writer].map(|node| tangle.transactions()[node as usize]);
-        let missed = external_reads(all, versions, reader).find_map(|read| {
-            let is_missed = |write: &usize| {
-                let step = &all.steps[*write];
-                step.is_write && step.key == all.steps[read].key && versions[*write] >= versions[read]
-            };
-            all.range(writer).find(is_missed).map(|write| vec![read as u32, write as u32])
-        });
-        if let Some(steps) = missed {
-            shown.findings.add(Anomaly::FracturedRead, steps);
+    for pairs in pairs.chunk_by(|one, other| one.0 == other.0) {
+        let reads = oldest_reads(all, versions, pairs[0].0);
+        for (_, writer) in pairs {
+            let missed = all.range(*writer).filter(|step| all.steps[*step].is_write).find_map(|write| {
+                let read = *reads.get(&all.steps[write].key)?;
+                (versions[write] >= versions[read]).then(|| vec![read as u32, write as u32])
+            });
+            if let Some(steps) = missed {
+                shown.findings.add(Anomaly::FracturedRead, steps);
+            }
         }
     }
 }
@@ -86,8 +88,8 @@ pub(super) fn uncausal(
     edges.order_by_key(|edge| position[edge.from as usize]);
     let mut reads: FastMap<u32, Vec<(u32, usize)>> = FastMap::default();
     for (node, own) in (0..).zip(tangle.transactions()) {
-        for read in external_reads(all, &shown.versions, *own) {
-            reads.entry(all.steps[read].key).or_default().push((node, read));
+        for (key, read) in oldest_reads(all, &shown.versions, *own) {
+            reads.entry(key).or_default().push((node, read));
         }
     }
     let count = tangle.transactions().len();
