@@ -32,7 +32,9 @@ type BankOperation = Operation<BankOp, BankRet>;
 const NAME: &str = "bank";
 const WRONG_TOTAL: &str = "wrong-total";
 const NEGATIVE_BALANCE: &str = "negative-balance";
+/// The number of wrong reads that are described; all reads are checked and counted.
 const ANOMALIES_MAX: usize = 8;
+/// The number of transfers that are shown beside a wrong read.
 const CONTEXT_MAX: usize = 8;
 
 impl BankChecker {
