@@ -9,7 +9,7 @@ use super::steps::{APPEND, End, Transactions, WRITE, key_name};
 use super::{lists, open_keys, registers};
 use crate::anomaly_names::anomaly_name;
 use crate::exhibits::count;
-use crate::models::multi_register::MultiRegister;
+use crate::models::initial_values::InitialValues;
 use elenchus_core::budget::Budget;
 use elenchus_core::checker::Checker;
 use elenchus_core::history::{History, Malformed};
@@ -75,10 +75,7 @@ impl Isolation {
         let initial = initial.cloned().unwrap_or(Value::Nil);
         let is_empty = |list: &Value| list.is_nil() || list.as_items().is_some_and(<[Value]>::is_empty);
         let are_empty = match &initial {
-            Value::Map(pairs) => {
-                MultiRegister::starting_as(&initial)?;
-                pairs.iter().all(|(_, list)| is_empty(list))
-            }
+            Value::Map(pairs) => pairs.iter().all(|(_, list)| is_empty(list)),
             list => is_empty(list),
         };
         if self.objects == Objects::Lists && !are_empty {
@@ -89,11 +86,15 @@ impl Isolation {
         Ok(Isolation { initial, ..self })
     }
 
-    fn examine(&self, all: &Transactions<'_>, budget: &Budget) -> Examined {
+    fn examine(&self, history: &History, all: &Transactions<'_>, budget: &Budget) -> Examined {
         let effort = Effort { levels: &self.levels, budget, edges_max: self.edges_max };
         match self.objects {
             Objects::Lists => examined::examine(all, lists::examine(all), &effort),
-            Objects::Registers => open_keys::examine(all, registers::examine(all, &self.initial), &effort),
+            Objects::Registers => {
+                let given = (!self.initial.is_nil()).then(|| InitialValues::of_steps(&self.initial, history));
+                let initial = given.map(|values| values.by_key).unwrap_or_default();
+                open_keys::examine(all, registers::examine(all, &initial), &effort)
+            }
         }
     }
 
@@ -183,7 +184,7 @@ impl Checker for Isolation {
         let write = if self.objects == Objects::Lists { APPEND } else { WRITE };
         let all = Transactions::of(history, write)?;
         let (transactions, keys) = examined_counts(&all);
-        let examined = self.examine(&all, budget);
+        let examined = self.examine(history, &all, budget);
         let explainer =
             Explainer { history, all: &all, versions: &examined.shown.versions, objects: self.objects };
         let (mut anomalies, mut cycles) = (Vec::new(), Vec::new());

@@ -10,6 +10,7 @@ use super::shown::Shown;
 use super::steps::{ByKey, End, Transactions};
 use crate::fast_hash::FastMap;
 use elenchus_core::value::Value;
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 /// What the registers of a history show.
@@ -57,19 +58,8 @@ enum Seen {
     Garbage,
 }
 
-/// The initial value of each key: `initial` itself, or its entry for the key if it is a map.
-fn initial_values<'v>(all: &Transactions<'_>, initial: &'v Value) -> Vec<&'v Value> {
-    let Value::Map(pairs) = initial else { return vec![initial; all.keys.len()] };
-    let exact: FastMap<&Value, &Value> = pairs.iter().map(|(key, value)| (key, value)).collect();
-    // JSON has no keywords, and its objects have no numbers as keys.
-    let name = |key: &Value| key.as_text().map_or_else(|| key.to_string(), str::to_owned);
-    let named: FastMap<String, &Value> = pairs.iter().map(|(key, value)| (name(key), value)).collect();
-    let of = |key: &Value| exact.get(key).or_else(|| named.get(&name(key))).copied();
-    all.keys.iter().map(|(_, key)| of(key).unwrap_or(&Value::Nil)).collect()
-}
-
-/// Finds the order and the anomalies that the registers prove.
-pub(super) fn examine(all: &Transactions<'_>, initial: &Value) -> Registers {
+/// Finds the order and the anomalies that the registers prove. A key that `initial` lacks starts as nil.
+pub(super) fn examine(all: &Transactions<'_>, initial: &BTreeMap<Value, Value>) -> Registers {
     let mut examiner = Examiner {
         all,
         by_key: ByKey::of(all),
@@ -78,11 +68,8 @@ pub(super) fn examine(all: &Transactions<'_>, initial: &Value) -> Registers {
         open: Vec::new(),
     };
     let keys = 0..all.keys.len() as u32;
-    let is_sound: Vec<bool> = keys
-        .clone()
-        .zip(initial_values(all, initial))
-        .map(|(key, initial)| examiner.find_writers(key, initial))
-        .collect();
+    let initial = |key: u32| initial.get(all.keys[key as usize].1).unwrap_or(&Value::Nil);
+    let is_sound: Vec<bool> = keys.clone().map(|key| examiner.find_writers(key, initial(key))).collect();
     // Which indeterminate transactions have happened is known only now.
     for key in keys.filter(|key| is_sound[*key as usize]) {
         examiner.connect(key);

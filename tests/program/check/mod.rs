@@ -4,6 +4,7 @@ mod flags;
 mod large;
 mod meanings;
 mod saved;
+mod transactions;
 
 use crate::common::live::signal;
 use crate::common::{Store, elenchus, expect_code, json, program, refused, required, text};
