@@ -59,12 +59,18 @@ pub(super) fn examine(
     for (_, appends) in &mut reads {
         appends.retain(|(_, writer)| all.is_committed(*writer));
     }
+    let key = all.steps[steps[0].0 as usize].key;
     let Ok(order) = longest(&reads) else {
-        shown.without_order = Some(all.steps[steps[0].0 as usize].key);
+        shown.without_order = Some(key);
         return;
     };
     for (position, (append, _)) in (0..).zip(order) {
         shown.versions[*append as usize] = position;
+    }
+    // The order must also keep that of each transaction's own appends.
+    let appends = committed().filter(|(step, _)| all.steps[*step as usize].is_write);
+    if !appends.map(|(step, writer)| (*writer, shown.versions[*step as usize])).is_sorted() {
+        shown.without_order = Some(key);
     }
     let is_unread = |step: &u32| all.steps[*step as usize].is_write && !last_read_of.contains_key(step);
     let unread = committed().filter(|(step, _)| is_unread(step)).map(|(_, writer)| *writer);

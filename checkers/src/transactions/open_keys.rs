@@ -3,10 +3,10 @@
 //! A level holds if one complete order has no anomaly that it excludes. It is violated if the known edges have such an
 //! anomaly, or every order has. Otherwise it is undecided.
 
-use super::cycles::{self, CycleKind, Order};
+use super::cycles::{self, CycleKind, Order, Proof};
 use super::examined::{self, Effort, Examined};
 use super::finding::Anomaly;
-use super::graph::Graph;
+use super::graph::{Edge, Graph};
 use super::levels::{Excluded, LEVELS, Level};
 use super::registers::{OpenKey, Registers};
 use super::shown::Shown;
@@ -65,7 +65,14 @@ impl Search<'_, '_> {
 
     /// Places that respect the known edges that a level requires.
     fn topological(&self, excluded: Excluded, order: Order) -> Option<Vec<u32>> {
-        Some(cycles::topological_order(&self.graph, cycles::allowed(excluded, order)))
+        let (graph, mask) = (&self.graph, cycles::allowed(excluded, order));
+        if excluded > Excluded::Writes {
+            return Some(cycles::topological_order(graph, mask));
+        }
+        // At read uncommitted an indeterminate transaction may have aborted, so nothing has to follow it.
+        let is_certain = |edge: &Edge| !graph.is_transaction(edge.from) || self.all.is_committed(edge.from);
+        let edges: Vec<Edge> = graph.all_edges(mask).filter(is_certain).collect();
+        Some(cycles::topological_order(&Graph::new(graph.transactions, graph.nodes(), &edges), mask))
     }
 
     /// Looks for orders that satisfy the requested levels. One that follows a serial execution suits all levels, one that
@@ -93,6 +100,8 @@ impl Search<'_, '_> {
     fn find_contradiction(&mut self) {
         let proof = |level: &Level, edges_max: usize| {
             let proof = orders::contradiction(&self.graph, level, &self.open, &self.tangled, edges_max);
+            // The proof takes indeterminate transactions as committed, which holds only from read committed on.
+            let proof = proof.map(|proof| Proof { kind: proof.kind.max(CycleKind::Information), ..proof });
             proof.filter(|proof| level.excludes(Anomaly::Cycle(proof.kind, proof.order)))
         };
         let is_open = |level: &&Level| !self.proven.holds.contains(level);

@@ -50,6 +50,9 @@ fn an_indeterminate_transaction_may_have_aborted_at_read_uncommitted() {
         "3 ok [[:r :a [1 2 3]] [:r :b [3 1]]]",
     ];
     expect(&check(&around, "read-uncommitted"), Validity::Invalid, "precede");
+    let registers =
+        ["0 ok [[:w :a 1]]", "1 ok [[:r :a 3] [:w :a 2]]", "2 info [[:w :a 3]]", "3 ok [[:w :a 4]]"];
+    expect(&check(&registers, "strong-read-uncommitted"), Validity::Valid, "");
 }
 
 #[test]
@@ -94,6 +97,9 @@ fn an_aborted_append_that_vanishes_is_an_aborted_read() {
 
 #[test]
 fn every_read_of_a_list_without_an_order_is_examined() {
+    let reversed =
+        ["0 ok [[:append :a 1] [:append :a 2]]", "1 fail [[:append :a 3]]", "2 ok [[:r :a [3 2 1]]]"];
+    expect(&check(&reversed, "read-uncommitted"), Validity::Unknown, "dirty writes cannot be checked");
     let history = |last: &str| {
         let last = format!("3 ok [[:r :a {last}]]");
         ["0 ok [[:append :a 1] [:append :a 2]]", "1 ok [[:append :a 3]]", "2 ok [[:r :a [1 2 3]]]", &last]
