@@ -1,6 +1,7 @@
 //! Every option is used, refused, or causes a warning.
 
 use super::meanings::completed;
+use super::trial_with;
 use crate::common::{Store, elenchus, expect_code, text};
 
 /// Checks a path with these flags, separated by `;`, and expects an exit code and words in the output.
@@ -34,8 +35,9 @@ fn every_model_uses_refuses_or_warns_of_every_flag() {
     let lock = [("acquire", "nil", "1"), ("release", "nil", "nil")];
     let read = ("txn", "[[:r 1 nil] [:r 2 nil] [:r 3 nil]]", "[[:r 1 7] [:r 2 nil] [:r 3 nil]]");
     let steps = [("txn", "[[:w 1 7]]", "[[:w 1 7]]"), read, read];
+    let lists = [("txn", "[[:append 1 7]]", "[[:append 1 7]]"), ("txn", "[[:r 1 nil]]", "[[:r 1 [7]]]")];
     let balances = ("read", "nil", "{4 0 5 30}");
-    // Used, Warned of, or Refused; a space where other tests cover it.
+    // Used, used so that the history is Invalid, Warned of, or Refused.
     let flags = [
         "--failed-cas;refused",
         "--nil-reads;nothing",
@@ -45,13 +47,13 @@ fn every_model_uses_refuses_or_warns_of_every_flag() {
         "--initial;:strange",
         "--key;9",
     ];
-    let table: [(&str, &[_], &str); 23] = [
+    let table: [(&str, &[_], &str); 25] = [
         ("register", &register, "UURURUR"),
         ("cas-register", &register, "UURURUR"),
         ("kv", &[("put", "1", "1"), ("get", "nil", "1")], "UURRRUR"),
         ("multi-register", &steps, "WURRRUR"),
-        ("rw-register", &steps, "WRRRU R"),
-        ("list-append", &[("txn", "[[:append 1 7]]", "[[:append 1 7]]")], "WRRRU R"),
+        ("rw-register", &steps, "WRRRUIR"),
+        ("list-append", &lists, "WRRRURR"),
         ("long-fork", &steps, "WRRRRRR"),
         ("bank", &[TRANSFER, balances, balances], "WWURRRR"),
         ("set", &set, "WURRRRR"),
@@ -66,6 +68,20 @@ fn every_model_uses_refuses_or_warns_of_every_flag() {
         ("priority-queue", &heap, "WWRRRRR"),
         ("min-priority-queue", &heap, "WWRRRRR"),
         ("mutex", &lock, "WWRRRRR"),
+        ("owned-mutex", &lock, "WWRRRIR"),
+        (
+            "guarded-set",
+            &[
+                lock[0],
+                set[0],
+                lock[1],
+                ("acquire", "nil", "2"),
+                ("add", "2", "2"),
+                lock[1],
+                ("read", "nil", "[1 2]"),
+            ],
+            "WWRRRRR",
+        ),
         ("reentrant-mutex", &lock, "WWRRRRR"),
         ("fenced-mutex", &lock, "WWRRRRR"),
         ("reentrant-fenced-mutex", &lock, "WWRRRRR"),
@@ -77,8 +93,8 @@ fn every_model_uses_refuses_or_warns_of_every_flag() {
             match cell {
                 'U' => assert!(!expect(&path, &flags, 0, &[]).contains("no effect"), "{flags}"),
                 'W' => drop(expect(&path, &flags, 0, &[&format!("warning: {name} has no effect")])),
-                'R' => drop(expect(&path, &flags, 254, &[name])),
-                _ => {}
+                'I' => drop(expect(&path, &flags, 1, &[])),
+                _ => drop(expect(&path, &flags, 254, &[name])),
             }
         }
     }
@@ -97,6 +113,16 @@ fn a_flag_that_would_change_the_verdict_is_refused() {
     let failed =
         store.file("c.edn", "{:process 0 :type :invoke :f :cas}\n{:process 0 :type :fail :f :cas}\n");
     expect(&failed, &format!("--model;{table};--failed-cas;refused"), 254, &["--failed-cas"]);
+}
+
+#[test]
+fn a_trial_takes_limits_from_flags_and_warns_of_the_others() {
+    let store = Store::new("trial-flags");
+    let trial = trial_with(&store, "adversary-sleeps", &[("a", 9, false), ("stuck", 1, false)]);
+    let (trial, page) = (trial.to_str().expect("text"), store.0.join("page"));
+    let words = ["(300ms) ran out", "--format has no effect", "--report has no effect"];
+    expect(trial, &format!("--timeout;300ms;--format;edn;--report;{}", page.display()), 2, &words);
+    expect(trial, "--key;a", 0, &["the options replace the plan"]);
 }
 
 #[test]
