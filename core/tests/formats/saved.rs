@@ -61,7 +61,7 @@ fn whole_numbers_may_have_a_point() {
     let log = r#"{"index":0.0,"time":1.5e1,"process":2.0,"type":"invoke","f":"x"}"#;
     let history = reads(log.as_bytes()).history;
     assert_eq!((history.time(0).0, history.event(0).process.0), (15, 2));
-    for wrong in ["0.5", "-1.0", "1e300"] {
+    for wrong in ["0.5", "-2.0", "1e300"] {
         let log = log.replace("1.5e1", wrong);
         assert!(read(log.as_bytes(), None).is_err(), "{log}");
     }
