@@ -73,3 +73,20 @@ fn disjoint_quorums_show_without_any_fault() {
         assert_eq!(cluster.findings().counts.into_keys().collect::<Vec<_>>(), classes);
     }
 }
+
+#[test]
+fn a_new_leader_fills_the_gaps_of_the_old_one() {
+    for (bug, recovers) in [(None, true), (Some("leave-gaps"), false)] {
+        let (mut cluster, dead) = Cluster::running(Setup { bug, ..Setup::new(&PROTOCOL, 3) });
+        let [survivor, _] = cluster.others(dead);
+        cluster.put(dead, "lost", 1);
+        cluster.in_flight.clear();
+        cluster.put(dead, "accepted", 2);
+        cluster.run(1, |_| true);
+        let alive = |message: &Message| !message.involves(dead);
+        cluster.run(5_000, alive);
+        let write = cluster.put(survivor, "later", 3);
+        cluster.run(1_000, alive);
+        assert_eq!(cluster.is_done(write), recovers, "{bug:?}");
+    }
+}
