@@ -22,6 +22,7 @@ use elenchus_systems::described::description::ClusterDescription;
 use elenchus_systems::described::hosts::Trust;
 use elenchus_systems::memory::TransactionIsolation;
 use elenchus_systems::sql::description::Isolation;
+use elenchus_workloads::Bank;
 use serde::de::{self, Deserializer};
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -442,6 +443,7 @@ impl Consistency {
     pub fn fits(&self, workload: &str) -> bool {
         match workload {
             "register" => self.condition().is_some() || *self == Consistency::default(),
+            "bank" => self.level().is_some_and(Bank::holds_at),
             _ => TRANSACTIONAL.contains(&workload) && self.level().is_some(),
         }
     }

@@ -5,14 +5,12 @@
 //!
 //! | module | what it decides |
 //! |---|---|
-//! | `bank` | whether the isolation level promises what the bank workload checks |
 //! | `cluster` | nodes, hosts, isolation, and whether the described cluster is possible |
 //! | `faults` | which faults are injected, with which shapes and targets |
 //! | `protocol` | the protocol of the bundled cluster, its quorums and bugs |
 //! | `simulation` | the simulated network |
 //! | `command` | the command that repeats a trial |
 
-mod bank;
 mod cluster;
 mod command;
 mod faults;
@@ -162,7 +160,6 @@ impl TrialSpec {
         };
         protocol::check(protocol, &plan)?;
         capable(registry, &plan)?;
-        bank::check(campaign, &plan)?;
         plan.waits = registry.workload_of(&plan, "").is_some_and(|trial| trial.waits());
         Ok(plan)
     }
@@ -201,6 +198,13 @@ fn contradictions(campaign: &Campaign, system: &SystemEntry, workload: &str) -> 
     if let Some(consistency) = &campaign.consistency
         && !consistency.fits(workload)
     {
+        if workload == "bank" && consistency.level().is_some() {
+            let what = format!(
+                "the workload `bank` cannot check {consistency}: that level allows lost updates or read skew, so the \
+                 total may change in a correct system. Use `--workload append`, or snapshot-isolation or a stronger level"
+            );
+            return Err(impossible("consistency", what));
+        }
         let what = "the workload `register` is judged by conditions, transactions by levels of isolation";
         return Err(impossible("consistency", format!("{what}; `{consistency}` does not fit `{workload}`")));
     }
@@ -404,6 +408,23 @@ mod tests {
         };
         assert_eq!(text(1), text(1));
         assert_ne!(text(1), text(2));
+    }
+
+    #[test]
+    fn the_bank_accepts_only_levels_that_keep_its_total() {
+        let plan = |level: &str| {
+            let campaign =
+                Campaign::parse(&format!("workload = 'bank'\nconsistency = '{level}'")).expect("valid");
+            CampaignPlan::of(&Registry::builtin(), &campaign, 1, None)
+        };
+        for level in ["snapshot-isolation", "repeatable-read", "serializable", "strict-serializable"] {
+            assert!(plan(level).is_ok(), "{level}");
+        }
+        for level in ["read-committed", "cursor-stability", "read-atomic", "causal", "strong-read-committed"]
+        {
+            let why = plan(level).expect_err(level).what;
+            assert!(why.contains(&format!("`bank` cannot check {level}")), "{why}");
+        }
     }
 
     #[test]
