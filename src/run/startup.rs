@@ -135,7 +135,10 @@ pub(super) async fn prepare<W: Workload + ?Sized, S: Future<Output = ()>>(
     pause: impl Fn(Duration) -> S,
 ) -> Result<(), Failed> {
     let offered = connector.capabilities();
-    if let Some(lacking) = workload.needs().iter().find(|need| !offered.contains(need)) {
+    let is_offered = |need: &Capability| {
+        offered.contains(need) || *need == Capability::Decide && offered.contains(&Capability::Kv)
+    };
+    if let Some(lacking) = workload.needs().iter().find(|need| !is_offered(need)) {
         let (workload, lacking) = (workload.name(), lacking.name());
         return Err(Failed::Setup(format!(
             "the workload {workload} needs {lacking}, which its clients lack"

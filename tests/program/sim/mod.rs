@@ -36,6 +36,13 @@ fn a_simulated_trial_is_valid_under_all_faults_and_repeats_exactly() {
 }
 
 #[test]
+fn a_store_with_compare_and_set_runs_the_decide_workload() {
+    let (code, said) =
+        Folder::new("decide").run("test --sim -w decide --nemesis none --time-limit 3s --seed 1");
+    assert_eq!(code, Some(0), "{said}");
+}
+
+#[test]
 fn replay_detects_a_changed_history() {
     let folder = Folder::new("forged");
     let (code, said) = folder.run("test --sim --time-limit 5s --seed 1");
