@@ -288,7 +288,7 @@ pub struct Campaign {
     #[serde(default)]
     pub trace: Option<TraceLevel>,
 
-    /// Report a violation, and not `unknown`, if a node does not answer after all faults are healed
+    /// Report a violation, and not `unknown`, if a node does not answer or no write succeeds after all faults are healed
     #[arg(long)]
     #[serde(default)]
     pub require_recovery: bool,
@@ -298,7 +298,7 @@ pub struct Campaign {
     #[serde(default)]
     pub on_crash: Option<OnCrash>,
 
-    /// Whether all nodes must return the same values 30 s after healing, the default
+    /// Whether all nodes must return the same values, with all acknowledged writes, 30 s after healing; true by default
     #[arg(long, value_name = "BOOL")]
     #[serde(default)]
     pub converges: Option<bool>,
