@@ -47,9 +47,8 @@ pub trait System {
         Box::pin(async { Ok(Vec::new()) })
     }
 
-    /// Prepares the cluster when all nodes answer, before any client or fault. Returns a description of each step.
-    ///
-    /// The cluster may have no leader yet. If this fails without one, it is called again once there is one.
+    /// Prepares the cluster once, when all nodes answer and before any client or fault. Returns a description
+    /// of each step.
     fn set_up(&self) -> LocalFuture<'_, Result<Vec<String>, Cause>> {
         Box::pin(async { Ok(Vec::new()) })
     }

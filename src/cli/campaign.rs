@@ -280,7 +280,7 @@ fn plan(args: &CampaignArgs, registry: &Registry) -> Result<Vec<TrialSpec>, Stri
                 one.campaign.priorities = one.campaign.priorities.or(Some(DEPTH));
             }
             one.campaign.test_count = Some(args.count);
-            let (CampaignPlan { trials, .. }, _) = one.plan(registry)?;
+            let (CampaignPlan { trials, .. }, _) = one.runnable_plan(registry)?;
             cells.push(trials.into_iter());
         }
     }

@@ -219,6 +219,16 @@ impl PlanArgs {
         Ok((file.overridden_by(self.campaign.clone()), text))
     }
 
+    /// As [`PlanArgs::plan`], for trials that are about to run: the programs that they require must be installed.
+    fn runnable_plan(&self, registry: &Registry) -> Result<(CampaignPlan, Option<String>), String> {
+        let (plan, text) = self.plan(registry)?;
+        match plan.trials.iter().take(1).flat_map(crate::doctor::needs::required).find(|finding| !finding.ok)
+        {
+            None => Ok((plan, text)),
+            Some(missing) => Err(format!("requires: {}: {}; {}", missing.what, missing.why, missing.remedy)),
+        }
+    }
+
     /// The plan, and the file's text if there is a file.
     fn plan(&self, registry: &Registry) -> Result<(CampaignPlan, Option<String>), String> {
         let (campaign, text) = self.campaign()?;

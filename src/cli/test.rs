@@ -48,7 +48,7 @@ enum FailOn {
 
 /// Runs the trials.
 pub fn run(args: &TestArgs, registry: &Registry) -> Exit {
-    let (plan, text) = match args.plan.plan(registry) {
+    let (plan, text) = match args.plan.runnable_plan(registry) {
         Ok(planned) => planned,
         Err(why) => return usage(&why),
     };

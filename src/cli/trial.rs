@@ -10,7 +10,6 @@
 pub mod process;
 
 use crate::check::verdicts;
-use crate::doctor::needs;
 use crate::local::{self, Status, TestbedRequest};
 use crate::plan::TrialSpec;
 use crate::registry::{Registry, fresh_prefix};
@@ -31,12 +30,6 @@ pub(super) fn carry_out_traced(
     folder: &Path,
     traced: bool,
 ) -> Result<(), String> {
-    if let Some(missing) = needs::required(trial).iter().find(|finding| !finding.ok) {
-        return Err(format!(
-            "the campaign requires the {}, but {}: {}",
-            missing.what, missing.why, missing.remedy
-        ));
-    }
     #[cfg(target_os = "linux")]
     if !trial.is_simulated() {
         // A cluster that is left running must end with its terminal.

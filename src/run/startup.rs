@@ -18,8 +18,8 @@ use std::time::Duration;
 const SETUP_LIMIT: Duration = Duration::from_secs(30);
 /// The pause between two questions whether something is ready.
 const POLL: Duration = Duration::from_millis(50);
-/// How long the set-up waits for a leader before it runs without one.
-const LEADER_GRACE: Duration = Duration::from_secs(3);
+/// How long the set-up waits for a leader by default before it runs without one.
+const LEADER_GRACE: Duration = Duration::from_secs(10);
 /// How long the leader probe of an external cluster may take at least.
 const EXTERNAL_PATIENCE: Duration = Duration::from_secs(3);
 /// How often preparing the workload is tried again, and after which pause.
@@ -28,6 +28,22 @@ const PREPARE_PAUSE: Duration = Duration::from_millis(500);
 
 /// How long the cluster of this trial may take to come up.
 pub(super) fn setup_limit(plan: &TrialSpec) -> Duration {
+    start_timeout(plan) + leader_grace(plan).unwrap_or_default()
+}
+
+/// How long the set-up waits for a leader before it runs without one; `None` if it waits until there is one.
+///
+/// Some clusters elect a leader only after their set-up, and the set-up of others needs one. Unless the campaign says
+/// which, it gets time for an election first, which does not count against `start-timeout`.
+fn leader_grace(plan: &TrialSpec) -> Option<Duration> {
+    let cluster = plan.cluster.as_ref().filter(|cluster| cluster.setup.is_some())?;
+    match cluster.leader.as_ref()?.after_setup {
+        Some(is_after) => is_after.then_some(Duration::ZERO),
+        None => Some(LEADER_GRACE.min(start_timeout(plan) / 2)),
+    }
+}
+
+fn start_timeout(plan: &TrialSpec) -> Duration {
     let described = plan.cluster.as_ref().and_then(|cluster| cluster.start_timeout);
     described.map_or(SETUP_LIMIT, |span| span.0)
 }
@@ -58,10 +74,7 @@ pub(super) async fn start_nodes(
     set_up(system, plan, setup, async || cluster.leaders().await).await
 }
 
-/// Sets the cluster up, and waits for its leader.
-///
-/// Some clusters elect a leader only after their set-up, and the set-up of others needs one. So it waits for a leader
-/// only briefly, and if it fails without one, it is repeated when there is one.
+/// Sets the cluster up, and waits for its leader. A set-up that fails without a leader is repeated once there is one.
 async fn set_up(
     system: &dyn System,
     plan: &TrialSpec,
@@ -79,14 +92,19 @@ async fn set_up(
         }
         setup.line("the cluster has a leader");
     };
-    let grace = LEADER_GRACE.min(setup_limit(plan) / 4);
-    let mut lacks_leader =
-        system.primaries().is_some() && tokio::time::timeout(grace, await_leader(setup, "")).await.is_err();
-    if plan.cluster.as_ref().is_some_and(|cluster| cluster.setup.is_some()) {
+    let grace = leader_grace(plan);
+    let is_guess = grace != Some(Duration::ZERO);
+    let mut lacks_leader = system.primaries().is_some()
+        && tokio::time::timeout(grace.unwrap_or(Duration::MAX), await_leader(setup, "")).await.is_err();
+    if lacks_leader && is_guess {
+        setup.line(
+            "running cluster.setup without a leader; `leader.after-setup` selects whether it waits for one",
+        );
+    } else if plan.cluster.as_ref().is_some_and(|cluster| cluster.setup.is_some()) {
         setup.line("running cluster.setup");
     }
     let mut steps = system.set_up().await;
-    if let (Err(why), true) = (&steps, lacks_leader) {
+    if let (Err(why), true) = (&steps, lacks_leader && is_guess) {
         await_leader(setup, &format!("{why}; ")).await;
         lacks_leader = false;
         setup.line("repeating the set-up");

@@ -30,7 +30,7 @@ frozen! {
         term: Option<String>,
     }
     converted {}
-    added { timeout: None }
+    added { timeout: None, after_setup: None }
 }
 
 frozen! {

@@ -47,13 +47,18 @@ fn one_node(probe: &str, more: &str) -> String {
 fn the_set_up_may_create_the_leader_or_need_one() {
     let (_turn, store) = (turn(), Store::new("set-up"));
     let founds = one_node("true", r#"setup = { run = ["touch leads"] }"#);
-    let Some((code, said)) = run(&store, "test", &founds) else { return };
+    let Some((code, said)) = run(&store, "test", &(founds + "after-setup = true")) else { return };
     assert_eq!(code, Some(0), "{said}");
     // The election ends only after the second command has failed, and the first one cannot be repeated.
-    let needs =
-        one_node("true", r#"setup = { run = ["mkdir once", "test -e leads || { touch leads; false; }"] }"#);
+    let setup = r#"setup = { run = ["mkdir once", "test -e leads || { touch leads; false; }"] }"#;
+    let needs = one_node("true", &format!("start-timeout = \"12s\"\n{setup}"));
     let (code, said) = run(&store, "test", &needs).expect("it ran before");
     assert_eq!(code, Some(0), "{said}");
+    // This one leads from its eighth probe on, and its set-up would not notice that it came too early.
+    let probe = "echo >> asked; test $(wc -l < asked) -lt 8 || touch leads";
+    let waits = one_node(probe, r#"setup = { run = ["cp leads {campaign}/had-leader; true"] }"#);
+    let (code, said) = run(&store, "test", &waits).expect("it ran before");
+    assert!(code == Some(0) && store.0.join("had-leader").exists(), "{said}");
 }
 
 #[test]
@@ -77,7 +82,7 @@ fn required_programs_are_checked_and_the_rest_is_named() {
     assert!(code == Some(0) && !said.contains("everything it needs"), "{said}");
     assert!(said.contains("Not checked: the programs that the scripts in `command` run"), "{said}");
     let missing = requiring(r#""sh", "elenchus-no-such-server""#);
-    for (command, expected) in [("doctor", 1), ("test", 255)] {
+    for (command, expected) in [("doctor", 1), ("test", 254)] {
         let (code, said) = run(&store, command, &missing).expect("it ran before");
         assert!(code == Some(expected) && said.contains("program elenchus-no-such-server"), "{said}");
     }

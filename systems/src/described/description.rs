@@ -255,6 +255,9 @@ pub struct LeaderProbe {
     /// How long a node may take to answer; by default [`LEADER_TIMEOUT`](elenchus_core::system::LEADER_TIMEOUT).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub timeout: Option<Span>,
+    /// Whether there is a leader only after `setup`. With `false`, `setup` waits for one; by default it waits briefly.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub after_setup: Option<bool>,
 }
 
 /// How members are removed and added: shell commands that send requests to the other nodes.
