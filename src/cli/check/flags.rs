@@ -9,6 +9,7 @@ use elenchus_checkers::models::initial_values::InitialValues;
 use elenchus_core::event::Kind;
 use elenchus_core::format::{Format, edn};
 use elenchus_core::history::{EventRef, History};
+use elenchus_core::plain;
 use elenchus_core::value::Value;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -27,10 +28,18 @@ pub fn no_effect(option: &str, why: &str) -> String {
     format!("warning: {option} has no effect: {why}")
 }
 
+/// A value in EDN or JSON. Read as EDN, `{"x":1}` would have the keyword `:1`, and `null` would be a symbol.
+fn read_value(text: &str) -> Result<Value, String> {
+    match serde_json::from_str::<serde_json::Value>(text) {
+        Ok(json) if json.is_object() || json.is_array() || json.is_null() => Ok(plain::from_json(json)),
+        _ => edn::read_value(text).map_err(|error| error.to_string()),
+    }
+}
+
 /// The value of `--initial`.
 pub fn initial(job: &Job) -> Result<Option<Value>, String> {
-    let initial = job.initial.as_deref().map(edn::read_value).transpose();
-    let initial = initial.map_err(|e| format!("--initial: {e}"))?;
+    let initial = job.initial.as_deref().map(read_value).transpose();
+    let initial = initial.map_err(|why| format!("--initial: {why}"))?;
     if let Some(Value::Map(pairs)) = &initial {
         let mut keys = BTreeSet::new();
         if let Some((key, _)) = pairs.iter().find(|(key, _)| !keys.insert(key)) {

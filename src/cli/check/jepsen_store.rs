@@ -80,8 +80,12 @@ fn head(log: &Path) -> Option<String> {
 /// The levels on the command line of a run, or else in its map of options, which also has the defaults.
 fn logged_levels(log: &str) -> Option<Vec<String>> {
     let command = log.split_once("Command line:").and_then(|(_, rest)| rest.trim_start().lines().next());
-    let options = log.split_once("Running test:").map(|(_, rest)| rest);
-    levels_after("--", command.unwrap_or_default()).or_else(|| levels_after(":", options?))
+    let mut options = ["Running test:", "Test options:"]
+        .iter()
+        .filter_map(|title| log.split_once(title))
+        .map(|(_, rest)| rest);
+    levels_after("--", command.unwrap_or_default())
+        .or_else(|| options.find_map(|options| levels_after(":", options)))
 }
 
 /// The value of the last option that names levels: `a,b`, `"a, b"`, `:a` or `[:a :b]`.

@@ -183,6 +183,9 @@ fn level(name: &str) -> Result<&'static Level, String> {
             LINEARIZABILITY => {
                 "is a condition of single objects; that of transactions is `strict-serializable`"
             }
+            "linearizable" => {
+                "is `linearizability` for single objects, and `strict-serializable` for transactions"
+            }
             name if UNTESTED.contains(&name) => "is not tested for transactions",
             _ => "is no level of isolation",
         };

@@ -229,6 +229,7 @@ fn a_jepsen_run_is_checked_at_the_level_in_its_log() {
             2,
             "`prefix`, which cannot",
         ),
+        ("jepsen.cli: Test options:\n {:consistency-models [:read-committed],\n", 0, "jepsen.log"),
         ("Command line:\nlein run test --isolation read-committed\n", 2, "--consistency"),
     ] {
         store.file("jepsen.log", format!("INFO [jepsen test runner] jepsen.core: {log}"));

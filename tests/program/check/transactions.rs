@@ -16,7 +16,7 @@ fn initial_values_apply_with_and_without_a_level() {
         store.file("registers.edn", completed(&["[[:r :a 3] [:w :a 4]]", "[[:r :a 4] [:r :b 8]]"]));
     let lists = store.file("lists.edn", completed(&["[[:append :a 4] [:r :a [3 4]]]"]));
     for level in [&[][..], &["--consistency", "serializable"]] {
-        for (initial, code) in [("{:a 3 :b 8}", 0), ("3", 1)] {
+        for (initial, code) in [("{:a 3 :b 8}", 0), (r#"{"a":3,"b":8}"#, 0), ("3", 1)] {
             expect_code(&elenchus(&[&["check", &registers, "--initial", initial], level].concat()), code);
         }
         refused(&[&["check", &lists, "--initial", "[3]"], level].concat(), &["--initial: lists start empty"]);
