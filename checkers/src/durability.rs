@@ -234,7 +234,11 @@ impl Checker for Durability {
             (None, Some(why)) => (Validity::Unknown, why),
             (None, None) => {
                 let nodes = if self.placement.without_client().is_some() { " with a client" } else { "" };
-                (Validity::Valid, format!("no lost write in {keys}, read on every node{nodes}"))
+                let limit = match self.empty.objects {
+                    Objects::Lists => "",
+                    Objects::Registers => "; a loss that a later write covered would not show",
+                };
+                (Validity::Valid, format!("no lost write in {keys}, read on every node{nodes}{limit}"))
             }
         };
         let class = (validity == Validity::Invalid).then(|| CLASS.to_owned());

@@ -97,7 +97,9 @@ impl Recovery {
         let recovered = self.placement.nodes.iter().zip(answers);
         let recovered = recovered.filter_map(|(node, answers)| Some((node, answers.recovered(healing)?)));
         let (node, last) = recovered.max_by_key(|(_, answer)| answer.at).expect("every node answered");
-        let within = format!("every node answered within {}", span(healing.until(last.at)));
+        let nodes =
+            if self.placement.without_client().is_some() { "every node with a client" } else { "every node" };
+        let within = format!("{nodes} answered within {}", span(healing.until(last.at)));
         if !healing.had_faults {
             format!("{within} of the start of the final reads")
         } else if last.pause > PAUSE_MAX {

@@ -121,6 +121,12 @@ fn mismatch(server: &ServerInfo, protocol: Protocol, plan: &TrialSpec) -> Option
             homonym.map_or_else(String::new, |homonym| format!(". Note that {homonym}"))
         ));
     }
+    if ran < needed && plan.workload == "bank" {
+        return Some(format!(
+            "the sessions ran at {sessions}, which is weaker than a constant total needs, so a violation need not be \
+             a bug; use `--session-isolation repeatable-read` or `serializable`"
+        ));
+    }
     if ran < needed {
         return Some(format!(
             "the sessions ran at {sessions}, which is weaker than the level being checked ({level}), so a violation \
