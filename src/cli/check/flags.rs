@@ -29,7 +29,7 @@ pub fn no_effect(option: &str, why: &str) -> String {
 }
 
 /// A value in EDN or JSON. Read as EDN, `{"x":1}` would have the keyword `:1`, and `null` would be a symbol.
-fn read_value(text: &str) -> Result<Value, String> {
+pub(super) fn read_value(text: &str) -> Result<Value, String> {
     match serde_json::from_str::<serde_json::Value>(text) {
         Ok(json) if json.is_object() || json.is_array() || json.is_null() => Ok(plain::from_json(json)),
         _ => edn::read_value(text).map_err(|error| error.to_string()),

@@ -16,7 +16,7 @@ use elenchus_checkers::models::register::NilReads;
 use elenchus_checkers::models::table::Table;
 use elenchus_checkers::transactions::{self, Isolation, LEVELS, Level, Objects, UNTESTED};
 use elenchus_core::checker::Checker;
-use elenchus_core::format::{Format, Recording, edn};
+use elenchus_core::format::{Format, Recording};
 use elenchus_core::history::History;
 use elenchus_core::small::SmallSet;
 use elenchus_core::value::Value;
@@ -285,7 +285,7 @@ fn choices(job: &Job, format: Format, recording: &Recording) -> Result<Choices, 
         Some(FailedCas::Refused) => catalogue::FailedCas::Refused,
         Some(FailedCas::NotDone) | None => catalogue::FailedCas::NotDone,
     };
-    let initial = job.initial.as_deref().map(edn::read_value).transpose();
+    let initial = job.initial.as_deref().map(super::flags::read_value).transpose();
     let initial = initial.map_err(|e| NoModel::Wrong(format!("--initial: {e}")))?;
     // The header of a file is reliable. Nil there means that it has no initial value.
     let header = recording.header.as_ref().map(|header| header.initial.clone());
