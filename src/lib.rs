@@ -59,7 +59,6 @@ pub mod sim;
 pub mod ssh;
 #[doc(hidden)]
 pub mod store;
-mod tasks;
 mod text_file;
 
 use std::process::ExitCode;

@@ -10,10 +10,10 @@ use elenchus_core::checker::Checker;
 use elenchus_core::event::{Index, Kind};
 use elenchus_core::fault_log;
 use elenchus_core::history::{History, Malformed};
-use elenchus_core::small::{SmallMap, json_object};
 use elenchus_core::time::Time;
 use elenchus_core::verdict::{Validity, Verdict};
 use serde_json::{Value as Json, json};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// Figures of availability.
@@ -60,7 +60,9 @@ impl Checker for Availability {
         let Some(fraction) = all.ok_fraction() else {
             return Ok(Verdict::new(NAME, Validity::Unknown, "no operation was invoked"));
         };
-        let during = json_object(during.iter().map(|(kind, _, tally)| ((*kind).to_owned(), figures(tally))));
+        let during = serde_json::Map::from_iter(
+            during.iter().map(|(kind, _, tally)| ((*kind).to_owned(), figures(tally))),
+        );
         let (gap, since) = longest_gap(history);
         let why = match all.ok {
             0 => "no operation succeeded".to_owned(),
@@ -90,12 +92,12 @@ fn figures(tally: &Tally) -> Json {
 
 /// For each kind of fault, the intervals of the log in which one was in force, joined and sorted.
 struct Faults {
-    kinds: SmallMap<String, Vec<(Index, Index)>>,
+    kinds: BTreeMap<String, Vec<(Index, Index)>>,
 }
 
 impl Faults {
     fn of(history: &History) -> Faults {
-        let mut kinds: SmallMap<String, Vec<(Index, Index)>> = SmallMap::new();
+        let mut kinds: BTreeMap<String, Vec<(Index, Index)>> = BTreeMap::new();
         for span in fault_log::spans(history) {
             let Some((from, _)) = span.from() else { continue };
             let until = span.until().map_or(Index::MAX, |(index, _)| index);

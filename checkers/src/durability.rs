@@ -21,7 +21,6 @@ use elenchus_core::history::{History, Malformed};
 use elenchus_core::operation::Operation;
 use elenchus_core::outcome::Outcome;
 use elenchus_core::process::NodeId;
-use elenchus_core::small::OrderByKey;
 use elenchus_core::time::Time;
 use elenchus_core::verdict::{Anomaly, Exhibit, Validity, Verdict};
 use std::collections::BTreeMap;
@@ -174,7 +173,7 @@ impl Durability {
             operations.push(Exhibit { guilty: true, ..Exhibit::of(&read, text) });
             versions.push(format!("`{shown}`"));
         }
-        operations.order_by_key(|exhibit| exhibit.call);
+        operations.sort_by_key(|exhibit| exhibit.call);
         versions.sort();
         versions.dedup();
         let (wrote, found) = match (self.empty.objects, &versions[..]) {
@@ -219,7 +218,7 @@ impl Checker for Durability {
         if found.keys == 0 {
             return unknown("no write was acknowledged, so durability was not checked");
         }
-        found.lost.order_by_key(|(_, write)| write.call);
+        found.lost.sort_by_key(|(_, write)| write.call);
         let shown = found.lost.iter().take(WITNESSES_MAX);
         let anomalies: Vec<Anomaly> = shown
             .map(|(key, write)| self.anomaly(history, *key, write, &reads[key]))

@@ -2,7 +2,6 @@
 
 use elenchus_core::event::Index;
 use elenchus_core::operation::Operation;
-use elenchus_core::small::sort_by_number;
 use std::time::Duration;
 
 /// The `count` operations nearest to `centre` in the log, in the order of their calls.
@@ -33,7 +32,7 @@ pub(crate) fn nearest_intervals(
         true => smallest(&intervals.iter().map(distance).collect::<Vec<_>>(), count),
         false => (0..intervals.len()).collect(),
     };
-    sort_by_number(&mut near, |at| u64::from(intervals[*at].0));
+    near.sort_by_key(|at| intervals[*at].0);
     near
 }
 

@@ -9,9 +9,9 @@ use elenchus_core::checker::Checker;
 use elenchus_core::fault::Fault;
 use elenchus_core::fault_log::{self, Span};
 use elenchus_core::history::{History, Malformed};
-use elenchus_core::small::{SmallMap, json_object};
 use elenchus_core::verdict::{Validity, Verdict};
 use serde_json::{Value as Json, json};
+use std::collections::BTreeMap;
 
 /// Gives `unknown` if a kind of fault that was requested by name, or a fault that was written out in the
 /// campaign, never hit while an operation was open, or if a removed member did not rejoin.
@@ -59,7 +59,7 @@ impl Checker for Faults {
 
     fn check(&self, history: &History, _budget: &Budget) -> Result<Verdict, Malformed> {
         let spans = fault_log::spans(history);
-        let mut kinds: SmallMap<&str, Vec<&Span>> =
+        let mut kinds: BTreeMap<&str, Vec<&Span>> =
             self.requested.iter().map(|kind| (kind.as_str(), vec![])).collect();
         for span in &spans {
             kinds.entry(&span.fault).or_default().push(span);
@@ -83,7 +83,9 @@ impl Checker for Faults {
             let why = format!("{hit} of {} hit while an operation was open", count(spans.len(), "fault"));
             Verdict::new(NAME, Validity::Valid, with_unfit(why, &spans) + &self.caveat())
         };
-        let by_kind = json_object(kinds.iter().map(|(kind, spans)| ((*kind).to_owned(), figures(spans))));
+        let by_kind = serde_json::Map::from_iter(
+            kinds.iter().map(|(kind, spans)| ((*kind).to_owned(), figures(spans))),
+        );
         let verdict = match spans.iter().filter(|span| span.was_unfit()).count() {
             0 => verdict,
             unfit => verdict.with_figure(UNFIT_FIGURE, unfit),

@@ -25,7 +25,6 @@ use crate::fast_hash::FastMap;
 use elenchus_core::event::{Index, Kind};
 use elenchus_core::history::{EventRef, History};
 use elenchus_core::process::Process;
-use elenchus_core::small::OrderByKey;
 use elenchus_core::time::Time;
 use elenchus_core::value::Value;
 use elenchus_core::verdict::{Exhibit, Validity, Verdict};
@@ -133,7 +132,7 @@ pub fn lint(history: &History, habits: Habits<'_>) -> Vec<Lint> {
     if !habits.unique.is_empty() {
         found.extend(values_reused(history, habits.unique));
     }
-    found.order_by_key(|lint| (lint.event, lint.mistake));
+    found.sort_by_key(|lint| (lint.event, lint.mistake));
     found
 }
 

@@ -5,7 +5,6 @@ use elenchus_core::budget::Budget;
 use elenchus_core::checker::Checker;
 use elenchus_core::event::Kind;
 use elenchus_core::history::{History, Malformed};
-use elenchus_core::small::json_object;
 use elenchus_core::time::Time;
 use elenchus_core::verdict::{Validity, Verdict};
 use serde_json::{Value as Json, json};
@@ -52,7 +51,7 @@ impl Checker for Perf {
         let why = format!("{} operations succeeded, {:.0} a second", all.len(), rate(all.len(), seconds));
         let by_f: BTreeMap<_, _> =
             history.names().iter().zip(by_f).filter(|(_, all)| !all.is_empty()).collect();
-        let by_f = json_object(
+        let by_f = serde_json::Map::from_iter(
             by_f.into_iter().map(|(f, mut latencies)| (f.to_string(), figures(&mut latencies, seconds))),
         );
         Ok(Verdict::new(NAME, Validity::Valid, why)
@@ -68,7 +67,7 @@ fn figures(latencies: &mut [u64], seconds: f64) -> Json {
     let named = |(nth, (name, _)): (usize, &(&str, f64))| {
         ((*name).to_owned(), json!(found.map(|ns| ns[nth] / 1_000)))
     };
-    let quantiles = json_object(QUANTILES.iter().enumerate().map(named));
+    let quantiles = serde_json::Map::from_iter(QUANTILES.iter().enumerate().map(named));
     json!({ "ok": latencies.len(), "ok_per_s": rate(latencies.len(), seconds), "latency_us": quantiles })
 }
 

@@ -8,10 +8,10 @@ use crate::exhibits::span as readable;
 use elenchus_core::event::Kind;
 use elenchus_core::fault_log::{self, Span};
 use elenchus_core::history::{EventRef, History};
-use elenchus_core::small::SmallSet;
 use elenchus_core::time::Time;
 use elenchus_core::value::Value;
 use elenchus_core::verdict::{Anomaly, Exhibit, Validity, Verdict};
+use std::collections::BTreeSet;
 
 const POWER: &str = "power";
 /// The classes of which a missing write is a part, each with whether the class alone proves that it was lost.
@@ -57,7 +57,7 @@ fn sentence(history: &History, nodes: usize, spans: &[Span], anomaly: &Anomaly) 
         spans.iter().filter(between).partition(|span| span.fault == POWER);
     let began = |span: &&&Span| span.inject.or(span.injected).is_some_and(|(at, _)| at > acknowledged);
     let failure = failures.iter().find(began)?;
-    let affected: SmallSet<&str> = failures
+    let affected: BTreeSet<&str> = failures
         .iter()
         .flat_map(|span| span.proof_injected.iter().chain(&span.proof_healed))
         .flat_map(|proof| proof.nodes.iter().map(|node| node.as_str()))

@@ -15,7 +15,6 @@ use elenchus_core::checker::Checker;
 use elenchus_core::event::Index;
 use elenchus_core::history::{History, Malformed};
 use elenchus_core::process::NodeId;
-use elenchus_core::small::json_object;
 use elenchus_core::time::Time;
 use elenchus_core::verdict::{Anomaly, Validity, Verdict};
 use probe::Probe;
@@ -188,7 +187,8 @@ impl Checker for Recovery {
             (node.to_string(), json!(answers.recovered(&healing).map(|answer| millis(answer.at))))
         });
         let writes = probe.as_ref().map(|probe| self.writes(probe, &healing));
-        let verdict = self.verdict(reads, writes).with_figure("first_ok_ms", json_object(first_ok));
+        let verdict =
+            self.verdict(reads, writes).with_figure("first_ok_ms", serde_json::Map::from_iter(first_ok));
         Ok(match probe {
             Some(Probe::Accepted { at, .. }) => verdict.with_figure("write_ok_ms", millis(at)),
             _ => verdict,

@@ -20,7 +20,6 @@ use elenchus_core::budget::Budget;
 use elenchus_core::checker::Checker;
 use elenchus_core::history::{History, Malformed};
 use elenchus_core::operation::Operation;
-use elenchus_core::small::{OrderByKey, SmallMap};
 use elenchus_core::value::Value;
 use elenchus_core::verdict::{Anomaly, Exhibit, Validity, Verdict};
 use reads::Reads;
@@ -95,7 +94,7 @@ struct Report {
     /// For each set that was not examined, the limit that was reached.
     unexamined: Vec<Spent>,
     /// The number of elements with each status, by its name, and the first of them.
-    statuses: SmallMap<&'static str, (usize, Vec<String>)>,
+    statuses: BTreeMap<&'static str, (usize, Vec<String>)>,
     anomalies: Vec<(Status, Anomaly)>,
 }
 
@@ -134,7 +133,7 @@ impl Report {
     }
 
     fn verdict(mut self, keys: usize) -> Verdict {
-        self.anomalies.order_by_key(|(status, _)| *status);
+        self.anomalies.sort_by_key(|(status, _)| *status);
         let of = |status: Status| self.statuses.get(status.name()).map_or(0, |(number, _)| *number);
         let verdict = if let Some((_, first)) = self.anomalies.first() {
             let all: Vec<String> = Status::ALL
@@ -183,7 +182,7 @@ fn anomaly(key: &Value, element: &Element<'_>, status: Status) -> Anomaly {
         exhibit
     };
     let mut operations: Vec<Exhibit> = shown.iter().map(exhibit).collect();
-    operations.order_by_key(|exhibit| exhibit.call);
+    operations.sort_by_key(|exhibit| exhibit.call);
     operations.dedup_by_key(|exhibit| exhibit.call);
     Anomaly {
         class: status.name().to_owned(),

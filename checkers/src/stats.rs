@@ -9,7 +9,6 @@ use elenchus_core::checker::Checker;
 use elenchus_core::event::Kind;
 use elenchus_core::history::{History, Malformed};
 use elenchus_core::process::NodeId;
-use elenchus_core::small::{OrderByKey, json_object};
 use elenchus_core::value::Value;
 use elenchus_core::verdict::{Validity, Verdict};
 use serde_json::{Map, Value as Json, json};
@@ -84,7 +83,8 @@ impl Checker for Stats {
         verdict = verdict.with_figure("by_f", figures(&by_f));
         if !by_node.is_empty() {
             let nodes = self.placement.nodes.iter().zip(&by_node);
-            let by_node = json_object(nodes.map(|(node, by_f)| (node.to_string(), node_figures(by_f))));
+            let by_node =
+                serde_json::Map::from_iter(nodes.map(|(node, by_f)| (node.to_string(), node_figures(by_f))));
             verdict = verdict.with_figure("by_node", by_node);
         }
         Ok(verdict)
@@ -134,12 +134,12 @@ fn errors(history: &History) -> Vec<(String, usize)> {
         *counts.entry(text).or_default() += count;
     }
     let mut errors: Vec<(String, usize)> = counts.into_iter().collect();
-    errors.order_by_key(|(_, count)| Reverse(*count));
+    errors.sort_by_key(|(_, count)| Reverse(*count));
     errors
 }
 
 fn figures(by_f: &BTreeMap<&str, Tally>) -> Map<String, Json> {
-    json_object(by_f.iter().map(|(f, tally)| ((*f).to_owned(), tally.figures().into())))
+    serde_json::Map::from_iter(by_f.iter().map(|(f, tally)| ((*f).to_owned(), tally.figures().into())))
 }
 
 fn node_figures(by_f: &BTreeMap<&str, Tally>) -> Json {

@@ -4,7 +4,6 @@ use elenchus_core::event::{Index, Kind};
 use elenchus_core::fault_log;
 use elenchus_core::history::{EventRef, History};
 use elenchus_core::process::{NodeId, Process};
-use elenchus_core::small::json_object;
 use elenchus_core::value::Value;
 use serde_json::{Map, Value as Json, json};
 
@@ -138,7 +137,7 @@ impl Tally {
 
     pub(crate) fn figures(&self) -> Map<String, Json> {
         let pairs = [("ok", json!(self.ok)), ("fail", json!(self.fail)), ("info", json!(self.info))];
-        json_object(pairs.map(|(name, figure)| (name.to_owned(), figure)))
+        serde_json::Map::from_iter(pairs.map(|(name, figure)| (name.to_owned(), figure)))
     }
 }
 

@@ -46,8 +46,6 @@ pub mod quantity;
 pub mod random;
 #[doc(hidden)]
 pub mod released;
-#[doc(hidden)]
-pub mod small;
 pub mod system;
 pub mod time;
 pub mod trace;

@@ -11,7 +11,7 @@ use crate::registry::FaultName;
 use crate::target::Reach;
 use elenchus_core::fault::Shape;
 use elenchus_core::random::{Rng, Seed};
-use elenchus_core::small::SmallMap;
+use std::collections::BTreeMap;
 use std::fmt;
 
 /// What one fault affects.
@@ -95,7 +95,7 @@ fn weight(aim: Aim) -> usize {
 /// Chooses the shapes and targets of a plan.
 #[derive(Clone, Debug)]
 pub(crate) struct Mix {
-    bags: SmallMap<FaultName, ShuffleBag>,
+    bags: BTreeMap<FaultName, ShuffleBag>,
     /// Which faults affect the leaders, among the kinds that can depose one and among the others.
     deposing: OneInN,
     others: OneInN,

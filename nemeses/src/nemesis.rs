@@ -14,15 +14,15 @@ use elenchus_core::cluster::Cluster;
 use elenchus_core::fault::{Fault, FaultId, Proof};
 use elenchus_core::outcome::Cause;
 use elenchus_core::process::NodeId;
-use elenchus_core::small::SmallMap;
 use std::cell::RefCell;
+use std::collections::BTreeMap;
 
 /// Injects and heals faults. Its methods may run concurrently; calls on one node are made one after the
 /// other.
 #[derive(Debug)]
 pub struct Nemesis {
     nodes: NodeStates,
-    in_force: RefCell<SmallMap<FaultId, Affected>>,
+    in_force: RefCell<BTreeMap<FaultId, Affected>>,
 }
 
 /// What a fault affects, recorded from before its injection until it is undone.

@@ -23,7 +23,7 @@ use elenchus_core::cluster::{Cluster, ProcessCounts};
 use elenchus_core::fault::{ClockFault, Fault, FaultId, FileDamage, Loss, UNFIT};
 use elenchus_core::outcome::Cause;
 use elenchus_core::process::NodeId;
-use elenchus_core::small::SmallMap;
+use std::collections::BTreeMap;
 use tokio::sync::Mutex;
 
 /// What a fault does to one node.
@@ -86,7 +86,7 @@ pub struct Effect {
 /// The faults and the state of all nodes.
 #[derive(Debug)]
 pub struct NodeStates {
-    nodes: SmallMap<NodeId, Mutex<Node>>,
+    nodes: BTreeMap<NodeId, Mutex<Node>>,
 }
 
 impl NodeStates {
@@ -205,7 +205,7 @@ struct Node {
     /// How the clock was last set (`Some(None)`: correct); `None`: unknown.
     clock: Option<Option<ClockFault>>,
     /// The conditions that were set; one that is not listed was never changed.
-    conditions: SmallMap<FaultName, ConditionState>,
+    conditions: BTreeMap<FaultName, ConditionState>,
     /// The processes that were killed or stopped when it came into its run state; `None`: unknown.
     affected: Option<ProcessCounts>,
     /// In the order in which they were added.
@@ -228,7 +228,7 @@ fn is_unfit(cause: &Cause) -> bool {
 
 /// The result of reconciling a node, by what was to be changed.
 struct Outcome {
-    conditions: SmallMap<FaultName, Result<(), Cause>>,
+    conditions: BTreeMap<FaultName, Result<(), Cause>>,
     run_state: Result<(), Cause>,
     clock: Result<(), Cause>,
     offset_ns: Option<i64>,
@@ -255,7 +255,7 @@ impl Node {
             run_state: RunState::Running,
             member: Some(true),
             clock: Some(None),
-            conditions: SmallMap::new(),
+            conditions: BTreeMap::new(),
             affected: None,
             faults: Vec::new(),
         }
@@ -320,8 +320,8 @@ impl Node {
         &mut self,
         cluster: &dyn Cluster,
         node: &NodeId,
-    ) -> SmallMap<FaultName, Result<(), Cause>> {
-        let conditions: SmallMap<FaultName, &'static Condition> = self
+    ) -> BTreeMap<FaultName, Result<(), Cause>> {
+        let conditions: BTreeMap<FaultName, &'static Condition> = self
             .faults
             .iter()
             .filter_map(|entry| match entry.fault {
@@ -329,7 +329,7 @@ impl Node {
                 _ => None,
             })
             .collect();
-        let mut results = SmallMap::new();
+        let mut results = BTreeMap::new();
         for (name, condition) in conditions {
             results.insert(name, self.reconcile_condition(cluster, node, condition).await);
         }

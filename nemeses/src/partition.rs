@@ -11,7 +11,7 @@ use elenchus_core::fault::{Cut, CutMode, Fault, FaultId, Link, Proof, Shape};
 use elenchus_core::outcome::Cause;
 use elenchus_core::process::NodeId;
 use elenchus_core::random::Rng;
-use elenchus_core::small::SmallSet;
+use std::collections::BTreeSet;
 
 pub(crate) const KIND: FaultKind = FaultKind {
     name: "partition",
@@ -134,7 +134,7 @@ pub struct LinkCut {
 pub async fn resolve(cluster: &dyn Cluster, cut: &Cut, manner: CutMode) -> Result<LinkCut, Cause> {
     match cut {
         Cut::Links(links) => {
-            let ends: SmallSet<&NodeId> = links.iter().flat_map(|link| [&link.from, &link.to]).collect();
+            let ends: BTreeSet<&NodeId> = links.iter().flat_map(|link| [&link.from, &link.to]).collect();
             if let Some(unknown) = ends.iter().find(|node| !cluster.nodes().contains(node)) {
                 return Err(format!("{unknown} is not a node of this cluster").into());
             }

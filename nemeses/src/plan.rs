@@ -24,8 +24,8 @@ use crate::{packets, partition};
 use elenchus_core::fault::{Cut, Fault};
 use elenchus_core::process::NodeId;
 use elenchus_core::random::{Rng, Seed};
-use elenchus_core::small::SmallMap;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// The input from which a schedule is drawn.
@@ -151,13 +151,13 @@ struct Planner<'o> {
     interval_ms: u64,
     until_ms: u64,
     times: Rng,
-    streams: SmallMap<FaultName, Rng>,
+    streams: BTreeMap<FaultName, Rng>,
     aims: Aims,
     /// The kinds that are still to be injected in this round.
     pending: Vec<Pending>,
     plan: Vec<ScheduledFault>,
     /// The last fault of each kind: when it ends, and how many nodes a majority has to do without until then.
-    last: SmallMap<FaultName, (u64, usize)>,
+    last: BTreeMap<FaultName, (u64, usize)>,
 }
 
 impl<'o> Planner<'o> {
@@ -177,7 +177,7 @@ impl<'o> Planner<'o> {
             aims,
             pending: Vec::new(),
             plan: Vec::new(),
-            last: SmallMap::new(),
+            last: BTreeMap::new(),
         }
     }
 

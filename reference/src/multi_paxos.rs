@@ -24,10 +24,10 @@ use crate::ballot::{Ballot, Quorums};
 use crate::consensus::{Command, Core, Node, State, hash};
 use crate::protocol::{Peer, Status, Tick};
 use acceptor::{Accepted, Acceptor};
-use elenchus_core::small::SmallMap;
 use elenchus_core::trace::{Line, Role as TraceRole, TraceMessage, name};
 use leader::{Leader, Preparation};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
 #[allow(deprecated)]
 pub use crate::released::multi_paxos::Mistake;
@@ -97,7 +97,7 @@ pub struct MultiPaxos {
     /// The first slot whose value is not executed here.
     next: Slot,
     /// The values that were executed since the latest snapshot, for nodes that lack them.
-    executed: SmallMap<Slot, Value>,
+    executed: BTreeMap<Slot, Value>,
     /// When the node may ask again for values that it lacks.
     ask_at: Tick,
     role: Role,
@@ -123,7 +123,7 @@ impl MultiPaxos {
             flaw,
             acceptor: Acceptor::default(),
             next: 1,
-            executed: SmallMap::new(),
+            executed: BTreeMap::new(),
             ask_at: Tick(0),
             role: Role::Follower { leader: None },
             election_at: Tick(0),

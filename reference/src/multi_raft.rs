@@ -22,12 +22,12 @@ mod registration;
 use crate::consensus::{Command, Core, Node};
 use crate::protocol::{Peer, Status};
 use crate::raft::membership::Membership;
-use elenchus_core::small::SmallMap;
 use elenchus_core::trace::TraceMessage;
 use gateway::Gateway;
 use group::{Group, Image};
 use message::{Change, Message, Reply};
 use range::{FIRST, Range, RangeId};
+use std::collections::BTreeMap;
 
 pub use registration::PROTOCOL;
 
@@ -47,14 +47,14 @@ pub enum Mistake {
 #[derive(Debug)]
 pub struct MultiRaft {
     mistake: Option<Mistake>,
-    groups: SmallMap<RangeId, Group>,
+    groups: BTreeMap<RangeId, Group>,
     gateway: Gateway,
 }
 
 impl MultiRaft {
     /// A node before its first start.
     pub fn new(mistake: Option<Mistake>) -> MultiRaft {
-        MultiRaft { mistake, groups: SmallMap::new(), gateway: Gateway::default() }
+        MultiRaft { mistake, groups: BTreeMap::new(), gateway: Gateway::default() }
     }
 
     /// Acts on the replica of a range, then creates those of the ranges that it has split off. A node that has
@@ -91,7 +91,7 @@ impl Core for MultiRaft {
     type Record = (RangeId, Change);
 
     fn start(&mut self, records: Vec<Self::Record>, node: &mut Node<Self>) {
-        let mut images: SmallMap<RangeId, Image> = SmallMap::new();
+        let mut images: BTreeMap<RangeId, Image> = BTreeMap::new();
         records.into_iter().for_each(|(id, change)| images.entry(id).or_default().apply(change));
         for (id, image) in images {
             self.groups.insert(id, Group::new(id, image, self.mistake, node));

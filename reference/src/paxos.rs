@@ -20,7 +20,6 @@ use crate::consensus::{Command, Core, Node, hash};
 use crate::kv::request::Request;
 use crate::protocol::{Peer, Status, Tick};
 use crate::wire::{self, Answer, Datum};
-use elenchus_core::small::SmallMap;
 use elenchus_core::trace::{EntryMark, Line, TraceMessage, name};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -102,7 +101,7 @@ pub struct Paxos {
     acceptors: BTreeMap<String, Acceptor>,
     /// What this node knows to be chosen.
     chosen: BTreeMap<String, Proposed>,
-    proposers: SmallMap<String, Proposer>,
+    proposers: BTreeMap<String, Proposer>,
 }
 
 /// The proposer of one key.
@@ -113,9 +112,9 @@ struct Proposer {
     clients: Vec<Command>,
     /// Those that asked after phase 1 began. If that finds nothing, something may have been chosen since.
     late: Vec<Command>,
-    promises: SmallMap<Peer, Option<(Ballot, Proposed)>>,
+    promises: BTreeMap<Peer, Option<(Ballot, Proposed)>>,
     /// In phase 2, the proposed value, and the acceptors that have accepted it, each with the ballot of its answer.
-    proposed: Option<(Proposed, SmallMap<Peer, Ballot>)>,
+    proposed: Option<(Proposed, BTreeMap<Peer, Ballot>)>,
     attempts: u32,
     retry_at: Tick,
 }
@@ -356,7 +355,7 @@ impl Core for Paxos {
                 ballot: Ballot(0),
                 clients: vec![command],
                 late: Vec::new(),
-                promises: SmallMap::new(),
+                promises: BTreeMap::new(),
                 proposed: None,
                 attempts: 0,
                 retry_at: Tick(0),

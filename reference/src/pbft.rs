@@ -29,7 +29,6 @@ use crate::protocol::{Peer, Status, Tick};
 use agreement::Slot;
 use client::Client;
 use elenchus_core::fault::{Lie, liars_max};
-use elenchus_core::small::SmallMap;
 use elenchus_core::trace::{Line, TraceMessage};
 use liar::Liar;
 use message::{Batch, Certificate, Certified, Message, NewView, Number, Signed, View, ViewChange, Vote};
@@ -79,25 +78,25 @@ pub struct Pbft {
     /// The message that began the view; `None` during a view change.
     entered: Option<Signed<NewView>>,
     /// The latest view change of each replica.
-    view_changes: SmallMap<Peer, Signed<ViewChange>>,
+    view_changes: BTreeMap<Peer, Signed<ViewChange>>,
     /// When the replica gives up the view.
     give_up_at: Option<Tick>,
     /// View changes since a request was executed.
     failed_views: u32,
-    slots: SmallMap<Number, Slot>,
+    slots: BTreeMap<Number, Slot>,
     /// The last number that was executed.
     executed: Number,
     /// What that was at the last heartbeat.
     announced: Number,
     /// What that was in the last status of each replica.
-    progress: SmallMap<Peer, Number>,
+    progress: BTreeMap<Peer, Number>,
     /// The requests that are not executed.
     pending: BTreeMap<CommandId, Pending>,
     stable: Option<Certificate>,
     /// The states at checkpoints with their digests, from the stable one on.
-    checkpoints: SmallMap<Number, (u64, State)>,
+    checkpoints: BTreeMap<Number, (u64, State)>,
     /// The latest checkpoint of each replica.
-    checkpoint_votes: SmallMap<Peer, Vote>,
+    checkpoint_votes: BTreeMap<Peer, Vote>,
     client: Client,
     liar: Liar,
 }

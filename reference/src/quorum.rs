@@ -21,7 +21,6 @@ use crate::paxos::ROLE;
 use crate::protocol::{Peer, Status};
 use crate::wire::{self, Datum};
 use coordinator::Operation;
-use elenchus_core::small::SmallMap;
 use elenchus_core::trace::TraceMessage;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -75,7 +74,7 @@ pub struct Quorum {
     /// The keys that this node has in place of a replica, each with the replicas that may lack its version.
     hints: BTreeMap<String, BTreeSet<Peer>>,
     sessions: LocalSessions,
-    operations: SmallMap<CommandId, Operation>,
+    operations: BTreeMap<CommandId, Operation>,
 }
 
 impl Quorum {

@@ -28,8 +28,7 @@ mod replication;
 mod snapshot;
 mod transfer;
 
-use elenchus_core::small::SmallMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::bug::{Bug, Bugs};
 use crate::protocol::Peer;
@@ -176,7 +175,7 @@ enum Role {
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Leader {
-    followers: SmallMap<Peer, Follower>,
+    followers: BTreeMap<Peer, Follower>,
     /// The index of its no-op. When that is committed, all entries committed in earlier terms are known to be
     /// committed.
     first: Index,

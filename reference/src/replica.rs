@@ -19,7 +19,7 @@ mod lease;
 mod registration;
 pub(crate) mod trace;
 
-use elenchus_core::small::SmallMap;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use elenchus_core::random::Seed;
@@ -158,7 +158,7 @@ pub struct RaftReplica {
     /// The state after all entries of the log, committed or not; only used by a bug.
     uncommitted: Option<Kv>,
     /// What transactions read when they arrived; only used by a bug.
-    early_reads: SmallMap<Index, Answer>,
+    early_reads: BTreeMap<Index, Answer>,
     /// The leadership transfer that it began.
     transfer: Option<PendingTransfer>,
     forwarded: ForwardedRequests,
@@ -202,7 +202,7 @@ impl RaftReplica {
             lease: Lease::new(&config),
             leadership: None,
             uncommitted: None,
-            early_reads: SmallMap::new(),
+            early_reads: BTreeMap::new(),
             transfer: None,
             forwarded: ForwardedRequests::default(),
             seen_requests: SeenRequests::default(),

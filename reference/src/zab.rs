@@ -27,9 +27,9 @@ mod synchronization;
 
 use crate::consensus::{Command, Core, Node, State, hash};
 use crate::protocol::{Peer, Status, Tick};
-use elenchus_core::small::{SmallMap, SmallSet};
 use elenchus_core::trace::{Line, Role as TraceRole, TraceMessage, name};
 use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Excluded, Included};
 
 #[allow(deprecated)]
@@ -135,7 +135,7 @@ pub struct Zab {
     /// Everything up to here is in the snapshot of the store.
     base: Zxid,
     /// The history after that.
-    transactions: SmallMap<Zxid, Changes>,
+    transactions: BTreeMap<Zxid, Changes>,
     /// The last transaction that was delivered.
     delivered: Zxid,
     role: Role,
@@ -148,7 +148,7 @@ pub struct Zab {
 #[derive(Debug)]
 enum Role {
     /// Phase 0, with the latest votes of the other nodes, and how often this node has voted.
-    Looking { votes: SmallMap<Peer, History>, rounds: u32 },
+    Looking { votes: BTreeMap<Peer, History>, rounds: u32 },
     /// It follows a leader.
     Following { leader: Peer, is_synchronized: bool },
     /// It leads, or tries to.
@@ -161,19 +161,19 @@ struct Leader {
     /// Its epoch, once a quorum follows it.
     epoch: Option<Epoch>,
     /// The epochs that the followers had accepted.
-    followers: SmallMap<Peer, Epoch>,
+    followers: BTreeMap<Peer, Epoch>,
     /// The followers that have accepted the epoch, with their starts and histories.
-    accepted_by: SmallMap<Peer, (u64, History)>,
+    accepted_by: BTreeMap<Peer, (u64, History)>,
     /// Those among them with which discovery ended.
     discovered: Vec<Peer>,
     /// Up to which transaction each synchronized follower has stored its history.
-    stored: SmallMap<Peer, Zxid>,
+    stored: BTreeMap<Peer, Zxid>,
     /// Whether a quorum was synchronized, so that clients can be served.
     is_established: bool,
     /// Commands that are in no transaction yet.
     waiting: Changes,
     /// The nodes that were heard since the leader last checked that it has a quorum.
-    heard: SmallSet<Peer>,
+    heard: BTreeSet<Peer>,
 }
 
 impl Leader {
@@ -191,9 +191,9 @@ impl Zab {
             accepted: 0,
             current: 0,
             base: Zxid::default(),
-            transactions: SmallMap::new(),
+            transactions: BTreeMap::new(),
             delivered: Zxid::default(),
-            role: Role::Looking { votes: SmallMap::new(), rounds: 0 },
+            role: Role::Looking { votes: BTreeMap::new(), rounds: 0 },
             patience_until: Tick(0),
             pinged: Zxid::default(),
         }

@@ -14,7 +14,6 @@
 
 use super::programs;
 use super::undo::{FaultList, Undo};
-use crate::tasks;
 use elenchus_core::fault::ClockFault;
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -183,7 +182,7 @@ impl HostClock {
         what: impl FnOnce(&dyn TimeServices) -> Result<T, String> + Send + 'static,
     ) -> Result<T, String> {
         let services = self.services.clone();
-        let asked = tasks::spawn_blocking(move || what(&*services)).await;
+        let asked = tokio::task::spawn_blocking(move || what(&*services)).await;
         asked.unwrap_or_else(|error| {
             Err(format!("a call of the services that correct the clock failed: {error}"))
         })

@@ -11,7 +11,7 @@ use super::undo::{FaultList, Undo};
 use crate::local::connections::Connections;
 use crate::local::filter::{self as nftables, Filter};
 use crate::local::links::{DirectedLink, LinkBackend};
-use elenchus_core::small::SmallMap;
+use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::io;
 use std::net::IpAddr;
@@ -49,7 +49,7 @@ pub(super) struct Firewall {
     /// `None` if the kernel cannot end connections.
     connections: Option<Connections>,
     /// How many connections were ended on each link since it was cut.
-    ended: SmallMap<DirectedLink, u64>,
+    ended: BTreeMap<DirectedLink, u64>,
 }
 
 impl Firewall {
@@ -69,7 +69,7 @@ impl Firewall {
             v4: None,
             v6: None,
             connections: Connections::open().ok(),
-            ended: SmallMap::new(),
+            ended: BTreeMap::new(),
         };
         if uses(false) {
             firewall.v4 = Some(open_filter(name, request, false, faults)?);

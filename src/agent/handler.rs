@@ -19,8 +19,8 @@ use crate::run::live::{DataFolder, LocalMachines, Machines, NodeAction, NodeCond
 use elenchus_core::fault::{CutMode, FaultId, Link};
 use elenchus_core::outcome::Cause;
 use elenchus_core::process::NodeId;
-use elenchus_core::small::{SmallMap, SmallSet};
 use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io::{self, Write};
 use std::net::IpAddr;
@@ -47,8 +47,8 @@ pub(super) struct RequestHandler {
     supervisor: RefCell<Option<SupervisorSocket>>,
     trial: RefCell<Option<Rc<Trial>>>,
     /// The addresses of controllers, which are never cut off.
-    controllers: RefCell<SmallSet<IpAddr>>,
-    active_faults: RefCell<SmallSet<ActiveFault>>,
+    controllers: RefCell<BTreeSet<IpAddr>>,
+    active_faults: RefCell<BTreeSet<ActiveFault>>,
 }
 
 /// The nodes of this host, once the list of all nodes is known.
@@ -307,7 +307,7 @@ impl RequestHandler {
 
     /// Checks that the packets on these links may be affected.
     fn check_links(&self, peers: &[Peer], links: &[Link]) -> Result<(), String> {
-        let addresses: SmallMap<&NodeId, &[IpAddr]> =
+        let addresses: BTreeMap<&NodeId, &[IpAddr]> =
             peers.iter().map(|peer| (&peer.node, &peer.addresses[..])).collect();
         for Link { from, to } in links {
             self.own_node(to)?;

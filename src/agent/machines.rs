@@ -7,14 +7,13 @@ use super::protocol::{Answer, Hello, Peer, Request, Step, StepOutput, VERSION};
 use super::rpc::{Connect, Purpose, RpcClient};
 use crate::local::{Exits, Spawn};
 use crate::run::live::{DataFolder, Machines, NodeAction, NodeEffect};
-use crate::tasks;
 use elenchus_core::LocalFuture;
 use elenchus_core::cluster::HeldBack;
 use elenchus_core::fault::{CutMode, FAULT_TIMEOUT, FaultId, Link};
 use elenchus_core::outcome::Cause;
 use elenchus_core::process::NodeId;
-use elenchus_core::small::{SmallMap, SmallSet};
 use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher, RandomState};
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
@@ -84,9 +83,9 @@ impl From<AgentError> for Cause {
 
 /// The nodes of all hosts.
 pub struct AgentMachines {
-    hosts: SmallMap<NodeId, ConnectedHost>,
+    hosts: BTreeMap<NodeId, ConnectedHost>,
     exits: RefCell<Option<Exits>>,
-    cuts: RefCell<SmallMap<FaultId, CutHosts>>,
+    cuts: RefCell<BTreeMap<FaultId, CutHosts>>,
 }
 
 /// A host whose agent has answered.
@@ -101,7 +100,7 @@ struct ConnectedHost {
 /// they are restored.
 #[derive(Default)]
 struct CutHosts {
-    nodes: SmallSet<NodeId>,
+    nodes: BTreeSet<NodeId>,
     count: u64,
 }
 
@@ -122,13 +121,13 @@ impl AgentMachines {
         let mut connecting = JoinSet::new();
         for host in hosts {
             let (sender, session, peers) = (sender.clone(), session.clone(), peers.clone());
-            connecting.spawn_local(tasks::boxed(async move {
+            connecting.spawn_local(async move {
                 let AgentHost { node, user, work, heal, .. } = host;
                 let client = Rc::new(RpcClient::new(node, session, work, heal, sender));
                 connect(client, user, &peers).await
-            }));
+            });
         }
-        let mut reached = SmallMap::new();
+        let mut reached = BTreeMap::new();
         while let Some(connected) = connecting.join_next().await {
             let host = connected.expect("connecting to an agent does not panic")?;
             reached.insert(host.client.node().clone(), host);
@@ -177,9 +176,9 @@ impl AgentMachines {
         for (node, unit) in units {
             let (client, node) = (self.host(node)?.client.clone(), node.clone());
             let request = Request::Adopt { node: node.clone(), unit: unit.clone() };
-            asked.spawn_local(tasks::boxed(async move {
+            asked.spawn_local(async move {
                 (node, send_request(&client, request, Purpose::Work, CONNECT_LIMIT).await)
-            }));
+            });
         }
         let (mut adopted, mut failed) = (vec![], None);
         while let Some(answer) = asked.join_next().await {
@@ -200,9 +199,9 @@ impl AgentMachines {
             units.iter().filter_map(|(node, _)| self.hosts.get(node)).map(|host| host.client.clone())
         {
             let request = Request::Journal { node: client.node().clone() };
-            asked.spawn_local(tasks::boxed(async move {
-                send_request(&client, request, Purpose::Work, CONNECT_LIMIT).await
-            }));
+            asked.spawn_local(
+                async move { send_request(&client, request, Purpose::Work, CONNECT_LIMIT).await },
+            );
         }
         let mut errors = vec![];
         while let Some(answer) = asked.join_next().await {
@@ -226,9 +225,9 @@ impl AgentMachines {
         for host in self.hosts.values() {
             host.renewal.abort();
             let client = host.client.clone();
-            asked.spawn_local(tasks::boxed(async move {
+            asked.spawn_local(async move {
                 send_request(&client, Request::End {}, Purpose::Heal, REQUEST_LIMIT).await
-            }));
+            });
         }
         let mut errors = vec![];
         while let Some(answer) = asked.join_next().await {
@@ -259,7 +258,7 @@ impl AgentMachines {
 
     /// Cuts each link at its receiver's host, in parallel. After an error nothing stays cut.
     async fn cut_at_receivers(&self, id: FaultId, links: &[Link], mode: CutMode) -> Result<(), AgentError> {
-        let mut by_receiver: SmallMap<&NodeId, Vec<Link>> = SmallMap::new();
+        let mut by_receiver: BTreeMap<&NodeId, Vec<Link>> = BTreeMap::new();
         for link in links {
             self.host(&link.from)?;
             self.host(&link.to)?;
@@ -272,9 +271,9 @@ impl AgentMachines {
         for (node, links) in by_receiver {
             let client = self.host(node)?.client.clone();
             let request = Request::Cut { id, links, mode };
-            asked.spawn_local(tasks::boxed(async move {
-                send_request(&client, request, Purpose::Work, REQUEST_LIMIT).await
-            }));
+            asked.spawn_local(
+                async move { send_request(&client, request, Purpose::Work, REQUEST_LIMIT).await },
+            );
         }
         let mut failed = None;
         while let Some(answer) = asked.join_next().await {
@@ -296,10 +295,10 @@ impl AgentMachines {
         let mut asked = JoinSet::new();
         for node in nodes {
             let client = self.host(&node)?.client.clone();
-            asked.spawn_local(tasks::boxed(async move {
+            asked.spawn_local(async move {
                 let answer = send_request(&client, Request::Mend { id }, Purpose::Heal, REQUEST_LIMIT).await;
                 (node, answer)
-            }));
+            });
         }
         let mut failed = None;
         while let Some(answer) = asked.join_next().await {
@@ -354,7 +353,7 @@ async fn connect(
     send_request(&client, request, Purpose::Work, REQUEST_LIMIT).await?;
     client.ping(Purpose::Heal, CONNECT_LIMIT).await.map_err(unreachable)?;
     let lease = Duration::from_millis(hello.lease_ms);
-    let renewal = tasks::spawn_local(renew(client.clone(), lease));
+    let renewal = tokio::task::spawn_local(renew(client.clone(), lease));
     Ok(ConnectedHost { client, hello, user, renewal })
 }
 
@@ -451,9 +450,9 @@ impl Machines for AgentMachines {
             let mut asked = JoinSet::new();
             for host in self.hosts.values() {
                 let client = host.client.clone();
-                asked.spawn_local(tasks::boxed(async move {
+                asked.spawn_local(async move {
                     send_request(&client, Request::Settle {}, Purpose::Work, CONNECT_LIMIT).await
-                }));
+                });
             }
             while let Some(answer) = asked.join_next().await {
                 answer.expect("a request does not panic")?;

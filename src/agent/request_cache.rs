@@ -2,7 +2,6 @@
 //! and every connection that asked gets the answer.
 
 use super::protocol::Notice;
-use elenchus_core::small::SmallMap;
 use std::collections::{BTreeMap, VecDeque};
 
 /// How many answers are kept for repeated requests: more than a controller leaves unanswered.
@@ -17,7 +16,7 @@ pub(super) struct RequestCache<C> {
     entries: BTreeMap<RequestKey, Entry<C>>,
     answered: VecDeque<RequestKey>,
     /// The highest request number for each session and subject.
-    highest: SmallMap<(String, String), u64>,
+    highest: BTreeMap<(String, String), u64>,
 }
 
 #[derive(Debug)]
@@ -39,7 +38,7 @@ pub(super) enum Lookup<C> {
 
 impl<C> Default for RequestCache<C> {
     fn default() -> RequestCache<C> {
-        RequestCache { entries: BTreeMap::new(), answered: VecDeque::new(), highest: SmallMap::new() }
+        RequestCache { entries: BTreeMap::new(), answered: VecDeque::new(), highest: BTreeMap::new() }
     }
 }
 

@@ -6,11 +6,10 @@
 
 use super::protocol::{Answer, Hello, Notice, NumberedRequest, Request, VERSION, encode_line};
 use crate::local::Exit;
-use crate::tasks;
 use elenchus_core::LocalFuture;
 use elenchus_core::process::NodeId;
-use elenchus_core::small::SmallMap;
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
 use std::io;
 use std::rc::Rc;
 use std::time::Duration;
@@ -212,7 +211,7 @@ struct Connection {
 
 #[derive(Default)]
 struct PendingRequests {
-    answers: RefCell<SmallMap<u64, oneshot::Sender<Result<Answer, String>>>>,
+    answers: RefCell<BTreeMap<u64, oneshot::Sender<Result<Answer, String>>>>,
     /// Why the connection is closed; no request is answered after that.
     closed: RefCell<Option<String>>,
 }
@@ -235,8 +234,8 @@ impl Connection {
     fn open(stream: Stream, exits: Rc<ExitNotifications>) -> Connection {
         let pending = Rc::new(PendingRequests::default());
         let (outgoing, lines) = mpsc::unbounded_channel();
-        let reading = tasks::spawn_local(read_notices(stream.reader, pending.clone(), exits));
-        let writing = tasks::spawn_local(write_lines(stream.writer, lines, pending.clone()));
+        let reading = tokio::task::spawn_local(read_notices(stream.reader, pending.clone(), exits));
+        let writing = tokio::task::spawn_local(write_lines(stream.writer, lines, pending.clone()));
         Connection { outgoing, pending, tasks: [reading.abort_handle(), writing.abort_handle()] }
     }
 

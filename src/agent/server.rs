@@ -10,11 +10,10 @@ use super::protocol::{Answer, Attach, Hello, Notice, NumberedRequest, Request, V
 use super::request_cache::{Lookup, RequestCache, RequestKey};
 use crate::local::daemon::note;
 use crate::local::{Exit, Exits};
-use crate::tasks;
-use elenchus_core::small::SmallMap;
 use nix::sys::signal::{SigSet, Signal};
 use nix::sys::signalfd::{SfdFlags, SignalFd};
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 use tokio::io::unix::AsyncFd;
@@ -41,7 +40,7 @@ pub(super) struct Server {
     requests: RefCell<RequestCache<Outgoing>>,
     exits: RefCell<Vec<Exit>>,
     /// The connections that receive exits, by connection number.
-    exit_subscribers: RefCell<SmallMap<u64, Outgoing>>,
+    exit_subscribers: RefCell<BTreeMap<u64, Outgoing>>,
     running_requests: Cell<usize>,
     is_ending: Cell<bool>,
     end: mpsc::UnboundedSender<String>,
@@ -64,10 +63,10 @@ impl Server {
             is_ending: Cell::new(false),
             end,
         });
-        tasks::spawn_local(server.clone().accept(listener));
-        tasks::spawn_local(server.clone().watch_lease());
-        tasks::spawn_local(server.clone().tick());
-        tasks::spawn_local(server.clone().watch_sigterm());
+        tokio::task::spawn_local(server.clone().accept(listener));
+        tokio::task::spawn_local(server.clone().watch_lease());
+        tokio::task::spawn_local(server.clone().tick());
+        tokio::task::spawn_local(server.clone().watch_sigterm());
         let why = ended.recv().await.unwrap_or_else(|| "all tasks have ended".into());
         server.is_ending.set(true);
         server.handler.clock().inspect(|clock| clock.close());
@@ -155,7 +154,7 @@ impl Server {
         for connection in 0.. {
             match listener.accept().await {
                 Ok((stream, _)) => {
-                    tasks::spawn_local(self.clone().serve(connection, stream));
+                    tokio::task::spawn_local(self.clone().serve(connection, stream));
                 }
                 // Possibly out of file descriptors: others may be closed soon.
                 Err(_) => tokio::time::sleep(Duration::from_millis(100)).await,
@@ -166,7 +165,7 @@ impl Server {
     async fn serve(self: Rc<Self>, connection: u64, stream: UnixStream) {
         let (reader, writer) = stream.into_split();
         let (outgoing, lines) = mpsc::unbounded_channel();
-        let writing = tasks::spawn_local(write_lines(writer, lines));
+        let writing = tokio::task::spawn_local(write_lines(writer, lines));
         if let Err(why) = self.clone().read_requests(connection, LineReader::new(reader), &outgoing).await {
             let _ = outgoing.send(encode_line(&Notice::Closing { why }));
         }
@@ -220,7 +219,7 @@ impl Server {
         let subject = request.subject();
         let is_current = subject.is_none_or(|s| self.requests.borrow_mut().is_current(&key, s));
         let server = self.clone();
-        tasks::spawn_local(async move {
+        tokio::task::spawn_local(async move {
             server.running_requests.set(server.running_requests.get() + 1);
             let id = key.1;
             let result = if is_current {
@@ -249,7 +248,7 @@ impl Server {
             Request::Ping {} => Ok(Answer::Done {}),
             Request::Peers { peers } => {
                 if let Some(exits) = self.handler.set_peers(&peers)? {
-                    tasks::spawn_local(self.clone().forward_exits(exits));
+                    tokio::task::spawn_local(self.clone().forward_exits(exits));
                 }
                 Ok(Answer::Done {})
             }

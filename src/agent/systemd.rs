@@ -2,7 +2,7 @@
 
 use super::programs;
 use crate::local::processes::{Identity, Process};
-use elenchus_core::small::SmallMap;
+use std::collections::BTreeMap;
 use std::path::Path;
 
 /// The folder exists while systemd is the init system. Drop-ins in it last until the next boot.
@@ -10,7 +10,7 @@ pub(super) const RUN: &str = "/run/systemd/system";
 
 /// The properties of one unit.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Properties(SmallMap<String, String>);
+pub(super) struct Properties(BTreeMap<String, String>);
 
 impl Properties {
     /// Reads these properties of these units with `systemctl show`. The results are in the order of the

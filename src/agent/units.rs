@@ -26,7 +26,6 @@ use crate::local::protocol::Status;
 use crate::local::vdso::Clocks;
 use crate::local::{Exit, Exits, Spawn};
 use crate::run::live::{Machines, NodeAction, NodeEffect};
-use crate::tasks;
 use dependencies::Dependencies;
 use drop_ins::set_start_allowed;
 use elenchus_core::LocalFuture;
@@ -34,11 +33,11 @@ use elenchus_core::cluster::{HeldBack, ProcessCounts};
 use elenchus_core::fault::{ClockFault, FaultId, Link};
 use elenchus_core::outcome::Cause;
 use elenchus_core::process::NodeId;
-use elenchus_core::small::{SmallMap, SmallSet};
 use nix::sys::signal::Signal;
 use processes::{Group, Processes, signal};
 pub(super) use restore::{AdoptedUnit, kill_all};
 use std::cell::{Cell, RefCell};
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
@@ -61,7 +60,7 @@ pub(super) struct Units {
     /// Marks the processes that the agent starts as the trial's.
     token: String,
     faults: Rc<RefCell<FaultList>>,
-    nodes: Rc<RefCell<SmallMap<NodeId, Rc<Unit>>>>,
+    nodes: Rc<RefCell<BTreeMap<NodeId, Rc<Unit>>>>,
     clocks: Rc<Clocks>,
     exits: Rc<RefCell<Option<mpsc::WeakUnboundedSender<Exit>>>>,
 }
@@ -113,7 +112,7 @@ impl Units {
         let (sender, all) = mpsc::unbounded_channel();
         *self.exits.borrow_mut() = Some(sender.downgrade());
         let mut exits = exits;
-        tasks::spawn_local(async move {
+        tokio::task::spawn_local(async move {
             while let Some(exit) = exits.recv().await {
                 if sender.send(exit).is_err() {
                     return;
@@ -239,7 +238,7 @@ impl Units {
         set_start_allowed(&unit.drop_in, false)?;
         let run = Rc::new(started?);
         *unit.run.borrow_mut() = Some(run.clone());
-        tasks::spawn_local(self.clone().watch(node.clone(), unit, run));
+        tokio::task::spawn_local(self.clone().watch(node.clone(), unit, run));
         Ok(())
     }
 
@@ -284,7 +283,7 @@ impl Units {
             run.is_killed.set(run.is_killed.get() || run.main_process.get().is_alive());
         }
         unit.affected.take();
-        let (began, mut killed) = (Instant::now(), SmallMap::new());
+        let (began, mut killed) = (Instant::now(), BTreeMap::new());
         loop {
             let state = self.state(&unit.name).await?;
             let remaining = Processes::of(&state);
@@ -308,7 +307,7 @@ impl Units {
             let stop_commands = if began.elapsed() < COMMANDS_LIMIT {
                 running_stop_commands(&state)
             } else {
-                SmallSet::new()
+                BTreeSet::new()
             };
             let targets: Vec<Identity> =
                 remaining.all().filter(|process| !stop_commands.contains(process)).collect();
@@ -459,10 +458,10 @@ fn count_by_name(names: impl Iterator<Item = String>) -> ProcessCounts {
 }
 
 /// The processes of a command of `ExecStopPost=` that runs now.
-fn running_stop_commands(state: &UnitState) -> SmallSet<Identity> {
+fn running_stop_commands(state: &UnitState) -> BTreeSet<Identity> {
     match state.sub.as_str() {
         "stop-post" if state.control > 1 => host_processes::family(state.control).into_iter().collect(),
-        _ => SmallSet::new(),
+        _ => BTreeSet::new(),
     }
 }
 
@@ -470,7 +469,7 @@ fn running_stop_commands(state: &UnitState) -> SmallSet<Identity> {
 async fn blocking<T: Send + 'static>(
     what: impl FnOnce() -> Result<T, String> + Send + 'static,
 ) -> Result<T, String> {
-    tasks::spawn_blocking(what).await.map_err(|error| error.to_string())?
+    tokio::task::spawn_blocking(what).await.map_err(|error| error.to_string())?
 }
 
 fn list_error(error: io::Error) -> String {

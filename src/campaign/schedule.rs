@@ -7,10 +7,10 @@
 use crate::campaign::quantity::{Bytes, Span};
 use elenchus_core::fault::{ClockFault, Cut, Fault, Limit, Link, PacketFault, Shape, Target};
 use elenchus_core::process::NodeId;
-use elenchus_core::small::SmallSet;
 use elenchus_nemeses::ScheduledFault;
 use serde::de::{self, Deserializer};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use std::time::Duration;
 use toml::{Spanned, Table, Value};
 
@@ -324,7 +324,7 @@ fn links(text: &str, nodes: &[NodeId]) -> Result<Vec<Link>, String> {
     if let Some(empty) = all.find(|node| node.as_str().is_empty()) {
         return Err(format!("`{text}` names a node `{empty}`"));
     }
-    let mut links = SmallSet::new();
+    let mut links = BTreeSet::new();
     for (at, from) in sides.iter().enumerate() {
         for (other, to) in sides.iter().enumerate() {
             if at != other && (!one_way || at < other) {
@@ -338,7 +338,7 @@ fn links(text: &str, nodes: &[NodeId]) -> Result<Vec<Link>, String> {
 
 /// What to call a cut: one of the shapes that are drawn, or the nearest.
 fn shape(links: &[Link], nodes: &[NodeId]) -> Shape {
-    let cut: SmallSet<&Link> = links.iter().collect();
+    let cut: BTreeSet<&Link> = links.iter().collect();
     let is_mutual =
         links.iter().all(|link| cut.contains(&Link { from: link.to.clone(), to: link.from.clone() }));
     let degree = |node: &NodeId| links.iter().filter(|link| link.from == *node).count();

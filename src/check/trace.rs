@@ -14,12 +14,12 @@ use elenchus_core::budget::Budget;
 use elenchus_core::checker::{Checker, Incremental};
 use elenchus_core::format::{ReadError, encoding};
 use elenchus_core::history::{History, Malformed};
-use elenchus_core::small::SmallSet;
 use elenchus_core::trace::{json, name};
 use elenchus_core::verdict::{Validity, Verdict};
 use elenchus_nemeses::FaultName;
 use serde::de::IgnoredAny;
 use serde_json::error::Category;
+use std::collections::BTreeSet;
 use std::fs;
 use std::io::{self, BufRead, BufReader, Read};
 use std::path::{Path, PathBuf};
@@ -93,7 +93,7 @@ pub fn files(paths: &[PathBuf]) -> Result<Vec<PathBuf>, TraceError> {
         found.extend(inside);
     }
     // A trace that is read twice contradicts itself.
-    let mut known = SmallSet::new();
+    let mut known = BTreeSet::new();
     match found.iter().find(|path| fs::canonicalize(path).is_ok_and(|whole| !known.insert(whole))) {
         Some(twice) => Err(TraceError::Twice(twice.clone())),
         None => Ok(found),

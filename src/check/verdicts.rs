@@ -16,11 +16,11 @@ use elenchus_core::fault::{UNFIT, liars_max};
 use elenchus_core::fault_log;
 use elenchus_core::history::{History, Malformed};
 use elenchus_core::process::NodeId;
-use elenchus_core::small::SmallSet;
 use elenchus_core::verdict::{Validity, Verdict};
 use elenchus_nemeses::FaultName;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 /// `verdicts.json`.
@@ -156,7 +156,7 @@ impl RecordedTrial {
         let lies = fault_log::spans(&self.history)
             .into_iter()
             .filter(|span| span.fault == FaultName::Byzantine.as_str());
-        let liars: SmallSet<NodeId> =
+        let liars: BTreeSet<NodeId> =
             lies.filter_map(|span| span.proof_injected).flat_map(|proof| proof.nodes).collect();
         let (nodes, tolerated) = (self.plan.nodes.len(), liars_max(self.plan.nodes.len()));
         (liars.len() > tolerated)

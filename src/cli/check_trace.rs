@@ -8,7 +8,6 @@ use clap::Args;
 use elenchus_checkers::Consensus;
 use elenchus_checkers::consensus::Violation;
 use elenchus_core::budget::Budget;
-use elenchus_core::small::json_object;
 use elenchus_core::verdict::Validity;
 use serde_json::json;
 use std::path::PathBuf;
@@ -67,7 +66,7 @@ fn print(judged: &Judged) {
 }
 
 fn print_json(judged: &Judged) {
-    let examined = json_object(
+    let examined = serde_json::Map::from_iter(
         judged.findings.examined.figures().map(|(name, figure)| (name.to_owned(), figure.into())),
     );
     let line = json!({

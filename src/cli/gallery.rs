@@ -19,7 +19,6 @@ use crate::terminal::in_line;
 use clap::Args;
 use elenchus_core::client::Capability;
 use elenchus_core::process::NodeId;
-use elenchus_core::small::OrderByKey;
 use elenchus_reference::protocols::{self, KnownBug, Protocol, RAFT};
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
@@ -238,7 +237,7 @@ impl Runner<'_> {
             }
         });
         let mut builds = shown.into_inner().expect("no job panics while it holds the lock");
-        builds.order_by_key(|build| bugs.iter().position(|bug| Some(*bug) == build.bug));
+        builds.sort_by_key(|build| bugs.iter().position(|bug| Some(*bug) == build.bug));
         builds
     }
 
@@ -317,7 +316,7 @@ impl Runner<'_> {
             }
         });
         let mut rows = rows.into_inner().expect("no job panics while it holds the lock");
-        rows.order_by_key(|row: &Row| row.seed);
+        rows.sort_by_key(|row: &Row| row.seed);
         BuildResult { bug: None, rows, shrunk: None }
     }
 }

@@ -9,7 +9,6 @@ use crate::plan::TrialSpec;
 use crate::shell::quoted;
 use crate::ssh::client::{Purpose, SshCause, SshError, SshHost};
 use crate::ssh::{ANSWER_MAX, Helper, accesses, examine_unit, unit_names};
-use crate::tasks;
 use elenchus_core::process::NodeId;
 use elenchus_nemeses::FaultName;
 use elenchus_systems::described::description::ClusterDescription;
@@ -54,7 +53,7 @@ fn check_all(plan: &TrialSpec, description: &ClusterDescription) -> Result<Vec<F
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| format!("the asynchronous runtime cannot be created: {error}"))?;
     runtime.block_on(async {
-        let tasks: Vec<_> = hosts.into_iter().map(|host| tasks::spawn(checks.clone().run(host))).collect();
+        let tasks: Vec<_> = hosts.into_iter().map(|host| tokio::spawn(checks.clone().run(host))).collect();
         let mut findings = vec![];
         for task in tasks {
             findings.extend(task.await.map_err(|error| format!("a check failed: {error}"))?);

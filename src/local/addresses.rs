@@ -1,21 +1,21 @@
 //! The addresses of nodes: what a node listens on, what its peers dial, what clients dial.
 
 use elenchus_core::process::NodeId;
-use elenchus_core::small::SmallMap;
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 /// The addresses of a trial's nodes.
 #[derive(Clone, Debug)]
 pub struct Addresses {
-    listen: SmallMap<NodeId, SocketAddr>,
+    listen: BTreeMap<NodeId, SocketAddr>,
     /// The links that lead through a proxy.
-    proxied: SmallMap<(NodeId, NodeId), SocketAddr>,
+    proxied: BTreeMap<(NodeId, NodeId), SocketAddr>,
 }
 
 impl Addresses {
     /// Addresses of nodes that peers dial directly.
     pub fn direct(listen: impl IntoIterator<Item = (NodeId, SocketAddr)>) -> Addresses {
-        Addresses { listen: listen.into_iter().collect(), proxied: SmallMap::new() }
+        Addresses { listen: listen.into_iter().collect(), proxied: BTreeMap::new() }
     }
 
     /// Makes `from` dial `via` to reach `to`.

@@ -5,7 +5,6 @@
 //! `status` (proc_pid_status(5)) then contains the pids of this namespace.
 
 use super::processes::{Identity, Process};
-use elenchus_core::small::OrderByKey;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use std::collections::BTreeSet;
@@ -35,7 +34,7 @@ pub(super) fn find_all() -> Vec<Descendant> {
             Some(Descendant { pid, is_child: process.parent == own, seen })
         })
         .collect();
-    find_all.order_by_key(|descendant| (descendant.seen.start, descendant.seen.pid));
+    find_all.sort_by_key(|descendant| (descendant.seen.start, descendant.seen.pid));
     find_all
 }
 

@@ -7,7 +7,7 @@
 use super::connections::Connections;
 use super::filter::Filter;
 use super::links::{DirectedLink, LinkBackend};
-use elenchus_core::small::SmallMap;
+use std::collections::BTreeMap;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr};
 
@@ -19,7 +19,7 @@ pub(super) const TABLE: &str = "elenchus";
 pub struct Firewall {
     nodes: Vec<NodeFilter>,
     /// How many connections were ended on each link since it was cut.
-    ended: SmallMap<DirectedLink, u64>,
+    ended: BTreeMap<DirectedLink, u64>,
 }
 
 /// The packet filter of one node.
@@ -47,7 +47,7 @@ impl NodeFilter {
 impl Firewall {
     /// All nodes' filters.
     pub fn new(nodes: Vec<NodeFilter>) -> Firewall {
-        Firewall { nodes, ended: SmallMap::new() }
+        Firewall { nodes, ended: BTreeMap::new() }
     }
 
     /// Ends the connections between the two ends of this link. The end that is reset first resets the other
@@ -71,7 +71,7 @@ impl Firewall {
         links: &[DirectedLink],
         mut act: impl FnMut(&mut Filter, &[IpAddr]) -> io::Result<()>,
     ) -> io::Result<()> {
-        let mut sources: SmallMap<usize, Vec<IpAddr>> = SmallMap::new();
+        let mut sources: BTreeMap<usize, Vec<IpAddr>> = BTreeMap::new();
         for link in links {
             sources.entry(link.to).or_default().push(self.nodes[link.from].address.into());
         }

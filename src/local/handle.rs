@@ -5,10 +5,9 @@
 //! the answer, not the request.
 
 use super::protocol::{Decoder, Exit, Notice, NumberedRequest, Request, RequestOutcome, Spawn, encode};
-use crate::tasks;
 use elenchus_core::cluster::ProcessCounts;
 use elenchus_core::process::NodeId;
-use elenchus_core::small::SmallMap;
+use std::collections::BTreeMap;
 use std::io;
 use std::os::unix::net::UnixStream as Socket;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -53,8 +52,8 @@ impl SupervisorSocket {
         let pending = PendingRequests::default();
         let (exits, exit_receiver) = mpsc::unbounded_channel();
         let (requests, lines) = mpsc::unbounded_channel();
-        tasks::spawn(read_messages(reader, pending.clone(), exits));
-        tasks::spawn(write_requests(writer, lines));
+        tokio::spawn(read_messages(reader, pending.clone(), exits));
+        tokio::spawn(write_requests(writer, lines));
         Ok((Supervisor { requests, pending }, exit_receiver))
     }
 }
@@ -132,7 +131,7 @@ struct PendingRequests(Arc<Mutex<Option<Pending>>>);
 #[derive(Debug, Default)]
 struct Pending {
     last: u64,
-    open: SmallMap<u64, Answer>,
+    open: BTreeMap<u64, Answer>,
 }
 
 impl Default for PendingRequests {

@@ -7,7 +7,7 @@
 use elenchus_core::cluster::HeldBack;
 use elenchus_core::fault::{CutMode, FaultId, Link};
 use elenchus_core::process::NodeId;
-use elenchus_core::small::SmallMap;
+use std::collections::BTreeMap;
 use std::fmt;
 use std::io;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -55,12 +55,12 @@ struct State {
     nodes: Vec<NodeId>,
     backend: Box<dyn LinkBackend>,
     /// The faults that cut each link, with the value of its counter when each of them began.
-    cut_by: SmallMap<DirectedLink, SmallMap<FaultId, u64>>,
+    cut_by: BTreeMap<DirectedLink, BTreeMap<FaultId, u64>>,
 }
 
 impl Links {
     pub(crate) fn new(nodes: &[NodeId], backend: Box<dyn LinkBackend>) -> Links {
-        Links { state: Mutex::new(State { nodes: nodes.to_vec(), backend, cut_by: SmallMap::new() }) }
+        Links { state: Mutex::new(State { nodes: nodes.to_vec(), backend, cut_by: BTreeMap::new() }) }
     }
 
     /// Cuts these directed links for the fault `id`; other cuts stay. On an error no further link is cut.
@@ -155,7 +155,7 @@ mod tests {
     #[derive(Default)]
     struct FakeBackend {
         cut: Arc<Mutex<BTreeSet<DirectedLink>>>,
-        seen: SmallMap<DirectedLink, u64>,
+        seen: BTreeMap<DirectedLink, u64>,
         refuse: bool,
     }
 

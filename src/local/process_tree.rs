@@ -24,7 +24,6 @@ use super::supervisor::{StopReason, Supervisor};
 use super::testbed::LocalTestbed;
 use super::{HostError, TestbedRequest, TrialExit, resources};
 use elenchus_core::process::NodeId;
-use elenchus_core::small::SmallSet;
 use nix::fcntl::{FcntlArg, OFlag, fcntl};
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sched::CloneFlags;
@@ -86,7 +85,7 @@ pub fn run_trial(
 }
 
 fn check(nodes: &[NodeId]) -> Result<(), HostError> {
-    let names: SmallSet<&NodeId> = nodes.iter().collect();
+    let names: BTreeSet<&NodeId> = nodes.iter().collect();
     if names.len() < nodes.len() {
         return Err(HostError::Nodes("two nodes have the same name".into()));
     }

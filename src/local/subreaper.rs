@@ -25,12 +25,12 @@ use super::supervisor::ended_child;
 use elenchus_core::cluster::ProcessCounts;
 use elenchus_core::fault::FAULT_TIMEOUT;
 use elenchus_core::process::NodeId;
-use elenchus_core::small::SmallMap;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::prctl;
 use nix::sys::signal::{SigSet, Signal, killpg};
 use nix::sys::signalfd::{SfdFlags, SignalFd};
 use nix::unistd::{ForkResult, Pid, fork, getsid};
+use std::collections::BTreeMap;
 use std::io::{self, Read, Write};
 use std::os::fd::{AsFd, AsRawFd};
 use std::os::unix::net::UnixStream;
@@ -126,7 +126,7 @@ struct NodeProcesses<'a> {
     /// Whether a request has killed the node.
     is_killed: bool,
     /// The names of the processes that were killed or stopped.
-    affected: SmallMap<Identity, String>,
+    affected: BTreeMap<Identity, String>,
     /// The control groups in which the node starts.
     groups: Groups,
     /// The freezer, while they are to stop.
@@ -156,7 +156,7 @@ impl<'a> NodeProcesses<'a> {
             first_pid: 0,
             target: TargetState::Running,
             is_killed: false,
-            affected: SmallMap::new(),
+            affected: BTreeMap::new(),
             groups: Groups::default(),
             freeze: None,
             uses_signals: false,

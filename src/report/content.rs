@@ -12,7 +12,6 @@ use crate::report::scene::{FaultInterval, Scene};
 use crate::report::series::Series;
 use crate::report::statistics::{Row, rows};
 use elenchus_core::fault_log;
-use elenchus_core::small::OrderByKey;
 use elenchus_core::time::Time;
 use elenchus_core::verdict::{Anomaly, Validity, Verdict};
 
@@ -183,7 +182,7 @@ impl Content {
 /// The anomalies that are shown, those of the worst verdicts first, and the number of the others.
 fn collect_anomalies(verdicts: &[Verdict]) -> (Vec<(&str, &Anomaly)>, usize) {
     let mut by_weight: Vec<&Verdict> = verdicts.iter().collect();
-    by_weight.order_by_key(|verdict| std::cmp::Reverse(verdict.validity));
+    by_weight.sort_by_key(|verdict| std::cmp::Reverse(verdict.validity));
     let all = || by_weight.iter().flat_map(|v| v.anomalies.iter().map(|a| (v.checker.as_str(), a)));
     let shown: Vec<_> = all().take(ANOMALIES_MAX).collect();
     let untold = all().count() - shown.len();

@@ -5,9 +5,9 @@ use crate::report::scene::FaultInterval;
 use elenchus_core::fault::{ClockFault, Cut, CutMode, Fault, Link, Shape, Target};
 use elenchus_core::fault_log::{Noted, Span};
 use elenchus_core::process::NodeId;
-use elenchus_core::small::SmallSet;
 use elenchus_core::time::Time;
 use elenchus_nemeses::{byzantine, damage, disk, packets, power, resources};
+use std::collections::BTreeSet;
 
 /// A fault, as a row of a table.
 #[derive(Clone, Debug, PartialEq)]
@@ -211,12 +211,12 @@ fn describe_links(links: &[Link]) -> String {
 /// The two sides that the links separate completely in both directions, if there are such sides.
 fn two_sides(links: &[Link]) -> Option<(Vec<NodeId>, Vec<NodeId>)> {
     let first = links.first()?;
-    let side: SmallSet<&NodeId> = links.iter().filter(|l| l.to == first.to).map(|l| &l.from).collect();
-    let rest: SmallSet<&NodeId> = links.iter().filter(|l| l.from == first.from).map(|l| &l.to).collect();
-    let cut: SmallSet<(&NodeId, &NodeId)> = links.iter().map(|l| (&l.from, &l.to)).collect();
+    let side: BTreeSet<&NodeId> = links.iter().filter(|l| l.to == first.to).map(|l| &l.from).collect();
+    let rest: BTreeSet<&NodeId> = links.iter().filter(|l| l.from == first.from).map(|l| &l.to).collect();
+    let cut: BTreeSet<(&NodeId, &NodeId)> = links.iter().map(|l| (&l.from, &l.to)).collect();
     let both = side.iter().flat_map(|a| rest.iter().flat_map(move |b| [(*a, *b), (*b, *a)]));
-    let wanted: SmallSet<(&NodeId, &NodeId)> = both.collect();
-    let owned = |nodes: SmallSet<&NodeId>| nodes.into_iter().cloned().collect();
+    let wanted: BTreeSet<(&NodeId, &NodeId)> = both.collect();
+    let owned = |nodes: BTreeSet<&NodeId>| nodes.into_iter().cloned().collect();
     (cut == wanted && side.iter().all(|node| !rest.contains(node))).then(|| (owned(side), owned(rest)))
 }
 

@@ -8,7 +8,6 @@
 use crate::report::escape::shorten;
 use crate::report::scale::{duration, seconds};
 use elenchus_core::event::Index;
-use elenchus_core::small::OrderByKey;
 use elenchus_core::verdict::{Anomaly, Exhibit};
 
 /// The layout, in pixels from the upper left corner.
@@ -180,12 +179,12 @@ fn pick(anomaly: &Anomaly) -> (Vec<Shown<'_>>, usize) {
     let proof = anomaly.operations.iter().map(|exhibit| Shown { exhibit, evidence: true });
     let context = anomaly.context.iter().map(|exhibit| Shown { exhibit, evidence: false });
     let mut all: Vec<Shown<'_>> = proof.chain(context).collect();
-    all.order_by_key(|shown| (shown.exhibit.call, !shown.evidence));
+    all.sort_by_key(|shown| (shown.exhibit.call, !shown.evidence));
     all.dedup_by_key(|shown| shown.exhibit.call);
     let omitted = all.len().saturating_sub(OPERATIONS_MAX);
-    all.order_by_key(|shown| (!shown.exhibit.guilty, !shown.evidence));
+    all.sort_by_key(|shown| (!shown.exhibit.guilty, !shown.evidence));
     all.truncate(OPERATIONS_MAX);
-    all.order_by_key(|shown| shown.exhibit.call);
+    all.sort_by_key(|shown| shown.exhibit.call);
     (all, omitted)
 }
 
@@ -227,7 +226,7 @@ fn place(shown: &[Shown<'_>], lanes: &[Lane], left: f64) -> Vec<End> {
             raw.push(Raw { index: done, time, of, is_call: false });
         }
     }
-    raw.order_by_key(|end| end.index);
+    raw.sort_by_key(|end| end.index);
     // For each lane, the smallest x for its next end, so that texts do not overlap.
     let mut free: Vec<f64> = vec![left + 14.0; lanes.len()];
     let mut ends: Vec<End> = Vec::new();

@@ -7,7 +7,6 @@ pub mod gallery;
 
 use crate::cli::exit::Exit;
 use crate::search::{Coverage, Search};
-use elenchus_core::small::{OrderByKey, SmallMap};
 use nix::errno::Errno;
 use nix::fcntl::{Flock, FlockArg};
 use serde::{Deserialize, Serialize};
@@ -281,7 +280,7 @@ const LISTED_MAX: usize = 20;
 
 /// The summary of a campaign.
 pub fn table<'r>(rows: impl Iterator<Item = &'r Row>) -> String {
-    let mut groups: SmallMap<(&str, &str), Vec<&Row>> = SmallMap::new();
+    let mut groups: BTreeMap<(&str, &str), Vec<&Row>> = BTreeMap::new();
     let mut bad: Vec<&Row> = Vec::new();
     for row in rows {
         groups.entry((&row.workload, &row.nemesis)).or_default().push(row);
@@ -320,7 +319,7 @@ pub fn table<'r>(rows: impl Iterator<Item = &'r Row>) -> String {
         );
     }
     text.push_str(&hits(&groups));
-    bad.order_by_key(|row| (std::cmp::Reverse(row.end), row.trial));
+    bad.sort_by_key(|row| (std::cmp::Reverse(row.end), row.trial));
     for row in bad.iter().take(LISTED_MAX) {
         let _ = write!(text, "\n{:?} seed {}: {}\n  {}", row.end, row.seed, row.why, row.again);
     }
@@ -331,9 +330,9 @@ pub fn table<'r>(rows: impl Iterator<Item = &'r Row>) -> String {
 }
 
 /// How many trials each kind of fault hit. A kind that never hit was not tested.
-fn hits(groups: &SmallMap<(&str, &str), Vec<&Row>>) -> String {
+fn hits(groups: &BTreeMap<(&str, &str), Vec<&Row>>) -> String {
     let rows: Vec<&Row> = groups.values().flatten().copied().collect();
-    let mut kinds: SmallMap<&str, usize> = SmallMap::new();
+    let mut kinds: BTreeMap<&str, usize> = BTreeMap::new();
     for kind in rows.iter().flat_map(|row| &row.hit) {
         *kinds.entry(kind).or_default() += 1;
     }

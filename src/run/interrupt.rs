@@ -4,7 +4,6 @@
 //! Between trials signals have their default effect, since there is nothing to heal. Trials on this machine run in
 //! child processes, and their parent handles signals (`local::interrupts`).
 
-use crate::tasks;
 use nix::sys::signal::{SaFlags, SigAction, SigHandler, SigSet, Signal, sigaction};
 use std::io;
 use std::pin::Pin;
@@ -44,7 +43,7 @@ impl Listening {
         let stop = async move {
             signals.next().await;
             announce("; a second Ctrl-C ends it at once");
-            tasks::spawn(async move {
+            tokio::spawn(async move {
                 signals.next().await;
                 message!("\nelenchus: ended by force; {by_force}");
                 std::process::exit(255);

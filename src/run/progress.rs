@@ -3,8 +3,8 @@
 use elenchus_core::fault::FaultId;
 use elenchus_core::generator::{Event, What};
 use elenchus_core::outcome::Outcome;
-use elenchus_core::small::SmallMap;
 use elenchus_core::time::Time;
+use std::collections::BTreeMap;
 use std::io::IsTerminal;
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ pub struct Progress {
     ok: u64,
     fail: u64,
     info: u64,
-    faults: SmallMap<FaultId, String>,
+    faults: BTreeMap<FaultId, String>,
     last: (Time, u64),
     /// When the clients begin their last operations, and how long these may take.
     last_operations: (Duration, Duration),
@@ -31,7 +31,7 @@ impl Progress {
             ok: 0,
             fail: 0,
             info: 0,
-            faults: SmallMap::new(),
+            faults: BTreeMap::new(),
             last: (Time::ZERO, 0),
             last_operations,
         }

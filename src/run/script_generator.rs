@@ -4,11 +4,10 @@ use crate::plan::script::Script;
 use elenchus_core::fault::{Fault, FaultId};
 use elenchus_core::generator::{Action, Context, Event, Generator, Next, What};
 use elenchus_core::process::Slot;
-use elenchus_core::small::{OrderByKey, SmallMap, SmallSet};
 use elenchus_core::time::Time;
 use elenchus_core::workload::Vocabulary;
 use elenchus_nemeses::schedule::{RETRY, TRIES_MAX};
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// One phase of a script. It ends no sooner than the phase in the script.
 #[derive(Clone, Debug)]
@@ -16,9 +15,9 @@ pub struct ScriptGenerator<O> {
     left: VecDeque<(Time, Act<O>)>,
     until: Time,
     /// The faults whose injection has ended, with success or not.
-    injected: SmallSet<FaultId>,
+    injected: BTreeSet<FaultId>,
     /// How often healing was tried, for each fault that is being healed.
-    healing: SmallMap<FaultId, u32>,
+    healing: BTreeMap<FaultId, u32>,
 }
 
 #[derive(Clone, Debug)]
@@ -56,8 +55,8 @@ impl<O: Clone> ScriptGenerator<O> {
 
     fn new(mut acts: Vec<(Time, Act<O>)>, until: Time) -> ScriptGenerator<O> {
         // The sort is stable: actions at the same time keep the order of the script.
-        acts.order_by_key(|(at, _)| *at);
-        ScriptGenerator { left: acts.into(), until, injected: SmallSet::new(), healing: SmallMap::new() }
+        acts.sort_by_key(|(at, _)| *at);
+        ScriptGenerator { left: acts.into(), until, injected: BTreeSet::new(), healing: BTreeMap::new() }
     }
 
     /// Tries again to heal a fault that could not be healed, as a drawn schedule does.
@@ -74,7 +73,7 @@ impl<O: Clone> ScriptGenerator<O> {
     /// The first action that is due and possible. Operations of one slot keep their order, and a fault is healed only after
     /// its injection has ended.
     fn ready(&self, cx: &Context) -> Option<usize> {
-        let mut busy = SmallSet::new();
+        let mut busy = BTreeSet::new();
         let due = self.left.iter().take_while(|(at, _)| *at <= cx.now);
         due.enumerate().find_map(|(place, (_, act))| {
             let can = match act {

@@ -7,7 +7,6 @@
 use super::corpus::Entry;
 use crate::plan::TrialSpec;
 use elenchus_core::random::{Rng, Seed};
-use elenchus_core::small::OrderByKey;
 use elenchus_nemeses::{FaultName, ScheduledFault};
 use elenchus_reference::sim::Priorities;
 
@@ -177,6 +176,6 @@ fn normalized(mut faults: Vec<ScheduledFault>, limit_ms: u64) -> Vec<ScheduledFa
         scheduled.at_ms = scheduled.at_ms.min(limit_ms.saturating_sub(END_MS));
         scheduled.lasts_ms = scheduled.lasts_ms.clamp(1, (limit_ms - scheduled.at_ms).max(1));
     }
-    faults.order_by_key(|scheduled| scheduled.at_ms);
+    faults.sort_by_key(|scheduled| scheduled.at_ms);
     faults
 }

@@ -11,7 +11,6 @@ use elenchus_checkers::consensus::Event as TracePosition;
 use elenchus_core::event::Index;
 use elenchus_core::history::History;
 use elenchus_core::process::NodeId;
-use elenchus_core::small::SmallMap;
 use elenchus_core::time::Time;
 use elenchus_core::trace::{Line, Node, TraceMessage};
 use std::collections::BTreeMap;
@@ -86,7 +85,7 @@ impl<'t> CausalGraph<'t> {
             all.extend(lane.map(|lane| (*at, 0, lane, EventKind::Fault(text.clone()))));
         }
         let slots = output.slot_nodes.len().max(1) as u32;
-        let mut completed: SmallMap<Lane, Time> = SmallMap::new();
+        let mut completed: BTreeMap<Lane, Time> = BTreeMap::new();
         for event in output.history.events().filter(|event| !event.process.is_nemesis()) {
             let lane = Lane::Client(event.process.0 % slots);
             let is_call = event.kind == elenchus_core::event::Kind::Invoke;
@@ -119,7 +118,7 @@ impl<'t> CausalGraph<'t> {
     ) -> CausalGraph<'t> {
         let mut events = Vec::with_capacity(all.len());
         let mut traced = vec![Vec::new(); output.nodes.len()];
-        let mut last: SmallMap<Lane, usize> = SmallMap::new();
+        let mut last: BTreeMap<Lane, usize> = BTreeMap::new();
         let mut sent: BTreeMap<(String, u64, u64), usize> = BTreeMap::new();
         // For each node, the invocations that may have caused its next event.
         let mut invoked: BTreeMap<usize, Vec<usize>> = BTreeMap::new();

@@ -9,7 +9,6 @@ use super::trials::Reproduction;
 use crate::plan::TrialSpec;
 use crate::plan::script::{Script, ScriptedFault, ScriptedOperation};
 use elenchus_checkers::consensus;
-use elenchus_core::small::OrderByKey;
 use elenchus_core::time::Time;
 use elenchus_reference::sim::Simulation;
 
@@ -171,7 +170,7 @@ fn smaller(plan: &TrialSpec, all: impl IntoIterator<Item = TrialSpec>) -> Vec<Tr
         faults + operations + nodes
     };
     let mut smaller: Vec<TrialSpec> = all.into_iter().filter(|one| size(one) < size(plan)).collect();
-    smaller.order_by_key(size);
+    smaller.sort_by_key(size);
     smaller.dedup();
     smaller
 }

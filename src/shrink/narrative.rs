@@ -10,7 +10,6 @@ use super::causality::{CausalEvent, CausalGraph, EventKind, Lane, TrialOutput};
 use crate::check::trace_names::TraceNames;
 use elenchus_core::event::{Index, Kind};
 use elenchus_core::process::NodeId;
-use elenchus_core::small::OrderByKey;
 use elenchus_core::time::Time;
 use elenchus_core::trace::{Line, Role, TraceMessage, name};
 use elenchus_core::value::Value;
@@ -202,7 +201,7 @@ fn drop_least_relevant(
     let receivers: BTreeMap<usize, usize> = senders.iter().map(|(to, from)| (*from, *to)).collect();
     let of_message = |number: &usize| relevance(&graph.events[*receivers.get(number).unwrap_or(number)]);
     let mut order: Vec<usize> = shown.iter().copied().filter(|number| !proof.contains(number)).collect();
-    order.order_by_key(|number| (of_message(number), *number));
+    order.sort_by_key(|number| (of_message(number), *number));
     let mut excess = shown.len().saturating_sub(STEPS_MAX);
     for number in order {
         if excess == 0 {

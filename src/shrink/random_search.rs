@@ -12,7 +12,7 @@ use elenchus_checkers::consensus;
 use elenchus_core::fault::{Cut, Fault, Target};
 use elenchus_core::process::NodeId;
 use elenchus_core::random::{Rng, Seed};
-use elenchus_core::small::SmallSet;
+use std::collections::BTreeSet;
 
 /// A millisecond in nanoseconds.
 const MS: u64 = 1_000_000;
@@ -78,7 +78,7 @@ fn draw_faults(all: &[ScriptedFault], nodes: &[NodeId], max: usize, rng: &mut Rn
     rng.shuffle(&mut drawn);
     // Two faults of the same kind may together exceed what the system tolerates, such as two drifts or two
     // minorities.
-    let mut kinds = SmallSet::new();
+    let mut kinds = BTreeSet::new();
     drawn.retain(|scripted| kinds.len() < count && kinds.insert(scripted.fault.name()));
     for scripted in &mut drawn {
         let mut others = nodes.to_vec();

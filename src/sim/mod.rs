@@ -13,7 +13,6 @@ use elenchus_core::cluster::Cluster;
 use elenchus_core::fault::{Fault, FaultId, Proof};
 use elenchus_core::outcome::Cause;
 use elenchus_core::process::{NodeId, Process, Slot};
-use elenchus_core::small::{SmallMap, SmallSet};
 use elenchus_core::time::Time;
 use elenchus_core::trace::Line;
 use elenchus_core::workload::Workload;
@@ -22,7 +21,7 @@ use elenchus_nemeses::Nemesis;
 use elenchus_systems::simulated::Simulated;
 use slot::{AnyWoken, ClientSlot, WakeFlag};
 use std::cell::Cell;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
 use std::task::{Context, Poll};
 
@@ -36,12 +35,12 @@ pub struct SimWorld<W: Workload + ?Sized> {
     slots: Vec<ClientSlot<W>>,
     any_woken: AnyWoken,
     nemesis: Rc<Nemesis>,
-    fault_tasks: SmallMap<FaultId, FaultTask>,
+    fault_tasks: BTreeMap<FaultId, FaultTask>,
     wakes: VecDeque<Wake<W::Ret>>,
     trace: TraceSink,
     stop: Rc<Cell<bool>>,
     /// Faults that wait until a node leads.
-    waits_for_leader: SmallSet<FaultId>,
+    waits_for_leader: BTreeSet<FaultId>,
 }
 
 /// The injection or the healing of a fault, in progress.
@@ -64,12 +63,12 @@ impl<W: Workload + ?Sized> SimWorld<W> {
             slots: (0..concurrency).map(slot).collect(),
             any_woken,
             nemesis: Rc::new(Nemesis::new(nodes)),
-            fault_tasks: SmallMap::new(),
+            fault_tasks: BTreeMap::new(),
             wakes: VecDeque::new(),
             simulated,
             trace,
             stop: Rc::default(),
-            waits_for_leader: SmallSet::new(),
+            waits_for_leader: BTreeSet::new(),
         }
     }
 

@@ -27,7 +27,6 @@ pub use testbed::SshTestbed;
 pub(crate) use units::{examine_unit, unit_names};
 
 use crate::ssh::client::{SshError, SshHost};
-use crate::tasks;
 use std::time::Duration;
 
 /// The folder on the hosts, unless the campaign names one. Unlike `/tmp` it survives a power failure.
@@ -50,7 +49,7 @@ where
     T: Send + 'static,
     F: Future<Output = Result<T, SshError>> + Send + 'static,
 {
-    let tasks: Vec<_> = hosts.iter().map(|host| tasks::spawn(act(host.clone()))).collect();
+    let tasks: Vec<_> = hosts.iter().map(|host| tokio::spawn(act(host.clone()))).collect();
     let (mut done, mut errors) = (vec![], vec![]);
     for (answer, host) in tasks.into_iter().zip(hosts) {
         match answer.await {

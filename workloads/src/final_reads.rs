@@ -11,7 +11,6 @@ use elenchus_checkers::convergence::CONVERGENCE_TIME_MAX;
 use elenchus_core::generator::{Action, Context, Event, Generator, Next, What};
 use elenchus_core::outcome::Outcome;
 use elenchus_core::process::Slot;
-use elenchus_core::small::SmallMap;
 use elenchus_core::time::Time;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -42,7 +41,7 @@ pub(crate) struct FinalReads<O, R, K> {
     objects: BTreeMap<K, ()>,
     lists: Option<Vec<List<K>>>,
     /// The open reads.
-    open: SmallMap<Slot, K>,
+    open: BTreeMap<Slot, K>,
     /// The last answer of each node that answered.
     answers: BTreeMap<K, BTreeMap<u32, R>>,
     /// When the first reads began, and when the current ones did.
@@ -69,7 +68,7 @@ impl<O, R, K: Ord + Clone> FinalReads<O, R, K> {
         agree: fn(&R, &R) -> bool,
     ) -> Self {
         let objects = always.into_iter().map(|k| (k, ())).collect();
-        let (open, answers) = (SmallMap::new(), BTreeMap::new());
+        let (open, answers) = (BTreeMap::new(), BTreeMap::new());
         let (lists, began, audit) = (None, None, None);
         FinalReads { nodes, used, read, agree, objects, lists, open, answers, began, audit, lacking: 0 }
     }

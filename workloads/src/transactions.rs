@@ -19,9 +19,9 @@ use elenchus_core::generator::{Action, Context, Event, Generator, Next, What};
 use elenchus_core::outcome::{Failure, Outcome};
 use elenchus_core::process::{NodeId, Slot};
 use elenchus_core::random::Rng;
-use elenchus_core::small::SmallMap;
 use elenchus_core::value::Value;
 use elenchus_core::workload::{Call, Shape, Vocabulary, Workload};
+use std::collections::BTreeMap;
 
 /// Which steps transactions have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -122,7 +122,7 @@ impl Transactions {
 
     /// Reads all keys, and then replaces their values, unless one has changed.
     async fn in_two_steps(&self, client: &mut dyn Client, steps: &[Step]) -> Outcome<Answers> {
-        let keys: SmallMap<i64, ()> = steps.iter().map(|step| (step.key(), ())).collect();
+        let keys: BTreeMap<i64, ()> = steps.iter().map(|step| (step.key(), ())).collect();
         let before = match client.call(&Request::Txn(keys.keys().map(|key| self.get(*key)).collect())).await {
             Outcome::Ok(Response::Txn(answers)) if answers.len() == keys.len() => answers,
             Outcome::Ok(other) => return Outcome::not_done(format!("the client answered {other:?}")),
@@ -132,7 +132,7 @@ impl Transactions {
             }
             Outcome::Fail(Failure::Refused(_)) => return Outcome::not_done("the read was refused"),
         };
-        let mut texts: SmallMap<i64, (Value, String)> = SmallMap::new();
+        let mut texts: BTreeMap<i64, (Value, String)> = BTreeMap::new();
         for (key, answer) in keys.keys().zip(before) {
             let Response::Value(value) = answer else {
                 return Outcome::not_done(format!("the client answered {answer:?}"));
@@ -250,7 +250,7 @@ impl Workload for Transactions {
             |one, other| one == other,
         );
         Box::new(match self.durability {
-            Some(_) => reads.with_audit(Writes { log: self.write_log(), events: 0, calls: SmallMap::new() }),
+            Some(_) => reads.with_audit(Writes { log: self.write_log(), events: 0, calls: BTreeMap::new() }),
             None => reads,
         })
     }
@@ -272,7 +272,7 @@ struct Writes {
     /// The number of events so far, which orders them as the history does.
     events: Index,
     /// The invocation of each open transaction.
-    calls: SmallMap<Slot, Index>,
+    calls: BTreeMap<Slot, Index>,
 }
 
 impl Audit<Vec<Step>, Answers, i64> for Writes {

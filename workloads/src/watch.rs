@@ -16,11 +16,11 @@ use elenchus_core::generator::{Action, Context, Event, Generator, Next, What};
 use elenchus_core::outcome::Outcome;
 use elenchus_core::process::Slot;
 use elenchus_core::random::Rng;
-use elenchus_core::small::SmallMap;
 use elenchus_core::value::Value;
 use elenchus_core::watch::Seen;
 use elenchus_core::workload::{Call, Shape, Vocabulary, Workload};
 use final_watches::FinalWatches;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// The number of keys.
@@ -116,7 +116,7 @@ impl Workload for Watch {
             rng: shape.seed.stream("watch").rng(),
             nodes: shape.nodes,
             value: 0,
-            next: SmallMap::new(),
+            next: BTreeMap::new(),
             has_written: false,
         })
     }
@@ -140,7 +140,7 @@ struct WritesAndWatches {
     nodes: u32,
     value: i64,
     /// The revision at which the next watch of a slot begins.
-    next: SmallMap<Slot, i64>,
+    next: BTreeMap<Slot, i64>,
     /// If there is only one slot: whether it has just written.
     has_written: bool,
 }

@@ -8,7 +8,6 @@ use crate::vacuity::Coverage;
 use elenchus_core::budget::Budget;
 use elenchus_core::checker::Checker;
 use elenchus_core::history::{History, Malformed};
-use elenchus_core::small::OrderByKey;
 use elenchus_core::value::Value;
 use elenchus_core::verdict::{Anomaly, Verdict};
 use std::collections::BTreeMap;
@@ -149,6 +148,6 @@ fn cite(anomaly: &mut Anomaly, what: &str, reference: &BankOperation, first: &Ba
     anomaly.sentence += &format!("; the expected {what} comes from {source} (set it with --initial)");
     anomaly.operations.extend([exhibit(reference), exhibit(first)]);
     // The sort is stable, so that the marked read stays.
-    anomaly.operations.order_by_key(|exhibit| exhibit.call);
+    anomaly.operations.sort_by_key(|exhibit| exhibit.call);
     anomaly.operations.dedup_by_key(|exhibit| exhibit.call);
 }

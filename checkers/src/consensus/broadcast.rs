@@ -7,7 +7,6 @@
 
 use crate::consensus::node_state::{LineContext, Location, NodeId, Registry};
 use crate::consensus::violation::{Details, Violations};
-use elenchus_core::small::SmallMap;
 use elenchus_core::trace::name;
 use std::collections::BTreeMap;
 
@@ -21,7 +20,7 @@ pub(super) struct Broadcast {
     /// The transaction that was delivered before each.
     predecessors: BTreeMap<Zxid, (Zxid, Location)>,
     /// The last transaction that each node has delivered since it started.
-    last: SmallMap<NodeId, Zxid>,
+    last: BTreeMap<NodeId, Zxid>,
     /// For each epoch, what its primary had delivered when it first broadcast.
     begun: BTreeMap<u64, (Zxid, Location)>,
     /// The last delivered transaction of each epoch.

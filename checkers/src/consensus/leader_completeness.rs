@@ -8,7 +8,6 @@
 use crate::consensus::log::Log;
 use crate::consensus::node_state::{LineContext, Location, Registry};
 use crate::consensus::violation::{Details, Violations};
-use elenchus_core::small::OrderByKey;
 use elenchus_core::trace::{EntryMark, name};
 use std::collections::BTreeMap;
 
@@ -58,7 +57,7 @@ impl LeaderCompleteness {
     ) {
         let committed_logs = CommittedLogs::new(committed);
         let mut elected: Vec<&Elected> = self.elected.iter().collect();
-        elected.order_by_key(|leader| (leader.term, leader.location));
+        elected.sort_by_key(|leader| (leader.term, leader.location));
         let mut commits = self.commits.iter().peekable();
         // The highest commit index of any term before the leader's.
         let mut furthest: Option<(u64, u64, Location)> = None;

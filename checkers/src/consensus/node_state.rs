@@ -4,9 +4,8 @@
 //! not contain is unknown, and never a violation.
 
 use crate::consensus::log::Log;
-use elenchus_core::small::SmallMap;
 use elenchus_core::trace::{Config, Line, Node, Role, name};
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::rc::Rc;
 
 /// A node, numbered in the order of first mention.
@@ -220,7 +219,7 @@ pub(super) struct Registry {
     small: Vec<Option<NodeId>>,
     nodes: Vec<Node>,
     files: Vec<String>,
-    by_file: SmallMap<String, u32>,
+    by_file: BTreeMap<String, u32>,
 }
 
 impl Registry {

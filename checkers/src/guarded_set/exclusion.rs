@@ -20,7 +20,6 @@ use elenchus_core::history::{History, Malformed};
 use elenchus_core::operation::Operation;
 use elenchus_core::outcome::{Failure, Outcome};
 use elenchus_core::process::Process;
-use elenchus_core::small::OrderByKey;
 use elenchus_core::verdict::Verdict;
 use std::collections::BTreeMap;
 
@@ -80,7 +79,7 @@ fn holds(
             });
         }
     }
-    found.order_by_key(|operation| operation.call);
+    found.sort_by_key(|operation| operation.call);
     found
 }
 

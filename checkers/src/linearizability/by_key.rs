@@ -13,7 +13,6 @@ use elenchus_core::budget::Budget;
 use elenchus_core::checker::{Decided, Incremental, Watch};
 use elenchus_core::event::{Index, Kind};
 use elenchus_core::history::{History, Malformed};
-use elenchus_core::small::sort_by_number;
 use elenchus_core::verdict::Verdict;
 
 /// A key with more operations is judged only at the end: it is in use for long, and would be judged again and again.
@@ -94,7 +93,7 @@ impl<'c> ByKey<'c> {
     ) -> Result<Vec<Examined>, Malformed> {
         let parts = self.keys.len();
         let mut numbers: Vec<usize> = (0..parts).collect();
-        sort_by_number(&mut numbers, |number| !(self.keys[*number].calls.len() as u64));
+        numbers.sort_by_key(|number| std::cmp::Reverse(self.keys[*number].calls.len()));
         let limits = Limits::new(budget, parts);
         let results = run_jobs(parts, budget.threads_max, &|part| {
             let (key, known) = (&self.keys[numbers[part]], watch.begins(part));
@@ -116,7 +115,7 @@ impl<'c> ByKey<'c> {
                 refuted.push((*at, *key, operations, failed));
             }
         }
-        sort_by_number(&mut refuted, |(at, ..)| u64::from(*at));
+        refuted.sort_by_key(|(at, ..)| *at);
         let mut calls = Vec::new();
         for (_, key, operations, failed) in refuted.into_iter().take(ANOMALIES_MAX) {
             let first = calls.len();
@@ -142,7 +141,7 @@ impl<'c> ByKey<'c> {
             findings.push(examined.result.finding(examined.key, Vec::new()));
         }
         let ranks = self.recorded.ranks();
-        sort_by_number(&mut findings, |finding| ranks[finding.key]);
+        findings.sort_by_key(|finding| ranks[finding.key]);
         let calls = self.calls_for_evidence(&mut findings);
         let counts = (self.keys.iter().map(|key| key.calls.len()).sum(), coverage);
         let verdict = self.recorded.with_operations(history, &calls, &|judged| {

@@ -18,7 +18,6 @@ use elenchus_core::checker::{Decided, Known, Unwatched, Watch};
 use elenchus_core::event::Index;
 use elenchus_core::model::Model;
 use elenchus_core::operation::Operation;
-use elenchus_core::small::sort_by_number;
 use elenchus_core::verdict::{Anomaly, Validity};
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -85,7 +84,7 @@ pub(super) fn judge_watched<M: Insight>(
     watch: &dyn Watch,
 ) -> Vec<Finding<M::Key>> {
     let mut jobs = partition(model, operations);
-    sort_by_number(&mut jobs, |job| !(job.operations.len() as u64));
+    jobs.sort_by_key(|job| std::cmp::Reverse(job.operations.len()));
     let limits = Limits::new(budget, jobs.len());
     let result = run_jobs(jobs.len(), budget.threads_max, &|job| {
         let Part { key, operations: part, .. } = &jobs[job];
@@ -158,7 +157,7 @@ pub(super) fn run_jobs<T: Send>(
         std::thread::scope(|scope| (0..threads).for_each(|_| drop(scope.spawn(work))));
     }
     let mut found = found.into_inner().expect("no thread panics while it holds the lock");
-    sort_by_number(&mut found, |(job, _)| *job as u64);
+    found.sort_by_key(|(job, _)| *job);
     found.into_iter().map(|(_, result)| result).collect()
 }
 

@@ -12,7 +12,6 @@ use super::task::{Position, Task};
 use super::usage::{BudgetUsage, Spent, vec_bytes};
 use crate::fast_hash::FastMap;
 use elenchus_core::model::Model;
-use elenchus_core::small::sort_by_number;
 use std::collections::HashMap;
 
 /// An operation that certainly ended.
@@ -76,8 +75,8 @@ impl<'s> Schedule<'s> {
     ) -> Result<Schedule<'s>, Spent> {
         let mut doubtful: Vec<_> = tasks.extract_if(.., |task| task.in_doubt()).collect();
         doubtful.retain(|task| !model.inert(task.op, task.outcome));
-        sort_by_number(&mut tasks, |task| task.call);
-        sort_by_number(&mut doubtful, |task| task.call);
+        tasks.sort_by_key(|task| task.call);
+        doubtful.sort_by_key(|task| task.call);
         let required = tasks.len() as u32;
         tasks.extend(doubtful);
         let (all, bytes) = (tasks.len() as u32, vec_bytes(&tasks));

@@ -19,7 +19,6 @@ use super::time_estimate::TimeEstimate;
 use elenchus_core::budget::Budget;
 use elenchus_core::operation::Operation;
 use elenchus_core::outcome::Outcome;
-use elenchus_core::small::sort_by_number;
 use minimise::WitnessSearch;
 use refuted_key::{Limits, ModelKey, RefutedKey};
 use std::sync::atomic::AtomicUsize;
@@ -89,7 +88,7 @@ fn find_evidence(
     };
     // Without a separate limit, this search would use up the time in which the anomaly is explained.
     let partial = search(&without_reserve(budget)).partial(refuted_key.interval(failed).done);
-    sort_by_number(&mut witness, |at| u64::from(refuted_key.interval(*at).call));
+    witness.sort_by_key(|at| refuted_key.interval(*at).call);
     let of = |places: Vec<usize>| places.into_iter().map(|at| part[at]).collect();
     Evidence { witness: of(witness), minimal, guilty: part[guilty], partial: of(partial) }
 }

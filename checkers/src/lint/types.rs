@@ -5,7 +5,6 @@
 
 use elenchus_core::event::{Index, Kind};
 use elenchus_core::history::{EventRef, History};
-use elenchus_core::small::OrderByKey;
 use elenchus_core::value::Value;
 use elenchus_core::verdict::{Validity, Verdict};
 use std::collections::{HashMap, HashSet};
@@ -54,7 +53,7 @@ pub fn type_mismatch(history: &History, verdict: &Verdict) -> Option<TypeMismatc
         return None;
     }
     let mut exhibits: Vec<_> = verdict.anomalies.iter().flat_map(|anomaly| &anomaly.operations).collect();
-    exhibits.order_by_key(|exhibit| !exhibit.guilty);
+    exhibits.sort_by_key(|exhibit| !exhibit.guilty);
     let ends = exhibits.iter().flat_map(|exhibit| [exhibit.done, Some(exhibit.call)]).flatten();
     let seen = ends.flat_map(|index| read_by(&history.event(index)).into_iter().map(move |v| (index, v)));
     let mut read: HashMap<Content<'_>, (Index, &Value)> = HashMap::new();

@@ -21,10 +21,10 @@ use crate::linearizability::Insight;
 use elenchus_core::format::ReadError;
 use elenchus_core::model::Model;
 use elenchus_core::outcome::{Failure, Outcome};
-use elenchus_core::small::SmallSet;
 use elenchus_core::value::Value;
 use elenchus_core::workload::{Call, Vocabulary};
 use pattern::Pattern;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// A sequential object, given by its transitions, and the vocabulary of its operations. Cheap to clone.
@@ -229,7 +229,7 @@ impl Vocabulary for Table {
         match self.tables.functions.iter().position(|function| *function == f) {
             Some(function) => Ok(TableOp { key: key_of(key), function, argument: value.clone() }),
             None => {
-                let known: SmallSet<&str> = self.tables.functions.iter().copied().collect();
+                let known: BTreeSet<&str> = self.tables.functions.iter().copied().collect();
                 let known: Vec<&str> = known.into_iter().collect();
                 Err(format!("{} has no function {f:?}, only {}", self.name(), known.join(", ")))
             }

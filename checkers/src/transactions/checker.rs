@@ -13,7 +13,6 @@ use crate::models::initial_values::InitialValues;
 use elenchus_core::budget::Budget;
 use elenchus_core::checker::Checker;
 use elenchus_core::history::{History, Malformed};
-use elenchus_core::small::json_object;
 use elenchus_core::value::Value;
 use elenchus_core::verdict::{self, Validity, Verdict};
 use serde_json::json;
@@ -226,7 +225,7 @@ impl Checker for Isolation {
             .with_figure("cycles", cycles)
             .with_figure("transactions", transactions)
             .with_figure("keys", keys)
-            .with_figure("anomalies", json_object(counted))
+            .with_figure("anomalies", serde_json::Map::from_iter(counted))
             .with_figure("ruled_out", examined.weakest_ruled_out())
             .with_figure("possible", possible);
         verdict.class = anomalies.first().map(|anomaly| anomaly.class.clone());

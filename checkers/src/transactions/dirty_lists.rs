@@ -7,8 +7,8 @@ use super::finding::Anomaly;
 use super::shown::Shown;
 use super::steps::{End, Transactions};
 use crate::fast_hash::FastMap;
-use elenchus_core::small::SmallSet;
 use elenchus_core::value::Value;
+use std::collections::BTreeSet;
 
 /// A read, and the step and the transaction that appended each of its elements.
 type Read = (u32, Vec<(u32, u32)>);
@@ -23,7 +23,7 @@ pub(super) fn examine(
     let end = |transaction: u32| all.all[transaction as usize].end;
     let committed = || steps.iter().filter(|(_, transaction)| all.is_committed(*transaction));
     // Later reads of a list repeat what is wrong with it.
-    let mut reported = SmallSet::new();
+    let mut reported = BTreeSet::new();
     let mut report = |anomaly: Anomaly, steps: &[u32]| {
         if reported.insert(anomaly) {
             shown.findings.add(anomaly, steps.to_vec());

@@ -9,7 +9,7 @@ use super::examined::{self, Examined};
 use super::finding::{Anomaly, Finding};
 use super::levels::Level;
 use super::steps::Transactions;
-use elenchus_core::small::{OrderByKey, SmallSet};
+use std::collections::BTreeSet;
 
 /// How many anomalies are shown.
 const ANOMALIES_MAX: usize = 8;
@@ -75,7 +75,7 @@ pub(super) fn select<'e>(
             candidates.extend(found.iter().take(SAME_NAME_MAX).map(Evidence::Steps));
         }
     }
-    candidates.order_by_key(|evidence| match evidence.anomaly() {
+    candidates.sort_by_key(|evidence| match evidence.anomaly() {
         anomaly @ Anomaly::Cycle(_, order) => (order, anomaly),
         Anomaly::CausalViolation => (Order::Process, Anomaly::CausalViolation),
         anomaly => (Order::None, anomaly),
@@ -90,8 +90,8 @@ pub(super) fn select<'e>(
         shown.extend(is_new.then_some((anomaly, own)));
         is_new
     });
-    candidates.order_by_key(Evidence::anomaly);
-    let mut names = SmallSet::new();
+    candidates.sort_by_key(Evidence::anomaly);
+    let mut names = BTreeSet::new();
     let (first, more): (Vec<_>, Vec<_>) = candidates.into_iter().partition(|one| names.insert(one.anomaly()));
     first.into_iter().chain(more).take(ANOMALIES_MAX).collect()
 }

@@ -7,7 +7,6 @@ use super::graph::{EITHER, Kind, NEXT, PROCESS, REALTIME, RW, WR, WW};
 use super::shown::UNPLACED;
 use super::steps::{End, Step, Transactions, key_name};
 use elenchus_core::history::History;
-use elenchus_core::small::OrderByKey;
 use elenchus_core::time::Time;
 use elenchus_core::value::Value;
 use elenchus_core::verdict::{self, Exhibit};
@@ -71,7 +70,7 @@ impl Explainer<'_, '_> {
         let exhibit =
             |(at, (number, _)): (usize, &(u32, Kind))| self.exhibit(*number, true, Some(&name(at)), None);
         let mut operations: Vec<Exhibit> = links.iter().enumerate().map(exhibit).collect();
-        operations.order_by_key(|exhibit| exhibit.call);
+        operations.sort_by_key(|exhibit| exhibit.call);
         let object = self.all.all[links[0].0 as usize].object;
         let clauses = clauses.join("; ");
         verdict::Anomaly {

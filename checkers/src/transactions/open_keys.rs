@@ -12,7 +12,6 @@ use super::registers::{OpenKey, Registers};
 use super::shown::Shown;
 use super::steps::Transactions;
 use super::{orders, serial};
-use elenchus_core::small::OrderByKey;
 
 /// Finds the anomalies of a history of registers, and the levels that hold.
 pub(super) fn examine(all: &Transactions<'_>, registers: Registers, effort: &Effort<'_>) -> Examined {
@@ -121,7 +120,7 @@ impl Search<'_, '_> {
         let is_weaker =
             |other: &&Level| *other != level && level.implies(other) && other.cycles >= Excluded::Single;
         let mut weaker: Vec<&Level> = LEVELS.iter().filter(is_weaker).filter(is_open).collect();
-        weaker.order_by_key(|level| (level.order, level.cycles));
+        weaker.sort_by_key(|level| (level.order, level.cycles));
         let clearer = weaker.into_iter().find_map(|level| proof(level, self.effort.edges_max / 20));
         self.proven.add(clearer.unwrap_or(found));
     }

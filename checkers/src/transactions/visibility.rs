@@ -10,7 +10,6 @@ use super::shown::{Shown, UNPLACED};
 use super::steps::Transactions;
 use super::tangles::Tangle;
 use crate::fast_hash::FastMap;
-use elenchus_core::small::OrderByKey;
 
 /// How many processes the vector clocks cover in one pass. More processes take more passes, but no more memory.
 const BATCH: usize = 32;
@@ -85,7 +84,7 @@ pub(super) fn uncausal(
 ) -> bool {
     let position = topological_order(&tangle.part, WR | PROCESS);
     let mut edges: Vec<Edge> = tangle.part.all_edges(WR | PROCESS).collect();
-    edges.order_by_key(|edge| position[edge.from as usize]);
+    edges.sort_by_key(|edge| position[edge.from as usize]);
     let mut reads: FastMap<u32, Vec<(u32, usize)>> = FastMap::default();
     for (node, own) in (0..).zip(tangle.transactions()) {
         for (key, read) in oldest_reads(all, &shown.versions, *own) {

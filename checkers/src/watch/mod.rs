@@ -27,7 +27,6 @@ use elenchus_core::checker::Checker;
 use elenchus_core::history::{History, Malformed};
 use elenchus_core::operation::Operation;
 use elenchus_core::outcome::{Failure, Outcome};
-use elenchus_core::small::{OrderByKey, SmallMap};
 use elenchus_core::verdict::{Anomaly, Exhibit, Validity, Verdict};
 use elenchus_core::watch::{Change, End, Seen};
 use known_changes::{KnownChanges, PlacedChange};
@@ -196,7 +195,7 @@ fn named(change: &Change) -> String {
 #[derive(Default)]
 struct Violations {
     /// The number of violations of each class.
-    counts: SmallMap<&'static str, usize>,
+    counts: BTreeMap<&'static str, usize>,
     anomalies: Vec<Anomaly>,
 }
 
@@ -225,7 +224,7 @@ impl Violations {
                 exhibit
             })
             .collect();
-        operations.order_by_key(|exhibit| (exhibit.call, !exhibit.guilty));
+        operations.sort_by_key(|exhibit| (exhibit.call, !exhibit.guilty));
         operations.dedup_by_key(|exhibit| exhibit.call);
         let key = about.map(|change| change.key.to_string());
         self.anomalies.push(Anomaly { class: class.into(), key, sentence, operations, context: Vec::new() });
@@ -238,7 +237,7 @@ impl Violations {
         unexamined: usize,
     ) -> Verdict {
         let severity = |class: &str| CLASSES.iter().position(|known| *known == class);
-        self.anomalies.order_by_key(|anomaly| severity(&anomaly.class));
+        self.anomalies.sort_by_key(|anomaly| severity(&anomaly.class));
         let (watched, changes) = watches(operations)
             .fold((0, 0), |(watches, changes), watch| (watches + 1, changes + watch.seen.changes.len()));
         let coverage = coverage(operations, known);

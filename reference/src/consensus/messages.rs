@@ -5,9 +5,9 @@
 
 use crate::protocol::Peer;
 use crate::replica::envelope::MessageId;
-use elenchus_core::small::SmallMap;
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 
 /// The longest part, in bytes.
 const PART_MAX: usize = 1 << 20;
@@ -38,7 +38,7 @@ pub(super) fn frames(id: MessageId, message: &[u8]) -> impl Iterator<Item = Vec<
 #[derive(Clone, Debug, Default)]
 pub(super) struct Assembly {
     /// Of each sender, the latest long message that is not complete.
-    incomplete: SmallMap<Peer, (MessageId, SmallMap<u32, Vec<u8>>)>,
+    incomplete: BTreeMap<Peer, (MessageId, BTreeMap<u32, Vec<u8>>)>,
 }
 
 impl Assembly {
@@ -49,9 +49,9 @@ impl Assembly {
         if of <= 1 {
             return Some((id, bytes.into()));
         }
-        let (latest, parts) = self.incomplete.entry(from).or_insert_with(|| (id, SmallMap::new()));
+        let (latest, parts) = self.incomplete.entry(from).or_insert_with(|| (id, BTreeMap::new()));
         if id > *latest {
-            (*latest, *parts) = (id, SmallMap::new());
+            (*latest, *parts) = (id, BTreeMap::new());
         }
         if id < *latest || at >= of {
             return None;

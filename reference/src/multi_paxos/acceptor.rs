@@ -4,9 +4,9 @@ use super::{Message, MultiPaxos, Record, Role, Slot, Value};
 use crate::ballot::Ballot;
 use crate::consensus::{Node, hash};
 use crate::protocol::Peer;
-use elenchus_core::small::SmallMap;
 use elenchus_core::trace::{Line, name};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
 /// A value that an acceptor has accepted.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -23,7 +23,7 @@ pub(super) struct Acceptor {
     /// The highest ballot that it has seen. It answers no lower one.
     pub promised: Ballot,
     /// The values that it has accepted.
-    pub accepted: SmallMap<Slot, Accepted>,
+    pub accepted: BTreeMap<Slot, Accepted>,
     /// The values of the slots before this one are chosen, and dropped.
     pub kept: Slot,
 }

@@ -4,8 +4,8 @@ use super::{Accepted, Flaw, Message, MultiPaxos, Role, Slot, Value};
 use crate::ballot::Ballot;
 use crate::consensus::{Command, Node, hash};
 use crate::protocol::{Peer, Tick};
-use elenchus_core::small::{SmallMap, SmallSet};
 use elenchus_core::trace::{EntryMark, Line, Role as TraceRole, name};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The most slots with values that are not chosen yet, besides those of earlier ballots. While they are
 /// decided, the leader collects commands for the next.
@@ -15,19 +15,19 @@ const OPEN_MAX: usize = 4;
 #[derive(Debug)]
 pub(super) struct Preparation {
     pub ballot: Ballot,
-    promises: SmallMap<Peer, Promise>,
+    promises: BTreeMap<Peer, Promise>,
 }
 
 #[derive(Debug)]
 struct Promise {
     /// The acceptor has dropped the values of earlier slots, which are chosen.
     kept: Slot,
-    accepted: SmallMap<Slot, Accepted>,
+    accepted: BTreeMap<Slot, Accepted>,
 }
 
 impl Preparation {
     pub fn new(ballot: Ballot) -> Preparation {
-        Preparation { ballot, promises: SmallMap::new() }
+        Preparation { ballot, promises: BTreeMap::new() }
     }
 }
 
@@ -38,7 +38,7 @@ pub(super) struct Leader {
     /// Commands that are in no slot yet.
     pub waiting: Vec<Command>,
     /// The slots that are not executed.
-    open: SmallMap<Slot, Proposal>,
+    open: BTreeMap<Slot, Proposal>,
     /// The first slot that was never used.
     free: Slot,
 }
@@ -46,7 +46,7 @@ pub(super) struct Leader {
 #[derive(Debug)]
 struct Proposal {
     value: Value,
-    accepted_by: SmallSet<Peer>,
+    accepted_by: BTreeSet<Peer>,
     sent_at: Tick,
 }
 
@@ -103,7 +103,7 @@ impl MultiPaxos {
             })
             .collect();
         let free = self.next.max(last + 1);
-        let leader = Leader { ballot, waiting: Vec::new(), open: SmallMap::new(), free };
+        let leader = Leader { ballot, waiting: Vec::new(), open: BTreeMap::new(), free };
         self.role = Role::Leader(leader);
         let line =
             Line { term: Some(ballot.0), quorum, ..self.line(name::BECOME_LEADER, TraceRole::Leader, node) };
@@ -127,7 +127,7 @@ impl MultiPaxos {
     fn ask(&mut self, slot: Slot, value: Value, node: &mut Node<Self>) {
         let Role::Leader(leader) = &mut self.role else { return };
         let (ballot, sent_at) = (leader.ballot, node.now());
-        let proposal = Proposal { value: value.clone(), accepted_by: SmallSet::new(), sent_at };
+        let proposal = Proposal { value: value.clone(), accepted_by: BTreeSet::new(), sent_at };
         leader.open.insert(slot, proposal);
         node.broadcast(&Message::Accept { ballot, slot, value });
     }

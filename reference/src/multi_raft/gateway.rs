@@ -11,7 +11,6 @@ use crate::consensus::{Command, CommandId};
 use crate::kv::Kv;
 use crate::protocol::Peer;
 use crate::wire::{Answer, Datum};
-use elenchus_core::small::SmallMap;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// After so many heartbeats without a reply, the gateway gives up an operation that has no outcome yet.
@@ -22,8 +21,8 @@ pub(super) struct Gateway {
     sessions: LocalSessions,
     /// The first positions of the known ranges, except 0.
     starts: BTreeSet<Position>,
-    leaders: SmallMap<RangeId, Peer>,
-    operations: SmallMap<CommandId, Operation>,
+    leaders: BTreeMap<RangeId, Peer>,
+    operations: BTreeMap<CommandId, Operation>,
 }
 
 #[derive(Debug)]

@@ -9,7 +9,7 @@ use crate::raft::ReadId;
 use crate::raft::membership::Membership;
 use crate::raft::membership_change::MembershipChange;
 use crate::wire::only_get;
-use elenchus_core::small::SmallMap;
+use std::collections::BTreeMap;
 
 /// A range is split in one of so many election timeouts. A real system would look at its size.
 const SPLIT_ONE_IN: u64 = 3;
@@ -22,11 +22,11 @@ const ABANDONED_AFTER: u32 = 3;
 #[derive(Debug, Default)]
 pub(super) struct Leader {
     /// The reads that wait for a round of heartbeats.
-    reads: SmallMap<ReadId, Request>,
+    reads: BTreeMap<ReadId, Request>,
     /// The requests that wait for a lock, the oldest first.
     waiting: Vec<Request>,
     /// The transactions that hold locks, and for how many election timeouts.
-    holders: SmallMap<CommandId, u32>,
+    holders: BTreeMap<CommandId, u32>,
 }
 
 impl Group {

@@ -8,8 +8,8 @@
 //! may have dropped the pages, and the next fsync would report success (the PostgreSQL fsync errors of 2018).
 
 use crate::protocol::SyncId;
-use elenchus_core::small::{SmallMap, SmallSet};
 use nix::fcntl::{Flock, FlockArg};
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{File, OpenOptions};
 use std::io;
 use std::os::unix::fs::FileExt;
@@ -222,13 +222,13 @@ fn run_worker(
 /// Executes commands; the last write and the syncs are deferred to the end of a batch.
 struct Worker {
     folder: DataFolder,
-    files: SmallMap<String, File>,
+    files: BTreeMap<String, File>,
     /// The last write, which the next one may continue.
     last_write: Option<(String, u64, Vec<u8>)>,
     /// Files written since their last sync.
-    dirty: SmallSet<String>,
+    dirty: BTreeSet<String>,
     /// Files to sync at the end of the batch, and the numbers to report then.
-    to_sync: SmallSet<String>,
+    to_sync: BTreeSet<String>,
     syncs: Vec<SyncId>,
     /// Whether a file was created since the folder was last synced.
     names_changed: bool,
@@ -238,10 +238,10 @@ impl Worker {
     fn new(folder: DataFolder) -> Worker {
         Worker {
             folder,
-            files: SmallMap::new(),
+            files: BTreeMap::new(),
             last_write: None,
-            dirty: SmallSet::new(),
-            to_sync: SmallSet::new(),
+            dirty: BTreeSet::new(),
+            to_sync: BTreeSet::new(),
             syncs: Vec::new(),
             names_changed: false,
         }

@@ -14,7 +14,7 @@ use crate::clock::{Clock, Skew};
 use crate::protocol::{Connection, Input, Output, Replica, Status, SyncId, Timer};
 use crate::timers::Timers;
 use crate::wire::{Answer, ToClient, ToNode};
-use elenchus_core::small::SmallMap;
+use std::collections::BTreeMap;
 use std::fs::{File, OpenOptions};
 use std::io::{Read, Seek, SeekFrom, Write};
 use std::path::PathBuf;
@@ -49,7 +49,7 @@ pub struct Driver {
     trace: Option<Trace>,
     /// By node number; `None` for this node itself.
     peers: Vec<Option<Rc<Outbox>>>,
-    clients: SmallMap<Connection, Rc<Outbox>>,
+    clients: BTreeMap<Connection, Rc<Outbox>>,
     /// The outboxes that received frames in this batch.
     to_release: Vec<Rc<Outbox>>,
     commands: Vec<Command>,
@@ -76,7 +76,7 @@ impl Driver {
             disk,
             trace: options.trace.clone().map(Trace::open).transpose()?,
             peers,
-            clients: SmallMap::new(),
+            clients: BTreeMap::new(),
             to_release: Vec::new(),
             commands: Vec::new(),
             outputs: Vec::new(),

@@ -9,8 +9,8 @@ use super::outbox::Outbox;
 use crate::frame::Decoder;
 use crate::hello::{Caller, Hello};
 use crate::protocol::{Connection, Peer};
-use elenchus_core::small::SmallMap;
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
 use std::io;
 use std::rc::Rc;
 use std::time::Duration;
@@ -62,7 +62,7 @@ struct Inbound {
     options: InboundOptions,
     clients: Cell<u64>,
     /// The task that reads each peer's latest connection.
-    readers: RefCell<SmallMap<Peer, AbortHandle>>,
+    readers: RefCell<BTreeMap<Peer, AbortHandle>>,
 }
 
 /// The node has ended and takes no more events.

@@ -7,8 +7,8 @@ use super::message::{
 use super::{Mistake, Pbft, Pending, Record};
 use crate::consensus::{Command, Node};
 use crate::protocol::Peer;
-use elenchus_core::small::SmallMap;
 use elenchus_core::trace::name;
+use std::collections::BTreeMap;
 
 /// The most numbers in agreement at once. Meanwhile the primary collects requests for the next batch.
 const OPEN_MAX: Number = 2;
@@ -18,8 +18,8 @@ const OPEN_MAX: Number = 2;
 pub(super) struct Slot {
     /// The batch of the pre-prepare in the present view, with its digest.
     pub accepted: Option<(u64, Batch)>,
-    prepares: SmallMap<Peer, Vote>,
-    commits: SmallMap<Peer, Vote>,
+    prepares: BTreeMap<Peer, Vote>,
+    commits: BTreeMap<Peer, Vote>,
     /// The batch that was prepared in the latest view.
     pub prepared: Option<Certified>,
     pub committed: Option<Certified>,

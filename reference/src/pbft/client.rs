@@ -7,7 +7,6 @@ use super::message::{Message, Signed};
 use crate::consensus::{Command, CommandId, Node};
 use crate::protocol::Peer;
 use crate::wire::Answer;
-use elenchus_core::small::SmallMap;
 use std::collections::BTreeMap;
 
 /// The most requests that wait for answers; the oldest is dropped first.
@@ -15,13 +14,13 @@ const WAITING_MAX: usize = 10_000;
 
 #[derive(Debug, Default)]
 pub(super) struct Client {
-    waiting: BTreeMap<CommandId, (Command, SmallMap<Peer, Answer>)>,
+    waiting: BTreeMap<CommandId, (Command, BTreeMap<Peer, Answer>)>,
 }
 
 impl Client {
     pub fn request(&mut self, command: Command, node: &mut Node<Pbft>) {
         node.broadcast(&Message::Request(vec![Signed::new(command.clone(), node.me())]));
-        self.waiting.insert(command.id(), (command, SmallMap::new()));
+        self.waiting.insert(command.id(), (command, BTreeMap::new()));
         if self.waiting.len() > WAITING_MAX {
             self.waiting.pop_first();
         }

@@ -5,8 +5,7 @@
 //! When the entry is removed, the previous configuration is in force again. The core does not interpret other
 //! entries; the first byte tells configurations from requests.
 
-use elenchus_core::small::SmallMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::codec::{Reader, Write};
@@ -153,12 +152,12 @@ impl Membership {
 ///
 /// Invariant: it is never empty. The first one was in force at the latest snapshot.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(super) struct MembershipHistory(SmallMap<Index, Arc<Membership>>);
+pub(super) struct MembershipHistory(BTreeMap<Index, Arc<Membership>>);
 
 impl MembershipHistory {
     /// `first` is in force from `index` on; its entry is at `index` or before.
     pub fn new(index: Index, first: Arc<Membership>) -> MembershipHistory {
-        MembershipHistory(SmallMap::from_iter([(index, first)]))
+        MembershipHistory(BTreeMap::from_iter([(index, first)]))
     }
 
     /// The configuration in force, and the index of its entry.

@@ -4,7 +4,6 @@
 //! executed later. A request is addressed to the leader *of a term*, so a node that is not the leader of that
 //! term now never will be; and a copy that the network duplicated is recognised by its identifier.
 
-use elenchus_core::small::SmallMap;
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::protocol::{Connection, Peer};
@@ -41,7 +40,7 @@ impl ForwardedRequests {
 
 /// The forwarded requests that this node has received, by sender.
 #[derive(Clone, Debug, Default)]
-pub(super) struct SeenRequests(SmallMap<Peer, SeenIds>);
+pub(super) struct SeenRequests(BTreeMap<Peer, SeenIds>);
 
 #[derive(Clone, Debug, Default)]
 struct SeenIds {

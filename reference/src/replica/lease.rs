@@ -6,7 +6,7 @@
 //! backward jump of the leader's own clock is detected and ends the lease; jumps of other clocks are not
 //! detected.
 
-use elenchus_core::small::SmallMap;
+use std::collections::BTreeMap;
 use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
@@ -57,14 +57,14 @@ pub(super) struct Lease {
     /// The length from the time at which a round was sent, in nanoseconds.
     length_ns: u64,
     /// When the unconfirmed rounds were sent.
-    started: SmallMap<u64, Tick>,
+    started: BTreeMap<u64, Tick>,
     valid_until: Tick,
 }
 
 impl Lease {
     /// No lease yet.
     pub fn new(config: &Config) -> Lease {
-        Lease { length_ns: length_ns(config), started: SmallMap::new(), valid_until: Tick(0) }
+        Lease { length_ns: length_ns(config), started: BTreeMap::new(), valid_until: Tick(0) }
     }
 
     /// Whether leases are in use.

@@ -8,7 +8,7 @@ use crate::protocol::SyncId;
 use elenchus_core::cluster::Lost;
 use elenchus_core::fault::Loss;
 use elenchus_core::random::Rng;
-use elenchus_core::small::SmallMap;
+use std::collections::BTreeMap;
 
 /// The unit in which a torn write is lost or kept, in bytes.
 const SECTOR: usize = 64;
@@ -16,8 +16,8 @@ const SECTOR: usize = 64;
 /// The files of one node.
 #[derive(Clone, Debug, Default)]
 pub struct Disk {
-    files: SmallMap<String, File>,
-    syncs: SmallMap<SyncId, PendingSync>,
+    files: BTreeMap<String, File>,
+    syncs: BTreeMap<SyncId, PendingSync>,
 }
 
 #[derive(Clone, Debug, Default)]

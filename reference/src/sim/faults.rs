@@ -7,8 +7,7 @@ use crate::protocol::{Connection, Input, Peer, Timer};
 use crate::timers::Timers;
 use elenchus_core::cluster::Lost;
 use elenchus_core::fault::{ClockFault, DiskFault, FaultId, FileDamage, Lie, Loss, PacketFault};
-use elenchus_core::small::SmallMap;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
 /// The time in which a node that is to be killed must reach the chosen point of its work, in nanoseconds.
 const KILL_DELAY_NS: u64 = 300_000_000;
@@ -36,7 +35,7 @@ impl Simulator {
             timer_at: None,
             paused: false,
             inbox: VecDeque::new(),
-            clients: SmallMap::new(),
+            clients: BTreeMap::new(),
             leading_term: None,
         });
         self.deliver(node, Input::Restart { files });

@@ -10,8 +10,7 @@ use crate::timers::Timers;
 use elenchus_core::cluster::Lost;
 use elenchus_core::fault::{ClockFault, DiskFault, FileDamage, Lie, Loss};
 use elenchus_core::random::Rng;
-use elenchus_core::small::SmallMap;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
 /// A node, running or not.
 #[derive(Default)]
@@ -62,7 +61,7 @@ pub struct Process {
     /// Inputs that arrived while the process was paused.
     pub inbox: VecDeque<Input>,
     /// The connected clients.
-    pub clients: SmallMap<Connection, ClientId>,
+    pub clients: BTreeMap<Connection, ClientId>,
     /// The term in which the replica led when last observed.
     pub leading_term: Option<u64>,
 }

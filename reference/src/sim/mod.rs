@@ -41,13 +41,12 @@ use crate::session::{Call, CallResult, RetryPolicy};
 use client::{Action, Client, ClientLink};
 use elenchus_core::fault::FaultId;
 use elenchus_core::random::Seed;
-use elenchus_core::small::SmallMap;
 use elenchus_core::trace::{Line, name};
 use event::{Event, Queue};
 use machine::{KillPoint, Machine, Process};
 use network::{Message, Network};
 use random_streams::RandomStreams;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::mem::take;
 
 /// The reading of a correct clock when the simulation begins, in nanoseconds. It is large, so that clocks can
@@ -115,7 +114,7 @@ pub struct Simulator {
     machines: Vec<Machine>,
     clients: Vec<Client>,
     /// Requests of [`Simulator::ask`]: the node and the caller's request number.
-    requests: SmallMap<Connection, (Peer, u64)>,
+    requests: BTreeMap<Connection, (Peer, u64)>,
     make: MakeReplica,
     connections: u64,
     notifications: VecDeque<Notification>,
@@ -143,7 +142,7 @@ impl Simulator {
                 .map(|node| Machine::new(drift(random, node, conditions.drift_ppm)))
                 .collect(),
             clients: Vec::new(),
-            requests: SmallMap::new(),
+            requests: BTreeMap::new(),
             make,
             connections: 0,
             notifications: VecDeque::new(),

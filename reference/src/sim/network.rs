@@ -14,9 +14,8 @@ use super::random_streams::RandomStreams;
 use crate::protocol::Peer;
 use elenchus_core::fault::{FaultId, PacketFault};
 use elenchus_core::random::Rng;
-use elenchus_core::small::{SmallMap, SmallSet};
 use serde::{Deserialize, Serialize};
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
 
 /// Parts in a million.
@@ -134,12 +133,12 @@ pub struct Network {
     priorities_during: Range<u64>,
     /// By sender, then by receiver.
     links: Vec<Vec<Link>>,
-    cuts: SmallMap<FaultId, Cut>,
+    cuts: BTreeMap<FaultId, Cut>,
     nodes: u16,
     /// The latest elected leader and the one before it.
     leaders: (Option<Peer>, Option<Peer>),
     /// By receiver.
-    faults: SmallMap<Peer, ActiveFault>,
+    faults: BTreeMap<Peer, ActiveFault>,
 }
 
 /// One directed link.
@@ -150,7 +149,7 @@ struct Link {
     /// The current time window, and the number of messages that were sent in it.
     window: (u64, u64),
     /// The faults that cut it.
-    cut_by: SmallSet<FaultId>,
+    cut_by: BTreeSet<FaultId>,
     /// The messages that a cut buffers.
     buffered: VecDeque<Message>,
 }
@@ -195,10 +194,10 @@ impl Network {
             priorities: conditions.priorities.map(|priorities| priorities.draw(random, nodes)),
             priorities_during: 0..u64::MAX,
             links: (0..nodes).map(|_| (0..nodes).map(|_| Link::default()).collect()).collect(),
-            cuts: SmallMap::new(),
+            cuts: BTreeMap::new(),
             nodes,
             leaders: (None, None),
-            faults: SmallMap::new(),
+            faults: BTreeMap::new(),
         }
     }
 
@@ -520,7 +519,7 @@ mod tests {
 
     #[test]
     fn a_partition_that_is_drawn_again_separates_the_leader_from_the_previous_one() {
-        let (mut redraws_due, mut sides) = (0, SmallSet::new());
+        let (mut redraws_due, mut sides) = (0, BTreeSet::new());
         for id in 0..60 {
             let mut network = five_nodes(id);
             network.leader_elected(Peer(0));

@@ -3,8 +3,8 @@
 use super::{Changes, Epoch, Flaw, Message, Role, Zab, Zxid};
 use crate::consensus::{Node, hash};
 use crate::protocol::Peer;
-use elenchus_core::small::SmallSet;
 use elenchus_core::trace::{Line, name};
+use std::collections::BTreeSet;
 use std::ops::Bound::{Excluded, Unbounded};
 
 /// The most transactions that are not committed. While they are, the leader collects commands for the next.
@@ -83,7 +83,7 @@ impl Zab {
         let Role::Leading(leader) = &mut self.role else { return };
         if node.now() >= self.patience_until {
             leader.heard.insert(node.me());
-            let heard: SmallSet<Peer> = std::mem::take(&mut leader.heard);
+            let heard: BTreeSet<Peer> = std::mem::take(&mut leader.heard);
             if !leader.is_established || heard.len() < node.majority() {
                 return self.look(node);
             }

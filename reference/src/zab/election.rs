@@ -3,8 +3,8 @@
 use super::{Flaw, History, Leader, Message, Role, Zab, Zxid};
 use crate::consensus::Node;
 use crate::protocol::Peer;
-use elenchus_core::small::SmallMap;
 use elenchus_core::trace::{Role as TraceRole, name};
+use std::collections::BTreeMap;
 
 /// How often a node votes before it decides without the votes of all nodes.
 const ROUNDS: u32 = 2;
@@ -12,7 +12,7 @@ const ROUNDS: u32 = 2;
 impl Zab {
     /// Leaves the leader, or the office, and looks for a leader.
     pub(super) fn look(&mut self, node: &mut Node<Self>) {
-        self.role = Role::Looking { votes: SmallMap::new(), rounds: 0 };
+        self.role = Role::Looking { votes: BTreeMap::new(), rounds: 0 };
         let line = self.line(name::BECOME_CANDIDATE, TraceRole::Candidate, node);
         node.trace(line);
         self.vote(node);

@@ -6,7 +6,7 @@
 //! started again at the end. Nothing is changed here.
 
 use crate::agent::systemd::Properties;
-use elenchus_core::small::{SmallMap, SmallSet};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The properties that name the units to which a stop is propagated.
 const STOPPED_WITH: [&str; 5] = ["RequiredBy", "RequisiteOf", "BoundBy", "ConsistsOf", "PropagatesStopTo"];
@@ -82,7 +82,7 @@ impl Dependencies {
         running.iter().try_for_each(|other| check_restartable(&name, other))?;
         let stopped: Vec<String> = running.iter().map(|other| other.get("Id").to_owned()).collect();
         let ends = running.into_iter().chain([&own]);
-        let handlers: SmallSet<&str> = ends.flat_map(|unit| unit.list(&STARTED_AT_END)).collect();
+        let handlers: BTreeSet<&str> = ends.flat_map(|unit| unit.list(&STARTED_AT_END)).collect();
         let is_other = |handler: &&str| **handler != name && !stopped.iter().any(|unit| unit == handler);
         let handlers = handlers.into_iter().filter(is_other).map(str::to_owned).collect();
         let (kill_mode, group) = (own.get("KillMode").to_owned(), own.get("ControlGroup").to_owned());
@@ -96,12 +96,12 @@ impl Dependencies {
 fn stopped_units(
     own: &Properties,
     query: &impl Fn(&[String]) -> Result<Vec<Properties>, String>,
-) -> Result<SmallMap<String, Properties>, String> {
-    let mut known = SmallSet::from_iter([own.get("Id").to_owned()]);
+) -> Result<BTreeMap<String, Properties>, String> {
+    let mut known = BTreeSet::from_iter([own.get("Id").to_owned()]);
     let direct = [&STOPPED_WITH[..], &STOPPED_AT_START].concat();
     let paths = own.list(&["TriggeredBy"]).filter(|trigger| trigger.ends_with(".path"));
-    let mut next: SmallSet<String> = own.list(&direct).chain(paths).map(str::to_owned).collect();
-    let mut reached = SmallMap::new();
+    let mut next: BTreeSet<String> = own.list(&direct).chain(paths).map(str::to_owned).collect();
+    let mut reached = BTreeMap::new();
     loop {
         next.retain(|name| known.insert(name.clone()));
         if next.is_empty() {

@@ -7,9 +7,9 @@
 
 use crate::agent::systemd::UnitState;
 use crate::local::processes::{self, Identity, Process};
-use elenchus_core::small::SmallSet;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
+use std::collections::BTreeSet;
 use std::fs;
 use std::io;
 use std::path::PathBuf;
@@ -18,9 +18,9 @@ use std::path::PathBuf;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Processes {
     /// The processes in its control group.
-    pub inside: SmallSet<Identity>,
+    pub inside: BTreeSet<Identity>,
     /// Relatives of its main process in other groups.
-    pub outside: SmallSet<Identity>,
+    pub outside: BTreeSet<Identity>,
 }
 
 impl Processes {
@@ -28,7 +28,7 @@ impl Processes {
     pub fn of(state: &UnitState) -> Processes {
         let own = std::process::id() as i32;
         let is_other = |identity: &Identity| identity.pid > 1 && identity.pid != own;
-        let inside: SmallSet<Identity> = group_processes(&state.group).into_iter().filter(is_other).collect();
+        let inside: BTreeSet<Identity> = group_processes(&state.group).into_iter().filter(is_other).collect();
         let main = state.main_process();
         let family = main.iter().flat_map(|main| processes::family(main.pid)).chain(main);
         let outside = family.filter(|identity| is_other(identity) && !inside.contains(identity)).collect();

@@ -18,8 +18,8 @@ use elenchus_checkers::transactions::{self, Isolation, LEVELS, Level, Objects, U
 use elenchus_core::checker::Checker;
 use elenchus_core::format::{Format, Recording};
 use elenchus_core::history::History;
-use elenchus_core::small::SmallSet;
 use elenchus_core::value::Value;
+use std::collections::BTreeSet;
 use std::path::Path;
 
 /// A model that fits the history, with its checkers.
@@ -75,7 +75,7 @@ pub fn candidates(job: &Job, input: &Input) -> Result<Vec<Candidate>, NoModel> {
     }
     let mut entries: Vec<&Entry> = CATALOGUE.iter().filter(has_all).collect();
     // Two names of the same checker count as one.
-    let mut seen = SmallSet::new();
+    let mut seen = BTreeSet::new();
     entries.retain(|entry| seen.insert(entry.checker as usize));
     if entries.is_empty() {
         let functions: Vec<&str> = functions.into_iter().collect();

@@ -9,7 +9,6 @@
 
 use super::faults::{Delayed, FaultState, Sync};
 use super::tree::{Entry, NewEntry, Ownership, Tree};
-use elenchus_core::small::SmallMap;
 use fuser::{
     AccessFlags, BsdFileFlags, Errno, FileAttr, FileHandle, FileType, Filesystem, FopenFlags, Generation,
     INodeNo, InitFlags, KernelConfig, LockOwner, OpenFlags, ReplyAttr, ReplyCreate, ReplyData,
@@ -19,6 +18,7 @@ use fuser::{
 use nix::sys::stat::{FileStat, SFlag};
 use nix::sys::time::TimeSpec;
 use nix::unistd::UnlinkatFlags;
+use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::io;
 use std::path::Path;
@@ -94,7 +94,7 @@ pub(super) struct Server {
 #[derive(Debug, Default)]
 struct Listings {
     last: u64,
-    open: SmallMap<u64, Vec<Entry>>,
+    open: BTreeMap<u64, Vec<Entry>>,
 }
 
 impl Server {

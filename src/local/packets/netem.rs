@@ -16,7 +16,7 @@ use crate::local::netlink::qdisc::{self, Netem, RedirectFilter};
 use crate::local::netlink::routes::{self, Interface};
 use crate::local::netlink::socket::Socket;
 use elenchus_core::fault::PacketFault;
-use elenchus_core::small::SmallSet;
+use std::collections::BTreeSet;
 use std::io;
 use std::net::Ipv4Addr;
 
@@ -58,7 +58,7 @@ impl IngressRedirect {
 
     /// The interfaces that lead to these addresses, and so receive their packets.
     fn interfaces(&mut self, sources: &[Ipv4Addr]) -> Result<Vec<Interface>, Refusal> {
-        let mut found = SmallSet::new();
+        let mut found = BTreeSet::new();
         for source in sources {
             let routes = step("route to a peer", self.route.transact(vec![routes::route_to(*source)]))?;
             found.extend(routes.iter().filter_map(|route| routes::parse_route(route)));

@@ -6,9 +6,9 @@
 //! returns.
 
 use super::nfqueue::NodeQueue;
-use elenchus_core::small::SmallMap;
 use nix::poll::{PollFd, PollFlags, ppoll};
 use nix::sys::time::TimeSpec;
+use std::collections::BTreeMap;
 use std::io::{self, PipeReader, PipeWriter, Read, Write, pipe};
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, RawFd};
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
@@ -67,18 +67,18 @@ impl Drop for Server {
 
 #[derive(Debug, Default)]
 struct Queues {
-    all: Mutex<SmallMap<usize, NodeQueue>>,
+    all: Mutex<BTreeMap<usize, NodeQueue>>,
     /// How many threads wait for the lock to change a queue: in a flood of packets the lock alone would
     /// almost never be free for them.
     waiting: AtomicUsize,
 }
 
 impl Queues {
-    fn lock(&self) -> MutexGuard<'_, SmallMap<usize, NodeQueue>> {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<usize, NodeQueue>> {
         self.all.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn change<T>(&self, act: impl FnOnce(&mut SmallMap<usize, NodeQueue>) -> T) -> T {
+    fn change<T>(&self, act: impl FnOnce(&mut BTreeMap<usize, NodeQueue>) -> T) -> T {
         self.waiting.fetch_add(1, Relaxed);
         let mut queues = self.lock();
         self.waiting.fetch_sub(1, Relaxed);

@@ -6,7 +6,7 @@
 
 use elenchus_core::fault::PacketFault;
 use elenchus_core::random::Rng;
-use elenchus_core::small::SmallMap;
+use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 use std::time::Duration;
 
@@ -35,7 +35,7 @@ pub(super) struct Treatment {
     fault: PacketFault,
     rng: Rng,
     /// When the last delayed packet of each sender is released.
-    last: SmallMap<Ipv4Addr, Duration>,
+    last: BTreeMap<Ipv4Addr, Duration>,
     /// When the wire of limited rate is idle again.
     idle_at: Duration,
 }
@@ -43,7 +43,7 @@ pub(super) struct Treatment {
 impl Treatment {
     /// The treatment that this fault requires.
     pub fn new(fault: PacketFault, rng: Rng) -> Treatment {
-        Treatment { fault, rng, last: SmallMap::new(), idle_at: Duration::ZERO }
+        Treatment { fault, rng, last: BTreeMap::new(), idle_at: Duration::ZERO }
     }
 
     /// Whether this fault needs the whole packet and not only its header.

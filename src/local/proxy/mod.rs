@@ -21,11 +21,10 @@ pub use stream_fault::{StreamFaults, is_supported};
 
 use super::addresses::Addresses;
 use super::links::{DirectedLink, LinkBackend};
-use crate::tasks;
 use elenchus_core::process::NodeId;
 use elenchus_core::random::Seed;
-use elenchus_core::small::SmallMap;
 use nix::sys::socket::{Shutdown, setsockopt, shutdown, sockopt};
+use std::collections::BTreeMap;
 use std::fs;
 use std::hash::{BuildHasher, RandomState};
 use std::io;
@@ -92,7 +91,7 @@ impl Ports {
     /// Serves all links, in a thread of its own, until the process ends.
     pub fn serve(self) -> io::Result<Proxy> {
         let gate = |(link, _): &(DirectedLink, TcpListener)| (*link, Arc::new(Gate::default()));
-        let gates: SmallMap<DirectedLink, Arc<Gate>> = self.listeners.iter().map(gate).collect();
+        let gates: BTreeMap<DirectedLink, Arc<Gate>> = self.listeners.iter().map(gate).collect();
         let proxy = Proxy { gates: gates.clone(), _reservations: self.reservations };
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let mut listeners = vec![];
@@ -104,7 +103,7 @@ impl Ports {
         }
         let serve = async move {
             for (listener, target, outgoing, incoming) in listeners {
-                tasks::spawn(accept_all(listener, target, outgoing, incoming));
+                tokio::spawn(accept_all(listener, target, outgoing, incoming));
             }
             std::future::pending::<()>().await
         };
@@ -145,7 +144,7 @@ fn reserve_port(address: SocketAddr) -> io::Result<UdpSocket> {
 /// The links of a trial, each with a gate.
 #[derive(Debug)]
 pub struct Proxy {
-    gates: SmallMap<DirectedLink, Arc<Gate>>,
+    gates: BTreeMap<DirectedLink, Arc<Gate>>,
     _reservations: Vec<UdpSocket>,
 }
 
@@ -262,7 +261,7 @@ async fn accept_all(listener: TcpListener, target: SocketAddr, outgoing: Arc<Gat
             continue;
         };
         let (outgoing, incoming) = (outgoing.clone(), incoming.clone());
-        tasks::spawn(async move {
+        tokio::spawn(async move {
             while outgoing.if_open(|| ()).is_none() || incoming.if_open(|| ()).is_none() {
                 if outgoing.wait_open().await.is_err() || incoming.wait_open().await.is_err() {
                     return reset(&client);
@@ -284,7 +283,7 @@ fn forward(client: TcpStream, node: TcpStream, outgoing: Arc<Gate>, incoming: Ar
     let (client, node) = (Arc::new(client), Arc::new(node));
     for (source, sink, gate) in [(&client, &node, outgoing), (&node, &client, incoming)] {
         let (source, sink) = (source.clone(), sink.clone());
-        tasks::spawn(async move {
+        tokio::spawn(async move {
             if forward_one_way(&source, &sink, &gate).await.is_err() {
                 if gate.wait_open().await.is_err() {
                     reset(&source);

@@ -11,8 +11,7 @@ use crate::local::packets::PacketsError;
 use elenchus_core::fault::PacketFault;
 use elenchus_core::process::NodeId;
 use elenchus_core::random::{Rng, Seed};
-use elenchus_core::small::SmallMap;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::hash::{BuildHasher, RandomState};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
@@ -28,16 +27,16 @@ const DELAYED_BYTES_MAX: usize = 1 << 20;
 #[derive(Debug)]
 pub struct StreamFaults {
     nodes: Vec<NodeId>,
-    gates: SmallMap<DirectedLink, Arc<Gate>>,
-    faults: SmallMap<usize, Arc<Mutex<StreamFault>>>,
+    gates: BTreeMap<DirectedLink, Arc<Gate>>,
+    faults: BTreeMap<usize, Arc<Mutex<StreamFault>>>,
     rng: Rng,
 }
 
 impl StreamFaults {
-    pub(super) fn new(nodes: &[NodeId], gates: SmallMap<DirectedLink, Arc<Gate>>) -> StreamFaults {
+    pub(super) fn new(nodes: &[NodeId], gates: BTreeMap<DirectedLink, Arc<Gate>>) -> StreamFaults {
         // Independent of the seed of the trial: the times at which pieces arrive cannot be repeated.
         let rng = Seed(RandomState::new().hash_one("streams")).rng();
-        StreamFaults { nodes: nodes.to_vec(), gates, faults: SmallMap::new(), rng }
+        StreamFaults { nodes: nodes.to_vec(), gates, faults: BTreeMap::new(), rng }
     }
 
     /// Changes the fault of the streams to a node. Returns how many pieces the previous fault has affected.

@@ -13,8 +13,8 @@ pub(crate) mod groups;
 pub mod hierarchy;
 
 use elenchus_core::fault::Limit;
-use elenchus_core::small::SmallSet;
 use hierarchy::{Controller, Hierarchy, Version};
+use std::collections::BTreeSet;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -36,7 +36,7 @@ pub struct Restriction {
     /// How often earlier limits of the same group had taken effect.
     earlier: u64,
     /// The processes that were killed to apply the limit.
-    killed: SmallSet<i32>,
+    killed: BTreeSet<i32>,
 }
 
 impl Restriction {
@@ -54,7 +54,7 @@ impl Restriction {
             }
             _ => {}
         }
-        let mut restriction = Restriction { hierarchy, limit, group, earlier: 0, killed: SmallSet::new() };
+        let mut restriction = Restriction { hierarchy, limit, group, earlier: 0, killed: BTreeSet::new() };
         restriction.earlier = restriction.times_applied().unwrap_or(0);
         let imposed = restriction.limit().and_then(|()| restriction.add_processes(pids));
         match imposed {

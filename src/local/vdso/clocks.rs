@@ -10,7 +10,7 @@ use super::waits::Wait;
 use crate::local::processes::Identity;
 use elenchus_core::fault::{ClockFault, UNFIT};
 use elenchus_core::process::NodeId;
-use elenchus_core::small::SmallMap;
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::thread;
 use std::time::{Duration, Instant, SystemTime};
@@ -49,7 +49,7 @@ const WATCH_INTERVAL: Duration = Duration::from_millis(50);
 /// Changes the clocks of nodes, each in the processes around one that the caller names.
 #[derive(Debug, Default)]
 pub struct Clocks {
-    nodes: Mutex<SmallMap<NodeId, Arc<Mutex<Node>>>>,
+    nodes: Mutex<BTreeMap<NodeId, Arc<Mutex<Node>>>>,
 }
 
 /// The state of one node.

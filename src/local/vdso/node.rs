@@ -10,7 +10,7 @@ use super::tracee::TraceError;
 use super::variables::Observed;
 use super::waits::{self, Wait};
 use crate::local::processes::{self as host_processes, Identity, Process};
-use elenchus_core::small::{OrderByKey, SmallMap, SmallSet};
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 /// Why the clock of a node could not be changed or restored.
@@ -37,7 +37,7 @@ const ROUNDS: usize = 20;
 #[derive(Debug, Default)]
 pub struct NodeClock {
     offset: ClockOffset,
-    patches: SmallMap<i32, Patch>,
+    patches: BTreeMap<i32, Patch>,
     /// How many reads there were at the last call of `was_read`.
     reads: u64,
 }
@@ -57,7 +57,7 @@ impl NodeClock {
 
     /// Patches the processes that are not patched yet.
     pub fn patch_new(&mut self, leader: Identity, deadline: Instant) -> Result<(), NodeClockError> {
-        let mut patched = SmallSet::new();
+        let mut patched = BTreeSet::new();
         for _ in 0..ROUNDS {
             let processes = processes(leader)?;
             if processes.is_empty() {
@@ -107,7 +107,7 @@ impl NodeClock {
         self.reads = 0;
         let mut result = Ok(());
         let active = self.patches.iter().filter(|(_, patch)| patch.is_active() == Ok(true));
-        let mut pids: SmallSet<i32> = active.map(|(pid, _)| *pid).collect();
+        let mut pids: BTreeSet<i32> = active.map(|(pid, _)| *pid).collect();
         pids.extend(processes(leader)?);
         for pid in pids {
             match restore(pid, deadline) {
@@ -176,6 +176,6 @@ fn processes(leader: Identity) -> Result<Vec<i32>, NodeClockError> {
         return Ok(vec![]);
     }
     let mut found = host_processes::family(leader.pid);
-    found.order_by_key(|identity| identity.start);
+    found.sort_by_key(|identity| identity.start);
     Ok(found.iter().map(|identity| identity.pid).collect())
 }

@@ -6,11 +6,11 @@
 //! kernel may hold a thread as long as a disk or a network file system takes.
 
 use super::registers::{self, Registers};
-use elenchus_core::small::SmallMap;
 use nix::errno::Errno;
 use nix::libc;
 use nix::sys::ptrace::{self, Options};
 use nix::unistd::Pid;
+use std::collections::BTreeMap;
 use std::fs;
 use std::ops::Range;
 use std::time::{Duration, Instant};
@@ -85,7 +85,7 @@ const ALL_BUT_TRAP: u64 = !(1 << (libc::SIGTRAP - 1));
 pub struct Tracee {
     pid: i32,
     deadline: Instant,
-    threads: SmallMap<i32, ThreadState>,
+    threads: BTreeMap<i32, ThreadState>,
     /// Signals that arrived while a thread was made to run, to be sent again.
     postponed: Vec<(i32, i32)>,
 }
@@ -113,7 +113,7 @@ enum Event {
 impl Tracee {
     /// Stops all threads of a process.
     pub fn new(pid: i32, deadline: Instant) -> Result<Tracee, TraceError> {
-        let mut tracee = Tracee { pid, deadline, threads: SmallMap::new(), postponed: vec![] };
+        let mut tracee = Tracee { pid, deadline, threads: BTreeMap::new(), postponed: vec![] };
         // A stopped thread starts no others: once a round finds no new thread, all are stopped.
         while tracee.stop_new_threads()? {}
         while tracee.stopped().is_empty() {

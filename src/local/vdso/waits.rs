@@ -10,8 +10,8 @@
 //! may be found late. POSIX timers (`timer_settime`) are not detected: the kernel does not show whether they
 //! are absolute.
 
-use elenchus_core::small::SmallSet;
 use nix::libc;
+use std::collections::BTreeSet;
 use std::fmt;
 use std::fs;
 use std::path::Path;
@@ -61,7 +61,7 @@ pub fn functions_in(program: &Path) -> Vec<&'static str> {
     }
     // The symbol names that a program imports are in a string table, terminated by zeroes.
     let is_function = |text: &&[u8]| FUNCTIONS.iter().any(|name| name.as_bytes() == *text);
-    let named: SmallSet<&[u8]> = bytes.split(|byte| *byte == 0).filter(is_function).collect();
+    let named: BTreeSet<&[u8]> = bytes.split(|byte| *byte == 0).filter(is_function).collect();
     FUNCTIONS.into_iter().filter(|name| named.contains(name.as_bytes())).collect()
 }
 

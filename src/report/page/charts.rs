@@ -13,7 +13,6 @@ use crate::report::fault_colours;
 use crate::report::operations::Op;
 use crate::report::scale::{Decades, Linear, count, counted, duration, plain};
 use crate::report::series::QUANTILE_NAMES;
-use elenchus_core::small::OrderByKey;
 
 /// All charts.
 pub fn render(out: &mut String, content: &Content) {
@@ -52,7 +51,7 @@ pub fn panels(content: &Content) -> Vec<(String, Vec<u16>)> {
     for op in &content.operations.all {
         counts[(op.f as usize).min(names.len() - 1)].0 += 1;
     }
-    counts.order_by_key(|&(n, f)| (std::cmp::Reverse(n), f));
+    counts.sort_by_key(|&(n, f)| (std::cmp::Reverse(n), f));
     let mut panels: Vec<(String, Vec<u16>)> =
         counts.iter().take(PANELS_MAX - 1).map(|&(_, f)| (names[f].clone(), vec![f as u16])).collect();
     let others: Vec<u16> = counts.iter().skip(PANELS_MAX - 1).map(|&(_, f)| f as u16).collect();

@@ -22,11 +22,10 @@ use elenchus_core::generator::{Action, Context, Event, Generator, Next, What};
 use elenchus_core::outcome::{Cause, Outcome};
 use elenchus_core::process::{Process, Slot};
 use elenchus_core::random::Seed;
-use elenchus_core::small::{SmallMap, SmallSet};
 use elenchus_core::time::Time;
 use elenchus_core::workload::Vocabulary;
 use elenchus_core::world::{Note, Wake, World};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// The deadlines of the event loop.
@@ -88,9 +87,9 @@ pub struct Runner<'t, V: Vocabulary + ?Sized> {
     cx: Context,
     open: Vec<Option<Open<V::Op>>>,
     deadlines: BTreeSet<(Time, Slot)>,
-    faults: SmallMap<FaultId, Pending>,
-    names: SmallMap<FaultId, &'static str>,
-    unhealed: SmallSet<FaultId>,
+    faults: BTreeMap<FaultId, Pending>,
+    names: BTreeMap<FaultId, &'static str>,
+    unhealed: BTreeSet<FaultId>,
     batch: Vec<Order<V::Op>>,
     /// Whether operations are recorded and shown to the observer.
     records: bool,
@@ -144,9 +143,9 @@ impl<'t, V: Vocabulary + ?Sized> Runner<'t, V> {
             cx: Context::new(concurrency),
             open: (0..concurrency).map(|_| None).collect(),
             deadlines: BTreeSet::new(),
-            faults: SmallMap::new(),
-            names: SmallMap::new(),
-            unhealed: SmallSet::new(),
+            faults: BTreeMap::new(),
+            names: BTreeMap::new(),
+            unhealed: BTreeSet::new(),
             batch: Vec::new(),
             records: true,
             is_interrupted: false,
@@ -232,7 +231,7 @@ impl<'t, V: Vocabulary + ?Sized> Runner<'t, V> {
     fn heal_once(&mut self) -> Result<(), EventLoopError> {
         let now = self.world.now();
         let moving = |id: &FaultId| matches!(self.faults.get(id), Some(Pending::Healing(_)));
-        let ids: SmallSet<FaultId> = self.faults.keys().chain(&self.unhealed).copied().collect();
+        let ids: BTreeSet<FaultId> = self.faults.keys().chain(&self.unhealed).copied().collect();
         for id in ids.into_iter().filter(|id| !moving(id)).collect::<Vec<_>>() {
             self.start_healing(id, now);
         }

@@ -3,7 +3,6 @@
 //! A connection that takes longer to open than an operation may last is opened all the same, and used by the next
 //! process of the slot. Otherwise a client that starts slowly would never be ready.
 
-use crate::tasks;
 use elenchus_core::client::{Client, Connector};
 use elenchus_core::outcome::Outcome;
 use elenchus_core::process::{NodeId, Process, Slot};
@@ -61,7 +60,7 @@ impl<W: Workload + ?Sized> Clients<W> {
                 opening: None,
                 backoff: BACKOFF_MIN,
             };
-            tasks.spawn_local(tasks::boxed(task.serve(inbox, given_up.clone(), wake.clone())));
+            tasks.spawn_local(task.serve(inbox, given_up.clone(), wake.clone()));
             ClientHandle { orders, given_up }
         });
         Clients { slots: slots.collect() }
@@ -134,7 +133,7 @@ impl<W: Workload + ?Sized> ClientTask<W> {
             self.connection = None;
             let opening = match self.opening.take() {
                 Some(opening) => opening,
-                None => tasks::spawn_local(self.connect(process)),
+                None => tokio::task::spawn_local(self.connect(process)),
             };
             // It stays in its place while it is awaited, since this operation may be given up before.
             let opened = self.opening.insert(opening).await;

@@ -5,7 +5,6 @@ use super::machines::{Machines, NodeAction, NodeEffect};
 use super::watch::{Leaders, RecordNote};
 use crate::local::{self, Exits};
 use crate::store::file;
-use crate::tasks;
 use elenchus_core::LocalFuture;
 use elenchus_core::cluster::{Cluster, HeldBack, Lost, ProcessCounts};
 use elenchus_core::fault::{
@@ -13,10 +12,9 @@ use elenchus_core::fault::{
 };
 use elenchus_core::outcome::Cause;
 use elenchus_core::process::NodeId;
-use elenchus_core::small::SmallMap;
 use elenchus_core::system::System;
 use std::cell::RefCell;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::time::Duration;
@@ -35,9 +33,9 @@ pub struct LiveCluster {
     system: Rc<dyn System>,
     machines: Rc<dyn Machines>,
     exits: RefCell<Option<Exits>>,
-    dead: RefCell<SmallMap<NodeId, String>>,
+    dead: RefCell<BTreeMap<NodeId, String>>,
     /// The processes that the last kill, pause or power failure of each node affected.
-    affected: RefCell<SmallMap<NodeId, ProcessCounts>>,
+    affected: RefCell<BTreeMap<NodeId, ProcessCounts>>,
     output: Box<dyn Fn(&NodeId) -> PathBuf>,
     seen: Leaders,
     /// The nodes that are being added again, and have not been ready since.
@@ -163,7 +161,7 @@ impl LiveCluster {
     pub async fn stop_all(&self) {
         let ended = self.nodes.iter().map(|node| {
             let (machines, node) = (self.machines.clone(), node.clone());
-            tasks::spawn_local(async move { machines.act(&node, NodeAction::Kill).await })
+            tokio::task::spawn_local(async move { machines.act(&node, NodeAction::Kill).await })
         });
         for end in ended.collect::<Vec<_>>() {
             // Nodes that are left end with their machines.

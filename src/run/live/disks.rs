@@ -7,17 +7,16 @@ use crate::local::IsolationMode;
 use crate::local::disk::damage;
 use crate::local::disk::{Disk, Lost};
 use crate::plan::TrialSpec;
-use crate::tasks;
 use elenchus_core::cluster::HeldBack;
 use elenchus_core::fault::{DiskFault, FileDamage, Loss};
 use elenchus_core::outcome::Cause;
 use elenchus_core::process::NodeId;
 use elenchus_core::random::Seed;
-use elenchus_core::small::SmallMap;
 use elenchus_core::system::System;
 use elenchus_nemeses::FaultName;
 use serde::{Deserialize, Serialize};
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
 use std::io;
 use std::path::PathBuf;
 use std::rc::Rc;
@@ -26,7 +25,7 @@ use std::sync::Arc;
 /// The data folders on which faults are injected; none by default.
 #[derive(Default)]
 pub struct Disks {
-    nodes: RefCell<SmallMap<NodeId, Rc<Storage>>>,
+    nodes: RefCell<BTreeMap<NodeId, Rc<Storage>>>,
 }
 
 /// A data folder on which faults are injected.
@@ -164,7 +163,7 @@ impl Storage {
 async fn blocking<T: Send + 'static, E: std::fmt::Display + Send + 'static>(
     act: impl FnOnce() -> Result<T, E> + Send + 'static,
 ) -> Result<T, Cause> {
-    let done = tasks::spawn_blocking(act).await;
+    let done = tokio::task::spawn_blocking(act).await;
     let result = done.map_err(|error| Cause::from(error.to_string()))?;
     result.map_err(|error| error.to_string().into())
 }

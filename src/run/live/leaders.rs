@@ -1,6 +1,5 @@
 //! Asks the nodes of a cluster which of them is the leader.
 
-use crate::tasks;
 use elenchus_core::outcome::Cause;
 use elenchus_core::process::NodeId;
 use elenchus_core::system::{Leadership, System};
@@ -15,7 +14,7 @@ pub async fn find(
     nodes: &[NodeId],
     patience: Duration,
 ) -> Result<Vec<(NodeId, u64)>, Cause> {
-    let spawn = |node: &NodeId| tasks::spawn_local(ask(system.clone(), node.clone(), patience));
+    let spawn = |node: &NodeId| tokio::task::spawn_local(ask(system.clone(), node.clone(), patience));
     let (mut leaders, mut errors) = (Vec::new(), Vec::new());
     for (node, asked) in nodes.iter().zip(nodes.iter().map(spawn).collect::<Vec<_>>()) {
         match asked.await.unwrap_or_else(|error| Err(error.to_string().into())) {

@@ -12,8 +12,8 @@ use elenchus_core::cluster::{HeldBack, Lost, ProcessCounts};
 use elenchus_core::fault::{FaultId, Limit, Link};
 use elenchus_core::outcome::Cause;
 use elenchus_core::process::NodeId;
-use elenchus_core::small::SmallMap;
 use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -25,9 +25,9 @@ pub struct LocalMachines {
     packets: Packets,
     token: String,
     /// The subreaper above each node's processes, since its last start.
-    subreapers: RefCell<SmallMap<NodeId, Identity>>,
+    subreapers: RefCell<BTreeMap<NodeId, Identity>>,
     clocks: Clocks,
-    restrictions: RefCell<SmallMap<NodeId, Restriction>>,
+    restrictions: RefCell<BTreeMap<NodeId, Restriction>>,
     disks: Disks,
 }
 

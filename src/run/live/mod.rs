@@ -17,17 +17,16 @@ pub use disks::{DataFolder, Disks};
 pub use local::LocalMachines;
 pub use machines::{Machines, NodeAction, NodeCondition, NodeEffect};
 
-use crate::tasks;
 use clients::Clients;
 use elenchus_core::client::Connector;
 use elenchus_core::cluster::Cluster;
 use elenchus_core::fault::{Fault, FaultId};
 use elenchus_core::process::{NodeId, Process, Slot};
-use elenchus_core::small::SmallMap;
 use elenchus_core::time::Time;
 use elenchus_core::workload::Workload;
 use elenchus_core::world::{Wake, World};
 use elenchus_nemeses::Nemesis;
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Instant;
 use tokio::runtime::Runtime;
@@ -43,7 +42,7 @@ pub struct LiveWorld<W: Workload + ?Sized> {
     wakes: UnboundedReceiver<Wake<W::Ret>>,
     wake: UnboundedSender<Wake<W::Ret>>,
     nemesis: Option<(Rc<Nemesis>, Rc<LiveCluster>)>,
-    injections: SmallMap<FaultId, JoinHandle<()>>,
+    injections: BTreeMap<FaultId, JoinHandle<()>>,
 }
 
 impl<W: Workload + ?Sized> LiveWorld<W> {
@@ -66,26 +65,26 @@ impl<W: Workload + ?Sized> LiveWorld<W> {
             wakes,
             wake,
             nemesis: None,
-            injections: SmallMap::new(),
+            injections: BTreeMap::new(),
         }
     }
 
     /// Lets the world inject faults into this cluster, and record its leaders and the exits of its nodes.
     pub fn attach(&mut self, cluster: Rc<LiveCluster>) {
         cluster.record_leaders(self.recorder());
-        self.tasks.spawn_local(tasks::boxed(watch::leaders(cluster.clone())));
-        self.tasks.spawn_local(tasks::boxed(watch::exits(cluster.clone(), self.recorder())));
+        self.tasks.spawn_local(watch::leaders(cluster.clone()));
+        self.tasks.spawn_local(watch::exits(cluster.clone(), self.recorder()));
         self.nemesis = Some((Rc::new(Nemesis::new(cluster.nodes())), cluster));
     }
 
     /// Interrupts the event loop as soon as `asked` resolves.
     pub fn interrupt_when(&self, asked: impl Future<Output = ()> + 'static) {
         let wake = self.wake.clone();
-        self.tasks.spawn_local(tasks::boxed(async move {
+        self.tasks.spawn_local(async move {
             asked.await;
             // The receiver is gone only after the end of the trial.
             let _ = wake.send(Wake::Interrupted);
-        }));
+        });
     }
 
     /// Runs a future on this world's runtime, together with its other tasks.
@@ -130,13 +129,13 @@ impl<W: Workload + ?Sized> World<W::Op, W::Ret> for LiveWorld<W> {
 
     fn inject(&mut self, id: FaultId, fault: Fault) {
         let (nemesis, wake) = (self.nemesis.clone(), self.wake.clone());
-        let injection = self.tasks.spawn_local(tasks::boxed(async move {
+        let injection = self.tasks.spawn_local(async move {
             let proof = match nemesis {
                 Some((nemesis, cluster)) => nemesis.inject(&*cluster, id, &fault).await,
                 None => Err("faults are not possible on this system".into()),
             };
             let _ = wake.send(Wake::Injected(id, proof));
-        }));
+        });
         self.injections.insert(id, injection);
     }
 
@@ -146,13 +145,13 @@ impl<W: Workload + ?Sized> World<W::Op, W::Ret> for LiveWorld<W> {
             injection.abort();
         }
         let (nemesis, wake) = (self.nemesis.clone(), self.wake.clone());
-        self.tasks.spawn_local(tasks::boxed(async move {
+        self.tasks.spawn_local(async move {
             let proof = match nemesis {
                 Some((nemesis, cluster)) => nemesis.heal(&*cluster, id).await,
                 None => Err("faults are not possible on this system".into()),
             };
             let _ = wake.send(Wake::Healed(id, proof));
-        }));
+        });
     }
 
     fn wait(&mut self, until: Option<Time>) -> Wake<W::Ret> {

@@ -2,9 +2,9 @@
 
 use super::cluster::LiveCluster;
 use elenchus_core::process::NodeId;
-use elenchus_core::small::SmallMap;
 use elenchus_core::world::Note;
 use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{Read, Seek, SeekFrom};
 use std::path::Path;
@@ -30,7 +30,7 @@ pub async fn leaders(cluster: Rc<LiveCluster>) {
 /// killed at once would not be recorded.
 #[derive(Default)]
 pub struct Leaders {
-    terms: RefCell<SmallMap<NodeId, u64>>,
+    terms: RefCell<BTreeMap<NodeId, u64>>,
     record: RefCell<Option<RecordNote>>,
 }
 

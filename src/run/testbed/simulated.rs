@@ -16,7 +16,6 @@ use crate::store::{self, file};
 use elenchus_checkers::consensus::{Consensus, Findings};
 use elenchus_checkers::states::States;
 use elenchus_core::process::NodeId;
-use elenchus_core::small::SmallMap;
 use elenchus_core::time::Time;
 use elenchus_core::trace::{Line, json};
 use elenchus_core::verdict::Verdict;
@@ -31,6 +30,7 @@ use elenchus_reference::replica::{self, RaftReplica, Trace};
 use elenchus_reference::sim::MakeReplica;
 use elenchus_systems::simulated::SimulatedConnector;
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{BufWriter, Write};
 use std::path::Path;
@@ -223,7 +223,7 @@ struct TraceObserver {
     /// When the first invariant was broken.
     broken_at: Option<Time>,
     /// The files of the nodes, if any are wanted.
-    files: SmallMap<NodeId, BufWriter<File>>,
+    files: BTreeMap<NodeId, BufWriter<File>>,
     /// The line that was written last.
     text: Vec<u8>,
     /// The lines, if they are wanted.

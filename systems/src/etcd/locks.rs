@@ -17,8 +17,8 @@ use super::codec::encode;
 use super::{CallError, ask};
 use elenchus_core::client::Response;
 use elenchus_core::outcome::Outcome;
-use elenchus_core::small::SmallMap;
 use serde_json::{Value as Json, json};
+use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::task::JoinHandle;
 use tokio::time::{MissedTickBehavior, interval, timeout};
@@ -29,7 +29,7 @@ const FOLLOW_UP_MAX: Duration = Duration::from_millis(500);
 /// The locks that one client holds.
 pub(super) struct Locks {
     address: String,
-    held: SmallMap<String, Held>,
+    held: BTreeMap<String, Held>,
 }
 
 /// A lock that is held: its key in base64, and its lease.
@@ -53,7 +53,7 @@ impl Drop for Lease {
 impl Locks {
     /// No locks; requests go to the node at this address.
     pub(super) fn new(address: &str) -> Locks {
-        Locks { address: address.into(), held: SmallMap::new() }
+        Locks { address: address.into(), held: BTreeMap::new() }
     }
 
     /// Acquires the lock, and waits at most so long.

@@ -9,9 +9,9 @@ use super::codec::{encode, found};
 use crate::stored_text::text;
 use elenchus_core::client::{Request, Response};
 use elenchus_core::outcome::{Cause, Failure, Outcome};
-use elenchus_core::small::SmallSet;
 use elenchus_core::value::Value;
 use serde_json::{Value as Json, json};
+use std::collections::BTreeSet;
 
 /// The body of the call; an error if etcd does not support the transaction.
 pub(super) fn body(requests: &[Request], serializable: bool) -> Result<Json, Cause> {
@@ -20,7 +20,7 @@ pub(super) fn body(requests: &[Request], serializable: bool) -> Result<Json, Cau
     }
     let serializable = serializable && only_reads(requests);
     let (mut compare, mut success, mut failure) = (Vec::new(), Vec::new(), Vec::new());
-    let mut changed = SmallSet::new();
+    let mut changed = BTreeSet::new();
     for request in requests {
         success.push(match request {
             Request::Get { key } => {

@@ -16,7 +16,6 @@ mod operator;
 use elenchus_core::client::Capability;
 use elenchus_core::process::NodeId;
 use elenchus_core::random::Seed;
-use elenchus_core::small::SmallMap;
 use elenchus_core::time::Time;
 use elenchus_core::trace::Line;
 use elenchus_core::world::Note;
@@ -43,12 +42,12 @@ pub struct Simulated {
     /// The seed of membership changes.
     operators: Seed,
     /// The number of membership changes of each node.
-    membership_changes: RefCell<SmallMap<Peer, u64>>,
+    membership_changes: RefCell<BTreeMap<Peer, u64>>,
     /// The nodes that must not be members.
     removed: RefCell<BTreeSet<Peer>>,
     last_request: RefCell<u64>,
     /// Answers to waiting requests; `None`: the node ended.
-    answers: RefCell<SmallMap<u64, Option<Vec<u8>>>>,
+    answers: RefCell<BTreeMap<u64, Option<Vec<u8>>>>,
 }
 
 /// An event for which a future waits.

@@ -12,8 +12,8 @@ use elenchus_core::generator::{Action, Context, Event, Generator, Next, What};
 use elenchus_core::outcome::Outcome;
 use elenchus_core::process::{Process, Slot};
 use elenchus_core::random::Rng;
-use elenchus_core::small::SmallMap;
 use elenchus_core::value::Value;
+use std::collections::BTreeMap;
 
 /// A client without the lock reads the set once in so many operations.
 const READ_EVERY: u64 = 4;
@@ -27,7 +27,7 @@ pub(super) struct LockOperations {
     fencing: bool,
     /// The next element.
     next: i64,
-    states: SmallMap<Slot, ProcessState>,
+    states: BTreeMap<Slot, ProcessState>,
 }
 
 /// The state of a slot's process.
@@ -51,7 +51,7 @@ enum Stage {
 impl LockOperations {
     /// `group`: how many slots share a lock. With `fencing`, adds use the token of the grant.
     pub(super) fn new(rng: Rng, group: u32, fencing: bool) -> LockOperations {
-        LockOperations { rng, group, fencing, next: 0, states: SmallMap::new() }
+        LockOperations { rng, group, fencing, next: 0, states: BTreeMap::new() }
     }
 
     fn state(&mut self, slot: Slot, process: Process) -> &mut ProcessState {

@@ -10,10 +10,9 @@ use elenchus_checkers::models::watch::{WatchOp, WatchRet};
 use elenchus_core::generator::{Action, Context, Event, Generator, Next, What};
 use elenchus_core::outcome::Outcome;
 use elenchus_core::process::Slot;
-use elenchus_core::small::SmallMap;
 use elenchus_core::time::Time;
 use elenchus_core::value::Value;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// The pause after a write or a node without an answer.
@@ -28,7 +27,7 @@ pub(super) struct FinalWatches {
     /// The last writes that were acknowledged, as keys and values.
     marks: BTreeSet<(Value, Value)>,
     watchers: Vec<Watcher>,
-    open: SmallMap<Slot, Open>,
+    open: BTreeMap<Slot, Open>,
 }
 
 /// The state of the watches on one node.
@@ -54,7 +53,7 @@ impl FinalWatches {
             unwritten: (0..KEYS).map(|key| (key, Time::ZERO)).collect(),
             marks: BTreeSet::new(),
             watchers: (0..nodes).map(watcher).collect(),
-            open: SmallMap::new(),
+            open: BTreeMap::new(),
         }
     }
 

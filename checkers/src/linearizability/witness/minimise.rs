@@ -12,7 +12,6 @@ use super::super::task::{NEVER, Position};
 use super::refuted_key::{Interval, Limits, Question, RefutedKey};
 use elenchus_core::event::Index;
 use elenchus_core::random::Seed;
-use elenchus_core::small::sort_by_number;
 
 /// Sets of up to this size are reduced by releasing one operation after the other.
 const FEW: usize = 12;
@@ -228,7 +227,7 @@ impl WitnessSearch<'_> {
         let mut suspected = vec![false; self.count];
         self.refuted_key.suspects(failed).into_iter().for_each(|at| suspected[at] = true);
         let mut order: Vec<usize> = (0..self.count).collect();
-        sort_by_number(&mut order, |at| {
+        order.sort_by_key(|at| {
             let Interval { call, done, is_inert, .. } = self.refuted_key.interval(*at);
             let later = done > end;
             let distance = if later { call } else { end - done };

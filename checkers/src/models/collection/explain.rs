@@ -9,7 +9,6 @@ use crate::models::intervals::NO_OPERATION;
 use elenchus_core::model::Model;
 use elenchus_core::operation::Operation;
 use elenchus_core::outcome::{Failure, Outcome};
-use elenchus_core::small::OrderByKey;
 use elenchus_core::value::Value;
 use std::fmt::Display;
 
@@ -59,7 +58,7 @@ pub fn explain<M: CollectionModel>(model: &M, case: &Case<'_, M>) -> Telling {
             false => Some(Task::released(operation, id, &doubt)),
         })
         .collect();
-    tasks.order_by_key(|task| task.call);
+    tasks.sort_by_key(|task| task.call);
     let explanation = match model.decide(&tasks) {
         Some(Err(reason)) => Explainer { model, case }.explain(&reason),
         _ => None,
@@ -228,7 +227,7 @@ impl<M: CollectionModel> Explainer<'_, '_, M> {
     /// Operations that contradict each other equally, the one that returned last first: it is blamed.
     fn by_return(&self, ids: &[u32]) -> Vec<u32> {
         let mut ids = ids.to_vec();
-        ids.order_by_key(|id| std::cmp::Reverse(self.operation(*id).map(|operation| operation.done)));
+        ids.sort_by_key(|id| std::cmp::Reverse(self.operation(*id).map(|operation| operation.done)));
         ids
     }
 

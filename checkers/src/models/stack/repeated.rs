@@ -17,7 +17,6 @@ use crate::linearizability::{NEVER, Position, Shortcut};
 use crate::models::interner::Interner;
 use crate::models::intervals::{ContainerOp, Effect, Observed};
 use elenchus_core::random::Seed;
-use elenchus_core::small::sort_by_number;
 use elenchus_core::value::Value;
 
 /// The most pushes that are copied or compared; after that the generic search takes over.
@@ -68,8 +67,8 @@ pub(super) fn decide<'v>(
             }
         }
     }
-    sort_by_number(&mut search.pushes, |push| push.call);
-    sort_by_number(&mut search.observations, |observation| observation.call);
+    search.pushes.sort_by_key(|push| push.call);
+    search.observations.sort_by_key(|observation| observation.call);
     search.in_doubt.iter_mut().for_each(|calls| calls.sort_unstable());
     let farthest = search.run()?;
     let failed = search.observations.iter().find(|observation| observation.done == farthest);
