@@ -1,10 +1,28 @@
-//! Judges what a trial recorded.
+//! Checks trials and recorded histories.
 //!
-//! The checkers themselves are in the crate `elenchus-checkers`; they run in a process of their own, which
-//! `cli::check` starts.
+//! The checkers themselves are in the crate `elenchus-checkers`. This module chooses them, gives them their
+//! input, and runs them in a child process with limits on time and memory.
+//!
+//! | module | what it does |
+//! |---|---|
+//! | `batch` | checks the histories and trial directories of one `elenchus check` |
+//! | `agreement` | compares their results with the expected ones |
+//! | `judge` | checks one trial after the other |
+//! | [`verdicts`] | chooses the checkers of a trial, and reads and writes `verdicts.json` |
+//! | [`trace`], `growing_traces` | check consensus traces |
+//! | `recorded` | reads a history without a plan, and chooses its model |
+//! | `job` | describes a check, and the messages of the child process |
+//! | `process` | runs and supervises the child process |
 
+pub(crate) mod agreement;
+pub(crate) mod batch;
 mod growing_traces;
+pub(crate) mod job;
+pub(crate) mod judge;
+pub(crate) mod process;
+pub(crate) mod recorded;
 pub(crate) mod sql_sessions;
+mod stuck_models;
 pub mod trace;
 pub(crate) mod trace_names;
 pub mod verdicts;

@@ -1,6 +1,6 @@
 //! Which checkers judge a trial, and the file with their verdicts.
 //!
-//! The checkers run in a child process, which `cli::check` starts.
+//! The checkers run in a child process, which `check::judge` starts.
 
 use crate::campaign::OnCrash;
 use crate::check::trace::Traces;

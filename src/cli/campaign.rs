@@ -219,7 +219,7 @@ pub fn run(args: &CampaignArgs, registry: &Registry) -> Exit {
     }
     match failure {
         Some(why) => super::broken(&why),
-        None => results::worst(results.rows.values()),
+        None => results::worst(results.rows.values()).into(),
     }
 }
 

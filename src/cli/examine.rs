@@ -1,7 +1,7 @@
 //! Runs one of many trials, judges it, and summarises it as a row of results.
 
-use super::check::Judge;
 use super::trial::carry_out_traced;
+use crate::check::judge::Judge;
 use crate::check::verdicts::{self, Verdicts};
 use crate::plan::TrialSpec;
 use crate::registry::Registry;

@@ -1,5 +1,6 @@
 //! The exit codes of the program.
 
+use crate::results::Ending;
 use elenchus_core::verdict::Validity;
 
 /// The exit codes, from the weakest to the strongest: of many trials the strongest decides. As numbers: 1,
@@ -37,6 +38,17 @@ impl From<Validity> for Exit {
             Validity::Valid => Exit::Valid,
             Validity::Unknown => Exit::Unknown,
             Validity::Invalid => Exit::Invalid,
+        }
+    }
+}
+
+impl From<Ending> for Exit {
+    fn from(end: Ending) -> Exit {
+        match end {
+            Ending::Valid => Exit::Valid,
+            Ending::Unknown => Exit::Unknown,
+            Ending::Broken => Exit::Broken,
+            Ending::Invalid => Exit::Invalid,
         }
     }
 }

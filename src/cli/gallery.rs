@@ -1,12 +1,12 @@
 //! `elenchus gallery`: searches for each of the known bugs with the same campaign, and tests the correct
 //! build with it.
 
-use super::check::Judge;
 use super::examine::{self, Keep};
 use super::interrupt;
 use super::{StoreArgs, broken, usage};
 use crate::campaign::quantity::Span;
 use crate::campaign::{BugName, Campaign, Faults, Nodes};
+use crate::check::judge::Judge;
 use crate::cli::exit::Exit;
 use crate::plan::{CampaignPlan, TrialSpec};
 use crate::registry::Registry;

@@ -36,7 +36,7 @@ pub fn run(args: &MergeArgs) -> Exit {
             results::table(rows.values())
         );
     }
-    let worst = results::worst(rows.values());
+    let worst = Exit::from(results::worst(rows.values()));
     if rows.len() < head.trials {
         message!("elenchus: {} trials are missing from these shards", head.trials - rows.len());
         return worst.max(Exit::Unknown);

@@ -1,7 +1,7 @@
 //! `elenchus report`: writes the report of a trial again.
 
-use super::check;
 use super::{broken, usage};
+use crate::check::judge::Judge;
 use crate::cli::exit::Exit;
 use crate::report;
 use crate::store::{file, is_trial};
@@ -24,7 +24,7 @@ pub fn run(args: &ReportArgs) -> Exit {
         return usage(&format!("{} is not the folder of a trial", args.folder.display()));
     }
     if !args.folder.join(file::VERDICTS).is_file()
-        && let Err(why) = check::trial(&args.folder)
+        && let Err(why) = Judge::default().trial(&args.folder)
     {
         return broken(&why);
     }

@@ -5,7 +5,6 @@
 
 pub mod gallery;
 
-use crate::cli::exit::Exit;
 use crate::search::{Coverage, Search};
 use nix::errno::Errno;
 use nix::fcntl::{Flock, FlockArg};
@@ -114,17 +113,6 @@ pub struct Found {
     /// The time from the beginning of the trial until it was visible, if it is known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub first_ns: Option<u64>,
-}
-
-impl From<Ending> for Exit {
-    fn from(end: Ending) -> Exit {
-        match end {
-            Ending::Valid => Exit::Valid,
-            Ending::Unknown => Exit::Unknown,
-            Ending::Broken => Exit::Broken,
-            Ending::Invalid => Exit::Invalid,
-        }
-    }
 }
 
 /// Results that cannot be read, or that belong to another campaign.
@@ -353,8 +341,8 @@ pub fn median(mut values: Vec<u64>) -> Option<u64> {
 }
 
 /// The worst result of all trials; without any trial it is `unknown`.
-pub fn worst<'r>(rows: impl Iterator<Item = &'r Row>) -> Exit {
-    rows.map(|row| Exit::from(row.end)).max().unwrap_or(Exit::Unknown)
+pub fn worst<'r>(rows: impl Iterator<Item = &'r Row>) -> Ending {
+    rows.map(|row| row.end).max().unwrap_or(Ending::Unknown)
 }
 
 #[cfg(test)]
@@ -436,7 +424,7 @@ mod tests {
         Results::open(&b, &head()).unwrap().add(row(1, Ending::Unknown)).unwrap();
         let (_, rows) = merge(&[a.clone(), b.join(RESULTS), a.clone()]).unwrap();
         assert_eq!(rows.len(), 2);
-        assert_eq!(worst(rows.values()), Exit::Unknown);
+        assert_eq!(worst(rows.values()), Ending::Unknown);
         Results::open(&c, &Head { trials: 9, ..head() }).unwrap();
         assert!(merge(&[a.clone(), c.clone()]).is_err());
         std::fs::write(c.join(RESULTS), "what?\n").unwrap();
@@ -457,7 +445,7 @@ mod tests {
             "{text}"
         );
         assert!(text.find("Invalid seed 10") < text.find("Broken seed 9"), "{text}");
-        assert_eq!(worst(rows.iter()), Exit::Invalid);
-        assert_eq!(worst([].iter()), Exit::Unknown, "no trial decides nothing");
+        assert_eq!(worst(rows.iter()), Ending::Invalid);
+        assert_eq!(worst([].iter()), Ending::Unknown, "no trial decides nothing");
     }
 }

@@ -1,9 +1,8 @@
 //! Chooses the model that a history is judged by.
 
 use super::input::Input;
-use super::job::Job;
-use super::stuck_models;
-use super::{FailedCas, NilReading};
+use crate::check::job::{FailedCas, Job, NilReading};
+use crate::check::stuck_models;
 use crate::text_file;
 use elenchus_checkers::Linearizability;
 use elenchus_checkers::bank::RecordedBank;

@@ -1,8 +1,8 @@
 //! What a check that exceeds `--memory` would take.
 
-use super::input;
-use super::job::{Job, Read};
 use crate::campaign::quantity::Bytes;
+use crate::check::job::{Job, Read};
+use crate::check::recorded::input;
 
 /// The memory of the program itself, with its buffers. It is not counted.
 pub const PROGRAM: usize = 8 << 20;

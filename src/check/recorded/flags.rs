@@ -1,10 +1,9 @@
 //! Options that a check does not use. None is dropped silently: one that could change the verdict is refused,
 //! and one that cannot causes a warning, so that a single command line can serve files of several models.
 
-use super::NilReading;
-use super::job::Job;
 use super::manifest::Row;
-use super::model::LINEARIZABILITY;
+use super::model::{self, LINEARIZABILITY};
+use crate::check::job::{FailedCas, Job, NilReading};
 use elenchus_checkers::models::initial_values::InitialValues;
 use elenchus_core::event::Kind;
 use elenchus_core::format::{Format, edn};
@@ -22,6 +21,27 @@ const NIL_READS: [&str; 4] = ["multi-register", "set", "grow-only-set", "append-
 /// The functions whose answer is a value of the object.
 const READS: [&str; 11] =
     ["read", "get", "peek", "top", "dequeue", "drain", "take", "pop", "poll", "take-max", "take-min"];
+
+/// Validates the options of a job before any file is read.
+pub fn validate(job: &Job) -> Result<(), String> {
+    if let Some(name) = &job.format
+        && Format::named(name).is_none()
+    {
+        let known = Format::ALL.map(Format::name).join(", ");
+        return Err(format!("--format: unknown format `{name}`; expected one of {known}"));
+    }
+    job.model.as_deref().map_or(Ok(()), model::validate)?;
+    job.conditions.iter().try_for_each(|name| model::validate_condition(name))?;
+    initial(job).map(drop)
+}
+
+/// Refuses a memory limit so small that it probably lacks its unit.
+pub fn validate_memory(bytes: usize) -> Result<(), String> {
+    if bytes < 1 << 20 {
+        return Err(format!("--memory: {bytes} bytes are not enough; use at least 1MiB"));
+    }
+    Ok(())
+}
 
 /// The warning about an option that changes nothing.
 pub fn no_effect(option: &str, why: &str) -> String {
@@ -72,7 +92,7 @@ fn failed_cas(job: &Job, model: &str, history: &History) -> Result<Option<String
         return Ok(None);
     }
     let why = format!("it is for registers and kv, and the model is {model}");
-    let is_refused = job.failed_cas == Some(super::FailedCas::Refused);
+    let is_refused = job.failed_cas == Some(FailedCas::Refused);
     match first_event(history, |event| is_refused && event.kind == Kind::Fail && event.f == "cas") {
         Some(_) => Err(format!("--failed-cas: {why}; record a refusal with the error [\"refused\"]")),
         None => Ok(Some(no_effect("--failed-cas", &why))),

@@ -1,8 +1,8 @@
 //! Reads a history: decompresses and parses the file, and selects the requested keys.
 
 use super::flags::no_effect;
-use super::job::{self, Job};
-use super::partial_results::ReportedFile;
+use crate::check::job::{self, Job};
+use crate::check::process::partial_results::ReportedFile;
 use crate::history_file::{self, HistoryError};
 use crate::store::file;
 use elenchus_checkers::models::fit;

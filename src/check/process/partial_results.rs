@@ -4,8 +4,8 @@
 //! If an earlier process has crashed with this job, each part is announced before it is examined, so that the
 //! next crash shows which part causes it. Parts that an earlier process has decided are not examined again.
 
-use super::job::{Decisions, Earlier, Job, Message};
 use super::worker::send;
+use crate::check::job::{Decisions, Earlier, Job, Message};
 use elenchus_core::checker::{Decided, Known, Watch};
 use elenchus_core::verdict::Validity;
 use std::collections::HashMap;

@@ -2,9 +2,9 @@
 //!
 //! Only the bundled models are trusted with that, and only for a moment. Any other check is left to the child.
 
-use super::job::{Job, Judged};
-use super::watchdog::{Answer, Outcome};
-use super::{input, worker};
+use super::{decide, input};
+use crate::check::job::{Job, Judged};
+use crate::check::process::watchdog::{Answer, Outcome};
 use elenchus_checkers::models::catalogue;
 use elenchus_core::budget::Budget;
 use std::time::{Duration, Instant};
@@ -25,7 +25,7 @@ pub fn judge(job: &Job) -> Option<Outcome> {
     }
     let (began, mut input) = (Instant::now(), input::read(job).ok()?);
     let Judged { model, verdicts, lints, notes } =
-        worker::judged(job, &input, &Budget::new(TIME_MAX, job.memory), false).ok()?;
+        decide::judged(job, &input, &Budget::new(TIME_MAX, job.memory), false).ok()?;
     input.notes.extend(notes);
     // A check that came near its deadline may have left out evidence.
     (began.elapsed() < TIME_MAX / 4).then(|| Outcome {

@@ -10,10 +10,10 @@
 //! judges all other keys. Decided keys are not examined again.
 
 use super::child::Worker;
-use super::job::{Decisions, Earlier, Job, Judged, LintMessage, Message, Read};
 use super::memory;
 use super::progress::{ProgressLine, Stage};
 use crate::campaign::quantity::Span;
+use crate::check::job::{Decisions, Earlier, Job, Judged, LintMessage, Message, Read};
 use crate::store::file;
 use elenchus_core::verdict::{Anomaly, Validity, Verdict};
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,7 +1,7 @@
 //! Reads a manifest: a table (tab-separated) of histories and their expected verdicts.
 
-use super::job::Job;
-use super::model;
+use super::{flags, model};
+use crate::check::job::Job;
 use crate::text_file;
 use elenchus_core::verdict::Validity;
 use std::path::Path;
@@ -15,6 +15,13 @@ pub struct Row {
     pub expected: Option<Validity>,
     /// Anomalies that must be found.
     pub anomalies: Vec<String>,
+}
+
+impl Row {
+    /// A history without an expected verdict.
+    pub fn of(job: Job) -> Row {
+        Row { job, expected: None, anomalies: Vec::new() }
+    }
 }
 
 /// Reads the rows of a manifest. The first line names the columns: `file`, and any of `format`, `model`,
@@ -126,7 +133,7 @@ fn row(columns: &Columns, line: &Line<'_>, folder: &Path, defaults: &Job) -> Res
     if found < expected || line.fields[expected..].iter().any(|(_, field)| !field.is_empty()) {
         return Err(line.error(1, format!("expected {expected} fields, found {found}")));
     }
-    let mut row = Row { job: defaults.clone(), expected: None, anomalies: Vec::new() };
+    let mut row = Row::of(defaults.clone());
     for (column, &(at, field)) in columns.names.iter().zip(&line.fields) {
         // An initial value in quotes is a string, unless a spreadsheet added the quotes.
         let is_value = column == "initial" && !columns.quoted && !field.starts_with("\"\"\"");
@@ -136,7 +143,7 @@ fn row(columns: &Columns, line: &Line<'_>, folder: &Path, defaults: &Job) -> Res
     if !row.anomalies.is_empty() {
         row.expected.get_or_insert(Validity::Invalid);
     }
-    super::validate(&row.job).map_err(|what| {
+    flags::validate(&row.job).map_err(|what| {
         // The message begins with a flag, which has the name of the column.
         let is_named = |name: &String| what.strip_prefix("--").is_some_and(|what| what.starts_with(name));
         let field = columns.names.iter().position(is_named).unwrap_or(0);

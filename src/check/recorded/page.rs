@@ -1,7 +1,7 @@
 //! The report of a recorded history: the same page as for a trial, written into a folder of its own.
 
 use super::input::Input;
-use super::job::Job;
+use crate::check::job::Job;
 use crate::check::verdicts::Verdicts;
 use crate::report;
 use crate::store::{self, file};

@@ -1,8 +1,8 @@
 //! A judging process, as its parent controls it.
 
-use super::job::{Job, Message, REPORT};
 use super::limits;
 use crate::campaign::quantity::Bytes;
+use crate::check::job::{Job, Message, REPORT};
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::os::fd::AsFd;

@@ -1,7 +1,7 @@
 //! The histories in a store of Jepsen, which has a folder for each test and in it one for each run.
 
 use super::input::Input;
-use super::job::Job;
+use crate::check::job::Job;
 use crate::store::is_trial;
 use elenchus_checkers::models::fit;
 use elenchus_checkers::transactions;
@@ -23,7 +23,7 @@ const HEAD_BYTES: u64 = 1 << 20;
 
 /// The histories at a path that a user named: of the folder of a run, of a test or of a whole store, the history of
 /// each run, sorted by name. Any other path is returned as it is.
-pub(super) fn histories(path: &Path) -> Vec<PathBuf> {
+pub fn histories(path: &Path) -> Vec<PathBuf> {
     if !path.is_dir() || is_trial(path) {
         return vec![path.into()];
     }

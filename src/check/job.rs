@@ -1,7 +1,6 @@
 //! The protocol between the two processes of a check: jobs in one direction, messages in the other, each as a
 //! line of JSON.
 
-use super::{FailedCas, NilReading};
 use crate::store::file;
 use elenchus_core::verdict::{Anomaly, Verdict};
 use serde::{Deserialize, Serialize};
@@ -11,6 +10,12 @@ use std::time::Duration;
 
 /// The line that asks for the report of the last job, if that was a trial.
 pub const REPORT: &str = "report";
+
+/// The time limit, if the user sets none.
+pub const TIMEOUT: Duration = Duration::from_secs(60);
+
+/// The memory of the search, if the user sets no limit.
+pub const MEMORY: usize = 2 << 30;
 
 /// A history, and how to judge it.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -53,6 +58,24 @@ pub struct Job {
     pub is_running: bool,
     /// The results of earlier processes, if they crashed with this job.
     pub earlier: Option<Earlier>,
+}
+
+/// What an `ok` read of nil means.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum NilReading {
+    /// The read saw nil (the default, except for EDN).
+    Saw,
+    /// The read has no information (as in Knossos; the default for EDN).
+    Nothing,
+}
+
+/// What a failed compare-and-set means.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum FailedCas {
+    /// It did nothing; it saw another value only if its record says so (the default).
+    NotDone,
+    /// It saw another value.
+    Refused,
 }
 
 /// The results of processes that crashed.

@@ -1,10 +1,11 @@
 //! Judges a trial in the child process. The history of a running trial is read and judged while it grows, so that little
 //! is left to do at its end.
 
-use super::job::{Job, Judged, Message, Read};
+use super::limits;
 use super::partial_results::{self, ReportedFile};
 use super::worker::{allow, budget, send};
-use super::{limits, stuck_models};
+use crate::check::job::{Job, Judged, Message, Read};
+use crate::check::stuck_models;
 use crate::check::trace::Traces;
 use crate::check::verdicts::{self, JudgeError, RecordedTrial};
 use crate::history_file::{self, GrowingLog, HistoryError};

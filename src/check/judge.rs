@@ -1,0 +1,80 @@
+//! Checks trial directories in a child process, and writes their `verdicts.json`.
+
+use super::job::Job;
+use super::process::watchdog::{Answer, Outcome, Watchdog};
+use super::verdicts::{self, Verdicts};
+use crate::plan::TrialSpec;
+use crate::report::{self, ReportError};
+use std::path::Path;
+
+/// Judges the folders of trials, one after the other, in the same child process.
+#[derive(Default)]
+pub struct Judge(Watchdog);
+
+impl Judge {
+    /// Begins to judge a live trial that is about to run in this folder.
+    pub fn begin(&mut self, folder: &Path, plan: &TrialSpec) {
+        // A simulation keeps a processor busy, and may write its history twice.
+        if !plan.is_simulated() {
+            self.0.begin(&job_of(folder, plan));
+        }
+    }
+
+    /// Judges a trial's folder, and writes the verdicts into it.
+    pub fn trial(&mut self, folder: &Path) -> Result<Verdicts, String> {
+        match judge_trial(&mut self.0, folder, &Job::default()).answer {
+            Answer::Verdicts(verdicts) => Ok(Verdicts::of(verdicts)),
+            Answer::Refused(why) | Answer::Broken(why) => Err(why),
+        }
+    }
+
+    /// Builds the report of a judged trial: in the child process, if that still has the history.
+    pub fn report(&mut self, folder: &Path) -> Result<(), ReportError> {
+        let is_built = self.0.report().is_some_and(|page| page.starts_with(folder));
+        if is_built { Ok(()) } else { report::build(folder).map(drop) }
+    }
+}
+
+fn job_of(folder: &Path, plan: &TrialSpec) -> Job {
+    Job {
+        path: folder.into(),
+        timeout: plan.check_timeout.0,
+        memory: plan.check_memory.0,
+        evidence: true,
+        trial: true,
+        ..Job::default()
+    }
+}
+
+/// Checks a trial's directory with the checkers of its plan, and with its limits unless `asked` sets others.
+pub(super) fn judge_trial(watchdog: &mut Watchdog, folder: &Path, asked: &Job) -> Outcome {
+    let plan = match verdicts::plan(folder) {
+        Ok(plan) => plan,
+        Err(e) => return Outcome { answer: Answer::Refused(e.to_string()), ..Outcome::default() },
+    };
+    let mut job = job_of(folder, &plan);
+    if asked.has_timeout {
+        job.timeout = asked.timeout;
+    }
+    if asked.memory_covers_history {
+        job.memory = asked.memory;
+    }
+    let mut outcome = watchdog.judge(&job);
+    if let Answer::Verdicts(verdicts) = &mut outcome.answer {
+        match verdicts::consensus(folder) {
+            Ok(verdict) => verdicts.extend(verdict),
+            Err(e) => outcome.answer = Answer::Refused(e.to_string()),
+        }
+    }
+    if let Answer::Verdicts(verdicts) = &mut outcome.answer {
+        verdicts.extend(verdicts::cut_short(folder));
+        verdicts.extend(verdicts::unwiped(folder));
+        verdicts.extend(crate::check::sql_sessions::verdict(folder, &plan));
+        verdicts::describe_power_failures(folder, &plan, verdicts);
+        verdicts::discount_unfit(verdicts);
+        if let Err(e) = verdicts::keep(folder, &Verdicts::of(verdicts.clone())) {
+            outcome.answer = Answer::Broken(e.to_string());
+        }
+    }
+    outcome
+}

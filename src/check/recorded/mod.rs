@@ -1,0 +1,21 @@
+//! Recorded histories: files without a plan, whose format and model come from options or are detected.
+//!
+//! | module | what it does |
+//! |---|---|
+//! | `manifest` | reads lists of histories with expected verdicts |
+//! | `jepsen_store` | finds the histories of a Jepsen store, and the levels that its tests expected |
+//! | `flags` | validates options, and refuses or warns of those that the model does not use |
+//! | `input` | reads a history from a file |
+//! | `model` | lists the models that fit |
+//! | `decide` | runs their checkers, and decides which result counts |
+//! | `small_file` | checks a single small file without a child process |
+//! | `page` | writes the report of a recorded history |
+
+pub(super) mod decide;
+pub(crate) mod flags;
+pub(super) mod input;
+pub(super) mod jepsen_store;
+pub(crate) mod manifest;
+mod model;
+pub(super) mod page;
+pub(super) mod small_file;
