@@ -34,7 +34,6 @@ pub mod check;
 pub mod cli;
 #[doc(hidden)]
 pub mod doctor;
-mod history_file;
 #[doc(hidden)]
 pub mod local;
 pub mod plan;

@@ -209,7 +209,7 @@ const SYSTEMS: &[SystemEntry] = &[
 ];
 
 /// The name of the bundled cluster in virtual time.
-pub const SIMULATED: &str = "simulated";
+pub const SIMULATED: &str = elenchus_core::store::SIMULATED;
 
 /// The name of the system that `[cluster]` describes.
 pub const DESCRIBED: &str = "described";

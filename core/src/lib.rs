@@ -46,6 +46,8 @@ pub mod quantity;
 pub mod random;
 #[doc(hidden)]
 pub mod released;
+#[doc(hidden)]
+pub mod store;
 pub mod system;
 pub mod time;
 pub mod trace;

@@ -24,5 +24,4 @@ pub(crate) mod recorded;
 pub(crate) mod sql_sessions;
 mod stuck_models;
 pub mod trace;
-pub(crate) mod trace_names;
 pub mod verdicts;

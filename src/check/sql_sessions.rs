@@ -4,18 +4,14 @@
 use super::verdicts::read_json;
 use crate::campaign::TRANSACTIONAL;
 use crate::plan::TrialSpec;
-use crate::store::file;
+use crate::store::{SqlServers, file};
 use elenchus_checkers::transactions::{Level, named};
+use elenchus_core::store::sql_sessions::{CHECKER, WARNING};
 use elenchus_core::verdict::{Validity, Verdict};
 use elenchus_systems::sql::ServerInfo;
 use elenchus_systems::sql::description::Protocol;
-use serde::{Deserialize, Serialize};
 use serde_json::json;
 use std::path::Path;
-
-const CHECKER: &str = "sql-sessions";
-/// Precedes each warning in the verdict's reason, so that whatever shows the reason shows the warnings.
-const WARNING: &str = "; warning: ";
 
 /// SQL's isolation levels, the weakest first.
 const SQL_LEVELS: [&str; 4] = ["read-uncommitted", "read-committed", "repeatable-read", "serializable"];
@@ -24,36 +20,17 @@ const READ_COMMITTED: usize = 1;
 const REPEATABLE_READ: usize = 2;
 const SERIALIZABLE: usize = 3;
 
-/// `sql-servers.json`.
-#[derive(Serialize, Deserialize)]
-pub(crate) struct Servers {
-    version: u32,
-    servers: Vec<ServerInfo>,
-}
-
-impl Servers {
-    pub fn new(servers: Vec<ServerInfo>) -> Servers {
-        Servers { version: 1, servers }
-    }
-}
-
 /// The verdict on the sessions of the trial in `folder`; `None` if it recorded none, as older trials did not.
 pub(crate) fn verdict(folder: &Path, plan: &TrialSpec) -> Option<Verdict> {
     let path = Some(folder.join(file::SQL_SERVERS)).filter(|path| path.exists())?;
-    match read_json::<Servers>(&path) {
-        Ok(Servers { servers, .. }) => of(&servers, plan),
+    match read_json::<SqlServers>(&path) {
+        Ok(SqlServers { servers, .. }) => of(&servers, plan),
         Err(error) => Some(Verdict::new(
             CHECKER,
             Validity::Unknown,
             format!("the level that ran is not known: {error}"),
         )),
     }
-}
-
-/// The summary and the warnings of a verdict on sessions; `None` for the verdicts of other checkers.
-pub(crate) fn parts(verdict: &Verdict) -> Option<(&str, impl Iterator<Item = &str>)> {
-    let mut parts = (verdict.checker == CHECKER).then(|| verdict.why.split(WARNING))?;
-    Some((parts.next()?, parts))
 }
 
 fn of(servers: &[ServerInfo], plan: &TrialSpec) -> Option<Verdict> {
@@ -162,6 +139,7 @@ mod tests {
     use crate::campaign::Campaign;
     use crate::plan::CampaignPlan;
     use crate::registry::Registry;
+    use elenchus_core::store::sql_sessions::parts;
 
     /// The summary and the warnings for a trial whose nodes ran at the levels `ran`.
     fn said(kind: &str, check: (&str, &str), asked: &str, ran: &[&str]) -> (String, Vec<String>) {

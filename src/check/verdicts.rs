@@ -4,7 +4,6 @@
 
 use crate::campaign::OnCrash;
 use crate::check::trace::Traces;
-use crate::history_file::{self, HistoryError};
 use crate::plan::TrialSpec;
 use crate::registry::Registry;
 use crate::store::{self, TrialEnd, TrialRecord, file};
@@ -16,6 +15,7 @@ use elenchus_core::fault::{UNFIT, liars_max};
 use elenchus_core::fault_log;
 use elenchus_core::history::{History, Malformed};
 use elenchus_core::process::NodeId;
+use elenchus_core::store::history_file::HistoryError;
 use elenchus_core::verdict::{Validity, Verdict};
 use elenchus_nemeses::FaultName;
 use serde::de::DeserializeOwned;
@@ -95,7 +95,7 @@ pub struct RecordedTrial {
 impl RecordedTrial {
     /// Reads a folder.
     pub fn read(folder: &Path) -> Result<RecordedTrial, JudgeError> {
-        let (plan, read) = (plan(folder)?, history_file::read_trial(&folder.join(file::HISTORY)));
+        let (plan, read) = (plan(folder)?, store::read_history(&folder.join(file::HISTORY)));
         Ok(RecordedTrial::of(folder, plan, read.map_err(|error| unreadable(folder, error))?.history))
     }
 

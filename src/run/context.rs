@@ -2,9 +2,8 @@
 
 use super::Failed;
 use super::event_loop::{End, Log};
-use crate::check::sql_sessions;
 use crate::plan::TrialSpec;
-use crate::store::{self, TrialEnd, TrialRecord, file, utc};
+use crate::store::{self, SqlServers, TrialEnd, TrialRecord, file, utc};
 use elenchus_core::format::jsonl::Header;
 use elenchus_core::value::Value;
 use elenchus_core::workload::Workload;
@@ -58,8 +57,7 @@ impl<'t, W: Workload + ?Sized> Trial<'t, W> {
     /// Writes what the servers of a SQL database have reported to the trial's connections.
     fn keep_sql_servers(&self) -> Result<(), Failed> {
         let Some(sql) = &self.sql else { return Ok(()) };
-        let (path, servers) =
-            (self.folder.join(file::SQL_SERVERS), sql_sessions::Servers::new(sql.servers()));
+        let (path, servers) = (self.folder.join(file::SQL_SERVERS), SqlServers::new(sql.servers()));
         store::write_json(&path, &servers).map_err(|error| Failed::Folder { path, error })
     }
 

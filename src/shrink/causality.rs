@@ -6,7 +6,7 @@
 //! everything that its node does after the invocation, and after everything that its node did before the
 //! completion. A simulation has only one clock, so this is correct.
 
-use crate::check::trace_names::TraceNames;
+use crate::sim::trace_names::TraceNames;
 use elenchus_checkers::consensus::Event as TracePosition;
 use elenchus_core::event::Index;
 use elenchus_core::history::History;

@@ -2,7 +2,7 @@
 //! arrows, and beside each step its sentence. Also writes it as plain text.
 
 use super::narrative::{Mark, Narrative, NarrativeStep};
-use crate::report::escape::esc;
+use elenchus_report::escape::esc;
 use std::fmt::Write as _;
 
 /// Pixels between two lanes.

@@ -7,7 +7,7 @@
 mod other_protocols;
 
 use super::causality::{CausalEvent, CausalGraph, EventKind, Lane, TrialOutput};
-use crate::check::trace_names::TraceNames;
+use crate::sim::trace_names::TraceNames;
 use elenchus_core::event::{Index, Kind};
 use elenchus_core::process::NodeId;
 use elenchus_core::time::Time;

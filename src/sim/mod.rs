@@ -6,6 +6,7 @@
 //! byte for byte.
 
 mod slot;
+pub(crate) mod trace_names;
 
 use crate::plan::script::Script;
 use elenchus_core::LocalFuture;

@@ -6,50 +6,15 @@
 
 pub mod utc;
 
+pub use elenchus_core::store::file;
+
+use elenchus_core::format::{Format, Recording};
+use elenchus_core::store::history_file::{self, HistoryError};
+use elenchus_systems::sql::ServerInfo;
 use serde::{Deserialize, Serialize};
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
-
-/// Files of a trial's folder.
-pub mod file {
-    /// The trial's plan, with every choice made.
-    pub const PLAN: &str = "plan.json";
-    /// The settings that were really used, and how the trial ended.
-    pub const TRIAL: &str = "trial.json";
-    /// The versions and isolation levels that the servers of a SQL database reported.
-    pub const SQL_SERVERS: &str = "sql-servers.json";
-    /// The history.
-    pub const HISTORY: &str = "history.jsonl";
-    /// The verdict on the nodes' traces, which a simulation gives while it runs.
-    pub const CONSENSUS: &str = "consensus.json";
-    /// The abstract states that a simulated cluster reached.
-    pub const STATES: &str = "states.json";
-    /// The verdicts of the checkers.
-    pub const VERDICTS: &str = "verdicts.json";
-    /// The log of the setup.
-    pub const SETUP: &str = "setup.log";
-    /// What must be undone if the controller dies.
-    pub const JOURNAL: &str = "journal.jsonl";
-    /// The folder of the shrunk trial.
-    pub const SHRUNK: &str = "shrunk";
-    /// The plan of the shrunk trial, with its script: a regression test.
-    pub const SHRUNK_PLAN: &str = "shrunk.json";
-    /// The causes of the violation, as a picture.
-    pub const DIAGRAM: &str = "story.svg";
-    /// The causes of the violation, in sentences.
-    pub const NARRATIVE: &str = "story.txt";
-    /// The campaign's text, as it was given.
-    pub const CAMPAIGN: &str = "campaign.toml";
-    /// The folder of the report.
-    pub const REPORT: &str = "report";
-    /// The folder of the nodes' logs.
-    pub const LOGS: &str = "logs";
-    /// The folder of the nodes' traces.
-    pub const TRACE: &str = "trace";
-    /// The folder of the nodes' data.
-    pub const DATA: &str = "data";
-}
 
 /// How a trial ran: `trial.json`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -101,6 +66,19 @@ pub enum TrialEnd {
     Interrupted,
     /// The trial itself failed.
     Broken,
+}
+
+/// What the servers of a SQL database reported: `sql-servers.json`.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct SqlServers {
+    version: u32,
+    pub servers: Vec<ServerInfo>,
+}
+
+impl SqlServers {
+    pub fn new(servers: Vec<ServerInfo>) -> SqlServers {
+        SqlServers { version: 1, servers }
+    }
 }
 
 /// The folder of all trials.
@@ -164,6 +142,11 @@ impl Store {
 /// Whether a folder is that of a trial.
 pub fn is_trial(folder: &Path) -> bool {
     [file::PLAN, file::HISTORY, file::JOURNAL].iter().any(|name| folder.join(name).is_file())
+}
+
+/// Reads the `history.jsonl` of a trial.
+pub(crate) fn read_history(path: &Path) -> Result<Recording, HistoryError> {
+    Ok(history_file::read(&mut fs::File::open(path)?, Some(Format::Jsonl))?.1)
 }
 
 /// Replaces a file in one step: readers see the old content or the new one, never a part.

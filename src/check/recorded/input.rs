@@ -3,12 +3,12 @@
 use super::flags::no_effect;
 use crate::check::job::{self, Job};
 use crate::check::process::partial_results::ReportedFile;
-use crate::history_file::{self, HistoryError};
 use crate::store::file;
 use elenchus_checkers::models::fit;
 use elenchus_core::event::{Event, Kind};
 use elenchus_core::format::{self, Format, Recording, edn};
 use elenchus_core::history::{History, Malformed};
+use elenchus_core::store::history_file::{self, HistoryError};
 use elenchus_core::time::Time;
 use elenchus_core::value::Value;
 use flate2::read::MultiGzDecoder;

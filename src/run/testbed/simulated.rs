@@ -1,7 +1,6 @@
 //! Simulated nodes, network and time, all in this thread.
 
 use super::Testbed;
-use crate::check::trace_names::TraceNames;
 use crate::plan::TrialSpec;
 use crate::run::Failed;
 use crate::run::any_workload::AnyWorkload;
@@ -11,6 +10,7 @@ use crate::run::phases::drive_scripted;
 use crate::run::startup::prepare;
 use crate::run::testbed::bundled::client_limit;
 use crate::search::Coverage;
+use crate::sim::trace_names::TraceNames;
 use crate::sim::{self, SimWorld, block_on};
 use crate::store::{self, file};
 use elenchus_checkers::consensus::{Consensus, Findings};

@@ -19,7 +19,7 @@ fn content_of(folder: &Folder) -> Content {
 
 fn built(folder: &Folder) -> (Built, String) {
     let built = build(&folder.0).expect("the folder is whole");
-    assert_eq!(built.failures, Vec::<String>::new());
+    assert!(built.failures.is_empty(), "{:?}", built.failures);
     let page = folder.read("report/index.html");
     assert_balanced(&page);
     for id in [
@@ -287,7 +287,11 @@ fn a_picture_that_cannot_be_written_causes_a_remark() {
     std::fs::create_dir_all(folder.0.join("report/rate.png/in the way")).expect("the folder can be written");
     let built = build(&folder.0).expect("a picture is no reason to fail");
     assert_eq!(names(&built), ["latency-raw.png", "latency-quantiles.png", "timeline.png"]);
-    assert!(built.failures[0].starts_with("rate.png could not be drawn:"), "{:?}", built.failures);
+    assert!(
+        built.failures[0].to_string().starts_with("rate.png could not be drawn:"),
+        "{:?}",
+        built.failures
+    );
     let page = folder.read("report/index.html");
     assert!(page.contains("rate.png could not be drawn:") && page.contains("banner valid"));
 }

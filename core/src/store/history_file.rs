@@ -1,0 +1,109 @@
+//! Reads a history from an open file, which may be large or still grow.
+//!
+//! Of JSON lines only a few blocks of text are in memory. One thread reads and parses them, another one builds the history.
+
+use crate::format::jsonl::{Block, Stream};
+use crate::format::{self, Format, ReadError, Recording, encoding};
+use crate::history::History;
+use std::io::{self, Read};
+use std::sync::mpsc::{Receiver, Sender, channel};
+
+/// The bytes of a block: with its events it fits the cache of a processor.
+const BLOCK: usize = 256 << 10;
+/// The blocks between the two threads.
+const BLOCKS: usize = 8;
+
+/// Why there is no history.
+#[derive(Debug, thiserror::Error)]
+pub enum HistoryError {
+    /// The source cannot be read.
+    #[error(transparent)]
+    Io(#[from] io::Error),
+    /// Its text is not a history.
+    #[error(transparent)]
+    Text(#[from] ReadError),
+}
+
+/// Reads a history in this format, or in the detected one.
+pub fn read(
+    source: &mut (dyn Read + Send),
+    format: Option<Format>,
+) -> Result<(Format, Recording), HistoryError> {
+    let mut log = GrowingLog::default();
+    let is_long = read_block(source, &mut log.text)?;
+    if is_long && format.is_none_or(|format| format == Format::Jsonl) && Stream::can_read(&log.text) {
+        return Ok((Format::Jsonl, log.finish(source)?));
+    }
+    if is_long {
+        source.read_to_end(&mut log.text)?;
+    }
+    // Decoding happens in place, so that the readers need not copy the text.
+    let text = encoding::decode(log.text)?;
+    let format = format.unwrap_or_else(|| format::detect(&text));
+    Ok((format, format::read(&text, Some(format))?))
+}
+
+/// The part of a log in JSON lines that was read. It must not be used after an error.
+#[derive(Default)]
+pub struct GrowingLog {
+    stream: Stream,
+    /// What was read and is not in `stream` yet.
+    text: Vec<u8>,
+}
+
+impl GrowingLog {
+    /// Reads one more block, or as much as there is. Returns whether there may be more.
+    pub fn read_on(&mut self, source: &mut dyn Read) -> Result<bool, HistoryError> {
+        let (has_more, mut block) = (read_block(source, &mut self.text)?, Block::default());
+        block.parse(&mut self.text);
+        self.stream.add(&mut block)?;
+        Ok(has_more)
+    }
+
+    /// The events that were read so far.
+    pub fn history(&self) -> &History {
+        self.stream.history()
+    }
+
+    /// Reads the rest.
+    pub fn finish(self, source: &mut (dyn Read + Send)) -> Result<Recording, HistoryError> {
+        let GrowingLog { mut stream, text } = self;
+        std::thread::scope(|scope| {
+            let ((send_empty, empty), (send_parsed, parsed)) = (channel(), channel());
+            (0..BLOCKS).for_each(|_| drop(send_empty.send(Block::default())));
+            let parser = scope.spawn(move || parse_all(source, text, &empty, &send_parsed));
+            for mut block in parsed {
+                stream.add(&mut block)?;
+                // The parser may have reached the end.
+                let _ = send_empty.send(block);
+            }
+            let rest = parser.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))?;
+            Ok(stream.finish(&rest)?)
+        })
+    }
+}
+
+/// Parses blocks until the source ends or a channel is closed. Returns what follows the last line feed.
+fn parse_all(
+    source: &mut dyn Read,
+    mut text: Vec<u8>,
+    empty: &Receiver<Block>,
+    parsed: &Sender<Block>,
+) -> io::Result<Vec<u8>> {
+    for mut block in empty {
+        let has_more = read_block(source, &mut text)?;
+        block.parse(&mut text);
+        if parsed.send(block).is_err() || !has_more {
+            break;
+        }
+    }
+    Ok(text)
+}
+
+/// Appends a block to `text`, and returns whether it is a full one. The text at least doubles, so that a long line takes
+/// linear time.
+fn read_block(source: &mut dyn Read, text: &mut Vec<u8>) -> io::Result<bool> {
+    let wanted = BLOCK.max(text.len());
+    text.reserve(wanted + 1);
+    Ok(source.take(wanted as u64).read_to_end(text)? == wanted)
+}

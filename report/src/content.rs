@@ -1,0 +1,314 @@
+//! The content of a report as plain data. Everything is decided here; other modules only draw it.
+//!
+//! A report never judges. Its validity is the worst verdict in `verdicts.json`, and problems with plots or
+//! tables do not change it.
+
+use crate::faults::{ClusterEvent, FaultRow, Leader, cluster_events, leaders};
+use crate::folder::Folder;
+use crate::operations::{Operations, Role, node_of, text_of};
+use crate::scale::{count, counted, duration};
+use crate::scene::{FaultInterval, Scene};
+use crate::series::Series;
+use crate::statistics::{Row, rows};
+use elenchus_core::fault_log;
+use elenchus_core::store::sql_sessions;
+use elenchus_core::time::Time;
+use elenchus_core::verdict::{Anomaly, Validity, Verdict};
+
+/// The content of a report.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Content {
+    /// The trial's name.
+    pub name: String,
+    /// Key facts: workload, seed, nodes, length.
+    pub facts: Vec<(String, String)>,
+    /// The worst verdict.
+    pub validity: Validity,
+    /// The reason, in a sentence.
+    pub why: String,
+    /// The verdict of each checker.
+    pub verdicts: Vec<Verdict>,
+    /// Limits of this report that the reader must know.
+    pub remarks: Vec<String>,
+    /// The anomalies that are shown.
+    pub anomalies: Vec<ShownAnomaly>,
+    /// How many more anomalies the verdicts have.
+    pub anomalies_left_out: usize,
+    /// The time of the last event, in nanoseconds.
+    pub end: u64,
+    /// Whether the history has times. Otherwise the time of an event is its position, and durations mean
+    /// nothing.
+    pub timed: bool,
+    /// All operations of the clients.
+    pub operations: Operations,
+    /// The operations that are drawn individually, as positions in `operations.all`.
+    pub drawn: Vec<u32>,
+    /// Their arguments and results, in the same order.
+    pub texts: Vec<String>,
+    /// Time series.
+    pub series: Series,
+    /// Statistics: all operations, per function, per node.
+    pub statistics: Vec<(&'static str, Vec<Row>)>,
+    /// The faults, in the order of their injections.
+    pub faults: Vec<FaultRow>,
+    /// The leaders that were observed.
+    pub leaders: Vec<Leader>,
+    /// Other events of the cluster.
+    pub events: Vec<ClusterEvent>,
+    /// The diagram of a shrunk violation (SVG).
+    pub diagram: Option<String>,
+    /// The command line that runs the trial again.
+    pub again: Option<String>,
+    /// The trial's plan, key by key.
+    pub plan: Vec<(String, String)>,
+    /// The settings that were really used, key by key.
+    pub trial: Vec<(String, String)>,
+    /// The number of client slots, which maps processes to slots and nodes.
+    pub concurrency: Option<u32>,
+    /// The nodes that the client slots use, in turn.
+    pub nodes: Vec<String>,
+}
+
+/// An anomaly with its diagram.
+#[derive(Clone, Debug, PartialEq)]
+pub struct ShownAnomaly {
+    /// The checker that found it.
+    pub checker: String,
+    /// The anomaly.
+    pub anomaly: Anomaly,
+    /// Its diagram, if it has operations.
+    pub scene: Option<Scene>,
+    /// The statements of its transactions, if they are those of a SQL database;
+    /// [`build`](crate::build) adds them.
+    pub sql: Vec<Vec<String>>,
+}
+
+/// The most operations that are drawn individually.
+pub const DRAWN_MAX: usize = 200_000;
+/// The most anomalies that are shown.
+const ANOMALIES_MAX: usize = 8;
+/// The longest text of an operation.
+const TEXT_CHARS_MAX: usize = 80;
+/// With more operations than this, texts are shorter, so that the page can still be loaded.
+const TEXTS_LONG_MAX: usize = 50_000;
+const TEXT_CHARS_MANY: usize = 32;
+
+impl Content {
+    /// Creates the content from a trial's folder.
+    pub fn of(folder: &Folder) -> Content {
+        let header = &folder.header;
+        let history = &folder.history;
+        let end = history.latest_time().0;
+        let timed = history.is_empty() || history.bears_times();
+        let mut operations = Operations::of(history, header.concurrency);
+        let (anomalies, anomalies_left_out) = collect_anomalies(&folder.verdicts);
+        mark_roles(&mut operations, &anomalies);
+
+        let spans = fault_log::spans(history);
+        let notes = fault_log::notes(history);
+        let faults: Vec<FaultRow> = spans.iter().map(|span| FaultRow::of(span, Time(end))).collect();
+        let in_force: Vec<FaultInterval> = faults.iter().filter_map(FaultRow::interval).collect();
+        let nodes = folder.slot_nodes();
+        let node = |process| node_of(process, header.concurrency, &nodes).map(str::to_owned);
+        let shown = |(checker, anomaly): (&str, &Anomaly)| ShownAnomaly {
+            checker: checker.to_owned(),
+            anomaly: anomaly.clone(),
+            scene: (!anomaly.operations.is_empty()).then(|| Scene::of(anomaly, &in_force, node)),
+            sql: Vec::new(),
+        };
+
+        let drawn = operations.choose(DRAWN_MAX);
+        let chars_max = if drawn.len() > TEXTS_LONG_MAX { TEXT_CHARS_MANY } else { TEXT_CHARS_MAX };
+        let texts = drawn.iter().map(|&i| text_of(history, &operations.all[i as usize], chars_max)).collect();
+        let node_of_operation = |process| node_of(process, header.concurrency, &nodes);
+        let statistics = statistics(&operations, &header.nodes, node_of_operation, timed);
+        Content {
+            name: header.name.clone().unwrap_or_else(|| "recorded history".to_owned()),
+            facts: facts(folder, &operations, end),
+            validity: folder.validity,
+            why: why(folder.validity, &folder.verdicts),
+            verdicts: folder.verdicts.clone(),
+            remarks: remarks(folder, &operations, drawn.len(), timed),
+            anomalies: anomalies.into_iter().map(shown).collect(),
+            anomalies_left_out,
+            end,
+            timed,
+            series: Series::of(&operations.all, end),
+            statistics,
+            operations,
+            drawn,
+            texts,
+            faults,
+            leaders: leaders(&notes),
+            events: cluster_events(&notes),
+            diagram: folder.diagram.clone(),
+            again: folder.plan.again.clone(),
+            plan: folder.plan.entries.clone(),
+            trial: folder.trial.entries.clone(),
+            concurrency: header.concurrency,
+            nodes,
+        }
+    }
+
+    /// The intervals in which faults were in force.
+    pub fn in_force(&self) -> Vec<FaultInterval> {
+        self.faults.iter().filter_map(FaultRow::interval).collect()
+    }
+
+    /// The kinds of fault, in the order of their first injection.
+    pub fn fault_kinds(&self) -> Vec<&str> {
+        let mut kinds: Vec<&str> = Vec::new();
+        for fault in &self.faults {
+            if !kinds.contains(&fault.fault.as_str()) {
+                kinds.push(&fault.fault);
+            }
+        }
+        kinds
+    }
+
+    /// The name of a lane in the timelines.
+    pub fn lane_name(&self, lane: u32) -> String {
+        match (self.concurrency, node_of(lane, self.concurrency, &self.nodes)) {
+            (Some(_), Some(node)) => format!("{lane} → {node}"),
+            _ => lane.to_string(),
+        }
+    }
+}
+
+/// The anomalies that are shown, those of the worst verdicts first, and the number of the others.
+fn collect_anomalies(verdicts: &[Verdict]) -> (Vec<(&str, &Anomaly)>, usize) {
+    let mut by_weight: Vec<&Verdict> = verdicts.iter().collect();
+    by_weight.sort_by_key(|verdict| std::cmp::Reverse(verdict.validity));
+    let all = || by_weight.iter().flat_map(|v| v.anomalies.iter().map(|a| (v.checker.as_str(), a)));
+    let shown: Vec<_> = all().take(ANOMALIES_MAX).collect();
+    let untold = all().count() - shown.len();
+    (shown, untold)
+}
+
+fn mark_roles(operations: &mut Operations, anomalies: &[(&str, &Anomaly)]) {
+    for exhibit in anomalies.iter().flat_map(|(_, anomaly)| &anomaly.operations) {
+        if let Some(op) = operations.at(exhibit.call) {
+            let role = if exhibit.guilty { Role::Guilty } else { Role::Evidence };
+            op.role = op.role.max(role);
+        }
+    }
+}
+
+/// The reason of the worst verdict.
+fn why(validity: Validity, verdicts: &[Verdict]) -> String {
+    let worst: Vec<&Verdict> = verdicts.iter().filter(|v| v.validity == validity).collect();
+    match (validity, worst.as_slice()) {
+        (_, []) if verdicts.is_empty() => "No checker ran.".to_owned(),
+        (Validity::Valid, all) => {
+            let crashes = all.iter().find(|verdict| verdict.checker == "crashes");
+            let crashes = crashes.map_or_else(String::new, |verdict| format!(" But {}.", verdict.why));
+            let checkers = counted(all.len() as u64, "checker");
+            format!("{checkers} examined this history and found no violation.{crashes}")
+        }
+        (_, [first, ..]) => {
+            let crashes = verdicts.iter().find(|v| v.checker == "crashes" && v.checker != first.checker);
+            let crashes = crashes.map_or_else(String::new, |verdict| format!(". Besides, {}", verdict.why));
+            let beyond = beyond_assumptions(verdicts).filter(|_| first.checker != "faults");
+            let beyond = beyond.map_or_else(String::new, |what| {
+                format!(". The trial went beyond the assumptions of the system: {what}")
+            });
+            format!("{}: {}{crashes}{beyond}", first.checker, first.why)
+        }
+        (_, []) => "No checker gives a reason; see below how the trial ended.".to_owned(),
+    }
+}
+
+/// The faults that the system is not made to survive. A reader who misses them would take it for broken.
+fn beyond_assumptions(verdicts: &[Verdict]) -> Option<&str> {
+    let faults = verdicts.iter().find(|verdict| verdict.checker == "faults")?;
+    Some(faults.why.rsplit_once("; beyond its assumptions: ")?.1)
+}
+
+fn facts(folder: &Folder, operations: &Operations, end: u64) -> Vec<(String, String)> {
+    let header = &folder.header;
+    let mut facts: Vec<(String, String)> = Vec::new();
+    let mut fact = |name: &str, value: Option<String>| {
+        facts.extend(value.filter(|value| !value.is_empty()).map(|value| (name.to_owned(), value)));
+    };
+    fact("workload", header.workload.clone());
+    fact("protocol", folder.plan.entry("protocol"));
+    let sessions = folder.verdicts.iter().find_map(sql_sessions::parts);
+    fact("SQL sessions", sessions.map(|(summary, _)| summary.to_owned()));
+    fact("faults", folder.plan.entry("nemesis"));
+    fact("bugs switched on", folder.plan.entry("bugs"));
+    fact("nodes", Some(header.nodes.join(", ")));
+    fact("concurrency", header.concurrency.map(|n| count(u64::from(n))));
+    fact("operations", Some(count(operations.all.len() as u64)));
+    fact("length", Some(duration(end)));
+    fact("seed", header.seed.clone());
+    fact("network isolation", folder.trial.entry("isolation"));
+    // Simulated time begins in 1970, which tells a reader nothing.
+    let began = folder.trial.entry("began").or_else(|| header.began.clone());
+    fact("began", began.filter(|began| !began.starts_with("1970-01-01")));
+    facts
+}
+
+fn remarks(folder: &Folder, operations: &Operations, drawn: usize, timed: bool) -> Vec<String> {
+    let mut remarks = folder.remarks.clone();
+    match folder.trial.entry("end").as_deref() {
+        None | Some("completed") => {}
+        Some(how) => {
+            let why = folder.trial.entry("why").map(|why| format!(": {why}")).unwrap_or_default();
+            remarks.push(format!("The trial did not complete: it was {how}{why}."));
+        }
+    }
+    let warnings = folder.verdicts.iter().filter_map(sql_sessions::parts).flat_map(|(_, warnings)| warnings);
+    remarks.extend(warnings.map(|warning| format!("Warning: {warning}.")));
+    if folder.trial.entry("wiped").as_deref() == Some("false") {
+        remarks.push(
+            "The cluster was not wiped before the trial, so that it may have data of earlier trials. The keys of this trial have \
+             a prefix of their own."
+                .to_owned(),
+        );
+    }
+    if operations.all.is_empty() {
+        remarks
+            .push("The history has no operation of a client, so that there is nothing to draw.".to_owned());
+    } else if !timed {
+        remarks.push(
+            "The history has no times, so that there are no latencies and no rates. Times on this page are positions: \
+             a nanosecond stands for one event of the log."
+                .to_owned(),
+        );
+    }
+    if drawn < operations.all.len() {
+        remarks.push(format!(
+            "The plots and the timeline show {} of {} operations: all that prove an anomaly, then those in doubt, and an even \
+             selection of the others. Curves and tables include all operations.",
+            count(drawn as u64),
+            count(operations.all.len() as u64)
+        ));
+    }
+    remarks
+}
+
+fn statistics<'n>(
+    operations: &Operations,
+    nodes: &[String],
+    node_of: impl Fn(u32) -> Option<&'n str>,
+    timed: bool,
+) -> Vec<(&'static str, Vec<Row>)> {
+    let all = &operations.all;
+    let total = rows(all, &["operations".to_owned()], |_| Some(0));
+    let by_function = rows(all, &operations.functions, |op| Some(op.f as usize));
+    let mut statistics = vec![("all", total), ("function", by_function)];
+    if node_of(0).is_some() {
+        let number = |name: &str| nodes.iter().position(|node| node == name);
+        // With nodes, the lane of an operation is its slot.
+        let of_lanes: Vec<_> =
+            (0..operations.lanes.min(1 << 16)).map(|lane| node_of(lane).and_then(number)).collect();
+        let node = |lane: u32| {
+            of_lanes.get(lane as usize).copied().unwrap_or_else(|| node_of(lane).and_then(number))
+        };
+        statistics.push(("node", rows(all, nodes, |op| node(op.lane))));
+    }
+    if !timed {
+        statistics.iter_mut().flat_map(|(_, rows)| rows).for_each(|row| row.latency = None);
+    }
+    statistics
+}

@@ -1,0 +1,197 @@
+//! Reads a trial's folder: the input of a report.
+//!
+//! `history.jsonl` and `verdicts.json` are required. `plan.json` and `trial.json` only add to the report: a
+//! history that another program recorded has none, and if one is corrupt, the report says so. Unknown keys
+//! are shown unchanged, so that older and newer folders can be read.
+
+use crate::escape::shorten;
+use crate::{FileError, ReportError};
+use elenchus_core::format::{Format, Recording, encoding, jsonl};
+use elenchus_core::history::History;
+use elenchus_core::store::{file, history_file};
+use elenchus_core::verdict::{Validity, Verdict};
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use std::fs::{self, File};
+use std::io::ErrorKind;
+use std::path::Path;
+
+/// The content of a trial's folder.
+#[derive(Clone, Debug)]
+pub struct Folder {
+    /// The history.
+    pub history: History,
+    /// The first line of the history.
+    pub header: Header,
+    /// The worst verdict.
+    pub validity: Validity,
+    /// The verdict of each checker.
+    pub verdicts: Vec<Verdict>,
+    /// `plan.json`.
+    pub plan: Document,
+    /// `trial.json`.
+    pub trial: Document,
+    /// The diagram of a shrunk violation (SVG), if there is one.
+    pub diagram: Option<String>,
+    /// Problems with the files.
+    pub remarks: Vec<String>,
+}
+
+/// The header of a history; all fields may be missing.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Header {
+    /// The trial's name.
+    pub name: Option<String>,
+    /// The workload.
+    pub workload: Option<String>,
+    /// The number of client slots.
+    pub concurrency: Option<u32>,
+    /// The nodes.
+    pub nodes: Vec<String>,
+    /// The seed.
+    pub seed: Option<String>,
+    /// When it began.
+    pub began: Option<String>,
+}
+
+/// A JSON object as text: its keys and values, in their order.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Document {
+    /// All keys except `again`.
+    pub entries: Vec<(String, String)>,
+    /// The command line that runs the trial again.
+    pub again: Option<String>,
+    /// The `client` of a plan's cluster; null if it has none.
+    pub client: serde_json::Value,
+}
+
+impl Document {
+    /// The value of a key, if it exists and is not empty.
+    pub fn entry(&self, name: &str) -> Option<String> {
+        self.entries.iter().find(|(key, value)| key == name && !value.is_empty()).map(|(_, v)| v.clone())
+    }
+}
+
+#[derive(Deserialize)]
+struct VerdictsFile {
+    version: u32,
+    validity: Validity,
+    verdicts: Vec<Verdict>,
+}
+
+/// The newest version of `verdicts.json` that can be read.
+const VERSION_MAX: u32 = 1;
+
+impl Folder {
+    /// Reads a folder.
+    pub fn read(path: &Path) -> Result<Folder, ReportError> {
+        let file = path.join(file::HISTORY);
+        let mut source = File::open(&file).map_err(|e| ReportError::at(&file, e))?;
+        let (_, recording) =
+            history_file::read(&mut source, Some(Format::Jsonl)).map_err(|e| ReportError::at(&file, e))?;
+        Folder::with_history(path, recording)
+    }
+
+    /// Reads the rest of a folder whose history was read.
+    pub fn with_history(path: &Path, recording: Recording) -> Result<Folder, ReportError> {
+        let file = path.join(file::VERDICTS);
+        let verdicts: VerdictsFile = read_json(&file).map_err(|e| ReportError::at(&file, e))?;
+        if verdicts.version > VERSION_MAX {
+            let what = FileError::Version { found: verdicts.version, newest: VERSION_MAX };
+            return Err(ReportError::at(&file, what));
+        }
+        let mut remarks = recording.complaints;
+        remarks.extend(recording.torn.map(|torn| format!("history.jsonl: {torn}")));
+        Ok(Folder {
+            plan: read_document(path, file::PLAN, &mut remarks),
+            trial: read_document(path, file::TRIAL, &mut remarks),
+            history: recording.history,
+            header: recording.header.map(Header::of).unwrap_or_default(),
+            // The file's own verdict may be more severe than those of the checkers, but never less.
+            validity: verdicts.validity.max(Verdict::merge(&verdicts.verdicts)),
+            verdicts: verdicts.verdicts,
+            diagram: fs::read_to_string(path.join(file::DIAGRAM)).ok(),
+            remarks,
+        })
+    }
+}
+
+impl Folder {
+    /// The nodes that the client slots use, in turn: those of the script, if the trial has one, or all nodes.
+    pub fn slot_nodes(&self) -> Vec<String> {
+        let scripted = self.plan.entry(SLOT_NODES).unwrap_or_default();
+        let scripted: Vec<String> = scripted.split(", ").map(str::to_owned).collect();
+        let is_whole = self.header.concurrency.is_some_and(|slots| slots as usize == scripted.len());
+        if is_whole { scripted } else { self.header.nodes.clone() }
+    }
+}
+
+/// The entry of a plan with the nodes of a script's client slots.
+const SLOT_NODES: &str = "nodes of the clients";
+
+impl Header {
+    fn of(header: jsonl::Header) -> Header {
+        let said = |text: String| (!text.is_empty()).then_some(text);
+        Header {
+            name: said(header.name),
+            workload: said(header.workload),
+            concurrency: (header.concurrency > 0).then_some(header.concurrency),
+            nodes: header.nodes.into_iter().map(String::from).collect(),
+            seed: Some(header.seed.to_string()),
+            began: said(header.began),
+        }
+    }
+}
+
+/// Reads an optional file; an error becomes a remark.
+fn read_document(folder: &Path, name: &str, remarks: &mut Vec<String>) -> Document {
+    match read_json(&folder.join(name)) {
+        Ok(object) => document(object),
+        Err(FileError::Io(error)) if error.kind() == ErrorKind::NotFound => Document::default(),
+        Err(error) => {
+            remarks.push(format!("{name} could not be read: {error}"));
+            Document::default()
+        }
+    }
+}
+
+fn read_json<T: DeserializeOwned>(path: &Path) -> Result<T, FileError> {
+    Ok(serde_json::from_slice(encoding::decode_text(fs::read(path)?)?.as_bytes())?)
+}
+
+fn document(object: serde_json::Map<String, serde_json::Value>) -> Document {
+    let mut document = Document::default();
+    for (key, value) in object {
+        if key == "again" {
+            document.again = Some(match value {
+                serde_json::Value::Array(words) => words.iter().map(text).collect::<Vec<_>>().join(" "),
+                other => text(&other),
+            });
+            continue;
+        }
+        if key == "cluster" {
+            document.client = value["client"].clone();
+        }
+        if let Some(nodes) = value.get("seats").filter(|_| key == "script") {
+            document.entries.push((SLOT_NODES.into(), text(nodes)));
+        }
+        document.entries.push((shorten(&key, 80), text(&value)));
+    }
+    document
+}
+
+/// A value as text: strings without quotes, lists of plain values with commas, everything else as JSON.
+fn text(value: &serde_json::Value) -> String {
+    use serde_json::Value;
+    let whole = match value {
+        Value::String(text) => text.clone(),
+        Value::Null => String::new(),
+        Value::Array(items) if items.iter().all(|item| !item.is_array() && !item.is_object()) => {
+            items.iter().map(text).collect::<Vec<_>>().join(", ")
+        }
+        other => other.to_string(),
+    };
+    shorten(&whole, TEXT_CHARS_MAX)
+}
+
+const TEXT_CHARS_MAX: usize = 1_000;

@@ -1,0 +1,92 @@
+//! Builds a trial's report, an HTML page and pictures, from its folder alone.
+//!
+//! This crate is internal to Elenchus and has no stable API.
+//!
+//! The folder is read, turned into the plain data of [`Content`], drawn as HTML and as pixels, and written to
+//! its subfolder `report/`. Only the first and the last step access files. A report never changes a verdict:
+//! if a picture cannot be drawn, the page says so, and everything else is written.
+//!
+//! | module | what it does |
+//! |---|---|
+//! | [`folder`] | reads a trial's folder |
+//! | [`content`] | decides what the report shows |
+//! | [`operations`], [`series`], [`statistics`], [`faults`], [`scene`], [`sql`] | compute its parts |
+//! | [`page`] | draws the HTML page |
+//! | [`pictures`] | draws the PNG pictures |
+//! | [`fault_colours`], [`escape`], [`scale`] | colours, escaped text, axes and numbers |
+
+pub mod content;
+mod error;
+pub mod escape;
+pub mod fault_colours;
+pub mod faults;
+pub mod folder;
+pub mod operations;
+pub mod page;
+pub mod pictures;
+pub mod scale;
+pub mod scene;
+pub mod series;
+pub mod sql;
+pub mod statistics;
+
+pub use content::Content;
+pub use error::{FileError, MissingPicture, PictureError, ReportError};
+
+use elenchus_core::store::file;
+use folder::Folder;
+use std::fs;
+use std::io::ErrorKind;
+use std::path::{Path, PathBuf};
+
+/// The files of a report.
+#[derive(Debug)]
+pub struct Built {
+    /// The page: `<folder>/report/index.html`.
+    pub page: PathBuf,
+    /// The pictures that were drawn, beside the page.
+    pub pictures: Vec<PathBuf>,
+    /// The pictures that could not be drawn, with the reasons; the page lists them too.
+    pub failures: Vec<MissingPicture>,
+}
+
+/// Builds `report/` in the trial's directory that `read` comes from, and replaces an earlier report.
+pub fn build(folder: &Path, read: Folder, sql_script: sql::Script) -> Result<Built, ReportError> {
+    let mut content = Content::of(&read);
+    sql::add(&mut content, &read, sql_script);
+    drop(read);
+    let report = folder.join(file::REPORT);
+    fs::create_dir_all(&report).map_err(|e| ReportError::at(&report, e))?;
+    let mut failures = Vec::new();
+    let mut drawn = Vec::new();
+    for name in pictures::NAMES {
+        let path = report.join(name);
+        match draw_picture(&content, name, &path) {
+            Ok(true) => drawn.push(name.to_owned()),
+            Ok(false) => remove_old(&path)?,
+            Err(what) => failures.push(MissingPicture { name, what }),
+        }
+    }
+    let page = report.join("index.html");
+    let remarks: Vec<String> = failures.iter().map(MissingPicture::to_string).collect();
+    fs::write(&page, page::render(&content, &drawn, &remarks)).map_err(|e| ReportError::at(&page, e))?;
+    Ok(Built { page, pictures: drawn.iter().map(|name| report.join(name)).collect(), failures })
+}
+
+/// Draws one picture into its file; `false` if there is nothing to show. A panic of the plotting library only
+/// affects this picture.
+fn draw_picture(content: &Content, name: &str, path: &Path) -> Result<bool, PictureError> {
+    let drawn = std::panic::catch_unwind(|| pictures::draw(content, name));
+    match drawn.unwrap_or(Err(PictureError::Panicked))? {
+        Some(picture) => picture.write(path).map(|()| true),
+        None => Ok(false),
+    }
+}
+
+/// Removes a picture of an earlier report that the new report does not have.
+fn remove_old(path: &Path) -> Result<(), ReportError> {
+    match fs::remove_file(path) {
+        Err(error) if error.kind() != ErrorKind::NotFound => Err(ReportError::at(path, error)),
+        _ => Ok(()),
+    }
+}
