@@ -1,34 +1,26 @@
-//! Escapes text from a trial for the page.
+//! Makes text from a trial readable on the page.
 //!
-//! Values, names, reasons and plans may contain anything. A value such as `</script><img onerror=…>` must be
-//! shown as that text, so that all recorded text passes through here. Control characters and those that
-//! reverse the reading direction are shown by number, so that the page shows what is in the log.
+//! Values, names, reasons and plans may contain anything. The templates escape markup; this module
+//! deals with the rest. Control characters and those that reverse the reading direction are shown by
+//! number, so that the page shows what is in the log.
 
-use std::fmt::{self, Write};
+use maud::Render;
+use std::fmt::Write;
 
-/// Text that is escaped for an element or a quoted attribute.
-pub struct Escaped<'a>(pub &'a str);
+/// Renders markup or text on one line, with its invisible characters as numbers: `\u{202e}`.
+///
+/// Templates emit no such characters themselves, so one wrapper covers all the text inside it.
+pub struct Visible<T>(pub T);
 
-/// Shorthand for [`Escaped`].
-pub fn esc(text: &str) -> Escaped<'_> {
-    Escaped(text)
-}
-
-impl fmt::Display for Escaped<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for c in self.0.chars() {
+impl<T: Render> Render for Visible<T> {
+    fn render_to(&self, out: &mut String) {
+        for c in self.0.render().into_string().chars() {
             match c {
-                '&' => f.write_str("&amp;")?,
-                '<' => f.write_str("&lt;")?,
-                '>' => f.write_str("&gt;")?,
-                '"' => f.write_str("&quot;")?,
-                '\'' => f.write_str("&#39;")?,
-                '\n' | '\t' => f.write_char(' ')?,
-                c if is_unseen(c) => write!(f, "\\u{{{:x}}}", u32::from(c))?,
-                c => f.write_char(c)?,
+                '\n' | '\t' => out.push(' '),
+                c if is_unseen(c) => out.extend(c.escape_unicode()),
+                c => out.push(c),
             }
         }
-        Ok(())
     }
 }
 
@@ -70,21 +62,6 @@ pub fn json_for_script(json: &str) -> String {
     out
 }
 
-/// Bytes as base64 (RFC 4648, section 4).
-pub fn base64(bytes: &[u8]) -> String {
-    const ALPHABET: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-    let mut out = String::with_capacity(bytes.len().div_ceil(3) * 4);
-    for chunk in bytes.chunks(3) {
-        let at = |i: usize| u32::from(chunk.get(i).copied().unwrap_or(0));
-        let bits = at(0) << 16 | at(1) << 8 | at(2);
-        for i in 0..4 {
-            let sextet = (bits >> (18 - 6 * i)) & 63;
-            out.push(if i <= chunk.len() { ALPHABET[sextet as usize] as char } else { '=' });
-        }
-    }
-    out
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -92,14 +69,16 @@ mod tests {
     #[test]
     fn markup_is_escaped() {
         let hostile = "</script><img src=x onerror='a(\"b\")'>&";
-        let escaped = esc(hostile).to_string();
-        assert!(!escaped.contains(['<', '>', '"', '\'']), "{escaped}");
-        assert_eq!(escaped, "&lt;/script&gt;&lt;img src=x onerror=&#39;a(&quot;b&quot;)&#39;&gt;&amp;");
+        let escaped = Visible(hostile).render().into_string();
+        assert!(!escaped.contains(['<', '>', '"']), "{escaped}");
+        assert_eq!(escaped, "&lt;/script&gt;&lt;img src=x onerror='a(&quot;b&quot;)'&gt;&amp;");
     }
 
     #[test]
     fn invisible_characters_are_shown_by_number() {
-        assert_eq!(esc("a\u{202e}b\u{0}c").to_string(), "a\\u{202e}b\\u{0}c");
+        let markup = maud::html! { p title="\u{feff}\r" { "a\u{202e}b\u{0}c\nd\te" } };
+        let shown = Visible(markup).render().into_string();
+        assert_eq!(shown, r#"<p title="\u{feff}\u{d}">a\u{202e}b\u{0}c d e</p>"#);
     }
 
     #[test]
@@ -109,20 +88,6 @@ mod tests {
         assert!(!safe.contains('<') && !safe.contains('>') && !safe.contains('\u{2028}'));
         let back: String = serde_json::from_str(&safe).expect("still JSON");
         assert_eq!(back, "</script><!--\u{2028}");
-    }
-
-    #[test]
-    fn base64_matches_the_examples_of_the_rfc() {
-        for (plain, coded) in [
-            ("", ""),
-            ("f", "Zg=="),
-            ("fo", "Zm8="),
-            ("foo", "Zm9v"),
-            ("foob", "Zm9vYg=="),
-            ("foobar", "Zm9vYmFy"),
-        ] {
-            assert_eq!(base64(plain.as_bytes()), coded);
-        }
     }
 
     #[test]

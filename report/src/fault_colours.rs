@@ -1,6 +1,5 @@
 //! The colours of the faults in force, which the page, its script and the pictures share.
 
-use crate::page::put;
 use elenchus_nemeses::{Colours, FaultName};
 
 /// The colours of kinds that other programs recorded.
@@ -24,14 +23,15 @@ pub fn class(kind: &str) -> String {
 pub fn css() -> String {
     let kinds =
         || FaultName::ALL.iter().map(|fault| (fault.as_str(), fault.colours())).chain([("other", OTHER)]);
+    let variable = |kind: &str, colour: u32| format!(" --fault-{kind}: #{colour:06x};");
     let mut css = String::from(":root {");
-    kinds().for_each(|(kind, colours)| put!(&mut css, " --fault-{kind}: #{:06x};", colours.light));
+    kinds().for_each(|(kind, colours)| css += &variable(kind, colours.light));
     css.push_str(" }\n@media (prefers-color-scheme: dark) { :root {");
-    kinds().for_each(|(kind, colours)| put!(&mut css, " --fault-{kind}: #{:06x};", colours.dark));
+    kinds().for_each(|(kind, colours)| css += &variable(kind, colours.dark));
     css.push_str(" } }\n");
     for (kind, _) in kinds() {
         let colour = format!("var(--fault-{kind})");
-        put!(&mut css, ".fault-{kind} {{ fill: {colour}; background: {colour}; }}\n");
+        css += &format!(".fault-{kind} {{ fill: {colour}; background: {colour}; }}\n");
     }
     css
 }

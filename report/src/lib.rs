@@ -68,8 +68,7 @@ pub fn build(folder: &Path, read: Folder, sql_script: sql::Script) -> Result<Bui
         }
     }
     let page = report.join("index.html");
-    let remarks: Vec<String> = failures.iter().map(MissingPicture::to_string).collect();
-    fs::write(&page, page::render(&content, &drawn, &remarks)).map_err(|e| ReportError::at(&page, e))?;
+    fs::write(&page, page::render(&content, &drawn, &failures)).map_err(|e| ReportError::at(&page, e))?;
     Ok(Built { page, pictures: drawn.iter().map(|name| report.join(name)).collect(), failures })
 }
 

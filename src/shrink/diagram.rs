@@ -2,7 +2,8 @@
 //! arrows, and beside each step its sentence. Also writes it as plain text.
 
 use super::narrative::{Mark, Narrative, NarrativeStep};
-use elenchus_report::escape::esc;
+use elenchus_report::escape::Visible;
+use maud::{Markup, display, html};
 use std::fmt::Write as _;
 
 /// Pixels between two lanes.
@@ -23,47 +24,38 @@ pub fn svg(narrative: &Narrative) -> String {
         narrative.steps.iter().filter_map(|step| step.text.as_ref()).map(|text| text.chars().count()).max();
     let width = words + 90 + longest.unwrap_or(0).max(40) * CHARACTER;
     let height = HEAD + (narrative.steps.len() + 1) * ROW;
-    let mut out = String::new();
-    let _ = writeln!(
-        out,
-        "<svg xmlns=\"http://www.w3.org/2000/svg\" width=\"{width}\" height=\"{height}\" \
-         viewBox=\"0 0 {width} {height}\" font-family=\"system-ui, sans-serif\" font-size=\"13\">\n\
-         <title>{}</title>\n<rect width=\"{width}\" height=\"{height}\" fill=\"#ffffff\"/>\n\
-         <defs><marker id=\"tip\" viewBox=\"0 0 8 8\" refX=\"8\" refY=\"4\" markerWidth=\"7\" markerHeight=\"7\" \
-         orient=\"auto\"><path d=\"M0 0 8 4 0 8z\" fill=\"#52606d\"/></marker></defs>",
-        esc(&narrative.violation)
-    );
-    for (lane, name) in narrative.lanes.iter().enumerate() {
-        let (x, end) = (x(lane), height - ROW / 2);
-        let (title, of) = name.split_once(" of ").unwrap_or((name, ""));
-        let _ = writeln!(
-            out,
-            "<text x=\"{x}\" y=\"24\" text-anchor=\"middle\" font-weight=\"600\">{}</text>\n\
-             <text x=\"{x}\" y=\"40\" text-anchor=\"middle\" fill=\"#52606d\">{}</text>\n\
-             <line x1=\"{x}\" y1=\"48\" x2=\"{x}\" y2=\"{end}\" stroke=\"#cbd2d9\" stroke-width=\"2\"/>",
-            esc(title),
-            esc(of)
-        );
-    }
-    for &(from, to) in &narrative.arrows {
-        let (a, b) = (&narrative.steps[from], &narrative.steps[to]);
-        let _ = writeln!(
-            out,
-            "<line x1=\"{}\" y1=\"{}\" x2=\"{}\" y2=\"{}\" stroke=\"#52606d\" marker-end=\"url(#tip)\"/>",
-            x(a.lane),
-            y(from),
-            x(b.lane),
-            y(to)
-        );
-    }
-    for (row, step) in narrative.steps.iter().enumerate() {
-        draw(&mut out, row, step, words);
-    }
-    out.push_str("</svg>\n");
-    out
+    let drawing = html! {
+        svg xmlns="http://www.w3.org/2000/svg" width=(width) height=(height)
+            viewBox={ "0 0 " (width) " " (height) } font-family="system-ui, sans-serif" font-size="13"
+        {
+            title { (narrative.violation) }
+            rect width=(width) height=(height) fill="#ffffff" {}
+            defs {
+                marker #tip viewBox="0 0 8 8" refX="8" refY="4" markerWidth="7" markerHeight="7" orient="auto" {
+                    path d="M0 0 8 4 0 8z" fill="#52606d" {}
+                }
+            }
+            @for (lane, name) in narrative.lanes.iter().enumerate() {
+                @let (title, of) = name.split_once(" of ").unwrap_or((name, ""));
+                @let x = x(lane);
+                text x=(x) y="24" text-anchor="middle" font-weight="600" { (title) }
+                text x=(x) y="40" text-anchor="middle" fill="#52606d" { (of) }
+                line x1=(x) y1="48" x2=(x) y2=(height - ROW / 2) stroke="#cbd2d9" stroke-width="2" {}
+            }
+            @for &(from, to) in &narrative.arrows {
+                @let (a, b) = (&narrative.steps[from], &narrative.steps[to]);
+                line x1=(x(a.lane)) y1=(y(from)) x2=(x(b.lane)) y2=(y(to))
+                    stroke="#52606d" marker-end="url(#tip)" {}
+            }
+            @for (row, step) in narrative.steps.iter().enumerate() {
+                (draw(row, step, words))
+            }
+        }
+    };
+    html! { (Visible(drawing)) "\n" }.into_string()
 }
 
-fn draw(out: &mut String, row: usize, step: &NarrativeStep, words: usize) {
+fn draw(row: usize, step: &NarrativeStep, words: usize) -> Markup {
     let (x, y) = (x(step.lane), y(row));
     let (radius, fill) = match step.mark {
         Mark::Plain => (4, "#3e4c59"),
@@ -72,18 +64,14 @@ fn draw(out: &mut String, row: usize, step: &NarrativeStep, words: usize) {
         Mark::Client => (5, "#2b6cb0"),
         Mark::Contradiction => (8, "#c81e1e"),
     };
-    let _ = writeln!(out, "<circle cx=\"{x}\" cy=\"{y}\" r=\"{radius}\" fill=\"{fill}\"/>");
-    let Some(text) = &step.text else { return };
-    let weight = if step.mark == Mark::Contradiction { " font-weight=\"700\"" } else { "" };
-    let _ = writeln!(
-        out,
-        "<text x=\"{words}\" y=\"{}\" fill=\"#7b8794\">{}</text><text x=\"{}\" y=\"{}\"{weight}>{}</text>",
-        y + 4,
-        step.at,
-        words + 70,
-        y + 4,
-        esc(text)
-    );
+    let weight = (step.mark == Mark::Contradiction).then_some("700");
+    html! {
+        circle cx=(x) cy=(y) r=(radius) fill=(fill) {}
+        @if let Some(text) = &step.text {
+            text x=(words) y=(y + 4) fill="#7b8794" { (display(step.at)) }
+            text x=(words + 70) y=(y + 4) font-weight=[weight] { (text) }
+        }
+    }
 }
 
 fn x(lane: usize) -> usize {

@@ -5,36 +5,34 @@
 //! are readable on phones and on wide screens. The script draws the latencies of single operations on a
 //! canvas in the same frame.
 
-use super::parts::{fault_entries, legend_entry};
-use super::put;
+use super::parts::{fault_entries, legend_entry, noscript};
 use crate::content::Content;
-use crate::escape::esc;
+use crate::escape::shorten;
 use crate::fault_colours;
 use crate::operations::Op;
 use crate::scale::{Decades, Linear, count, counted, duration, plain};
 use crate::series::QUANTILE_NAMES;
+use maud::{Markup, html};
 
 /// All charts.
-pub fn render(out: &mut String, content: &Content) {
-    put!(out, "<section id=\"plots\">\n<h2>Plots</h2>\n");
-    if !content.timed {
-        put!(
-            out,
-            "<p class=\"soft\">The history has no times, so that nothing can be plotted over time.</p>\n</section>\n"
-        );
-        return;
+pub fn render(content: &Content) -> Markup {
+    html! {
+        section #plots {
+            h2 { "Plots" }
+            @if content.timed {
+                (shades_legend(content))
+                p.soft.small.hint {
+                    "Point at a plot to see its values. Click it to show that time in the timeline below."
+                }
+                (scatter(content))
+                (quantiles(content))
+                (rates(content))
+                (open(content))
+            } @else {
+                p.soft { "The history has no times, so that nothing can be plotted over time." }
+            }
+        }
     }
-    shades_legend(out, content);
-    put!(
-        out,
-        "<p class=\"soft small hint\">Point at a plot to see its values. Click it to show that time in the timeline \
-         below.</p>\n"
-    );
-    scatter(out, content);
-    quantiles(out, content);
-    rates(out, content);
-    open(out, content);
-    put!(out, "</section>\n");
 }
 
 /// The most functions that have a panel of their own; the others share one.
@@ -64,218 +62,194 @@ pub fn latency_axis(content: &Content) -> Decades {
     Decades::holding(content.operations.all.iter().filter_map(Op::took))
 }
 
-fn shades_legend(out: &mut String, content: &Content) {
-    put!(out, "<ul class=\"legend\" id=\"legend\" aria-label=\"Shades\">");
+/// The outcomes in a legend: the suffix of the CSS class, and the name.
+const OUTCOMES: [(&str, &str); 3] = [("ok", "ok"), ("fail", "fail"), ("info", "info (in doubt)")];
+
+fn shades_legend(content: &Content) -> Markup {
     let kinds = content.fault_kinds();
-    fault_entries(out, &kinds);
-    if kinds.is_empty() {
-        put!(out, "<li>no faults in this history</li>");
+    html! {
+        ul.legend #legend aria-label="Shades" {
+            (fault_entries(&kinds))
+            @if kinds.is_empty() {
+                li { "no faults in this history" }
+            }
+            @if !content.leaders.is_empty() {
+                @let mark = html! { path d="M9 0V12" stroke="currentColor" stroke-dasharray="3 3" {} };
+                (legend_entry(mark, "leader observed (node · term)"))
+            }
+        }
     }
-    if !content.leaders.is_empty() {
-        let mark = "<path d=\"M9 0V12\" stroke=\"currentColor\" stroke-dasharray=\"3 3\"/>";
-        legend_entry(out, mark, "leader observed (node · term)");
-    }
-    put!(out, "</ul>\n");
 }
 
-fn legend(out: &mut String, entries: &[(&str, &str)], dots: bool) {
-    put!(out, "<ul class=\"legend\">");
-    for (class, name) in entries {
-        let mark = if dots {
-            format!("<circle cx=\"9\" cy=\"6\" r=\"4\" class=\"d-{class}\"/>")
-        } else {
-            format!("<path d=\"M0 6H18\" stroke-width=\"2.4\" class=\"s-{class}\"/>")
-        };
-        legend_entry(out, &mark, name);
+fn legend(entries: &[(&str, &str)], mark: fn(&str) -> Markup) -> Markup {
+    html! {
+        ul.legend { @for (class, name) in entries { (legend_entry(mark(class), name)) } }
     }
-    put!(out, "</ul>\n");
 }
 
-fn scatter(out: &mut String, content: &Content) {
-    let axis = latency_axis(content);
-    put!(out, "<figure class=\"chart\" id=\"latency-raw\">\n<h3>Latency of each operation</h3>\n");
-    let mut entries = vec![("ok", "ok"), ("fail", "fail"), ("info", "info (in doubt)")];
+fn dot(class: &str) -> Markup {
+    html! { circle cx="9" cy="6" r="4" class={ "d-" (class) } {} }
+}
+
+fn dash(class: &str) -> Markup {
+    html! { path d="M0 6H18" stroke-width="2.4" class={ "s-" (class) } {} }
+}
+
+fn scatter(content: &Content) -> Markup {
+    let (axis, panels) = (latency_axis(content), panels(content));
+    let mut entries = OUTCOMES.to_vec();
     if !content.anomalies.is_empty() {
         entries.push(("guilty", "contradicts others"));
     }
-    legend(out, &entries, true);
-    let panels = panels(content);
-    if panels.is_empty() {
-        put!(out, "<p class=\"soft\">There are no operations.</p>\n");
-    }
-    for (panel, (name, functions)) in panels.iter().enumerate() {
-        let functions: Vec<String> = functions.iter().map(u16::to_string).collect();
-        if panel == 0 {
-            strips(out, content);
-        }
-        let low = if content.operations.functions.len() > 1 { " low" } else { "" };
-        put!(out, "<div class=\"plot{low}\" data-plot>");
-        frame(out, content, panel == 0, |out| decade_grid(out, axis));
-        put!(
-            out,
-            "<canvas class=\"scatter\" data-f=\"{}\" data-low=\"{}\" data-high=\"{}\" role=\"img\" \
-             aria-label=\"Latency of {} over time; quantiles follow\"></canvas>",
-            functions.join(" "),
-            axis.low,
-            axis.high,
-            esc(name)
-        );
-        decade_labels(out, axis, low.is_empty(), panel + 1 == panels.len());
-        put!(out, "<span class=\"panel\">{}</span>", esc(name));
-        if panel + 1 == panels.len() {
-            time_labels(out, content);
-            put!(out, "</div><div class=\"ticks\"></div>\n");
-        } else {
-            put!(out, "</div><div class=\"gap\"></div>\n");
+    let is_low = content.operations.functions.len() > 1;
+    let (drawn, total) = (content.drawn.len() as u64, content.operations.all.len() as u64);
+    html! {
+        figure.chart #latency-raw {
+            h3 { "Latency of each operation" }
+            (legend(&entries, dot))
+            @if panels.is_empty() { p.soft { "There are no operations." } } @else { (strips(content)) }
+            @for (panel, (name, functions)) in panels.iter().enumerate() {
+                @let is_last = panel + 1 == panels.len();
+                @let functions: Vec<String> = functions.iter().map(u16::to_string).collect();
+                div.plot.low[is_low] data-plot {
+                    (frame(content, panel == 0, decade_grid(axis)))
+                    canvas.scatter data-f=(functions.join(" ")) data-low=(axis.low) data-high=(axis.high)
+                        role="img" aria-label={ "Latency of " (name) " over time; quantiles follow" } {}
+                    (decade_labels(axis, !is_low, is_last))
+                    span.panel { (name) }
+                    @if is_last { (time_labels(content)) }
+                }
+                @if is_last { div.ticks {} } @else { div.gap {} }
+            }
+            figcaption {
+                "From call to completion, logarithmic, at the time of the call. "
+                @if drawn < total { "Drawn: " (count(drawn)) " of " (counted(total, "operation")) "." }
+            }
+            (noscript("single operations are", "latency-raw.png"))
         }
     }
-    put!(
-        out,
-        "<figcaption>From call to completion, logarithmic, at the time of the call. {}</figcaption>\n\
-         <noscript><p class=\"noscript\">Without scripts, single operations are not drawn here; \
-         see <a href=\"latency-raw.png\">latency-raw.png</a> beside this file.</p></noscript>\n</figure>\n",
-        if content.drawn.len() < content.operations.all.len() {
-            format!(
-                "Drawn: {} of {}.",
-                count(content.drawn.len() as u64),
-                counted(content.operations.all.len() as u64, "operation")
-            )
-        } else {
-            String::new()
-        }
-    );
 }
 
-fn quantiles(out: &mut String, content: &Content) {
+fn quantiles(content: &Content) -> Markup {
     let series = &content.series;
     let axis = Decades::holding(series.latency.iter().flatten().flatten().copied());
-    put!(
-        out,
-        "<figure class=\"chart\" id=\"latency-quantiles\">\n<h3>Latency quantiles of ok operations</h3>\n"
-    );
     let entries: Vec<(&str, &str)> = ["q0", "q1", "q2", "q3"].into_iter().zip(QUANTILE_NAMES).collect();
-    legend(out, &entries, false);
-    strips(out, content);
-    put!(out, "<div class=\"plot\" data-plot>");
-    frame(out, content, true, |out| {
-        decade_grid(out, axis);
-        for q in (0..QUANTILE_NAMES.len()).rev() {
-            let points = series.latency.iter().enumerate().map(|(step, quantiles)| {
-                quantiles.map(|quantiles| (place(content, series.middle(step)), axis.place(quantiles[q])))
-            });
-            put!(out, "<path class=\"s-q{q}\" d=\"{}\"/>", line(points));
+    let curve = |q: usize| {
+        line(series.latency.iter().enumerate().map(|(step, quantiles)| {
+            quantiles.map(|quantiles| (place(content, series.middle(step)), axis.place(quantiles[q])))
+        }))
+    };
+    let curves = html! {
+        (decade_grid(axis))
+        @for q in (0..QUANTILE_NAMES.len()).rev() {
+            path class={ "s-q" (q) } d=(curve(q)) {}
         }
-    });
-    decade_labels(out, axis, true, true);
-    time_labels(out, content);
-    put!(
-        out,
-        "</div><div class=\"ticks\"></div>\n<figcaption>For steps of {}, logarithmic, at the time of the call.\
-         </figcaption>\n</figure>\n",
-        duration(series.step)
-    );
+    };
+    html! {
+        figure.chart #latency-quantiles {
+            h3 { "Latency quantiles of ok operations" }
+            (legend(&entries, dash))
+            (plot(content, false, curves, decade_labels(axis, true, true)))
+            figcaption { "For steps of " (duration(series.step)) ", logarithmic, at the time of the call." }
+        }
+    }
 }
 
-fn rates(out: &mut String, content: &Content) {
+fn rates(content: &Content) -> Markup {
     let series = &content.series;
     let most = (0..3).flat_map(|o| series.rate(o)).fold(0.0, f64::max);
     let axis = Linear::holding(most, 1.0, 4);
-    put!(out, "<figure class=\"chart\" id=\"rate\">\n<h3>Operations per second</h3>\n");
-    let classes = [("ok", "ok"), ("fail", "fail"), ("info", "info (in doubt)")];
-    legend(out, &classes, false);
-    strips(out, content);
-    put!(out, "<div class=\"plot\" data-plot>");
-    frame(out, content, true, |out| {
-        linear_grid(out, axis);
-        for (outcome, (class, _)) in classes.iter().enumerate() {
-            let points = series
-                .rate(outcome)
-                .enumerate()
-                .map(|(step, rate)| Some((place(content, series.middle(step)), axis.place(rate))));
-            put!(out, "<path class=\"s-{class}\" d=\"{}\"/>", line(points));
+    let point = |(step, rate)| Some((place(content, series.middle(step)), axis.place(rate)));
+    let curves = html! {
+        (linear_grid(axis))
+        @for (outcome, (class, _)) in OUTCOMES.iter().enumerate() {
+            path class={ "s-" (class) } d=(line(series.rate(outcome).enumerate().map(point))) {}
         }
-    });
-    linear_labels(out, axis);
-    time_labels(out, content);
-    put!(
-        out,
-        "</div><div class=\"ticks\"></div>\n<figcaption>Counted at their end, for steps of {}.\
-         </figcaption>\n</figure>\n",
-        duration(series.step)
-    );
+    };
+    html! {
+        figure.chart #rate {
+            h3 { "Operations per second" }
+            (legend(&OUTCOMES, dash))
+            (plot(content, false, curves, linear_labels(axis)))
+            figcaption { "Counted at their end, for steps of " (duration(series.step)) "." }
+        }
+    }
 }
 
-fn open(out: &mut String, content: &Content) {
+fn open(content: &Content) -> Markup {
     let series = &content.series;
     let most = series.open.iter().copied().max().unwrap_or(0);
     let axis = Linear::holding(f64::from(most), 4.0, 4);
-    put!(out, "<figure class=\"chart\" id=\"open\">\n<h3>Operations waiting for an answer</h3>\n");
-    strips(out, content);
-    put!(out, "<div class=\"plot low\" data-plot>");
-    frame(out, content, true, |out| {
-        linear_grid(out, axis);
-        let mut path = String::from("M0 100");
-        for (step, &open) in series.open.iter().enumerate() {
-            let until = place(content, series.bounds(step).1);
-            put!(&mut path, "V{:.2}H{:.2}", 100.0 - 100.0 * axis.place(f64::from(open)), 1000.0 * until);
+    let stair = |(step, &open): (usize, &u32)| {
+        format!("V{}H{}", y(axis.place(f64::from(open))), x(place(content, series.bounds(step).1)))
+    };
+    let stairs: String = series.open.iter().enumerate().map(stair).collect();
+    let area = html! {
+        (linear_grid(axis))
+        path.area d={ "M0 100" (stairs) "V100Z" } {}
+    };
+    html! {
+        figure.chart #open {
+            h3 { "Operations waiting for an answer" }
+            (plot(content, true, area, linear_labels(axis)))
+            figcaption { "The maximum in each step of " (duration(series.step)) "." }
         }
-        put!(out, "<path class=\"area\" d=\"{path}V100Z\"/>");
-    });
-    linear_labels(out, axis);
-    time_labels(out, content);
-    put!(
-        out,
-        "</div><div class=\"ticks\"></div>\n<figcaption>The maximum in each step of {}.\
-         </figcaption>\n</figure>\n",
-        duration(series.step)
-    );
+    }
+}
+
+/// A plot with one panel, and the labels of its vertical axis.
+fn plot(content: &Content, is_low: bool, curves: Markup, labels: Markup) -> Markup {
+    html! {
+        (strips(content))
+        div.plot.low[is_low] data-plot { (frame(content, true, curves)) (labels) (time_labels(content)) }
+        div.ticks {}
+    }
 }
 
 /// The frame of a plot, 1000 × 100 units: faults, grid and curves, with the leaders in front.
-fn frame(out: &mut String, content: &Content, is_first: bool, draw: impl FnOnce(&mut String)) {
-    put!(out, "<svg viewBox=\"0 0 1000 100\" preserveAspectRatio=\"none\" aria-hidden=\"true\">");
-    for shade in content.in_force() {
-        let (from, until) = (1000.0 * place(content, shade.from), 1000.0 * place(content, shade.until));
-        put!(
-            out,
-            "<rect class=\"band {}\" x=\"{from:.2}\" y=\"0\" width=\"{:.2}\" height=\"100\"/>",
-            fault_colours::class(&shade.fault),
-            (until - from).max(0.6)
-        );
-    }
-    draw(out);
-    for leader in &content.leaders {
-        let x = 1000.0 * place(content, leader.time);
-        put!(out, "<line class=\"leader\" x1=\"{x:.2}\" x2=\"{x:.2}\" y1=\"0\" y2=\"100\"/>");
-    }
-    put!(out, "</svg>");
-    if is_first {
-        leader_names(out, content);
+fn frame(content: &Content, is_first: bool, curves: Markup) -> Markup {
+    html! {
+        svg viewBox="0 0 1000 100" preserveAspectRatio="none" aria-hidden="true" {
+            @for shade in content.in_force() {
+                @let (from, until) = (place(content, shade.from), place(content, shade.until));
+                rect class={ "band " (fault_colours::class(&shade.fault)) } x=(x(from)) y="0"
+                    width=(format!("{:.2}", (1000.0 * until - 1000.0 * from).max(0.6))) height="100" {}
+            }
+            (curves)
+            @for leader in &content.leaders {
+                @let at = x(place(content, leader.time));
+                line.leader x1=(at) x2=(at) y1="0" y2="100" {}
+            }
+        }
+        @if is_first { (leader_names(content)) }
     }
 }
 
 /// A thin strip for each kind of fault above the plot, which shows the kinds where intervals overlap.
-fn strips(out: &mut String, content: &Content) {
-    put!(out, "<div class=\"strips\" aria-hidden=\"true\">");
-    for kind in content.fault_kinds().iter().take(STRIPS_MAX) {
-        put!(out, "<div>");
-        for shade in content.in_force().iter().filter(|shade| shade.fault == **kind) {
-            let (from, until) = (place(content, shade.from), place(content, shade.until));
-            let (left, width) = (100.0 * from, 100.0 * (until - from));
-            put!(out, "<span class=\"{}\" ", fault_colours::class(kind));
-            put!(out, "style=\"left:{left:.2}%;width:{width:.2}%\"></span>");
+fn strips(content: &Content) -> Markup {
+    let in_force = content.in_force();
+    html! {
+        div.strips aria-hidden="true" {
+            @for kind in content.fault_kinds().into_iter().take(STRIPS_MAX) {
+                div {
+                    @for shade in in_force.iter().filter(|shade| shade.fault == kind) {
+                        @let (from, until) = (place(content, shade.from), place(content, shade.until));
+                        span class=(fault_colours::class(kind))
+                            style={ "left:" (percent(from)) ";width:" (percent(until - from)) } {}
+                    }
+                }
+            }
         }
-        put!(out, "</div>");
     }
-    put!(out, "</div>\n");
 }
 
 /// The most kinds of fault with a strip.
 pub const STRIPS_MAX: usize = 5;
 
 /// The names of the leaders, where there is space.
-fn leader_names(out: &mut String, content: &Content) {
+fn leader_names(content: &Content) -> Markup {
     let mut free = (0.0, 0.0);
+    let mut names = Vec::new();
     for leader in &content.leaders {
         let x = place(content, leader.time);
         let text = match leader.term.is_empty() {
@@ -286,18 +260,17 @@ fn leader_names(out: &mut String, content: &Content) {
         if x < free.0 {
             continue;
         }
-        let second = if x < free.1 { " second" } else { "" };
-        let end = if x > 0.82 { " end" } else { "" };
+        let is_second = x < free.1;
         free.0 = x + 0.075;
-        if second.is_empty() {
+        if !is_second {
             free.1 = x + 0.25;
         }
-        put!(
-            out,
-            "<span class=\"lead{second}{end}\" style=\"left:{:.2}%\">{}</span>",
-            100.0 * x,
-            esc(&crate::escape::shorten(&text, 18))
-        );
+        names.push((x, is_second, text));
+    }
+    html! {
+        @for (x, is_second, text) in names {
+            span.lead.second[is_second].end[x > 0.82] style={ "left:" (percent(x)) } { (shorten(&text, 18)) }
+        }
     }
 }
 
@@ -306,68 +279,70 @@ fn line(points: impl Iterator<Item = Option<(f64, f64)>>) -> String {
     let mut path = String::new();
     let mut is_down = false;
     for point in points {
-        let Some((x, y)) = point else {
-            is_down = false;
-            continue;
-        };
-        put!(&mut path, "{}{:.2} {:.2}", if is_down { "L" } else { "M" }, 1000.0 * x, 100.0 - 100.0 * y);
-        if !is_down {
+        match point {
+            Some((at, value)) if is_down => path += &format!("L{} {}", x(at), y(value)),
             // A point without neighbours is drawn as a short dash.
-            put!(&mut path, "h0.8");
+            Some((at, value)) => path += &format!("M{} {}h0.8", x(at), y(value)),
+            None => {}
         }
-        is_down = true;
+        is_down = point.is_some();
     }
     path
 }
 
-fn decade_grid(out: &mut String, axis: Decades) {
-    for (nanos, _) in axis.ticks() {
-        grid_line(out, axis.place(nanos));
-    }
+fn decade_grid(axis: Decades) -> Markup {
+    grid(axis.ticks().map(|(nanos, _)| axis.place(nanos)))
 }
 
-fn linear_grid(out: &mut String, axis: Linear) {
-    axis.ticks().for_each(|value| grid_line(out, axis.place(value)));
+fn linear_grid(axis: Linear) -> Markup {
+    grid(axis.ticks().map(|value| axis.place(value)))
 }
 
-fn grid_line(out: &mut String, place: f64) {
-    let y = 100.0 - 100.0 * place;
-    put!(out, "<line class=\"grid\" x1=\"0\" x2=\"1000\" y1=\"{y:.2}\" y2=\"{y:.2}\"/>");
+fn grid(places: impl Iterator<Item = f64>) -> Markup {
+    html! { @for at in places.map(y) { line.grid x1="0" x2="1000" y1=(at) y2=(at) {} } }
 }
 
 /// The labels of a logarithmic axis; every other one if a low plot has many. The lowest label is left out if
 /// another plot follows below.
-fn decade_labels(out: &mut String, axis: Decades, is_high: bool, is_last: bool) {
+fn decade_labels(axis: Decades, is_high: bool, is_last: bool) -> Markup {
     let every = if is_high || axis.high - axis.low <= 5 { 1 } else { 2 };
-    for (nanos, text) in axis.ticks().step_by(every).skip(usize::from(!is_last)) {
-        put!(out, "<span class=\"y\" style=\"bottom:{:.2}%\">{text}</span>", 100.0 * axis.place(nanos));
-    }
+    let ticks = axis.ticks().step_by(every).skip(usize::from(!is_last));
+    labels(ticks.map(|(nanos, text)| (axis.place(nanos), text)))
 }
 
-fn linear_labels(out: &mut String, axis: Linear) {
-    for value in axis.ticks() {
-        put!(
-            out,
-            "<span class=\"y\" style=\"bottom:{:.2}%\">{}</span>",
-            100.0 * axis.place(value),
-            plain(value)
-        );
-    }
+fn linear_labels(axis: Linear) -> Markup {
+    labels(axis.ticks().map(|value| (axis.place(value), plain(value))))
+}
+
+fn labels(labels: impl Iterator<Item = (f64, String)>) -> Markup {
+    html! { @for (place, text) in labels { span.y style={ "bottom:" (percent(place)) } { (text) } } }
 }
 
 /// The labels of the time axis; every other one is hidden on phones.
-fn time_labels(out: &mut String, content: &Content) {
+fn time_labels(content: &Content) -> Markup {
     let axis = time_axis(content);
-    for (i, at) in axis.ticks().enumerate() {
-        put!(
-            out,
-            "<span class=\"x{}{}\" style=\"left:{:.2}%\">{}</span>",
-            if i % 2 == 1 { " second" } else { "" },
-            if axis.place(at) > 0.97 { " end" } else { "" },
-            100.0 * axis.place(at),
-            time_label(at, axis.step)
-        );
+    html! {
+        @for (i, at) in axis.ticks().enumerate() {
+            @let place = axis.place(at);
+            span.x.second[i % 2 == 1].end[place > 0.97] style={ "left:" (percent(place)) } {
+                (time_label(at, axis.step))
+            }
+        }
     }
+}
+
+/// The coordinate in the frame of a place from 0 (left) to 1.
+fn x(place: f64) -> String {
+    format!("{:.2}", 1000.0 * place)
+}
+
+/// The coordinate in the frame of a place from 0 (bottom) to 1.
+fn y(place: f64) -> String {
+    format!("{:.2}", 100.0 - 100.0 * place)
+}
+
+fn percent(place: f64) -> String {
+    format!("{:.2}%", 100.0 * place)
 }
 
 /// The time axis, in seconds.

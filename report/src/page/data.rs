@@ -6,13 +6,14 @@
 //! no key). Numbers are LEB128; the stream is base64. That takes about twelve bytes for each operation,
 //! without its text.
 
-use super::put;
 use crate::content::Content;
-use crate::escape::{base64, json_for_script, shorten};
+use crate::escape::{json_for_script, shorten};
+use base64::prelude::{BASE64_STANDARD, Engine};
+use maud::{Markup, PreEscaped, html};
 use serde_json::json;
 
-/// Writes the data.
-pub fn render(out: &mut String, content: &Content) {
+/// The elements with the data.
+pub fn render(content: &Content) -> Markup {
     let (stream, keys) = encode(content);
     let bands: Vec<_> = content
         .faults
@@ -53,12 +54,10 @@ pub fn render(out: &mut String, content: &Content) {
         "series": { "step": series.step, "ended": series.ended, "latency": series.latency, "open": series.open },
         "texts": content.texts,
     });
-    put!(
-        out,
-        "<script type=\"application/json\" id=\"data\">{}</script>\n",
-        json_for_script(&data.to_string())
-    );
-    put!(out, "<script type=\"text/plain\" id=\"stream\">{}</script>\n", base64(&stream));
+    html! {
+        script type="application/json" id="data" { (PreEscaped(json_for_script(&data.to_string()))) }
+        script type="text/plain" id="stream" { (BASE64_STANDARD.encode(&stream)) }
+    }
 }
 
 /// The most operations of an anomaly that the timeline can select.

@@ -3,41 +3,36 @@
 //! It is embedded as an image, so that no script in it can run and it cannot load anything, whatever the file
 //! contains.
 
-use super::put;
 use crate::content::Content;
+use maud::{Markup, html};
 
 /// The section, if the folder has a diagram.
-pub fn render(out: &mut String, content: &Content) {
-    let Some(svg) = &content.diagram else { return };
-    put!(
-        out,
-        "<section id=\"story\">\n<h2>Causes of the violation</h2>\n<p class=\"soft\">Time runs downwards. Arrows are messages, and the \
-         events in red contradict each other. Only their causes are shown.</p>\n\
-         <div style=\"overflow-x:auto\"><img alt=\"Lamport diagram; story.txt has the same steps as text\" \
-         src=\"data:image/svg+xml,{}\"></div>\n</section>\n",
-        percent(svg)
-    );
+pub fn render(content: &Content) -> Markup {
+    html! {
+        @if let Some(svg) = &content.diagram {
+            section #story {
+                h2 { "Causes of the violation" }
+                p.soft {
+                    "Time runs downwards. Arrows are messages, and the events in red contradict each other. "
+                    "Only their causes are shown."
+                }
+                div style="overflow-x:auto" {
+                    img alt="Lamport diagram; story.txt has the same steps as text"
+                        src={ "data:image/svg+xml," (percent(svg)) };
+                }
+            }
+        }
+    }
 }
 
 /// Escapes text for a URI.
 fn percent(text: &str) -> String {
     let mut out = String::with_capacity(text.len() * 3 / 2);
     for byte in text.bytes() {
-        match byte {
-            b'A'..=b'Z'
-            | b'a'..=b'z'
-            | b'0'..=b'9'
-            | b'-'
-            | b'_'
-            | b'.'
-            | b'~'
-            | b' '
-            | b'/'
-            | b'='
-            | b':' => {
-                out.push(char::from(byte));
-            }
-            _ => put!(&mut out, "%{byte:02X}"),
+        if byte.is_ascii_alphanumeric() || b"-_.~ /=:".contains(&byte) {
+            out.push(char::from(byte));
+        } else {
+            out += &format!("%{byte:02X}");
         }
     }
     out
