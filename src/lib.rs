@@ -67,7 +67,7 @@ use std::process::ExitCode;
 /// Call it from your `main` before any thread is started. It starts further processes of the same program with
 /// arguments of its own, so code before this call runs in those as well.
 pub fn main(registry: registry::Registry) -> ExitCode {
-    registry.install_protocols();
+    registry.install();
     // Without this a panic would end with an exit code that could be taken for a verdict.
     let exit = std::panic::catch_unwind(|| cli::main(&registry, std::env::args_os().collect()));
     ExitCode::from(exit.map_or(255, cli::exit::Exit::code))

@@ -16,6 +16,7 @@ use elenchus_checkers::consistency::regular;
 use elenchus_checkers::transactions::Objects;
 use elenchus_core::client::Capability;
 use elenchus_reference::protocols::{self, Protocol};
+use elenchus_systems::described::client::{self, ClientKind};
 use elenchus_systems::{bundled, memory, simulated};
 use elenchus_workloads::{
     Bank, Counters, Decide, Lock, Pattern, Register, Set, TransactionOptions, Transactions, Watch, lock,
@@ -46,6 +47,7 @@ pub struct Registry {
     makers: Vec<(&'static str, MakeSystem)>,
     workloads: Vec<WorkloadEntry>,
     protocols: Vec<Protocol>,
+    clients: Vec<ClientKind>,
 }
 
 impl Registry {
@@ -57,6 +59,7 @@ impl Registry {
             makers: Vec::new(),
             workloads: WORKLOADS.to_vec(),
             protocols: Vec::new(),
+            clients: Vec::new(),
         }
     }
 
@@ -75,9 +78,17 @@ impl Registry {
         self
     }
 
-    /// Makes the added protocols known to all parts of the program.
-    pub(crate) fn install_protocols(&self) {
+    /// Adds a kind for `[cluster.client]`, which replaces a built-in or earlier kind of its name.
+    /// It takes effect in [`main`](crate::main).
+    pub fn with_client(mut self, kind: ClientKind) -> Registry {
+        self.clients.push(kind);
+        self
+    }
+
+    /// Makes the added protocols and client kinds known to all parts of the program.
+    pub(crate) fn install(&self) {
         protocols::install(self.protocols.clone());
+        client::install(&self.clients);
     }
 
     /// The same registry for a program of this name, which is used in the commands that it prints.

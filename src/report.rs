@@ -5,7 +5,7 @@ pub use elenchus_report::*;
 
 use elenchus_core::client::Request;
 use elenchus_report::folder::Folder;
-use elenchus_systems::sql::description::Protocol;
+use elenchus_systems::described::client::ClientSpec;
 use std::path::Path;
 
 /// Builds `report/` in a trial's directory, and replaces an earlier report.
@@ -19,13 +19,9 @@ pub(crate) fn build_from(directory: &Path, read: Folder) -> Result<Built, Report
 }
 
 fn sql_script(client: &serde_json::Value, requests: &[Request]) -> Option<Vec<String>> {
-    let protocol = match client["kind"].as_str()? {
-        "postgres" => Protocol::Postgres,
-        "mysql" => Protocol::Mysql,
-        _ => return None,
-    };
-    let tables = u32::try_from(client["tables"].as_u64()?).ok().filter(|tables| *tables > 0)?;
-    Some(elenchus_systems::sql::script(protocol, tables, requests))
+    let client: ClientSpec = serde_json::from_value(client.clone()).ok()?;
+    let (protocol, database) = client.database()?;
+    (database.tables > 0).then(|| elenchus_systems::sql::script(protocol, database.tables, requests))
 }
 
 #[cfg(test)]

@@ -18,6 +18,7 @@ use elenchus_core::process::NodeId;
 use elenchus_core::store::history_file::HistoryError;
 use elenchus_core::verdict::{Validity, Verdict};
 use elenchus_nemeses::FaultName;
+use elenchus_systems::described::client::{self, MissingKind};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -72,6 +73,9 @@ pub enum JudgeError {
     /// The plan names a workload of another version or program.
     #[error("the trial's workload `{0}` is not known to this program")]
     Workload(String),
+    /// The plan names a client kind of another version or program.
+    #[error(transparent)]
+    Client(#[from] MissingKind),
     /// The verdicts could not be kept.
     #[error("cannot write {}: {error}", path.display())]
     Write {
@@ -219,7 +223,15 @@ pub(crate) fn script_checker(plan: &TrialSpec) -> Option<Box<dyn Checker>> {
 
 /// The plan of the trial in `folder`.
 pub fn plan(folder: &Path) -> Result<TrialSpec, JudgeError> {
-    read_json(&folder.join(file::PLAN))
+    let path = folder.join(file::PLAN);
+    let plan = read_json::<TrialSpec>(&path);
+    // A missing client kind is the better error, and a kind of the same name must not stand in for it.
+    if !plan.as_ref().is_ok_and(|plan| plan.cluster.is_none())
+        && let Ok(stored) = read_json::<serde_json::Value>(&path)
+    {
+        client::check_stored(&stored["cluster"]["client"])?;
+    }
+    plan
 }
 
 /// Leaves `verdicts.json` in `folder`.

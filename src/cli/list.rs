@@ -11,6 +11,7 @@ use elenchus_checkers::models::catalogue::CATALOGUE;
 use elenchus_checkers::transactions::LEVELS;
 use elenchus_nemeses::FaultName;
 use elenchus_reference::protocols::{self, Protocol, RAFT};
+use elenchus_systems::described::client;
 
 /// Arguments of `list`.
 #[derive(Debug, Args)]
@@ -91,6 +92,7 @@ fn sections(registry: &Registry) -> Vec<(&'static str, Vec<Row>)> {
     let row = |name: &str, about: &str| (name.to_owned(), about.to_owned());
     vec![
         ("systems", registry.systems().iter().map(system).collect()),
+        ("clients", client::kinds().iter().map(|kind| row(kind.name, kind.about)).collect()),
         ("workloads", registry.workloads().iter().map(|w| row(w.name, w.about)).collect()),
         ("faults", FaultName::ALL.iter().map(|f| row(f.as_str(), f.describe())).collect()),
         ("models", CATALOGUE.iter().map(|entry| row(entry.name, entry.about)).collect()),

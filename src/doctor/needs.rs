@@ -6,7 +6,7 @@ use crate::local::{IsolationRequest, vdso};
 use crate::plan::TrialSpec;
 use crate::planner::Impossible;
 use elenchus_nemeses::FaultName;
-use elenchus_systems::described::description::{Client, ClusterDescription, Ready, Secret};
+use elenchus_systems::described::description::{ClusterDescription, Ready, Secret};
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::Read;
@@ -55,7 +55,8 @@ pub fn cluster(description: &ClusterDescription, folder: &Path) -> Vec<Finding> 
     let mut findings: Vec<Finding> = Vec::new();
     // Programs of nodes on SSH hosts are checked there.
     let nodes = if description.hosts.is_some() { BTreeSet::new() } else { node_programs(description) };
-    let programs: BTreeSet<String> = nodes.into_iter().chain(client_program(description)).collect();
+    let client = description.client.requires().into_iter().filter(|program| !is_created_by_trial(program));
+    let programs: BTreeSet<String> = nodes.into_iter().chain(client.map(str::to_owned)).collect();
     findings.extend(programs.into_iter().map(|program| self::program(&program, folder)));
     findings.extend(missing_files(description, folder));
     findings.extend(description.secrets().into_iter().map(|(key, variable)| secret(&key, variable)));
@@ -113,7 +114,7 @@ pub fn unchecked(description: &ClusterDescription, has_requires: bool) -> Vec<St
         };
         unchecked.push(format!("the programs that the scripts in {} run{hint}", keys.join(", ")));
     }
-    if description.external || matches!(description.client, Client::Exec { .. }) {
+    if description.external || description.client.program().is_some() {
         unchecked.push("whether the client connects and works; `elenchus client check` tests that".into());
     }
     unchecked
@@ -162,16 +163,6 @@ pub fn membership(description: &ClusterDescription, findings: &mut [Finding]) {
     }
 }
 
-/// The client program, if the client is one.
-fn client_program(description: &ClusterDescription) -> Option<String> {
-    match &description.client {
-        Client::Exec { command, .. } => {
-            command.first().filter(|program| !is_created_by_trial(program)).cloned()
-        }
-        _ => None,
-    }
-}
-
 /// The programs of nodes and of commands on their machines, each once. Programs whose name is a placeholder
 /// are created by the trial.
 pub(super) fn node_programs(description: &ClusterDescription) -> BTreeSet<String> {
@@ -197,7 +188,7 @@ fn missing_files<'d>(
     description: &'d ClusterDescription,
     folder: &'d Path,
 ) -> impl Iterator<Item = Finding> + 'd {
-    let command = if let Client::Exec { command, .. } = &description.client { &command[..] } else { &[] };
+    let command = description.client.program().map_or(&[][..], |program| program.command);
     let files = command.iter().skip(1).filter_map(|word| word.strip_prefix("{campaign}/"));
     let missing = files.filter(|file| !file.contains('{') && !folder.join(file).exists());
     missing.map(|file| {

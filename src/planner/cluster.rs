@@ -4,7 +4,7 @@ use super::{Impossible, impossible};
 use crate::campaign::{Campaign, Nodes};
 use crate::local::IsolationRequest;
 use elenchus_core::process::NodeId;
-use elenchus_systems::described::description::{Client, ClusterDescription, InvalidDescription};
+use elenchus_systems::described::description::{ClusterDescription, InvalidDescription};
 
 /// A described cluster needs namespaces, because its nodes find each other by address.
 pub(super) fn isolation(campaign: &Campaign) -> IsolationRequest {
@@ -77,9 +77,7 @@ pub(super) fn described(
         // Only root can run nodes as another user, and only root needs to.
         description.user = None;
     }
-    if let (Some(level), Client::Postgres(database) | Client::Mysql(database)) =
-        (campaign.session_isolation, &mut description.client)
-    {
+    if let (Some(level), Some(database)) = (campaign.session_isolation, description.client.database_mut()) {
         database.isolation = level;
     }
     reached(campaign, &mut description, nodes)?;

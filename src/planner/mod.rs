@@ -230,7 +230,10 @@ fn contradictions(campaign: &Campaign, system: &SystemEntry, workload: &str) -> 
     }
     let is_sql = campaign.cluster.as_ref().is_some_and(|cluster| cluster.client.database().is_some());
     if campaign.session_isolation.is_some() && !is_sql {
-        let what = "only the clients `postgres` and `mysql` have SQL sessions; `--consistency` selects the level to check";
+        let kinds = elenchus_systems::described::client::kinds().iter().filter(|kind| kind.is_sql());
+        let names = kinds.map(|kind| format!("`{}`", kind.name)).collect::<Vec<_>>().join(" and ");
+        let what =
+            format!("only the clients {names} have SQL sessions; `--consistency` selects the level to check");
         return Err(impossible("session-isolation", what));
     }
     if workload != "lock" && (campaign.lease_ttl.is_some() || campaign.fencing) {

@@ -6,6 +6,7 @@
 //!
 //! | module | purpose |
 //! |---|---|
+//! | `options` | the keys in a campaign file |
 //! | `codec` | requests and answers of single keys |
 //! | `txn` | transactions |
 //! | `locks` | leases and locks |
@@ -13,6 +14,7 @@
 
 mod codec;
 mod locks;
+pub(crate) mod options;
 mod txn;
 mod watch;
 

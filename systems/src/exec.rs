@@ -8,6 +8,7 @@
 //! An interpreter can take seconds to start, and longer if many start at once, as after a partition that broke
 //! all connections. The start therefore has a limit of its own, and only a few programs start at a time.
 
+pub(crate) mod options;
 pub(crate) mod protocol;
 
 use elenchus_core::LocalFuture;

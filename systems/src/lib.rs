@@ -7,6 +7,7 @@
 //! | module | contents |
 //! |---|---|
 //! | [`described`] | the user's own system, as a campaign file describes it |
+//! | [`described::client`] | how a kind of client is added to it |
 //! | [`etcd`], [`http_client`], [`exec`] | its clients: etcd's gateway, described requests, any program |
 //! | [`sql`] | its client for SQL databases |
 //! | [`conformance`] | tests that a client offers what its capabilities claim |
@@ -28,3 +29,12 @@ mod released;
 pub mod simulated;
 pub mod sql;
 mod stored_text;
+
+/// The built-in kinds of `[cluster.client]`, in the order in which they are listed.
+const CLIENT_KINDS: &[described::client::ClientKind] = &[
+    exec::options::KIND,
+    etcd::options::KIND,
+    http_client::description::KIND,
+    sql::options::POSTGRES,
+    sql::options::MYSQL,
+];

@@ -3,13 +3,21 @@
 #![allow(deprecated)]
 
 use crate::conformance::{Check, Line, Status, Subject, Violation};
+use crate::described::client::{ClientOptions, ClientSpec, default_address};
 use crate::described::description::{
-    Client, ClusterDescription, Content, InvalidDescription, LeaderProbe, Membership, NodeSettings, Ready,
-    Secret, Setup, Wipe,
+    ClusterDescription, Content, InvalidDescription, LeaderProbe, Membership, NodeSettings, Ready, Secret,
+    Setup, Wipe,
 };
 use crate::described::hosts::{Hosts, Ssh};
 use crate::described::template::{NodeVariables, Template, TemplateError};
 use crate::described::{DescribedSystem, Placement};
+use crate::etcd::options::EtcdOptions;
+use crate::exec::options::{ExecOptions, Offered};
+use crate::http_client::description::HttpDescription;
+use crate::sql::description::{Protocol, SqlDescription};
+use crate::sql::options::{MysqlOptions, PostgresOptions, SqlOptions};
+use crate::{etcd, exec, http_client, sql};
+use elenchus_core::client::Capability;
 use elenchus_core::frozen;
 use elenchus_core::quantity::Span;
 use serde::{Deserialize, Serialize};
@@ -58,12 +66,11 @@ frozen! {
         start_timeout: Option<Span>,
         membership: Option<Membership>,
         assumptions: Vec<String>,
-        client: Client,
         hosts: Option<Hosts>,
         ssh: Option<Ssh>,
         campaign: String,
     }
-    converted { leader: Option<Leader> }
+    converted { leader: Option<Leader>, client: Client }
     added {}
 }
 
@@ -124,9 +131,117 @@ impl Description {
     }
 
     pub fn secrets(&self) -> Vec<(String, &str)> {
-        crate::described::description::secrets(&self.env, &self.node, &self.client)
+        crate::described::description::secrets(&self.env, &self.node, self.client.secrets())
     }
 }
+
+/// The predecessor of [`ClientSpec`], with the kinds of the releases.
+///
+/// Any other kind is converted to an `Exec` that has its capabilities and no command, so that
+/// [`Description::check`] refuses it.
+#[deprecated(note = "use `described::client::ClientSpec`")]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case", deny_unknown_fields, tag = "kind")]
+pub enum Client {
+    /// A program of the user, one process per client.
+    Exec {
+        /// The program and its arguments.
+        command: Vec<String>,
+        /// Its capabilities.
+        #[serde(default = "exec::options::default_capabilities")]
+        capabilities: Vec<Offered>,
+        /// How long it may take from its start until it has opened its connection.
+        #[serde(default = "exec::options::default_start_timeout", rename = "start-timeout")]
+        start_timeout: Span,
+    },
+    /// etcd's JSON gateway.
+    Etcd {
+        /// Its address: `{ip}:{port.client}`.
+        #[serde(default = "default_address")]
+        address: String,
+        /// Whether nodes answer reads without the leader.
+        #[serde(default)]
+        serializable: bool,
+    },
+    /// HTTP requests that are described one by one.
+    Http(Box<HttpDescription>),
+    /// PostgreSQL's protocol.
+    Postgres(Box<SqlDescription>),
+    /// MySQL's protocol.
+    Mysql(Box<SqlDescription>),
+}
+
+impl Client {
+    /// The capabilities that it offers to workloads.
+    pub fn capabilities(&self) -> Vec<Capability> {
+        ClientSpec::from(self.clone()).capabilities()
+    }
+
+    /// The database that it connects to, if it is one, and the protocol.
+    pub fn database(&self) -> Option<(Protocol, &SqlDescription)> {
+        match self {
+            Client::Postgres(database) => Some((Protocol::Postgres, database)),
+            Client::Mysql(database) => Some((Protocol::Mysql, database)),
+            _ => None,
+        }
+    }
+
+    /// The values that may be secrets, each with its key.
+    fn secrets(&self) -> Vec<(String, &Secret)> {
+        match self {
+            Client::Http(http) => http.secrets(),
+            Client::Postgres(database) | Client::Mysql(database) => database.secrets(),
+            Client::Exec { .. } | Client::Etcd { .. } => Vec::new(),
+        }
+    }
+}
+
+impl From<Client> for ClientSpec {
+    fn from(old: Client) -> ClientSpec {
+        match old {
+            Client::Exec { command, capabilities, start_timeout } => ClientSpec::built_in(
+                exec::options::KIND,
+                ExecOptions { command, capabilities, start_timeout },
+            ),
+            Client::Etcd { address, serializable } => {
+                ClientSpec::built_in(etcd::options::KIND, EtcdOptions { address, serializable })
+            }
+            Client::Http(http) => ClientSpec::built_in(http_client::description::KIND, *http),
+            Client::Postgres(keys) => ClientSpec::built_in(sql::options::POSTGRES, SqlOptions::<true>(*keys)),
+            Client::Mysql(keys) => ClientSpec::built_in(sql::options::MYSQL, SqlOptions::<false>(*keys)),
+        }
+    }
+}
+
+impl From<ClientSpec> for Client {
+    fn from(new: ClientSpec) -> Client {
+        if let Some(ExecOptions { command, capabilities, start_timeout }) = new.options().cloned() {
+            Client::Exec { command, capabilities, start_timeout }
+        } else if let Some(EtcdOptions { address, serializable }) = new.options().cloned() {
+            Client::Etcd { address, serializable }
+        } else if let Some(http) = new.options().cloned() {
+            Client::Http(Box::new(http))
+        } else if let Some(SqlOptions(keys)) = new.options::<PostgresOptions>().cloned() {
+            Client::Postgres(Box::new(keys))
+        } else if let Some(SqlOptions(keys)) = new.options::<MysqlOptions>().cloned() {
+            Client::Mysql(Box::new(keys))
+        } else {
+            let capabilities = new.capabilities().into_iter().filter_map(|one| Offered::named(one.name()));
+            let start_timeout = exec::options::default_start_timeout();
+            Client::Exec { command: Vec::new(), capabilities: capabilities.collect(), start_timeout }
+        }
+    }
+}
+
+/// `frozen!` converts a field by calling `map`, which only optional fields have otherwise.
+trait RequiredField: Sized {
+    fn map<T>(self, convert: fn(Self) -> T) -> T {
+        convert(self)
+    }
+}
+
+impl RequiredField for Client {}
+impl RequiredField for ClientSpec {}
 
 impl DescribedSystem {
     /// The predecessor of [`DescribedSystem::from_description`].
@@ -173,6 +288,48 @@ mod tests {
         leader = { http = "http://{ip}/", leader = "/leader", is = "{node}" }
         client = { kind = "etcd", address = "{ip}:1" }
     "#;
+
+    #[test]
+    fn a_released_client_is_stored_and_converted_like_its_successor() {
+        for text in [
+            "kind = 'exec'\ncommand = ['client', '{ip}']\ncapabilities = ['kv', 'txn']",
+            "kind = 'etcd'\nserializable = true",
+            "kind = 'http'\nheaders = { Token = { env = 'T' } }\nget = { method = 'GET', path = '/' }",
+            "kind = 'postgres'\npassword = { env = 'P' }\ntables = 2",
+            "kind = 'mysql'\nuser = 'me'\ntls = 'require'",
+        ] {
+            let old: Client = toml::from_str(text).expect(text);
+            let new: ClientSpec = toml::from_str(text).expect(text);
+            let stored = serde_json::to_string_pretty(&old).expect("JSON");
+            assert_eq!(serde_json::to_string_pretty(&new).expect("JSON"), stored);
+            assert_eq!(serde_json::from_str::<ClientSpec>(&stored).expect(&stored), new);
+            assert_eq!((old.database(), old.secrets()), (new.database(), new.secrets()));
+            assert_eq!((ClientSpec::from(old.clone()), Client::from(new.clone())), (new, old));
+        }
+    }
+
+    #[test]
+    fn mistakes_in_a_client_have_the_released_messages() {
+        for text in [
+            "",
+            "kind = 'redis'",
+            "kind = 5",
+            "kind = 'exec'",
+            "kind = 'exec'\ncommand = 'client'",
+            "kind = 'exec'\ncommand = ['client']\nstart-timeout = 5.5",
+            "kind = 'etcd'\nadress = 'a'",
+            "kind = 'http'\nget = { method = 'GET' }",
+            "kind = 'postgres'\nisolation = 'none'",
+            "kind = 'mysql'\ntables = -1",
+        ] {
+            let text = format!("[client]\n{text}");
+            let old = toml::from_str::<BTreeMap<String, Client>>(&text).expect_err(&text);
+            let new = toml::from_str::<BTreeMap<String, ClientSpec>>(&text).expect_err(&text);
+            // New kinds and keys extend the list at the end of a message.
+            let (old, new) = (old.to_string(), new.to_string());
+            assert!(new.starts_with(old.trim_end()), "{old}\n{new}");
+        }
+    }
 
     #[test]
     fn a_released_description_answers_like_its_successor() {

@@ -13,9 +13,9 @@ use crate::planner::Impossible;
 use crate::registry::Registry;
 use crate::run::client_check::{self, Client};
 use elenchus_core::client::Capability;
-use elenchus_systems::described::{DescribedSystem, description};
+use elenchus_systems::described::DescribedSystem;
 use elenchus_systems::exec::{Node, START_LIMIT};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 /// Tests the client of the campaign in this file.
 pub(super) fn check(args: &CheckArgs, path: &Path, registry: &Registry) -> Exit {
@@ -32,28 +32,24 @@ pub(super) fn check(args: &CheckArgs, path: &Path, registry: &Registry) -> Exit 
     if plan.system == "memory" {
         return usage("the system `memory` has a built-in client, which needs no test");
     }
-    let folder = match Folder::make() {
+    let folder = match tempfile::TempDir::with_prefix("elenchus-client-check-") {
         Ok(folder) => folder,
         Err(error) => return broken(&format!("cannot create a temporary folder: {error}")),
     };
     let exit = match &plan.cluster {
         Some(description) if description.external => {
-            match client_check::on_external(&plan, &folder.0, async |client| {
+            match client_check::on_external(&plan, folder.path(), async |client| {
                 examine(args, registry, &plan, client).await
             }) {
                 Ok(findings) => shown(args, findings),
                 Err(why) => broken(&why.to_string()),
             }
         }
-        _ => on_local_testbed(args, registry, &plan, &folder.0),
+        _ => on_local_testbed(args, registry, &plan, folder.path()),
     };
-    if matches!(exit, Exit::Valid) || !folder.0.join("logs").exists() {
-        folder.remove();
-    } else {
-        message!(
-            "elenchus: the logs of the node and the client are kept in {}",
-            folder.0.join("logs").display()
-        );
+    if !matches!(exit, Exit::Valid) && folder.path().join("logs").exists() {
+        let logs = folder.keep().join("logs");
+        message!("elenchus: the logs of the node and the client are kept in {}", logs.display());
     }
     exit
 }
@@ -144,27 +140,7 @@ async fn examine(args: &CheckArgs, registry: &Registry, plan: &TrialSpec, client
         Some(system) => TestedClient::Program(Running { program: &program, node: system.node_info(node) }),
         None => TestedClient::Any { connector: client.connector, node: node.clone() },
     };
-    let client = plan.cluster.as_ref().map(|description| &description.client);
-    let start_timeout = match client {
-        Some(description::Client::Exec { start_timeout, .. }) => start_timeout.0,
-        _ => START_LIMIT,
-    };
+    let described = plan.cluster.as_ref().and_then(|description| description.client.program());
+    let start_timeout = described.map_or(START_LIMIT, |program| program.start_timeout);
     args.subject(tried, offered, (plan.timeout.0.max(super::TIMEOUT), start_timeout)).run().await
-}
-
-/// A temporary folder.
-struct Folder(PathBuf);
-
-impl Folder {
-    fn make() -> std::io::Result<Folder> {
-        let name = format!("elenchus-client-check-{}-{}", std::process::id(), fresh_seed());
-        let path = std::env::temp_dir().join(name);
-        std::fs::create_dir(&path)?;
-        Ok(Folder(path))
-    }
-
-    fn remove(self) {
-        // A folder that cannot be removed does no harm.
-        let _ = std::fs::remove_dir_all(self.0);
-    }
 }

@@ -84,8 +84,8 @@ mod tests {
 
     #[test]
     fn a_folder_is_copied_with_permissions_and_links_to_folders_are_refused() {
-        let scratch = std::env::temp_dir().join(format!("elenchus-here-{}", std::process::id()));
-        let _ = fs::remove_dir_all(&scratch);
+        let directory = tempfile::tempdir().unwrap();
+        let scratch = directory.path();
         let from = scratch.join("from");
         fs::create_dir_all(from.join("deep")).unwrap();
         fs::write(from.join("deep/server"), [0, 159, 146, 150]).unwrap();
@@ -98,6 +98,5 @@ mod tests {
         std::os::unix::fs::symlink("/", from.join("out")).unwrap();
         assert!(copy(&from, &scratch.join("again")).unwrap_err().contains("is a link to a folder"));
         assert!(copy(&scratch.join("none"), &to).unwrap_err().contains("none"));
-        fs::remove_dir_all(scratch).unwrap();
     }
 }

@@ -3,12 +3,14 @@
 //! | module | purpose |
 //! |---|---|
 //! | [`description`] | the keys of the file |
+//! | [`client`] | the kinds of `[cluster.client]` |
 //! | [`hosts`] | hosts over SSH |
 //! | [`template`] | texts with placeholders for the values of each node |
 //! | `membership` | removing and adding members |
 //! | `local_host` | this machine as a host |
 //! | [`probe`] | tests whether a node answers and whether it leads |
 
+pub mod client;
 pub mod description;
 pub mod hosts;
 mod local_host;
@@ -16,12 +18,10 @@ mod membership;
 pub mod probe;
 pub mod template;
 
-use crate::etcd::EtcdConnector;
-use crate::exec::{self, ExecConnector, Program};
-use crate::http_client::HttpConnector;
+use crate::exec::{self, Program};
 use crate::sql::SqlConnector;
-use crate::sql::description::SqlDescription;
-use description::{Client, ClusterDescription, Content, Secret};
+use client::{AnyConnector, ClientNodes};
+use description::{ClusterDescription, Content, Secret};
 use elenchus_core::LocalFuture;
 use elenchus_core::client::Connector;
 use elenchus_core::host::Host;
@@ -29,6 +29,7 @@ use elenchus_core::outcome::Cause;
 use elenchus_core::process::NodeId;
 use elenchus_core::system::{Assumptions, LEADER_TIMEOUT, Leadership, Membership, Primaries, Spawn, System};
 pub use local_host::LocalHost;
+use std::any::Any;
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -42,9 +43,7 @@ pub struct DescribedSystem {
     nodes: Vec<NodeId>,
     variables: Vec<NodeVariables>,
     placements: Vec<Placement>,
-    connector: Rc<dyn Connector>,
-    /// The same connector, if the cluster is a SQL database.
-    sql: Option<Rc<SqlConnector>>,
+    connector: Rc<dyn AnyConnector>,
     /// Nodes that were added to the running cluster.
     joined: RefCell<BTreeSet<NodeId>>,
     /// The results of the `setup` commands that have succeeded. A second attempt continues after them.
@@ -77,36 +76,20 @@ impl DescribedSystem {
             (1..).zip(&placements).map(|(index, placement)| variables(&description, index, placement));
         let variables = variables.collect::<Result<Vec<NodeVariables>, String>>()?;
         let names: Vec<NodeId> = placements.iter().map(|placement| placement.node.clone()).collect();
-        let fill = |me: usize, text: &str| description.fill(text, me, &variables);
-        let mut sql = None;
-        let connector: Rc<dyn Connector> = match &description.client {
-            Client::Etcd { address, serializable } => {
-                let addresses = names.iter().enumerate().map(|(me, node)| (node.clone(), fill(me, address)));
-                Rc::new(EtcdConnector::new(addresses.collect(), *serializable))
-            }
-            Client::Http(http) => Rc::new(HttpConnector::new((**http).clone(), &names, fill)),
-            Client::Postgres(_) | Client::Mysql(_) => {
-                sql.insert(Rc::new(database(&description.client, &names, &fill))).clone()
-            }
-            Client::Exec { command, start_timeout, .. } => {
-                let programs = placements.iter().enumerate().map(|(me, placement)| Program {
-                    command: command.iter().map(|word| fill(me, word)).collect(),
-                    node: node_info(&variables[me]),
-                    log: Some(placement.client_log.clone()),
-                });
-                let capabilities = description.client.capabilities();
-                Rc::new(
-                    ExecConnector::new(programs.collect(), capabilities).with_start_limit(start_timeout.0),
-                )
-            }
+        let nodes = ClientNodes {
+            description: &description,
+            names: &names,
+            variables: &variables,
+            placements: &placements,
         };
+        let connector =
+            description.client.connector(&nodes).map_err(|why| format!("cluster.client: {why}"))?;
         Ok(DescribedSystem {
             description,
             nodes: names,
             variables,
             placements,
             connector,
-            sql,
             joined: RefCell::default(),
             set_up: RefCell::default(),
         })
@@ -114,12 +97,12 @@ impl DescribedSystem {
 
     /// The connector, if the cluster is a SQL database.
     pub fn sql(&self) -> Option<Rc<SqlConnector>> {
-        self.sql.clone()
+        (self.connector.clone() as Rc<dyn Any>).downcast().ok()
     }
 
     /// The client program of this node, with other addresses; `None` if the client is not a program.
     pub fn program(&self, node: &NodeId, info: &exec::Node) -> Option<Program> {
-        let Client::Exec { command, .. } = &self.description.client else { return None };
+        let command = self.description.client.program()?.command;
         let me = self.index(node);
         let mut variables = self.variables.clone();
         variables[me].ip.clone_from(&info.ip);
@@ -200,25 +183,6 @@ impl DescribedSystem {
     }
 }
 
-/// The connector to a database.
-fn database(client: &Client, names: &[NodeId], fill: &dyn Fn(usize, &str) -> String) -> SqlConnector {
-    let (protocol, described) = client.database().expect("the client is one of a database");
-    let password = described.password.as_ref().map(|password| match password {
-        Secret::Plain(text) => fill(0, text),
-        // A variable that is not set is refused when the trial begins.
-        Secret::Env { env } => std::env::var(env).unwrap_or_default(),
-    });
-    // User and database are the same on all nodes.
-    let same = |text: &Option<String>| text.as_deref().map(|text| fill(0, text));
-    let filled = SqlDescription {
-        user: same(&described.user),
-        database: same(&described.database),
-        ..described.clone()
-    };
-    let address = |(me, node): (usize, &NodeId)| (node.clone(), fill(me, &described.address));
-    SqlConnector::new(protocol, &filled, password, names.iter().enumerate().map(address))
-}
-
 fn variables(
     description: &ClusterDescription,
     index: usize,
@@ -287,11 +251,7 @@ impl System for DescribedSystem {
 
     fn spawn(&self, node: &NodeId) -> Spawn {
         let me = self.index(node);
-        let value = |secret: &Secret| match secret {
-            Secret::Plain(text) => self.description.fill(text, me, &self.variables),
-            // A variable that is not set is refused when the trial begins.
-            Secret::Env { env } => std::env::var(env).unwrap_or_default(),
-        };
+        let value = |secret: &Secret| secret.value(|text| self.description.fill(text, me, &self.variables));
         let env = self.description.env_of(node.as_str()).into_iter();
         let added = self.description.membership.as_ref().and_then(|membership| membership.command.as_ref());
         let added = added.filter(|_| self.joined.borrow().contains(node));

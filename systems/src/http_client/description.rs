@@ -3,19 +3,26 @@
 //!
 //! An invalid description is refused before anything is started, with the key that is wrong.
 
+use super::HttpConnector;
 use super::placeholder::{Encoding, Template, Variable, name};
+use crate::described::client::{AnyConnector, ClientKind, ClientNodes, ClientOptions, default_address};
 use crate::described::description::{InvalidDescription, Secret};
 use elenchus_core::client::Capability;
+use elenchus_core::outcome::Cause;
 use elenchus_core::value::Value;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use std::rc::Rc;
+
+pub(crate) const KIND: ClientKind =
+    ClientKind::new::<HttpDescription>("http", "HTTP requests that the campaign describes").requiring("…");
 
 /// `[cluster.client]` of kind `http`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct HttpDescription {
     /// The address of the node, with placeholders: `{ip}:{port.client}`.
-    #[serde(default = "address")]
+    #[serde(default = "default_address")]
     pub address: String,
     /// Headers of all requests, with placeholders; secrets by reference.
     #[serde(default)]
@@ -97,10 +104,6 @@ pub struct Condition {
     pub is: Option<String>,
 }
 
-fn address() -> String {
-    "{ip}:{port.client}".into()
-}
-
 fn ok() -> Vec<u16> {
     vec![200]
 }
@@ -152,6 +155,28 @@ impl HttpDescription {
             ("append", &self.append),
         ];
         all.into_iter().filter_map(|(name, exchange)| Some((name, exchange.as_ref()?)))
+    }
+}
+
+impl ClientOptions for HttpDescription {
+    fn capabilities(&self) -> Vec<Capability> {
+        HttpDescription::capabilities(self)
+    }
+
+    fn templates(&self) -> Vec<(&str, &str)> {
+        vec![("address", &self.address)]
+    }
+
+    fn connector(&self, nodes: &ClientNodes<'_>) -> Result<Rc<dyn AnyConnector>, Cause> {
+        Ok(Rc::new(HttpConnector::new(self.clone(), nodes.names(), |me, text| nodes.fill(me, text))))
+    }
+
+    fn check(&self) -> Result<(), InvalidDescription> {
+        HttpDescription::check(self)
+    }
+
+    fn secrets(&self) -> Vec<(String, &Secret)> {
+        self.headers.iter().map(|(name, secret)| (format!("headers.{name}"), secret)).collect()
     }
 }
 

@@ -1,6 +1,7 @@
 //! The keys of `client = { kind = "postgres" }` and `client = { kind = "mysql" }`.
 
 use super::tls;
+use crate::described::client::default_address;
 use crate::described::description::{InvalidDescription, Secret};
 use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};
@@ -10,7 +11,7 @@ use std::path::{Path, PathBuf};
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct SqlDescription {
     /// Its address: `{ip}:{port.client}`.
-    #[serde(default = "address")]
+    #[serde(default = "default_address")]
     pub address: String,
     /// The user of the clients; by default `postgres` or `root`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -134,16 +135,10 @@ impl SqlDescription {
         tls::authorities(file).map(drop).map_err(invalid)
     }
 
-    /// The texts with placeholders, each with its key.
-    pub(crate) fn texts(&self) -> impl Iterator<Item = (&'static str, &str)> {
-        let given = [("user", &self.user), ("database", &self.database)];
-        let given = given.into_iter().filter_map(|(key, text)| Some((key, text.as_deref()?)));
-        given.chain([("address", self.address.as_str())])
+    /// The values that may be secrets, each with its key.
+    pub(crate) fn secrets(&self) -> Vec<(String, &Secret)> {
+        self.password.iter().map(|password| ("password".to_owned(), password)).collect()
     }
-}
-
-fn address() -> String {
-    "{ip}:{port.client}".into()
 }
 
 fn tables() -> u32 {

@@ -11,6 +11,7 @@
 //! | module | purpose |
 //! |---|---|
 //! | [`description`] | the keys in a campaign file |
+//! | `options` | registers them as the client kinds `postgres` and `mysql` |
 //! | `nodes` | opens connections, creates the tables, and records what the servers report |
 //! | `requests` | the statements of each request |
 //! | `session` | what the clients need of a connection |
@@ -20,6 +21,7 @@
 pub mod description;
 mod mysql;
 mod nodes;
+pub(crate) mod options;
 mod postgres;
 mod requests;
 mod session;

@@ -1,0 +1,89 @@
+//! The client kinds of this program, by name.
+
+use super::ClientOptions;
+use super::spec::StoredOptions;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+use std::sync::OnceLock;
+
+/// A kind of client: a name for a type that implements [`ClientOptions`].
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub struct ClientKind {
+    /// Its name, as `kind` of `[cluster.client]` takes it.
+    pub name: &'static str,
+    /// One line about it.
+    pub about: &'static str,
+    required_keys: Option<&'static str>,
+    /// Whether a user's program added it.
+    pub(super) is_added: bool,
+    pub(super) parse: fn(Value) -> serde_json::Result<Box<dyn StoredOptions>>,
+}
+
+impl ClientKind {
+    /// The kind whose keys are the fields of `T`.
+    pub const fn new<T>(name: &'static str, about: &'static str) -> ClientKind
+    where
+        T: ClientOptions + Clone + PartialEq + Serialize + DeserializeOwned,
+    {
+        let parse = |keys| Ok(Box::new(serde_json::from_value::<T>(keys)?) as Box<dyn StoredOptions>);
+        ClientKind { name, about, required_keys: None, is_added: false, parse }
+    }
+
+    /// Sets the keys that error messages show in an example of this kind: `bucket = "NAME"`.
+    #[must_use]
+    pub const fn requiring(self, keys: &'static str) -> ClientKind {
+        ClientKind { required_keys: Some(keys), ..self }
+    }
+
+    /// Whether it is the client of a SQL database with its default options.
+    pub fn is_sql(&self) -> bool {
+        (self.parse)(serde_json::json!({})).is_ok_and(|options| options.database().is_some())
+    }
+
+    /// Its shortest table in a campaign file.
+    pub(super) fn example(&self) -> String {
+        let keys = self.required_keys.map_or_else(String::new, |keys| format!(", {keys}"));
+        format!("{{ kind = \"{}\"{keys} }}", self.name)
+    }
+}
+
+/// Global, because `Deserialize` takes no context and every reader of a plan needs the kinds.
+static INSTALLED: OnceLock<Vec<ClientKind>> = OnceLock::new();
+
+/// Adds the kinds of a program; each replaces an earlier one of its name. Only the first call has
+/// an effect.
+pub fn install(added: &[ClientKind]) {
+    let mut kinds = crate::CLIENT_KINDS.to_vec();
+    for kind in added {
+        kinds.retain(|earlier| earlier.name != kind.name);
+        kinds.push(ClientKind { is_added: true, ..*kind });
+    }
+    let _ = INSTALLED.set(kinds);
+}
+
+/// All kinds, the built-in ones first.
+pub fn kinds() -> &'static [ClientKind] {
+    INSTALLED.get().map_or(crate::CLIENT_KINDS, Vec::as_slice)
+}
+
+pub(super) fn named(name: &str) -> Option<&'static ClientKind> {
+    kinds().iter().find(|kind| kind.name == name)
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::CLIENT_KINDS;
+    use std::collections::BTreeSet;
+
+    #[test]
+    fn built_in_kinds_have_distinct_names_and_refuse_unknown_keys() {
+        let names: BTreeSet<&str> = CLIENT_KINDS.iter().map(|kind| kind.name).collect();
+        assert_eq!(names.len(), CLIENT_KINDS.len());
+        for kind in CLIENT_KINDS {
+            let error = (kind.parse)(serde_json::json!({ "typo": 1 })).expect_err(kind.name);
+            assert!(error.to_string().starts_with("unknown field `typo`"), "{}: {error}", kind.name);
+        }
+    }
+}

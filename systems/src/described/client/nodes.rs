@@ -1,0 +1,48 @@
+//! What a client kind may know about the nodes of a trial.
+
+use crate::described::description::{ClusterDescription, Secret};
+use crate::described::template::NodeVariables;
+use crate::described::{Placement, node_info};
+use crate::exec::Program;
+use elenchus_core::process::NodeId;
+
+/// The nodes that a connector is made for. A node's index is its position in
+/// [`names`](Self::names); a method panics if there is no node with the index.
+pub struct ClientNodes<'s> {
+    pub(in crate::described) description: &'s ClusterDescription,
+    pub(in crate::described) names: &'s [NodeId],
+    pub(in crate::described) variables: &'s [NodeVariables],
+    pub(in crate::described) placements: &'s [Placement],
+}
+
+impl ClientNodes<'_> {
+    /// The names of the nodes.
+    pub fn names(&self) -> &[NodeId] {
+        self.names
+    }
+
+    /// One of the client's [templates](super::ClientOptions::templates), filled for this node.
+    pub fn fill(&self, node: usize, template: &str) -> String {
+        self.description.fill(template, node, self.variables)
+    }
+
+    /// Each node, with the template filled for it.
+    pub fn fill_each(&self, template: &str) -> Vec<(NodeId, String)> {
+        self.names.iter().enumerate().map(|(node, name)| (name.clone(), self.fill(node, template))).collect()
+    }
+
+    /// The value of one of the client's [secrets](super::ClientOptions::secrets), for this node.
+    pub fn secret(&self, node: usize, secret: &Secret) -> String {
+        secret.value(|template| self.fill(node, template))
+    }
+
+    /// The client program of each node, for an [`ExecConnector`](crate::exec::ExecConnector).
+    pub fn programs(&self, command: &[String]) -> Vec<Program> {
+        let program = |(node, placement): (usize, &Placement)| Program {
+            command: command.iter().map(|word| self.fill(node, word)).collect(),
+            node: node_info(&self.variables[node]),
+            log: Some(placement.client_log.clone()),
+        };
+        self.placements.iter().enumerate().map(program).collect()
+    }
+}

@@ -1,0 +1,219 @@
+//! Finds the mistakes in a description that the types of its keys allow.
+
+use super::nodes::split;
+use super::{ClusterDescription, Content, Membership, Ready, Secret, Wipe};
+use std::collections::BTreeMap;
+use std::path::{Component, Path};
+
+/// An error in a description.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+#[error("cluster.{key}: {what}")]
+pub struct InvalidDescription {
+    /// The key that is wrong.
+    pub key: String,
+    /// What is wrong, and what to do.
+    pub what: String,
+}
+
+impl InvalidDescription {
+    /// An error in this key of `[cluster.client]`.
+    pub fn in_client(key: &str, what: impl Into<String>) -> InvalidDescription {
+        InvalidDescription { key: format!("client.{key}"), what: what.into() }
+    }
+}
+
+impl ClusterDescription {
+    /// Checks the description for errors that would prevent a trial.
+    pub fn check(&self) -> Result<(), InvalidDescription> {
+        let invalid = |key: &str, what: &str| InvalidDescription { key: key.into(), what: what.into() };
+        if self.external {
+            self.check_external()?;
+        } else if !self.addresses.is_empty() {
+            return Err(invalid("addresses", "belongs to an external cluster: add `external = true`"));
+        } else if self.command.is_empty() && self.unit.is_none() {
+            return Err(invalid(
+                "command",
+                "names no program; a cluster that runs already needs `external = true` and `addresses`",
+            ));
+        }
+        self.check_units()?;
+        if let Some(Membership { command: Some(command), .. }) = &self.membership
+            && command.is_empty()
+        {
+            return Err(invalid("membership.command", "names no program"));
+        }
+        if let Some((name, _)) =
+            self.node.iter().find(|(_, own)| own.command.as_ref().is_some_and(Vec::is_empty))
+        {
+            return Err(invalid(&format!("node.{name}.command"), "names no program"));
+        }
+        if self.stop.as_ref().is_some_and(Vec::is_empty) {
+            return Err(invalid("stop", "names no program"));
+        }
+        self.client.check()?;
+        if let Some(leader) = &self.leader
+            && leader.http.is_some() == leader.command.is_some()
+        {
+            return Err(invalid("leader", "needs either `http` or `command`"));
+        }
+        // Looking up the leader is part of injecting a fault, which must be done within `FAULT_TIMEOUT`.
+        let timeout = self.leader.as_ref().and_then(|leader| leader.timeout);
+        if timeout.is_some_and(|span| !(10..=5_000).contains(&span.0.as_millis())) {
+            return Err(invalid("leader.timeout", "must be between 10ms and 5s"));
+        }
+        let named = self.files.keys().map(|name| ("files", name));
+        for (key, name) in named.chain(self.upload.keys().map(|name| ("upload", name))) {
+            if name.is_empty()
+                || !Path::new(name).components().all(|part| matches!(part, Component::Normal(_)))
+            {
+                return Err(invalid(key, &format!("`{name}` leads out of the node's folder")));
+            }
+        }
+        for (key, text) in self.texts() {
+            self.template(text).map_err(|error| InvalidDescription { key, what: error.to_string() })?;
+        }
+        Ok(())
+    }
+
+    /// Checks the description of a cluster whose nodes are systemd units.
+    fn check_units(&self) -> Result<(), InvalidDescription> {
+        let invalid = |key: &str, what: &str| Err(InvalidDescription { key: key.into(), what: what.into() });
+        if self.unit.is_some() && !self.command.is_empty() {
+            return invalid("unit", "a node is either a unit or a `command`: leave one out");
+        }
+        for (name, own) in &self.node {
+            if own.unit.is_some() && own.command.is_some() {
+                return invalid(
+                    &format!("node.{name}.unit"),
+                    "a node is either a unit or a `command`: leave one out",
+                );
+            }
+            if self.unit_of(name).is_some() && !own.env.is_empty() {
+                return invalid(&format!("node.{name}.env"), UNIT_FILE);
+            }
+        }
+        if !self.has_units() {
+            return Ok(());
+        }
+        if self.hosts.is_none() {
+            let what = "systemd units are supported only on SSH hosts, where their state can be restored: \
+                        add `hosts`, or use `command`";
+            return invalid(if self.unit.is_some() { "unit" } else { "node" }, what);
+        }
+        let settings =
+            [("env", !self.env.is_empty()), ("user", self.user.is_some()), ("stop", self.stop.is_some())];
+        if let Some((key, _)) = settings.into_iter().find(|(_, is_set)| *is_set) {
+            return invalid(key, UNIT_FILE);
+        }
+        if self.membership.is_some() {
+            return invalid(
+                "membership",
+                "a removed member loses its data, and the data folder of a unit is unknown",
+            );
+        }
+        match self.ready {
+            Ready::Log(_) => {
+                invalid("ready.log", "a unit writes to the journal: use `tcp`, `http` or `command`")
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Checks the description of an external cluster.
+    fn check_external(&self) -> Result<(), InvalidDescription> {
+        let invalid = |key: &str, what: String| Err(InvalidDescription { key: key.into(), what });
+        let settings = [
+            ("command", !self.command.is_empty()),
+            ("unit", self.unit.is_some()),
+            ("env", !self.env.is_empty()),
+            ("node", !self.node.is_empty()),
+            ("user", self.user.is_some()),
+            ("stop", self.stop.is_some()),
+            ("membership", self.membership.is_some()),
+            ("ready.log", matches!(self.ready, Ready::Log(_))),
+        ];
+        if let Some((key, _)) = settings.into_iter().find(|(_, is_set)| *is_set) {
+            return invalid(
+                key,
+                "has no effect on an external cluster, which is already running: leave it out".into(),
+            );
+        }
+        if self.addresses.is_empty() {
+            return invalid(
+                "addresses",
+                "name the address of each node: `addresses = { n1 = \"127.0.0.1:2379\" }`".into(),
+            );
+        }
+        if self.wipe == Wipe::Said(true) {
+            return invalid("wipe", "needs a list of shell commands, which run for each node".into());
+        }
+        match self.addresses.iter().find(|(_, address)| split(address).is_none()) {
+            Some((name, address)) => invalid(
+                &format!("addresses.{name}"),
+                format!("`{address}` is not an address: write `host:port`"),
+            ),
+            None => Ok(()),
+        }
+    }
+
+    /// All texts with placeholders, each with its key.
+    fn texts<'d>(&'d self) -> Vec<(String, &'d str)> {
+        let mut texts: Vec<(String, &str)> = Vec::new();
+        let mut add = |key: String, text: &'d str| texts.push((key, text));
+        self.command.iter().for_each(|text| add("command".into(), text));
+        self.unit.iter().for_each(|text| add("unit".into(), text));
+        self.install.iter().for_each(|text| add("install".into(), text));
+        self.setup.iter().flat_map(|setup| &setup.run).for_each(|text| add("setup.run".into(), text));
+        for (name, content) in &self.files {
+            if let Content::Text(text) = content {
+                add(format!("files.{name}"), text);
+            }
+        }
+        self.stop.iter().flatten().for_each(|text| add("stop".into(), text));
+        self.wipe.steps().iter().for_each(|text| add("wipe".into(), text));
+        self.logs.iter().for_each(|text| add("logs".into(), text));
+        let mut add_env = |prefix: &str, env: &'d BTreeMap<String, Secret>| {
+            for (name, secret) in env {
+                if let Secret::Plain(text) = secret {
+                    add(format!("{prefix}env.{name}"), text);
+                }
+            }
+        };
+        add_env("", &self.env);
+        for (node, own) in &self.node {
+            add_env(&format!("node.{node}."), &own.env);
+        }
+        for (node, own) in &self.node {
+            own.command.iter().flatten().for_each(|text| add(format!("node.{node}.command"), text));
+            own.unit.iter().for_each(|text| add(format!("node.{node}.unit"), text));
+        }
+        match &self.ready {
+            Ready::Started | Ready::Log(_) => {}
+            Ready::Tcp(text) => add("ready.tcp".into(), text),
+            Ready::Http(text) => add("ready.http".into(), text),
+            Ready::Command(command) => command.iter().for_each(|text| add("ready.command".into(), text)),
+        }
+        if let Some(leader) = &self.leader {
+            leader.http.iter().for_each(|text| add("leader.http".into(), text));
+            leader.command.iter().flatten().for_each(|text| add("leader.command".into(), text));
+            add("leader.is".into(), &leader.is);
+        }
+        if let Some(Membership { remove, add: add_command, command }) = &self.membership {
+            add("membership.remove".into(), remove);
+            add("membership.add".into(), add_command);
+            command.iter().flatten().for_each(|text| add("membership.command".into(), text));
+        }
+        for (key, text) in self.client.templates() {
+            add(format!("client.{key}"), text);
+        }
+        for (key, secret) in self.client.secrets() {
+            if let Secret::Plain(text) = secret {
+                add(format!("client.{key}"), text);
+            }
+        }
+        texts
+    }
+}
+
+/// The error for settings that belong to the file of a systemd unit.
+const UNIT_FILE: &str = "belongs to the unit's own file (`systemctl edit UNIT`): leave it out";

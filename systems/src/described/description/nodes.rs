@@ -1,0 +1,93 @@
+//! What a description says about one node: its address, program, environment and placeholders.
+
+use super::{ClusterDescription, Secret};
+use crate::described::template::{NodeVariables, Template, TemplateError};
+use std::collections::BTreeMap;
+
+impl ClusterDescription {
+    /// Host and port of a node of an external cluster.
+    pub fn address(&self, node: &str) -> Option<(String, u16)> {
+        self.addresses.get(node).and_then(|address| split(address))
+    }
+
+    /// The ports of a node. The port of its address is the client port.
+    pub fn ports_of(&self, node: &str) -> BTreeMap<String, u16> {
+        let mut ports = self.ports.clone();
+        ports.extend(self.address(node).map(|(_, port)| (CLIENT.to_owned(), port)));
+        ports
+    }
+
+    /// Whether the cluster may still contain old data when the trial begins.
+    pub fn is_unwiped(&self) -> bool {
+        (self.is_external() || self.has_units()) && self.wipe.steps().is_empty()
+    }
+
+    /// The systemd unit of a node, with placeholders; `None`: it is a program.
+    pub fn unit_of(&self, node: &str) -> Option<&str> {
+        let own = self.node.get(node);
+        match own.is_some_and(|own| own.command.is_some()) {
+            true => None,
+            false => own.and_then(|own| own.unit.as_ref()).or(self.unit.as_ref()).map(String::as_str),
+        }
+    }
+
+    /// Whether any node is a systemd unit.
+    pub fn has_units(&self) -> bool {
+        self.unit.is_some() || self.node.values().any(|own| own.unit.is_some())
+    }
+
+    /// The program of a node and its arguments.
+    pub fn command_of(&self, node: &str) -> &[String] {
+        self.node.get(node).and_then(|own| own.command.as_ref()).unwrap_or(&self.command)
+    }
+
+    /// The additional environment variables of a node.
+    pub fn env_of(&self, node: &str) -> BTreeMap<&str, &Secret> {
+        let own = self.node.get(node).map(|own| &own.env);
+        self.env.iter().chain(own.into_iter().flatten()).map(|(name, value)| (name.as_str(), value)).collect()
+    }
+
+    /// Parses a text of this description.
+    pub fn template(&self, text: &str) -> Result<Template, TemplateError> {
+        let mut ports: Vec<&str> = self.ports.keys().map(String::as_str).collect();
+        // The port of a node's address is the client port.
+        ports.extend(self.is_external().then_some(CLIENT));
+        Template::parse(text, &ports)
+    }
+
+    /// A checked text of this description, with the values of one of these nodes.
+    pub fn fill(&self, text: &str, me: usize, nodes: &[NodeVariables]) -> String {
+        self.template(text).map_or_else(|_| text.to_owned(), |template| template.fill(me, nodes))
+    }
+
+    /// Apart from validation, this is all that this crate needs to know about where nodes run: a
+    /// [`Placement`](crate::described::Placement) hides whether a host is local or remote.
+    fn is_external(&self) -> bool {
+        self.external
+    }
+}
+
+/// The name of the client port.
+const CLIENT: &str = "client";
+
+/// Host and port; the host of IPv6 without its brackets.
+pub(super) fn split(address: &str) -> Option<(String, u16)> {
+    let (host, port) = address.rsplit_once(':')?;
+    let host = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host);
+    let port = port.parse().ok().filter(|port| *port != 0)?;
+    (!host.is_empty()).then(|| (host.to_owned(), port))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_address_is_a_host_with_a_port() {
+        assert_eq!(split("127.0.0.1:2379"), Some(("127.0.0.1".into(), 2379)));
+        assert_eq!(split("[::1]:80"), Some(("::1".into(), 80)));
+        for invalid in ["", "localhost", ":80", "a:", "a:0", "a:99999", "a:b"] {
+            assert_eq!(split(invalid), None, "{invalid}");
+        }
+    }
+}

@@ -1,0 +1,62 @@
+//! The keys `ready` and `leader` of `[cluster]`.
+
+use elenchus_core::quantity::Span;
+use serde::de::{Deserializer, Error};
+use serde::{Deserialize, Serialize};
+
+/// How to test that a node answers.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+pub enum Ready {
+    /// It is ready when it runs.
+    #[default]
+    Started,
+    /// It accepts connections at this address: `{ip}:{port.client}`.
+    Tcp(String),
+    /// A GET of this URL is answered with 2xx.
+    Http(String),
+    /// Its output contains this text.
+    Log(String),
+    /// This command ends with 0.
+    Command(Vec<String>),
+}
+
+/// How to test whether a node leads, by its answer in JSON.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+#[non_exhaustive]
+pub struct LeaderProbe {
+    /// The URL of the request.
+    #[serde(default)]
+    pub http: Option<String>,
+    /// The body of a POST; without it the request is a GET.
+    #[serde(default)]
+    pub post: Option<String>,
+    /// The command that prints the answer, instead of a request.
+    #[serde(default)]
+    pub command: Option<Vec<String>>,
+    /// The pointer (RFC 6901) to the value in the answer that names the leader.
+    pub leader: String,
+    /// The node leads if the value equals this: a text with placeholders, or a pointer to another value in
+    /// the answer (`/header/member_id`).
+    pub is: String,
+    /// The pointer to the term (epoch, view).
+    #[serde(default)]
+    pub term: Option<String>,
+    /// How long a node may take to answer; by default [`LEADER_TIMEOUT`](elenchus_core::system::LEADER_TIMEOUT).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub timeout: Option<Span>,
+    /// Whether there is a leader only after `setup`. With `false`, `setup` waits for one; by default it waits briefly.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub after_setup: Option<bool>,
+}
+
+/// Replaces an error about the form of the value by a list of the possible forms. Other errors are
+/// more precise and stay.
+pub(super) fn ready<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Ready, D::Error> {
+    let forms = "it is \"started\" or one of { tcp = \"{ip}:{port.client}\" }, { http = \"URL\" }, \
+                 { log = \"TEXT\" }, { command = [\"PROGRAM\"] }";
+    Ready::deserialize(deserializer).map_err(|error| {
+        if error.to_string().contains("exactly 1 element") { Error::custom(forms) } else { error }
+    })
+}
