@@ -9,6 +9,8 @@
 //! median of three runs of the whole program, with the memory of its largest process. The targets are 3 s,
 //! and 6 s with an explanation. `cargo bench --bench check -- 100000` uses another number of operations.
 
+#![allow(unsafe_code, reason = "wait4 reports the peak memory of a child")]
+
 use elenchus_checkers::models::register::{Register, RegisterOp, RegisterRet, RegisterVocabulary};
 use elenchus_checkers::synthetic::{Simulation, history};
 use elenchus_core::format::{edn, jsonl};

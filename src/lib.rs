@@ -11,9 +11,8 @@
 //! | [`planner`], [`plan`] | turns a campaign into trials in which every choice is made; those trials as data |
 //! | [`doctor`] | reports which faults this machine and the hosts allow |
 //! | [`run`] | runs one trial and records its history |
-//! | [`local`] | isolates, starts and disturbs processes on this machine |
-//! | [`ssh`], [`agent`] | do the same on other hosts |
-//! | [`sim`] | does the same in simulated time |
+//! | [`hosts`] | turns the SSH hosts of a cluster description into settings for `elenchus-host` |
+//! | [`sim`] | runs a trial in simulated time |
 //! | [`check`] | judges the history and the traces of a trial |
 //! | [`report`] | writes the HTML and PNG report |
 //! | [`shrink`] | reduces a violation to the fewest operations and faults |
@@ -25,8 +24,6 @@
 mod terminal;
 
 #[doc(hidden)]
-pub mod agent;
-#[doc(hidden)]
 pub mod campaign;
 #[doc(hidden)]
 pub mod check;
@@ -35,7 +32,7 @@ pub mod cli;
 #[doc(hidden)]
 pub mod doctor;
 #[doc(hidden)]
-pub mod local;
+pub mod hosts;
 pub mod plan;
 #[doc(hidden)]
 pub mod planner;
@@ -49,16 +46,23 @@ pub mod results;
 pub mod run;
 #[doc(hidden)]
 pub mod search;
-mod shell;
 #[doc(hidden)]
 pub mod shrink;
 #[doc(hidden)]
 pub mod sim;
 #[doc(hidden)]
-pub mod ssh;
-#[doc(hidden)]
 pub mod store;
 mod text_file;
+
+#[doc(hidden)]
+pub use elenchus_host::{agent, local};
+
+/// The old path of `elenchus_host::ssh`.
+#[doc(hidden)]
+pub mod ssh {
+    pub use crate::hosts::accesses;
+    pub use elenchus_host::ssh::*;
+}
 
 use std::process::ExitCode;
 

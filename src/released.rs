@@ -4,8 +4,6 @@
 
 use crate::campaign::quantity::{Bytes, Share, Span};
 use crate::campaign::{Campaign, Consistency, OnCrash, TraceLevel, Values};
-use crate::local::IsolationRequest;
-use crate::local::addresses::Addresses;
 use crate::plan::script::{Script, ViolationKind};
 use crate::plan::{CampaignPlan, TransactionShape, TrialSpec};
 use crate::planner::Impossible;
@@ -13,8 +11,10 @@ use crate::registry::{ErasedWorkload, Make, Registry, Site, WorkloadSetup};
 use elenchus_core::client::Capability;
 use elenchus_core::frozen;
 use elenchus_core::history::History;
+use elenchus_core::host::IsolationRequest;
 use elenchus_core::process::NodeId;
 use elenchus_core::random::Seed;
+use elenchus_host::local::addresses::Addresses;
 use elenchus_nemeses::{FaultName, NemesisOptions, Schedule, ScheduleOptions, ScheduledFault};
 use elenchus_reference::ballot::Quorums;
 use elenchus_reference::consensus::Settings;

@@ -8,10 +8,10 @@
 mod common;
 
 use common::{is_here, program, skip, text};
-use elenchus::local::disk::damage;
-use elenchus::local::disk::{Disk, Lost, probe};
 use elenchus_core::fault::{DiskFault, FileDamage, Loss};
 use elenchus_core::random::Seed;
+use elenchus_host::local::disk::damage;
+use elenchus_host::local::disk::{Disk, Lost, probe};
 use nix::mount::{MntFlags, MsFlags, mount, umount2};
 use nix::sched::{CloneFlags, unshare};
 use nix::sys::stat::{Mode, SFlag, mknod};
@@ -39,7 +39,7 @@ impl TestDisk {
             mount(None::<&str>, "/", None::<&str>, MsFlags::MS_REC | MsFlags::MS_PRIVATE, None::<&str>)
         };
         let refused = match (probe(), private()) {
-            (Err(why), _) => Some(why),
+            (Err(why), _) => Some(why.to_string()),
             (_, Err(errno)) => Some(format!("no mount namespace: {errno}")),
             _ => None,
         };

@@ -1,5 +1,7 @@
 //! A search that is too large ends within its time and memory, and reports how far it came.
 
+#![allow(unsafe_code, reason = "a global allocator")]
+
 use elenchus_checkers::linearizability::{Answer, Finding, Insight, judge};
 use elenchus_core::budget::Budget;
 use elenchus_core::model::Model;

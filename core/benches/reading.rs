@@ -3,6 +3,8 @@
 //! Run with `cargo bench -p elenchus-core --bench reading`. Each figure is the median of five runs on one
 //! thread. The targets: JSONL read and sealed in 2 s, EDN in 5 s, at most 100 bytes an event.
 
+#![allow(unsafe_code, reason = "a global allocator")]
+
 use elenchus_core::event::{Event, Kind};
 use elenchus_core::format::{edn, jsonl};
 use elenchus_core::history::History;

@@ -3,6 +3,12 @@
 //! Systems use this interface and need not know the folders of a trial or connections. Deliberately absent:
 //! starting nodes and injecting faults, which the world does.
 
+#[doc(hidden)]
+pub mod destination;
+mod isolation;
+
+pub use isolation::IsolationRequest;
+
 use crate::LocalFuture;
 use crate::outcome::Cause;
 use std::path::Path;

@@ -12,10 +12,10 @@ pub use nemesis::{Faults, Options};
 
 use crate::campaign::quantity::{Bytes, Concurrency, Share, Span};
 use crate::campaign::schedule::Written;
-use crate::local::IsolationRequest;
 use crate::text_file;
 use elenchus_checkers::consistency::{self, CONDITIONS, Condition};
 use elenchus_checkers::transactions::{self, LEVELS, Level};
+use elenchus_core::host::IsolationRequest;
 use elenchus_reference::protocols;
 use elenchus_reference::sim::Simulation;
 use elenchus_systems::described::description::ClusterDescription;

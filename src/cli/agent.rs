@@ -2,11 +2,11 @@
 //! need them.
 
 use super::{broken, usage};
-use crate::agent::{self, FilterRequest, Options};
 use crate::campaign::quantity::Span;
 use crate::cli::exit::Exit;
 use clap::{Args, Subcommand};
 use elenchus_core::process::NodeId;
+use elenchus_host::agent::{self, FilterRequest, Options};
 use std::net::IpAddr;
 use std::path::PathBuf;
 

@@ -1,8 +1,6 @@
 //! `elenchus campaign`: many trials (workloads × nemeses × seeds) and a summary of their results.
 
 use super::check::Judge;
-#[cfg(target_os = "linux")]
-use super::signals::EndSignals;
 use super::{PlanArgs, StoreArgs, examine, interrupt, usage};
 use crate::campaign::Faults;
 use crate::cli::exit::Exit;
@@ -18,6 +16,8 @@ use crate::terminal;
 use crate::terminal::in_line;
 use clap::{Args, ValueEnum};
 use elenchus_core::random::Seed;
+#[cfg(target_os = "linux")]
+use elenchus_host::signals::EndSignals;
 use std::collections::BTreeMap;
 use std::fs;
 use std::io::IsTerminal;

@@ -2,10 +2,10 @@
 
 use super::{StoreArgs, broken, usage};
 use crate::cli::exit::Exit;
-use crate::local::{Healed, heal};
-use crate::ssh::undo;
 use crate::store::{file, is_trial};
 use clap::Args;
+use elenchus_host::local::{Healed, heal};
+use elenchus_host::ssh::{HostsError, undo};
 use std::path::{Path, PathBuf};
 
 /// Arguments of `heal`.
@@ -56,7 +56,7 @@ pub fn run(args: &HealArgs) -> Exit {
         let what = match what {
             Ok(what) => what,
             Err(why) => {
-                exit = exit.max(broken(&why));
+                exit = exit.max(broken(&why.to_string()));
                 continue;
             }
         };
@@ -73,7 +73,7 @@ pub fn run(args: &HealArgs) -> Exit {
 }
 
 /// Undoes what a trial left on its hosts, if it had any.
-fn on_hosts(folder: &Path, what: String) -> Result<String, String> {
+fn on_hosts(folder: &Path, what: String) -> Result<String, HostsError> {
     if !undo::has_host_list(folder) {
         return Ok(what);
     }

@@ -1,35 +1,9 @@
-//! Ctrl-C in commands that can end at any moment: prints what is left, and exits.
-//!
-//! Not for live trials, which must heal their faults first (`cli::signals`).
+//! Ctrl-C in commands that can end at any moment. Not for live trials, which must heal first.
 
-use nix::sys::signal::{SigSet, Signal};
-use std::fs;
-use std::os::unix::process::CommandExt;
-use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::path::PathBuf;
 
-/// From here on, SIGINT and SIGTERM print `message`, remove `folder` and end the process. Must be called before
-/// any thread is started, because threads inherit the blocked signals; child processes do not.
+/// From here on, SIGINT and SIGTERM print `message`, remove `folder` and end the process. Must be
+/// called before any thread is started.
 pub(super) fn exit_with(message: String, folder: Option<PathBuf>) {
-    let signals = SigSet::from_iter([Signal::SIGINT, Signal::SIGTERM]);
-    if signals.thread_block().is_err() {
-        return;
-    }
-    std::thread::spawn(move || {
-        if signals.wait().is_ok() {
-            message!("\nelenchus: {message}");
-            folder.as_deref().inspect(|folder| remove_and_exit(folder));
-            std::process::exit(255);
-        }
-    });
-}
-
-/// Other threads would create the folder again until the process has ended. `exec` ends them first; it returns only if
-/// it fails.
-fn remove_and_exit(folder: &Path) {
-    let _ = Command::new("/bin/sh")
-        .args(["-c", r#"command -p rm -rf -- "$1"; exit 255"#, "elenchus"])
-        .arg(folder)
-        .exec();
-    let _ = fs::remove_dir_all(folder);
+    elenchus_host::signals::exit_on_signal(move || message!("\nelenchus: {message}"), folder);
 }

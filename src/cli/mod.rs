@@ -22,7 +22,6 @@ mod replay;
 mod report;
 mod shrink;
 #[cfg(target_os = "linux")]
-mod signals;
 mod test;
 mod trial;
 
@@ -132,7 +131,7 @@ impl StoreArgs {
     fn as_flag(&self) -> String {
         match self.store.to_str() {
             Some("store") => String::new(),
-            _ => format!(" --store {}", crate::shell::quoted(&self.store.to_string_lossy())),
+            _ => format!(" --store {}", elenchus_host::shell::quoted(&self.store.to_string_lossy())),
         }
     }
 }

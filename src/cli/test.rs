@@ -55,7 +55,7 @@ pub fn run(args: &TestArgs, registry: &Registry) -> Exit {
     #[cfg(target_os = "linux")]
     if !plan.trials.iter().any(|trial| trial.leave_running) {
         // The trial ends by itself, and its verdict is useful without a terminal too.
-        super::signals::ignore_hangup();
+        elenchus_host::signals::ignore_hangup();
     }
     let store = args.store.store();
     let time = utc::basic(SystemTime::now());

@@ -10,11 +10,11 @@
 pub mod process;
 
 use crate::check::verdicts;
-use crate::local::{self, Status, TestbedRequest};
 use crate::plan::TrialSpec;
 use crate::registry::{Registry, fresh_prefix};
 use crate::run::TestbedChoice;
 use crate::store::{TrialEnd, TrialRecord, file};
+use elenchus_host::local::{self, Status, TestbedRequest};
 use std::path::Path;
 
 /// Runs a planned trial; `folder` has its plan, and receives its output. An error says why the trial failed;

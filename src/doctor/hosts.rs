@@ -4,12 +4,13 @@
 //! on the host can probe what the host supports.
 
 use super::Finding;
-use crate::agent::Availability;
+use crate::hosts::{accesses, settings, unit_names};
 use crate::plan::TrialSpec;
-use crate::shell::quoted;
-use crate::ssh::client::{Purpose, SshCause, SshError, SshHost};
-use crate::ssh::{ANSWER_MAX, Helper, accesses, examine_unit, unit_names};
 use elenchus_core::process::NodeId;
+use elenchus_host::agent::Availability;
+use elenchus_host::shell::quoted;
+use elenchus_host::ssh::client::{Purpose, SshCause, SshError, SshHost};
+use elenchus_host::ssh::{ANSWER_MAX, Helper, examine_unit};
 use elenchus_nemeses::FaultName;
 use elenchus_systems::described::description::ClusterDescription;
 use serde::Deserialize;
@@ -34,13 +35,13 @@ pub fn examine(plan: &TrialSpec) -> Vec<Finding> {
 }
 
 fn check_all(plan: &TrialSpec, description: &ClusterDescription) -> Result<Vec<Finding>, String> {
-    let ssh = description.ssh.clone().unwrap_or_default();
+    let ssh = description.ssh.as_ref().map(settings).unwrap_or_default();
     let is_named = |fault: &FaultName| {
         plan.schedule.iter().any(|scheduled| scheduled.fault.name() == fault.as_str())
             || plan.nemesis_named && plan.nemesis.contains(fault)
     };
     let checks = HostChecks {
-        helper: Helper::new(&ssh)?,
+        helper: Helper::new(&ssh).map_err(|error| error.to_string())?,
         sudo: ssh.sudo,
         clock: if ssh.host_clock { "host" } else { "processes" },
         named: FaultName::ALL.into_iter().filter(is_named).collect(),
@@ -315,7 +316,7 @@ async fn system(found: &mut HostFindings<'_>) -> Result<(), Stop> {
         Err(why) => {
             found.missing(
                 "system",
-                why,
+                why.to_string(),
                 "hosts with the system and architecture that Elenchus was built for",
             );
             Err(Stop)

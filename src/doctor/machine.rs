@@ -1,10 +1,11 @@
 //! Checks of this machine: isolation of nodes, and support for faults.
 
 use super::Finding;
-use crate::local::isolation::Refusal;
-use crate::local::resources::freezer;
-use crate::local::{connections, disk, packets, probe, resources, vdso};
 use crate::plan::support::{self, TestbedKind};
+use elenchus_host::agent::Availability;
+use elenchus_host::local::isolation::Refusal;
+use elenchus_host::local::resources::freezer;
+use elenchus_host::local::{connections, disk, packets, probe, resources, vdso};
 use elenchus_nemeses::FaultName;
 use std::path::Path;
 use std::time::Instant;
@@ -97,7 +98,7 @@ fn remedy(refusal: &Refusal, kind: &str) -> &'static str {
 struct Probe {
     what: &'static str,
     /// Returns how the feature is available, or why it is not. Changes nothing.
-    ask: fn() -> Result<String, String>,
+    ask: fn() -> Availability,
     lost: &'static str,
     remedy: &'static str,
 }
@@ -105,47 +106,44 @@ struct Probe {
 const PROBES: &[Probe] = &[
     Probe {
         what: "ptrace",
-        ask: || match probe::ptrace() {
-            Ok(()) => Ok("this user's processes can be traced".into()),
-            Err(refusal) => Err(refusal.to_string()),
-        },
+        ask: || probe::ptrace().map(|()| "this user's processes can be traced".to_owned()).into(),
         lost: "clock faults for programs without a clock interface of their own",
         remedy: "sysctl kernel.yama.ptrace_scope=1 or less; in a container, CAP_SYS_PTRACE",
     },
     Probe {
         what: "clocks of programs",
-        ask: vdso::probe,
+        ask: || vdso::probe().into(),
         lost: "clock faults for programs without a clock interface of their own",
         remedy: "x86_64 or aarch64, a vDSO, and ptrace as above",
     },
     Probe {
         what: "FUSE",
-        ask: disk::probe,
+        ask: || disk::probe().into(),
         lost: "the faults `power` and `disk`",
         remedy: "a kernel with FUSE, and permission to open /dev/fuse (in a container: --device /dev/fuse)",
     },
     Probe {
         what: "packets",
-        ask: packets::probe,
+        ask: || packets::probe().into(),
         lost: "the fault `packets`: delay, loss, duplication, reordering, corruption, limited bandwidth",
         remedy: "a kernel with NFQUEUE (nfnetlink_queue, xt_NFQUEUE or nft's queue), or with netem, tbf, \
         ifb, cls_bpf and act_mirred",
     },
     Probe {
         what: "ends of connections",
-        ask: connections::probe,
+        ask: || connections::probe().into(),
         lost: "a partition by resets ends only connections that send data",
         remedy: "a kernel with CONFIG_INET_DIAG_DESTROY",
     },
     Probe {
         what: "freezer",
-        ask: freezer::probe,
+        ask: || freezer::probe().into(),
         lost: "a pause stops each process by a signal, which its parent can notice",
         remedy: "root, and control groups of version 2",
     },
     Probe {
         what: "control groups",
-        ask: resources::probe,
+        ask: || resources::probe().into(),
         lost: "limits on processor and memory",
         remedy: "root, or a delegated control group with cpu and memory",
     },
@@ -154,8 +152,8 @@ const PROBES: &[Probe] = &[
 impl Probe {
     fn finding(&self) -> Finding {
         match (self.ask)() {
-            Ok(how) => Finding::yes(self.what, how),
-            Err(why) => Finding::no(self.what, why, self.lost, self.remedy),
+            Availability::Yes(how) => Finding::yes(self.what, how),
+            Availability::No(why) => Finding::no(self.what, why, self.lost, self.remedy),
         }
     }
 }

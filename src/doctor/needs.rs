@@ -2,9 +2,10 @@
 
 use super::{Finding, machine};
 use crate::campaign::Campaign;
-use crate::local::{IsolationRequest, vdso};
 use crate::plan::TrialSpec;
 use crate::planner::Impossible;
+use elenchus_core::host::IsolationRequest;
+use elenchus_host::local::vdso;
 use elenchus_nemeses::FaultName;
 use elenchus_systems::described::description::{ClusterDescription, Ready, Secret};
 use std::collections::BTreeSet;

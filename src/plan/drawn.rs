@@ -1,7 +1,7 @@
 //! The faults of a plan that its seed draws.
 
 use super::TrialSpec;
-use crate::local::IsolationRequest;
+use elenchus_core::host::IsolationRequest;
 use elenchus_nemeses::{Schedule, ScheduleOptions, ScheduledFault, plan};
 
 impl TrialSpec {

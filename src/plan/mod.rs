@@ -14,8 +14,8 @@ pub use crate::released::{Plan, TrialPlan, drawn_from};
 
 use crate::campaign::quantity::{Bytes, Share, Span};
 use crate::campaign::{Consistency, GivenIsolation, OnCrash, TraceLevel, Values};
-use crate::local::IsolationRequest;
 use crate::plan::script::Script;
+use elenchus_core::host::IsolationRequest;
 use elenchus_core::process::NodeId;
 use elenchus_core::random::Seed;
 use elenchus_nemeses::{FaultName, NemesisOptions, ScheduledFault};

@@ -4,8 +4,8 @@
 //! [`probe`] tests the machine and changes nothing. `all` leaves out impossible faults; a fault that the user names is
 //! refused with the reason.
 
-use crate::local::{disk, proxy};
 use elenchus_core::fault::PacketFault;
+use elenchus_host::local::{disk, packets, proxy, resources, vdso};
 use elenchus_nemeses::FaultName;
 
 /// Where the nodes run, as far as faults are concerned.
@@ -182,17 +182,21 @@ pub fn probe(fault: FaultName, testbed: TestbedKind) -> Result<(), String> {
     match fault {
         FaultName::Packets if testbed == TestbedKind::Bundled => {
             let hint = |why| format!("{why}; with `--isolation proxy` streams can be late or slow");
-            crate::local::packets::probe().map(drop).map_err(hint)
+            found(packets::probe()).map_err(hint)
         }
-        FaultName::Packets if testbed != TestbedKind::Hosts => crate::local::packets::probe().map(drop),
-        FaultName::Resources if testbed != TestbedKind::Hosts => crate::local::resources::probe().map(drop),
+        FaultName::Packets if testbed != TestbedKind::Hosts => found(packets::probe()),
+        FaultName::Resources if testbed != TestbedKind::Hosts => found(resources::probe()),
         FaultName::Clock if matches!(testbed, TestbedKind::Local | TestbedKind::LocalUnprivileged) => {
-            crate::local::vdso::probe().map(drop)
+            found(vdso::probe())
         }
-        FaultName::Power | FaultName::Disk if testbed != TestbedKind::Hosts => disk::probe().map(drop),
+        FaultName::Power | FaultName::Disk if testbed != TestbedKind::Hosts => found(disk::probe()),
         // Signals and packet filters are tested when the testbed is set up, which names what is refused.
         _ => Ok(()),
     }
+}
+
+fn found(probed: Result<String, impl std::error::Error>) -> Result<(), String> {
+    probed.map(drop).map_err(|error| error.to_string())
 }
 
 /// How a fault is injected on this testbed and machine; an error says why it is impossible.

@@ -2,7 +2,7 @@
 
 use super::{Impossible, impossible};
 use crate::campaign::{Campaign, Nodes};
-use crate::local::IsolationRequest;
+use elenchus_core::host::IsolationRequest;
 use elenchus_core::process::NodeId;
 use elenchus_systems::described::description::{ClusterDescription, InvalidDescription};
 
@@ -127,7 +127,7 @@ fn reached(
         }
     }
     description.ssh = Some(ssh);
-    crate::ssh::accesses(description, nodes).map(drop).map_err(|why| impossible("cluster", why))
+    crate::hosts::accesses(description, nodes).map(drop).map_err(|why| impossible("cluster", why))
 }
 
 /// Refuses names that are not nodes, and nodes without an address.

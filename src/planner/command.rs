@@ -1,8 +1,8 @@
 //! The command that repeats a trial.
 
 use crate::campaign::{BugName, Campaign};
-use crate::shell::quoted;
 use elenchus_core::random::Seed;
+use elenchus_host::shell::quoted;
 
 /// The command that runs this one trial again.
 pub(super) fn again(program: &str, campaign: &Campaign, seed: Seed, file: Option<&str>) -> String {

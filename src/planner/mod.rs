@@ -19,12 +19,12 @@ mod simulation;
 
 use crate::campaign::quantity::{Bytes, Concurrency, Span};
 use crate::campaign::{Campaign, RANDOM, TraceLevel, Values};
-use crate::local::IsolationRequest;
 use crate::plan::{
     CampaignPlan, TransactionShape, TrialSpec, converges, lease_ttl, ok_min, silence_max, this_build,
 };
 use crate::registry::{self, Registry, SystemEntry};
 use elenchus_checkers::convergence::CONVERGENCE_TIME_MAX;
+use elenchus_core::host::IsolationRequest;
 use elenchus_core::process::NodeId;
 use elenchus_core::random::Seed;
 use elenchus_reference::protocols::Protocol;

@@ -3,15 +3,16 @@
 use super::Failed;
 use super::context::SetupLog;
 use super::interrupt::Stop;
-use super::live::{LiveCluster, LocalMachines, Machines};
+use super::live::LiveCluster;
 use super::shutdown;
 use super::site::MakeSystem;
 use super::startup::{SystemConnector, await_nodes, setup_limit, start_nodes};
 use super::testbed::{NOTHING_LEFT, described, listen, local, runtime};
-use crate::local::LocalTestbed;
 use crate::plan::TrialSpec;
 use elenchus_core::client::Connector;
 use elenchus_core::system::System;
+use elenchus_host::local::LocalTestbed;
+use elenchus_host::machines::{LocalMachines, Machines};
 use elenchus_systems::described::DescribedSystem;
 use std::path::Path;
 use std::rc::Rc;
@@ -50,7 +51,8 @@ pub fn on_local<T>(
     let LocalTestbed { supervisor, links, packets, token, mut interrupts, .. } = testbed;
     let machines: Rc<dyn Machines> = {
         let _inside = runtime.enter();
-        Rc::new(LocalMachines::new(supervisor, links, packets, token).map_err(Failed::Setup)?)
+        let machines = LocalMachines::new(supervisor, links, packets, token);
+        Rc::new(machines.map_err(|error| Failed::Setup(error.to_string()))?)
     };
     let output = local::output(folder);
     let cluster = LiveCluster::new(plan.nodes.clone(), system.clone(), machines, folder, output);

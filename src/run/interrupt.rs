@@ -1,14 +1,8 @@
-//! Ctrl-C and SIGTERM, for trials that run in the process which the user started.
-//!
-//! The first signal ends the trial: faults are healed and the history is judged. The second ends the process at once.
-//! Between trials signals have their default effect, since there is nothing to heal. Trials on this machine run in
-//! child processes, and their parent handles signals (`local::interrupts`).
+//! What a trial prints when the user interrupts it.
 
-use nix::sys::signal::{SaFlags, SigAction, SigHandler, SigSet, Signal, sigaction};
+use elenchus_host::signals::Listening;
 use std::io;
 use std::pin::Pin;
-use std::sync::{Mutex, PoisonError};
-use tokio::signal::unix::{Signal as Listener, SignalKind, signal};
 
 /// Resolves when the user wants the trial to end.
 pub(super) type Stop = Pin<Box<dyn Future<Output = ()>>>;
@@ -18,64 +12,13 @@ pub(super) fn announce(more: &str) {
     message!("\nelenchus: the trial ends early: faults are healed and the history is judged{more}");
 }
 
-const SIGNALS: [Signal; 2] = [Signal::SIGINT, Signal::SIGTERM];
-
-/// The handlers of the runtime, which installs each only once in the life of a process.
-static HANDLERS: Mutex<Vec<(Signal, SigAction)>> = Mutex::new(Vec::new());
-
-/// Listens to signals until it is dropped.
-#[derive(Debug)]
-pub(super) struct Listening(());
-
-impl Listening {
-    /// Handles signals from now on; called inside the runtime that waits. `by_force` is printed when a second signal ends
-    /// the process.
-    pub(super) fn begin(by_force: &'static str) -> io::Result<(Listening, Stop)> {
-        let mut signals = Signals {
-            interrupt: signal(SignalKind::interrupt())?,
-            terminate: signal(SignalKind::terminate())?,
-        };
-        let handlers = std::mem::take(&mut *HANDLERS.lock().unwrap_or_else(PoisonError::into_inner));
-        for (signal, handler) in &handlers {
-            // SAFETY: this is the runtime's own handler, which was installed before.
-            unsafe { sigaction(*signal, handler) }?;
-        }
-        let stop = async move {
-            signals.next().await;
-            announce("; a second Ctrl-C ends it at once");
-            tokio::spawn(async move {
-                signals.next().await;
-                message!("\nelenchus: ended by force; {by_force}");
-                std::process::exit(255);
-            });
-        };
-        Ok((Listening(()), Box::pin(stop)))
-    }
-}
-
-impl Drop for Listening {
-    fn drop(&mut self) {
-        let mut kept = HANDLERS.lock().unwrap_or_else(PoisonError::into_inner);
-        let default = SigAction::new(SigHandler::SigDfl, SaFlags::empty(), SigSet::empty());
-        for signal in SIGNALS {
-            // SAFETY: the default action runs no code of ours.
-            if let Ok(handler) = unsafe { sigaction(signal, &default) } {
-                kept.push((signal, handler));
-            }
-        }
-    }
-}
-
-struct Signals {
-    interrupt: Listener,
-    terminate: Listener,
-}
-
-impl Signals {
-    async fn next(&mut self) {
-        tokio::select! {
-            _ = self.interrupt.recv() => {}
-            _ = self.terminate.recv() => {}
-        }
-    }
+/// Waits for Ctrl-C until the first value is dropped; called inside the runtime that waits.
+/// `by_force` is printed when a second Ctrl-C ends the process.
+pub(super) fn listen(by_force: &'static str) -> io::Result<(Listening, Stop)> {
+    let (listening, first) = Listening::begin(move || message!("\nelenchus: ended by force; {by_force}"))?;
+    let stop = async move {
+        first.await;
+        announce("; a second Ctrl-C ends it at once");
+    };
+    Ok((listening, Box::pin(stop)))
 }

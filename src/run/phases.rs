@@ -7,7 +7,6 @@ use super::event_loop::{End, Limits, Log, Runner, Silent};
 use super::progress::Progress;
 use super::script_generator::ScriptGenerator;
 use super::{Failed, probe};
-use crate::local::IsolationMode;
 use crate::plan::TrialSpec;
 use crate::plan::script::Script;
 use crate::store::file;
@@ -17,6 +16,7 @@ use elenchus_core::generator::{self, Boxed, Compose, Context, Event, Generator, 
 use elenchus_core::time::Time;
 use elenchus_core::workload::Shape;
 use elenchus_core::world::{Note, World};
+use elenchus_host::local::IsolationMode;
 use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::Duration;

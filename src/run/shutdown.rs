@@ -6,6 +6,7 @@ use crate::run::live::LiveCluster;
 use crate::store::file;
 use elenchus_core::process::NodeId;
 use elenchus_core::system::System;
+use elenchus_host::logs::{KEPT_MAX, fresh};
 use std::fs;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
@@ -14,9 +15,6 @@ use std::time::Duration;
 
 /// How long nodes may take to stop.
 const STOP_LIMIT: Duration = Duration::from_secs(10);
-
-/// How much of a node's logs is kept.
-pub(crate) const KEPT_MAX: u64 = 256 << 20;
 
 /// Stops every node for which the system has a command, and waits until it has ended. Returns a line for each; the caller
 /// kills the nodes that still run.
@@ -91,18 +89,6 @@ impl Drop for Collector {
             let _ = lines.iter().try_for_each(|line| writeln!(file, "{line}"));
         }
     }
-}
-
-/// A path for the copy of a file at which there is none yet.
-pub(crate) fn fresh(to: &Path, from: &Path) -> PathBuf {
-    let name = from.file_name().unwrap_or_default();
-    let numbered = (2..).map(|number| {
-        let mut name = name.to_owned();
-        name.push(format!(".{number}"));
-        to.join(name)
-    });
-    let mut paths = std::iter::once(to.join(name)).chain(numbered);
-    paths.find(|path| !path.exists()).expect("there is always another number")
 }
 
 /// Copies a file or a folder. Links are not followed: they may lead anywhere.

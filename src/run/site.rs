@@ -1,11 +1,11 @@
 //! What a system that a user's program adds must know of a trial.
 
-use crate::local::addresses::Addresses;
 use crate::plan::TrialSpec;
 use crate::store::file;
 use elenchus_core::process::NodeId;
 use elenchus_core::random::Seed;
 use elenchus_core::system::System;
+use elenchus_host::local::addresses::Addresses;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;

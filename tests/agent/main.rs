@@ -6,6 +6,8 @@
 //! `elenchus`. Every scenario runs in its own process, because forking needs a single thread. On a machine
 //! without namespaces the scenarios are reported as ignored, with the reason. No scenario sets any clock.
 
+#![allow(unsafe_code, reason = "the test programs fork and call the C library")]
+
 #[cfg(target_os = "linux")]
 #[path = "../common/harness.rs"]
 mod harness;

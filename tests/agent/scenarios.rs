@@ -2,12 +2,12 @@
 
 use crate::needs;
 use crate::testbed::{LIMIT, SHORT_LIMIT, Testbed, eventually, try_ask};
-use elenchus::agent::protocol::VERSION;
-use elenchus::agent::{AgentHost, AgentMachines, Availability, Connect, Step};
-use elenchus::local::{LocalTestbed, Spawn, Status};
-use elenchus::run::live::{DataFolder, Machines, NodeAction};
 use elenchus_core::fault::{ClockFault, DiskFault, FaultId, FileDamage, Limit, Loss, PacketFault};
 use elenchus_core::random::Seed;
+use elenchus_host::agent::protocol::VERSION;
+use elenchus_host::agent::{AgentHost, AgentMachines, Availability, Connect, Step};
+use elenchus_host::local::{LocalTestbed, Spawn, Status};
+use elenchus_host::machines::{DataFolder, Machines, NodeAction};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use std::cell::Cell;
@@ -209,7 +209,7 @@ async fn cuts(testbed: &Testbed, filter: &[&str]) {
         Ok(()) => {
             assert!(testbed.dial(0, 1).contains("refused"), "{}", testbed.dial(0, 1));
             // The earlier connection still exists, although no data is sent on it.
-            if elenchus::local::connections::probe().is_ok() {
+            if elenchus_host::local::connections::probe().is_ok() {
                 let lasts = format!("is-open {}", testbed.address(1));
                 eventually("the idle connection ends", || testbed.ask(0, &lasts) == "false");
             }

@@ -1,10 +1,10 @@
 //! The testbed of these tests: each node of a local trial is a host with an agent.
 
 use crate::{needs, toy};
-use elenchus::agent::{AgentError, AgentHost, AgentMachines, Connect, Stream};
-use elenchus::local::{LocalTestbed, Spawn, Supervisor};
 use elenchus_core::fault::Link;
 use elenchus_core::process::NodeId;
+use elenchus_host::agent::{AgentError, AgentHost, AgentMachines, Connect, Stream};
+use elenchus_host::local::{LocalTestbed, Spawn, Supervisor};
 use nix::sched::{CloneFlags, setns};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
@@ -252,7 +252,7 @@ impl Testbed {
     /// The running toys.
     pub fn running_toys(&self) -> Vec<i32> {
         let mark = format!("MARK={}", self.folder.display());
-        let all = elenchus::local::processes::Process::all();
+        let all = elenchus_host::local::processes::Process::all();
         let marked = all.into_iter().filter(|p| !p.is_zombie && p.has_environment(&mark));
         marked.map(|p| p.identity.pid).collect()
     }

@@ -2,8 +2,8 @@
 
 use crate::harness::{self, Ended};
 use crate::scenarios::SCENARIOS;
-use elenchus::local::{HostError, IsolationRequest, TestbedRequest, run_trial};
 use elenchus_core::process::NodeId;
+use elenchus_host::local::{HostError, IsolationRequest, TestbedRequest, run_trial};
 use nix::sched::{CloneFlags, unshare};
 use nix::unistd::{Gid, Uid};
 use std::fs;
@@ -31,7 +31,7 @@ pub fn scenario(name: &str, folder: &str) -> ExitCode {
         0
     });
     match ended {
-        Ok(ended) if ended.controller == Some(elenchus::local::Status::Exited(0)) => ExitCode::SUCCESS,
+        Ok(ended) if ended.controller == Some(elenchus_host::local::Status::Exited(0)) => ExitCode::SUCCESS,
         Ok(ended) => {
             println!("the scenario's process: {:?}", ended.controller);
             ExitCode::FAILURE
@@ -83,7 +83,7 @@ fn run(program: &Path, base: &Path, name: &str, is_nobody: bool) -> Ended {
     let mut command = Command::new(program);
     command.args(["scenario", name]).arg(&folder).stdin(Stdio::null());
     if name.contains("by_netem") {
-        command.env(elenchus::local::packets::VARIABLE, "netem");
+        command.env(elenchus_host::local::packets::VARIABLE, "netem");
     }
     if is_nobody {
         command.uid(65534).gid(65534);

@@ -3,6 +3,8 @@
 //! The programs are this executable in another role, Python, a shell and etcd. Where the kernel permits no
 //! tracing the tests are reported as ignored, with the reason.
 
+#![allow(unsafe_code, reason = "the test programs fork and call the C library")]
+
 #[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
 #[path = "../common/needs.rs"]
 mod needs;

@@ -2,10 +2,10 @@
 
 use crate::needs;
 use crate::roles::{FIFO, ROLE};
-use elenchus::local::processes::{Identity, Process};
-use elenchus::local::vdso::{ClockError, Clocks, probe};
 use elenchus_core::fault::{ClockFault, UNFIT};
 use elenchus_core::process::NodeId;
+use elenchus_host::local::processes::{Identity, Process};
+use elenchus_host::local::vdso::{ClockError, Clocks, probe};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use std::io::{BufRead, BufReader, Write};

@@ -5,6 +5,8 @@
 //! because some trials are killed. On a machine that refuses namespaces, their tests are reported as ignored,
 //! with the reason.
 
+#![allow(unsafe_code, reason = "the test programs fork and call the C library")]
+
 #[cfg(target_os = "linux")]
 #[path = "../common/harness.rs"]
 mod harness;

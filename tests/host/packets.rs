@@ -1,9 +1,9 @@
 //! Packet faults between two test nodes.
 
 use crate::scenarios::{TestTrial, eventually};
-use elenchus::local::{Packets, PacketsError, packets};
 use elenchus_core::fault::{FaultId, PacketFault};
 use elenchus_core::process::NodeId;
+use elenchus_host::local::{Packets, PacketsError, packets};
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 

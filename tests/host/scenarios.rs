@@ -1,18 +1,18 @@
 //! The scenarios: each is the body of a controller.
 
 use crate::{packets, test_node};
-use elenchus::local::addresses::Addresses;
-use elenchus::local::connections;
-use elenchus::local::processes::Process;
-use elenchus::local::resources;
-use elenchus::local::vdso::Clocks;
-use elenchus::local::{
-    Exits, Interrupt, Links, LocalTestbed, Packets, Spawn, Status, Supervisor, SupervisorError,
-};
-use elenchus::run::live::{LocalMachines, Machines, NodeAction, NodeEffect};
 use elenchus_core::cluster::ProcessCounts;
 use elenchus_core::fault::{ClockFault, FaultId, Limit, Link};
 use elenchus_core::process::NodeId;
+use elenchus_host::local::addresses::Addresses;
+use elenchus_host::local::connections;
+use elenchus_host::local::processes::Process;
+use elenchus_host::local::resources;
+use elenchus_host::local::vdso::Clocks;
+use elenchus_host::local::{
+    Exits, Interrupt, Links, LocalTestbed, Packets, Spawn, Status, Supervisor, SupervisorError,
+};
+use elenchus_host::machines::{LocalMachines, Machines, NodeAction, NodeEffect};
 use std::fs;
 use std::io::{BufRead, BufReader, Write};
 use std::net::{SocketAddr, TcpStream};

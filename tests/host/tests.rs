@@ -2,11 +2,11 @@
 
 use crate::harness::{self, Ended};
 use crate::scenarios::{self, eventually};
-use elenchus::local::processes::Process;
-use elenchus::local::{
+use elenchus_core::process::NodeId;
+use elenchus_host::local::processes::Process;
+use elenchus_host::local::{
     HealError, Healed, HostError, IsolationRequest, TestbedRequest, heal, heal_store, packets, run_trial,
 };
-use elenchus_core::process::NodeId;
 use nix::sched::{CloneFlags, unshare};
 use nix::sys::signal::{SigHandler, Signal, kill, signal};
 use nix::unistd::{Gid, Pid, Uid};
@@ -474,7 +474,7 @@ fn a_masked_proc_hides_no_process(setting: &Setting) {
 }
 
 fn a_clock_fault_affects_one_node_only(setting: &Setting) {
-    if let Err(why) = elenchus::local::vdso::probe() {
+    if let Err(why) = elenchus_host::local::vdso::probe() {
         return println!("    skipped: {why}");
     }
     setting.succeed("clocks");

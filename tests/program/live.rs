@@ -125,7 +125,7 @@ fn packet_faults_hit_with_namespaces_and_with_proxies() {
         nothing_left(&store);
     };
     hits(&[&faults[..], &["--isolation", "proxy"]].concat());
-    if let Err(why) = elenchus::local::packets::probe() {
+    if let Err(why) = elenchus_host::local::packets::probe() {
         assert!(!required("namespaces"), "{why}");
         eprintln!("skipped: {why}");
         return;

@@ -11,10 +11,10 @@ use std::process::Output;
 
 /// The permission to run a live trial; `None` if disks cannot be made to fail.
 fn turn() -> Option<Turn> {
-    match elenchus::local::disk::probe() {
+    match elenchus_host::local::disk::probe() {
         Ok(_) => Some(live::turn()),
         Err(why) => {
-            skip("fuse", &why);
+            skip("fuse", &why.to_string());
             None
         }
     }

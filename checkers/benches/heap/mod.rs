@@ -1,5 +1,7 @@
 //! The system's allocator, with a counter of the bytes in use and their peak.
 
+#![allow(unsafe_code, reason = "a global allocator")]
+
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 

@@ -7,12 +7,12 @@
 use super::{Check, CheckArgs, Exit, Running, TestedClient, usage};
 use crate::campaign::{Campaign, Nodes};
 use crate::cli::{broken, fresh_seed};
-use crate::local::{self, Status, TestbedRequest};
 use crate::plan::{CampaignPlan, TrialSpec};
 use crate::planner::Impossible;
 use crate::registry::Registry;
 use crate::run::client_check::{self, Client};
 use elenchus_core::client::Capability;
+use elenchus_host::local::{self, Status, TestbedRequest};
 use elenchus_systems::described::DescribedSystem;
 use elenchus_systems::exec::{Node, START_LIMIT};
 use std::path::Path;

@@ -4,13 +4,10 @@ use super::carry_out_here;
 use crate::check::verdicts;
 use crate::cli::check::program;
 use crate::cli::exit::Exit;
-use crate::cli::signals::EndSignals;
 use crate::cli::{broken, usage};
 use crate::registry::Registry;
 use clap::Args;
-use nix::sys::prctl::set_pdeathsig;
-use nix::sys::signal::{SigSet, Signal};
-use nix::unistd::{getppid, setsid};
+use elenchus_host::signals::{EndSignals, depend_on};
 use serde::{Deserialize, Serialize};
 use std::io::{self, BufRead, BufReader};
 use std::path::{Path, PathBuf};
@@ -67,17 +64,4 @@ pub fn run(args: &TrialArgs, registry: &Registry) -> Exit {
     let report = Report { broken: carry_out_here(registry, &plan, &args.folder, true).err() };
     output!("{}", serde_json::to_string(&report).expect("a report is plain data"));
     Exit::Valid
-}
-
-/// Makes this process end with its parent, and moves it to a new session. The terminal then sends signals
-/// only to the parent, which forwards them, so that none arrives twice. Unblocks the signals, which were
-/// inherited as blocked from the parent.
-fn depend_on(parent: i32) -> Result<(), String> {
-    SigSet::empty().thread_set_mask().map_err(|errno| errno.to_string())?;
-    set_pdeathsig(Signal::SIGKILL).map_err(|errno| errno.to_string())?;
-    // A parent that ended before the call above sends no signal.
-    if getppid().as_raw() != parent {
-        return Err(format!("process {parent} did not start this one"));
-    }
-    setsid().map(drop).map_err(|errno| errno.to_string())
 }

@@ -1,9 +1,7 @@
 //! A running cluster: the machines of its nodes, and the system that they belong to.
 
 use super::leaders;
-use super::machines::{Machines, NodeAction, NodeEffect};
 use super::watch::{Leaders, RecordNote};
-use crate::local::{self, Exits};
 use crate::store::file;
 use elenchus_core::LocalFuture;
 use elenchus_core::cluster::{Cluster, HeldBack, Lost, ProcessCounts};
@@ -13,6 +11,8 @@ use elenchus_core::fault::{
 use elenchus_core::outcome::Cause;
 use elenchus_core::process::NodeId;
 use elenchus_core::system::System;
+use elenchus_host::local::{self, Exits};
+use elenchus_host::machines::{Machines, NodeAction, NodeEffect};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};

@@ -1,169 +1,41 @@
-//! The data folders of nodes on this machine: with a simulated disk for power and disk faults, and with earlier copies for
-//! faults that set files back.
-//!
-//! With a simulated disk every file operation of a node goes through this process, so it is used only if a fault needs it.
+//! Which data directories the faults of a plan need, and whether these need a simulated disk.
 
-use crate::local::IsolationMode;
-use crate::local::disk::damage;
-use crate::local::disk::{Disk, Lost};
 use crate::plan::TrialSpec;
-use elenchus_core::cluster::HeldBack;
-use elenchus_core::fault::{DiskFault, FileDamage, Loss};
-use elenchus_core::outcome::Cause;
 use elenchus_core::process::NodeId;
-use elenchus_core::random::Seed;
 use elenchus_core::system::System;
+use elenchus_host::local::IsolationMode;
+use elenchus_host::machines::{DataFolder, Disks};
 use elenchus_nemeses::FaultName;
-use serde::{Deserialize, Serialize};
-use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
-use std::io;
-use std::path::PathBuf;
-use std::rc::Rc;
-use std::sync::Arc;
 
-/// The data folders on which faults are injected; none by default.
-#[derive(Default)]
-pub struct Disks {
-    nodes: RefCell<BTreeMap<NodeId, Rc<Storage>>>,
+/// The data directories of a planned trial; none if no fault needs them.
+pub(in crate::run) fn data_folders(
+    plan: &TrialSpec,
+    system: &dyn System,
+) -> Result<Vec<(NodeId, DataFolder)>, String> {
+    let wants = |fault| plan.has_fault(fault);
+    let (ails, is_damaged) = (wants(FaultName::Power) || wants(FaultName::Disk), wants(FaultName::Damage));
+    let folder = |(nth, node): (u64, &NodeId)| {
+        let path = system.data(node);
+        let path = path.ok_or_else(|| format!("the data folder of {node} is not known"))?;
+        let seed = plan.seed.stream("harm").nth(nth);
+        Ok((node.clone(), DataFolder { path, ails, is_damaged, seed }))
+    };
+    (0..).zip(&plan.nodes).filter(|_| ails || is_damaged).map(folder).collect()
 }
 
-/// A data folder on which faults are injected.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case", deny_unknown_fields)]
-pub struct DataFolder {
-    /// Its path on the node's machine.
-    pub path: PathBuf,
-    /// Whether it has power or disk faults.
-    pub ails: bool,
-    /// Whether its files are damaged.
-    pub is_damaged: bool,
-    /// The random seed of the damage.
-    pub seed: Seed,
-}
-
-/// One node's data folder.
-struct Storage {
-    folder: PathBuf,
-    disk: Option<Arc<Disk>>,
-    /// The folder of earlier copies, if files may be set back.
-    copies: Option<PathBuf>,
-    seed: Seed,
-    /// How often its files were damaged.
-    harms: Cell<u64>,
-}
-
-impl Disks {
-    /// The data folders of a planned trial, each with a simulated disk if the plan has power or disk faults.
-    pub fn new(plan: &TrialSpec, system: &dyn System, means: IsolationMode) -> Result<Disks, String> {
-        let folders = DataFolder::all(plan, system)?;
-        if folders.iter().any(|(_, folder)| folder.ails) && means == IsolationMode::Proxy {
-            let why = "power and disk faults need namespaces, which this machine does not grant";
-            return Err(why.into());
-        }
-        let disks = Disks::default();
-        folders.iter().try_for_each(|(node, folder)| disks.add(node, folder))?;
-        Ok(disks)
+/// Prepares those directories on this machine.
+pub(in crate::run) fn local_disks(
+    plan: &TrialSpec,
+    system: &dyn System,
+    means: IsolationMode,
+) -> Result<Disks, String> {
+    let folders = data_folders(plan, system)?;
+    if folders.iter().any(|(_, folder)| folder.ails) && means == IsolationMode::Proxy {
+        return Err("power and disk faults need namespaces, which this machine does not grant".into());
     }
-
-    /// Adds the data folder of a node that has not started yet, with a simulated disk if needed.
-    pub fn add(&self, node: &NodeId, folder: &DataFolder) -> Result<(), String> {
-        let storage = Storage::new(folder).map_err(|error| format!("{}: {error}", folder.path.display()))?;
-        self.nodes.borrow_mut().insert(node.clone(), Rc::new(storage));
-        Ok(())
+    let disks = Disks::default();
+    for (node, folder) in &folders {
+        disks.add(node, folder).map_err(|error| error.to_string())?;
     }
-
-    /// Whether the node's data folder is among them.
-    pub fn has(&self, node: &NodeId) -> bool {
-        self.nodes.borrow().contains_key(node)
-    }
-
-    /// Marks all data that the nodes have written during startup as durable, and copies the files that may be set back.
-    pub(super) async fn settle(&self) -> Result<(), Cause> {
-        let all: Vec<Rc<Storage>> = self.nodes.borrow().values().cloned().collect();
-        for storage in all {
-            storage.settle().await?;
-        }
-        Ok(())
-    }
-
-    /// Cuts the power of the disk. The node's processes have ended before.
-    pub(super) async fn power_off(&self, node: &NodeId, loss: Loss) -> Result<Lost, Cause> {
-        let disk = self.disk(node)?;
-        blocking(move || disk.power_off(loss)).await
-    }
-
-    /// Injects a disk fault, or heals it.
-    pub(super) fn ail(&self, node: &NodeId, ailment: Option<DiskFault>) -> Result<HeldBack, Cause> {
-        Ok(HeldBack { count: self.disk(node)?.set_fault(ailment) })
-    }
-
-    /// Damages files of a node that does not run.
-    pub(super) async fn damage(&self, node: &NodeId, harm: FileDamage) -> Result<String, Cause> {
-        let storage = self.storage(node).ok_or("this trial was not planned with damage")?;
-        let (folder, copies) = (storage.folder.clone(), storage.copies.clone());
-        let seed = storage.seed.nth(storage.harms.get());
-        storage.harms.set(storage.harms.get() + 1);
-        let copies = copies.ok_or("no copies were kept to set files back to")?;
-        blocking(move || damage::damage(&folder, harm, &copies, seed)).await
-    }
-
-    fn storage(&self, node: &NodeId) -> Option<Rc<Storage>> {
-        self.nodes.borrow().get(node).cloned()
-    }
-
-    fn disk(&self, node: &NodeId) -> Result<Arc<Disk>, Cause> {
-        let disk = self.storage(node).and_then(|storage| storage.disk.clone());
-        disk.ok_or_else(|| "this trial was not planned with disks that fail".into())
-    }
-}
-
-impl DataFolder {
-    /// The data folders of a planned trial; none if no fault needs them.
-    pub fn all(plan: &TrialSpec, system: &dyn System) -> Result<Vec<(NodeId, DataFolder)>, String> {
-        let wants = |fault| plan.has_fault(fault);
-        let (ails, is_damaged) =
-            (wants(FaultName::Power) || wants(FaultName::Disk), wants(FaultName::Damage));
-        let folder = |(nth, node): (u64, &NodeId)| {
-            let path = system.data(node);
-            let path = path.ok_or_else(|| format!("the data folder of {node} is not known"))?;
-            let seed = plan.seed.stream("harm").nth(nth);
-            Ok((node.clone(), DataFolder { path, ails, is_damaged, seed }))
-        };
-        (0..).zip(&plan.nodes).filter(|_| ails || is_damaged).map(folder).collect()
-    }
-}
-
-impl Storage {
-    fn new(data: &DataFolder) -> io::Result<Storage> {
-        std::fs::create_dir_all(&data.path)?;
-        let folder = data.path.canonicalize()?;
-        let disk = if data.ails { Some(Arc::new(Disk::mount(&folder, &folder)?)) } else { None };
-        let copies = data.is_damaged.then(|| {
-            let mut path = folder.clone().into_os_string();
-            path.push(".copy");
-            PathBuf::from(path)
-        });
-        Ok(Storage { folder, disk, copies, seed: data.seed, harms: Cell::new(0) })
-    }
-
-    async fn settle(&self) -> Result<(), Cause> {
-        if let Some(disk) = self.disk.clone() {
-            blocking(move || disk.settle()).await?;
-        }
-        if let Some(copies) = self.copies.clone() {
-            let folder = self.folder.clone();
-            blocking(move || damage::keep(&folder, &copies)).await?;
-        }
-        Ok(())
-    }
-}
-
-/// Runs a slow function in another thread, so that clients do not wait for it.
-async fn blocking<T: Send + 'static, E: std::fmt::Display + Send + 'static>(
-    act: impl FnOnce() -> Result<T, E> + Send + 'static,
-) -> Result<T, Cause> {
-    let done = tokio::task::spawn_blocking(act).await;
-    let result = done.map_err(|error| Cause::from(error.to_string()))?;
-    result.map_err(|error| error.to_string().into())
+    Ok(disks)
 }

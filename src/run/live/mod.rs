@@ -8,14 +8,14 @@ mod clients;
 mod cluster;
 mod disks;
 pub(super) mod leaders;
-mod local;
-mod machines;
 mod watch;
 
 pub use cluster::LiveCluster;
-pub use disks::{DataFolder, Disks};
-pub use local::LocalMachines;
-pub use machines::{Machines, NodeAction, NodeCondition, NodeEffect};
+pub(super) use disks::{data_folders, local_disks};
+#[doc(hidden)]
+pub use elenchus_host::machines::{
+    DataFolder, Disks, LocalMachines, Machines, NodeAction, NodeCondition, NodeEffect,
+};
 
 use clients::Clients;
 use elenchus_core::client::Connector;

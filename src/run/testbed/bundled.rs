@@ -1,8 +1,8 @@
 //! The bundled cluster on this machine: the addresses and options of its nodes.
 
-use crate::local::LocalTestbed;
 use crate::plan::TrialSpec;
 use crate::store::file;
+use elenchus_host::local::LocalTestbed;
 use elenchus_reference::bug::UnknownBug;
 use elenchus_reference::node::NodeOptions;
 use elenchus_reference::node::lie_file::LieFile;

@@ -1,11 +1,11 @@
 //! A described cluster on this machine, or an external one: the addresses and folders of its nodes.
 
-use crate::local::LocalTestbed;
 use crate::plan::TrialSpec;
 use crate::run::Failed;
 use crate::run::context::SetupLog;
 use crate::store::file;
 use elenchus_core::process::NodeId;
+use elenchus_host::local::LocalTestbed;
 use elenchus_systems::described::description::ClusterDescription;
 use elenchus_systems::described::{DescribedSystem, LocalHost, Placement};
 use elenchus_systems::sql::SqlConnector;

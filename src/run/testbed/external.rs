@@ -3,7 +3,6 @@
 use super::{NOTHING_LEFT, Testbed, described, listen, ready_or_stopped, runtime};
 use crate::run::Failed;
 use crate::run::context::{Isolation, Trial};
-use crate::run::interrupt::Listening;
 use crate::run::live::LiveWorld;
 use crate::run::shutdown::Collector;
 use crate::run::startup::{SystemConnector, await_nodes, prepare, setup_limit};
@@ -11,6 +10,7 @@ use elenchus_core::client::Connector;
 use elenchus_core::system::System;
 use elenchus_core::workload::Workload;
 use elenchus_core::world::World;
+use elenchus_host::signals::Listening;
 use std::rc::Rc;
 
 pub(super) struct External<W: Workload + ?Sized> {

@@ -2,12 +2,11 @@
 
 use super::nodes::Nodes;
 use super::{Testbed, bundled, described, runtime};
-use crate::local::LocalTestbed;
 use crate::plan::TrialSpec;
 use crate::run::Failed;
 use crate::run::context::{Isolation, Trial};
 use crate::run::interrupt::{Stop, announce};
-use crate::run::live::{Disks, LiveCluster, LiveWorld, LocalMachines, Machines};
+use crate::run::live::{LiveCluster, LiveWorld, local_disks};
 use crate::run::shutdown::Collector;
 use crate::run::site::{MakeSystem, Site};
 use crate::run::startup::SystemConnector;
@@ -17,6 +16,8 @@ use elenchus_core::process::NodeId;
 use elenchus_core::system::System;
 use elenchus_core::workload::Workload;
 use elenchus_core::world::World;
+use elenchus_host::local::LocalTestbed;
+use elenchus_host::machines::{LocalMachines, Machines};
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
@@ -64,9 +65,9 @@ impl<W: Workload + ?Sized> Testbed<W> for Local<W> {
         let LocalTestbed { supervisor, links, packets, token, mut interrupts, isolation, .. } = testbed;
         let machines: Rc<dyn Machines> = {
             let _inside = runtime.enter();
-            let disks = Disks::new(plan, &*system, isolation.chosen).map_err(Failed::Setup)?;
-            let machines = LocalMachines::new(supervisor, links, packets, token).map_err(Failed::Setup)?;
-            Rc::new(machines.with_disks(disks))
+            let disks = local_disks(plan, &*system, isolation.chosen).map_err(Failed::Setup)?;
+            let machines = LocalMachines::new(supervisor, links, packets, token);
+            Rc::new(machines.map_err(|error| Failed::Setup(error.to_string()))?.with_disks(disks))
         };
         let output = output(trial.folder);
         let cluster =

@@ -3,12 +3,12 @@
 use super::{NOTHING_LEFT, Testbed, listen, ready_or_stopped, runtime};
 use crate::run::Failed;
 use crate::run::context::{Isolation, Trial};
-use crate::run::interrupt::Listening;
 use crate::run::live::LiveWorld;
 use crate::run::startup::prepare;
 use elenchus_core::client::Connector;
 use elenchus_core::workload::Workload;
 use elenchus_core::world::World;
+use elenchus_host::signals::Listening;
 use elenchus_systems::memory::MemoryConnector;
 use std::rc::Rc;
 

@@ -13,12 +13,13 @@ mod ssh;
 
 use super::Failed;
 use super::context::{Isolation, Trial};
-use super::interrupt::{Listening, Stop};
+use super::interrupt::{self, Stop};
 use super::live::LiveWorld;
 use super::site::MakeSystem;
-use crate::local::LocalTestbed;
 use elenchus_core::workload::Workload;
 use elenchus_core::world::World;
+use elenchus_host::local::LocalTestbed;
+use elenchus_host::signals::Listening;
 use tokio::runtime::Runtime;
 
 /// The nodes of one trial. Its methods are called once each, in this order; the last two on every way out of a trial.
@@ -80,7 +81,7 @@ pub(super) fn runtime() -> Result<Runtime, Failed> {
 /// Waits for Ctrl-C until the first value is dropped. `by_force` is printed when a second one ends the process.
 pub(super) fn listen(runtime: &Runtime, by_force: &'static str) -> Result<(Listening, Stop), Failed> {
     let _inside = runtime.enter();
-    Listening::begin(by_force).map_err(Failed::Runtime)
+    interrupt::listen(by_force).map_err(Failed::Runtime)
 }
 
 /// Waits until clients can work. `false`: the user ended the trial meanwhile; later Ctrl-C reaches the event loop.

@@ -4,13 +4,14 @@ use super::described::set_up_sql;
 use crate::run::Failed;
 use crate::run::context::Trial;
 use crate::run::interrupt::Stop;
-use crate::run::live::{LiveCluster, LiveWorld, Machines};
+use crate::run::live::{LiveCluster, LiveWorld};
 use crate::run::shutdown;
 use crate::run::startup::{prepare, setup_limit, start_nodes};
 use elenchus_core::client::Connector;
 use elenchus_core::system::System;
 use elenchus_core::workload::Workload;
 use elenchus_core::world::{Wake, World};
+use elenchus_host::machines::Machines;
 use std::rc::Rc;
 
 pub(super) struct Nodes {

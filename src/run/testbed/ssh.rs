@@ -5,25 +5,29 @@
 
 use super::nodes::Nodes;
 use super::{Testbed, listen, runtime};
-use crate::agent::AgentMachines;
-use crate::local::journal::Journal;
+use crate::hosts::{accesses, host_of, settings};
 use crate::plan::TrialSpec;
 use crate::run::Failed;
 use crate::run::context::{Isolation, Trial};
-use crate::run::interrupt::{Listening, Stop};
-use crate::run::live::{DataFolder, LiveCluster, LiveWorld};
+use crate::run::interrupt::Stop;
+use crate::run::live::{LiveCluster, LiveWorld, data_folders};
 use crate::run::startup::SystemConnector;
-use crate::ssh::SshTestbed;
 use crate::store::file;
 use elenchus_core::client::Connector;
 use elenchus_core::process::NodeId;
 use elenchus_core::system::System;
 use elenchus_core::workload::Workload;
 use elenchus_core::world::World;
+use elenchus_host::agent::AgentMachines;
+use elenchus_host::local::journal::Journal;
+use elenchus_host::signals::Listening;
+use elenchus_host::ssh::{HostedNode, SshTestbed};
 use elenchus_nemeses::FaultName;
-use elenchus_systems::described::DescribedSystem;
 use elenchus_systems::described::description::ClusterDescription;
-use std::path::PathBuf;
+use elenchus_systems::described::{DescribedSystem, Placement};
+use std::error::Error;
+use std::fmt::Display;
+use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use tokio::runtime::Runtime;
 
@@ -78,10 +82,10 @@ impl<W: Workload + ?Sized> Testbed<W> for Ssh<W> {
         self.listening = Some(listening);
         // Standard error, so that standard output is valid JSON with `--json`.
         message!("hosts: {} over SSH", trial.plan.nodes.len());
-        let hosts = SshTestbed::reach(&trial.plan, &description, trial.folder);
+        let hosts = reach(&trial.plan.nodes, &description, trial.folder);
         let Some(hosts) = unless_stopped(runtime, &mut stop, hosts)? else { return Ok(false) };
         let hosts = self.hosts.insert(hosts);
-        let Some(lines) = unless_stopped(runtime, &mut stop, hosts.start_agents(&description))? else {
+        let Some(lines) = unless_stopped(runtime, &mut stop, hosts.start_agents())? else {
             return Ok(false);
         };
         lines.iter().for_each(|line| trial.setup.line(line));
@@ -97,7 +101,7 @@ impl<W: Workload + ?Sized> Testbed<W> for Ssh<W> {
         if let Some(nodes) = &self.nodes {
             nodes.stop(trial, world, completed);
         }
-        let setup = &mut trial.setup;
+        let (setup, logs) = (&mut trial.setup, trial.folder.join(file::LOGS));
         setup.line("the nodes are stopped");
         let (Some(hosts), Some(system)) = (&self.hosts, &self.system) else { return Ok(()) };
         world.block_on(async {
@@ -106,7 +110,7 @@ impl<W: Workload + ?Sized> Testbed<W> for Ssh<W> {
                     setup.line(&format!("the journal of {error}"));
                 }
             }
-            hosts.collect(&**system).await.iter().for_each(|line| setup.line(line));
+            hosts.collect(&**system, &logs).await.iter().for_each(|line| setup.line(line));
             setup.line("the logs are collected");
         });
         Ok(())
@@ -150,8 +154,8 @@ impl<W: Workload + ?Sized> Ssh<W> {
         stop: Stop,
     ) -> Result<bool, Failed> {
         let hosts = self.hosts.as_ref().expect("the hosts are reached");
-        let system =
-            DescribedSystem::from_description(description, hosts.placements()).map_err(Failed::Setup)?;
+        let system = DescribedSystem::from_description(description, placements(hosts, trial.folder))
+            .map_err(Failed::Setup)?;
         self.units = system.units();
         trial.sql = system.sql();
         let system: Rc<dyn System> = Rc::new(system);
@@ -163,7 +167,7 @@ impl<W: Workload + ?Sized> Ssh<W> {
         let world = LiveWorld::new(runtime, workload, connector.clone(), &nodes, trial.plan.concurrency);
         let world = self.world.insert(world);
         let agents = world.block_on(adopt_nodes(hosts, &self.units, &*system, trial));
-        let agents = self.agents.insert(Rc::new(agents.map_err(Failed::Setup)?)).clone();
+        let agents = self.agents.insert(Rc::new(agents.map_err(setup_failed)?)).clone();
         trial.keep_record()?;
         let outputs: Vec<(NodeId, PathBuf)> =
             nodes.iter().map(|node| (node.clone(), hosts.output(node))).collect();
@@ -178,13 +182,45 @@ impl<W: Workload + ?Sized> Ssh<W> {
     }
 }
 
+/// Connects to the hosts of these nodes.
+async fn reach(
+    nodes: &[NodeId],
+    description: &ClusterDescription,
+    folder: &Path,
+) -> Result<SshTestbed, Box<dyn Error>> {
+    let mut hosts = vec![];
+    for access in accesses(description, nodes)? {
+        let address = host_of(description, &access.node)?.address().to_owned();
+        hosts.push((access, address));
+    }
+    let ssh = description.ssh.as_ref().map(settings).unwrap_or_default();
+    Ok(SshTestbed::reach(hosts, &ssh, folder).await?)
+}
+
+/// The host, address and directories of each node, for its system.
+fn placements(hosts: &SshTestbed, trial_folder: &Path) -> Vec<Placement> {
+    let placement = |HostedNode { node, address, host, folder }| Placement {
+        output: hosts.output(&node),
+        client_log: trial_folder.join(file::LOGS).join(node.as_str()).join("client.log"),
+        node,
+        address,
+        host,
+        folder,
+    };
+    hosts.nodes().map(placement).collect()
+}
+
+fn setup_failed(error: impl Display) -> Failed {
+    Failed::Setup(error.to_string())
+}
+
 /// Connects to the agents, and makes sure that they can do what the plan asks of them.
 async fn adopt_nodes<W: Workload + ?Sized>(
     hosts: &SshTestbed,
     units: &[(NodeId, String)],
     system: &dyn System,
     trial: &mut Trial<'_, W>,
-) -> Result<AgentMachines, String> {
+) -> Result<AgentMachines, Box<dyn Error>> {
     let Trial { plan, setup, record, .. } = trial;
     let faults: Vec<FaultName> = FaultName::ALL.into_iter().filter(|fault| plan.has_fault(*fault)).collect();
     let agents = hosts.machines().await?;
@@ -194,23 +230,23 @@ async fn adopt_nodes<W: Workload + ?Sized>(
         message!("left out: {line}");
     }
     hosts.examine(units).await?.iter().for_each(|line| setup.line(line));
-    for (node, ran) in agents.adopt(units).await.map_err(|error| error.to_string())? {
+    for (node, ran) in agents.adopt(units).await? {
         let before = if ran { "ran, and was stopped; it is started again in the end" } else { "did not run" };
         setup.line(&format!("{node}: the unit is the trial's; it {before}"));
     }
-    hosts.prepare_data(&agents, &DataFolder::all(plan, system)?).await?;
+    hosts.prepare_data(&agents, &data_folders(plan, system)?).await?;
     Ok(agents)
 }
 
 /// Waits for a step of the setup; `None` if the user ends the trial meanwhile.
-fn unless_stopped<T>(
+fn unless_stopped<T, E: Display>(
     runtime: &Runtime,
     stop: &mut Stop,
-    step: impl Future<Output = Result<T, String>>,
+    step: impl Future<Output = Result<T, E>>,
 ) -> Result<Option<T>, Failed> {
     runtime.block_on(async {
         tokio::select! {
-            done = step => done.map(Some).map_err(Failed::Setup),
+            done = step => done.map(Some).map_err(setup_failed),
             () = stop => Ok(None),
         }
     })

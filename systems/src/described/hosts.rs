@@ -1,5 +1,6 @@
 //! Hosts that are reached over SSH, as `hosts` and `ssh` of `[cluster]` describe them.
 
+use elenchus_core::host::destination::Destination;
 use serde::de::value::MapAccessDeserializer;
 use serde::de::{self, Deserializer, MapAccess, SeqAccess, Visitor};
 use serde::ser::{SerializeMap, Serializer};
@@ -111,32 +112,8 @@ impl FromStr for HostAddress {
     /// Reads `user@host:port`, of which only the host is required; an IPv6 address with a port is in
     /// brackets.
     fn from_str(text: &str) -> Result<HostAddress, String> {
-        let wrong = |what: &str| format!("`{text}` {what}: write user@host:port");
-        let (user, rest) = match text.rsplit_once('@') {
-            Some((user, rest)) => (Some(user.to_owned()), rest),
-            None => (None, text),
-        };
-        let (host, port) = match rest.strip_prefix('[').map(|inner| inner.split_once(']')) {
-            Some(None) => return Err(wrong("has no closing bracket")),
-            Some(Some((host, ""))) => (host, None),
-            Some(Some((host, port))) => (host, Some(port.strip_prefix(':').ok_or(wrong("has no `:`"))?)),
-            None if rest.matches(':').count() == 1 => {
-                rest.split_once(':').map_or((rest, None), |(host, port)| (host, Some(port)))
-            }
-            // No port, or a bare IPv6 address.
-            None => (rest, None),
-        };
-        let port = port.map(|port| match port.parse::<u16>() {
-            Ok(0) | Err(_) => Err(wrong("has an invalid port")),
-            Ok(port) => Ok(port),
-        });
-        let is_invalid = |word: &str| {
-            word.is_empty() || word.starts_with('-') || word.contains(|c: char| c.is_whitespace() || c == '/')
-        };
-        if is_invalid(host) || user.as_deref().is_some_and(is_invalid) {
-            return Err(wrong("names no host"));
-        }
-        Ok(HostAddress { host: host.into(), user, port: port.transpose()?, address: None })
+        let Destination { host, user, port } = Destination::from_str(text).map_err(|why| why.to_string())?;
+        Ok(HostAddress { host, user, port, address: None })
     }
 }
 

@@ -6,8 +6,9 @@
 //! keys) survive that, files on the small disk do not.
 
 use super::roles;
+use elenchus_core::host::destination::Destination;
 use elenchus_core::process::NodeId;
-use elenchus_systems::described::hosts::{HostAddress, Ssh};
+use elenchus_systems::described::hosts::Ssh;
 use nix::sys::signal::{Signal, kill};
 use nix::sys::wait::{WaitPidFlag, WaitStatus};
 use nix::unistd::Pid;
@@ -82,7 +83,7 @@ impl Testbed {
     }
 
     /// A host as in a campaign.
-    pub fn place(&self, i: usize) -> HostAddress {
+    pub fn place(&self, i: usize) -> Destination {
         format!("root@{}", address(i)).parse().expect("a place")
     }
 

@@ -3,8 +3,9 @@
 use super::roles;
 use super::testbed::{PASSWORD, Testbed, address, eventually};
 use crate::common::is_here;
-use elenchus::ssh::client::{Access, Config, LocalUser, Purpose, SshCause, SshError, SshHost};
+use elenchus::hosts::settings;
 use elenchus_core::process::NodeId;
+use elenchus_host::ssh::client::{Access, Config, LocalUser, Purpose, SshCause, SshError, SshHost};
 use elenchus_systems::described::hosts::{Ssh, Trust, Variable};
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -43,7 +44,7 @@ fn block_on<T>(future: impl Future<Output = T>) -> T {
 fn access(testbed: &Testbed, i: usize, ssh: &Ssh) -> Access {
     let home = testbed.folder.join("home");
     let local = LocalUser { home: &home, user: "root", folder: &testbed.folder };
-    Access::resolve(&testbed.node(i), &testbed.place(i), ssh, &Config::default(), &local)
+    Access::resolve(&testbed.node(i), &testbed.place(i), &settings(ssh), &Config::default(), &local)
         .expect("valid settings")
 }
 
@@ -142,8 +143,8 @@ pub fn log_in(place: &str, options: &str) -> ExitCode {
     let home = std::path::PathBuf::from(std::env::var_os("HOME").expect("it was set"));
     let local = LocalUser { home: &home, user: "root", folder: Path::new("/mnt") };
     let place = place.parse().expect("a place");
-    let access =
-        Access::resolve(&NodeId::new("n1"), &place, &options, &Config::default(), &local).expect("complete");
+    let access = Access::resolve(&NodeId::new("n1"), &place, &settings(&options), &Config::default(), &local)
+        .expect("complete");
     let host = SshHost::new(access, false).expect("threads");
     match block_on(host.run(Purpose::Work, "id -un; echo ${SSH_CONNECTION%% *}", Duration::from_secs(20))) {
         Ok(output) => eprintln!("{}", output.text().replace('\n', " from ")),
@@ -243,8 +244,8 @@ fn sudo(testbed: &Testbed) {
     let home = testbed.folder.join("home");
     let local = LocalUser { home: &home, user: "tester", folder: &testbed.folder };
     let place = address(1).parse().expect("a place");
-    let access =
-        Access::resolve(&testbed.node(1), &place, &ssh, &Config::default(), &local).expect("valid settings");
+    let access = Access::resolve(&testbed.node(1), &place, &settings(&ssh), &Config::default(), &local)
+        .expect("valid settings");
     let host = SshHost::new(access, true).expect("threads");
     block_on(async {
         let plain = host.run(Purpose::Work, "id -un", LIMIT).await.expect("an answer");

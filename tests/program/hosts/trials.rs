@@ -214,7 +214,7 @@ fn resources(testbed: &Testbed) {
     if !has_etcd() {
         return;
     }
-    if let Err(why) = elenchus::local::resources::probe() {
+    if let Err(why) = elenchus_host::local::resources::probe() {
         println!("skipped: {why}");
         return;
     }

@@ -1,0 +1,62 @@
+//! Agents: the process on each host that runs and breaks the nodes there, and the controller's side of it.
+//!
+//! The agent is this program, uploaded and started over any connection to the host. It outlives its
+//! connections and holds every fault under a lease: after a minute without a request it undoes all changes.
+//! This module does not know how bytes reach a host: an agent listens on a socket in its folder, `attach`
+//! connects standard input and output to it, and the controller gets a closure that opens such a stream.
+//!
+//! | module | contents |
+//! |---|---|
+//! | [`protocol`] | the messages between controller and agent |
+//! | `serve` | starting an agent, connecting to it, healing after it |
+//! | `server`, `request_cache` | connections, the lease, executing each request once |
+//! | `handler` | executing requests on the host, and undoing them |
+//! | `firewall`, `clock`, `programs`, `features` | the host's packet filter, its clock, its programs, the faults that it supports |
+//! | `units`, `systemd` | nodes that are units of systemd, and the output of `systemctl` |
+//! | `undo`, `folder` | the list of changes to undo after a `kill -9`; the agent's files and its lock |
+//! | [`machines`], `rpc` | the controller's side: the nodes of all hosts, and a client for each agent |
+
+#[cfg(target_os = "linux")]
+mod clock;
+#[cfg(target_os = "linux")]
+mod features;
+#[cfg(target_os = "linux")]
+mod firewall;
+#[cfg(target_os = "linux")]
+mod folder;
+#[cfg(target_os = "linux")]
+mod handler;
+pub mod machines;
+#[cfg(target_os = "linux")]
+mod programs;
+pub mod protocol;
+#[cfg(target_os = "linux")]
+mod request_cache;
+mod rpc;
+#[cfg(target_os = "linux")]
+mod serve;
+#[cfg(target_os = "linux")]
+mod server;
+#[cfg(target_os = "linux")]
+mod systemd;
+#[cfg(target_os = "linux")]
+mod undo;
+#[cfg(target_os = "linux")]
+mod units;
+
+#[cfg(target_os = "linux")]
+pub use features::probe_features;
+#[cfg(target_os = "linux")]
+pub use firewall::FilterRequest;
+pub use machines::{AgentError, AgentHost, AgentMachines};
+pub use protocol::{Availability, Hello, Step, StepOutput};
+pub use rpc::{Connect, Stream};
+#[cfg(target_os = "linux")]
+pub use serve::{AgentFailure, AgentHealed, Options, Ready, attach, heal, serve, ssh_client_address};
+
+/// Whether this unit of systemd can be a node on this host, and how a trial that uses it affects other units.
+/// Changes nothing.
+#[cfg(target_os = "linux")]
+pub fn examine_unit(name: &str) -> Availability {
+    units::examine(name).map(|dependencies| dependencies.describe()).into()
+}

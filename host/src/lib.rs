@@ -1,0 +1,26 @@
+//! Runs and breaks processes on Linux machines: this one, and hosts that are reached over SSH.
+//!
+//! **This crate is internal to Elenchus and has no stable API.** Any item may change in any
+//! version; depend on `elenchus` instead.
+//!
+//! It knows nothing of campaigns, plans, cluster descriptions or workloads: callers pass plain
+//! settings. It is the only crate of the workspace that contains `unsafe` code.
+//!
+//! | module | contents |
+//! |---|---|
+//! | [`machines`] | the interface for starting nodes and injecting faults, wherever they run |
+//! | [`local`] | process trees, namespaces, packet filters, FUSE disks, cgroups and vDSO clocks |
+//! | [`agent`] | the process that does the same on another host, and its client |
+//! | [`ssh`] | connects to hosts, installs the agent and cleans up |
+//! | [`signals`] | Ctrl-C, SIGTERM and SIGHUP |
+//! | [`logs`], [`shell`] | the copies of node logs; quoting for a shell |
+
+#![allow(unsafe_code, reason = "fork, ptrace, signal handlers and raw system calls")]
+
+pub mod agent;
+pub mod local;
+pub mod logs;
+pub mod machines;
+pub mod shell;
+pub mod signals;
+pub mod ssh;

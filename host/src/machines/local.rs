@@ -1,0 +1,204 @@
+//! The nodes of a trial on this machine: processes under the supervisor, on links that can be cut.
+
+use super::disks::Disks;
+use super::{Machines, NodeAction, NodeEffect};
+use crate::local::handle::SupervisorSocket;
+use crate::local::processes::Identity;
+use crate::local::resources::Restriction;
+use crate::local::vdso::Clocks;
+use crate::local::{Exits, HostError, Links, Packets, Spawn, Supervisor, processes};
+use elenchus_core::LocalFuture;
+use elenchus_core::cluster::{HeldBack, Lost, ProcessCounts};
+use elenchus_core::fault::{FaultId, Limit, Link};
+use elenchus_core::outcome::Cause;
+use elenchus_core::process::NodeId;
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::io;
+use std::path::{Path, PathBuf};
+
+/// This machine's processes.
+pub struct LocalMachines {
+    supervisor: Supervisor,
+    exits: RefCell<Option<Exits>>,
+    links: Links,
+    packets: Packets,
+    token: String,
+    /// The subreaper above each node's processes, since its last start.
+    subreapers: RefCell<BTreeMap<NodeId, Identity>>,
+    clocks: Clocks,
+    restrictions: RefCell<BTreeMap<NodeId, Restriction>>,
+    disks: Disks,
+}
+
+impl LocalMachines {
+    /// The nodes that this supervisor starts. Must be called inside the runtime that will drive it.
+    pub fn new(
+        supervisor: SupervisorSocket,
+        links: Links,
+        packets: Packets,
+        token: String,
+    ) -> Result<LocalMachines, HostError> {
+        let (supervisor, exits) =
+            supervisor.connect().map_err(|source| HostError::Io { what: "the supervisor", source })?;
+        Ok(LocalMachines {
+            supervisor,
+            exits: RefCell::new(Some(exits)),
+            links,
+            packets,
+            token,
+            subreapers: RefCell::default(),
+            clocks: Clocks::default(),
+            restrictions: RefCell::default(),
+            disks: Disks::default(),
+        })
+    }
+
+    /// The same, with these disks under their data folders.
+    pub fn with_disks(self, disks: Disks) -> LocalMachines {
+        LocalMachines { disks, ..self }
+    }
+
+    /// The data folders on which faults are injected.
+    pub fn disks(&self) -> &Disks {
+        &self.disks
+    }
+
+    /// Kills the node's processes; returns which.
+    async fn kill(&self, node: &NodeId) -> Result<ProcessCounts, Cause> {
+        self.supervisor.kill_tree(node).await.map_err(cause)
+    }
+
+    /// The running processes of the node.
+    fn processes(&self, node: &NodeId) -> Vec<i32> {
+        if !processes::Process::has_own_proc() {
+            return vec![];
+        }
+        let subreaper = self.subreaper(node).ok();
+        let family = subreaper.map(|subreaper| processes::family(subreaper.pid)).unwrap_or_default();
+        family.iter().map(|identity| identity.pid).collect()
+    }
+
+    /// The subreaper of the node, which is the ancestor of all its processes.
+    fn subreaper(&self, node: &NodeId) -> Result<Identity, Cause> {
+        let subreaper = self.subreapers.borrow().get(node).copied();
+        subreaper.ok_or_else(|| format!("{node} does not run").into())
+    }
+
+    /// Ends the limit that is in force, if one is, and imposes the other, if one is asked for.
+    fn limited(&self, node: &NodeId, limit: Option<Limit>) -> io::Result<HeldBack> {
+        let mut restrictions = self.restrictions.borrow_mut();
+        let count = match restrictions.get(node) {
+            Some(restriction) => restriction.lift(restriction.keeps_group())?,
+            None => 0,
+        };
+        restrictions.remove(node);
+        if let Some(limit) = limit {
+            let pids = self.processes(node);
+            let restriction = Restriction::impose(&self.token, node.as_str(), &pids, limit)?;
+            restrictions.insert(node.clone(), restriction);
+        }
+        Ok(HeldBack { count })
+    }
+}
+
+/// Empties a folder. The folder itself stays, since a file system of the trial may be mounted there.
+fn empty(folder: &Path) -> Result<(), Cause> {
+    let removed = std::fs::read_dir(folder).and_then(|mut entries| {
+        entries.try_for_each(|entry| {
+            let entry = entry?;
+            match entry.file_type()?.is_dir() {
+                true => std::fs::remove_dir_all(entry.path()),
+                false => std::fs::remove_file(entry.path()),
+            }
+        })
+    });
+    match removed {
+        Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
+            Err(format!("{}: {error}", folder.display()).into())
+        }
+        _ => Ok(()),
+    }
+}
+
+fn cause(error: impl std::fmt::Display) -> Cause {
+    Cause::from(error.to_string())
+}
+
+impl Machines for LocalMachines {
+    fn start<'a>(&'a self, node: &'a NodeId, spawn: &'a Spawn) -> LocalFuture<'a, Result<(), Cause>> {
+        Box::pin(async move {
+            let started = self.supervisor.start_tree(node, spawn).await.map_err(cause)?;
+            match processes::Process::find(started.subreaper) {
+                Some(process) => drop(self.subreapers.borrow_mut().insert(node.clone(), process.identity)),
+                None => drop(self.subreapers.borrow_mut().remove(node)),
+            }
+            // A limit applies to the node, so also to its new processes.
+            match self.restrictions.borrow().get(node) {
+                Some(restriction) => restriction.add_processes(&self.processes(node)).map_err(cause),
+                None => Ok(()),
+            }
+        })
+    }
+
+    fn act<'a>(&'a self, node: &'a NodeId, action: NodeAction) -> LocalFuture<'a, Result<NodeEffect, Cause>> {
+        Box::pin(async move {
+            Ok(match action {
+                NodeAction::Kill => NodeEffect::Processes(Some(self.kill(node).await?)),
+                NodeAction::Pause => {
+                    NodeEffect::Processes(Some(self.supervisor.pause_tree(node).await.map_err(cause)?))
+                }
+                NodeAction::Resume => {
+                    self.supervisor.resume(node).await.map_err(cause)?;
+                    NodeEffect::Done
+                }
+                NodeAction::ClockFault(fault) => {
+                    let skewed = self.clocks.skew(node, self.subreaper(node)?, fault).await;
+                    NodeEffect::ClockOffset(skewed.map_err(cause)?)
+                }
+                NodeAction::ReadClock => {
+                    let offset = self.clocks.clock(node, self.subreaper(node)?).await;
+                    NodeEffect::ClockOffset(offset.map_err(cause)?)
+                }
+                NodeAction::PacketFault(fault) => {
+                    NodeEffect::Affected(self.packets.disturb(node, fault).map_err(cause)?.count)
+                }
+                NodeAction::DiskFault(fault) => NodeEffect::Affected(self.disks.ail(node, fault)?.count),
+                NodeAction::PowerOff(loss) => {
+                    // The processes first: they may have acknowledged what they synced until their end.
+                    let processes = Some(self.kill(node).await?);
+                    let Lost { bytes, files } = self.disks.power_off(node, loss).await?;
+                    NodeEffect::Lost { bytes, files, processes }
+                }
+                NodeAction::Damage(damage) => NodeEffect::Damaged(self.disks.damage(node, damage).await?),
+                NodeAction::Limit(limit) => {
+                    NodeEffect::Affected(self.limited(node, limit).map_err(cause)?.count)
+                }
+            })
+        })
+    }
+
+    fn cut<'a>(&'a self, id: FaultId, links: &'a [Link]) -> LocalFuture<'a, Result<(), Cause>> {
+        Box::pin(async move { self.links.cut(id, links).map_err(cause) })
+    }
+
+    fn reset<'a>(&'a self, id: FaultId, links: &'a [Link]) -> LocalFuture<'a, Result<(), Cause>> {
+        Box::pin(async move { self.links.reset(id, links).map_err(cause) })
+    }
+
+    fn mend<'a>(&'a self, id: FaultId) -> LocalFuture<'a, Result<HeldBack, Cause>> {
+        Box::pin(async move { self.links.mend(id).map_err(cause) })
+    }
+
+    fn wipe<'a>(&'a self, _node: &'a NodeId, folders: Vec<PathBuf>) -> LocalFuture<'a, Result<(), Cause>> {
+        Box::pin(async move { folders.iter().try_for_each(|folder| empty(folder)) })
+    }
+
+    fn settle(&self) -> LocalFuture<'_, Result<(), Cause>> {
+        Box::pin(self.disks.settle())
+    }
+
+    fn exits(&self) -> Option<Exits> {
+        self.exits.borrow_mut().take()
+    }
+}

@@ -1,0 +1,229 @@
+//! Starts nodes and injects faults: by the supervisor of this machine, or by agents on other hosts.
+//!
+//! The caller adds what depends on the system: leaders, clocks and membership.
+
+mod disks;
+mod local;
+
+pub use disks::{DataFolder, DataFolderError, Disks};
+pub use local::LocalMachines;
+
+use crate::local::{Exits, Spawn};
+use elenchus_core::LocalFuture;
+use elenchus_core::cluster::{HeldBack, Lost, ProcessCounts};
+use elenchus_core::fault::{ClockFault, DiskFault, FaultId, FileDamage, Limit, Link, Loss, PacketFault};
+use elenchus_core::outcome::Cause;
+use elenchus_core::process::NodeId;
+use serde::{Deserialize, Serialize};
+use std::path::PathBuf;
+
+/// Starts nodes and injects faults. Every method is idempotent and returns once it has taken effect, or an error
+/// that says why it is impossible.
+pub trait Machines {
+    /// Starts the node's process, unless one runs.
+    fn start<'a>(&'a self, node: &'a NodeId, spawn: &'a Spawn) -> LocalFuture<'a, Result<(), Cause>>;
+
+    /// Does this to the node.
+    fn act<'a>(&'a self, node: &'a NodeId, action: NodeAction) -> LocalFuture<'a, Result<NodeEffect, Cause>>;
+
+    /// Cuts these directed links for the fault `id`. Other cuts stay.
+    fn cut<'a>(&'a self, id: FaultId, links: &'a [Link]) -> LocalFuture<'a, Result<(), Cause>>;
+
+    /// As [`Cluster::reset`](elenchus_core::cluster::Cluster::reset).
+    fn reset<'a>(&'a self, _id: FaultId, _links: &'a [Link]) -> LocalFuture<'a, Result<(), Cause>> {
+        Box::pin(async { Err("connections cannot be reset here".into()) })
+    }
+
+    /// Restores the links that `id` cut, unless another fault cuts them too. Returns how many packets and
+    /// connections the cut has affected.
+    fn mend<'a>(&'a self, id: FaultId) -> LocalFuture<'a, Result<HeldBack, Cause>>;
+
+    /// Empties these folders of a node that does not run. Missing folders are ignored.
+    fn wipe<'a>(&'a self, _node: &'a NodeId, _folders: Vec<PathBuf>) -> LocalFuture<'a, Result<(), Cause>> {
+        Box::pin(async { Err("folders cannot be emptied here".into()) })
+    }
+
+    /// The exits of nodes as they happen; returned only once.
+    fn exits(&self) -> Option<Exits>;
+
+    /// Marks all data that the nodes have written during startup as synced, as it would be after some time.
+    fn settle(&self) -> LocalFuture<'_, Result<(), Cause>> {
+        Box::pin(async { Ok(()) })
+    }
+}
+
+/// An action on one node. Controllers send it to agents as it is.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum NodeAction {
+    /// Kills all processes of the node; done once none is left.
+    Kill,
+    /// Pauses all processes of the node; done once every one is stopped.
+    Pause,
+    /// Resumes all processes of the node.
+    Resume,
+    /// Changes the clock that the node reads, or corrects it, for programs without a clock setting of their own.
+    ClockFault(Option<ClockFault>),
+    /// Reads the offset of the node's clock.
+    ReadClock,
+    /// As [`Cluster::disturb`](elenchus_core::cluster::Cluster::disturb).
+    PacketFault(Option<PacketFault>),
+    /// As [`Cluster::ail`](elenchus_core::cluster::Cluster::ail).
+    DiskFault(Option<DiskFault>),
+    /// As [`Cluster::power_off`](elenchus_core::cluster::Cluster::power_off).
+    PowerOff(Loss),
+    /// As [`Cluster::damage`](elenchus_core::cluster::Cluster::damage).
+    Damage(FileDamage),
+    /// As [`Cluster::restrict`](elenchus_core::cluster::Cluster::restrict).
+    Limit(Option<Limit>),
+}
+
+/// A condition of a node that lasts until an action resets it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum NodeCondition {
+    /// Its processes are paused.
+    Paused,
+    /// It reads a wrong clock.
+    Clock,
+    /// Packets to it are affected.
+    Packets,
+    /// Its disk fails.
+    Disk,
+    /// Its resources are limited.
+    Limit,
+}
+
+impl NodeCondition {
+    /// The action that resets it.
+    pub fn reset(self) -> NodeAction {
+        match self {
+            NodeCondition::Paused => NodeAction::Resume,
+            NodeCondition::Clock => NodeAction::ClockFault(None),
+            NodeCondition::Packets => NodeAction::PacketFault(None),
+            NodeCondition::Disk => NodeAction::DiskFault(None),
+            NodeCondition::Limit => NodeAction::Limit(None),
+        }
+    }
+}
+
+impl NodeAction {
+    /// The condition that it sets or resets.
+    pub fn condition(&self) -> Option<NodeCondition> {
+        match self {
+            NodeAction::Pause | NodeAction::Resume => Some(NodeCondition::Paused),
+            NodeAction::ClockFault(_) => Some(NodeCondition::Clock),
+            NodeAction::PacketFault(_) => Some(NodeCondition::Packets),
+            NodeAction::DiskFault(_) => Some(NodeCondition::Disk),
+            NodeAction::Limit(_) => Some(NodeCondition::Limit),
+            _ => None,
+        }
+    }
+
+    /// Whether it resets a condition.
+    pub fn is_reset(&self) -> bool {
+        self.condition().is_some_and(|condition| condition.reset() == *self)
+    }
+
+    /// Whether the processes of the node end with it, so that they are not paused any more.
+    pub fn ends_processes(&self) -> bool {
+        matches!(self, NodeAction::Kill | NodeAction::PowerOff(_))
+    }
+
+    /// The error of machines that cannot do this.
+    pub fn impossible(&self) -> Cause {
+        let what = match self {
+            NodeAction::ClockFault(_) | NodeAction::ReadClock => "clock faults are",
+            NodeAction::DiskFault(_) => "disk faults are",
+            NodeAction::PowerOff(_) => "power failures are",
+            NodeAction::Damage(_) => "damage to files is",
+            NodeAction::Limit(_) => "resource limits are",
+            NodeAction::PacketFault(_) => "packet faults are",
+            NodeAction::Kill | NodeAction::Pause | NodeAction::Resume => "signals are",
+        };
+        format!("{what} not possible here").into()
+    }
+}
+
+/// The effect of a [`NodeAction`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum NodeEffect {
+    /// It has taken effect.
+    Done,
+    /// It has taken effect on these processes, where they are known.
+    Processes(Option<ProcessCounts>),
+    /// How many packets, calls or processes the condition that ends with this action has affected.
+    Affected(u64),
+    /// How far ahead of the true time the node reads its clock, in nanoseconds; `None` if it has not read the clock
+    /// since it was changed.
+    ClockOffset(Option<i64>),
+    /// The data that a power failure discarded, and the processes that it ended, where they are known.
+    Lost {
+        /// How many bytes.
+        bytes: u64,
+        /// In how many files.
+        files: u64,
+        /// The processes.
+        processes: Option<ProcessCounts>,
+    },
+    /// A description of the damage to files.
+    Damaged(String),
+}
+
+impl NodeEffect {
+    /// How much a condition has affected.
+    pub fn affected(self) -> Result<HeldBack, Cause> {
+        match self {
+            NodeEffect::Affected(count) => Ok(HeldBack { count }),
+            other => Err(other.unexpected()),
+        }
+    }
+
+    /// The offset of the clock.
+    pub fn clock_offset(self) -> Result<Option<i64>, Cause> {
+        match self {
+            NodeEffect::ClockOffset(offset) => Ok(offset),
+            other => Err(other.unexpected()),
+        }
+    }
+
+    /// The lost data.
+    pub fn lost(self) -> Result<Lost, Cause> {
+        match self {
+            NodeEffect::Lost { bytes, files, .. } => Ok(Lost { bytes, files }),
+            other => Err(other.unexpected()),
+        }
+    }
+
+    /// The description of the damage.
+    pub fn damaged(self) -> Result<String, Cause> {
+        match self {
+            NodeEffect::Damaged(what) => Ok(what),
+            other => Err(other.unexpected()),
+        }
+    }
+
+    fn unexpected(&self) -> Cause {
+        format!("the effect {self:?} does not fit the action").into()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_condition_is_reset_by_an_action_on_it() {
+        for condition in [
+            NodeCondition::Paused,
+            NodeCondition::Clock,
+            NodeCondition::Packets,
+            NodeCondition::Disk,
+            NodeCondition::Limit,
+        ] {
+            let reset = condition.reset();
+            assert!(reset.condition() == Some(condition) && reset.is_reset(), "{condition:?}");
+        }
+        assert!(!NodeAction::Pause.is_reset() && !NodeAction::Kill.is_reset());
+    }
+}

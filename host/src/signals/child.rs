@@ -1,0 +1,31 @@
+//! The child to which [`super::EndSignals`] forwards signals.
+
+use nix::errno::Errno;
+use nix::sys::prctl::set_pdeathsig;
+use nix::sys::signal::{SigSet, Signal};
+use nix::unistd::{getppid, setsid};
+
+/// Why this process cannot be tied to its parent.
+#[derive(Debug, thiserror::Error)]
+pub enum ParentError {
+    /// The given process has ended, or never was the parent.
+    #[error("process {0} did not start this one")]
+    NotParent(i32),
+    /// A system call failed.
+    #[error(transparent)]
+    System(#[from] Errno),
+}
+
+/// Makes this process end with its parent, and moves it to a new session. The terminal then sends
+/// signals only to the parent, which forwards them, so that none arrives twice. Unblocks the
+/// signals, which were inherited as blocked from the parent.
+pub fn depend_on(parent: i32) -> Result<(), ParentError> {
+    SigSet::empty().thread_set_mask()?;
+    set_pdeathsig(Signal::SIGKILL)?;
+    // A parent that ended before the call above sends no signal.
+    if getppid().as_raw() != parent {
+        return Err(ParentError::NotParent(parent));
+    }
+    setsid()?;
+    Ok(())
+}

@@ -1,0 +1,37 @@
+//! Ctrl-C in commands that can end at any moment: cleans up and exits.
+//!
+//! Not for live trials, which must heal their faults first ([`super::EndSignals`]).
+
+use super::EXIT_CODE;
+use nix::sys::signal::{SigSet, Signal};
+use std::fs;
+use std::os::unix::process::CommandExt;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+/// From here on, SIGINT and SIGTERM call `announce`, remove `folder` and exit with code 255. Must be
+/// called before any thread is started, because threads inherit the blocked signals; child
+/// processes do not.
+pub fn exit_on_signal(announce: impl FnOnce() + Send + 'static, folder: Option<PathBuf>) {
+    let signals = SigSet::from_iter([Signal::SIGINT, Signal::SIGTERM]);
+    if signals.thread_block().is_err() {
+        return;
+    }
+    std::thread::spawn(move || {
+        if signals.wait().is_ok() {
+            announce();
+            folder.as_deref().inspect(|folder| remove_and_exit(folder));
+            std::process::exit(EXIT_CODE);
+        }
+    });
+}
+
+/// Other threads would create the folder again until the process has ended. `exec` ends them first; it returns only if
+/// it fails.
+fn remove_and_exit(folder: &Path) {
+    let _ = Command::new("/bin/sh")
+        .args(["-c", &format!(r#"command -p rm -rf -- "$1"; exit {EXIT_CODE}"#), "elenchus"])
+        .arg(folder)
+        .exec();
+    let _ = fs::remove_dir_all(folder);
+}

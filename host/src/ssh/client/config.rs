@@ -1,0 +1,321 @@
+//! OpenSSH's client configuration: the keywords for a host's address, user, keys, jump host and
+//! `known_hosts`.
+//!
+//! As in `ssh_config(5)`, the first value of a keyword applies, and `IdentityFile` accumulates. Other
+//! keywords are ignored. `Match` blocks are supported with `all`, and with `host` or `originalhost` alone;
+//! others depend on more than the name and are ignored. Deliberately absent: `Include`, certificates.
+
+use super::pattern::list_matches;
+use serde::{Deserialize, Serialize};
+
+/// A parsed configuration.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Config {
+    blocks: Vec<Block>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Block {
+    condition: Condition,
+    settings: Vec<Setting>,
+}
+
+/// The hosts that a block applies to.
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum Condition {
+    /// By the name that the user typed.
+    Host(Vec<String>),
+    /// By the value of `HostName` in the blocks above, if there is one.
+    HostName(Vec<String>),
+    Always,
+    Never,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum Setting {
+    HostName(String),
+    User(String),
+    Port(u16),
+    IdentityFile(String),
+    ProxyJump(String),
+    UserKnownHostsFile(Vec<String>),
+    GlobalKnownHostsFile(Vec<String>),
+    StrictHostKeyChecking(Trust),
+}
+
+/// How an unknown host key is treated.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Trust {
+    /// It is refused.
+    #[default]
+    Check,
+    /// It is accepted and stored; a changed key is refused.
+    AcceptNew,
+    /// Any key is accepted.
+    Off,
+}
+
+/// The settings for one host.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct HostConfig {
+    /// Its real name or address.
+    pub host_name: Option<String>,
+    /// The user name on the host.
+    pub user: Option<String>,
+    /// The port of its SSH server.
+    pub port: Option<u16>,
+    /// Private keys, in the order in which they are tried.
+    pub identity_files: Vec<String>,
+    /// The host through which it is reached.
+    pub proxy_jump: Option<String>,
+    /// The user's files with host keys.
+    pub known_hosts_files: Option<Vec<String>>,
+    /// The system's files with host keys.
+    pub system_known_hosts_files: Option<Vec<String>>,
+    /// How keys that are not in these files are treated.
+    pub trust: Option<Trust>,
+}
+
+/// An invalid line.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+#[error("line {line}: {what}")]
+pub struct ConfigError {
+    /// The line, from 1.
+    pub line: usize,
+    /// What is wrong with it.
+    pub what: String,
+}
+
+impl Config {
+    /// Parses the text of a configuration.
+    pub fn parse(text: &str) -> Result<Config, ConfigError> {
+        let mut blocks = vec![Block { condition: Condition::Always, settings: vec![] }];
+        for (number, line) in text.lines().enumerate() {
+            let wrong = |what| ConfigError { line: number + 1, what };
+            let words = words(line).map_err(wrong)?;
+            let Some((keyword, values)) = words.split_first() else { continue };
+            match keyword.to_ascii_lowercase().as_str() {
+                "host" if values.is_empty() => return Err(wrong("`Host` names no host".into())),
+                "host" => {
+                    blocks.push(Block { condition: Condition::Host(values.to_vec()), settings: vec![] })
+                }
+                "match" => blocks.push(Block { condition: match_condition(values), settings: vec![] }),
+                lower => {
+                    let setting = setting(lower, keyword, values).map_err(wrong)?;
+                    blocks.last_mut().expect("there is a first one").settings.extend(setting);
+                }
+            }
+        }
+        Ok(Config { blocks })
+    }
+
+    /// The settings for the host that the user calls `name`.
+    pub fn find(&self, name: &str) -> HostConfig {
+        let mut found = HostConfig::default();
+        let resolved = |host: &str| host.replace("%h", name).replace("%%", "%");
+        let matches =
+            |patterns: &[String], host: &str| list_matches(patterns.iter().map(String::as_str), host);
+        for block in &self.blocks {
+            let applies = match &block.condition {
+                Condition::Host(patterns) => matches(patterns, name),
+                Condition::HostName(patterns) => {
+                    matches(patterns, &found.host_name.as_deref().map_or(name.to_owned(), resolved))
+                }
+                Condition::Always => true,
+                Condition::Never => false,
+            };
+            if applies {
+                block.settings.iter().for_each(|setting| found.set(setting.clone()));
+            }
+        }
+        found.host_name = found.host_name.as_deref().map(resolved);
+        found
+    }
+}
+
+impl HostConfig {
+    fn set(&mut self, setting: Setting) {
+        match setting {
+            Setting::HostName(name) => set_first(&mut self.host_name, name),
+            Setting::User(user) => set_first(&mut self.user, user),
+            Setting::Port(port) => set_first(&mut self.port, port),
+            Setting::IdentityFile(file) => self.identity_files.push(file),
+            Setting::ProxyJump(jump) => set_first(&mut self.proxy_jump, jump),
+            Setting::UserKnownHostsFile(files) => set_first(&mut self.known_hosts_files, files),
+            Setting::GlobalKnownHostsFile(files) => set_first(&mut self.system_known_hosts_files, files),
+            Setting::StrictHostKeyChecking(trust) => set_first(&mut self.trust, trust),
+        }
+    }
+}
+
+/// The first value applies.
+fn set_first<T>(slot: &mut Option<T>, value: T) {
+    slot.get_or_insert(value);
+}
+
+/// The condition of a `Match` block, if it depends on the name alone.
+fn match_condition(words: &[String]) -> Condition {
+    match words {
+        [all] if all.eq_ignore_ascii_case("all") => Condition::Always,
+        [what, patterns] => {
+            let patterns = patterns.split(',').map(str::to_owned).collect();
+            match what.to_ascii_lowercase().as_str() {
+                "host" => Condition::HostName(patterns),
+                "originalhost" => Condition::Host(patterns),
+                _ => Condition::Never,
+            }
+        }
+        _ => Condition::Never,
+    }
+}
+
+/// The setting of a line; `None` if the keyword is ignored.
+fn setting(lower: &str, keyword: &str, values: &[String]) -> Result<Option<Setting>, String> {
+    let known = [
+        "hostname",
+        "user",
+        "port",
+        "identityfile",
+        "proxyjump",
+        "userknownhostsfile",
+        "globalknownhostsfile",
+        "stricthostkeychecking",
+    ];
+    if !known.contains(&lower) {
+        return Ok(None);
+    }
+    let value = values.first().filter(|value| !value.is_empty());
+    let value = value.ok_or_else(|| format!("`{keyword}` has no value"))?.clone();
+    if values.len() > 1 && !lower.ends_with("knownhostsfile") {
+        return Err(format!("`{keyword}` takes one value; quote it if it contains a space"));
+    }
+    Ok(Some(match lower {
+        "hostname" => Setting::HostName(value),
+        "user" => Setting::User(value),
+        "port" => Setting::Port(port(&value)?),
+        "identityfile" => Setting::IdentityFile(value),
+        "proxyjump" => Setting::ProxyJump(value),
+        "userknownhostsfile" => Setting::UserKnownHostsFile(values.to_vec()),
+        "globalknownhostsfile" => Setting::GlobalKnownHostsFile(values.to_vec()),
+        _ => Setting::StrictHostKeyChecking(match value.to_ascii_lowercase().as_str() {
+            // `ask` is treated as `yes`, because there may be no user at the terminal.
+            "yes" | "ask" => Trust::Check,
+            "accept-new" => Trust::AcceptNew,
+            "no" | "off" => Trust::Off,
+            _ => return Err(format!("`{keyword}` is yes, ask, accept-new, no or off; not `{value}`")),
+        }),
+    }))
+}
+
+/// Parses a port number.
+pub(super) fn port(text: &str) -> Result<u16, String> {
+    match text.parse() {
+        Ok(0) | Err(_) => Err(format!("`{text}` is not a port: 1 to 65535")),
+        Ok(port) => Ok(port),
+    }
+}
+
+/// Splits a line into words at white space, and the keyword also at one `=`. Quotes keep white space. `#`
+/// begins a comment where a word could begin.
+fn words(line: &str) -> Result<Vec<String>, String> {
+    let mut words: Vec<String> = vec![];
+    let mut rest = line.trim_start();
+    while !rest.is_empty() && !rest.starts_with('#') {
+        if let Some(quoted) = rest.strip_prefix('"') {
+            let (word, after) = quoted.split_once('"').ok_or("a quote is not closed")?;
+            words.push(word.to_owned());
+            rest = after;
+        } else {
+            let is_first = words.is_empty();
+            let end = rest.find(|c: char| c.is_whitespace() || (is_first && c == '=')).unwrap_or(rest.len());
+            words.push(rest[..end].to_owned());
+            rest = &rest[end..];
+        }
+        rest = rest.trim_start();
+        if words.len() == 1
+            && let Some(after) = rest.strip_prefix('=')
+        {
+            rest = after.trim_start();
+        }
+    }
+    if words.first().is_some_and(String::is_empty) {
+        return Err("the keyword is missing".into());
+    }
+    Ok(words)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const TEXT: &str = "
+User everybody
+Host n1 n2 !n9
+  HostName=10.0.0.%h
+  port 2222
+  IdentityFile \"~/my keys/a\"   # the first
+Host n*
+\tUser second
+  IdentityFile ~/b
+  ProxyJump admin@gate:2200
+  UserKnownHostsFile /a /b
+  ServerAliveInterval 5
+Match host 10.0.0.n2,n3
+  StrictHostKeyChecking accept-new
+Match exec \"true\"
+  Port 1
+Match all
+  StrictHostKeyChecking no
+";
+
+    #[test]
+    fn the_first_value_applies_and_keys_accumulate() {
+        let config = Config::parse(TEXT).expect("a valid configuration");
+        let n1 = config.find("n1");
+        assert_eq!(n1.host_name.as_deref(), Some("10.0.0.n1"));
+        assert_eq!((n1.user.as_deref(), n1.port), (Some("everybody"), Some(2222)));
+        assert_eq!(n1.identity_files, ["~/my keys/a", "~/b"]);
+        assert_eq!(n1.proxy_jump.as_deref(), Some("admin@gate:2200"));
+        assert_eq!(n1.known_hosts_files, Some(vec!["/a".to_owned(), "/b".to_owned()]));
+        assert_eq!(n1.trust, Some(Trust::Off));
+        assert_eq!(config.find("n2").trust, Some(Trust::AcceptNew));
+        assert_eq!(config.find("n3").trust, Some(Trust::AcceptNew), "it has no other name");
+        assert_eq!(config.find("n9").port, None);
+        assert_eq!(config.find("other").identity_files, Vec::<String>::new());
+    }
+
+    #[test]
+    fn match_compares_the_name_that_it_says() {
+        let config = "Host n1\nHostName 10.0.0.1\nMatch host n1\nPort 1\nMatch originalhost n1\nPort 2";
+        assert_eq!(Config::parse(config).expect("a valid configuration").find("n1").port, Some(2));
+    }
+
+    #[test]
+    fn invalid_lines_are_refused_with_their_number() {
+        for (text, word) in [
+            ("\nPort ssh", "`ssh` is not a port"),
+            ("\nPort 0", "is not a port"),
+            ("\nPort 65536", "is not a port"),
+            ("\nUser", "no value"),
+            ("\nUser \"\"", "no value"),
+            ("\nUser a b", "one value"),
+            ("\nIdentityFile \"a", "not closed"),
+            ("\nHost", "no host"),
+            ("\n= x", "keyword is missing"),
+            ("\nStrictHostKeyChecking perhaps", "perhaps"),
+        ] {
+            let error = Config::parse(text).expect_err(text);
+            assert!(error.line == 2 && error.what.contains(word), "{text:?}: {error}");
+        }
+    }
+
+    #[test]
+    fn garbage_gives_no_settings_and_does_not_panic() {
+        for text in ["\0\u{1}\u{2}", "====", "Host \u{fffd}", "Match", "Match host", "\"\"", "é = ü", "#"] {
+            if let Ok(config) = Config::parse(text) {
+                assert_eq!(config.find("n1"), HostConfig::default(), "{text:?}");
+            }
+        }
+    }
+}

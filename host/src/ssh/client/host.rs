@@ -1,0 +1,285 @@
+//! An SSH host: commands, files and streams over persistent connections.
+
+use super::access::Access;
+use super::bridge::{self, EndReason};
+use super::command::{self, Output};
+use super::connection::ConnectionHandle;
+use super::error::{AttemptError, SshCause, SshError};
+use super::transfer;
+use crate::shell::quoted;
+use elenchus_core::process::NodeId;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::net::UnixStream;
+
+/// The use of a connection. A fault or a slow command that blocks one connection does not delay healing.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Purpose {
+    /// Setting up nodes, injecting faults, collecting logs.
+    Work,
+    /// Healing.
+    Heal,
+}
+
+/// A host that is reached over SSH. Clones share its connections.
+#[derive(Clone)]
+pub struct SshHost {
+    access: Arc<Access>,
+    work: ConnectionHandle,
+    heal: ConnectionHandle,
+    sudo: bool,
+}
+
+/// An open stream to a command on a host. Dropping it closes the command's input and the connection.
+#[derive(Debug)]
+pub struct Stream {
+    /// The command's standard output and standard input.
+    pub socket: UnixStream,
+    /// Why the stream ended, once it has.
+    pub ended: EndReason,
+}
+
+/// A host's description of itself.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct HostInfo {
+    /// Its kernel: `Linux`.
+    pub system: String,
+    /// Its architecture: `x86_64`, `aarch64`…
+    pub architecture: String,
+    /// The user's number there.
+    pub uid: u32,
+    /// Its host name.
+    pub name: String,
+}
+
+impl SshHost {
+    /// A host without open connections. With `sudo`, commands that need root are run by `sudo -n`.
+    pub fn new(access: Access, sudo: bool) -> std::io::Result<SshHost> {
+        let access = Arc::new(access);
+        let connection =
+            |purpose: &str| ConnectionHandle::new(access.clone(), &format!("{} {purpose}", access.node));
+        Ok(SshHost { work: connection("work")?, heal: connection("heal")?, access, sudo })
+    }
+
+    /// The node on the host.
+    pub fn node(&self) -> &NodeId {
+        &self.access.node
+    }
+
+    fn connection(&self, purpose: Purpose) -> &ConnectionHandle {
+        match purpose {
+            Purpose::Work => &self.work,
+            Purpose::Heal => &self.heal,
+        }
+    }
+
+    /// Opens both connections.
+    pub async fn connect(&self, limit: Duration) -> Result<(), SshError> {
+        let open = |connection: &ConnectionHandle| {
+            let connection = connection.clone();
+            async move { connection.run("log in", limit, |_, _| Ok(())).await }
+        };
+        let (work, heal) = tokio::join!(open(&self.work), open(&self.heal));
+        work.and(heal)
+    }
+
+    /// Runs a shell command as the SSH user.
+    pub async fn run(&self, purpose: Purpose, command: &str, limit: Duration) -> Result<Output, SshError> {
+        self.shell(purpose, command, false, limit).await
+    }
+
+    /// Runs a shell command as root if the host was created with `sudo`, otherwise as the SSH user.
+    pub async fn run_as_root(
+        &self,
+        purpose: Purpose,
+        command: &str,
+        limit: Duration,
+    ) -> Result<Output, SshError> {
+        self.shell(purpose, command, self.sudo, limit).await
+    }
+
+    async fn shell(
+        &self,
+        purpose: Purpose,
+        command: &str,
+        sudo: bool,
+        limit: Duration,
+    ) -> Result<Output, SshError> {
+        let what = abbreviated(command);
+        let (line, name) = (command::with_limit(command, sudo, limit), what.clone());
+        self.connection(purpose)
+            .run(&what, limit, move |connection, deadline| command::run(connection, &line, &name, deadline))
+            .await
+    }
+
+    /// Sends a file or a folder with its modes. Each file is written atomically.
+    pub async fn upload(&self, from: &Path, to: &Path, limit: Duration) -> Result<(), SshError> {
+        let (from, to) = (from.to_owned(), to.to_owned());
+        let what = format!("upload {}", to.display());
+        self.work
+            .run(&what, limit, move |connection, deadline| transfer::upload(connection, &from, &to, deadline))
+            .await
+    }
+
+    /// Writes a file atomically.
+    pub async fn write(&self, to: &Path, bytes: Vec<u8>, mode: u32, limit: Duration) -> Result<(), SshError> {
+        let to = to.to_owned();
+        let what = format!("write {}", to.display());
+        self.work
+            .run(&what, limit, move |connection, deadline| {
+                transfer::write(connection, &bytes, &to, mode, deadline)
+            })
+            .await
+    }
+
+    /// Fetches a file or a folder.
+    pub async fn download(&self, from: &Path, to: &Path, limit: Duration) -> Result<(), SshError> {
+        let (from, to) = (from.to_owned(), to.to_owned());
+        let what = format!("download {}", from.display());
+        self.work
+            .run(&what, limit, move |connection, deadline| {
+                transfer::download(connection, &from, &to, deadline)
+            })
+            .await
+    }
+
+    /// Checks that the host supports SFTP.
+    pub async fn check_sftp(&self, limit: Duration) -> Result<(), SshError> {
+        self.work.run("SFTP", limit, transfer::check).await
+    }
+
+    /// Starts a command on a new connection (as root if the host was created with `sudo`) and returns a
+    /// stream to its standard input and output. The command's `$1` begins with the client address that the
+    /// host sees.
+    pub async fn stream(&self, command: &str, limit: Duration) -> Result<Stream, SshError> {
+        let what = abbreviated(command);
+        let sudo = if self.sudo { "sudo -n " } else { "" };
+        let line = format!("exec {sudo}sh -c {} sh \"$SSH_CONNECTION\"", quoted(command));
+        let (name, asked) = (format!("{} stream", self.access.node), what.clone());
+        let own = ConnectionHandle::new(self.access.clone(), &name).map_err(|e| self.failed(&e))?;
+        let (socket, ended) = own
+            .run_with_own(&what, limit, move |connection, deadline| {
+                let channel = command::start(&connection, &line, &asked, deadline)?;
+                bridge::start(connection, channel, &name)
+                    .map_err(|e| AttemptError::Failed(SshCause::Failed(format!("{asked}: {e}"))))
+            })
+            .await?;
+        let socket = socket.set_nonblocking(true).and_then(|()| UnixStream::from_std(socket));
+        Ok(Stream { socket: socket.map_err(|e| self.failed(&e))?, ended })
+    }
+
+    /// Asks the host for its kernel, architecture, user number and name.
+    pub async fn info(&self, limit: Duration) -> Result<HostInfo, SshError> {
+        let output = self.run(Purpose::Work, "uname -s && uname -m && id -u && uname -n", limit).await?;
+        let text = output.text();
+        let lines: Vec<&str> = text.lines().collect();
+        match (output.is_success(), &lines[..]) {
+            (true, [system, architecture, uid, name]) if uid.parse::<u32>().is_ok() => Ok(HostInfo {
+                system: (*system).into(),
+                architecture: (*architecture).into(),
+                uid: uid.parse().unwrap_or(u32::MAX),
+                name: (*name).into(),
+            }),
+            _ => Err(self.error(SshCause::Failed(format!(
+                "`uname` and `id` gave no usable answer: {}",
+                output.status_with_error()
+            )))),
+        }
+    }
+
+    /// An error unless the exit code is 0. `what` names the action, for the message.
+    pub fn expect(&self, output: &Output, what: &str) -> Result<(), SshError> {
+        match output.is_success() {
+            true => Ok(()),
+            false => {
+                Err(self.error(SshCause::Failed(format!("it cannot {what}: {}", output.status_with_error()))))
+            }
+        }
+    }
+
+    fn failed(&self, error: &std::io::Error) -> SshError {
+        self.error(SshCause::Failed(error.to_string()))
+    }
+
+    /// The SSH destination: `user@host:port`.
+    pub fn destination(&self) -> String {
+        let Access { user, host, port, .. } = &*self.access;
+        format!("{user}@{host}:{port}")
+    }
+
+    /// An error of this host.
+    pub fn error(&self, cause: SshCause) -> SshError {
+        SshError { node: self.access.node.clone(), destination: self.destination(), cause }
+    }
+}
+
+/// Why this program cannot run on a host.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum PlatformError {
+    /// The host runs another operating system.
+    #[error("it runs {0}, and Elenchus needs Linux there")]
+    System(String),
+    /// The host has another CPU architecture.
+    #[error("it is {host} and this program {local}: Elenchus cannot run there")]
+    Architecture {
+        /// The architecture of the host.
+        host: String,
+        /// The architecture of this program.
+        local: &'static str,
+    },
+}
+
+impl HostInfo {
+    /// Checks that this program can run on the host.
+    pub fn check_platform(&self) -> Result<(), PlatformError> {
+        let local_arch = std::env::consts::ARCH;
+        let host_arch = match self.architecture.as_str() {
+            "arm64" => "aarch64",
+            "amd64" => "x86_64",
+            other => other,
+        };
+        if self.system != "Linux" {
+            return Err(PlatformError::System(self.system.clone()));
+        }
+        if host_arch != local_arch {
+            return Err(PlatformError::Architecture { host: host_arch.into(), local: local_arch });
+        }
+        Ok(())
+    }
+}
+
+/// The beginning of a command, for messages.
+fn abbreviated(command: &str) -> String {
+    let line = command.lines().next().unwrap_or_default();
+    match line.char_indices().nth(60) {
+        Some((end, _)) => format!("`{}…`", &line[..end]),
+        None => format!("`{line}`"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn another_architecture_or_system_is_refused_with_the_reason() {
+        let info = |system: &str, architecture: &str| HostInfo {
+            system: system.into(),
+            architecture: architecture.into(),
+            uid: 0,
+            name: "n1".into(),
+        };
+        assert_eq!(info("Linux", std::env::consts::ARCH).check_platform(), Ok(()));
+        assert!(
+            info("Linux", "riscv64").check_platform().expect_err("another").to_string().contains("riscv64")
+        );
+        assert!(
+            info("FreeBSD", std::env::consts::ARCH)
+                .check_platform()
+                .expect_err("another")
+                .to_string()
+                .contains("FreeBSD")
+        );
+    }
+}

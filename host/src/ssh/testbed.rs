@@ -1,0 +1,316 @@
+//! The hosts of a running trial.
+
+use super::helper::Helper;
+use super::system_host::SshSystemHost;
+use super::undo::{self, HostList, agent_folder};
+use super::{ANSWER_MAX, FETCH_MAX, HostsError, LOGIN_MAX, UPLOAD_MAX, on_all_hosts};
+use crate::agent::{AgentHost, AgentMachines, Availability, Connect, Stream};
+use crate::logs::{KEPT_MAX, fresh};
+use crate::machines::DataFolder;
+use crate::shell::quoted;
+use crate::ssh::client::{Access, Purpose, Settings, SshCause, SshHost};
+use elenchus_core::host::Host;
+use elenchus_core::process::NodeId;
+use elenchus_core::system::System;
+use std::fmt::Display;
+use std::hash::{BuildHasher, RandomState};
+use std::io;
+use std::net::{IpAddr, ToSocketAddrs};
+use std::path::{Path, PathBuf};
+use std::rc::Rc;
+
+/// The hosts of a running trial, each with the helper on it.
+pub struct SshTestbed {
+    hosts: Vec<SshHost>,
+    /// The address of each host for peers and clients.
+    addresses: Vec<String>,
+    /// The trial's folder on the hosts.
+    folder: String,
+    helper: Helper,
+    host_clock: bool,
+    /// The trial's folder on this machine.
+    here: PathBuf,
+}
+
+/// A node and its host.
+pub struct HostedNode {
+    /// The node.
+    pub node: NodeId,
+    /// The address that its peers and clients use.
+    pub address: String,
+    /// The files and commands of its host.
+    pub host: Rc<dyn Host>,
+    /// Its directory on the host.
+    pub folder: PathBuf,
+}
+
+impl SshTestbed {
+    /// Connects to all hosts in parallel, checks them and writes the list of hosts; nothing is changed on
+    /// them yet. Each host comes with the address that its peers and clients use; `here` is the trial's
+    /// directory on this machine.
+    pub async fn reach(
+        hosts: Vec<(Access, String)>,
+        ssh: &Settings,
+        here: &Path,
+    ) -> Result<SshTestbed, HostsError> {
+        let (accesses, addresses): (Vec<_>, Vec<_>) = hosts.into_iter().unzip();
+        let hosts = accesses.iter().map(|access| SshHost::new(access.clone(), ssh.sudo));
+        let hosts = hosts.collect::<Result<Vec<_>, _>>().map_err(HostsError::Threads)?;
+        on_all_hosts(&hosts, |host| async move { host.connect(LOGIN_MAX).await }).await?;
+        let infos = on_all_hosts(&hosts, |host| async move { host.info(ANSWER_MAX).await }).await?;
+        for (host, info) in hosts.iter().zip(infos) {
+            info.check_platform()
+                .map_err(|error| HostsError::Platform { node: host.node().clone(), error })?;
+        }
+        let helper = Helper::new(ssh)?;
+        let trial = format!("{:016x}", RandomState::new().hash_one(std::process::id()));
+        let testbed = SshTestbed {
+            hosts,
+            addresses,
+            folder: format!("{}/{trial}", helper.base),
+            helper,
+            host_clock: ssh.host_clock,
+            here: here.to_owned(),
+        };
+        HostList::new(accesses, ssh.sudo, testbed.folder.clone(), testbed.helper.path.clone()).write(here)?;
+        Ok(testbed)
+    }
+
+    /// Installs the helper where it is missing, and starts the agents. Returns a report, a line for each
+    /// host.
+    pub async fn start_agents(&self) -> Result<Vec<String>, HostsError> {
+        let started = on_all_hosts(&self.hosts, |host| {
+            let agent = AgentSetup {
+                folder: self.folder.clone(),
+                helper: self.helper.clone(),
+                clock: if self.host_clock { "host" } else { "processes" },
+            };
+            async move { agent.start(&host).await }
+        });
+        started.await
+    }
+
+    /// Connects to the agents. Must be called inside a `LocalSet`.
+    pub async fn machines(&self) -> Result<AgentMachines, HostsError> {
+        let mut agents = vec![];
+        for (host, address) in self.hosts.iter().zip(&self.addresses) {
+            agents.push(AgentHost {
+                node: host.node().clone(),
+                addresses: source_addresses(address).map_err(|error| HostsError::Address {
+                    node: host.node().clone(),
+                    address: address.clone(),
+                    error,
+                })?,
+                user: None,
+                work: self.connect(host),
+                heal: self.connect(host),
+            });
+        }
+        Ok(AgentMachines::open(agents).await?)
+    }
+
+    /// Checks that all units can be nodes, before any of them is changed. Returns the effects of a trial on
+    /// other units, a line each; the error names those that cannot be nodes.
+    pub async fn examine(&self, units: &[(NodeId, String)]) -> Result<Vec<String>, HostsError> {
+        let examined = on_all_hosts(&self.hosts, |host| {
+            let unit = units.iter().find(|(node, _)| node == host.node()).map(|(_, unit)| unit.clone());
+            let helper = self.helper.path.clone();
+            async move {
+                let Some(unit) = unit else { return Ok(None) };
+                match super::examine_unit(&host, &helper, &unit).await? {
+                    Availability::Yes(what) => Ok(Some(format!("{}: {what}", host.node()))),
+                    Availability::No(why) => Err(host.error(SshCause::Failed(why))),
+                }
+            }
+        });
+        Ok(examined.await?.into_iter().flatten().collect())
+    }
+
+    /// The faults that some host does not support, with a message that names the host and the reason.
+    pub fn unsupported_faults<F: Copy + Display>(
+        &self,
+        machines: &AgentMachines,
+        faults: &[F],
+    ) -> Result<Vec<(F, String)>, HostsError> {
+        let mut unsupported = vec![];
+        for host in &self.hosts {
+            let hello = machines.hello(host.node())?;
+            for fault in faults {
+                if let Some(Availability::No(why)) = hello.features.get(&fault.to_string()) {
+                    let cause = SshCause::Failed(format!("it does not support `{fault}`: {why}"));
+                    unsupported.push((*fault, host.error(cause).to_string()));
+                }
+            }
+        }
+        Ok(unsupported)
+    }
+
+    /// Prepares these data folders for disk faults and file damage.
+    pub async fn prepare_data(
+        &self,
+        machines: &AgentMachines,
+        folders: &[(NodeId, DataFolder)],
+    ) -> Result<(), HostsError> {
+        for (node, folder) in folders {
+            let host = self.hosts.iter().find(|host| host.node() == node);
+            let host = host.ok_or_else(|| HostsError::NoHost(node.clone()))?;
+            // Created by the SSH user and not by root, as everything next to it.
+            SshSystemHost(host.clone()).folder(&folder.path).await.map_err(HostsError::DataFolder)?;
+            machines.store(node, folder).await?;
+        }
+        Ok(())
+    }
+
+    fn connect(&self, host: &SshHost) -> Connect {
+        let (helper, folder) = (quoted(&self.helper.path), quoted(&agent_folder(&self.folder)));
+        // The first argument begins with the controller's address, which is never cut off.
+        let command = format!("exec {helper} agent attach --folder {folder} --from \"${{1%% *}}\"");
+        let host = host.clone();
+        Rc::new(move || {
+            let (host, command) = (host.clone(), command.clone());
+            Box::pin(async move {
+                let stream = host.stream(&command, ANSWER_MAX).await.map_err(io::Error::other)?;
+                let (reader, writer) = stream.socket.into_split();
+                Ok(Stream { reader: Box::new(reader), writer: Box::new(writer) })
+            })
+        })
+    }
+
+    /// The nodes, in the order of their hosts.
+    pub fn nodes(&self) -> impl Iterator<Item = HostedNode> {
+        self.hosts.iter().zip(&self.addresses).map(|(host, address)| HostedNode {
+            node: host.node().clone(),
+            address: address.clone(),
+            host: Rc::new(SshSystemHost(host.clone())),
+            folder: Path::new(&self.folder).join(host.node().as_str()),
+        })
+    }
+
+    /// The folder for the node's output, on its host.
+    fn logs(&self, node: &NodeId) -> PathBuf {
+        Path::new(&agent_folder(&self.folder)).join("logs").join(node.as_str())
+    }
+
+    /// The file for the node's output, on its host.
+    pub fn output(&self, node: &NodeId) -> PathBuf {
+        self.logs(node).join("output.log")
+    }
+
+    /// Fetches each node's output, and the files and directories that the system names, into
+    /// `to/NODE`. Returns the failures, a line each. A host that does not answer is waited for only once.
+    pub async fn collect(&self, system: &dyn System, to: &Path) -> Vec<String> {
+        let command = format!("chmod -R a+rX -- {}/logs", quoted(&agent_folder(&self.folder)));
+        let fetched = on_all_hosts(&self.hosts, |host| {
+            let (output, kept) = (self.logs(host.node()), system.logs(host.node()));
+            let logs = LogCopy { copies: format!("{}/kept", self.folder), to: to.join(host.node().as_str()) };
+            let command = command.clone();
+            async move {
+                if let Err(error) = host.run_as_root(Purpose::Work, &command, FETCH_MAX).await {
+                    return Ok(vec![format!("logs: {error}")]);
+                }
+                let output = host.download(&output, &logs.to, UPLOAD_MAX).await;
+                let mut lines: Vec<String> =
+                    output.err().map(|error| format!("logs: {error}")).into_iter().collect();
+                lines.extend(logs.fetch(&host, &kept).await);
+                Ok(lines)
+            }
+        });
+        match fetched.await {
+            Ok(lines) => lines.into_iter().flatten().collect(),
+            Err(why) => vec![why.to_string()],
+        }
+    }
+
+    /// Ends the agents, which undo all changes, and removes what the trial put on the hosts. The error names
+    /// hosts that cannot be reached; their agents undo everything when the lease ends, and `heal` does the
+    /// rest.
+    pub async fn clean_up(&self) -> Result<(), HostsError> {
+        undo::clean_up(&self.hosts, &self.folder, &self.helper.path).await?;
+        HostList::remove(&self.here);
+        Ok(())
+    }
+}
+
+/// Where the logs of one node are copied.
+struct LogCopy {
+    /// A folder on the host for copies that the SSH user can read.
+    copies: String,
+    /// The folder on this machine.
+    to: PathBuf,
+}
+
+impl LogCopy {
+    /// Fetches these paths; returns the failures.
+    async fn fetch(&self, host: &SshHost, paths: &[PathBuf]) -> Vec<String> {
+        let mut lines = vec![];
+        for (number, from) in (1..).zip(paths) {
+            let failure = |why: String| format!("{}: {} is not kept: {why}", host.node(), from.display());
+            let copies = format!("{}/{number}", self.copies);
+            let copied = host.run_as_root(Purpose::Work, &copy_command(from, &copies), FETCH_MAX).await;
+            match copied {
+                Ok(output) if output.is_success() => {
+                    let copy = Path::new(&copies).join(from.file_name().unwrap_or_default());
+                    let to = fresh(&self.to, from);
+                    if let Err(error) = host.download(&copy, &to, UPLOAD_MAX).await {
+                        lines.push(failure(error.to_string()));
+                    }
+                }
+                Ok(output) => lines.push(failure(output.status_with_error())),
+                // A host that does not answer is not waited for again.
+                Err(error) => {
+                    lines.push(failure(error.to_string()));
+                    break;
+                }
+            }
+        }
+        lines
+    }
+}
+
+/// The command that copies a file or a folder to where every user can read it. Links are removed: they could
+/// lead to any file.
+fn copy_command(from: &Path, to: &str) -> String {
+    let (from, to) = (quoted(&from.to_string_lossy()), quoted(to));
+    let most = KEPT_MAX >> 10;
+    format!(
+        "if test -L {from} || test ! -e {from}; then echo it does not exist >&2; exit 1; fi; \
+         size=$(du -sk -- {from} | cut -f1); if test \"$size\" -gt {most}; then \
+         echo \"$size KiB are more than the limit of {most} KiB\" >&2; exit 1; fi; \
+         mkdir -p -- {to} && cp -RP -- {from} {to}/ && find {to} -type l -delete && chmod -R a+rX -- {to}"
+    )
+}
+
+/// The settings of the agent on one host.
+struct AgentSetup {
+    folder: String,
+    helper: Helper,
+    clock: &'static str,
+}
+
+impl AgentSetup {
+    async fn start(&self, host: &SshHost) -> Result<String, crate::ssh::client::SshError> {
+        let is_installed = self.helper.install(host).await?;
+        let command = format!("mkdir -p -- {}", quoted(&self.folder));
+        let output = host.run(Purpose::Work, &command, ANSWER_MAX).await?;
+        host.expect(&output, "create the trial's folder")?;
+        let serve = format!(
+            "{} agent serve --folder {} --node {} --clock {}",
+            quoted(&self.helper.path),
+            quoted(&agent_folder(&self.folder)),
+            quoted(host.node().as_str()),
+            self.clock
+        );
+        let output = host.run_as_root(Purpose::Work, &serve, ANSWER_MAX).await?;
+        host.expect(&output, "start the agent")?;
+        let how = if is_installed { "was installed before" } else { "was installed" };
+        Ok(format!("{}: the helper {how}, and the agent runs", host.node()))
+    }
+}
+
+/// The source addresses of packets from this address.
+fn source_addresses(address: &str) -> io::Result<Vec<IpAddr>> {
+    let mut found: Vec<IpAddr> = (address, 0).to_socket_addrs()?.map(|address| address.ip()).collect();
+    found.sort();
+    found.dedup();
+    Ok(found)
+}
