@@ -21,6 +21,5 @@ mod power;
 mod protocols;
 mod recovery;
 mod released;
-mod report;
 mod sim;
 mod startup;

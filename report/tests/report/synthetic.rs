@@ -11,37 +11,31 @@ use elenchus_core::value::Value;
 use elenchus_core::verdict::{Anomaly, Exhibit, Validity, Verdict};
 use elenchus_core::world::Note;
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::path::Path;
+use tempfile::TempDir;
 
-/// A temporary folder, which is removed when this is dropped.
-pub struct Folder(pub PathBuf);
+/// A temporary folder, which is removed when this is dropped, unless `ELENCHUS_KEEP` is set.
+pub struct Folder(TempDir);
 
 impl Folder {
     pub fn empty(name: &str) -> Folder {
-        static NUMBER: AtomicU32 = AtomicU32::new(0);
-        let number = NUMBER.fetch_add(1, Ordering::Relaxed);
-        let path =
-            Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("{name}-{}-{number}", std::process::id()));
-        let _ = std::fs::remove_dir_all(&path);
-        std::fs::create_dir_all(&path).expect("the target folder can be written");
-        Folder(path)
+        let directory = tempfile::Builder::new()
+            .prefix(&format!("{name}-"))
+            .disable_cleanup(std::env::var_os("ELENCHUS_KEEP").is_some())
+            .tempdir_in(env!("CARGO_TARGET_TMPDIR"));
+        Folder(directory.expect("the target folder can be written"))
+    }
+
+    pub fn path(&self) -> &Path {
+        self.0.path()
     }
 
     pub fn write(&self, name: &str, text: &str) {
-        std::fs::write(self.0.join(name), text).expect("the folder can be written");
+        std::fs::write(self.path().join(name), text).expect("the folder can be written");
     }
 
     pub fn read(&self, name: &str) -> String {
-        std::fs::read_to_string(self.0.join(name)).unwrap_or_else(|e| panic!("{name}: {e}"))
-    }
-}
-
-impl Drop for Folder {
-    fn drop(&mut self) {
-        if std::env::var_os("ELENCHUS_KEEP").is_none() {
-            let _ = std::fs::remove_dir_all(&self.0);
-        }
+        std::fs::read_to_string(self.path().join(name)).unwrap_or_else(|e| panic!("{name}: {e}"))
     }
 }
 

@@ -1,24 +1,34 @@
 //! The report, from a trial's folder to the page and the pictures, which a browser opens.
 
 mod browser;
+#[path = "../../../tests/common/needs.rs"]
+mod needs;
 mod synthetic;
 
-use crate::common::is_here;
-use elenchus::report::operations::{Outcome, Role};
-use elenchus::report::pictures::Picture;
-use elenchus::report::{Built, Content, build, fault_colours, folder, pictures};
+use base64::prelude::{BASE64_STANDARD, Engine};
 use elenchus_core::event::Kind;
 use elenchus_core::value::Value;
 use elenchus_core::verdict::{Anomaly, Exhibit, Validity, Verdict};
+use elenchus_report::operations::{Outcome, Role};
+use elenchus_report::pictures::Picture;
+use elenchus_report::{Built, Content, ReportError, fault_colours, folder, pictures};
+use needs::is_here;
 use std::path::Path;
 use synthetic::{Folder, Trial, event};
 
 fn content_of(folder: &Folder) -> Content {
-    Content::of(&folder::Folder::read(&folder.0).expect("the folder is whole"))
+    Content::of(&folder::Folder::read(folder.path()).expect("the folder is whole"))
+}
+
+/// Builds the report. Every request of a SQL client is the statement [`BAD`].
+fn build(folder: &Folder) -> Result<Built, ReportError> {
+    elenchus_report::build(folder.path(), folder::Folder::read(folder.path())?, |client, requests| {
+        (client["kind"] == "postgres").then(|| vec![BAD.to_owned(); requests.len()])
+    })
 }
 
 fn built(folder: &Folder) -> (Built, String) {
-    let built = build(&folder.0).expect("the folder is whole");
+    let built = build(folder).expect("the folder is whole");
     assert!(built.failures.is_empty(), "{:?}", built.failures);
     let page = folder.read("report/index.html");
     assert_balanced(&page);
@@ -160,11 +170,12 @@ fn the_first_anomaly_is_open_and_the_others_are_folded() {
 fn the_picture_of_an_earlier_anomaly_is_removed() {
     let folder = Trial::stale("twice", 2_000, 5).write();
     built(&folder);
-    assert!(folder.0.join("report/anomaly.png").exists());
+    assert!(folder.path().join("report/anomaly.png").exists());
     let valid = Trial::eventful("twice", 2_000, 5).write();
-    std::fs::copy(valid.0.join("verdicts.json"), folder.0.join("verdicts.json")).expect("both are there");
+    std::fs::copy(valid.path().join("verdicts.json"), folder.path().join("verdicts.json"))
+        .expect("both are there");
     built(&folder);
-    assert!(!folder.0.join("report/anomaly.png").exists());
+    assert!(!folder.path().join("report/anomaly.png").exists());
 }
 
 #[test]
@@ -235,10 +246,11 @@ fn the_worst_verdict_counts_and_without_verdicts_the_report_is_unknown() {
 #[test]
 fn an_unreadable_file_is_named_in_the_error() {
     let folder = Folder::empty("broken");
-    let error = |folder: &Folder| build(&folder.0).expect_err("it is not whole").to_string();
+    let error = |folder: &Folder| build(folder).expect_err("it is not whole").to_string();
     assert!(error(&folder).contains("history.jsonl"), "{}", error(&folder));
     let whole = Trial::eventful("x", 100, 2).write();
-    std::fs::copy(whole.0.join("history.jsonl"), folder.0.join("history.jsonl")).expect("it is there");
+    std::fs::copy(whole.path().join("history.jsonl"), folder.path().join("history.jsonl"))
+        .expect("it is there");
     assert!(error(&folder).contains("verdicts.json"), "{}", error(&folder));
     folder.write("verdicts.json", "{\"version\":2,\"validity\":\"valid\",\"verdicts\":[]}");
     assert!(error(&folder).contains("version 2 is newer"), "{}", error(&folder));
@@ -249,7 +261,7 @@ fn an_unreadable_file_is_named_in_the_error() {
         "{\"index\":0,\"time\":1,\"process\":0,\"type\":\"ok\",\"f\":\"read\",\"value\":1}\n{}\n",
     );
     assert!(error(&folder).contains("history.jsonl"), "{}", error(&folder));
-    assert!(!folder.0.join("report").exists(), "nothing is left behind");
+    assert!(!folder.path().join("report").exists(), "nothing is left behind");
 }
 
 #[test]
@@ -284,8 +296,9 @@ fn the_nodes_of_a_scripted_trial_are_those_of_its_script() {
 #[test]
 fn a_picture_that_cannot_be_written_causes_a_remark() {
     let folder = Trial::eventful("one picture short", 500, 5).write();
-    std::fs::create_dir_all(folder.0.join("report/rate.png/in the way")).expect("the folder can be written");
-    let built = build(&folder.0).expect("a picture is no reason to fail");
+    std::fs::create_dir_all(folder.path().join("report/rate.png/in the way"))
+        .expect("the folder can be written");
+    let built = build(&folder).expect("a picture is no reason to fail");
     assert_eq!(names(&built), ["latency-raw.png", "latency-quantiles.png", "timeline.png"]);
     assert!(
         built.failures[0].to_string().starts_with("rate.png could not be drawn:"),
@@ -296,9 +309,10 @@ fn a_picture_that_cannot_be_written_causes_a_remark() {
     assert!(page.contains("rate.png could not be drawn:") && page.contains("banner valid"));
 }
 
+const BAD: &str = "</script><img src=x onerror=\"window.hacked=1\"><!-- '\u{202e}\u{0}\n${1} &lt;";
+
 /// A trial in which every recorded text contains markup that must be escaped.
 fn with_markup() -> Trial {
-    const BAD: &str = "</script><img src=x onerror=\"window.hacked=1\"><!-- '\u{202e}\u{0}\n${1} &lt;";
     let mut trial = Trial::new(BAD, 2);
     trial.header.workload = BAD.into();
     let text = || Value::str(BAD);
@@ -344,8 +358,43 @@ fn recorded_markup_is_escaped() {
     let (built, page) = built(&folder);
     assert_eq!(built.pictures.len(), 5);
     assert!(!page.contains("<img") && !page.contains("<!--") && !page.contains('\u{202e}'));
+    assert!(!page.contains('\0') && page.contains(r"'\u{202e}\u{0} ${1}"), "they are shown by number");
     assert_eq!(page.matches("</script>").count(), 3, "the page's own scripts");
     assert!(page.contains("&lt;/script&gt;&lt;img src=x"), "it is shown, not hidden");
+}
+
+/// A trial of a SQL database whose anomaly has one transaction, which begins at the event `call`.
+fn with_transaction(call: u32) -> Trial {
+    let mut trial = with_markup();
+    let steps = Value::vector([Value::vector([Value::str("append"), Value::Int(1), Value::Int(2)])]);
+    (trial.events[1].value, trial.events[2].value) = (steps.clone(), steps);
+    trial.plan = Some(serde_json::json!({ "cluster": { "client": { "kind": "postgres", "tables": 1 } } }));
+    trial.verdicts[0].anomalies[0].operations[0].call = call;
+    trial
+}
+
+#[test]
+fn sql_has_one_escaped_statement_per_line() {
+    let (_, page) = built(&with_transaction(1).write());
+    let (_, sql) = page.split_once("<pre class=\"wide\">").expect("the transaction is shown");
+    let lines: Vec<&str> = sql[..sql.find('<').expect("it is closed")].lines().collect();
+    let ["-- process 0", "BEGIN;", statement, "COMMIT;"] = lines[..] else { panic!("{lines:?}") };
+    assert!(statement.starts_with("&lt;/script&gt;") && !page.contains(['\0', '\u{202e}']), "{statement}");
+}
+
+#[test]
+fn a_transaction_that_the_history_lacks_has_no_sql() {
+    let (_, page) = built(&with_transaction(99).write());
+    assert!(page.contains("id=\"anomaly-0\"") && !page.contains("The transactions in SQL"));
+}
+
+#[test]
+fn a_warning_shows_flags_as_code() {
+    let mut trial = Trial::eventful("warned", 100, 2);
+    let why = "DB 1 at SERIALIZABLE; warning: add `--session-isolation <level>`";
+    trial.verdicts.push(Verdict::new("sql-sessions", Validity::Valid, why));
+    let (_, page) = built(&trial.write());
+    assert!(page.contains("<li>Warning: add <code>--session-isolation &lt;level&gt;</code>.</li>"));
 }
 
 #[test]
@@ -370,7 +419,7 @@ fn a_selection_keeps_the_proof_and_operations_in_doubt() {
     let chosen = content.operations.choose(1_000);
     assert_eq!(chosen.len(), 1_000);
     assert!(chosen.is_sorted_by(|a, b| a < b), "each once, in order");
-    let must = |op: &elenchus::report::operations::Op| op.role != Role::None || op.outcome >= Outcome::Info;
+    let must = |op: &elenchus_report::operations::Op| op.role != Role::None || op.outcome >= Outcome::Info;
     let drawn: Vec<_> = chosen.iter().map(|&i| &all[i as usize]).collect();
     assert_eq!(drawn.iter().filter(|op| must(op)).count(), all.iter().filter(|op| must(op)).count());
     let half = all[all.len() / 2].called;
@@ -490,7 +539,7 @@ fn inspect(folder: &Folder, name: &str, size: (u32, u32), dark: bool) -> (serde_
     // Chromium opens no window narrower than 500 pixels, but a frame can be narrower.
     let whole = if size.0 >= 500 { copy } else { framed(&copy, size) };
     folder.write(&format!("report/{name}.html"), &whole);
-    let look = browser::look(&folder.0.join(format!("report/{name}.html")), size, dark);
+    let look = browser::look(&folder.path().join(format!("report/{name}.html")), size, dark);
     let (_, rest) = look.dom.split_once("id=\"inspection\"").unwrap_or_else(|| {
         panic!(
             "{name}: the inspection did not run: {:?}\n{}",
@@ -499,7 +548,8 @@ fn inspect(folder: &Folder, name: &str, size: (u32, u32), dark: bool) -> (serde_
         )
     });
     let coded = &rest[rest.find('>').expect("it is a tag") + 1..rest.find('<').expect("it is closed")];
-    let found = serde_json::from_slice(&decode(coded)).expect("it is JSON");
+    let found =
+        serde_json::from_slice(&BASE64_STANDARD.decode(coded).expect("it is base64")).expect("it is JSON");
     (found, look)
 }
 
@@ -511,24 +561,6 @@ fn framed(page: &str, (width, height): (u32, u32)) -> String {
          <body style=\"margin:0\"><iframe style=\"border:0;width:{width}px;height:{height}px\" srcdoc=\"{page}\">\
          </iframe></body></html>"
     )
-}
-
-fn decode(base64: &str) -> Vec<u8> {
-    let value = |c: u8| match c {
-        b'A'..=b'Z' => c - b'A',
-        b'a'..=b'z' => c - b'a' + 26,
-        b'0'..=b'9' => c - b'0' + 52,
-        b'+' => 62,
-        _ => 63,
-    };
-    let digits: Vec<u8> =
-        base64.bytes().filter(|&c| c != b'=' && !c.is_ascii_whitespace()).map(value).collect();
-    let bytes = digits.chunks(4).flat_map(|four| {
-        let bits = four.iter().fold(0u32, |bits, &d| bits << 6 | u32::from(d)) << (6 * (4 - four.len()));
-        let [_, a, b, c] = bits.to_be_bytes();
-        [a, b, c].into_iter().take(four.len() - 1).collect::<Vec<u8>>()
-    });
-    bytes.collect()
 }
 
 #[track_caller]
@@ -580,7 +612,7 @@ fn assert_pictures_open(folder: &Folder) {
         "report/all.html",
         &format!("<!DOCTYPE html><body>{images}<script>{script}</script></body></html>"),
     );
-    let look = browser::look(&folder.0.join("report/all.html"), (1300, 3400), false);
+    let look = browser::look(&folder.path().join("report/all.html"), (1300, 3400), false);
     let sizes =
         look.dom.split("data-sizes=\"").nth(1).and_then(|rest| rest.split('"').next()).expect("it ran");
     assert_eq!(sizes.matches("1200x").count(), 5, "{sizes}");
