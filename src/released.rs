@@ -7,7 +7,7 @@ use crate::campaign::{Campaign, Consistency, OnCrash, TraceLevel, Values};
 use crate::plan::script::{Script, ViolationKind};
 use crate::plan::{CampaignPlan, TransactionShape, TrialSpec};
 use crate::planner::Impossible;
-use crate::registry::{ErasedWorkload, Make, Registry, Site, WorkloadSetup};
+use crate::registry::{ErasedWorkload, Registry, Site, WorkloadEntry};
 use elenchus_core::client::Capability;
 use elenchus_core::frozen;
 use elenchus_core::history::History;
@@ -74,7 +74,7 @@ frozen! {
         again: String,
     }
     converted { cluster: Option<Description> }
-    added { build: None, requires: Vec::new(), recovery_probe: false, durability: false }
+    added { workload_options: BTreeMap::new(), build: None, requires: Vec::new(), recovery_probe: false, durability: false }
 }
 
 #[allow(missing_docs)]
@@ -177,7 +177,7 @@ impl<'t> Site<'t> {
     }
 }
 
-/// The predecessor of [`WorkloadSetup`].
+/// The predecessor of [`WorkloadSetup`](crate::registry::WorkloadSetup).
 #[deprecated(note = "use `WorkloadSetup`")]
 #[derive(Clone, Copy, Debug)]
 pub struct WorkloadContext<'t> {
@@ -189,8 +189,8 @@ pub struct WorkloadContext<'t> {
     pub prefix: &'t str,
 }
 
-/// The predecessor of [`BuildWorkload`](crate::registry::BuildWorkload).
-#[deprecated(note = "use `BuildWorkload`")]
+/// The predecessor of [`WorkloadKind`](crate::registry::WorkloadKind).
+#[deprecated(note = "use `WorkloadKind`")]
 pub type MakeWorkload = fn(WorkloadContext<'_>) -> Box<dyn ErasedWorkload>;
 
 /// A workload that was added by [`Registry::workload`].
@@ -198,12 +198,13 @@ pub type MakeWorkload = fn(WorkloadContext<'_>) -> Box<dyn ErasedWorkload>;
 pub(crate) struct ReleasedWorkload(MakeWorkload);
 
 impl ReleasedWorkload {
-    pub(crate) fn make(self, setup: WorkloadSetup<'_>) -> Box<dyn ErasedWorkload> {
-        self.0(WorkloadContext {
-            plan: &setup.plan.clone().into(),
-            offered: setup.offered,
-            prefix: setup.prefix,
-        })
+    pub(crate) fn make(
+        self,
+        plan: &TrialSpec,
+        offered: &[Capability],
+        prefix: &str,
+    ) -> Box<dyn ErasedWorkload> {
+        self.0(WorkloadContext { plan: &plan.clone().into(), offered, prefix })
     }
 }
 
@@ -214,7 +215,7 @@ impl Registry {
     /// When there is a workload of that name.
     #[deprecated(note = "use `Registry::with_workload`")]
     pub fn workload(self, name: &'static str, about: &'static str, make: MakeWorkload) -> Registry {
-        self.with_entry(name, about, Make::Released(ReleasedWorkload(make)))
+        self.with_entry(WorkloadEntry::released(name, about, ReleasedWorkload(make)))
     }
 
     /// The predecessor of [`Registry::workload_of`].

@@ -7,8 +7,10 @@ mod nemesis;
 pub mod quantity;
 pub mod schedule;
 pub mod templates;
+pub(crate) mod workloads;
 
 pub use nemesis::{Faults, Options};
+pub use workloads::WorkloadOptions;
 
 use crate::campaign::quantity::{Bytes, Concurrency, Share, Span};
 use crate::campaign::schedule::Written;
@@ -22,7 +24,7 @@ use elenchus_systems::described::description::ClusterDescription;
 use elenchus_systems::described::hosts::Trust;
 use elenchus_systems::memory::TransactionIsolation;
 use elenchus_systems::sql::description::Isolation;
-use elenchus_workloads::Bank;
+use elenchus_workloads::Guarantees;
 use serde::de::{self, Deserializer};
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -76,8 +78,8 @@ impl OnCrash {
     }
 }
 
-/// Which values a workload writes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, clap::ValueEnum)]
+/// The option `values` of the register workload, as a plan stores it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Values {
     /// Each value once: the checkers are fastest and most exact
@@ -142,40 +144,20 @@ pub struct Campaign {
     #[serde(default)]
     pub vary: bool,
 
-    /// The workload: register, decide, set, bank, append, wr, long-fork, write-skew, counter, lock, watch
-    #[arg(long, short = 'w')]
+    /// The workload
+    #[arg(long, short = 'w', help = workloads::help())]
     #[serde(default)]
     pub workload: Option<String>,
-
-    /// Which values the register workload writes
-    #[arg(long, value_enum)]
-    #[serde(default)]
-    pub values: Option<Values>,
 
     /// What is judged: of registers linearizable, or a condition of `elenchus list`, under which clients read from followers if possible; of transactions (append, wr, long-fork, write-skew, bank) a level of isolation
     #[arg(long, value_name = "CONDITION")]
     #[serde(default)]
     pub consistency: Option<Consistency>,
 
-    /// The most steps of a transaction, in the workloads append and wr
-    #[arg(long, value_name = "N")]
-    #[serde(default)]
-    pub max_txn_length: Option<u32>,
-
-    /// After how many writes a key is replaced by a new one, in the workloads append and wr
-    #[arg(long, value_name = "N")]
-    #[serde(default)]
-    pub max_writes_per_key: Option<u32>,
-
-    /// The number of keys in use at one time, in the workloads append and wr
-    #[arg(long, value_name = "N")]
-    #[serde(default)]
-    pub key_count: Option<u32>,
-
-    /// Write registers also without reading them in the same transaction, in the workload wr
-    #[arg(long)]
-    #[serde(default)]
-    pub blind_writes: bool,
+    /// The options of the workload
+    #[command(flatten)]
+    #[serde(skip)]
+    pub workload_options: WorkloadOptions,
 
     /// How the store of `--system memory` isolates transactions, to see the anomalies of a level
     #[arg(long, value_enum, value_name = "LEVEL")]
@@ -186,16 +168,6 @@ pub struct Campaign {
     #[arg(long, value_name = "LEVEL", value_parser = session_isolation)]
     #[serde(default)]
     pub session_isolation: Option<Isolation>,
-
-    /// How long a lock is held without a keep-alive, in the lock workload
-    #[arg(long, value_name = "DURATION")]
-    #[serde(default)]
-    pub lease_ttl: Option<Span>,
-
-    /// Check fencing tokens in the lock workload
-    #[arg(long)]
-    #[serde(default)]
-    pub fencing: bool,
 
     /// The number of nodes, or their names separated by commas
     #[arg(long, value_name = "N|NAMES")]
@@ -439,21 +411,24 @@ impl Consistency {
         transactions::named(if is_default { "strict-serializable" } else { &self.0 })
     }
 
-    /// Whether this workload can be judged by it.
+    /// Its name, unless it is the default.
+    pub(crate) fn chosen(&self) -> Option<&str> {
+        Some(&*self.0).filter(|name| *name != Consistency::LINEARIZABLE)
+    }
+
+    /// Whether the workload of this name can check it.
     pub fn fits(&self, workload: &str) -> bool {
-        match workload {
-            "register" => self.condition().is_some() || *self == Consistency::default(),
-            "bank" => self.level().is_some_and(Bank::holds_at),
-            _ => TRANSACTIONAL.contains(&workload) && self.level().is_some(),
+        workloads::named(workload).is_some_and(|workload| self.is_one_of(workload.guarantees))
+    }
+
+    pub(crate) fn is_one_of(&self, guarantees: Guarantees) -> bool {
+        match guarantees {
+            Guarantees::Conditions => self.condition().is_some() || self.chosen().is_none(),
+            Guarantees::Levels(check) => self.level().is_some_and(|level| check(level).is_ok()),
+            _ => false,
         }
     }
 }
-
-/// The workloads whose transactions are random, so that their shape can be chosen.
-pub const RANDOM: [&str; 2] = ["append", "wr"];
-
-/// The workloads that are judged by levels of isolation.
-pub(crate) const TRANSACTIONAL: [&str; 5] = ["append", "wr", "long-fork", "write-skew", "bank"];
 
 impl Default for Consistency {
     fn default() -> Consistency {
@@ -524,6 +499,9 @@ pub enum CampaignError {
 }
 
 impl Campaign {
+    /// The keys without a flag.
+    pub(crate) const FILE_KEYS: [&str; 4] = ["requires", "schedule", "cluster", "simulation"];
+
     /// Reads a campaign file; returns its text too, for the store.
     pub fn read(path: &Path) -> Result<(Campaign, String), CampaignError> {
         let text = text_file::read(path).map_err(|error| CampaignError::Read { path: path.into(), error })?;
@@ -542,11 +520,13 @@ impl Campaign {
     pub fn parse(text: &str) -> Result<Campaign, toml::de::Error> {
         let mut document = DeTable::parse(text)?;
         let is_simulated = rename_simulated(document.get_mut());
-        let campaign = Campaign::deserialize(toml::Deserializer::from(document)).map_err(|mut error| {
-            // With the text, the error names line and column.
-            error.set_input(Some(text));
-            error
-        })?;
+        let campaign = toml::Deserializer::from(document)
+            .deserialize_map(workloads::CampaignVisitor)
+            .map_err(|mut error| {
+                // With the text, the error names line and column.
+                error.set_input(Some(text));
+                error
+            })?;
         let nemesis_options = nemesis::options(text)?;
         Ok(Campaign { sim: campaign.sim || is_simulated, nemesis_options, ..campaign })
     }
@@ -558,24 +538,18 @@ impl Campaign {
             over.workload.as_deref().is_none_or(|workload| consistency.fits(workload))
         };
         let consistency = self.consistency.filter(is_demanded);
-        let is_random = over.workload.as_deref().is_none_or(|workload| RANDOM.contains(&workload));
-        let own = |number: Option<u32>| number.filter(|_| is_random);
+        let workload_options =
+            self.workload_options.overridden_by(over.workload_options, over.workload.as_deref());
         Campaign {
             name: over.name.or(self.name),
             system: over.system.or(self.system),
             sim: over.sim || self.sim,
             vary: over.vary || self.vary,
             workload: over.workload.or(self.workload),
-            values: over.values.or(self.values),
             consistency: over.consistency.or(consistency),
-            max_txn_length: over.max_txn_length.or(own(self.max_txn_length)),
-            max_writes_per_key: over.max_writes_per_key.or(own(self.max_writes_per_key)),
-            key_count: over.key_count.or(own(self.key_count)),
-            blind_writes: over.blind_writes || self.blind_writes && is_random,
+            workload_options,
             transaction_isolation: over.transaction_isolation.or(self.transaction_isolation),
             session_isolation: over.session_isolation.or(self.session_isolation),
-            lease_ttl: over.lease_ttl.or(self.lease_ttl),
-            fencing: over.fencing || self.fencing,
             nodes: over.nodes.or(self.nodes),
             concurrency: over.concurrency.or(self.concurrency),
             rate: over.rate.or(self.rate),
@@ -791,6 +765,9 @@ mod tests {
         refused("bug = [\"no-such-bug\"]\n", "line 1", "no-such-bug");
         refused("consistency = \"eventual\"\n", "line 1", "sequential");
         refused("lease-ttl = \"2\"\n", "line 1", "lease-ttl");
+        refused("fencing = true\nkey-count = -1\n", "line 2", "expected u32");
+        refused("\nvalues = \"few\"\n", "line 2", "`unique` or `small`");
+        refused("fencing = true\nkey-cont = 1\n", "line 2", "`key-count`");
     }
 
     #[test]
@@ -799,6 +776,18 @@ mod tests {
         let flags = Campaign { seed: Some(2), ..Campaign::default() };
         let both = file.overridden_by(flags);
         assert_eq!((both.workload.as_deref(), both.seed), (Some("set"), Some(2)));
+    }
+
+    #[test]
+    fn another_workload_drops_only_the_options_that_tune_the_load() {
+        let file = "workload = 'wr'\nkey-count = 3\nblind-writes = false\nfencing = true";
+        let with = |flags: &str| {
+            let [file, flags] = [file, flags].map(|text| Campaign::parse(text).expect("valid"));
+            serde_json::json!(file.overridden_by(flags).workload_options.0).to_string()
+        };
+        assert_eq!(with("key-count = 5"), r#"{"fencing":true,"key-count":5}"#);
+        assert_eq!(with("workload = 'append'"), r#"{"fencing":true,"key-count":3}"#);
+        assert_eq!(with("workload = 'set'"), r#"{"fencing":true}"#);
     }
 
     #[test]

@@ -2,7 +2,7 @@
 //! for or the one that is checked.
 
 use super::verdicts::read_json;
-use crate::campaign::TRANSACTIONAL;
+use crate::campaign::workloads;
 use crate::plan::TrialSpec;
 use crate::store::{SqlServers, file};
 use elenchus_checkers::transactions::{Level, named};
@@ -75,7 +75,7 @@ fn summary(servers: &[ServerInfo]) -> String {
 
 /// A warning if the sessions on this server are stronger or weaker than the level that the workload checks.
 fn mismatch(server: &ServerInfo, protocol: Protocol, plan: &TrialSpec) -> Option<String> {
-    let checked = plan.consistency.level().filter(|_| TRANSACTIONAL.contains(&plan.workload.as_str()))?;
+    let checked = plan.consistency.level().filter(|_| workloads::checks_levels(&plan.workload))?;
     let ran = SQL_LEVELS.iter().position(|level| *level == server.isolation)?;
     let (level, sessions) = (checked.name, in_sql(&server.isolation));
     // PostgreSQL runs READ UNCOMMITTED as READ COMMITTED, so it has no weaker sessions to offer.

@@ -25,7 +25,7 @@ mod shrink;
 mod test;
 mod trial;
 
-use crate::campaign::Campaign;
+use crate::campaign::{Campaign, workloads};
 use crate::cli::exit::Exit;
 use crate::plan::{CampaignPlan, TrialSpec};
 use crate::registry::Registry;
@@ -194,7 +194,18 @@ pub fn main(registry: &Registry, arguments: Vec<std::ffi::OsString>) -> Exit {
 /// The command line of this program.
 fn command(registry: &Registry) -> clap::Command {
     let name = registry.program_name();
-    Cli::command().name(name).bin_name(name)
+    let command = Cli::command().name(name).bin_name(name);
+    for option in workloads::options() {
+        let name = option.spec().name;
+        let is_named = |arg: &&clap::Arg| arg.get_id() == name || arg.get_long() == Some(name);
+        let is_twice = |command: &clap::Command| command.get_arguments().filter(is_named).count() > 1;
+        let is_taken = Campaign::FILE_KEYS.contains(&name) || command.get_subcommands().any(is_twice);
+        assert!(
+            !is_taken,
+            "the workload option `{name}` has the name of a flag or a campaign key: rename it"
+        );
+    }
+    command
 }
 
 fn plan(args: &PlanArgs, registry: &Registry) -> Exit {

@@ -6,6 +6,7 @@ mod build;
 mod drawn;
 pub mod script;
 pub mod support;
+mod workload_options;
 
 pub(crate) use build::this_build;
 
@@ -24,6 +25,7 @@ use elenchus_reference::consensus::Settings;
 use elenchus_reference::protocols::{self, NodeSettings, Protocol, RAFT};
 use elenchus_reference::sim::Simulation;
 use elenchus_systems::described::description::ClusterDescription;
+use elenchus_workloads::OptionValues;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -98,6 +100,13 @@ pub struct TrialSpec {
     /// Whether fencing tokens are checked.
     #[serde(default)]
     pub fencing: bool,
+    /// The workload's options, except those in the fields above.
+    #[serde(
+        default,
+        skip_serializing_if = "BTreeMap::is_empty",
+        deserialize_with = "workload_options::checked"
+    )]
+    pub workload_options: OptionValues,
     /// The nodes.
     pub nodes: Vec<NodeId>,
     /// How many operations run at once.

@@ -1,8 +1,9 @@
 //! The command that repeats a trial.
 
-use crate::campaign::{BugName, Campaign};
+use crate::campaign::{BugName, Campaign, workloads};
 use elenchus_core::random::Seed;
 use elenchus_host::shell::quoted;
+use elenchus_workloads::AnyOption;
 
 /// The command that runs this one trial again.
 pub(super) fn again(program: &str, campaign: &Campaign, seed: Seed, file: Option<&str>) -> String {
@@ -16,15 +17,18 @@ pub(super) fn again(program: &str, campaign: &Campaign, seed: Seed, file: Option
     flag("name", campaign.name.clone());
     flag("system", campaign.system.clone());
     flag("workload", campaign.workload.clone());
-    flag("values", campaign.values.map(|v| format!("{v:?}").to_lowercase()));
     flag("consistency", campaign.consistency.as_ref().map(ToString::to_string));
-    flag("max-txn-length", campaign.max_txn_length.map(|n| n.to_string()));
-    flag("max-writes-per-key", campaign.max_writes_per_key.map(|n| n.to_string()));
-    flag("key-count", campaign.key_count.map(|n| n.to_string()));
+    let given = |option: &'static dyn AnyOption| {
+        Some((option.spec(), campaign.workload_options.0.get(option.spec().name)?))
+    };
+    let (valued, switches): (Vec<_>, Vec<_>) =
+        workloads::options().into_iter().filter_map(given).partition(|(spec, _)| spec.value_name.is_some());
+    for (spec, value) in valued {
+        flag(spec.name, Some(value.as_str().map_or_else(|| value.to_string(), str::to_owned)));
+    }
     flag("transaction-isolation", campaign.transaction_isolation.map(|given| given.word().to_owned()));
     let word = |level| serde_json::json!(level).as_str().map(str::to_owned);
     flag("session-isolation", campaign.session_isolation.and_then(word));
-    flag("lease-ttl", campaign.lease_ttl.map(|s| s.to_string()));
     flag("nodes", campaign.nodes.as_ref().map(|n| n.0.join(",")));
     flag("concurrency", campaign.concurrency.map(|c| c.to_string()));
     flag("rate", campaign.rate.map(|r| r.to_string()));
@@ -58,12 +62,7 @@ pub(super) fn again(program: &str, campaign: &Campaign, seed: Seed, file: Option
     if campaign.vary {
         words.push("--vary".into());
     }
-    if campaign.blind_writes {
-        words.push("--blind-writes".into());
-    }
-    if campaign.fencing {
-        words.push("--fencing".into());
-    }
+    words.extend(switches.iter().map(|(spec, _)| format!("--{}", spec.name)));
     if campaign.require_recovery {
         words.push("--require-recovery".into());
     }

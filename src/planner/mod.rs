@@ -16,9 +16,10 @@ mod command;
 mod faults;
 mod protocol;
 mod simulation;
+mod workload;
 
 use crate::campaign::quantity::{Bytes, Concurrency, Span};
-use crate::campaign::{Campaign, RANDOM, TraceLevel, Values};
+use crate::campaign::{Campaign, TraceLevel, Values};
 use crate::plan::{
     CampaignPlan, TransactionShape, TrialSpec, converges, lease_ttl, ok_min, silence_max, this_build,
 };
@@ -84,14 +85,7 @@ impl TrialSpec {
         let campaign = varied.as_ref().unwrap_or(asked);
         let system = system(registry, campaign)?;
         let protocol = protocol::chosen(campaign, system)?;
-        let workload = campaign.workload.clone().unwrap_or_else(|| protocol::workload(protocol).into());
-        if !registry.workload_names().contains(&workload.as_str()) {
-            let known = registry.workload_names().join(", ");
-            return Err(impossible(
-                "workload",
-                format!("there is no workload `{workload}`; there are {known}"),
-            ));
-        }
+        let workload = workload::chosen(registry, campaign, protocol)?;
         let nodes: Vec<NodeId> = match &campaign.nodes {
             Some(nodes) => nodes.0.iter().map(|name| NodeId::new(name)).collect(),
             None => match campaign.cluster.as_ref().filter(|description| description.external) {
@@ -107,16 +101,23 @@ impl TrialSpec {
         if time_limit.0 < Duration::from_millis(100) {
             return Err(impossible("time-limit", "a trial must last 100ms or more"));
         }
-        contradictions(campaign, system, &workload)?;
+        let options = workload::options(registry, campaign, &workload)?;
+        let consistency = workload::consistency(campaign, &workload)?;
+        contradictions(campaign, system)?;
         let schedule = faults::written(campaign, system, protocol, &nodes, time_limit.0)?;
         let mut plan = TrialSpec {
-            name: name(campaign, &workload)?,
+            name: name(campaign, workload.name)?,
             system: system.name.into(),
-            values: campaign.values.unwrap_or(Values::Unique),
-            consistency: campaign.consistency.clone().unwrap_or_default(),
-            transactions: transactions(campaign),
-            lease_ttl: campaign.lease_ttl.unwrap_or_else(lease_ttl),
-            fencing: campaign.fencing,
+            consistency,
+            // `set_options` fills these in.
+            values: Values::Unique,
+            transactions: TransactionShape {
+                isolation: campaign.transaction_isolation.unwrap_or_default(),
+                ..TransactionShape::default()
+            },
+            lease_ttl: lease_ttl(),
+            fencing: false,
+            workload_options: BTreeMap::new(),
             concurrency: concurrency(campaign, nodes.len() as u32)?,
             rate: rate(campaign, system, protocol)?,
             timeout: campaign.timeout.unwrap_or(Span(Duration::from_secs(3))),
@@ -146,7 +147,7 @@ impl TrialSpec {
             check_memory: campaign.check_memory.unwrap_or(Bytes(2 << 30)),
             again: command::again(registry.program_name(), asked, seed, file),
             build: Some(this_build().into()),
-            workload,
+            workload: workload.name.into(),
             nodes,
             time_limit,
             nemesis,
@@ -158,72 +159,17 @@ impl TrialSpec {
             seed,
             reseeded: BTreeMap::new(),
         };
+        plan.set_options(options);
         protocol::check(protocol, &plan)?;
-        capable(registry, &plan)?;
+        workload::capable(registry, &plan)?;
         plan.waits = registry.workload_of(&plan, "").is_some_and(|trial| trial.waits());
         Ok(plan)
     }
 }
 
-/// Refuses a workload if the clients of the system do not support its requests.
-fn capable(registry: &Registry, plan: &TrialSpec) -> Result<(), Impossible> {
-    let offered = registry.capabilities(plan);
-    let needed = registry.workload_of(plan, "").map_or(&[][..], |trial| trial.needs());
-    let lacking: Vec<&str> =
-        needed.iter().filter(|need| !offered.contains(need)).map(|need| need.name()).collect();
-    if lacking.is_empty() {
-        return Ok(());
-    }
-    let offered: Vec<&str> = offered.iter().map(|one| one.name()).collect();
-    let (kind, name) =
-        if plan.has_default_protocol() { ("system", &plan.system) } else { ("protocol", &plan.protocol) };
-    let what = format!(
-        "`{}` needs clients that offer {}; those of the {kind} `{name}` offer {}",
-        plan.workload,
-        lacking.join(", "),
-        offered.join(", ")
-    );
-    Err(impossible("workload", what))
-}
-
 /// Refuses options that would have no effect.
-fn contradictions(campaign: &Campaign, system: &SystemEntry, workload: &str) -> Result<(), Impossible> {
+fn contradictions(campaign: &Campaign, system: &SystemEntry) -> Result<(), Impossible> {
     cluster::external_contradictions(campaign)?;
-    if campaign.values.is_some() && workload != "register" {
-        return Err(impossible(
-            "values",
-            format!("only the workload `register` has this option, not `{workload}`"),
-        ));
-    }
-    if let Some(consistency) = &campaign.consistency
-        && !consistency.fits(workload)
-    {
-        if workload == "bank" && consistency.level().is_some() {
-            let what = format!(
-                "the workload `bank` cannot check {consistency}: that level allows lost updates or read skew, so the \
-                 total may change in a correct system. Use `--workload append`, or snapshot-isolation or a stronger level"
-            );
-            return Err(impossible("consistency", what));
-        }
-        let what = "the workload `register` is judged by conditions, transactions by levels of isolation";
-        return Err(impossible("consistency", format!("{what}; `{consistency}` does not fit `{workload}`")));
-    }
-    let shape = [
-        ("max-txn-length", campaign.max_txn_length),
-        ("max-writes-per-key", campaign.max_writes_per_key),
-        ("key-count", campaign.key_count),
-        ("blind-writes", campaign.blind_writes.then_some(1)),
-    ];
-    for (key, value) in shape {
-        match value {
-            Some(0) => return Err(impossible(key, "it must be 1 or more")),
-            Some(_) if !RANDOM.contains(&workload) => {
-                let what = format!("only the workloads `append` and `wr` have this option, not `{workload}`");
-                return Err(impossible(key, what));
-            }
-            _ => {}
-        }
-    }
     if campaign.transaction_isolation.is_some() && system.name != "memory" {
         let what = "only the store of `--system memory` has this option; other systems isolate transactions as they do";
         return Err(impossible("transaction-isolation", what));
@@ -235,13 +181,6 @@ fn contradictions(campaign: &Campaign, system: &SystemEntry, workload: &str) -> 
         let what =
             format!("only the clients {names} have SQL sessions; `--consistency` selects the level to check");
         return Err(impossible("session-isolation", what));
-    }
-    if workload != "lock" && (campaign.lease_ttl.is_some() || campaign.fencing) {
-        let key = if campaign.fencing { "fencing" } else { "lease-ttl" };
-        return Err(impossible(key, format!("only the workload `lock` has this option, not `{workload}`")));
-    }
-    if campaign.lease_ttl.is_some_and(|ttl| ttl.0 < Duration::from_millis(100)) {
-        return Err(impossible("lease-ttl", "the lease of a lock must last 100ms or more"));
     }
     if (campaign.isolation.is_some() || campaign.port_base.is_some())
         && ["memory", registry::SIMULATED].contains(&system.name)
@@ -367,18 +306,6 @@ fn trace(campaign: &Campaign, system: &SystemEntry) -> Result<TraceLevel, Imposs
     Ok(campaign.trace.unwrap_or_default())
 }
 
-/// The transactions, as the campaign wishes them.
-fn transactions(campaign: &Campaign) -> TransactionShape {
-    let usual = TransactionShape::default();
-    TransactionShape {
-        max_txn_length: campaign.max_txn_length.unwrap_or(usual.max_txn_length),
-        max_writes_per_key: campaign.max_writes_per_key.unwrap_or(usual.max_writes_per_key),
-        key_count: campaign.key_count.unwrap_or(usual.key_count),
-        blind_writes: campaign.blind_writes,
-        isolation: campaign.transaction_isolation.unwrap_or_default(),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -446,7 +373,8 @@ mod tests {
             .expect_err("the bundled cluster has no locks");
         assert!(refused.key == "workload" && refused.what.contains("offer lock;"), "{refused}");
         let memory = |fencing| {
-            let campaign = Campaign { system: Some("memory".into()), fencing, ..campaign.clone() };
+            let text = format!("system = 'memory'\nworkload = 'lock'\nfencing = {fencing}");
+            let campaign = Campaign::parse(&text).expect("valid");
             CampaignPlan::of(&Registry::builtin(), &campaign, 1, None)
         };
         assert!(memory(false).is_ok() && memory(true).is_ok());
@@ -454,13 +382,21 @@ mod tests {
 
     #[test]
     fn options_without_effect_are_refused() {
-        let refused = |campaign: Campaign| {
-            CampaignPlan::of(&Registry::builtin(), &campaign, 1, None).expect_err("it would be ignored").key
+        let refused = |text: &str| {
+            let campaign = Campaign::parse(text).expect("valid");
+            CampaignPlan::of(&Registry::builtin(), &campaign, 1, None)
+                .expect_err("it would be ignored")
+                .to_string()
         };
-        let set = Campaign { workload: Some("set".into()), ..Campaign::default() };
-        assert_eq!(refused(Campaign { fencing: true, ..set.clone() }), "fencing");
-        assert_eq!(refused(Campaign { lease_ttl: Some(lease_ttl()), ..set.clone() }), "lease-ttl");
-        assert_eq!(refused(Campaign { consistency: "sequential".parse().ok(), ..set }), "consistency");
+        let set = |option: &str| refused(&format!("workload = 'set'\n{option}"));
+        assert_eq!(set("fencing = true"), "fencing: only the workload `lock` has this option, not `set`");
+        assert_eq!(
+            set("key-count = 3"),
+            "key-count: only the workloads `append` and `wr` have this option, not `set`"
+        );
+        assert!(set("lease-ttl = '2s'").starts_with("lease-ttl: "));
+        assert!(set("consistency = 'sequential'").starts_with("consistency: "));
+        assert_eq!(refused("workload = 'wr'\nkey-count = 0"), "key-count: it must be 1 or more");
     }
 
     #[test]

@@ -6,6 +6,7 @@
 
 use crate::final_reads::FinalReads;
 use crate::store::integer;
+use crate::{Guarantees, WorkloadKind};
 use elenchus_checkers::bank::BankChecker;
 use elenchus_checkers::models::bank::{BankOp, BankRet, BankVocabulary};
 use elenchus_checkers::transactions::{self, Level};
@@ -20,6 +21,16 @@ use elenchus_core::random::Rng;
 use elenchus_core::value::Value;
 use elenchus_core::verdict::{Validity, Verdict};
 use elenchus_core::workload::{Call, Shape, Vocabulary, Workload};
+
+pub(crate) static KIND: WorkloadKind<Bank> = WorkloadKind::new(
+    "bank",
+    "move money between accounts in transactions; the sum must never change",
+    |setup| Bank::new(setup.prefix).with_level(setup.consistency.and_then(transactions::named)),
+)
+.checks(Guarantees::Levels(|level| if Bank::holds_at(level) { Ok(()) } else { Err(TOO_WEAK) }));
+
+const TOO_WEAK: &str = "that level allows lost updates or read skew, so the total may change in a correct system. \
+    Use `--workload append`, or snapshot-isolation or a stronger level";
 
 /// The number of accounts.
 const ACCOUNTS: i64 = 8;

@@ -4,6 +4,7 @@
 //! the new value; a conflict is a refusal with the value that was found. Both determine the position of the
 //! operation in the order of all adds: a lost, duplicated or reordered add contradicts them.
 
+use crate::WorkloadKind;
 use crate::final_reads::FinalReads;
 use crate::store::{integer, read_and_set, translate};
 use elenchus_checkers::linearizability::Linearizability;
@@ -17,6 +18,11 @@ use elenchus_core::outcome::{Failure, Outcome};
 use elenchus_core::random::{Rng, Seed};
 use elenchus_core::value::Value;
 use elenchus_core::workload::{Call, Shape, Vocabulary, Workload};
+
+pub(crate) static KIND: WorkloadKind<Counters> =
+    WorkloadKind::new("counter", "add to counters and read them; judged by linearizability", |setup| {
+        Counters::new(setup.prefix)
+    });
 
 /// The largest amount that is added.
 const AMOUNT_MAX: u64 = 5;

@@ -3,6 +3,7 @@
 //! This is consensus as its definition has it: all answers for a key agree, and a client proposed the value. A
 //! proposal is a cas of the absent key, so that histories are those of registers, and the checker is too.
 
+use crate::WorkloadKind;
 use crate::final_reads::FinalReads;
 use crate::register::{Register, Values};
 use elenchus_checkers::linearizability::Linearizability;
@@ -16,6 +17,12 @@ use elenchus_core::outcome::Outcome;
 use elenchus_core::random::{Rng, Seed};
 use elenchus_core::value::Value;
 use elenchus_core::workload::{Call, Shape, Vocabulary, Workload};
+
+pub(crate) static KIND: WorkloadKind<Decide> = WorkloadKind::new(
+    "decide",
+    "propose values for keys that are set once, and read them; all answers must agree",
+    |setup| Decide::new(setup.prefix),
+);
 
 /// The number of operations on a key before its group continues with the next one.
 const OPERATIONS_PER_KEY: u64 = 24;

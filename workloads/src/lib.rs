@@ -4,6 +4,8 @@
 //! system whose client offers them. Its operations are encoded by the vocabularies of
 //! [`elenchus_checkers`], so that `elenchus check` can read the history of a trial.
 //!
+//! Each registers as a [`WorkloadKind`], which owns its options.
+//!
 //! | workload | operations | checkers |
 //! |---|---|---|
 //! | [`register`] | read, write and compare-and-set many registers | linearizability |
@@ -19,7 +21,9 @@ pub mod bank;
 pub mod counter;
 pub mod decide;
 mod final_reads;
+mod kind;
 pub mod lock;
+mod option;
 pub mod register;
 pub mod set;
 mod store;
@@ -31,8 +35,29 @@ pub mod watch;
 pub use bank::Bank;
 pub use counter::Counters;
 pub use decide::Decide;
+pub use kind::{Guarantees, WorkloadInfo, WorkloadKind, WorkloadSetup};
 pub use lock::Lock;
+pub use option::{AnyOption, OptionError, OptionSpec, OptionValues, WorkloadOption};
 pub use register::{Register, Values};
 pub use set::Set;
 pub use transactions::{Pattern, TransactionOptions, Transactions};
 pub use watch::Watch;
+
+#[doc(hidden)]
+pub use kind::KindList;
+
+/// Lists the workloads of Elenchus itself, the default first.
+#[doc(hidden)]
+pub fn builtin(list: &mut impl KindList) {
+    list.add(&register::KIND);
+    list.add(&set::KIND);
+    list.add(&decide::KIND);
+    list.add(&bank::KIND);
+    list.add(&transactions::APPEND);
+    list.add(&transactions::WR);
+    list.add(&transactions::LONG_FORK);
+    list.add(&transactions::WRITE_SKEW);
+    list.add(&counter::KIND);
+    list.add(&lock::KIND);
+    list.add(&watch::KIND);
+}

@@ -16,6 +16,7 @@ mod generator;
 use crate::final_reads::FinalReads;
 use crate::set::{elements, with};
 use crate::store::{integer, translate};
+use crate::{WorkloadKind, WorkloadOption, WorkloadSetup};
 use elenchus_checkers::guarded_set::vocabulary::{GuardedOp, GuardedRet, GuardedVocabulary};
 use elenchus_checkers::guarded_set::{FencingTokens, GuardedSet, MutualExclusion};
 use elenchus_checkers::models::lock::{Action, LockOp, LockRet};
@@ -25,10 +26,38 @@ use elenchus_core::checker::Checker;
 use elenchus_core::client::{Capability, Client, Request, Response};
 use elenchus_core::generator::Generator;
 use elenchus_core::outcome::{Failure, Outcome};
+use elenchus_core::quantity::Span;
 use elenchus_core::value::Value;
 use elenchus_core::workload::{Call, Shape, Vocabulary, Workload};
 use generator::LockOperations;
 use std::time::Duration;
+
+pub(crate) static KIND: WorkloadKind<Lock> = WorkloadKind::new(
+    "lock",
+    "add to a set under a lock; two clients may not hold it at once, or with fencing no element may be lost",
+    make,
+)
+.options(&[&LEASE_TTL, &FENCING]);
+
+static LEASE_TTL: WorkloadOption<Span> = WorkloadOption::new(
+    "lease-ttl",
+    "DURATION",
+    Span(Duration::from_secs(2)),
+    "How long a lock is held without a keep-alive, in the lock workload",
+)
+.checked(|ttl| match ttl.0 < Duration::from_millis(100) {
+    true => Err("the lease of a lock must last 100ms or more"),
+    false => Ok(()),
+});
+
+static FENCING: WorkloadOption<bool> =
+    WorkloadOption::flag("fencing", "Check fencing tokens in the lock workload");
+
+fn make(setup: &WorkloadSetup<'_>) -> Lock {
+    // A client that waits gives up before the operation times out, so that the outcome is certain.
+    let wait = setup.timeout / 2;
+    Lock::new(setup.prefix, LockOptions { ttl: setup.get(&LEASE_TTL).0, wait, fencing: setup.get(&FENCING) })
+}
 
 /// The options of locks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -7,7 +7,8 @@
 
 use crate::final_reads::FinalReads;
 use crate::store::translate;
-use elenchus_checkers::consistency::Condition;
+use crate::{Guarantees, WorkloadKind, WorkloadOption, WorkloadSetup};
+use elenchus_checkers::consistency::{self, Condition, regular};
 use elenchus_checkers::linearizability::{Linearizability, Subject};
 use elenchus_checkers::models::catalogue::Choices;
 use elenchus_checkers::models::compiled;
@@ -21,14 +22,51 @@ use elenchus_core::process::Slot;
 use elenchus_core::random::{Rng, Seed};
 use elenchus_core::value::Value;
 use elenchus_core::workload::{Call, Shape, Vocabulary, Workload};
+use serde::de::value::{Error, StrDeserializer};
+use serde::{Deserialize, Serialize};
+use std::str::FromStr;
+
+pub(crate) static KIND: WorkloadKind<Register> = WorkloadKind::new(
+    "register",
+    "read, write and compare-and-set many registers; judged by linearizability",
+    make,
+)
+.options(&[&VALUES])
+.checks(Guarantees::Conditions);
+
+static VALUES: WorkloadOption<Values> =
+    WorkloadOption::new("values", "VALUES", Values::Unique, "Which values the register workload writes")
+        .choices(&[
+            ("unique", "Each value once: the checkers are fastest and most exact"),
+            ("small", "Five values, repeated: the hard case for the checkers"),
+        ]);
+
+fn make(setup: &WorkloadSetup<'_>) -> Register {
+    let mut register = Register::new(setup.prefix, setup.get(&VALUES));
+    if let Some(condition) = setup.consistency.and_then(consistency::named) {
+        // A node's own state may have a value that was overwritten before the read, which a regular register forbids.
+        let peek = setup.offered.contains(&Capability::Peek) && condition.name != regular::NAME;
+        register = register.with_condition(condition, peek);
+    }
+    if setup.offered.contains(&Capability::ReadWrite) { register.without_cas() } else { register }
+}
 
 /// Which values are written.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
 pub enum Values {
     /// Each value at most once per key.
     Unique,
     /// 0 to 4, repeatedly.
     Small,
+}
+
+impl FromStr for Values {
+    type Err = Error;
+
+    fn from_str(word: &str) -> Result<Values, Error> {
+        Values::deserialize(StrDeserializer::new(word))
+    }
 }
 
 /// The number of operations on a key before its group continues with the next one.

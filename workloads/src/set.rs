@@ -7,6 +7,7 @@
 //! small sets are used instead of a large one, so that there are few conflicts and each add writes little
 //! data.
 
+use crate::WorkloadKind;
 use crate::final_reads::FinalReads;
 use crate::store::{read_and_set, translate};
 use elenchus_checkers::models::set::{SetOp, SetRet, SetVocabulary};
@@ -19,6 +20,15 @@ use elenchus_core::outcome::{Cause, Failure, Outcome};
 use elenchus_core::random::Rng;
 use elenchus_core::value::Value;
 use elenchus_core::workload::{Call, Shape, Vocabulary, Workload};
+
+pub(crate) static KIND: WorkloadKind<Set> = WorkloadKind::new(
+    "set",
+    "add elements to sets and read them; nothing acknowledged may be lost or doubled",
+    |setup| {
+        let appends = setup.offered.contains(&Capability::Append);
+        Set::new(setup.prefix, if appends { Adding::Append } else { Adding::Cas })
+    },
+);
 
 /// How an element is added.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

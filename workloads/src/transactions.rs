@@ -6,6 +6,10 @@
 //! If a client cannot append, a transaction reads its keys, and then replaces all of their values together, if no other
 //! client has changed one. A conflict is a refusal and changes nothing.
 
+mod kinds;
+
+pub(crate) use kinds::{APPEND, LONG_FORK, WR, WRITE_SKEW};
+
 use crate::final_reads::{Audit, FinalReads};
 use elenchus_checkers::durability::{Durability, WriteLog};
 use elenchus_checkers::transactions::{

@@ -6,6 +6,7 @@
 
 mod final_watches;
 
+use crate::WorkloadKind;
 use crate::store::translate;
 use elenchus_checkers::models::watch::{WatchOp, WatchRet, WatchVocabulary};
 use elenchus_checkers::watch::WatchChecker;
@@ -22,6 +23,12 @@ use elenchus_core::workload::{Call, Shape, Vocabulary, Workload};
 use final_watches::FinalWatches;
 use std::collections::BTreeMap;
 use std::time::Duration;
+
+pub(crate) static KIND: WorkloadKind<Watch> = WorkloadKind::new(
+    "watch",
+    "write keys and watch them on every node; a watch must show every change once, in order",
+    |setup| Watch::new(setup.prefix),
+);
 
 /// The number of keys.
 const KEYS: i64 = 5;

@@ -61,14 +61,8 @@ fn plan(path: &Path, nodes: Option<Nodes>, registry: &Registry) -> Result<TrialS
     let is_watcher = offered.is_some_and(|offered| !offered.contains(&Capability::Kv));
     let quiet = Campaign {
         workload: Some(if is_watcher { "watch" } else { "register" }.into()),
-        values: None,
         consistency: None,
-        fencing: false,
-        lease_ttl: None,
-        max_txn_length: None,
-        max_writes_per_key: None,
-        key_count: None,
-        blind_writes: false,
+        workload_options: Default::default(),
         concurrency: None,
         nemesis: "none".parse().ok(),
         schedule: Vec::new(),

@@ -1,0 +1,85 @@
+//! The workload of a trial, its options, and whether the clients support it.
+
+use super::{Impossible, impossible, protocol};
+use crate::campaign::{Campaign, Consistency};
+use crate::plan::TrialSpec;
+use crate::registry::Registry;
+use elenchus_reference::protocols::Protocol;
+use elenchus_workloads::{Guarantees, OptionValues, WorkloadInfo};
+
+/// The workload that the campaign names, or the protocol's default.
+pub(super) fn chosen(
+    registry: &Registry,
+    campaign: &Campaign,
+    protocol: &Protocol,
+) -> Result<WorkloadInfo, Impossible> {
+    let name = campaign.workload.as_deref().unwrap_or(protocol::workload(protocol));
+    registry.workload_infos().find(|workload| workload.name == name).ok_or_else(|| {
+        let known = registry.workload_names().join(", ");
+        impossible("workload", format!("there is no workload `{name}`; there are {known}"))
+    })
+}
+
+/// The guarantee to check, if the workload can check it.
+pub(super) fn consistency(campaign: &Campaign, workload: &WorkloadInfo) -> Result<Consistency, Impossible> {
+    let Some(consistency) = &campaign.consistency else { return Ok(Consistency::default()) };
+    let name = workload.name;
+    if let (Guarantees::Levels(check), Some(level)) = (workload.guarantees, consistency.level()) {
+        let refuse = |why| format!("the workload `{name}` cannot check {consistency}: {why}");
+        check(level).map_err(|why| impossible("consistency", refuse(why)))?;
+    }
+    if !consistency.is_one_of(workload.guarantees) {
+        let what = "the workload `register` is judged by conditions, transactions by levels of isolation";
+        return Err(impossible("consistency", format!("{what}; `{consistency}` does not fit `{name}`")));
+    }
+    Ok(consistency.clone())
+}
+
+/// The values of all options of the workload. Those of other workloads are refused, since they would have no effect.
+pub(super) fn options(
+    registry: &Registry,
+    campaign: &Campaign,
+    workload: &WorkloadInfo,
+) -> Result<OptionValues, Impossible> {
+    let given = &campaign.workload_options.0;
+    for option in registry.workload_infos().flat_map(|other| other.options) {
+        let name = option.spec().name;
+        if given.contains_key(name) && workload.option(name).is_none() {
+            let owners = registry.workload_infos().filter(|other| other.option(name).is_some());
+            let owners: Vec<&str> = owners.map(|owner| owner.name).collect();
+            let (noun, verb) = if owners.len() == 1 { ("workload", "has") } else { ("workloads", "have") };
+            let owners = owners.join("` and `");
+            let what = format!("only the {noun} `{owners}` {verb} this option, not `{}`", workload.name);
+            return Err(impossible(name, what));
+        }
+    }
+    let mut values = OptionValues::new();
+    for option in workload.options {
+        let name = option.spec().name;
+        let value = given.get(name).cloned().unwrap_or_else(|| option.default());
+        option.check(&value).map_err(|why| impossible(name, why.to_string()))?;
+        values.insert(name.into(), value);
+    }
+    Ok(values)
+}
+
+/// Refuses a workload if the clients of the system do not support its requests.
+pub(super) fn capable(registry: &Registry, plan: &TrialSpec) -> Result<(), Impossible> {
+    let offered = registry.capabilities(plan);
+    let needed = registry.workload_of(plan, "").map_or(&[][..], |trial| trial.needs());
+    let lacking: Vec<&str> =
+        needed.iter().filter(|need| !offered.contains(need)).map(|need| need.name()).collect();
+    if lacking.is_empty() {
+        return Ok(());
+    }
+    let offered: Vec<&str> = offered.iter().map(|one| one.name()).collect();
+    let (kind, name) =
+        if plan.has_default_protocol() { ("system", &plan.system) } else { ("protocol", &plan.protocol) };
+    let what = format!(
+        "`{}` needs clients that offer {}; those of the {kind} `{name}` offer {}",
+        plan.workload,
+        lacking.join(", "),
+        offered.join(", ")
+    );
+    Err(impossible("workload", what))
+}

@@ -1,0 +1,130 @@
+//! The workloads of a registry.
+
+use super::{ErasedWorkload, Registry, erase};
+use crate::plan::TrialSpec;
+use crate::released::ReleasedWorkload;
+use elenchus_core::workload::Workload;
+use elenchus_workloads::{KindList, WorkloadInfo, WorkloadKind, WorkloadSetup};
+use std::fmt;
+use std::panic::RefUnwindSafe;
+
+/// A workload that can be run.
+#[derive(Clone, Debug)]
+pub struct WorkloadEntry {
+    /// Its name, as `--workload` takes it.
+    pub name: &'static str,
+    /// One line about it.
+    pub about: &'static str,
+    info: WorkloadInfo,
+    make: Make,
+}
+
+impl WorkloadEntry {
+    fn of<W: Workload>(kind: &'static WorkloadKind<W>) -> WorkloadEntry {
+        let info = kind.info();
+        WorkloadEntry { name: info.name, about: info.about, info, make: Make::Kind(kind) }
+    }
+
+    pub(crate) fn released(name: &'static str, about: &'static str, make: ReleasedWorkload) -> WorkloadEntry {
+        WorkloadEntry { name, about, info: WorkloadInfo::new(name, about), make: Make::Released(make) }
+    }
+}
+
+#[derive(Clone, Copy)]
+enum Make {
+    Kind(&'static dyn AnyKind),
+    Released(ReleasedWorkload),
+}
+
+impl fmt::Debug for Make {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Make")
+    }
+}
+
+trait AnyKind: Sync + RefUnwindSafe {
+    fn erased(&self, setup: &WorkloadSetup<'_>) -> Box<dyn ErasedWorkload>;
+}
+
+impl<W: Workload> AnyKind for WorkloadKind<W> {
+    fn erased(&self, setup: &WorkloadSetup<'_>) -> Box<dyn ErasedWorkload> {
+        erase(self.make(setup))
+    }
+}
+
+/// The workloads of Elenchus itself, the default first.
+pub(super) fn builtin() -> Vec<WorkloadEntry> {
+    struct Entries(Vec<WorkloadEntry>);
+    impl KindList for Entries {
+        fn add<W: Workload>(&mut self, kind: &'static WorkloadKind<W>) {
+            self.0.push(WorkloadEntry::of(kind));
+        }
+    }
+    let mut entries = Entries(Vec::new());
+    elenchus_workloads::builtin(&mut entries);
+    entries.0
+}
+
+impl Registry {
+    /// Adds a workload with its options; [`WorkloadKind`] has an example.
+    ///
+    /// Options share their names with the flags and keys of Elenchus. Begin yours with the workload's name, so that
+    /// those of a later version do not clash with them.
+    ///
+    /// # Panics
+    /// When there is a workload of that name, or another option with the name of one of its options.
+    pub fn with_workload<W: Workload>(self, kind: &'static WorkloadKind<W>) -> Registry {
+        self.with_entry(WorkloadEntry::of(kind))
+    }
+
+    pub(crate) fn with_entry(mut self, entry: WorkloadEntry) -> Registry {
+        let name = entry.name;
+        assert!(self.workloads.iter().all(|known| known.name != name), "there are two workloads `{name}`");
+        for option in entry.info.options {
+            let name = option.spec().name;
+            let mut namesakes = self.workload_infos().filter_map(|known| known.option(name));
+            assert!(
+                namesakes.all(|known| std::ptr::addr_eq(known, *option)),
+                "there are two options `{name}`"
+            );
+        }
+        self.workloads.push(entry);
+        self
+    }
+
+    /// The workloads, the default first.
+    pub fn workloads(&self) -> &[WorkloadEntry] {
+        &self.workloads
+    }
+
+    /// The names of all workloads.
+    pub fn workload_names(&self) -> Vec<&'static str> {
+        self.workloads.iter().map(|entry| entry.name).collect()
+    }
+
+    pub(crate) fn workload_infos(&self) -> impl Iterator<Item = WorkloadInfo> {
+        self.workloads.iter().map(|entry| entry.info)
+    }
+
+    /// The workload of a planned trial; `None` if there is none of that name. Every key that its clients use begins with
+    /// `prefix`; checkers ignore it.
+    pub fn workload_of(&self, plan: &TrialSpec, prefix: &str) -> Option<Box<dyn ErasedWorkload>> {
+        let entry = self.workloads.iter().find(|entry| entry.name == plan.workload)?;
+        let offered = self.capabilities(plan);
+        let kind = match entry.make {
+            Make::Kind(kind) => kind,
+            Make::Released(workload) => return Some(workload.make(plan, &offered, prefix)),
+        };
+        let has_final_reads = plan.script.as_ref().is_none_or(|script| script.ends_with_workload());
+        let mut setup = WorkloadSetup::default();
+        setup.prefix = prefix;
+        setup.offered = &offered;
+        setup.nodes = &plan.nodes;
+        setup.concurrency = plan.concurrency;
+        setup.timeout = plan.timeout.0;
+        setup.consistency = plan.consistency.chosen();
+        setup.durability = plan.durability && plan.converges && has_final_reads;
+        setup.options = plan.options();
+        Some(kind.erased(&setup))
+    }
+}

@@ -1,0 +1,143 @@
+//! How a workload registers: its name, its options, the guarantees that it can check, and how it is made.
+
+use crate::option::{AnyOption, OptionValues, WorkloadOption};
+use elenchus_checkers::transactions::Level;
+use elenchus_core::client::Capability;
+use elenchus_core::process::NodeId;
+use elenchus_core::workload::Workload;
+use serde::de::DeserializeOwned;
+use std::time::Duration;
+
+/// A workload that `--workload` can select.
+///
+/// ```
+/// use elenchus_workloads::set::{Adding, Set};
+/// use elenchus_workloads::{WorkloadKind, WorkloadOption};
+///
+/// static USE_CAS: WorkloadOption<bool> = WorkloadOption::flag("bag-cas", "Add elements by compare-and-set");
+///
+/// static BAG: WorkloadKind<Set> = WorkloadKind::new("bag", "add elements and read them", |setup| {
+///     Set::new(setup.prefix, if setup.get(&USE_CAS) { Adding::Cas } else { Adding::Append })
+/// })
+/// .options(&[&USE_CAS]);
+///
+/// assert_eq!(BAG.info().options[0].spec().name, "bag-cas");
+/// ```
+#[derive(Debug)]
+pub struct WorkloadKind<W> {
+    info: WorkloadInfo,
+    make: fn(&WorkloadSetup<'_>) -> W,
+}
+
+impl<W: Workload> WorkloadKind<W> {
+    /// A workload without options, whose checkers are fixed. `about` is one line for `elenchus list`.
+    pub const fn new(name: &'static str, about: &'static str, make: fn(&WorkloadSetup<'_>) -> W) -> Self {
+        WorkloadKind { info: WorkloadInfo::new(name, about), make }
+    }
+
+    /// Gives it options. Each becomes a flag and a campaign key. Workloads may share an option.
+    #[must_use]
+    pub const fn options(mut self, options: &'static [&'static dyn AnyOption]) -> Self {
+        self.info.options = options;
+        self
+    }
+
+    /// Lets `--consistency` select what is checked.
+    #[must_use]
+    pub const fn checks(mut self, guarantees: Guarantees) -> Self {
+        self.info.guarantees = guarantees;
+        self
+    }
+
+    /// What the planner and the command line know about it.
+    pub fn info(&self) -> WorkloadInfo {
+        self.info
+    }
+
+    /// Makes the workload for one trial.
+    pub fn make(&self, setup: &WorkloadSetup<'_>) -> W {
+        (self.make)(setup)
+    }
+}
+
+/// A [`WorkloadKind`] without the type of its workload.
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub struct WorkloadInfo {
+    /// Its name, as `--workload` takes it.
+    pub name: &'static str,
+    /// One line about it.
+    pub about: &'static str,
+    /// Its options.
+    pub options: &'static [&'static dyn AnyOption],
+    /// What `--consistency` can select.
+    pub guarantees: Guarantees,
+}
+
+impl WorkloadInfo {
+    /// A workload without options, whose checkers are fixed.
+    pub const fn new(name: &'static str, about: &'static str) -> WorkloadInfo {
+        WorkloadInfo { name, about, options: &[], guarantees: Guarantees::Fixed }
+    }
+
+    /// Its option of this name.
+    pub fn option(&self, name: &str) -> Option<&'static dyn AnyOption> {
+        self.options.iter().copied().find(|option| option.spec().name == name)
+    }
+}
+
+/// What `--consistency` can select for a workload.
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub enum Guarantees {
+    /// Nothing: the flag is refused.
+    Fixed,
+    /// Linearizability, or a weaker condition of registers.
+    Conditions,
+    /// An isolation level. The function says why the workload cannot check a level, if so.
+    Levels(fn(&Level) -> Result<(), &'static str>),
+}
+
+/// The trial that a workload is made for.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct WorkloadSetup<'t> {
+    /// Every key that its clients use begins with this; checkers ignore it.
+    pub prefix: &'t str,
+    /// What the clients of the system offer.
+    pub offered: &'t [Capability],
+    /// The nodes.
+    pub nodes: &'t [NodeId],
+    /// How many operations run at once.
+    pub concurrency: u32,
+    /// The client timeout.
+    pub timeout: Duration,
+    /// The condition or isolation level to check; `None` for the default, `linearizable`.
+    pub consistency: Option<&'t str>,
+    /// Whether the trial ends with final reads that must show every acknowledged write.
+    pub durability: bool,
+    /// The values of the options; see [`WorkloadSetup::get`].
+    pub options: OptionValues,
+}
+
+impl WorkloadSetup<'_> {
+    /// The value of an option in this trial, or its default if the plan predates it.
+    ///
+    /// # Panics
+    /// If `options` has a value that [`AnyOption::read`] refuses.
+    pub fn get<T: Clone + DeserializeOwned>(&self, option: &WorkloadOption<T>) -> T {
+        option.value_in(&self.options)
+    }
+}
+
+/// Receives the workloads of [`builtin`](crate::builtin), each with its own type.
+#[doc(hidden)]
+pub trait KindList {
+    fn add<W: Workload>(&mut self, kind: &'static WorkloadKind<W>);
+}
+
+impl KindList for Vec<WorkloadInfo> {
+    fn add<W: Workload>(&mut self, kind: &'static WorkloadKind<W>) {
+        self.push(kind.info);
+    }
+}

@@ -1,0 +1,85 @@
+//! The four transaction workloads and their options.
+
+use super::{Pattern, TransactionOptions, Transactions};
+use crate::{AnyOption, Guarantees, WorkloadKind, WorkloadOption, WorkloadSetup};
+use elenchus_checkers::transactions::{self, Objects};
+use elenchus_core::client::Capability;
+
+pub(crate) static APPEND: WorkloadKind<Transactions> = WorkloadKind::new(
+    "append",
+    "transactions that append to lists and read them; judged by a level of isolation",
+    |setup| make(setup, Objects::Lists, Pattern::Random),
+)
+.options(SHAPE)
+.checks(ANY_LEVEL);
+
+pub(crate) static WR: WorkloadKind<Transactions> = WorkloadKind::new(
+    "wr",
+    "transactions that read and write registers; judged by a level of isolation",
+    |setup| make(setup, Objects::Registers, Pattern::Random),
+)
+.options(SHAPE)
+.checks(ANY_LEVEL);
+
+pub(crate) static LONG_FORK: WorkloadKind<Transactions> = WorkloadKind::new(
+    "long-fork",
+    "write registers once, and read them in pairs; all reads must fit one order of the writes",
+    |setup| make(setup, Objects::Registers, Pattern::LongFork),
+)
+.checks(ANY_LEVEL);
+
+pub(crate) static WRITE_SKEW: WorkloadKind<Transactions> = WorkloadKind::new(
+    "write-skew",
+    "read a pair of registers and write one of them; of two such transactions one must see the other",
+    |setup| make(setup, Objects::Registers, Pattern::WriteSkew),
+)
+.checks(ANY_LEVEL);
+
+const ANY_LEVEL: Guarantees = Guarantees::Levels(|_| Ok(()));
+
+/// The options of random transactions.
+static SHAPE: &[&dyn AnyOption] = &[&MAX_TXN_LENGTH, &MAX_WRITES_PER_KEY, &KEY_COUNT, &BLIND_WRITES];
+
+static MAX_TXN_LENGTH: WorkloadOption<u32> =
+    count("max-txn-length", 4, "The most steps of a transaction, in the workloads append and wr");
+
+static MAX_WRITES_PER_KEY: WorkloadOption<u32> = count(
+    "max-writes-per-key",
+    64,
+    "After how many writes a key is replaced by a new one, in the workloads append and wr",
+);
+
+static KEY_COUNT: WorkloadOption<u32> =
+    count("key-count", 10, "The number of keys in use at one time, in the workloads append and wr");
+
+static BLIND_WRITES: WorkloadOption<bool> = WorkloadOption::flag(
+    "blind-writes",
+    "Write registers also without reading them in the same transaction, in the workload wr",
+)
+.tuning();
+
+const fn count(name: &'static str, default: u32, help: &'static str) -> WorkloadOption<u32> {
+    WorkloadOption::new(name, "N", default, help)
+        .checked(|count| if *count == 0 { Err("it must be 1 or more") } else { Ok(()) })
+        .tuning()
+}
+
+fn make(setup: &WorkloadSetup<'_>, objects: Objects, pattern: Pattern) -> Transactions {
+    let options = TransactionOptions {
+        pattern,
+        objects,
+        length_max: setup.get(&MAX_TXN_LENGTH),
+        keys: setup.get(&KEY_COUNT),
+        writes_max: setup.get(&MAX_WRITES_PER_KEY),
+        has_blind_writes: setup.get(&BLIND_WRITES),
+        can_append: setup.offered.contains(&Capability::Append),
+    };
+    let level = transactions::named(setup.consistency.unwrap_or("strict-serializable"));
+    let workload =
+        Transactions::new(setup.prefix, options, level.expect("the planner refuses what is no level"));
+    if setup.durability {
+        workload.with_durability(setup.nodes.to_vec(), setup.concurrency)
+    } else {
+        workload
+    }
+}
