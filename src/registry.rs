@@ -13,6 +13,7 @@ pub use elenchus_workloads::{Guarantees, WorkloadKind, WorkloadOption, WorkloadS
 pub use workloads::WorkloadEntry;
 
 use crate::plan::TrialSpec;
+#[allow(deprecated)]
 use crate::plan::support::TestbedKind;
 use elenchus_core::client::Capability;
 use elenchus_reference::protocols::{self, Protocol};
@@ -27,7 +28,8 @@ pub struct SystemEntry {
     pub name: &'static str,
     /// One line about it.
     pub about: &'static str,
-    /// Where its nodes run; a system without nodes has no faults.
+    /// Where its nodes run, unless a description says otherwise; [`TrialSpec::testbed`] is exact.
+    #[allow(deprecated)]
     pub testbed: Option<fn() -> TestbedKind>,
     /// What its clients offer. For a described system the description says it.
     pub offers: &'static [Capability],
@@ -99,6 +101,7 @@ impl Registry {
     ///
     /// # Panics
     /// When there is a system of that name.
+    #[allow(deprecated)]
     pub fn system(
         mut self,
         name: &'static str,
@@ -137,7 +140,7 @@ impl Registry {
     pub fn capabilities(&self, plan: &TrialSpec) -> Vec<Capability> {
         let mut offered = match &plan.cluster {
             Some(description) => description.client.capabilities(),
-            None if ["bundled", SIMULATED].contains(&plan.system.as_str()) => {
+            None if plan.testbed().can().protocols => {
                 plan.protocol().map_or(vec![], |protocol| protocol.offers.to_vec())
             }
             None => self.find_system(&plan.system).map_or(vec![], |entry| entry.offers.to_vec()),
@@ -150,6 +153,7 @@ impl Registry {
 }
 
 /// The systems of Elenchus itself, the default first.
+#[allow(deprecated)]
 const SYSTEMS: &[SystemEntry] = &[
     SystemEntry {
         name: "bundled",

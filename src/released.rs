@@ -2,6 +2,8 @@
 
 #![allow(deprecated)]
 
+pub(crate) mod support;
+
 use crate::campaign::quantity::{Bytes, Share, Span};
 use crate::campaign::{Campaign, Consistency, OnCrash, TraceLevel, Values};
 use crate::plan::script::{Script, ViolationKind};
@@ -100,7 +102,7 @@ impl TrialPlan {
     }
 
     pub fn is_simulated(&self) -> bool {
-        self.successor().is_simulated()
+        self.simulation.is_some()
     }
 
     pub fn stream(&self, name: &str) -> Seed {

@@ -15,7 +15,7 @@ impl Judge {
     /// Begins to judge a live trial that is about to run in this folder.
     pub fn begin(&mut self, folder: &Path, plan: &TrialSpec) {
         // A simulation keeps a processor busy, and may write its history twice.
-        if !plan.is_simulated() {
+        if !plan.testbed().can().replay {
             self.0.begin(&job_of(folder, plan));
         }
     }

@@ -273,7 +273,7 @@ pub struct Traces {
 impl Traces {
     /// The checker for a planned trial, if its nodes write traces.
     pub fn of(trial: &Path, plan: &TrialSpec) -> Option<Traces> {
-        let has_traces = plan.system == "bundled" && plan.trace != TraceLevel::Off;
+        let has_traces = plan.testbed().can().trace.is_ok() && plan.trace != TraceLevel::Off;
         has_traces
             .then(|| Traces { folder: trial.join(file::TRACE), forgetful: plan.has_fault(FaultName::Damage) })
     }

@@ -5,7 +5,7 @@ use super::{PlanArgs, StoreArgs, examine, interrupt, usage};
 use crate::campaign::Faults;
 use crate::cli::exit::Exit;
 use crate::plan::{CampaignPlan, TrialSpec};
-use crate::registry::{Registry, SIMULATED};
+use crate::registry::Registry;
 use crate::results::{self, Ending, Head, Results, ResultsError, Row};
 use crate::search::coverage_log::COVERAGE;
 use crate::search::guide::{LAG, Planned};
@@ -119,7 +119,7 @@ pub fn run(args: &CampaignArgs, registry: &Registry) -> Exit {
         Err(why) => return usage(&why),
     };
     let Some(first) = trials.first() else { return usage("--count 0: there is no trial to run") };
-    let simulated = first.is_simulated();
+    let simulated = first.testbed().can().virtual_time;
     let jobs = match args.jobs {
         Some(0) => return usage("--jobs must be at least 1"),
         Some(jobs) if jobs > 1 && !simulated => {
@@ -260,8 +260,7 @@ fn plan(args: &CampaignArgs, registry: &Registry) -> Result<Vec<TrialSpec>, Stri
     if args.shard.is_some() && file.seed.is_none() {
         return Err("--shard: shards of one campaign need the same --seed".into());
     }
-    let is_simulated = file.sim || file.system.as_deref() == Some(SIMULATED);
-    if args.search != Search::Random && !is_simulated {
+    if args.search != Search::Random && !file.testbed().can().replay {
         let search =
             args.search.to_possible_value().map_or_else(String::new, |value| value.get_name().to_owned());
         return Err(format!(
@@ -298,7 +297,7 @@ fn resume_search(
     trials: &[TrialSpec],
     results: &Results,
 ) -> Result<(Option<CoverageLog>, Option<Guide>), String> {
-    if !trials.iter().any(TrialSpec::is_simulated) {
+    if !trials.iter().any(|trial| trial.testbed().can().replay) {
         return Ok((None, None));
     }
     let at = |error: std::io::Error| format!("{}/{COVERAGE}: {error}", folder.display());

@@ -3,8 +3,7 @@
 use super::{PlanArgs, usage};
 use crate::cli::exit::Exit;
 use crate::doctor::{Finding, has_all_needed, hosts, machine, needs};
-use crate::plan::CampaignPlan;
-use crate::plan::support::TestbedKind;
+use crate::plan::{CampaignPlan, Testbed};
 use crate::registry::Registry;
 use clap::Args;
 use elenchus_nemeses::FaultName;
@@ -29,15 +28,14 @@ pub fn run(args: &DoctorArgs, registry: &Registry) -> Exit {
     let mut findings = machine::examine();
     let planned = CampaignPlan::of(registry, &campaign, 0, None).map(|plan| plan.trials[0].clone());
     findings.extend(needs::isolation(&campaign, &findings));
-    let testbed = match &campaign.cluster {
-        Some(description) if description.external || description.hosts.is_some() => None,
-        Some(_) => Some(TestbedKind::local()),
-        None => Some(TestbedKind::Bundled),
-    };
-    findings.extend(testbed.into_iter().flat_map(machine::faults_on));
+    // Without a description, the machine's faults are shown for the default system.
+    let testbed = if campaign.cluster.is_some() { campaign.testbed() } else { Testbed::Bundled };
+    if testbed.can().local_processes {
+        findings.extend(machine::faults_on(testbed));
+    }
     if let Some(description) = &campaign.cluster {
         needs::membership(description, &mut findings);
-        findings.extend(needs::cluster(description, &campaign.folder));
+        findings.extend(needs::cluster(description, testbed, &campaign.folder));
     }
     if let (Some(description), Ok(plan)) = (&campaign.cluster, &planned)
         && plan.has_fault(FaultName::Clock)
@@ -53,8 +51,11 @@ pub fn run(args: &DoctorArgs, registry: &Registry) -> Exit {
     findings.push(needs::plan(&planned));
     let well = has_all_needed(&findings);
     let has_requires = !campaign.requires.is_empty();
-    let unchecked: Vec<String> =
-        campaign.cluster.iter().flat_map(|cluster| needs::unchecked(cluster, has_requires)).collect();
+    let unchecked: Vec<String> = campaign
+        .cluster
+        .iter()
+        .flat_map(|cluster| needs::unchecked(cluster, testbed, has_requires))
+        .collect();
     if args.json {
         output!("{}", serde_json::json!({ "ok": well, "findings": findings, "not_checked": unchecked }));
     } else {

@@ -99,7 +99,7 @@ fn verdicts(
     if let Some(why) = broken.filter(|_| verdicts.validity != Validity::Invalid) {
         return Err(why);
     }
-    if plan.is_simulated() && verdicts.validity != Validity::Valid && keep == Keep::Bad {
+    if plan.testbed().can().replay && verdicts.validity != Validity::Valid && keep == Keep::Bad {
         // The same trial again, this time with its traces, which help to understand the violation.
         for name in [file::HISTORY, file::SETUP] {
             fs::remove_file(folder.join(name)).map_err(at)?;

@@ -1,21 +1,21 @@
 //! The reference of faults in Markdown: what each does, where it is possible, and which nodes it targets.
 //! `docs/faults.md` is this text.
 
-use crate::plan::support::{TestbedKind, possible};
+use crate::plan::support::{COLUMNS, method};
 use elenchus_nemeses::{FaultName, KindOptions, mix};
 use std::fmt::Write;
 
 /// The whole page.
 pub fn markdown() -> String {
     let mut page = String::from(HEAD);
-    let testbeds = TestbedKind::ALL.map(TestbedKind::describe).join(" | ");
-    let _ = writeln!(page, "| fault | {testbeds} |\n|{}", "---|".repeat(TestbedKind::ALL.len() + 1));
+    let testbeds = COLUMNS.iter().map(|column| column.title).collect::<Vec<_>>().join(" | ");
+    let _ = writeln!(page, "| fault | {testbeds} |\n|{}", "---|".repeat(COLUMNS.len() + 1));
     for fault in FaultName::ALL {
-        let cells = TestbedKind::ALL.map(|testbed| match possible(fault, testbed) {
+        let cells = COLUMNS.iter().map(|column| match method(fault, column.testbed, column.is_root) {
             Ok(how) => escaped(how),
             Err(why) => format!("*no:* {}", escaped(why)),
         });
-        let _ = writeln!(page, "| `{fault}` | {} |", cells.join(" | "));
+        let _ = writeln!(page, "| `{fault}` | {} |", cells.collect::<Vec<_>>().join(" | "));
     }
     page.push_str("\n## What they do\n\n| fault | effect | selected by |\n|---|---|---|\n");
     for fault in FaultName::ALL {
@@ -121,7 +121,7 @@ mod tests {
         assert_eq!(rows.len(), FaultName::ALL.len());
         for row in rows {
             let cells = row.replace("\\|", "").matches('|').count() - 1;
-            assert_eq!(cells, TestbedKind::ALL.len() + 1, "{row}");
+            assert_eq!(cells, COLUMNS.len() + 1, "{row}");
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use super::faults;
 use crate::cli::exit::Exit;
-use crate::plan::support::{TestbedKind, possible};
+use crate::plan::support::{COLUMNS, Column, method};
 use crate::registry::{Registry, SystemEntry};
 use crate::terminal;
 use clap::Args;
@@ -61,12 +61,12 @@ type Row = (String, String);
 
 /// For each testbed, how each fault is injected, or why it is not possible.
 fn testbeds() -> Vec<(&'static str, Vec<Row>)> {
-    let row = |fault: FaultName, testbed| match possible(fault, testbed) {
+    let row = |fault: FaultName, column: &Column| match method(fault, column.testbed, column.is_root) {
         Ok(how) => (fault.to_string(), how.to_owned()),
         Err(why) => (fault.to_string(), format!("no: {why}")),
     };
-    let rows = |testbed: TestbedKind| FaultName::ALL.into_iter().map(|fault| row(fault, testbed)).collect();
-    TestbedKind::ALL.into_iter().map(|testbed| (testbed.describe(), rows(testbed))).collect()
+    let rows = |column| FaultName::ALL.into_iter().map(|fault| row(fault, column)).collect();
+    COLUMNS.iter().map(|column| (column.title, rows(column))).collect()
 }
 
 /// A system, with the capabilities of its clients if they are known.

@@ -50,7 +50,7 @@ pub fn run(args: &ReplayArgs, registry: &Registry) -> Exit {
                 _ => simulated(args, registry),
             };
             match planned {
-                Ok(plan) if !plan.is_simulated() => (plan, PathBuf::new()),
+                Ok(plan) if !plan.testbed().can().replay => (plan, PathBuf::new()),
                 Ok(plan) => {
                     let first = scratch.0.join("first");
                     if let Err(why) = carry_out_in(registry, &plan, &first) {
@@ -62,7 +62,7 @@ pub fn run(args: &ReplayArgs, registry: &Registry) -> Exit {
             }
         }
     };
-    if !plan.is_simulated() {
+    if !plan.testbed().can().replay {
         return usage(&format!(
             "only simulated trials repeat byte for byte; run this one again with: {}",
             plan.again

@@ -10,7 +10,7 @@
 pub mod process;
 
 use crate::check::verdicts;
-use crate::plan::TrialSpec;
+use crate::plan::{Testbed, TrialSpec};
 use crate::registry::{Registry, fresh_prefix};
 use crate::run::TestbedChoice;
 use crate::store::{TrialEnd, TrialRecord, file};
@@ -31,7 +31,7 @@ pub(super) fn carry_out_traced(
     traced: bool,
 ) -> Result<(), String> {
     #[cfg(target_os = "linux")]
-    if !trial.is_simulated() {
+    if !trial.testbed().can().virtual_time {
         // A cluster that is left running must end with its terminal.
         return process::start(folder, trial.leave_running);
     }
@@ -40,23 +40,17 @@ pub(super) fn carry_out_traced(
 
 fn carry_out_here(registry: &Registry, trial: &TrialSpec, folder: &Path, traced: bool) -> Result<(), String> {
     // A simulation has no data of earlier trials, and must not differ from one run to the next.
-    let prefix = if trial.is_simulated() { String::new() } else { fresh_prefix() };
+    let prefix = if trial.testbed().can().replay { String::new() } else { fresh_prefix() };
     let erased = registry
         .workload_of(trial, &prefix)
         .ok_or_else(|| format!("there is no workload `{}`", trial.workload))?;
     let run = |testbed| erased.run_trial(trial, &prefix, testbed, folder).map_err(|error| error.to_string());
-    let cluster = trial.cluster.as_ref();
-    if trial.system == "memory" {
-        return run(TestbedChoice::Memory);
-    }
-    if trial.is_simulated() {
-        return run(TestbedChoice::Simulated { traced });
-    }
-    if cluster.is_some_and(|description| description.external) {
-        return run(TestbedChoice::External);
-    }
-    if cluster.is_some_and(|description| description.hosts.is_some()) {
-        return run(TestbedChoice::Ssh);
+    match trial.testbed() {
+        Testbed::Memory => return run(TestbedChoice::Memory),
+        Testbed::Simulation => return run(TestbedChoice::Simulated { traced }),
+        Testbed::External => return run(TestbedChoice::External),
+        Testbed::Hosts => return run(TestbedChoice::Ssh),
+        Testbed::Bundled | Testbed::Local => {}
     }
     let body = |testbed| match run(TestbedChoice::Local(Box::new(testbed), registry.maker(&trial.system))) {
         Ok(()) => 0,

@@ -28,8 +28,7 @@ const CLOCK_OFFSET_MAX_MS: i64 = 1000;
 
 /// Checks every host of the plan, if it has any.
 pub fn examine(plan: &TrialSpec) -> Vec<Finding> {
-    let on_hosts = |description: &&ClusterDescription| description.hosts.is_some();
-    let Some(description) = plan.cluster.as_ref().filter(on_hosts) else { return vec![] };
+    let Some(description) = plan.cluster.as_ref().filter(|_| plan.testbed().can().ssh) else { return vec![] };
     check_all(plan, description)
         .unwrap_or_else(|why| vec![Finding::no("hosts", why, "the campaign", "see the reason").needed()])
 }

@@ -1,7 +1,7 @@
 //! Checks of this machine: isolation of nodes, and support for faults.
 
 use super::Finding;
-use crate::plan::support::{self, TestbedKind};
+use crate::plan::Testbed;
 use elenchus_host::agent::Availability;
 use elenchus_host::local::isolation::Refusal;
 use elenchus_host::local::resources::freezer;
@@ -20,14 +20,14 @@ pub fn examine() -> Vec<Finding> {
 }
 
 /// Which faults are possible here, for a described cluster or the bundled one.
-pub fn faults_on(testbed: TestbedKind) -> Vec<Finding> {
+pub fn faults_on(testbed: Testbed) -> Vec<Finding> {
     let finding = |fault: FaultName| {
         let what = format!("fault {fault}");
-        match support::available(fault, testbed) {
+        match testbed.available(fault) {
             Ok(how) => Finding::yes(what, how),
             Err(why) => {
                 let lost = format!("`{fault}` is left out of `all`, and refused by name");
-                let remedy = match support::possible(fault, testbed) {
+                let remedy = match testbed.method(fault) {
                     Ok(_) => "see the reason",
                     Err(_) => "see docs/faults.md (`list --faults`) for where it is possible",
                 };

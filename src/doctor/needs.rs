@@ -2,7 +2,7 @@
 
 use super::{Finding, machine};
 use crate::campaign::Campaign;
-use crate::plan::TrialSpec;
+use crate::plan::{Testbed, TrialSpec};
 use crate::planner::Impossible;
 use elenchus_core::host::IsolationRequest;
 use elenchus_host::local::vdso;
@@ -36,8 +36,7 @@ pub fn plan(planned: &Result<TrialSpec, Impossible>) -> Finding {
 
 /// Whether the nodes can be isolated as the campaign needs it, given the checks of the machine.
 pub fn isolation(campaign: &Campaign, machine: &[Finding]) -> Option<Finding> {
-    let is_local = |description: &ClusterDescription| !description.external && description.hosts.is_none();
-    let described = campaign.cluster.as_ref().is_some_and(is_local);
+    let described = campaign.cluster.is_some() && campaign.testbed().can().local_processes;
     if !described && campaign.isolation != Some(IsolationRequest::Namespaces) {
         return None;
     }
@@ -52,10 +51,10 @@ pub fn isolation(campaign: &Campaign, machine: &[Finding]) -> Option<Finding> {
 }
 
 /// What the description of a cluster names.
-pub fn cluster(description: &ClusterDescription, folder: &Path) -> Vec<Finding> {
+pub fn cluster(description: &ClusterDescription, testbed: Testbed, folder: &Path) -> Vec<Finding> {
     let mut findings: Vec<Finding> = Vec::new();
     // Programs of nodes on SSH hosts are checked there.
-    let nodes = if description.hosts.is_some() { BTreeSet::new() } else { node_programs(description) };
+    let nodes = if testbed.can().ssh { BTreeSet::new() } else { node_programs(description) };
     let client = description.client.requires().into_iter().filter(|program| !is_created_by_trial(program));
     let programs: BTreeSet<String> = nodes.into_iter().chain(client.map(str::to_owned)).collect();
     findings.extend(programs.into_iter().map(|program| self::program(&program, folder)));
@@ -67,7 +66,7 @@ pub fn cluster(description: &ClusterDescription, folder: &Path) -> Vec<Finding> 
 
 /// Whether the programs of `requires` are installed on this machine. On SSH hosts they are checked there.
 pub fn required(plan: &TrialSpec) -> Vec<Finding> {
-    if plan.cluster.as_ref().is_some_and(|cluster| cluster.hosts.is_some()) {
+    if plan.testbed().can().ssh {
         return Vec::new();
     }
     // The scripts of a node find programs in the `PATH` that the campaign gives it.
@@ -87,7 +86,7 @@ pub fn required(plan: &TrialSpec) -> Vec<Finding> {
 }
 
 /// What a trial of this cluster needs and `doctor` cannot see.
-pub fn unchecked(description: &ClusterDescription, has_requires: bool) -> Vec<String> {
+pub fn unchecked(description: &ClusterDescription, testbed: Testbed, has_requires: bool) -> Vec<String> {
     let own = description.node.values().filter_map(|own| own.command.as_ref());
     let mut commands = own.chain([&description.command]);
     let probes = [
@@ -115,7 +114,7 @@ pub fn unchecked(description: &ClusterDescription, has_requires: bool) -> Vec<St
         };
         unchecked.push(format!("the programs that the scripts in {} run{hint}", keys.join(", ")));
     }
-    if description.external || description.client.program().is_some() {
+    if !testbed.can().starts_nodes || description.client.program().is_some() {
         unchecked.push("whether the client connects and works; `elenchus client check` tests that".into());
     }
     unchecked

@@ -17,7 +17,7 @@ impl TrialSpec {
             resets: true,
             streams,
             // Real systems refuse membership changes during other faults. The simulated cluster must handle them.
-            membership_during_partitions: self.simulation.is_some(),
+            membership_during_partitions: self.testbed().can().virtual_time,
             primaries: self.cluster.as_ref().is_none_or(|cluster| cluster.leader.is_some()),
         }
     }

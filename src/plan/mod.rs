@@ -6,9 +6,11 @@ mod build;
 mod drawn;
 pub mod script;
 pub mod support;
+mod testbed;
 mod workload_options;
 
 pub(crate) use build::this_build;
+pub use testbed::Testbed;
 
 #[allow(deprecated)]
 pub use crate::released::{Plan, TrialPlan, drawn_from};
@@ -235,11 +237,6 @@ impl TrialSpec {
     /// The fewest nodes of which its protocol can do without one.
     pub fn nodes_min(&self) -> usize {
         self.protocol().unwrap_or(&Protocol::DEFAULT).nodes_min()
-    }
-
-    /// Whether the trial is simulated.
-    pub fn is_simulated(&self) -> bool {
-        self.simulation.is_some()
     }
 
     /// The seed of a random stream.

@@ -142,7 +142,7 @@ impl Script {
 
     /// Whether a plan can follow it; an error says why not.
     pub fn fits(&self, plan: &TrialSpec) -> Result<(), String> {
-        if plan.simulation.is_none() {
+        if !plan.testbed().can().replay {
             return Err("script: only a simulated trial can follow one".into());
         }
         if self.slot_nodes.len() != plan.concurrency as usize {

@@ -1,54 +1,33 @@
 //! Which faults are possible where: a table that the planner uses and that `elenchus list --faults` prints.
 //!
 //! A machine may not support what the table allows (a kernel without packet queue and `netem`, no access to `/dev/fuse`):
-//! [`probe`] tests the machine and changes nothing. `all` leaves out impossible faults; a fault that the user names is
+//! the machine is probed, which changes nothing. `all` leaves out impossible faults; a fault that the user names is
 //! refused with the reason.
 
+#[allow(deprecated)]
+pub use crate::released::support::{TestbedKind, available, by_proxy, possible, probe};
+
+use super::Testbed;
 use elenchus_core::fault::PacketFault;
 use elenchus_host::local::{disk, packets, proxy, resources, vdso};
 use elenchus_nemeses::FaultName;
 
-/// Where the nodes run, as far as faults are concerned.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum TestbedKind {
-    /// The bundled cluster on this machine.
-    Bundled,
-    /// A described cluster on this machine, by root.
-    Local,
-    /// A described cluster on this machine, by another user.
-    LocalUnprivileged,
-    /// A described cluster on hosts over SSH.
-    Hosts,
-    /// The simulated bundled cluster.
-    Simulation,
+/// A column of the table: a testbed, and whether Elenchus runs as root.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Column {
+    pub title: &'static str,
+    pub testbed: Testbed,
+    pub is_root: bool,
 }
 
-impl TestbedKind {
-    /// All of them, in the order of the table's columns.
-    pub const ALL: [TestbedKind; 5] = [
-        TestbedKind::Simulation,
-        TestbedKind::Bundled,
-        TestbedKind::Local,
-        TestbedKind::LocalUnprivileged,
-        TestbedKind::Hosts,
-    ];
-
-    /// The testbed of a described cluster on this machine, for the current user.
-    pub fn local() -> TestbedKind {
-        if nix::unistd::geteuid().is_root() { TestbedKind::Local } else { TestbedKind::LocalUnprivileged }
-    }
-
-    /// The head of the table's column.
-    pub fn describe(self) -> &'static str {
-        match self {
-            TestbedKind::Bundled => "bundled",
-            TestbedKind::Local => "local, root",
-            TestbedKind::LocalUnprivileged => "local, no root",
-            TestbedKind::Hosts => "SSH hosts",
-            TestbedKind::Simulation => "simulated",
-        }
-    }
-}
+/// The testbeds that have faults.
+pub(crate) const COLUMNS: &[Column] = &[
+    Column { title: "simulated", testbed: Testbed::Simulation, is_root: true },
+    Column { title: "bundled", testbed: Testbed::Bundled, is_root: true },
+    Column { title: "local, root", testbed: Testbed::Local, is_root: true },
+    Column { title: "local, no root", testbed: Testbed::Local, is_root: false },
+    Column { title: "SSH hosts", testbed: Testbed::Hosts, is_root: true },
+];
 
 /// Why `byzantine` is not possible on other clusters.
 pub(crate) const NO_LIARS: &str = "only bundled nodes with `--protocol pbft` can be made to lie";
@@ -56,12 +35,23 @@ pub(crate) const NO_LIARS: &str = "only bundled nodes with `--protocol pbft` can
 const LIARS: &str = "the node alters the messages that it sends, with `--protocol pbft`";
 
 /// How a fault is injected on this testbed; an error says why it is impossible.
-pub fn possible(fault: FaultName, testbed: TestbedKind) -> Result<&'static str, &'static str> {
-    use FaultName::{Clock, Damage, Disk, Kill, Membership, Packets, Partition, Pause, Power, Resources};
-    use TestbedKind::{Bundled, Hosts, LocalUnprivileged};
-    if testbed == TestbedKind::Simulation {
-        return simulated(fault);
+pub(crate) fn method(
+    fault: FaultName,
+    testbed: Testbed,
+    is_root: bool,
+) -> Result<&'static str, &'static str> {
+    match testbed {
+        Testbed::Memory => Err("it has no nodes"),
+        Testbed::External => Err("Elenchus does not control the nodes of an external cluster"),
+        Testbed::Simulation => simulated(fault),
+        Testbed::Local if fault == FaultName::Resources && !is_root => Err("control groups need root"),
+        Testbed::Bundled | Testbed::Local | Testbed::Hosts => of_processes(fault, testbed),
     }
+}
+
+fn of_processes(fault: FaultName, testbed: Testbed) -> Result<&'static str, &'static str> {
+    use FaultName::{Clock, Damage, Disk, Kill, Membership, Packets, Partition, Pause, Power, Resources};
+    use Testbed::{Bundled, Hosts};
     match (fault, testbed) {
         (Partition, Hosts) => Ok("a packet filter table of its own on each host, by the agent"),
         (Kill, Hosts) => Ok("SIGKILL to every process that the node or the unit started, by the agent"),
@@ -103,7 +93,6 @@ pub fn possible(fault: FaultName, testbed: TestbedKind) -> Result<&'static str, 
         ),
         (Power | Disk, _) => Ok("a FUSE file system over the node's data folder, where `/dev/fuse` is open"),
         (Damage, _) => Ok("the stopped node's files, changed in its data folder"),
-        (Resources, LocalUnprivileged) => Err("control groups need root"),
         (Resources, _) => Ok("a control group for the node's processes"),
         (FaultName::Byzantine, Bundled) => Ok(LIARS),
         (FaultName::Byzantine, _) => Err(NO_LIARS),
@@ -148,21 +137,6 @@ fn simulated(fault: FaultName) -> Result<&'static str, &'static str> {
     }
 }
 
-/// Whether this fault is possible on this testbed and machine with a proxy on each link instead of network namespaces; an
-/// error says why not.
-pub fn by_proxy(fault: FaultName, testbed: TestbedKind) -> Result<(), String> {
-    match fault {
-        // The proxy slows streams down itself and needs nothing of the machine.
-        FaultName::Packets => possible(fault, testbed).map(drop).map_err(str::to_owned),
-        FaultName::Power | FaultName::Disk => {
-            Err("its mounts must end with the trial, as they do in namespaces; leave \
-                out `--isolation proxy`"
-                .into())
-        }
-        _ => available(fault, testbed).map(drop),
-    }
-}
-
 /// Whether a proxy can inject this packet fault.
 pub fn packet_fault_by_proxy(fault: PacketFault) -> Result<(), &'static str> {
     match proxy::is_supported(fault) {
@@ -174,35 +148,53 @@ pub fn packet_fault_by_proxy(fault: PacketFault) -> Result<(), &'static str> {
     }
 }
 
-/// Whether this machine has what the fault needs on this testbed; an error says what is missing.
-pub fn probe(fault: FaultName, testbed: TestbedKind) -> Result<(), String> {
-    if testbed == TestbedKind::Simulation {
-        return Ok(());
+impl Testbed {
+    /// How a fault is injected here for the current user; an error says why it is impossible.
+    pub(crate) fn method(self, fault: FaultName) -> Result<&'static str, &'static str> {
+        method(fault, self, nix::unistd::geteuid().is_root())
     }
-    match fault {
-        FaultName::Packets if testbed == TestbedKind::Bundled => {
-            let hint = |why| format!("{why}; with `--isolation proxy` streams can be late or slow");
-            found(packets::probe()).map_err(hint)
+
+    /// Whether this machine has what the fault needs; an error says what is missing.
+    pub(crate) fn probe(self, fault: FaultName) -> Result<(), String> {
+        if !self.can().local_processes {
+            return Ok(());
         }
-        FaultName::Packets if testbed != TestbedKind::Hosts => found(packets::probe()),
-        FaultName::Resources if testbed != TestbedKind::Hosts => found(resources::probe()),
-        FaultName::Clock if matches!(testbed, TestbedKind::Local | TestbedKind::LocalUnprivileged) => {
-            found(vdso::probe())
+        match fault {
+            FaultName::Packets if self == Testbed::Bundled => {
+                let hint = |why| format!("{why}; with `--isolation proxy` streams can be late or slow");
+                found(packets::probe()).map_err(hint)
+            }
+            FaultName::Packets => found(packets::probe()),
+            FaultName::Resources => found(resources::probe()),
+            FaultName::Clock if self != Testbed::Bundled => found(vdso::probe()),
+            FaultName::Power | FaultName::Disk => found(disk::probe()),
+            // Signals and packet filters are tested when the testbed is set up, which names what is refused.
+            _ => Ok(()),
         }
-        FaultName::Power | FaultName::Disk if testbed != TestbedKind::Hosts => found(disk::probe()),
-        // Signals and packet filters are tested when the testbed is set up, which names what is refused.
-        _ => Ok(()),
+    }
+
+    /// How a fault is injected here, on this machine; an error says why it is impossible.
+    pub(crate) fn available(self, fault: FaultName) -> Result<&'static str, String> {
+        let how = self.method(fault)?;
+        self.probe(fault).map(|()| how)
+    }
+
+    /// As [`Testbed::available`], with a proxy on each link instead of network namespaces.
+    pub(crate) fn available_by_proxy(self, fault: FaultName) -> Result<(), String> {
+        match fault {
+            // The proxy slows streams down itself and needs nothing of the machine.
+            FaultName::Packets => self.method(fault).map(drop).map_err(str::to_owned),
+            FaultName::Power | FaultName::Disk => Err(
+                "its mounts must end with the trial, as they do in namespaces; leave out `--isolation proxy`"
+                    .into(),
+            ),
+            _ => self.available(fault).map(drop),
+        }
     }
 }
 
 fn found(probed: Result<String, impl std::error::Error>) -> Result<(), String> {
     probed.map(drop).map_err(|error| error.to_string())
-}
-
-/// How a fault is injected on this testbed and machine; an error says why it is impossible.
-pub fn available(fault: FaultName, testbed: TestbedKind) -> Result<&'static str, String> {
-    let how = possible(fault, testbed)?;
-    probe(fault, testbed).map(|()| how)
 }
 
 #[cfg(test)]
@@ -212,7 +204,7 @@ mod tests {
     #[test]
     fn default_faults_are_possible_on_the_bundled_cluster() {
         for fault in FaultName::DEFAULT {
-            assert!(available(fault, TestbedKind::Bundled).is_ok(), "{fault}");
+            assert!(Testbed::Bundled.available(fault).is_ok(), "{fault}");
         }
     }
 }

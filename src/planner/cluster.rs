@@ -4,6 +4,7 @@ use super::{Impossible, impossible};
 use crate::campaign::{Campaign, Nodes};
 use elenchus_core::host::IsolationRequest;
 use elenchus_core::process::NodeId;
+use elenchus_reference::protocols::Protocol;
 use elenchus_systems::described::description::{ClusterDescription, InvalidDescription};
 
 /// A described cluster needs namespaces, because its nodes find each other by address.
@@ -14,14 +15,19 @@ pub(super) fn isolation(campaign: &Campaign) -> IsolationRequest {
     }
 }
 
-/// The nodes of `[cluster.hosts]`, if there are any.
-pub(super) fn hosts(campaign: &Campaign) -> Result<Option<Vec<NodeId>>, Impossible> {
-    let Some(hosts) = campaign.cluster.as_ref().and_then(|cluster| cluster.hosts.as_ref()) else {
-        return Ok(None);
+/// The nodes that the campaign names, or else its description, or else the protocol's default.
+pub(super) fn nodes(campaign: &Campaign, protocol: &Protocol) -> Result<Vec<NodeId>, Impossible> {
+    let testbed = campaign.testbed();
+    let names = match (&campaign.nodes, testbed.listed_nodes(campaign.cluster.as_ref())) {
+        (Some(nodes), _) => nodes.0.clone(),
+        // The name of a node that Elenchus starts becomes part of paths and commands.
+        (None, Some((key, names))) if testbed.can().starts_nodes => {
+            Nodes::named(names).map_err(|why| impossible("cluster", format!("{key}: {why}")))?.0
+        }
+        (None, Some((_, names))) => names,
+        (None, None) => return Ok(NodeId::numbered(super::protocol::nodes(protocol))),
     };
-    let names = hosts.0.iter().map(|(name, _)| name.clone()).collect();
-    let nodes = Nodes::named(names).map_err(|why| impossible("cluster", format!("hosts: {why}")))?;
-    Ok(Some(nodes.0.iter().map(|name| NodeId::new(name)).collect()))
+    Ok(names.iter().map(|name| NodeId::new(name)).collect())
 }
 
 /// The programs that the campaign requires. Paths are relative to its directory.
@@ -65,15 +71,16 @@ pub(super) fn described(
             return Err(impossible("cluster", what));
         }
     }
-    strangers(description, nodes)?;
+    let can = campaign.testbed().can();
+    strangers(description, nodes, can.starts_nodes)?;
     if let Some(user) = &description.user
-        && description.hosts.is_none()
+        && !can.ssh
     {
         crate::run::testbed::described::account(user)
             .map_err(|why| impossible("cluster", format!("user: {why}")))?;
     }
     let mut description = description.clone().resolved(&campaign.folder).map_err(refuse)?;
-    if description.hosts.is_none() && !nix::unistd::geteuid().is_root() {
+    if !can.ssh && !nix::unistd::geteuid().is_root() {
         // Only root can run nodes as another user, and only root needs to.
         description.user = None;
     }
@@ -95,16 +102,13 @@ fn reached(
         ("username", campaign.username.is_some()),
         ("strict-host-key-checking", campaign.strict_host_key_checking.is_some()),
     ];
-    if description.hosts.is_none() {
+    if !campaign.testbed().can().ssh {
         let key = if description.ssh.is_some() { Some("cluster") } else { None };
         let flag = flags.iter().find(|(_, is_said)| *is_said).map(|(flag, _)| *flag);
         return match key.or(flag) {
             None => Ok(()),
             Some(key) => Err(impossible(key, "there are no SSH hosts: name them in `[cluster.hosts]`")),
         };
-    }
-    if campaign.isolation.is_some() {
-        return Err(impossible("isolation", "SSH hosts are isolated from each other already"));
     }
     let mut ssh = description.ssh.take().unwrap_or_default();
     if let Some(key) = &campaign.ssh_private_key {
@@ -131,7 +135,11 @@ fn reached(
 }
 
 /// Refuses names that are not nodes, and nodes without an address.
-fn strangers(description: &ClusterDescription, nodes: &[NodeId]) -> Result<(), Impossible> {
+fn strangers(
+    description: &ClusterDescription,
+    nodes: &[NodeId],
+    starts_nodes: bool,
+) -> Result<(), Impossible> {
     let known = |name: &&String| nodes.iter().any(|node| node.as_str() == name.as_str());
     let keyed = [("node", description.node.keys().find(|name| !known(name)))];
     let keyed =
@@ -143,24 +151,10 @@ fn strangers(description: &ClusterDescription, nodes: &[NodeId]) -> Result<(), I
             return Err(impossible("cluster", what));
         }
     }
-    if description.external
+    if !starts_nodes
         && let Some(node) = nodes.iter().find(|node| !description.addresses.contains_key(node.as_str()))
     {
         return Err(impossible("cluster", format!("addresses: {node} has none")));
-    }
-    Ok(())
-}
-
-/// Refuses options that have no effect on an external cluster.
-pub(super) fn external_contradictions(campaign: &Campaign) -> Result<(), Impossible> {
-    if !campaign.cluster.as_ref().is_some_and(|description| description.external) {
-        return Ok(());
-    }
-    if campaign.isolation.is_some() {
-        return Err(impossible("isolation", "the nodes of an external cluster run already"));
-    }
-    if campaign.leave_running {
-        return Err(impossible("leave-running", "an external cluster keeps running in any case"));
     }
     Ok(())
 }

@@ -4,7 +4,7 @@ use super::cluster::isolation;
 use super::{Impossible, impossible};
 use crate::campaign::schedule::{self, Written};
 use crate::campaign::{Campaign, Faults};
-use crate::plan::support::{self, TestbedKind};
+use crate::plan::support;
 use crate::registry::SystemEntry;
 use elenchus_core::fault::{Fault, Target};
 use elenchus_core::host::IsolationRequest;
@@ -190,19 +190,16 @@ fn check_kind(
     fault: FaultName,
 ) -> Result<(), String> {
     let name = system.name;
-    let Some(testbed) = system.testbed.map(|testbed| testbed()) else {
+    let testbed = campaign.testbed();
+    if system.testbed.is_none() {
         return Err(format!("the system `{name}` has no nodes, so `{fault}` is not possible"));
-    };
+    }
     let leases = campaign.simulation.is_some_and(|simulation| simulation.reads == Reads::Lease);
     if leases && fault == FaultName::Clock {
         return Err("reads by lease assume clocks of the right speed, which `clock` violates".into());
     }
-    let on_hosts = campaign.cluster.as_ref().is_some_and(|cluster| cluster.hosts.is_some());
-    let testbed = if on_hosts { TestbedKind::Hosts } else { testbed };
     let possible = match &campaign.cluster {
-        Some(description) if description.external => {
-            Err("Elenchus does not control the nodes of an external cluster".to_owned())
-        }
+        _ if !testbed.can().starts_nodes => testbed.available(fault).map(drop),
         Some(description) if description.has_units() && support::of_units(fault).is_err() => {
             support::of_units(fault).map_err(str::to_owned)
         }
@@ -213,8 +210,8 @@ fn check_kind(
             Err(format!("the protocol `{}` has fixed members", protocol.name))
         }
         None if fault == FaultName::Byzantine && !protocol.is_byzantine => Err(support::NO_LIARS.to_owned()),
-        _ if isolation(campaign) == IsolationRequest::Proxy => support::by_proxy(fault, testbed),
-        _ => support::available(fault, testbed).map(drop),
+        _ if isolation(campaign) == IsolationRequest::Proxy => testbed.available_by_proxy(fault),
+        _ => testbed.available(fault).map(drop),
     };
     possible.map_err(|why| format!("`{fault}` is not possible on the system `{name}` here: {why}"))
 }

@@ -19,14 +19,13 @@ mod simulation;
 mod workload;
 
 use crate::campaign::quantity::{Bytes, Concurrency, Span};
-use crate::campaign::{Campaign, TraceLevel, Values};
+use crate::campaign::{Campaign, Values};
 use crate::plan::{
     CampaignPlan, TransactionShape, TrialSpec, converges, lease_ttl, ok_min, silence_max, this_build,
 };
 use crate::registry::{self, Registry, SystemEntry};
 use elenchus_checkers::convergence::CONVERGENCE_TIME_MAX;
 use elenchus_core::host::IsolationRequest;
-use elenchus_core::process::NodeId;
 use elenchus_core::random::Seed;
 use elenchus_reference::protocols::Protocol;
 use std::collections::BTreeMap;
@@ -84,17 +83,9 @@ impl TrialSpec {
         let varied = asked.vary.then(|| simulation::varied(asked, seed)).transpose()?;
         let campaign = varied.as_ref().unwrap_or(asked);
         let system = system(registry, campaign)?;
-        let protocol = protocol::chosen(campaign, system)?;
+        let protocol = protocol::chosen(campaign)?;
         let workload = workload::chosen(registry, campaign, protocol)?;
-        let nodes: Vec<NodeId> = match &campaign.nodes {
-            Some(nodes) => nodes.0.iter().map(|name| NodeId::new(name)).collect(),
-            None => match campaign.cluster.as_ref().filter(|description| description.external) {
-                Some(description) => description.addresses.keys().map(|name| NodeId::new(name)).collect(),
-                None => {
-                    cluster::hosts(campaign)?.unwrap_or_else(|| NodeId::numbered(protocol::nodes(protocol)))
-                }
-            },
-        };
+        let nodes = cluster::nodes(campaign, protocol)?;
         let (nemesis, nemesis_named) = faults::kinds(campaign, system, protocol, nodes.len())?;
         let nemesis_options = Some(faults::options(campaign, protocol, &nemesis, nodes.len())?);
         let time_limit = campaign.time_limit.unwrap_or(Span(Duration::from_secs(20)));
@@ -103,7 +94,7 @@ impl TrialSpec {
         }
         let options = workload::options(registry, campaign, &workload)?;
         let consistency = workload::consistency(campaign, &workload)?;
-        contradictions(campaign, system)?;
+        contradictions(campaign)?;
         let schedule = faults::written(campaign, system, protocol, &nodes, time_limit.0)?;
         let mut plan = TrialSpec {
             name: name(campaign, workload.name)?,
@@ -129,9 +120,9 @@ impl TrialSpec {
             protocol: protocol.name.into(),
             quorums: protocol::quorums(campaign, protocol)?,
             protocol_options: protocol::options(campaign, protocol)?,
-            bugs: protocol::bugs(campaign, system, protocol)?,
-            simulation: simulation::simulation(campaign, system)?,
-            trace: trace(campaign, system)?,
+            bugs: protocol::bugs(campaign, protocol)?,
+            simulation: simulation::simulation(campaign)?,
+            trace: campaign.trace.unwrap_or_default(),
             cluster: cluster::described(campaign, &nodes)?,
             requires: cluster::requires(campaign)?,
             recovery_probe: true,
@@ -168,11 +159,20 @@ impl TrialSpec {
 }
 
 /// Refuses options that would have no effect.
-fn contradictions(campaign: &Campaign, system: &SystemEntry) -> Result<(), Impossible> {
-    cluster::external_contradictions(campaign)?;
-    if campaign.transaction_isolation.is_some() && system.name != "memory" {
-        let what = "only the store of `--system memory` has this option; other systems isolate transactions as they do";
-        return Err(impossible("transaction-isolation", what));
+fn contradictions(campaign: &Campaign) -> Result<(), Impossible> {
+    let can = campaign.testbed().can();
+    // The ports of a described cluster are refused below.
+    let has_port_base = campaign.port_base.is_some() && campaign.cluster.is_none();
+    for (key, is_given, possible) in [
+        ("isolation", campaign.isolation.is_some(), can.isolation),
+        ("port-base", has_port_base, can.isolation),
+        ("leave-running", campaign.leave_running, can.leave_running),
+        ("transaction-isolation", campaign.transaction_isolation.is_some(), can.transaction_isolation),
+        ("trace", campaign.trace.is_some(), can.trace),
+    ] {
+        if is_given {
+            possible.map_err(|why| impossible(key, why))?;
+        }
     }
     let is_sql = campaign.cluster.as_ref().is_some_and(|cluster| cluster.client.database().is_some());
     if campaign.session_isolation.is_some() && !is_sql {
@@ -181,12 +181,6 @@ fn contradictions(campaign: &Campaign, system: &SystemEntry) -> Result<(), Impos
         let what =
             format!("only the clients {names} have SQL sessions; `--consistency` selects the level to check");
         return Err(impossible("session-isolation", what));
-    }
-    if (campaign.isolation.is_some() || campaign.port_base.is_some())
-        && ["memory", registry::SIMULATED].contains(&system.name)
-    {
-        let key = if campaign.isolation.is_some() { "isolation" } else { "port-base" };
-        return Err(impossible(key, format!("the system `{}` has no processes to isolate", system.name)));
     }
     if campaign.isolation == Some(IsolationRequest::Proxy) && campaign.cluster.is_some() {
         let what = "a described cluster needs namespaces, because each node has its own address";
@@ -296,20 +290,10 @@ fn port_base(campaign: &Campaign, nodes: usize) -> Result<Option<u16>, Impossibl
     Ok(Some(base))
 }
 
-fn trace(campaign: &Campaign, system: &SystemEntry) -> Result<TraceLevel, Impossible> {
-    if campaign.trace.is_some() && system.name == registry::SIMULATED {
-        return Err(impossible("trace", "simulated nodes always record everything: leave it out"));
-    }
-    if campaign.trace.is_some() && system.name != "bundled" {
-        return Err(impossible("trace", "only the nodes of the bundled cluster write traces"));
-    }
-    Ok(campaign.trace.unwrap_or_default())
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::plan::support::{self, TestbedKind};
+    use crate::plan::support;
     use elenchus_nemeses::FaultName;
     use elenchus_systems::described::description::ClusterDescription;
 
@@ -405,11 +389,9 @@ mod tests {
             std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("examples/etcd-ssh/campaign.toml");
         let (on_hosts, _) = Campaign::read(&example).expect("an example");
         let mut denied = 0;
-        for (ground, campaign) in
-            [(TestbedKind::Bundled, Campaign::default()), (TestbedKind::Hosts, on_hosts)]
-        {
+        for campaign in [Campaign::default(), on_hosts] {
             for fault in FaultName::ALL {
-                let Err(why) = support::possible(fault, ground) else { continue };
+                let Err(why) = campaign.testbed().method(fault) else { continue };
                 let campaign = Campaign { nemesis: fault.as_str().parse().ok(), ..campaign.clone() };
                 let refused =
                     CampaignPlan::of(&Registry::builtin(), &campaign, 1, None).expect_err("it is denied");

@@ -3,7 +3,6 @@
 use super::{Impossible, impossible};
 use crate::campaign::{BugName, Campaign};
 use crate::plan::TrialSpec;
-use crate::registry::{self, SystemEntry};
 use elenchus_core::client::Capability;
 use elenchus_reference::ballot::Quorums;
 use elenchus_reference::protocol::Peer;
@@ -11,8 +10,8 @@ use elenchus_reference::protocols::{self, NodeSettings, Protocol, RAFT};
 use elenchus_reference::sim::Simulation;
 
 /// The protocol that the campaign names, or Raft.
-pub(super) fn chosen(campaign: &Campaign, system: &SystemEntry) -> Result<&'static Protocol, Impossible> {
-    if campaign.protocol.is_some() && !is_bundled(system) {
+pub(super) fn chosen(campaign: &Campaign) -> Result<&'static Protocol, Impossible> {
+    if campaign.protocol.is_some() && !campaign.testbed().can().protocols {
         return Err(impossible("protocol", "only the bundled cluster can run different protocols"));
     }
     let name = campaign.protocol.as_deref().unwrap_or(RAFT);
@@ -76,12 +75,8 @@ pub(super) fn check(protocol: &Protocol, plan: &TrialSpec) -> Result<(), Impossi
 }
 
 /// The bugs to switch on, all of the protocol.
-pub(super) fn bugs(
-    campaign: &Campaign,
-    system: &SystemEntry,
-    protocol: &Protocol,
-) -> Result<Vec<String>, Impossible> {
-    if !campaign.bug.is_empty() && !is_bundled(system) {
+pub(super) fn bugs(campaign: &Campaign, protocol: &Protocol) -> Result<Vec<String>, Impossible> {
+    if !campaign.bug.is_empty() && !campaign.testbed().can().protocols {
         return Err(impossible("bug", "only the bundled cluster has bugs that can be switched on"));
     }
     if protocol.name != RAFT && campaign.bug.len() > 1 {
@@ -100,8 +95,4 @@ pub(super) fn bugs(
         Err(impossible("bug", what))
     };
     campaign.bug.iter().map(name).collect()
-}
-
-fn is_bundled(system: &SystemEntry) -> bool {
-    ["bundled", registry::SIMULATED].contains(&system.name)
 }

@@ -3,7 +3,6 @@
 use super::{Impossible, impossible};
 use crate::campaign::quantity::Span;
 use crate::campaign::{Campaign, Faults};
-use crate::registry::{self, SystemEntry};
 use elenchus_core::random::Seed;
 use elenchus_nemeses::FaultName;
 use elenchus_reference::protocols;
@@ -45,11 +44,8 @@ pub(super) fn varied(asked: &Campaign, seed: Seed) -> Result<Campaign, Impossibl
 }
 
 /// The simulated network and cluster.
-pub(super) fn simulation(
-    campaign: &Campaign,
-    system: &SystemEntry,
-) -> Result<Option<Simulation>, Impossible> {
-    if system.name != registry::SIMULATED {
+pub(super) fn simulation(campaign: &Campaign) -> Result<Option<Simulation>, Impossible> {
+    if !campaign.testbed().can().virtual_time {
         if campaign.priorities.is_some() {
             return Err(impossible("priorities", "only a simulated network has them: add `--sim`"));
         }
@@ -57,9 +53,6 @@ pub(super) fn simulation(
             None => Ok(None),
             Some(_) => Err(impossible("simulation", "nothing is simulated: add `--sim`")),
         };
-    }
-    if campaign.leave_running {
-        return Err(impossible("leave-running", "a simulated cluster ends with its trial"));
     }
     let mut simulation = campaign.simulation.unwrap_or_default();
     if let Some(depth) = campaign.priorities {

@@ -86,7 +86,7 @@ impl<'t, W: Workload + ?Sized> Trial<'t, W> {
 /// The record of a trial that begins now.
 pub(super) fn record(plan: &TrialSpec, isolation: Isolation, prefix: &str) -> TrialRecord {
     // The history of a simulated trial names this time, and must be the same for the same seed.
-    let began = if plan.is_simulated() { SystemTime::UNIX_EPOCH } else { SystemTime::now() };
+    let began = if plan.testbed().can().virtual_time { SystemTime::UNIX_EPOCH } else { SystemTime::now() };
     TrialRecord {
         version: 1,
         isolation: isolation.means,

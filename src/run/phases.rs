@@ -29,7 +29,7 @@ pub(super) fn drive(
     let path = trial.folder.join(file::HISTORY);
     let log = Log::create(&path, &header(&trial.plan, &trial.record));
     let log = log.map_err(|error| Failed::Folder { path, error })?;
-    let log = if trial.plan.is_simulated() { log.in_blocks() } else { log };
+    let log = if trial.plan.testbed().can().virtual_time { log.in_blocks() } else { log };
     match &trial.plan.script {
         None => drive_drawn(trial, log, world),
         Some(script) => drive_scripted(&*trial.workload, &trial.plan, script, log, world),
@@ -44,7 +44,8 @@ fn drive_drawn(
 ) -> Result<End, Failed> {
     let Trial { workload, plan, .. } = trial;
     let shape = shape(plan);
-    let mut progress = Progress::new(plan.is_simulated(), (plan.time_limit.0, plan.final_limit.0));
+    let mut progress =
+        Progress::new(plan.testbed().can().virtual_time, (plan.time_limit.0, plan.final_limit.0));
     let runner = Runner::new(&**workload, world, &mut progress, log, plan.concurrency, limits(plan))
         .seeded(plan.stream("slots"));
     let end = drive_to_end(runner, main_generator(trial, &shape), &**workload, plan, &trial.record.prefix)?;

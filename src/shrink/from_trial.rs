@@ -16,7 +16,7 @@ use std::path::Path;
 /// checker found. An error says why the trial cannot be shrunk.
 pub fn script_of_trial(registry: &Registry, folder: &Path, keep: Option<&str>) -> Result<TrialSpec, String> {
     let mut plan = verdicts::plan(folder).map_err(|e| e.to_string())?;
-    if !plan.is_simulated() {
+    if !plan.testbed().can().replay {
         return Err(
             "only simulated trials can be shrunk: real processes do not repeat a trial by its seed".into()
         );

@@ -23,21 +23,16 @@ pub(super) fn check(args: &CheckArgs, path: &Path, registry: &Registry) -> Exit 
         Ok(plan) => plan,
         Err(why) => return usage(&why),
     };
-    if plan.cluster.as_ref().is_some_and(|description| description.hosts.is_some()) {
-        return usage(
-            "nodes on SSH hosts run only during a trial; start one by hand and name it: \
-             elenchus client check --ip ADDRESS --port client=PORT -- PROGRAM",
-        );
-    }
-    if plan.system == "memory" {
-        return usage("the system `memory` has a built-in client, which needs no test");
+    let can = plan.testbed().can();
+    if let Err(why) = can.client_check {
+        return usage(why);
     }
     let folder = match tempfile::TempDir::with_prefix("elenchus-client-check-") {
         Ok(folder) => folder,
         Err(error) => return broken(&format!("cannot create a temporary folder: {error}")),
     };
-    let exit = match &plan.cluster {
-        Some(description) if description.external => {
+    let exit = match can.starts_nodes {
+        false => {
             match client_check::on_external(&plan, folder.path(), async |client| {
                 examine(args, registry, &plan, client).await
             }) {
@@ -45,7 +40,7 @@ pub(super) fn check(args: &CheckArgs, path: &Path, registry: &Registry) -> Exit 
                 Err(why) => broken(&why.to_string()),
             }
         }
-        _ => on_local_testbed(args, registry, &plan, folder.path()),
+        true => on_local_testbed(args, registry, &plan, folder.path()),
     };
     if !matches!(exit, Exit::Valid) && folder.path().join("logs").exists() {
         let logs = folder.keep().join("logs");
@@ -70,7 +65,7 @@ fn plan(path: &Path, nodes: Option<Nodes>, registry: &Registry) -> Result<TrialS
         leave_running: false,
         ..campaign
     };
-    let fixed = quiet.cluster.as_ref().is_some_and(|cluster| cluster.external || cluster.hosts.is_some());
+    let fixed = quiet.testbed().listed_nodes(quiet.cluster.as_ref()).is_some();
     let one = |campaign: Campaign| -> Result<TrialSpec, Impossible> {
         Ok(CampaignPlan::of(registry, &campaign, fresh_seed(), None)?.trials.remove(0))
     };
