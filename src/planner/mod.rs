@@ -406,10 +406,9 @@ mod tests {
     fn faults_that_exclude_systemd_units_are_refused_and_not_part_of_all() {
         let text = "[cluster]\nunit = \"db@{index}\"\nhosts = [\"h1\", \"h2\", \"h3\"]\n\
                     ports = { client = 1 }\nclient = { kind = \"etcd\" }";
-        let path = std::env::temp_dir().join(format!("elenchus-plan-units-{}.toml", std::process::id()));
-        std::fs::write(&path, text).expect("room for a file");
-        let (units, _) = Campaign::read(&path).expect("a campaign");
-        std::fs::remove_file(&path).expect("it is ours");
+        let file = tempfile::NamedTempFile::new().expect("a temporary file");
+        std::fs::write(&file, text).expect("room for a file");
+        let (units, _) = Campaign::read(file.path()).expect("a campaign");
         let plan = |nemesis: &str| {
             let campaign = Campaign { nemesis: nemesis.parse().ok(), ..units.clone() };
             CampaignPlan::of(&Registry::builtin(), &campaign, 1, None)

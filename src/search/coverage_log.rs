@@ -68,23 +68,21 @@ mod tests {
 
     #[test]
     fn a_reopened_log_keeps_only_trials_with_results() {
-        let folder = std::env::temp_dir().join(format!("elenchus-log-{}", std::process::id()));
-        let _ = std::fs::remove_dir_all(&folder);
-        std::fs::create_dir_all(&folder).unwrap();
+        let directory = tempfile::tempdir().unwrap();
+        let folder = directory.path();
         let reach = |states: &[u64]| Coverage { states: states.to_vec(), turns: vec![7] };
-        let (mut log, gains) = CoverageLog::open(&folder, |_| true).unwrap();
+        let (mut log, gains) = CoverageLog::open(folder, |_| true).unwrap();
         assert_eq!(gains, []);
         let first = log.add(0, &reach(&[1, u64::MAX])).unwrap();
         log.add(1, &reach(&[2])).unwrap();
         let path = folder.join(COVERAGE);
         let torn = std::fs::read_to_string(&path).unwrap() + "{\"tri";
         std::fs::write(&path, torn).unwrap();
-        let (mut log, gains) = CoverageLog::open(&folder, |trial| trial == 0).unwrap();
+        let (mut log, gains) = CoverageLog::open(folder, |trial| trial == 0).unwrap();
         assert_eq!(gains, [first]);
         assert_eq!(log.add(1, &reach(&[2, 3])).unwrap().new, [2, 3]);
-        assert_eq!(CoverageLog::open(&folder, |_| true).unwrap().1.len(), 2);
+        assert_eq!(CoverageLog::open(folder, |_| true).unwrap().1.len(), 2);
         std::fs::write(&path, "what?\n").unwrap();
-        assert!(CoverageLog::open(&folder, |_| true).unwrap_err().to_string().contains("line 1"));
-        std::fs::remove_dir_all(folder).unwrap();
+        assert!(CoverageLog::open(folder, |_| true).unwrap_err().to_string().contains("line 1"));
     }
 }

@@ -9,7 +9,6 @@ mod ports;
 use serde_json::Value;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
-use std::sync::atomic::{AtomicU32, Ordering};
 
 #[allow(unused_imports)]
 pub use needs::{in_path, is_here, required, skip};
@@ -20,11 +19,8 @@ pub struct Store(pub PathBuf);
 impl Store {
     /// Creates a store that every user may write to, so that a test can run the program without privileges.
     pub fn new(name: &str) -> Store {
-        static STORES: AtomicU32 = AtomicU32::new(0);
-        let (process, number) = (std::process::id(), STORES.fetch_add(1, Ordering::Relaxed));
-        let path = std::env::temp_dir().join(format!("elenchus-test-{process}-{number}-{name}"));
-        let _ = std::fs::remove_dir_all(&path);
-        std::fs::create_dir_all(&path).expect("a temporary folder");
+        let directory = tempfile::TempDir::with_prefix(format!("elenchus-test-{name}-"));
+        let path = directory.expect("a temporary directory").keep();
         use std::os::unix::fs::PermissionsExt;
         std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o777)).expect("our own folder");
         Store(path)

@@ -137,35 +137,16 @@ fn kill() -> Fault {
     Fault::Kill { nodes: Target::Nodes(NodeId::numbered(1)) }
 }
 
-/// A fresh folder that goes away with the test.
-struct Folder(PathBuf);
-
-impl Folder {
-    fn new(name: &str) -> Folder {
-        let path = std::env::temp_dir().join(format!("elenchus-runner-{}-{name}", std::process::id()));
-        let _ = std::fs::remove_dir_all(&path);
-        std::fs::create_dir_all(&path).expect("a temporary folder");
-        Folder(path)
-    }
-}
-
-impl Drop for Folder {
-    fn drop(&mut self) {
-        let _ = std::fs::remove_dir_all(&self.0);
-    }
-}
-
 const LIMITS: Limits = Limits { operation: Duration::from_millis(100), fault: Duration::from_millis(50) };
 
 /// Runs the generator, heals, and reads back what the log holds.
 fn run(
-    name: &str,
     slots: u32,
     change: impl FnOnce(&mut Script),
     generator: &mut dyn Generator<i64, i64>,
 ) -> (Result<End, EventLoopError>, History, Script) {
-    let folder = Folder::new(name);
-    let path = folder.0.join("history.jsonl");
+    let folder = tempfile::tempdir().expect("a temporary directory");
+    let path = folder.path().join("history.jsonl");
     let log = Log::create(&path, &Header::default()).expect("a fresh log");
     let mut world = Script::new(path.clone());
     change(&mut world);
@@ -184,7 +165,7 @@ fn kinds(history: &History) -> Vec<(u32, Kind)> {
 
 #[test]
 fn an_operation_is_on_disk_before_it_acts_and_ends_after_it_was_heard_of() {
-    let (end, history, _) = run("order", 2, |_| {}, &mut ops(&[10, 20, 30]));
+    let (end, history, _) = run(2, |_| {}, &mut ops(&[10, 20, 30]));
     assert_eq!(end.expect("it completes"), End::Completed);
     let expected = [
         (0, Kind::Invoke),
@@ -199,7 +180,7 @@ fn an_operation_is_on_disk_before_it_acts_and_ends_after_it_was_heard_of() {
 
 #[test]
 fn an_operation_past_its_deadline_is_in_doubt_and_its_late_answer_is_dropped() {
-    let (end, history, world) = run("late", 1, |_| {}, &mut ops(&[-1, 10]));
+    let (end, history, world) = run(1, |_| {}, &mut ops(&[-1, 10]));
     assert_eq!(end.expect("it completes"), End::Completed);
     assert_eq!(kinds(&history), [(0, Kind::Invoke), (0, Kind::Info), (1, Kind::Invoke), (1, Kind::Ok)]);
     assert_eq!(world.abandoned, [Process(0)]);
@@ -215,7 +196,7 @@ fn a_generator_that_waits_for_nothing_breaks_the_trial_with_a_reason() {
             Next::Wait(None)
         }
     }
-    let (end, ..) = run("stalled", 1, |_| {}, &mut Waits);
+    let (end, ..) = run(1, |_| {}, &mut Waits);
     assert!(matches!(end, Err(EventLoopError::Stalled)), "{end:?}");
 }
 
@@ -227,7 +208,7 @@ fn a_generator_that_uses_a_busy_slot_breaks_the_trial() {
             Next::Invoke(Slot(0), Action::Client(1))
         }
     }
-    let (end, ..) = run("busy", 1, |_| {}, &mut Pushes);
+    let (end, ..) = run(1, |_| {}, &mut Pushes);
     assert!(matches!(end, Err(EventLoopError::Busy(0))), "{end:?}");
 }
 
@@ -236,8 +217,8 @@ fn a_log_that_cannot_be_written_ends_the_trial_before_anything_is_invoked() {
     let Ok(full) = std::fs::OpenOptions::new().append(true).open("/dev/full") else {
         return eprintln!("skipped: this machine has no /dev/full");
     };
-    let folder = Folder::new("full");
-    let mut world = Script::new(folder.0.join("nothing"));
+    let folder = tempfile::tempdir().expect("a temporary directory");
+    let mut world = Script::new(folder.path().join("nothing"));
     let mut silent = Silent;
     let mut runner = Runner::new(&Echo, &mut world, &mut silent, Log::onto(full), 1, LIMITS);
     let end = runner.run(&mut ops(&[10]));
@@ -249,7 +230,7 @@ fn a_log_that_cannot_be_written_ends_the_trial_before_anything_is_invoked() {
 #[test]
 fn what_is_broken_is_healed_at_the_end_and_the_log_tells_all_four_phases() {
     let mut generator = List(vec![Action::Inject(FaultId(7), kill()), Action::Client(20)]);
-    let (end, history, _) = run("heal", 1, |_| {}, &mut generator);
+    let (end, history, _) = run(1, |_| {}, &mut generator);
     assert_eq!(end.expect("it completes"), End::Completed);
     let spans = fault_log::spans(&history);
     assert_eq!(spans.len(), 1);
@@ -261,7 +242,7 @@ fn what_is_broken_is_healed_at_the_end_and_the_log_tells_all_four_phases() {
 #[test]
 fn a_fault_that_is_never_answered_is_overdue_and_the_loop_goes_on() {
     let mut generator = List(vec![Action::Inject(FaultId(1), kill()), Action::Client(10)]);
-    let (end, history, _) = run("overdue", 1, |world| world.faults_answer = false, &mut generator);
+    let (end, history, _) = run(1, |world| world.faults_answer = false, &mut generator);
     assert_eq!(end.expect("it completes"), End::Completed);
     let spans = fault_log::spans(&history);
     assert!(!spans[0].hit());
@@ -276,7 +257,7 @@ fn a_fault_that_is_never_answered_is_overdue_and_the_loop_goes_on() {
 #[test]
 fn an_interrupt_ends_the_run_and_leaves_open_operations_in_doubt() {
     let change = |world: &mut Script| world.interrupt_at = Some(Time(15_000_000));
-    let (end, history, _) = run("interrupt", 2, change, &mut ops(&[10, 90, 90, 90]));
+    let (end, history, _) = run(2, change, &mut ops(&[10, 90, 90, 90]));
     assert_eq!(end.expect("it ends"), End::Interrupted);
     let operations = history.operations(&Echo).expect("it decodes");
     assert!(operations.iter().any(|o| o.outcome.is_info() && o.ended.is_none()));
