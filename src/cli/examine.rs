@@ -1,11 +1,11 @@
 //! Runs one of many trials, judges it, and summarises it as a row of results.
 
-use super::trial::carry_out_traced;
 use crate::check::judge::Judge;
 use crate::check::verdicts::{self, Verdicts};
 use crate::plan::TrialSpec;
 use crate::registry::Registry;
 use crate::results::{Ending, Found, Row};
+use crate::run::launch::carry_out_traced;
 use crate::search::Coverage;
 use crate::shrink::seen_at;
 use crate::store::{self, file};

@@ -23,6 +23,7 @@ mod report;
 mod shrink;
 #[cfg(target_os = "linux")]
 mod test;
+#[cfg(target_os = "linux")]
 mod trial;
 
 use crate::campaign::{Campaign, workloads};
@@ -92,7 +93,7 @@ enum Command {
     /// Run the planned trial of a folder
     #[cfg(target_os = "linux")]
     #[command(hide = true)]
-    Trial(trial::process::TrialArgs),
+    Trial(trial::TrialArgs),
     /// Run the nodes of this host and inject faults into them
     #[cfg(target_os = "linux")]
     #[command(hide = true, subcommand)]
@@ -184,7 +185,7 @@ pub fn main(registry: &Registry, arguments: Vec<std::ffi::OsString>) -> Exit {
         }
         Command::Judge(args) => check::judge(&args, registry),
         #[cfg(target_os = "linux")]
-        Command::Trial(args) => trial::process::run(&args, registry),
+        Command::Trial(args) => trial::run(&args, registry),
         #[cfg(target_os = "linux")]
         Command::Agent(command) => agent::run(command),
         Command::Node { options } => node(&options),

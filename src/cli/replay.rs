@@ -2,12 +2,12 @@
 
 use super::check::Judge;
 use super::interrupt;
-use super::trial::carry_out;
 use super::{PlanArgs, broken, usage};
 use crate::check::verdicts;
 use crate::cli::exit::Exit;
 use crate::plan::{TrialSpec, this_build};
 use crate::registry::Registry;
+use crate::run::launch::carry_out;
 use crate::shrink::ScriptedRun;
 use crate::store::{self, file, is_trial};
 use crate::terminal::in_line;

@@ -2,12 +2,12 @@
 
 use super::check;
 use super::junit::{self, TestCase};
-use super::trial::carry_out;
 use super::{PlanArgs, StoreArgs, broken, usage};
 use crate::check::verdicts::{self, Verdicts};
 use crate::cli::exit::Exit;
 use crate::plan::{CampaignPlan, TrialSpec};
 use crate::registry::Registry;
+use crate::run::launch::carry_out;
 use crate::store::utc;
 use crate::store::{self, Store, file};
 use crate::terminal::in_line;

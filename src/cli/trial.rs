@@ -1,84 +1,34 @@
-//! Runs planned trials: simulated ones in this process, each live one in a new process.
-//!
-//! A live trial forks its supervisor and its controller. A fork copies only the calling thread, so that a
-//! lock held by another thread at that moment stays locked for ever in the copy. Therefore `local::run_trial`
-//! refuses a process with several threads. The command that plans, judges and reports many trials has such
-//! threads, so it starts each live trial in a new process of this program, which also leaves nothing behind
-//! for the next trial.
+//! `elenchus trial`: the hidden command that runs one live trial for its parent process.
 
-#[cfg(target_os = "linux")]
-pub mod process;
-
+use super::exit::Exit;
+use super::{broken, usage};
 use crate::check::verdicts;
-use crate::plan::{Testbed, TrialSpec};
-use crate::registry::{Registry, fresh_prefix};
-use crate::run::TestbedChoice;
-use crate::store::{TrialEnd, TrialRecord, file};
-use elenchus_host::local::{self, Status, TestbedRequest};
-use std::path::Path;
+use crate::registry::Registry;
+use crate::run::launch::process;
+use clap::Args;
+use elenchus_host::signals::depend_on;
+use std::path::PathBuf;
 
-/// Runs a planned trial; `folder` has its plan, and receives its output. An error says why the trial failed;
-/// the history up to then can still be judged.
-pub(super) fn carry_out(registry: &Registry, trial: &TrialSpec, folder: &Path) -> Result<(), String> {
-    carry_out_traced(registry, trial, folder, true)
+/// Arguments of the hidden command `trial`.
+#[derive(Debug, Args)]
+pub struct TrialArgs {
+    /// The trial's folder, with its plan
+    folder: PathBuf,
+    /// The process that waits for the trial; the trial ends when it does
+    #[arg(long, value_name = "PID")]
+    parent: i32,
 }
 
-/// The same; a simulated trial writes its nodes' traces only if `traced`.
-pub(super) fn carry_out_traced(
-    registry: &Registry,
-    trial: &TrialSpec,
-    folder: &Path,
-    traced: bool,
-) -> Result<(), String> {
-    #[cfg(target_os = "linux")]
-    if !trial.testbed().can().virtual_time {
-        // A cluster that is left running must end with its terminal.
-        return process::start(folder, trial.leave_running);
+/// Runs the trial of a folder, and writes the result for the parent process.
+pub fn run(args: &TrialArgs, registry: &Registry) -> Exit {
+    if let Err(why) = depend_on(args.parent) {
+        return usage(&format!("`trial` is an internal command: {why}"));
     }
-    carry_out_here(registry, trial, folder, traced)
-}
-
-fn carry_out_here(registry: &Registry, trial: &TrialSpec, folder: &Path, traced: bool) -> Result<(), String> {
-    // A simulation has no data of earlier trials, and must not differ from one run to the next.
-    let prefix = if trial.testbed().can().replay { String::new() } else { fresh_prefix() };
-    let erased = registry
-        .workload_of(trial, &prefix)
-        .ok_or_else(|| format!("there is no workload `{}`", trial.workload))?;
-    let run = |testbed| erased.run_trial(trial, &prefix, testbed, folder).map_err(|error| error.to_string());
-    match trial.testbed() {
-        Testbed::Memory => return run(TestbedChoice::Memory),
-        Testbed::Simulation => return run(TestbedChoice::Simulated { traced }),
-        Testbed::External => return run(TestbedChoice::External),
-        Testbed::Hosts => return run(TestbedChoice::Ssh),
-        Testbed::Bundled | Testbed::Local => {}
-    }
-    let body = |testbed| match run(TestbedChoice::Local(Box::new(testbed), registry.maker(&trial.system))) {
-        Ok(()) => 0,
-        Err(why) => {
-            // The reason is in the trial's record, unless the record could not be written.
-            if recorded(folder).is_none() {
-                message!("\nelenchus: {why}");
-            }
-            1
+    match verdicts::plan(&args.folder) {
+        Ok(plan) => {
+            output!("{}", process::run(registry, &plan, &args.folder));
+            Exit::Valid
         }
-    };
-    let request =
-        TestbedRequest { isolation: trial.isolation, nodes: &trial.nodes, port_base: trial.port_base };
-    let ended = local::run_trial(request, folder, body).map_err(|error| error.to_string())?;
-    if !ended.left.is_empty() {
-        message!("elenchus: cannot kill the processes {:?}; run `elenchus heal` later", ended.left);
+        Err(error) => broken(&error.to_string()),
     }
-    match ended.controller {
-        Some(Status::Exited(0)) => Ok(()),
-        Some(status) => {
-            Err(recorded(folder).unwrap_or_else(|| format!("the trial failed: its controller {status}")))
-        }
-        None => Err("the trial was killed".into()),
-    }
-}
-
-/// Why the trial failed, according to its record.
-fn recorded(folder: &Path) -> Option<String> {
-    let record: TrialRecord = verdicts::read_json(&folder.join(file::TRIAL)).ok()?;
-    record.why.filter(|_| record.end == TrialEnd::Broken)
 }

@@ -5,6 +5,7 @@
 //!
 //! | module | what it does |
 //! |---|---|
+//! | `launch` | runs a trial in this process or a new one, on its testbed |
 //! | [`testbed`] | where the nodes run: memory, this machine, SSH hosts, an external cluster, the simulator |
 //! | `phases`, [`script_generator`] | what clients and nemesis do, drawn or written out |
 //! | `probe` | tries a write after the final reads |
@@ -20,6 +21,7 @@ pub mod client_check;
 mod context;
 pub mod event_loop;
 mod interrupt;
+pub(crate) mod launch;
 pub mod live;
 mod phases;
 mod probe;

@@ -3,11 +3,11 @@
 use super::limits;
 use crate::campaign::quantity::Bytes;
 use crate::check::job::{Job, Message, REPORT};
+use crate::run::launch::program;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::os::fd::AsFd;
 use std::os::unix::process::CommandExt;
-use std::path::PathBuf;
 use std::process::{Child, ChildStderr, ChildStdout, Command, ExitStatus, Stdio};
 use std::sync::mpsc::RecvTimeoutError;
 use std::time::Duration;
@@ -167,10 +167,4 @@ fn describe_status(status: &ExitStatus) -> String {
 #[cfg(not(unix))]
 fn describe_status(status: &ExitStatus) -> String {
     status.to_string()
-}
-
-/// This program, even if its file was replaced while it runs.
-pub fn program() -> io::Result<PathBuf> {
-    let own = PathBuf::from("/proc/self/exe");
-    if own.exists() { Ok(own) } else { std::env::current_exe() }
 }

@@ -8,7 +8,6 @@ use crate::check::agreement::{Agreement, Checked, Summary};
 use crate::check::batch;
 use crate::check::job::{self, Job};
 pub(super) use crate::check::judge::Judge;
-pub(super) use crate::check::process::child::program;
 use crate::check::process::watchdog::Answer;
 use crate::check::process::worker;
 use crate::check::recorded::flags;

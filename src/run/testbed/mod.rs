@@ -1,6 +1,6 @@
 //! Where the nodes of a trial run, one file for each kind.
 //!
-//! A new kind (containers, say) is a new file with a `Testbed`, and a line in [`TestbedChoice`].
+//! [`plan::Testbed`] says which one a trial has and what is possible there; the files here operate them.
 
 pub mod bundled;
 pub mod described;
@@ -16,6 +16,7 @@ use super::context::{Isolation, Trial};
 use super::interrupt::{self, Stop};
 use super::live::LiveWorld;
 use super::site::MakeSystem;
+use crate::plan;
 use elenchus_core::workload::Workload;
 use elenchus_core::world::World;
 use elenchus_host::local::LocalTestbed;
@@ -60,6 +61,17 @@ pub enum TestbedChoice {
 }
 
 impl TestbedChoice {
+    /// `None` for processes on this machine, whose [`LocalTestbed`] exists only after a fork.
+    pub(super) fn without_fork(testbed: plan::Testbed, traced: bool) -> Option<TestbedChoice> {
+        match testbed {
+            plan::Testbed::Memory => Some(TestbedChoice::Memory),
+            plan::Testbed::Simulation => Some(TestbedChoice::Simulated { traced }),
+            plan::Testbed::Bundled | plan::Testbed::Local => None,
+            plan::Testbed::Hosts => Some(TestbedChoice::Ssh),
+            plan::Testbed::External => Some(TestbedChoice::External),
+        }
+    }
+
     pub(super) fn open<W: Workload + ?Sized>(self) -> Box<dyn Testbed<W>> {
         match self {
             TestbedChoice::Memory => Box::new(memory::Memory::default()),

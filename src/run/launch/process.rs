@@ -1,27 +1,13 @@
 //! The process of one live trial: how it is started, and how it runs.
 
-use super::carry_out_here;
-use crate::check::verdicts;
-use crate::cli::check::program;
-use crate::cli::exit::Exit;
-use crate::cli::{broken, usage};
+use super::{carry_out_here, program};
+use crate::plan::TrialSpec;
 use crate::registry::Registry;
-use clap::Args;
-use elenchus_host::signals::{EndSignals, depend_on};
+use elenchus_host::signals::EndSignals;
 use serde::{Deserialize, Serialize};
 use std::io::{self, BufRead, BufReader};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::{Command, Stdio};
-
-/// Arguments of the hidden command `trial`.
-#[derive(Debug, Args)]
-pub struct TrialArgs {
-    /// The trial's folder, with its plan
-    folder: PathBuf,
-    /// The process that waits for the trial; the trial ends when it does
-    #[arg(long, value_name = "PID")]
-    parent: i32,
-}
 
 /// The result that the process writes to standard output, as a line of JSON.
 #[derive(Debug, Serialize, Deserialize)]
@@ -52,16 +38,8 @@ pub(super) fn start(folder: &Path, with_hangup: bool) -> Result<(), String> {
     }
 }
 
-/// Runs the trial of a folder, and writes the result for the parent process.
-pub fn run(args: &TrialArgs, registry: &Registry) -> Exit {
-    if let Err(why) = depend_on(args.parent) {
-        return usage(&format!("`trial` is an internal command: {why}"));
-    }
-    let plan = match verdicts::plan(&args.folder) {
-        Ok(plan) => plan,
-        Err(error) => return broken(&error.to_string()),
-    };
-    let report = Report { broken: carry_out_here(registry, &plan, &args.folder, true).err() };
-    output!("{}", serde_json::to_string(&report).expect("a report is plain data"));
-    Exit::Valid
+/// Runs a trial in the process that [`start`] created. Returns the line for its standard output.
+pub(crate) fn run(registry: &Registry, plan: &TrialSpec, folder: &Path) -> String {
+    let report = Report { broken: carry_out_here(registry, plan, folder, true).err() };
+    serde_json::to_string(&report).expect("a report is plain data")
 }
