@@ -115,7 +115,8 @@ mod tests {
 
     #[test]
     fn a_folder_is_kept_whole_and_replaces_nothing() {
-        let folder = std::env::temp_dir().join(format!("elenchus-ending-{}", std::process::id()));
+        let temporary = tempfile::tempdir().unwrap();
+        let folder = temporary.path().join("ending");
         let (from, to) = (folder.join("from"), folder.join("to"));
         fs::create_dir_all(from.join("inner")).expect("a temporary folder");
         fs::create_dir_all(&to).expect("a temporary folder");
@@ -129,6 +130,5 @@ mod tests {
             assert!(!path.join("link").exists(), "links are not followed");
         }
         assert!(keep(&from, &to.join("x"), &mut 0).is_err(), "too much is refused");
-        fs::remove_dir_all(folder).expect("our own folder");
     }
 }

@@ -9,8 +9,8 @@
 #![allow(unsafe_code, reason = "the test programs fork and call the C library")]
 
 #[cfg(target_os = "linux")]
-#[path = "../common/harness.rs"]
-mod harness;
+#[path = "../common/mimic.rs"]
+mod mimic;
 #[cfg(target_os = "linux")]
 #[path = "../common/needs.rs"]
 mod needs;
@@ -21,10 +21,10 @@ mod testbed;
 #[cfg(target_os = "linux")]
 mod tests;
 #[cfg(target_os = "linux")]
-#[path = "../host/test_node.rs"]
+#[path = "../../host/tests/host/test_node.rs"]
 mod toy;
 #[cfg(target_os = "linux")]
-#[path = "../host/traffic.rs"]
+#[path = "../../host/tests/host/traffic.rs"]
 mod traffic;
 
 #[cfg(target_os = "linux")]
@@ -40,11 +40,9 @@ fn main() -> std::process::ExitCode {
                 .into()
         }
         ["scenario", name, folder] => tests::scenario(name, folder),
-        _ => tests::run_all(&arguments),
+        _ => tests::run_all(),
     }
 }
 
 #[cfg(not(target_os = "linux"))]
-fn main() {
-    println!("test result: ok. 0 passed; agents need Linux");
-}
+fn main() {}

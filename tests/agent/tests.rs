@@ -1,16 +1,18 @@
 //! Runs each scenario in its own process, trial and folder.
 
-use crate::harness::{self, Ended};
+use crate::mimic;
 use crate::scenarios::SCENARIOS;
 use elenchus_core::process::NodeId;
 use elenchus_host::local::{HostError, IsolationRequest, TestbedRequest, run_trial};
+use libtest_mimic::{Completion, Failed, Trial};
 use nix::sched::{CloneFlags, unshare};
 use nix::unistd::{Gid, Uid};
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::os::unix::process::CommandExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode, Stdio};
+use std::sync::OnceLock;
 
 /// The exit code on a machine that cannot run scenarios.
 const REFUSED: u8 = 77;
@@ -53,30 +55,35 @@ fn enter_user_namespace() -> std::io::Result<()> {
     fs::write("/proc/self/gid_map", format!("0 {group} 1"))
 }
 
-/// Runs the scenarios whose names contain all arguments that are not flags.
-pub fn run_all(arguments: &[String]) -> ExitCode {
-    let filters: Vec<&String> = arguments.iter().filter(|a| !a.starts_with('-')).collect();
-    let base = std::env::temp_dir().join(format!("elenchus-agent-{}", std::process::id()));
-    create_writable_folder(&base);
-    // The user `nobody` may have no access to the build folder.
-    let program = base.join("program");
-    fs::copy(std::env::current_exe().unwrap(), &program).unwrap();
+/// Runs the scenarios that the command line selects.
+pub fn run_all() -> ExitCode {
+    let base = tempfile::tempdir().unwrap();
+    fs::set_permissions(&base, fs::Permissions::from_mode(0o755)).unwrap();
     let users: &[bool] = if Uid::effective().is_root() { &[false, true] } else { &[false] };
-    let all = users.iter().flat_map(|user| SCENARIOS.iter().map(move |(name, _)| (*user, *name)));
-    let name = |is_nobody: bool, name: &str| format!("{name}{}", if is_nobody { " as nobody" } else { "" });
-    let mut tests: Vec<_> = all.map(|(is_nobody, test)| (name(is_nobody, test), (is_nobody, test))).collect();
-    tests.retain(|(name, _)| filters.iter().all(|filter| name.contains(*filter)));
-    let code = harness::run_all(&tests, |_, (is_nobody, name)| run(&program, &base, name, *is_nobody));
-    if code == ExitCode::SUCCESS {
-        let _ = fs::remove_dir_all(&base);
-    } else {
-        println!("the folders are kept: {}", base.display());
+    let mut tests = vec![];
+    for &is_nobody in users {
+        for &(name, _) in SCENARIOS {
+            let (base, user) = (base.path().to_owned(), if is_nobody { " as nobody" } else { "" });
+            tests.push(Trial::ignorable_test(format!("{name}{user}"), move || run(&base, name, is_nobody)));
+        }
+    }
+    // The scenarios mostly wait, so more of them run at once than there are cores.
+    let code = mimic::run(tests, 8);
+    if code != ExitCode::SUCCESS {
+        println!("the folders are kept: {}", base.keep().display());
     }
     code
 }
 
 /// Runs one scenario in its own process, and checks that nothing of it is left.
-fn run(program: &Path, base: &Path, name: &str, is_nobody: bool) -> Ended {
+fn run(base: &Path, name: &str, is_nobody: bool) -> Result<Completion, Failed> {
+    static PROGRAM: OnceLock<PathBuf> = OnceLock::new();
+    // The user `nobody` may have no access to the build directory.
+    let program = PROGRAM.get_or_init(|| {
+        let program = base.join("program");
+        fs::copy(std::env::current_exe().unwrap(), &program).unwrap();
+        program
+    });
     // Remaining processes are found by the folder's path, so no path may be the beginning of another.
     let folder = base.join(if is_nobody { "nobody" } else { "root" }).join(name);
     create_writable_folder(&folder);
@@ -92,11 +99,15 @@ fn run(program: &Path, base: &Path, name: &str, is_nobody: bool) -> Ended {
     let stdout = String::from_utf8_lossy(&output.stdout);
     let left = remaining_processes(&folder);
     match output.status.code() {
-        Some(0) if left.is_empty() => Ended::Passed(stdout.lines().map(|line| format!(", {line}")).collect()),
-        Some(code) if code == i32::from(REFUSED) => Ended::Ignored(stdout.trim().to_owned()),
+        Some(0) if left.is_empty() => {
+            // A scenario reports the parts that it skipped.
+            stdout.lines().for_each(|line| println!("{name}: {line}"));
+            Ok(Completion::Completed)
+        }
+        Some(code) if code == i32::from(REFUSED) => Ok(Completion::ignored_with(stdout.trim())),
         _ => {
             let stderr = String::from_utf8_lossy(&output.stderr);
-            Ended::Failed(format!("{stdout}{stderr}left: {left:?}"))
+            Err(format!("{stdout}{stderr}left: {left:?}").into())
         }
     }
 }

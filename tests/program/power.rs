@@ -5,9 +5,16 @@
 #![cfg(target_os = "linux")]
 
 use crate::common::live::{self, Turn};
-use crate::common::{Store, detached, elenchus, expect_code, is_here, processes_naming, proofs, skip, text};
+use crate::common::{
+    Store, detached, elenchus, expect_code, is_here, processes_naming, program, proofs, skip, text,
+};
+use nix::mount::{MntFlags, MsFlags, mount, umount2};
+use nix::sched::{CloneFlags, unshare};
+use nix::sys::stat::{Mode, SFlag, mknod};
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
+use std::os::unix::process::CommandExt;
 use std::path::Path;
-use std::process::Output;
+use std::process::{Command, Output};
 
 /// The permission to run a live trial; `None` if disks cannot be made to fail.
 fn turn() -> Option<Turn> {
@@ -100,4 +107,50 @@ fn disk_faults_are_refused_without_namespaces() {
     let output = elenchus(&["plan", "--nemesis", "power", "--isolation", "proxy"]);
     expect_code(&output, 254);
     assert!(text(&output.stderr).contains("namespaces"), "{}", text(&output.stderr));
+}
+
+/// Gives `/dev/fuse` these permissions, in the mount namespace of this thread only, and runs `elenchus
+/// doctor` as an unprivileged user. Returns whether disk faults are possible there, with the reason. `None`:
+/// this cannot be tested here.
+fn unprivileged(folder: &Path, mode: Mode) -> Option<(bool, String)> {
+    let device = folder.join(format!("fuse-{:o}", mode.bits()));
+    let number = std::fs::metadata("/dev/fuse").ok()?.rdev();
+    mknod(&device, SFlag::S_IFCHR, mode, number).ok()?;
+    // The umask must not apply.
+    std::fs::set_permissions(&device, std::fs::Permissions::from_mode(mode.bits())).expect("our own file");
+    mount(Some(&device), "/dev/fuse", None::<&str>, MsFlags::MS_BIND, None::<&str>).ok()?;
+    let mut doctor = Command::new(program());
+    let output =
+        doctor.args(["doctor", "--json"]).uid(65534).gid(65534).output().expect("the program starts");
+    let output: serde_json::Value = serde_json::from_slice(&output.stdout).expect("JSON");
+    let all = output["findings"].as_array().expect("a list");
+    let find = |what: &str| {
+        let found =
+            all.iter().find(|finding| finding["what"].as_str().is_some_and(|name| name.contains(what)));
+        found.unwrap_or_else(|| panic!("no finding about {what}: {output}"))
+    };
+    (find("user namespace")["ok"] == true)
+        .then(|| (find("FUSE")["ok"] == true, find("FUSE")["why"].as_str().expect("a reason").to_owned()))
+}
+
+#[test]
+fn disk_faults_need_access_to_the_device() {
+    let temporary = tempfile::tempdir().expect("a temporary directory");
+    let folder = temporary.path();
+    let own = || -> nix::Result<()> {
+        unshare(CloneFlags::CLONE_NEWNS)?;
+        mount(None::<&str>, "/", None::<&str>, MsFlags::MS_REC | MsFlags::MS_PRIVATE, None::<&str>)?;
+        mount(Some("none"), folder, Some("tmpfs"), MsFlags::empty(), None::<&str>)
+    };
+    let asked = own().ok().and_then(|()| {
+        let all = Mode::from_bits_truncate(0o666);
+        let root = Mode::from_bits_truncate(0o600);
+        Some((unprivileged(folder, all)?, unprivileged(folder, root)?))
+    });
+    let _ = umount2(folder, MntFlags::MNT_DETACH);
+    let Some(((open, how), (closed, why))) = asked else {
+        return println!("skipped: needs root, /dev/fuse, and user namespaces for every user");
+    };
+    assert!(open && how.contains("user namespace"), "{how}");
+    assert!(!closed && why.contains("/dev/fuse may not be opened"), "{why}");
 }

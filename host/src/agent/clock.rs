@@ -340,9 +340,9 @@ fn running_corrector() -> Option<&'static str> {
 mod tests {
     use super::*;
     use crate::agent::undo::{UndoExecutor, undo_all};
-    use std::path::PathBuf;
     use std::sync::Mutex;
     use std::sync::atomic::{AtomicBool, Ordering};
+    use tempfile::{NamedTempFile, TempPath};
 
     const SECOND: i64 = 1_000_000_000;
     const NOW: i64 = 1_000_000 * SECOND;
@@ -428,13 +428,13 @@ mod tests {
         services: Arc<FakeTimeServices>,
         clock: HostClock,
         faults: RefCell<FaultList>,
-        path: PathBuf,
+        path: TempPath,
         runtime: tokio::runtime::Runtime,
     }
 
     impl Fixture {
-        fn new(name: &str) -> Fixture {
-            let path = std::env::temp_dir().join(format!("elenchus-clock-{}-{name}", std::process::id()));
+        fn new() -> Fixture {
+            let path = NamedTempFile::new().unwrap().into_temp_path();
             let clocks = Rc::new(FakeClocks {
                 up: Cell::new(100 * SECOND),
                 offset: Cell::new(NOW - 100 * SECOND),
@@ -466,12 +466,6 @@ mod tests {
         }
     }
 
-    impl Drop for Fixture {
-        fn drop(&mut self) {
-            let _ = std::fs::remove_file(&self.path);
-        }
-    }
-
     struct Heal<'a>(&'a Fixture);
 
     impl UndoExecutor for Heal<'_> {
@@ -483,7 +477,7 @@ mod tests {
 
     #[test]
     fn services_are_stopped_until_a_bump_is_healed() {
-        let fixture = Fixture::new("bump");
+        let fixture = Fixture::new();
         assert_eq!(
             fixture.set_fault_blocking(Some(ClockFault::Bump { delta_ms: -60_000 })),
             Ok(-60 * SECOND)
@@ -502,7 +496,7 @@ mod tests {
 
     #[test]
     fn strobe_and_drift_follow_the_time_since_boot() {
-        let fixture = Fixture::new("drift");
+        let fixture = Fixture::new();
         assert_eq!(
             fixture.set_fault_blocking(Some(ClockFault::Strobe { delta_ms: 300, period_ms: 100 })),
             Ok(300_000_000)
@@ -527,7 +521,7 @@ mod tests {
 
     #[test]
     fn a_fault_of_a_killed_agent_is_undone_from_the_list() {
-        let fixture = Fixture::new("killed");
+        let fixture = Fixture::new();
         fixture.set_fault_blocking(Some(ClockFault::Bump { delta_ms: 3_600_000 })).unwrap();
         fixture.clocks.advance(30 * SECOND);
         let undone = undo_all(&fixture.path, &mut Heal(&fixture)).unwrap();
@@ -539,7 +533,7 @@ mod tests {
 
     #[test]
     fn a_clock_that_was_wrong_before_is_set_to_the_controllers_time() {
-        let fixture = Fixture::new("wrong");
+        let fixture = Fixture::new();
         fixture.clocks.offset.set(fixture.clocks.offset.get() - 7 * SECOND);
         fixture.set_fault_blocking(Some(ClockFault::Bump { delta_ms: 10 })).unwrap();
         fixture.set_fault_blocking(None).unwrap();
@@ -548,7 +542,7 @@ mod tests {
 
     #[test]
     fn a_failed_fault_leaves_no_change() {
-        let fixture = Fixture::new("refused");
+        let fixture = Fixture::new();
         fixture.services.fails.store(true, Ordering::SeqCst);
         assert!(
             fixture
@@ -574,7 +568,7 @@ mod tests {
 
     #[test]
     fn slow_services_do_not_block_the_agent_and_are_listed_before_they_stop() {
-        let fixture = Fixture::new("slow");
+        let fixture = Fixture::new();
         fixture.services.is_slow.store(true, Ordering::SeqCst);
         fixture.runtime.block_on(async {
             let meanwhile = async {
@@ -594,7 +588,7 @@ mod tests {
 
     #[test]
     fn a_corrected_clock_stays_correct_while_services_start_slowly() {
-        let fixture = Fixture::new("starting");
+        let fixture = Fixture::new();
         fixture.set_fault_blocking(Some(ClockFault::Strobe { delta_ms: 300, period_ms: 100 })).unwrap();
         fixture.services.is_slow.store(true, Ordering::SeqCst);
         fixture.runtime.block_on(async {
@@ -613,7 +607,7 @@ mod tests {
 
     #[test]
     fn healing_waits_for_a_fault_that_is_still_being_injected() {
-        let fixture = Fixture::new("overtaken");
+        let fixture = Fixture::new();
         fixture.services.is_slow.store(true, Ordering::SeqCst);
         fixture.runtime.block_on(async {
             let healed = async {
@@ -633,7 +627,7 @@ mod tests {
 
     #[test]
     fn an_ending_agent_stops_no_more_services_and_restarts_the_stopped_ones() {
-        let fixture = Fixture::new("ending");
+        let fixture = Fixture::new();
         fixture.services.running.lock().unwrap().push("ntp".into());
         fixture.services.is_slow.store(true, Ordering::SeqCst);
         fixture.runtime.block_on(async {

@@ -115,7 +115,8 @@ mod tests {
 
     #[test]
     fn a_folder_is_locked_by_one_agent_at_a_time() {
-        let path = std::env::temp_dir().join(format!("elenchus-folder-{}", std::process::id()));
+        let temporary = tempfile::tempdir().unwrap();
+        let path = temporary.path().join("folder");
         let folder = Folder::make(&path).unwrap();
         let mut lock = folder.lock().unwrap().expect("the folder is free");
         assert_eq!(folder.running_agent(), None);
@@ -136,6 +137,5 @@ mod tests {
         fs::write(path.join("agent.lock"), "garbage").unwrap();
         assert_eq!(folder.running_agent(), None);
         folder.lock().unwrap().expect("the lock was released").release();
-        fs::remove_dir_all(path).unwrap();
     }
 }

@@ -553,7 +553,8 @@ mod tests {
 
     #[test]
     fn a_file_is_written_atomically_and_errors_name_its_path() {
-        let folder = std::env::temp_dir().join(format!("elenchus-handler-{}", std::process::id()));
+        let temporary = tempfile::tempdir().unwrap();
+        let folder = temporary.path().join("handler");
         create_folder(&folder.join("a/b"), None).unwrap();
         let path = folder.join("a/b/conf");
         write(&path, "x = 1", 0o640, None).unwrap();
@@ -566,6 +567,5 @@ mod tests {
         assert_eq!(fs::read_to_string(&path).unwrap(), "x = 1", "the old file stays");
         assert!(free_space(&folder).unwrap() > 0);
         assert!(free_space(&folder.join("none")).unwrap_err().contains("none"));
-        fs::remove_dir_all(folder).unwrap();
     }
 }

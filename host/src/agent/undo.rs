@@ -246,15 +246,15 @@ mod tests {
         Undo::Tables { name: name.into() }
     }
 
-    fn fresh(name: &str) -> (PathBuf, FaultList) {
-        let path = std::env::temp_dir().join(format!("elenchus-undo-{}-{name}", std::process::id()));
+    fn fresh() -> (tempfile::TempPath, FaultList) {
+        let path = tempfile::NamedTempFile::new().unwrap().into_temp_path();
         let faults = FaultList::create(&path).unwrap();
         (path, faults)
     }
 
     #[test]
     fn open_changes_are_undone_once_the_last_first() {
-        let (path, mut faults) = fresh("open");
+        let (path, mut faults) = fresh();
         faults.begin(tables("a")).unwrap();
         let b = faults.begin(tables("b")).unwrap();
         let clock = Undo::Clock { epoch_ns: -5, services: vec!["chrony".into()] };
@@ -268,12 +268,11 @@ mod tests {
         undo_all(&path, &mut executor).unwrap();
         assert_eq!(executor.undone, [clock]);
         assert_eq!(undo_all(&path, &mut executor).unwrap(), []);
-        fs::remove_file(path).unwrap();
     }
 
     #[test]
     fn an_incomplete_last_line_is_ignored() {
-        let (path, mut faults) = fresh("torn");
+        let (path, mut faults) = fresh();
         faults.begin(tables("a")).unwrap();
         let whole = fs::read_to_string(&path).unwrap();
         fs::write(&path, format!("{whole}{{\"begin\":{{\"num")).unwrap();
@@ -283,12 +282,11 @@ mod tests {
         assert_eq!(undo_all(&path, &mut executor).unwrap(), []);
         fs::write(&path, format!("{whole}what?\n{whole}")).unwrap();
         assert!(matches!(undo_all(&path, &mut executor), Err(UndoError::Unreadable { line: 3, .. })));
-        fs::remove_file(path).unwrap();
     }
 
     #[test]
     fn changes_of_another_boot_are_ignored_and_of_another_network_refused() {
-        let (path, mut faults) = fresh("elsewhere");
+        let (path, mut faults) = fresh();
         faults.begin(tables("a")).unwrap();
         let text = fs::read_to_string(&path).unwrap();
         let mut executor = FakeExecutor::default();

@@ -178,7 +178,8 @@ mod tests {
 
     #[test]
     fn a_drop_in_is_removed_with_its_start_permission_and_folder() {
-        let folder = std::env::temp_dir().join(format!("elenchus-drop-in-{}", std::process::id()));
+        let temporary = tempfile::tempdir().unwrap();
+        let folder = temporary.path().join("drop-in");
         let path = folder.join("db.service.d/zzz-elenchus-0.conf");
         write_node(&path, "none").expect("written");
         let text = fs::read_to_string(&path).expect("a file");
@@ -195,7 +196,6 @@ mod tests {
         assert!(!folder.join("db.service.d").exists());
         write_node(&path, "control-group").expect("written");
         assert!(!fs::read_to_string(&path).expect("a file").contains("KillMode"));
-        fs::remove_dir_all(folder).expect("our own folder");
     }
 
     #[test]

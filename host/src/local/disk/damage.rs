@@ -206,19 +206,19 @@ fn copy_file(from: &Path, to: &Path) -> Result<(), DamageError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::local::disk::tests::Scratch;
+    use tempfile::TempDir;
 
-    fn damaged(scratch: &Scratch, damage_kind: FileDamage, seed: u64) -> Result<String, DamageError> {
-        damage(&scratch.0.join("data"), damage_kind, &scratch.0.join("copy"), Seed(seed))
+    fn damaged(scratch: &TempDir, damage_kind: FileDamage, seed: u64) -> Result<String, DamageError> {
+        damage(&scratch.path().join("data"), damage_kind, &scratch.path().join("copy"), Seed(seed))
     }
 
-    fn scratch() -> Scratch {
-        let scratch = Scratch::new();
-        fs::create_dir_all(scratch.0.join("data/wal")).unwrap();
-        fs::write(scratch.0.join("data/old"), b"old").unwrap();
-        let old = fs::File::options().write(true).open(scratch.0.join("data/old")).unwrap();
+    fn scratch() -> TempDir {
+        let scratch = tempfile::tempdir().unwrap();
+        fs::create_dir_all(scratch.path().join("data/wal")).unwrap();
+        fs::write(scratch.path().join("data/old"), b"old").unwrap();
+        let old = fs::File::options().write(true).open(scratch.path().join("data/old")).unwrap();
         old.set_modified(std::time::UNIX_EPOCH).unwrap();
-        fs::write(scratch.0.join("data/wal/log"), [b"content".as_slice(), &[0; 5000]].concat()).unwrap();
+        fs::write(scratch.path().join("data/wal/log"), [b"content".as_slice(), &[0; 5000]].concat()).unwrap();
         scratch
     }
 
@@ -228,7 +228,7 @@ mod tests {
             let scratch = scratch();
             let said = damaged(&scratch, FileDamage::BitFlip, seed).unwrap();
             assert!(said.contains("wal/log"), "{said}");
-            let now = fs::read(scratch.0.join("data/wal/log")).unwrap();
+            let now = fs::read(scratch.path().join("data/wal/log")).unwrap();
             let differ = now.iter().zip(b"content").map(|(now, then)| (now ^ then).count_ones()).sum::<u32>();
             assert_eq!(differ, 1, "{said}");
             assert!(now[7..].iter().all(|byte| *byte == 0) && now.len() == 5007);
@@ -240,7 +240,7 @@ mod tests {
         for seed in 0..50 {
             let scratch = scratch();
             damaged(&scratch, FileDamage::Truncate, seed).unwrap();
-            let now = fs::read(scratch.0.join("data/wal/log")).unwrap();
+            let now = fs::read(scratch.path().join("data/wal/log")).unwrap();
             assert!(now.len() < 7 && b"content".starts_with(&now));
         }
     }
@@ -249,8 +249,8 @@ mod tests {
     fn a_rollback_restores_all_files_and_removes_newer_ones() {
         let scratch = scratch();
         assert!(matches!(damaged(&scratch, FileDamage::Rollback, 0), Err(DamageError::NoCopy(_))));
-        symlink("old", scratch.0.join("data/link")).unwrap();
-        let (data, copy) = (scratch.0.join("data"), scratch.0.join("copy"));
+        symlink("old", scratch.path().join("data/link")).unwrap();
+        let (data, copy) = (scratch.path().join("data"), scratch.path().join("copy"));
         fs::create_dir_all(copy.join("of an earlier time")).unwrap();
         keep(&data, &copy).unwrap();
         fs::write(data.join("wal/log"), b"changed").unwrap();
@@ -275,9 +275,9 @@ mod tests {
 
     #[test]
     fn a_folder_without_content_cannot_be_damaged() {
-        let scratch = Scratch::new();
-        fs::create_dir_all(scratch.0.join("data")).unwrap();
-        fs::write(scratch.0.join("data/zeroes"), [0; 100]).unwrap();
+        let scratch = tempfile::tempdir().unwrap();
+        fs::create_dir_all(scratch.path().join("data")).unwrap();
+        fs::write(scratch.path().join("data/zeroes"), [0; 100]).unwrap();
         for damage_kind in [FileDamage::BitFlip, FileDamage::Truncate] {
             assert!(matches!(damaged(&scratch, damage_kind, 0), Err(DamageError::Nothing(_))));
         }

@@ -9,27 +9,6 @@ use nix::fcntl::RenameFlags;
 use nix::unistd::UnlinkatFlags;
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
-use std::path::PathBuf;
-use std::sync::atomic::{AtomicU64, Ordering};
-
-/// A folder that is removed at the end of the test.
-pub struct Scratch(pub PathBuf);
-
-impl Scratch {
-    pub fn new() -> Scratch {
-        static COUNT: AtomicU64 = AtomicU64::new(0);
-        let name = format!("elenchus-disk-{}-{}", std::process::id(), COUNT.fetch_add(1, Ordering::Relaxed));
-        let path = std::env::temp_dir().join(name);
-        std::fs::create_dir_all(&path).unwrap();
-        Scratch(path)
-    }
-}
-
-impl Drop for Scratch {
-    fn drop(&mut self) {
-        let _ = std::fs::remove_dir_all(&self.0);
-    }
-}
 
 /// A file of the model: the content that programs see, and the durable content.
 #[derive(Clone, Default)]
@@ -207,30 +186,30 @@ fn compare(tree: &mut Tree, model: &Model, folder: &std::path::Path, seed: u64) 
 #[test]
 fn after_a_power_loss_the_disk_has_the_durable_state() {
     for seed in 0..150 {
-        let scratch = Scratch::new();
-        let mut tree = Tree::open(&scratch.0).unwrap();
+        let scratch = tempfile::tempdir().unwrap();
+        let mut tree = Tree::open(scratch.path()).unwrap();
         let (mut rng, mut model) = (Seed(seed).rng(), Model::default());
         for _ in 0..80 {
             step(&mut rng, &mut tree, &mut model);
             if rng.chance(1, 12) {
-                compare(&mut tree, &model, &scratch.0, seed);
+                compare(&mut tree, &model, scratch.path(), seed);
             }
             if rng.chance(1, 20) {
                 assert_eq!(tree.lose(Loss::Unsynced).unwrap().0, model.lose(), "seed {seed}");
-                compare(&mut tree, &model, &scratch.0, seed);
+                compare(&mut tree, &model, scratch.path(), seed);
             }
         }
-        compare(&mut tree, &model, &scratch.0, seed);
+        compare(&mut tree, &model, scratch.path(), seed);
         tree.sync_all().unwrap();
         model.files.iter_mut().for_each(File::sync);
-        compare(&mut tree, &model, &scratch.0, seed);
+        compare(&mut tree, &model, scratch.path(), seed);
     }
 }
 
 #[test]
 fn only_the_file_that_was_written_last_is_torn() {
-    let scratch = Scratch::new();
-    let mut tree = Tree::open(&scratch.0).unwrap();
+    let scratch = tempfile::tempdir().unwrap();
+    let mut tree = Tree::open(scratch.path()).unwrap();
     for name in ["first", "last", "synced"] {
         let inode = tree.make(ROOT, OsStr::new(name), NewEntry::File, ownership()).unwrap().st_ino;
         tree.write(inode, 0, &[b'x'; 4096]).unwrap();
@@ -241,15 +220,15 @@ fn only_the_file_that_was_written_last_is_torn() {
     }
     let (lost, changed) = tree.lose(Loss::Torn).unwrap();
     assert_eq!((lost, changed.len()), (Lost { bytes: 12_096 + 12_096 - 4096, files: 2 }, 2));
-    let length = |name: &str| std::fs::metadata(scratch.0.join(name)).unwrap().len();
+    let length = |name: &str| std::fs::metadata(scratch.path().join(name)).unwrap().len();
     // Half of it, rounded down to whole pages.
     assert_eq!([length("first"), length("last"), length("synced")], [0, 4096, 12_096]);
 }
 
 #[test]
 fn an_unlinked_open_file_works_until_it_is_closed() {
-    let scratch = Scratch::new();
-    let mut tree = Tree::open(&scratch.0).unwrap();
+    let scratch = tempfile::tempdir().unwrap();
+    let mut tree = Tree::open(scratch.path()).unwrap();
     let name = OsStr::new("short-lived");
     let inode = tree.make(ROOT, name, NewEntry::File, ownership()).unwrap().st_ino;
     tree.write(inode, 0, b"still here").unwrap();
@@ -263,8 +242,8 @@ fn an_unlinked_open_file_works_until_it_is_closed() {
 
 #[test]
 fn invalid_requests_are_refused() {
-    let scratch = Scratch::new();
-    let mut tree = Tree::open(&scratch.0).unwrap();
+    let scratch = tempfile::tempdir().unwrap();
+    let mut tree = Tree::open(scratch.path()).unwrap();
     let inode = tree.make(ROOT, OsStr::new("file"), NewEntry::File, ownership()).unwrap().st_ino;
     let code = |result: std::io::Result<()>| result.unwrap_err().raw_os_error();
     assert_eq!(code(tree.write(inode, i64::MAX as u64, b"x")), Some(libc::EFBIG));
@@ -280,5 +259,5 @@ fn invalid_requests_are_refused() {
     let target = (ROOT, OsStr::new("y"));
     let renamed = tree.rename((ROOT, OsStr::new("x")), target, RenameFlags::empty(), true);
     assert_eq!(code(renamed), Some(libc::ENOENT));
-    assert!(Tree::open(&scratch.0.join("file")).is_err());
+    assert!(Tree::open(&scratch.path().join("file")).is_err());
 }

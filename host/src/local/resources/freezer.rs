@@ -103,17 +103,18 @@ mod tests {
     use std::os::unix::process::CommandExt;
     use std::process::{Child, Command, Stdio};
     use std::time::{Duration, Instant};
+    use tempfile::{NamedTempFile, TempPath};
 
     /// A shell in a session of its own that appends a byte to a file in each iteration. A file that is
     /// rewritten is empty for a moment, and its count would fall.
     struct Counter {
         child: Child,
-        file: PathBuf,
+        file: TempPath,
     }
 
     impl Counter {
-        fn start(name: &str) -> Counter {
-            let file = std::env::temp_dir().join(format!("elenchus-freezer-{}-{name}", std::process::id()));
+        fn start() -> Counter {
+            let file = NamedTempFile::new().expect("a temporary file").into_temp_path();
             let count = "while :; do echo >> \"$0\"; sleep 0.01; done";
             let mut command = Command::new("sh");
             command.arg("-c").arg(count).arg(&file).stdin(Stdio::null());
@@ -160,7 +161,7 @@ mod tests {
 
     impl Drop for Counter {
         fn drop(&mut self) {
-            let _ = (self.child.kill(), self.child.wait(), fs::remove_file(&self.file));
+            let _ = (self.child.kill(), self.child.wait());
         }
     }
 
@@ -173,7 +174,7 @@ mod tests {
         if may_not() {
             return;
         }
-        let counter = Counter::start("on");
+        let counter = Counter::start();
         assert!(counter.counts());
         let freeze = counter.freeze(&format!("freeze{}", std::process::id()));
         assert!(!counter.counts_within(Duration::from_millis(500)));
@@ -189,7 +190,7 @@ mod tests {
         if may_not() {
             return;
         }
-        let (mut counter, token) = (Counter::start("die"), format!("frozen{}", std::process::id()));
+        let (mut counter, token) = (Counter::start(), format!("frozen{}", std::process::id()));
         let freeze = counter.freeze(&token);
         counter.child.kill().expect("a child");
         counter.child.wait().expect("it dies");

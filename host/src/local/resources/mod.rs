@@ -325,7 +325,8 @@ mod tests {
 
     #[test]
     fn ending_a_limit_keeps_a_shared_group() {
-        let folder = std::env::temp_dir().join(format!("elenchus-shared-{}", std::process::id()));
+        let temporary = tempfile::tempdir().unwrap();
+        let folder = temporary.path().join("shared");
         let group = folder.join("n1");
         fs::create_dir_all(&group).expect("a folder of this test");
         let put = |file: &str, text: &str| fs::write(group.join(file), text).expect("a file of this test");
@@ -339,7 +340,6 @@ mod tests {
         put("cpu.stat", "nr_periods 50\nnr_throttled 9\n");
         assert_eq!(limit.lift(true).expect("lifted"), 2, "earlier limits are not counted");
         assert!(max().starts_with("max 100000") && group.exists(), "{}", max());
-        fs::remove_dir_all(&folder).expect("a folder of this test");
     }
 
     /// A process that uses CPU time until it is killed.

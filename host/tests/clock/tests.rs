@@ -1,18 +1,18 @@
-//! The tests, and the harness that runs them.
+//! The tests, and the programs whose clocks they change.
 
-use crate::needs;
 use crate::roles::{FIFO, ROLE};
+use crate::{mimic, needs};
 use elenchus_core::fault::{ClockFault, UNFIT};
 use elenchus_core::process::NodeId;
 use elenchus_host::local::processes::{Identity, Process};
-use elenchus_host::local::vdso::{ClockError, Clocks, probe};
+use elenchus_host::local::vdso::{ClockError, Clocks, ProbeError, probe};
+use libtest_mimic::{Completion, Trial};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use std::io::{BufRead, BufReader, Write};
 use std::os::unix::process::CommandExt;
-use std::panic::catch_unwind;
-use std::path::PathBuf;
 use std::process::{Child, Command, ExitCode, Stdio};
+use std::sync::LazyLock;
 use std::time::{Duration, Instant, SystemTime};
 
 const MS: i64 = 1_000_000;
@@ -38,25 +38,20 @@ const TESTS: &[Test] = &[
     ("etcd_writes_the_wrong_time_to_its_log", etcd_logs_the_wrong_time),
 ];
 
-/// Runs the tests whose names contain the arguments that are no flags.
-pub fn run_all(arguments: &[String]) -> ExitCode {
-    let filters: Vec<&String> = arguments.iter().filter(|a| !a.starts_with('-')).collect();
-    let (mut passed, mut failed, mut ignored) = (0, vec![], 0);
-    let possible = probe();
-    for (name, test) in TESTS.iter().filter(|(name, _)| filters.iter().all(|f| name.contains(f.as_str()))) {
-        if let Err(why) = &possible {
-            assert!(!needs::required("ptrace"), "ELENCHUS_REQUIRE names ptrace: {why}");
-            println!("test {name} ... ignored, {why}");
-            ignored += 1;
-            continue;
-        }
-        let is_ok = catch_unwind(test).is_ok();
-        println!("test {name} ... {}", if is_ok { "ok" } else { "FAILED" });
-        if is_ok { passed += 1 } else { failed.push(*name) }
-    }
-    let verdict = if failed.is_empty() { "ok" } else { "FAILED" };
-    println!("\ntest result: {verdict}. {passed} passed; {} failed; {ignored} ignored", failed.len());
-    if failed.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+/// Runs the tests that the command line selects, one at a time: they measure time.
+pub fn run_all() -> ExitCode {
+    static PROBED: LazyLock<Result<String, ProbeError>> = LazyLock::new(probe);
+    let trial = |&(name, test): &Test| {
+        Trial::ignorable_test(name, move || {
+            if let Err(why) = &*PROBED {
+                assert!(!needs::required("ptrace"), "ELENCHUS_REQUIRE names ptrace: {why}");
+                return Ok(Completion::ignored_with(why));
+            }
+            test();
+            Ok(Completion::Completed)
+        })
+    };
+    mimic::run(TESTS.iter().map(trial).collect(), 1)
 }
 
 // ---- programs and their clocks ------------------------------------------------------------------------
@@ -381,8 +376,8 @@ fn a_stopped_process_stays_stopped() {
 }
 
 fn a_sleeping_thread_is_no_obstacle() {
-    let folder = Folder::new("held");
-    let fifo = folder.0.join("fifo");
+    let folder = tempfile::tempdir().unwrap();
+    let fifo = folder.path().join("fifo");
     nix::unistd::mkfifo(&fifo, nix::sys::stat::Mode::S_IRWXU).unwrap();
     let mut command = Command::new(std::env::current_exe().unwrap());
     let (faults, mut program) =
@@ -492,15 +487,15 @@ fn a_later_wait_by_the_wall_clock_ends_the_fault() {
 
 fn etcd_logs_the_wrong_time() {
     let Some(etcd) = needs::find("etcd") else { return };
-    let folder = Folder::new("etcd");
-    let log = folder.0.join("log");
+    let folder = tempfile::tempdir().unwrap();
+    let log = folder.path().join("log");
     let mut command = Command::new(etcd);
     let url = |port: u16| format!("http://127.0.0.1:{port}");
     let (client, peer) = (url(free_port()), url(free_port()));
     command.args(["--logger=zap", "--log-outputs=stderr", "--name=n1", "--data-dir=data"]);
     command.args(["--listen-client-urls", &client, "--advertise-client-urls", &client]);
     command.args(["--listen-peer-urls", &peer, "--initial-advertise-peer-urls", &peer]);
-    command.args(["--initial-cluster", &format!("n1={peer}")]).current_dir(&folder.0);
+    command.args(["--initial-cluster", &format!("n1={peer}")]).current_dir(&folder);
     let etcd = Program::start(command.stderr(std::fs::File::create(&log).unwrap()));
     let written = || std::fs::read_to_string(&log).unwrap();
     eventually("etcd serves", || written().contains("serving client traffic"));
@@ -538,21 +533,4 @@ fn eventually(what: &str, mut is_so: impl FnMut() -> bool) {
 
 fn free_port() -> u16 {
     std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port()
-}
-
-/// A folder that is removed when this is dropped.
-struct Folder(PathBuf);
-
-impl Folder {
-    fn new(name: &str) -> Folder {
-        let path = std::env::temp_dir().join(format!("elenchus-clock-{}-{name}", std::process::id()));
-        std::fs::create_dir_all(&path).unwrap();
-        Folder(path)
-    }
-}
-
-impl Drop for Folder {
-    fn drop(&mut self) {
-        let _ = std::fs::remove_dir_all(&self.0);
-    }
 }

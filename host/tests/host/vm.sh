@@ -3,15 +3,15 @@
 # lacks, such as netem. Not part of the tests: it is emulated, and needs Debian's packages qemu-system-x86 and binutils.
 # It starts in seconds, reaches no network and has no disk.
 #
-#   tests/host/vm.sh DIR [COMMAND]    runs a shell command in it; downloads and unpacks the packages to DIR
+#   host/tests/host/vm.sh DIR [COMMAND]    runs a shell command in it; downloads and unpacks the packages to DIR
 #
-# It contains elenchus, test-host and test-agent from the last build (`cargo test --no-run`); the users are root and
+# It contains elenchus, test-host and test-agent from the last build (`cargo test --workspace --no-run`); the users are root and
 # nobody. WITHOUT="nfnetlink_queue nft_queue xt_NFQUEUE" leaves out kernel modules: these provide the packet queue.
 set -euo pipefail
 [ $# -ge 1 ] || { sed -n '2,9s/^# \{0,1\}//p' "$0" >&2; exit 2; }
 dir="$(realpath -m "$1")"
 command="${2:-test-host packets; test-host streams; test-agent suffer}"
-built="$(cd "$(dirname "$0")/../.." && pwd)/target/debug"
+built="$(cd "$(dirname "$0")/../../.." && pwd)/target/debug"
 
 mkdir -p "$dir" && cd "$dir"
 if ! [ -e unpacked ]; then

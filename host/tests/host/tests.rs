@@ -1,12 +1,13 @@
 //! The tests, each in every setting that this machine supports.
 
-use crate::harness::{self, Ended};
+use crate::mimic;
 use crate::scenarios::{self, eventually};
 use elenchus_core::process::NodeId;
 use elenchus_host::local::processes::Process;
 use elenchus_host::local::{
     HealError, Healed, HostError, IsolationRequest, TestbedRequest, heal, heal_store, packets, run_trial,
 };
+use libtest_mimic::{Completion, Trial};
 use nix::sched::{CloneFlags, unshare};
 use nix::sys::signal::{SigHandler, Signal, kill, signal};
 use nix::unistd::{Gid, Pid, Uid};
@@ -14,9 +15,9 @@ use std::fs;
 use std::io::Read;
 use std::os::unix::fs::PermissionsExt;
 use std::os::unix::process::CommandExt;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitCode, Output, Stdio};
+use std::sync::OnceLock;
 
 // ---- one trial, in a process of its own ---------------------------------------------------------------
 
@@ -135,34 +136,19 @@ const TESTS_WITHOUT_ISOLATION: &[Test] = &[
     ("journals_of_other_boots_kill_no_process", journals_of_other_boots_kill_no_process),
 ];
 
-/// Runs the tests whose names contain the arguments that are no flags.
-pub fn run_all(arguments: &[String]) -> ExitCode {
+/// Runs the tests that the command line selects.
+pub fn run_all() -> ExitCode {
     // Under nohup SIGHUP is ignored, and trials keep that. The tests expect the behaviour in a terminal.
     // SAFETY: the default action runs no code of this process.
     unsafe { signal(Signal::SIGHUP, SigHandler::SigDfl) }.unwrap();
-    let filters: Vec<&String> = arguments.iter().filter(|a| !a.starts_with('-')).collect();
-    let base = Folder::new(std::env::temp_dir().join(format!("elenchus-host-{}", std::process::id())));
-    // The user nobody may have no access to the folder of this executable.
-    let program = base.0.join("program");
-    fs::copy(std::env::current_exe().unwrap(), &program).unwrap();
-    let mut tests = plan();
-    tests.retain(|(name, _)| filters.iter().all(|filter| name.contains(*filter)));
-    let refusals: Vec<_> =
-        users().iter().map(|as_user_nobody| refusal(&program, *as_user_nobody, &base.0)).collect();
-    harness::run_all(&tests, |name, planned| {
-        let PlannedTest { isolation, as_user_nobody, backend, test } = *planned;
-        let folder = base.0.join(name.replace(' ', "-"));
-        let setting = Setting { program: program.clone(), folder, isolation, as_user_nobody, backend };
-        let refused = refusals[usize::from(as_user_nobody)].clone().or_else(|| setting.missing_backend());
-        if let Some(why) = refused.filter(|_| isolation == IsolationRequest::Namespaces) {
-            return Ended::Ignored(why);
-        }
-        create_writable(&setting.folder);
-        match catch_unwind(AssertUnwindSafe(|| test(&setting))) {
-            Ok(()) => Ended::Passed(String::new()),
-            Err(_) => Ended::Failed("its panic message is above".into()),
-        }
-    })
+    let base = tempfile::tempdir().unwrap();
+    fs::set_permissions(&base, fs::Permissions::from_mode(0o755)).unwrap();
+    let trial = |(name, planned): (String, PlannedTest)| {
+        let (base, folder) = (base.path().to_owned(), base.path().join(name.replace(' ', "-")));
+        Trial::ignorable_test(name, move || Ok(planned.run(&base, folder)))
+    };
+    // The tests mostly wait, so more of them run at once than there are cores.
+    mimic::run(plan().into_iter().map(trial).collect(), 8)
 }
 
 /// A test in one setting.
@@ -171,6 +157,32 @@ struct PlannedTest {
     as_user_nobody: bool,
     backend: Option<&'static str>,
     test: fn(&Setting),
+}
+
+impl PlannedTest {
+    fn run(self, base: &Path, folder: PathBuf) -> Completion {
+        // Made by the first test that runs, so that listing the tests starts nothing.
+        static PROGRAM: OnceLock<PathBuf> = OnceLock::new();
+        static REFUSALS: [OnceLock<Option<String>>; 2] = [OnceLock::new(), OnceLock::new()];
+        let PlannedTest { isolation, as_user_nobody, backend, test } = self;
+        // The user nobody may have no access to the directory of this executable.
+        let program = PROGRAM.get_or_init(|| {
+            let program = base.join("program");
+            fs::copy(std::env::current_exe().unwrap(), &program).unwrap();
+            program
+        });
+        let setting = Setting { program: program.clone(), folder, isolation, as_user_nobody, backend };
+        if isolation == IsolationRequest::Namespaces {
+            let refused =
+                REFUSALS[usize::from(as_user_nobody)].get_or_init(|| refusal(program, as_user_nobody, base));
+            if let Some(why) = refused.clone().or_else(|| setting.missing_backend()) {
+                return Completion::ignored_with(why);
+            }
+        }
+        create_writable(&setting.folder);
+        test(&setting);
+        Completion::Completed
+    }
 }
 
 /// Whether tests run as the user `nobody`: root runs both.
@@ -211,22 +223,6 @@ fn refusal(program: &Path, as_user_nobody: bool, base: &Path) -> Option<String> 
     let probe = Setting { program: program.to_owned(), folder, isolation, as_user_nobody, backend: None };
     let answer = String::from_utf8(probe.run("nothing").stdout).unwrap();
     answer.strip_prefix("no isolation: ").map(|why| why.trim().to_owned())
-}
-
-/// A folder that is removed after the test run.
-struct Folder(PathBuf);
-
-impl Folder {
-    fn new(path: PathBuf) -> Folder {
-        create_writable(&path);
-        Folder(path)
-    }
-}
-
-impl Drop for Folder {
-    fn drop(&mut self) {
-        let _ = fs::remove_dir_all(&self.0);
-    }
 }
 
 /// Creates a folder that all users may write to.

@@ -8,8 +8,8 @@
 #![allow(unsafe_code, reason = "the test programs fork and call the C library")]
 
 #[cfg(target_os = "linux")]
-#[path = "../common/harness.rs"]
-mod harness;
+#[path = "../../../tests/common/mimic.rs"]
+mod mimic;
 #[cfg(target_os = "linux")]
 mod packets;
 #[cfg(target_os = "linux")]
@@ -30,11 +30,9 @@ fn main() -> std::process::ExitCode {
     match arguments.iter().map(String::as_str).collect::<Vec<_>>()[..] {
         ["probe-packets"] => tests::print_packet_backend(),
         ["trial", scenario, isolation, folder] => tests::trial(scenario, isolation, folder),
-        _ => tests::run_all(&arguments),
+        _ => tests::run_all(),
     }
 }
 
 #[cfg(not(target_os = "linux"))]
-fn main() {
-    println!("test result: ok. 0 passed; local hosts need Linux");
-}
+fn main() {}

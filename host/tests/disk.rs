@@ -5,32 +5,33 @@
 //! of its own, which only its thread and the programs that it starts use.
 #![cfg(target_os = "linux")]
 
-mod common;
+#[path = "../../tests/common/needs.rs"]
+mod needs;
 
-use common::{is_here, program, skip, text};
 use elenchus_core::fault::{DiskFault, FileDamage, Loss};
 use elenchus_core::random::Seed;
 use elenchus_host::local::disk::damage;
 use elenchus_host::local::disk::{Disk, Lost, probe};
-use nix::mount::{MntFlags, MsFlags, mount, umount2};
+use needs::{is_here, skip};
+use nix::mount::{MsFlags, mount};
 use nix::sched::{CloneFlags, unshare};
-use nix::sys::stat::{Mode, SFlag, mknod};
 use std::io::{BufRead, BufReader, Read};
-use std::os::unix::fs::{MetadataExt, PermissionsExt};
-use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdout, Command, Stdio};
 use std::time::{Duration, Instant};
+use tempfile::TempDir;
 
 /// A folder with a disk mounted on it.
 struct TestDisk {
     disk: Option<Disk>,
     point: PathBuf,
+    /// Declared last, so that it is removed after the disk is unmounted.
+    _parent: TempDir,
 }
 
 impl TestDisk {
     /// `None`: the mount is not possible here, or Python is missing, in which the programs are written.
-    fn new(name: &str) -> Option<TestDisk> {
+    fn new() -> Option<TestDisk> {
         if !is_here("python3") {
             return None;
         }
@@ -47,14 +48,15 @@ impl TestDisk {
             skip("fuse", &why);
             return None;
         }
-        Some(TestDisk::on(name))
+        Some(TestDisk::mount())
     }
 
-    fn on(name: &str) -> TestDisk {
-        let point = std::env::temp_dir().join(format!("elenchus-disk-{}-{name}", std::process::id()));
-        std::fs::create_dir_all(&point).expect("a temporary folder");
+    fn mount() -> TestDisk {
+        let parent = tempfile::tempdir().expect("a temporary directory");
+        let point = parent.path().join("data");
+        std::fs::create_dir(&point).expect("our own directory");
         let disk = Disk::mount(&point, &point).expect("the probe said that it can be mounted");
-        TestDisk { disk: Some(disk), point }
+        TestDisk { disk: Some(disk), point, _parent: parent }
     }
 
     fn disk(&self) -> &Disk {
@@ -91,13 +93,6 @@ impl TestDisk {
     }
 }
 
-impl Drop for TestDisk {
-    fn drop(&mut self) {
-        self.disk = None;
-        let _ = std::fs::remove_dir_all(&self.point);
-    }
-}
-
 fn python(folder: &Path, program: &str) -> (Child, BufReader<ChildStdout>) {
     let mut command = Command::new("python3");
     command.args(["-c", &format!("import os, sys, mmap, errno\n{program}")]).current_dir(folder);
@@ -109,7 +104,7 @@ fn python(folder: &Path, program: &str) -> (Child, BufReader<ChildStdout>) {
 
 #[test]
 fn only_synced_data_survives_a_power_loss() {
-    let Some(test_disk) = TestDisk::new("synced") else { return };
+    let Some(test_disk) = TestDisk::new() else { return };
     let lost = test_disk.power_loss(
         r"
 def write(name, data, flags=0):
@@ -153,7 +148,7 @@ os.mkdir('folder'); os.symlink('synced', 'link'); os.link('synced', 'other name'
 
 #[test]
 fn mapped_pages_are_durable_once_they_are_synced() {
-    let Some(test_disk) = TestDisk::new("mapped") else { return };
+    let Some(test_disk) = TestDisk::new() else { return };
     test_disk.power_loss(
         r"
 def mapped(name):
@@ -174,7 +169,7 @@ assert open('dirty', 'rb').read()[5000:5005] == b'dirty'
 
 #[test]
 fn lost_data_is_not_cached() {
-    let Some(test_disk) = TestDisk::new("cached") else { return };
+    let Some(test_disk) = TestDisk::new() else { return };
     std::fs::write(test_disk.point.join("file"), b"first").expect("a file");
     std::fs::File::open(test_disk.point.join("file")).expect("it is there").sync_all().expect("synced");
     // A process that keeps the file open sees the change, too.
@@ -189,7 +184,7 @@ fn lost_data_is_not_cached() {
 
 #[test]
 fn a_torn_append_leaves_whole_pages() {
-    let Some(test_disk) = TestDisk::new("torn") else { return };
+    let Some(test_disk) = TestDisk::new() else { return };
     let lost = test_disk.power_loss(
         "f = open('log', 'wb', buffering=0); f.write(b'a' * 512); os.fsync(f); f.write(b'b' * 12288)",
         Loss::Torn,
@@ -201,7 +196,7 @@ fn a_torn_append_leaves_whole_pages() {
 
 #[test]
 fn a_failing_disk_returns_errors_until_it_is_healed() {
-    let Some(test_disk) = TestDisk::new("failing") else { return };
+    let Some(test_disk) = TestDisk::new() else { return };
     let attempt = r"
 def attempt(act):
     try: act(); return 'ok'
@@ -218,7 +213,7 @@ print(attempt(lambda: os.write(fd, b'x')), attempt(lambda: os.fsync(fd)), attemp
 
 #[test]
 fn a_full_disk_accepts_writes_within_a_file() {
-    let Some(test_disk) = TestDisk::new("full") else { return };
+    let Some(test_disk) = TestDisk::new() else { return };
     let attempt = r"
 def attempt(act):
     try: act(); return 'ok'
@@ -238,7 +233,7 @@ print(over, grow, room, attempt(lambda: os.fsync(fd)), os.statvfs('.').f_bavail 
 
 #[test]
 fn a_slow_sync_does_not_delay_other_requests() {
-    let Some(test_disk) = TestDisk::new("slow") else { return };
+    let Some(test_disk) = TestDisk::new() else { return };
     let sync = r"
 import time
 fd = os.open('file', os.O_RDWR | os.O_CREAT, 0o644); os.write(fd, b'x' * 10)
@@ -268,7 +263,7 @@ begun = time.monotonic(); os.fsync(fd); print(time.monotonic() - begun)
 
 #[test]
 fn a_synchronous_write_is_delayed_once() {
-    let Some(test_disk) = TestDisk::new("dsync") else { return };
+    let Some(test_disk) = TestDisk::new() else { return };
     test_disk.disk().set_fault(Some(DiskFault::SlowSync { ms: 3_000 }));
     let program = "import os, time\nfile = os.open('log', os.O_CREAT | os.O_WRONLY | os.O_DSYNC)\n\
                    began = time.monotonic()\nos.write(file, b'entry')\nprint(time.monotonic() - began)";
@@ -278,8 +273,8 @@ fn a_synchronous_write_is_delayed_once() {
 
 #[test]
 fn two_disks_have_independent_faults() {
-    let Some(one) = TestDisk::new("one") else { return };
-    let other = TestDisk::on("other");
+    let Some(one) = TestDisk::new() else { return };
+    let other = TestDisk::mount();
     other.disk().set_fault(Some(DiskFault::Failing));
     let lost = one.power_loss("f = open('f', 'w'); f.write('lost'); f.flush()", Loss::Unsynced);
     assert_eq!(lost, Lost { bytes: 4, files: 1 });
@@ -293,7 +288,7 @@ fn two_disks_have_independent_faults() {
 
 #[test]
 fn a_dropped_disk_leaves_its_files_and_no_mount() {
-    let Some(mut test_disk) = TestDisk::new("away") else { return };
+    let Some(mut test_disk) = TestDisk::new() else { return };
     test_disk.python("f = open('f', 'w'); f.write('written out'); f.close()");
     let mounts = || std::fs::read_to_string("/proc/thread-self/mountinfo").expect("/proc");
     let point = test_disk.point.to_str().expect("text").to_owned();
@@ -308,7 +303,7 @@ fn a_dropped_disk_leaves_its_files_and_no_mount() {
 
 #[test]
 fn damage_to_files_survives_a_power_loss() {
-    let Some(test_disk) = TestDisk::new("harm") else { return };
+    let Some(test_disk) = TestDisk::new() else { return };
     let copy = test_disk.point.with_extension("copy");
     test_disk.python("f = open('log', 'w'); f.write('x' * 1000); f.flush(); os.fsync(f)");
     damage::keep(&test_disk.point, &copy).expect("a copy");
@@ -321,12 +316,11 @@ fn damage_to_files_survives_a_power_loss() {
     damage(FileDamage::Rollback);
     test_disk.disk().power_off(Loss::Unsynced).expect("the power goes");
     assert_eq!(test_disk.file("log"), [b'x'; 1000]);
-    std::fs::remove_dir_all(&copy).expect("our own copy");
 }
 
 #[test]
 fn file_operations_of_databases_work() {
-    let Some(test_disk) = TestDisk::new("works") else { return };
+    let Some(test_disk) = TestDisk::new() else { return };
     let output = test_disk.python(
         r"
 import fcntl, socket, sqlite3, stat
@@ -379,7 +373,7 @@ print('all of it')
 
 #[test]
 fn transactions_committed_by_sqlite_survive() {
-    let Some(test_disk) = TestDisk::new("sqlite") else { return };
+    let Some(test_disk) = TestDisk::new() else { return };
     for mode in ["delete", "wal", "truncate", "persist"] {
         for loss in [Loss::Unsynced, Loss::Torn] {
             let program = format!(
@@ -402,7 +396,7 @@ fn transactions_committed_by_sqlite_survive() {
 
 #[test]
 fn a_process_that_waits_for_a_slow_sync_can_be_killed_in_time() {
-    let Some(test_disk) = TestDisk::new("killed") else { return };
+    let Some(test_disk) = TestDisk::new() else { return };
     test_disk.disk().set_fault(Some(DiskFault::SlowSync { ms: 1_500 }));
     let (mut child, mut output) = python(
         &test_disk.point,
@@ -417,52 +411,5 @@ fn a_process_that_waits_for_a_slow_sync_can_be_killed_in_time() {
     assert!(begun.elapsed() < Duration::from_secs(20) && !status.success());
     let mut rest = vec![];
     output.read_to_end(&mut rest).expect("bytes");
-    assert_eq!(text(&rest), "");
-}
-
-/// Gives `/dev/fuse` these permissions, in the mount namespace of this thread only, and runs `elenchus
-/// doctor` as an unprivileged user. Returns whether disk faults are possible there, with the reason. `None`:
-/// this cannot be tested here.
-fn unprivileged(folder: &Path, mode: Mode) -> Option<(bool, String)> {
-    let device = folder.join(format!("fuse-{:o}", mode.bits()));
-    let number = std::fs::metadata("/dev/fuse").ok()?.rdev();
-    mknod(&device, SFlag::S_IFCHR, mode, number).ok()?;
-    // The umask must not apply.
-    std::fs::set_permissions(&device, std::fs::Permissions::from_mode(mode.bits())).expect("our own file");
-    mount(Some(&device), "/dev/fuse", None::<&str>, MsFlags::MS_BIND, None::<&str>).ok()?;
-    let mut doctor = Command::new(program());
-    let output =
-        doctor.args(["doctor", "--json"]).uid(65534).gid(65534).output().expect("the program starts");
-    let output: serde_json::Value = serde_json::from_slice(&output.stdout).expect("JSON");
-    let all = output["findings"].as_array().expect("a list");
-    let find = |what: &str| {
-        let found =
-            all.iter().find(|finding| finding["what"].as_str().is_some_and(|name| name.contains(what)));
-        found.unwrap_or_else(|| panic!("no finding about {what}: {output}"))
-    };
-    (find("user namespace")["ok"] == true)
-        .then(|| (find("FUSE")["ok"] == true, find("FUSE")["why"].as_str().expect("a reason").to_owned()))
-}
-
-#[test]
-fn disk_faults_need_access_to_the_device() {
-    let folder = std::env::temp_dir().join(format!("elenchus-disk-{}-device", std::process::id()));
-    std::fs::create_dir_all(&folder).expect("a temporary folder");
-    let own = || -> nix::Result<()> {
-        unshare(CloneFlags::CLONE_NEWNS)?;
-        mount(None::<&str>, "/", None::<&str>, MsFlags::MS_REC | MsFlags::MS_PRIVATE, None::<&str>)?;
-        mount(Some("none"), &folder, Some("tmpfs"), MsFlags::empty(), None::<&str>)
-    };
-    let asked = own().ok().and_then(|()| {
-        let all = Mode::from_bits_truncate(0o666);
-        let root = Mode::from_bits_truncate(0o600);
-        Some((unprivileged(&folder, all)?, unprivileged(&folder, root)?))
-    });
-    let _ = umount2(&folder, MntFlags::MNT_DETACH);
-    let _ = std::fs::remove_dir_all(&folder);
-    let Some(((open, how), (closed, why))) = asked else {
-        return println!("skipped: needs root, /dev/fuse, and user namespaces for every user");
-    };
-    assert!(open && how.contains("user namespace"), "{how}");
-    assert!(!closed && why.contains("/dev/fuse may not be opened"), "{why}");
+    assert_eq!(String::from_utf8_lossy(&rest), "");
 }

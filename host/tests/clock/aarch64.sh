@@ -4,7 +4,7 @@
 # Debian's packages qemu-system-arm, debootstrap, cpio, gcc-aarch64-linux-gnu, and
 # `rustup target add aarch64-unknown-linux-gnu`.
 #
-#   tests/clock/aarch64.sh DIR [TEST...]    downloads to DIR; runs the tests whose names contain all of these
+#   host/tests/clock/aarch64.sh DIR [TEST...]    downloads to DIR; runs the tests whose names contain one of these
 #
 # CPU=cortex-a72 is an older processor, without BTI and pointer authentication; KERNEL=FILE another kernel than
 # Debian 12's, ETCD=FILE another etcd: that one does not look for its clock where newer kernels show it
@@ -42,11 +42,11 @@ if [ ! -e "$dir/unpacked" ]; then
     touch "$dir/unpacked"
 fi
 
-cd "$(dirname "$0")/../.."
+cd "$(dirname "$0")/../../.."
 export CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_LINKER=$triple-gcc OPENSSL_NO_VENDOR=1 OPENSSL_STATIC=1
 export AARCH64_UNKNOWN_LINUX_GNU_OPENSSL_LIB_DIR="$dir/ssl/usr/lib/$triple"
 export AARCH64_UNKNOWN_LINUX_GNU_OPENSSL_INCLUDE_DIR="$dir/ssl/usr/include"
-built="$(cargo test -p elenchus --test clock --no-run --target aarch64-unknown-linux-gnu --message-format json |
+built="$(cargo test -p elenchus-host --test clock --no-run --target aarch64-unknown-linux-gnu --message-format json |
     sed -n 's/.*"executable":"\([^"]*\/clock-[^"]*\)".*/\1/p')"
 $triple-strip -o "$root/clock" "$built"
 cp "${ETCD:-$dir/etcd}" "$root/usr/bin/etcd"

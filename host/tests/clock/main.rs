@@ -6,7 +6,10 @@
 #![allow(unsafe_code, reason = "the test programs fork and call the C library")]
 
 #[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
-#[path = "../common/needs.rs"]
+#[path = "../../../tests/common/mimic.rs"]
+mod mimic;
+#[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
+#[path = "../../../tests/common/needs.rs"]
 mod needs;
 #[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
 mod roles;
@@ -18,10 +21,8 @@ fn main() -> std::process::ExitCode {
     if let Ok(role) = std::env::var(roles::ROLE) {
         roles::play(&role);
     }
-    tests::run_all(&std::env::args().skip(1).collect::<Vec<_>>())
+    tests::run_all()
 }
 
 #[cfg(not(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64"))))]
-fn main() {
-    println!("test result: ok. 0 passed; this platform has no clock faults");
-}
+fn main() {}
