@@ -11,17 +11,18 @@
 //! | [`verdicts`] | chooses the checkers of a trial, and reads and writes `verdicts.json` |
 //! | [`trace`], `growing_traces` | check consensus traces |
 //! | `recorded` | reads a history without a plan, and chooses its model |
+//! | [`extra_models`] | lets tests add models |
 //! | `job` | describes a check, and the messages of the child process |
 //! | `process` | runs and supervises the child process |
 
 pub(crate) mod agreement;
 pub(crate) mod batch;
+pub mod extra_models;
 mod growing_traces;
 pub(crate) mod job;
 pub(crate) mod judge;
 pub(crate) mod process;
 pub(crate) mod recorded;
 pub(crate) mod sql_sessions;
-mod stuck_models;
 pub mod trace;
 pub mod verdicts;

@@ -4,8 +4,8 @@
 use super::limits;
 use super::partial_results::{self, ReportedFile};
 use super::worker::{allow, budget, send};
+use crate::check::extra_models;
 use crate::check::job::{Job, Judged, Message, Read};
-use crate::check::stuck_models;
 use crate::check::trace::Traces;
 use crate::check::verdicts::{self, JudgeError, RecordedTrial};
 use crate::registry::Registry;
@@ -83,7 +83,7 @@ fn verdicts(
 ) -> Result<(Vec<Verdict>, Recording), JudgeError> {
     let folder = Path::new(&job.path);
     let plan = verdicts::plan(folder)?;
-    let checkers = match stuck_models::named(&plan.workload) {
+    let checkers = match extra_models::named(&plan.workload) {
         Some(model) => vec![model],
         None => verdicts::checkers(&plan, registry)?,
     };

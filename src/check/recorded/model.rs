@@ -1,8 +1,8 @@
 //! Chooses the model that a history is judged by.
 
 use super::input::Input;
+use crate::check::extra_models;
 use crate::check::job::{FailedCas, Job, NilReading};
-use crate::check::stuck_models;
 use crate::text_file;
 use elenchus_checkers::Linearizability;
 use elenchus_checkers::bank::RecordedBank;
@@ -203,12 +203,12 @@ fn registers(entries: Vec<&Entry>) -> Result<Vec<&Entry>, NoModel> {
     Ok(registers)
 }
 
-/// A model that is not in the catalogue: a table of transitions, or a model for tests.
+/// A model that is not in the catalogue: a table of transitions, or one that the program added.
 fn without_entry(job: &Job, name: &str, choices: &Choices) -> Result<Candidate, NoModel> {
     if !job.conditions.is_empty() {
         registers(Vec::new())?;
     }
-    let checker = match stuck_models::named(name) {
+    let checker = match extra_models::named(name) {
         Some(checker) => checker,
         None if is_file(name) => {
             let mut table = table(name).map_err(NoModel::Wrong)?;
@@ -235,7 +235,7 @@ fn table(path: &str) -> Result<Table, String> {
 
 /// Checks that a model exists.
 pub fn validate(name: &str) -> Result<(), String> {
-    if catalogue::named(name).is_some() || stuck_models::named(name).is_some() {
+    if catalogue::named(name).is_some() || extra_models::named(name).is_some() {
         return Ok(());
     }
     if is_file(name) { table(name).map(drop) } else { Err(unknown(name)) }

@@ -1,7 +1,6 @@
 //! Every option is used, refused, or causes a warning.
 
 use super::meanings::completed;
-use super::trial_with;
 use crate::common::{Store, elenchus, expect_code, text};
 
 /// Checks a path with these flags, separated by `;`, and expects an exit code and words in the output.
@@ -113,16 +112,6 @@ fn a_flag_that_would_change_the_verdict_is_refused() {
     let failed =
         store.file("c.edn", "{:process 0 :type :invoke :f :cas}\n{:process 0 :type :fail :f :cas}\n");
     expect(&failed, &format!("--model;{table};--failed-cas;refused"), 254, &["--failed-cas"]);
-}
-
-#[test]
-fn a_trial_takes_limits_from_flags_and_warns_of_the_others() {
-    let store = Store::new("trial-flags");
-    let trial = trial_with(&store, "adversary-sleeps", &[("a", 9, false), ("stuck", 1, false)]);
-    let (trial, page) = (trial.to_str().expect("text"), store.0.join("page"));
-    let words = ["(300ms) ran out", "--format has no effect", "--report has no effect"];
-    expect(trial, &format!("--timeout;300ms;--format;edn;--report;{}", page.display()), 2, &words);
-    expect(trial, "--key;a", 0, &["the options replace the plan"]);
 }
 
 #[test]

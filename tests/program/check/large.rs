@@ -1,6 +1,7 @@
-//! Histories of many blocks: errors keep their lines, `--memory` covers the history, and a long check shows progress.
+//! Histories of many blocks: errors keep their lines, and `--memory` covers the history.
 
-use super::{check_with, fed, history_with};
+use super::fed;
+use super::registers::history_with;
 use crate::common::{Store, elenchus, expect_code, refused, text};
 
 #[test]
@@ -30,12 +31,4 @@ fn the_memory_that_a_check_asks_for_is_enough() {
     let said = text(&output.stdout);
     let needed = said.split_once("up to about ").and_then(|(_, rest)| rest.split(' ').next()).expect(&said);
     expect_code(&elenchus(&["check", &file, "--memory", needed]), 0);
-}
-
-#[test]
-fn a_long_check_shows_its_progress() {
-    let store = Store::new("progress");
-    let file = store.file("h.jsonl", history_with(&[("a", 9, false), ("stuck", 1, false)]));
-    let said = text(&check_with("adversary-sleeps", &file, &["--timeout", "4s"]).0.stderr);
-    assert!(said.contains("judging, 1 of 2 keys, about "), "{said}");
 }

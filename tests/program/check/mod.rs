@@ -3,16 +3,15 @@
 mod flags;
 mod large;
 mod meanings;
+#[path = "../../common/registers.rs"]
+mod registers;
 mod saved;
 mod transactions;
 
-use crate::common::live::signal;
 use crate::common::{Store, elenchus, expect_code, json, program, refused, required, text};
-use nix::sys::signal::Signal;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
-use std::time::{Duration, Instant};
 
 const STALE: &str = r#"{"process":0,"type":"invoke","f":"write","value":1}
 {"process":0,"type":"ok","f":"write","value":1}
@@ -464,135 +463,6 @@ fn likely_mistakes_of_a_client_cause_warnings() {
     );
 }
 
-/// A history with one register for each key, each valid unless its flag is set. The key `stuck` is the
-/// shortest, so that it is examined last even with one thread.
-fn history_with(keys: &[(&str, usize, bool)]) -> String {
-    let mut lines = String::new();
-    let mut event = |kind: &str, f: &str, key: &str, value: String| {
-        lines += &format!(
-            "{{\"process\":0,\"type\":\"{kind}\",\"f\":\"{f}\",\"key\":\"{key}\",\"value\":{value}}}\n"
-        );
-    };
-    for (key, writes, is_stale) in keys {
-        for value in 0..*writes {
-            event("invoke", "write", key, value.to_string());
-            event("ok", "write", key, value.to_string());
-        }
-        let seen = if *is_stale { 0 } else { writes - 1 };
-        event("invoke", "read", key, "null".into());
-        event("ok", "read", key, seen.to_string());
-    }
-    lines
-}
-
-/// Judges a history with a model that misbehaves for the key `stuck`. Returns the output, and how long it
-/// took.
-fn check_with(model: &str, file: &str, more: &[&str]) -> (Output, Duration) {
-    let began = Instant::now();
-    let output = elenchus(&[&["check", file, "--model", model, "--json"], more].concat());
-    (output, began.elapsed())
-}
-
-#[test]
-fn a_step_that_never_returns_does_not_affect_other_keys() {
-    let store = Store::new("sleeps");
-    let good =
-        store.file("good.jsonl", history_with(&[("a", 9, false), ("b", 9, false), ("stuck", 1, false)]));
-    let (output, took) = check_with("adversary-sleeps", &good, &["--timeout", "1s"]);
-    expect_code(&output, 2);
-    // Starting two processes on a busy machine takes time as well.
-    assert!(took >= Duration::from_secs(1) && took < Duration::from_secs(10), "{took:?}");
-    let verdict = &line_of(&output)["verdicts"][0];
-    let why = verdict["why"].as_str().expect("a reason");
-    assert!(why.starts_with("1 of 3 keys were not decided: the time allowed (1s) ran out"), "{why}");
-    assert_eq!(verdict["figures"]["keys_unknown"], 1);
-    let bad = store.file("bad.jsonl", history_with(&[("a", 9, true), ("b", 9, false), ("stuck", 1, false)]));
-    let (output, _) = check_with("adversary-sleeps", &bad, &["--timeout", "1s"]);
-    expect_code(&output, 1);
-    let verdict = &line_of(&output)["verdicts"][0];
-    assert_eq!(verdict["anomalies"][0]["key"], "\"a\"", "{verdict}");
-}
-
-#[test]
-fn a_step_that_allocates_for_ever_does_not_affect_other_keys() {
-    let store = Store::new("allocates");
-    let keys = [("a", 9, false), ("b", 9, false), ("stuck", 1, false)];
-    let file = store.file("h.jsonl", history_with(&keys));
-    let (output, took) = check_with("adversary-allocates", &file, &["--memory", "64MiB", "--timeout", "60s"]);
-    expect_code(&output, 2);
-    assert!(took < Duration::from_secs(30), "{took:?}");
-    let result = line_of(&output);
-    let why = result["verdicts"][0]["why"].as_str().expect("a reason");
-    assert!(why.contains("of 3 keys were not decided: the memory allowed (64MiB) ran out"), "{why}");
-}
-
-#[test]
-fn a_crash_does_not_affect_the_next_file() {
-    let store = Store::new("aborts");
-    let stuck = store.file("stuck.jsonl", history_with(&[("stuck", 1, false)]));
-    let free = store.file("free.jsonl", history_with(&[("a", 2, true)]));
-    let output = elenchus(&["check", &stuck, &free, &stuck, "--model", "adversary-aborts"]);
-    expect_code(&output, 1);
-    let said = text(&output.stdout);
-    let lines: Vec<&str> = said.lines().collect();
-    assert!(lines[0].contains("unknown") && lines[0].contains("SIGABRT"), "{said}");
-    assert!(lines[1].contains("invalid") && lines[2].contains("unknown"), "{said}");
-}
-
-#[test]
-fn a_key_that_crashes_the_check_does_not_affect_other_keys() {
-    let store = Store::new("kills");
-    // The longest key is examined first, so that nothing is decided when the process crashes.
-    let keys = [("stuck", 40, false), ("a", 30, false), ("b", 20, true), ("stuck-too", 10, false)];
-    for (adversary, words) in [
-        ("adversary-aborts", "the check crashed (killed by SIGABRT)"),
-        ("adversary-allocates", "the memory allowed (64MiB) ran out"),
-    ] {
-        let good = [&keys[..2], &keys[3..], &[("b", 20, false)]].concat();
-        let good = store.file("good.jsonl", history_with(&good));
-        let (output, _) = check_with(adversary, &good, &["--memory", "64MiB"]);
-        expect_code(&output, 2);
-        let verdict = &line_of(&output)["verdicts"][0];
-        assert_eq!(
-            (&verdict["figures"]["keys"], &verdict["figures"]["keys_unknown"]),
-            (&4.into(), &2.into())
-        );
-        let why = verdict["why"].as_str().expect("a reason");
-        assert!(why.starts_with(&format!("2 of 4 keys were not decided: {words}")), "{why}");
-        let bad = store.file("bad.jsonl", history_with(&keys));
-        let (output, _) = check_with(adversary, &bad, &["--memory", "64MiB"]);
-        expect_code(&output, 1);
-        let verdict = &line_of(&output)["verdicts"][0];
-        let figures = &verdict["figures"];
-        assert_eq!((&figures["keys_invalid"], &figures["keys_unknown"]), (&1.into(), &2.into()), "{verdict}");
-        let anomaly = &verdict["anomalies"][0];
-        assert_eq!((&anomaly["key"], &anomaly["class"]), (&"\"b\"".into(), &"nonlinearizable".into()));
-        // The evidence is complete: the write of the value that was read, the last write, and the read.
-        assert_eq!(anomaly["operations"].as_array().map(Vec::len), Some(3), "{anomaly}");
-    }
-}
-
-#[test]
-fn a_stalled_parent_still_finds_the_keys_that_use_up_the_memory() {
-    let store = Store::new("stalled");
-    let keys = [("stuck", 40, false), ("a", 30, false), ("b", 20, false), ("stuck-too", 10, false)];
-    let file = store.file("h.jsonl", history_with(&keys));
-    for stall_ms in [30, 50, 70, 90, 120, 150] {
-        let mut command = Command::new(program());
-        command.args(["check", &file, "--model", "adversary-allocates", "--memory", "64MiB", "--json"]);
-        let mut parent = command.stdout(Stdio::piped()).spawn().expect("the program starts");
-        // While the parent is stopped, its child sends several messages and then exceeds the limit.
-        while parent.try_wait().expect("our own child").is_none() {
-            for (how, ms) in [(Signal::SIGSTOP, stall_ms), (Signal::SIGCONT, 1)] {
-                signal(parent.id(), how);
-                std::thread::sleep(Duration::from_millis(ms));
-            }
-        }
-        let line = line_of(&parent.wait_with_output().expect("our own child"));
-        assert_eq!(line["verdicts"][0]["figures"]["keys_unknown"], 2, "{line}");
-    }
-}
-
 #[test]
 fn standard_input_can_be_one_of_several_inputs() {
     let store = Store::new("between");
@@ -600,62 +470,11 @@ fn standard_input_can_be_one_of_several_inputs() {
     let output = fed(&["check", &fresh, "-", &stale], FRESH.as_bytes());
     expect_code(&output, 1);
     assert_eq!(text(&output.stdout).lines().filter(|line| line.contains(": valid")).count(), 2);
-    // After a crash standard input cannot be read again.
-    let stuck = history_with(&[("stuck", 9, false), ("a", 1, false)]);
-    expect_code(&fed(&["check", "-", "--model", "adversary-aborts"], stuck.as_bytes()), 2);
-}
-
-/// The folder of a trial whose history has these keys, and whose model misbehaves.
-fn trial_with(store: &Store, adversary: &str, keys: &[(&str, usize, bool)]) -> PathBuf {
-    let path = store.0.to_str().expect("text");
-    // Only a model that never returns must run into the time limit, also on a slow machine.
-    let timeout = if adversary == "adversary-sleeps" { "1s" } else { "60s" };
-    let limits = ["--time-limit", "200ms", "--check-timeout", timeout, "--check-memory", "64MiB"];
-    let output = elenchus(&[&["test", "--system", "memory", "--store", path], &limits[..]].concat());
-    // Only the folder is needed. So short a trial is `unknown` after one stall of the machine.
-    assert!(matches!(output.status.code(), Some(0 | 2)), "{}{}", text(&output.stdout), text(&output.stderr));
-    let folder = store.latest();
-    let plan = std::fs::read_to_string(folder.join("plan.json")).expect("a plan");
-    let mut plan: serde_json::Value = serde_json::from_str(&plan).expect("JSON");
-    plan["workload"] = adversary.into();
-    std::fs::write(folder.join("plan.json"), plan.to_string()).expect("our own folder");
-    std::fs::write(folder.join("history.jsonl"), history_with(keys)).expect("our own folder");
-    std::fs::remove_file(folder.join("verdicts.json")).expect("it was there");
-    folder
 }
 
 #[test]
-fn a_model_that_hangs_does_not_affect_other_verdicts_of_a_trial() {
-    for (adversary, words) in [
-        ("adversary-sleeps", "the time allowed (1s) ran out"),
-        ("adversary-allocates", "the memory allowed (64MiB) ran out"),
-    ] {
-        let store = Store::new(adversary);
-        let keys = [("a", 9, false), ("b", 9, false), ("stuck", 1, false)];
-        let folder = trial_with(&store, adversary, &keys);
-        let began = Instant::now();
-        expect_code(&elenchus(&["check", folder.to_str().expect("text")]), 2);
-        assert!(began.elapsed() < Duration::from_secs(20), "{:?}", began.elapsed());
-        let kept = json(&folder.join("verdicts.json"));
-        let verdicts = kept["verdicts"].as_array().expect("verdicts");
-        let why = verdicts[0]["why"].as_str().expect("a reason");
-        assert!(why.contains(&format!("1 of 3 keys were not decided: {words}")), "{why}");
-        // The checkers that collect statistics have reported.
-        assert_eq!(verdicts.len(), 7, "{kept}");
-        assert_eq!((&verdicts[1]["checker"], &kept["validity"]), (&"stats".into(), &"unknown".into()));
-        std::fs::remove_file(folder.join("verdicts.json")).expect("it was there");
-        expect_code(&elenchus(&["report", folder.to_str().expect("text")]), 0);
-        assert_eq!(json(&folder.join("verdicts.json"))["validity"], "unknown");
-    }
-}
-
-#[test]
-fn a_crash_does_not_hide_a_violation_in_a_trial() {
-    let store = Store::new("lied");
-    let folder =
-        trial_with(&store, "adversary-aborts", &[("stuck", 20, false), ("a", 9, true), ("b", 9, false)]);
-    expect_code(&elenchus(&["check", folder.to_str().expect("text")]), 1);
-    assert_eq!(json(&folder.join("verdicts.json"))["verdicts"][0]["anomalies"][0]["key"], "\"a\"");
+fn the_models_of_the_watchdog_tests_are_not_in_the_program() {
+    refused(&["check", "-", "--model", "adversary-aborts"], &["unknown model `adversary-aborts`"]);
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Models that hang or crash, for tests of the command line; they are hidden.
+//! Models that hang or crash.
 //!
 //! They are registers whose steps misbehave for all keys with names that begin with `stuck`: a step sleeps
 //! for ever, allocates for ever, or aborts the process. All other keys are judged as usual.
