@@ -37,20 +37,19 @@ fn main() {
     }
     recorded();
     let count = std::env::args().find_map(|word| word.parse().ok()).unwrap_or(1_000_000);
-    let folder = std::env::temp_dir().join(format!("elenchus-bench-check-{}", std::process::id()));
-    std::fs::create_dir_all(&folder).expect("a temporary folder");
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    let folder = directory.path();
     for (count, runs) in [(200, 101), (count, RUNS)] {
         for (name, code) in [("valid", 0), ("one stale read", 1)] {
             // A child begins with the peak memory of its parent, so that another process writes the files.
             let mut writer = Command::new(std::env::current_exe().expect("this program"));
-            writer.args(["write", &count.to_string(), name]).current_dir(&folder);
+            writer.args(["write", &count.to_string(), name]).current_dir(folder);
             assert!(writer.status().expect("it starts").success());
             for format in ["jsonl", "edn"] {
                 measure(&format!("{count}, {format}, {name}"), &folder.join(format), runs, code);
             }
         }
     }
-    std::fs::remove_dir_all(&folder).expect("our own folder");
 }
 
 /// Writes a history in both formats.

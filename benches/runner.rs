@@ -19,8 +19,8 @@ fn main() {
 }
 
 fn run(i: usize) -> f64 {
-    let folder = std::env::temp_dir().join(format!("elenchus-bench-{}-{i}", std::process::id()));
-    std::fs::create_dir_all(&folder).expect("a temporary folder");
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    let folder = directory.path();
     let campaign = Campaign::parse(&format!(
         "system = \"memory\"\nconcurrency = 20\nrate = 0\ntime-limit = \"{}s\"\n",
         LENGTH.as_secs()
@@ -29,7 +29,7 @@ fn run(i: usize) -> f64 {
     let registry = elenchus::registry::Registry::builtin();
     let plan = CampaignPlan::of(&registry, &campaign, i as u64, None).expect("a plan");
     let trial = registry.workload_of(&plan.trials[0], "").expect("a workload");
-    trial.run_trial(&plan.trials[0], "", TestbedChoice::Memory, &folder).expect("a trial");
+    trial.run_trial(&plan.trials[0], "", TestbedChoice::Memory, folder).expect("a trial");
     let history = std::fs::read_to_string(folder.join(file::HISTORY)).expect("a history");
     let limit = LENGTH.as_nanos() as u64;
     // The final reads come after the time limit, and do not count.
@@ -39,7 +39,6 @@ fn run(i: usize) -> f64 {
         rest[..rest.find(',').unwrap_or(0)].parse().unwrap_or(u64::MAX)
     };
     let done = history.lines().filter(is_done).filter(|line| time(line) <= limit).count();
-    let _ = std::fs::remove_dir_all(&folder);
     let rate = done as f64 / LENGTH.as_secs_f64();
     println!("run {i}: {done} operations, {rate:.0} a second, {} bytes of history", history.len());
     rate

@@ -28,15 +28,13 @@ fn main() {
 }
 
 fn speed(campaign: &str, seed: u64) -> f64 {
-    let folder = std::env::temp_dir().join(format!("elenchus-bench-sim-{}-{seed}", std::process::id()));
-    std::fs::create_dir_all(&folder).expect("a temporary folder");
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    let folder = directory.path();
     let text = format!("cluster = {{ kind = \"simulated\" }}\ntime-limit = \"{SECONDS}s\"\n{campaign}");
     let (registry, campaign) = (Registry::builtin(), Campaign::parse(&text).expect("a campaign"));
     let plan = CampaignPlan::of(&registry, &campaign, seed, None).expect("a plan").trials.remove(0);
     let trial = registry.workload_of(&plan, "").expect("a workload");
     let began = Instant::now();
-    trial.run_trial(&plan, "", TestbedChoice::Simulated { traced: false }, &folder).expect("a trial");
-    let speed = SECONDS / began.elapsed().as_secs_f64();
-    let _ = std::fs::remove_dir_all(&folder);
-    speed
+    trial.run_trial(&plan, "", TestbedChoice::Simulated { traced: false }, folder).expect("a trial");
+    SECONDS / began.elapsed().as_secs_f64()
 }

@@ -88,14 +88,14 @@ mod tests {
 
     #[test]
     fn a_line_that_arrives_in_pieces_is_judged_once() {
-        let folder = std::env::temp_dir().join(format!("elenchus-growing-traces-{}", std::process::id()));
         let (history, budget) = (History::seal([]).expect("a history"), Budget::unlimited());
         let leads = |node, term| {
             format!("{{\"name\":\"BecomeLeader\",\"nid\":\"{node}\",\"state\":{{\"term\":{term}}}}}")
         };
         for (term, validity) in [(3, Validity::Valid), (2, Validity::Invalid)] {
-            std::fs::create_dir_all(&folder).expect("a folder");
-            let traces = Traces { folder: folder.clone(), forgetful: false };
+            let directory = tempfile::tempdir().expect("a temporary directory");
+            let folder = directory.path();
+            let traces = Traces { folder: folder.into(), forgetful: false };
             let mut growing = Box::new(GrowingTraces::new(&traces));
             for (name, text) in
                 [("n2.jsonl", leads(2, 1) + "\n" + &leads(2, 2) + "\n"), ("n1.jsonl", leads(1, term))]
@@ -109,7 +109,6 @@ mod tests {
             let verdict = growing.finish(&history, &budget, &Unwatched).expect("a verdict");
             assert_eq!(verdict.validity, validity);
             assert_eq!(Ok(verdict), traces.check(&history, &budget));
-            std::fs::remove_dir_all(&folder).expect("our own folder");
         }
     }
 }

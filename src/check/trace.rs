@@ -317,20 +317,18 @@ mod tests {
 
     const LEADS: &str = r#"{"name":"BecomeLeader","nid":"1","state":{"term":2}}"#;
 
-    fn check(test: &str, text: &str, budget: &Budget) -> Result<Verdict, TraceError> {
-        let path = std::env::temp_dir().join(format!("elenchus-trace-{test}-{}.jsonl", std::process::id()));
-        fs::write(&path, text).expect("a file");
-        let judged = judge(std::slice::from_ref(&path), Consensus::new(), budget);
-        fs::remove_file(&path).expect("our own file");
-        judged.map(|judged| judged.verdict())
+    fn check(text: &str, budget: &Budget) -> Result<Verdict, TraceError> {
+        let file = tempfile::NamedTempFile::new().expect("a temporary file");
+        fs::write(&file, text).expect("our own file");
+        judge(&[file.path().into()], Consensus::new(), budget).map(|judged| judged.verdict())
     }
 
     #[test]
     fn a_violation_after_the_time_limit_makes_the_verdict_unknown() {
         let text = format!("{LEADS}\n").repeat(BUDGET_CHECK_LINES as usize) + &LEADS.replace('1', "3");
-        let whole = check("limit", &text, &Budget::unlimited()).unwrap();
+        let whole = check(&text, &Budget::unlimited()).unwrap();
         assert_eq!(whole.validity, Validity::Invalid);
-        let cut = check("limit", &text, &Budget::new(Duration::ZERO, usize::MAX)).unwrap();
+        let cut = check(&text, &Budget::new(Duration::ZERO, usize::MAX)).unwrap();
         assert_eq!(cut.validity, Validity::Unknown);
         assert!(cut.why.contains("--check-timeout"), "{}", cut.why);
     }
@@ -338,14 +336,14 @@ mod tests {
     #[test]
     fn an_object_after_a_prefix_may_begin_with_a_space() {
         let rival = LEADS.replace('1', "3").replace('{', "{ ");
-        let verdict = check("prefix", &format!("{LEADS}\nINFO {{raft}} {rival}\n"), &Budget::unlimited());
+        let verdict = check(&format!("{LEADS}\nINFO {{raft}} {rival}\n"), &Budget::unlimited());
         assert_eq!(verdict.unwrap().class.as_deref(), Some("two-leaders"));
     }
 
     #[test]
     fn a_log_that_starts_at_index_0_is_refused() {
         let append = r#"{"name":"Append","nid":"1","first":0,"entries":[[2]]}"#;
-        let error = check("zero", &format!("{LEADS}\n{append}\n"), &Budget::unlimited()).unwrap_err();
+        let error = check(&format!("{LEADS}\n{append}\n"), &Budget::unlimited()).unwrap_err();
         assert!(error.to_string().contains("line 2, `first` is 0"), "{error}");
     }
 }

@@ -383,16 +383,10 @@ mod tests {
         }
     }
 
-    fn folder(name: &str) -> PathBuf {
-        let folder = std::env::temp_dir().join(format!("elenchus-results-{name}-{}", std::process::id()));
-        let _ = std::fs::remove_dir_all(&folder);
-        std::fs::create_dir_all(&folder).unwrap();
-        folder
-    }
-
     #[test]
     fn an_interrupted_campaign_resumes() {
-        let folder = folder("resume");
+        let directory = tempfile::tempdir().unwrap();
+        let folder = directory.path().to_owned();
         let mut results = Results::open(&folder, &head()).unwrap();
         results.add(row(0, Ending::Valid)).unwrap();
         results.add(row(2, Ending::Invalid)).unwrap();
@@ -414,12 +408,12 @@ mod tests {
         let other = Head { first: "elenchus test --seed 2".into(), ..head() };
         let refused = Results::open(&folder, &other).unwrap_err().to_string();
         assert!(refused.contains("another campaign") && refused.contains("--seed 2"), "{refused}");
-        std::fs::remove_dir_all(folder).unwrap();
     }
 
     #[test]
     fn shards_are_joined_and_other_campaigns_are_refused() {
-        let (a, b, c) = (folder("a"), folder("b"), folder("c"));
+        let directories = [(); 3].map(|()| tempfile::tempdir().unwrap());
+        let [a, b, c] = directories.each_ref().map(|directory| directory.path().to_owned());
         Results::open(&a, &head()).unwrap().add(row(0, Ending::Valid)).unwrap();
         Results::open(&b, &head()).unwrap().add(row(1, Ending::Unknown)).unwrap();
         let (_, rows) = merge(&[a.clone(), b.join(RESULTS), a.clone()]).unwrap();
@@ -429,7 +423,6 @@ mod tests {
         assert!(merge(&[a.clone(), c.clone()]).is_err());
         std::fs::write(c.join(RESULTS), "what?\n").unwrap();
         assert!(merge(std::slice::from_ref(&c)).unwrap_err().to_string().contains("line 1"));
-        [a, b, c].into_iter().for_each(|folder| std::fs::remove_dir_all(folder).unwrap());
     }
 
     #[test]
