@@ -27,7 +27,8 @@
 //!
 //! [`models`] has the sequential specifications and their encoding on disk; [`check_all`] runs several
 //! checkers on one history; [`recorder`] records the operations of threads on an object of your own, and
-//! [`lint`](mod@lint) warns of mistakes in a recording; [`synthetic`] generates histories to test checkers.
+//! [`lint`](mod@lint) warns of mistakes in a recording; [`synthetic`] generates histories to test checkers;
+//! [`dot`] draws the dependency cycles of a verdict.
 
 pub mod availability;
 pub mod bank;
@@ -36,6 +37,7 @@ pub mod consensus;
 pub mod consistency;
 pub mod convergence;
 pub mod crashes;
+pub mod dot;
 pub mod durability;
 pub mod evidence;
 pub mod faults;

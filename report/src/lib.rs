@@ -33,11 +33,15 @@ pub mod statistics;
 pub use content::Content;
 pub use error::{FileError, MissingPicture, PictureError, ReportError};
 
+use elenchus_checkers::dot;
 use elenchus_core::store::file;
 use folder::Folder;
 use std::fs;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
+
+/// The dependency cycles for Graphviz, beside the page.
+const GRAPH: &str = "anomaly.dot";
 
 /// The files of a report.
 #[derive(Debug)]
@@ -67,6 +71,11 @@ pub fn build(folder: &Path, read: Folder, sql_script: sql::Script) -> Result<Bui
             Err(what) => failures.push(MissingPicture { name, what }),
         }
     }
+    let graph = report.join(GRAPH);
+    match dot::render(&content.verdicts) {
+        Some(text) => fs::write(&graph, text).map_err(|e| ReportError::at(&graph, e))?,
+        None => remove_old(&graph)?,
+    }
     let page = report.join("index.html");
     fs::write(&page, page::render(&content, &drawn, &failures)).map_err(|e| ReportError::at(&page, e))?;
     Ok(Built { page, pictures: drawn.iter().map(|name| report.join(name)).collect(), failures })
@@ -82,7 +91,7 @@ fn draw_picture(content: &Content, name: &str, path: &Path) -> Result<bool, Pict
     }
 }
 
-/// Removes a picture of an earlier report that the new report does not have.
+/// Removes a file of an earlier report that the new report does not have.
 fn remove_old(path: &Path) -> Result<(), ReportError> {
     match fs::remove_file(path) {
         Err(error) if error.kind() != ErrorKind::NotFound => Err(ReportError::at(path, error)),

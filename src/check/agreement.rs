@@ -32,6 +32,14 @@ impl Checked<'_> {
         Path::new(&self.row.job.path)
     }
 
+    /// The verdicts; none if the history could not be checked.
+    pub fn verdicts(&self) -> &[Verdict] {
+        match &self.outcome.answer {
+            Answer::Verdicts(verdicts) => verdicts,
+            Answer::Refused(_) | Answer::Broken(_) => &[],
+        }
+    }
+
     /// The worst of the verdicts, if there are any.
     pub fn validity(&self) -> Option<Validity> {
         match &self.outcome.answer {
@@ -58,8 +66,7 @@ impl Checked<'_> {
 
     /// Whether an anomaly with this name was found.
     pub fn has(&self, name: &str) -> bool {
-        let Answer::Verdicts(verdicts) = &self.outcome.answer else { return false };
-        verdicts.iter().any(|verdict| {
+        self.verdicts().iter().any(|verdict| {
             let named =
                 verdict.figures.get("anomalies").is_some_and(|anomalies| anomalies.get(name).is_some());
             named || verdict.anomalies.iter().any(|anomaly| anomaly.class == name)

@@ -7,6 +7,7 @@
 //! |---|---|
 //! | `batch` | checks the histories and trial directories of one `elenchus check` |
 //! | `agreement` | compares their results with the expected ones |
+//! | `dot_file` | writes their dependency cycles for `--dot` |
 //! | `judge` | checks one trial after the other |
 //! | [`verdicts`] | chooses the checkers of a trial, and reads and writes `verdicts.json` |
 //! | [`trace`], `growing_traces` | check consensus traces |
@@ -17,6 +18,7 @@
 
 pub(crate) mod agreement;
 pub(crate) mod batch;
+pub(crate) mod dot_file;
 pub mod extra_models;
 mod growing_traces;
 pub(crate) mod job;

@@ -191,7 +191,11 @@ impl Checker for Isolation {
             anomalies.push(match evidence {
                 Evidence::Steps(finding) => explainer.finding(finding),
                 Evidence::Cycle(anomaly, proof) => {
-                    cycles.push(json!({ "class": anomaly.name(), "links": explainer.links(&proof.cycle) }));
+                    cycles.push(json!({
+                        "class": anomaly.name(),
+                        "links": explainer.links(&proof.cycle),
+                        "dependencies": explainer.dependencies(&proof.cycle),
+                    }));
                     explainer.cycle(anomaly, proof)
                 }
             });

@@ -101,6 +101,23 @@ impl Explainer<'_, '_> {
         shown_links(cycle).into_iter().enumerate().map(link).collect()
     }
 
+    /// The same links in Adya's terms: the kind of each dependency, and its key unless it is one of time.
+    pub fn dependencies(&self, cycle: &Cycle) -> Vec<serde_json::Value> {
+        let links = shown_links(cycle);
+        let dependency = |(&(from, kind), &(to, _)): (&(u32, Kind), &(u32, Kind))| {
+            let name = match kind {
+                WW | NEXT | EITHER => "ww",
+                WR => "wr",
+                RW => "rw",
+                PROCESS => "process",
+                _ => "realtime",
+            };
+            let key = |(step, _)| self.all.keys[self.all.steps[step as usize].key as usize].1.to_string();
+            serde_json::json!({ "kind": name, "key": self.cause(from, to, kind).map(key) })
+        };
+        links.iter().zip(links.iter().cycle().skip(1)).map(dependency).collect()
+    }
+
     fn exhibit(&self, number: u32, guilty: bool, name: Option<&str>, finding: Option<&Finding>) -> Exhibit {
         let transaction = &self.all.all[number as usize];
         // A long transaction would bury the steps that matter.

@@ -28,7 +28,8 @@ mod verdict;
 
 use crate::content::Content;
 use crate::escape::Visible;
-use crate::{MissingPicture, fault_colours};
+use crate::{GRAPH, MissingPicture, fault_colours};
+use elenchus_checkers::dot;
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 
 const POLICY: &str =
@@ -61,7 +62,7 @@ pub fn render(content: &Content, pictures: &[String], failures: &[MissingPicture
                     (Visible(timeline::render(content)))
                     (Visible(tables::render(content)))
                 }
-                (footer(pictures))
+                (footer(content, pictures))
                 output #readout aria-live="off" hidden {}
                 (data::render(content))
                 script { (PreEscaped(format!("\n\"use strict\";\n(() => {{\n{}}})();\n", SCRIPTS.concat()))) }
@@ -107,7 +108,7 @@ fn header(content: &Content) -> Markup {
     }
 }
 
-fn footer(pictures: &[String]) -> Markup {
+fn footer(content: &Content, pictures: &[String]) -> Markup {
     html! {
         footer {
             p {
@@ -119,6 +120,9 @@ fn footer(pictures: &[String]) -> Markup {
                         ", " a href=(name) { (name) }
                     }
                     "."
+                }
+                @if dot::render(&content.verdicts).is_some() {
+                    " The dependency graph for Graphviz: " a href=(GRAPH) { (GRAPH) } "."
                 }
             }
         }

@@ -2,19 +2,20 @@
 
 mod show;
 
-use super::usage;
+use super::{broken, usage};
 use crate::campaign::quantity::{Bytes, Span};
 use crate::check::agreement::{Agreement, Checked, Summary};
-use crate::check::batch;
 use crate::check::job::{self, Job};
 pub(super) use crate::check::judge::Judge;
 use crate::check::process::watchdog::Answer;
 use crate::check::process::worker;
 use crate::check::recorded::flags;
 use crate::check::recorded::manifest::{self, Row};
+use crate::check::{batch, dot_file};
 use crate::cli::exit::Exit;
 use crate::registry::Registry;
 use clap::{Args, ValueEnum};
+use elenchus_checkers::dot::DependencyGraph;
 use elenchus_core::verdict::Verdict;
 use show::Style;
 pub use show::print_operations;
@@ -75,6 +76,9 @@ pub struct CheckArgs {
     /// Write a report with the counterexample into this folder (for many files: into subfolders)
     #[arg(long, value_name = "DIR")]
     report: Option<PathBuf>,
+    /// Write the dependency cycles between transactions to this file, as one Graphviz graph
+    #[arg(long, value_name = "FILE")]
+    dot: Option<PathBuf>,
 }
 
 /// Arguments of the hidden command `judge`.
@@ -115,17 +119,30 @@ pub fn run(args: &CheckArgs) -> Exit {
         Ok(rows) => rows,
         Err(why) => return usage(&why),
     };
+    if let Some(path) = &args.dot
+        && let Err(error) = dot_file::prepare(path, &rows, args.report.as_deref())
+    {
+        return usage(&error.to_string());
+    }
+    let mut graph = DependencyGraph::default();
     let style = Style { json: args.json, evidence: args.evidence || rows.len() == 1 };
     let (mut summary, mut worst) = (Summary::default(), Exit::Valid);
     batch::judge_all(&rows, |row, outcome| {
         let checked = Checked { row, outcome };
-        show::result(&checked, style);
+        let draw = |_| graph.add(&checked.path().to_string_lossy(), checked.verdicts());
+        show::result(&checked, args.dot.as_ref().map(draw), style);
         summary.count(&checked);
         worst = worst.max(exit(&checked));
         if matches!(outcome.report, Some(Err(_))) {
             worst = worst.max(Exit::Broken);
         }
     });
+    if let Some(path) = &args.dot {
+        match dot_file::write(path, &graph) {
+            Ok(()) => show::graph(path, graph.cycle_count(), style),
+            Err(error) => worst = worst.max(broken(&error.to_string())),
+        }
+    }
     if args.manifest.is_some() {
         show::summary(&summary, style);
     }

@@ -6,6 +6,7 @@ use crate::terminal::{in_line, shortened};
 use elenchus_checkers::without_name;
 use elenchus_core::verdict::{Anomaly, Exhibit, Validity, Verdict};
 use serde_json::{Map, Value, json};
+use std::path::Path;
 
 /// How results are printed.
 #[derive(Clone, Copy, Debug)]
@@ -16,10 +17,12 @@ pub struct Style {
     pub evidence: bool,
 }
 
-/// Prints the result.
-pub fn result(checked: &Checked<'_>, style: Style) {
+/// Prints the result of one history. With `--dot`, `drawn` is the number of its cycles in the graph.
+pub fn result(checked: &Checked<'_>, drawn: Option<usize>, style: Style) {
     if style.json {
-        output!("{}", Value::Object(object(checked)));
+        let mut object = object(checked);
+        object.extend(drawn.map(|drawn| ("dot_cycles".to_owned(), json!(drawn))));
+        output!("{}", Value::Object(object));
         return;
     }
     let path = checked.path().display();
@@ -40,6 +43,25 @@ pub fn result(checked: &Checked<'_>, style: Style) {
         Some(Ok(page)) => output!("{path}: report: {}", page.display()),
         Some(Err(why)) => message!("elenchus: {path}: the report could not be written: {why}"),
         None => {}
+    }
+    let Some(drawn) = drawn else { return };
+    let all: usize = checked.verdicts().iter().map(|verdict| verdict.anomalies.len()).sum();
+    if drawn < all {
+        message!(
+            "{path}: --dot leaves out {} of {all} anomalies: only cycles between transactions are drawn",
+            all - drawn
+        );
+    }
+}
+
+/// Says what the file of `--dot` has.
+pub fn graph(path: &Path, cycles: usize, style: Style) {
+    let path = path.display();
+    match cycles {
+        0 => message!("elenchus: --dot: there is no dependency cycle to draw; {path} has an empty graph"),
+        _ if style.json => {}
+        1 => output!("graph of 1 dependency cycle: {path}"),
+        _ => output!("graph of {cycles} dependency cycles: {path}"),
     }
 }
 

@@ -1,5 +1,6 @@
 //! `elenchus check`: files, verdicts, exit codes and reports.
 
+mod dot;
 mod flags;
 mod large;
 mod meanings;
