@@ -13,10 +13,11 @@ use elenchus_reference::node::{self, NodeOptions};
 use elenchus_reference::protocol::Peer;
 use elenchus_systems::bundled::BundledSystem;
 use std::net::{SocketAddr, TcpListener};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::{Child, Command, ExitCode, Stdio};
 use std::rc::Rc;
 use std::time::{Duration, Instant};
+use tempfile::TempDir;
 
 const NODES: usize = 5;
 const CLIENTS: usize = 20;
@@ -31,14 +32,17 @@ fn main() -> ExitCode {
         return ExitCode::SUCCESS; // Run as a test: there is nothing to test.
     }
     let seconds = arguments.first().map_or(5, |text| text.parse().expect("SECONDS is a number"));
-    let folder = arguments.get(1).map_or_else(std::env::temp_dir, PathBuf::from);
-    let folder = folder.join(format!("elenchus-durable-writes-{}", std::process::id()));
+    let prefix = "elenchus-durable-writes-";
+    let folder = match arguments.get(1) {
+        Some(parent) => TempDir::with_prefix_in(prefix, parent),
+        None => TempDir::with_prefix(prefix),
+    };
+    let folder = folder.expect("a temporary directory");
     let raft = match arguments.get(2) {
         Some(trace) => RaftOptions { trace: trace.clone(), ..RaftOptions::default() },
         None => RaftOptions::default(),
     };
-    measure(&folder, Duration::from_secs(seconds), raft);
-    std::fs::remove_dir_all(&folder).expect("the folder can be removed");
+    measure(folder.path(), Duration::from_secs(seconds), raft);
     ExitCode::SUCCESS
 }
 

@@ -18,9 +18,9 @@ use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
+use tempfile::TempDir;
 
 /// The time limit for all waits, long enough for a slow machine.
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -52,7 +52,7 @@ fn without_forks<T>(act: impl FnOnce() -> T) -> T {
 
 /// A cluster whose processes and files are removed at the end of the test.
 struct Cluster {
-    folder: PathBuf,
+    folder: TempDir,
     names: Vec<NodeId>,
     system: BundledSystem,
     children: Vec<Option<Child>>,
@@ -65,13 +65,9 @@ impl Cluster {
     }
 
     fn start_with(nodes: usize, raft: RaftOptions) -> Cluster {
-        static NEXT: AtomicU64 = AtomicU64::new(0);
-        let name =
-            format!("elenchus-cluster-{}-{}", std::process::id(), NEXT.fetch_add(1, Ordering::Relaxed));
-        let folder = std::env::temp_dir().join(name);
-        std::fs::create_dir_all(&folder).unwrap();
+        let folder = TempDir::with_prefix("elenchus-cluster-").unwrap();
         let raft = RaftOptions { heartbeat_ms: 50, election_min_ms: 500, election_max_ms: 1000, ..raft };
-        let options = without_forks(|| options(&folder, nodes, &raft));
+        let options = without_forks(|| options(folder.path(), nodes, &raft));
         let program = std::env::current_exe().unwrap().to_str().unwrap().to_owned();
         let mut command = vec![program];
         command.extend(["be_a_node", "--exact", "--ignored", "--nocapture"].map(str::to_owned));
@@ -94,7 +90,7 @@ impl Cluster {
     }
 
     fn stderr(&self, node: usize) -> PathBuf {
-        self.folder.join(format!("{}.stderr", self.names[node]))
+        self.folder.path().join(format!("{}.stderr", self.names[node]))
     }
 
     fn stderr_text(&self, node: usize) -> String {
@@ -126,7 +122,7 @@ impl Cluster {
     }
 
     fn data(&self, node: usize) -> PathBuf {
-        self.folder.join(self.names[node].as_str())
+        self.folder.path().join(self.names[node].as_str())
     }
 
     /// The largest file of the node.
@@ -198,7 +194,6 @@ impl Drop for Cluster {
                 eprintln!("{}", self.stderr_text(node));
             }
         }
-        let _ = std::fs::remove_dir_all(&self.folder);
     }
 }
 

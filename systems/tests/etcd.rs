@@ -14,9 +14,9 @@ use elenchus_core::value::Value;
 use elenchus_systems::etcd::EtcdConnector;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
-use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
+use tempfile::TempDir;
 use tokio::task::LocalSet;
 
 /// The shortest lease that etcd grants.
@@ -25,23 +25,22 @@ const TTL: Duration = Duration::from_secs(2);
 /// A node that is killed at the end of the test.
 struct Node {
     process: Child,
-    folder: PathBuf,
+    _data: TempDir,
     address: String,
 }
 
 impl Node {
     /// `None` if etcd is not installed.
-    fn start(name: &str) -> Option<Node> {
+    fn start() -> Option<Node> {
         if !needs::is_here("etcd") {
             return None;
         }
-        let folder = std::env::temp_dir().join(format!("elenchus-etcd-{}-{name}", std::process::id()));
-        let _ = std::fs::remove_dir_all(&folder);
+        let data = TempDir::with_prefix("elenchus-etcd-").expect("a temporary directory");
         // Both ports are bound at the same time, so that they differ.
         let ports = [(); 2].map(|()| ports::listener());
         let [client, peer] = ports.map(|port| format!("http://{}", port.local_addr().expect("bound")));
         let process = Command::new("etcd")
-            .arg(format!("--data-dir={}", folder.display()))
+            .arg(format!("--data-dir={}", data.path().join("etcd").display()))
             .arg(format!("--listen-client-urls={client}"))
             .arg(format!("--advertise-client-urls={client}"))
             .arg(format!("--listen-peer-urls={peer}"))
@@ -54,7 +53,7 @@ impl Node {
             .stderr(Stdio::null())
             .spawn()
             .expect("etcd starts");
-        Some(Node { process, folder, address: client.replace("http://", "") })
+        Some(Node { process, _data: data, address: client.replace("http://", "") })
     }
 
     /// Pauses or resumes the process.
@@ -71,13 +70,12 @@ impl Drop for Node {
     fn drop(&mut self) {
         let _ = self.process.kill();
         let _ = self.process.wait();
-        let _ = std::fs::remove_dir_all(&self.folder);
     }
 }
 
 /// Runs `body` with a connector to a node that answers.
-fn with_etcd(name: &str, body: impl AsyncFnOnce(EtcdConnector, &Node)) {
-    let Some(node) = Node::start(name) else { return };
+fn with_etcd(body: impl AsyncFnOnce(EtcdConnector, &Node)) {
+    let Some(node) = Node::start() else { return };
     let connector = node.connector();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
     LocalSet::new().block_on(&runtime, async {
@@ -129,7 +127,7 @@ fn token(outcome: Outcome<Response>) -> i64 {
 
 #[test]
 fn a_transaction_is_atomic() {
-    with_etcd("txn", async |connector, _| {
+    with_etcd(async |connector, _| {
         let mut client = client(&connector, 1).await;
         let txn = Request::Txn(vec![put("a", 1), cas("b", Value::Nil, 2), get("a"), get("c")]);
         let answers =
@@ -159,7 +157,7 @@ fn assert_not_done(outcome: &Outcome<Response>, reason: &str) {
 
 #[test]
 fn a_lock_has_one_holder_and_its_tokens_grow() {
-    with_etcd("lock", async |connector, _| {
+    with_etcd(async |connector, _| {
         let (mut first, mut second) = (client(&connector, 1).await, client(&connector, 2).await);
         let moment = Duration::from_millis(300);
         let one = token(first.call(&lock(4 * TTL)).await);
@@ -180,7 +178,7 @@ fn a_lock_has_one_holder_and_its_tokens_grow() {
 
 #[test]
 fn a_lock_ends_with_its_lease_after_its_holder_was_dropped() {
-    with_etcd("lapse", async |connector, _| {
+    with_etcd(async |connector, _| {
         let mut first = client(&connector, 1).await;
         let one = token(first.call(&lock(TTL)).await);
         drop(first);
@@ -193,7 +191,7 @@ fn a_lock_ends_with_its_lease_after_its_holder_was_dropped() {
 
 #[test]
 fn an_acquire_on_a_paused_node_is_in_doubt_and_ends_with_its_lease() {
-    with_etcd("paused", async |connector, node| {
+    with_etcd(async |connector, node| {
         let (mut first, mut second) = (client(&connector, 1).await, client(&connector, 2).await);
         let one = token(first.call(&lock(TTL)).await);
         let request = lock(Duration::from_secs(1));

@@ -22,12 +22,13 @@ use elenchus_systems::sql::description::{Protocol, SqlDescription};
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Error};
 use nix::sys::signal::{Signal, kill};
-use nix::unistd::{Pid, Uid};
+use nix::unistd::{Pid, Uid, User};
 use requests::{append, assert_not_done, cas, connect, get, no_connection, put, refused, value_of};
 use serde_json::json;
-use std::os::unix::fs::PermissionsExt;
-use std::path::{Path, PathBuf};
+use std::os::unix::fs::chown;
+use std::path::Path;
 use std::process::{Child, Command, Stdio};
+use tempfile::TempDir;
 use tokio::task::LocalSet;
 
 const INSTALL: &str = "/usr/bin/mariadb-install-db";
@@ -36,7 +37,7 @@ const SERVER: &str = "/usr/sbin/mariadbd";
 /// A server that is shut down at the end of the test.
 struct Server {
     process: Child,
-    folder: PathBuf,
+    folder: TempDir,
     port: u16,
 }
 
@@ -52,39 +53,41 @@ fn program(path: &str) -> Command {
 
 impl Server {
     /// `None` if MariaDB is not installed.
-    fn start(name: &str) -> Option<Server> {
-        Server::start_with(name, |_| Some(Vec::new()))
+    fn start() -> Option<Server> {
+        Server::start_with(|_| Some(Vec::new()))
     }
 
-    /// Starts it with the arguments that `prepare` returns for the folder of its data; `None`: something is missing.
-    fn start_with(name: &str, prepare: impl FnOnce(&Path) -> Option<Vec<String>>) -> Option<Server> {
+    /// Starts it with the arguments that `prepare` returns for its directory; `None`: something is missing.
+    fn start_with(prepare: impl FnOnce(&Path) -> Option<Vec<String>>) -> Option<Server> {
         if !Path::new(SERVER).is_file() {
             needs::skip("mariadb", &format!("{SERVER} is not there"));
             return None;
         }
-        let folder = std::env::temp_dir().join(format!("elenchus-my-{}-{name}", std::process::id()));
-        let _ = std::fs::remove_dir_all(&folder);
-        let (data, users) = (format!("--datadir={}", folder.display()), folder.with_extension("sql"));
+        let folder = TempDir::with_prefix("elenchus-my-").expect("a temporary directory");
+        if Uid::effective().is_root() {
+            let user = User::from_name("mysql").expect("the list of users").expect("the server's user");
+            chown(folder.path(), Some(user.uid.as_raw()), None).expect("root may do that");
+        }
+        let data = format!("--datadir={}", folder.path().join("data").display());
+        let users = folder.path().join("users.sql");
         let statements = "CREATE USER elenchus@'%';\nGRANT ALL ON *.* TO elenchus@'%' WITH GRANT OPTION;\n\
                           CREATE USER encrypted@'%' REQUIRE SSL;\nGRANT ALL ON *.* TO encrypted@'%';\n";
         std::fs::write(&users, statements).expect("a file");
-        // Servers that share this folder delete each other's temporary tables.
-        let temporary = folder.with_extension("tmp");
-        std::fs::create_dir_all(&temporary).expect("a temporary folder");
-        std::fs::set_permissions(&temporary, std::fs::Permissions::from_mode(0o777)).expect("our own folder");
+        // Servers that share a directory for temporary tables delete each other's tables.
+        let temporary = folder.path();
         let made = program(INSTALL)
-            .env("TMPDIR", &temporary)
+            .env("TMPDIR", temporary)
             .args(["--no-defaults", "--auth-root-authentication-method=normal", &data])
             .stdout(Stdio::null())
             .stderr(Stdio::null())
             .status();
         assert!(made.expect("the program starts").success());
-        let arguments = prepare(&folder)?;
+        let arguments = prepare(folder.path())?;
         let port = ports::listener().local_addr().expect("bound").port();
         let process = program(SERVER)
-            .env("TMPDIR", &temporary)
+            .env("TMPDIR", temporary)
             .args(["--no-defaults", &data, "--bind-address=127.0.0.1", &format!("--port={port}")])
-            .arg(format!("--socket={}", folder.join("socket").display()))
+            .arg(format!("--socket={}", folder.path().join("socket").display()))
             .arg(format!("--init-file={}", users.display()))
             .args(["--innodb-flush-log-at-trx-commit=0", "--innodb-lock-wait-timeout=1"])
             // With names, clients on this machine are a user without a name, who needs no encryption.
@@ -122,14 +125,11 @@ impl Drop for Server {
     fn drop(&mut self) {
         let _ = kill(Pid::from_raw(self.process.id() as i32), Signal::SIGKILL);
         let _ = self.process.wait();
-        let _ = std::fs::remove_dir_all(&self.folder);
-        let _ = std::fs::remove_dir_all(self.folder.with_extension("tmp"));
-        let _ = std::fs::remove_file(self.folder.with_extension("sql"));
     }
 }
 
-fn with_server(name: &str, body: impl AsyncFnOnce(&Server)) {
-    with(Server::start(name), body);
+fn with_server(body: impl AsyncFnOnce(&Server)) {
+    with(Server::start(), body);
 }
 
 fn with(server: Option<Server>, body: impl AsyncFnOnce(&Server)) {
@@ -143,7 +143,7 @@ fn with(server: Option<Server>, body: impl AsyncFnOnce(&Server)) {
 
 #[test]
 fn requests_have_the_effects_that_they_name() {
-    with_server("requests", async |server| {
+    with_server(async |server| {
         let mut client = connect(&server.connector("serializable")).await;
         let done = Outcome::Ok(Response::Done);
         let value = |value| Outcome::Ok(Response::Value(value));
@@ -177,7 +177,7 @@ fn requests_have_the_effects_that_they_name() {
 
 #[test]
 fn a_transaction_that_ends_in_a_deadlock_is_not_done() {
-    with_server("deadlock", async |server| {
+    with_server(async |server| {
         let connector = server.connector("repeatable-read");
         let (mut one, mut other) = (connect(&connector).await, connect(&connector).await);
         for round in 0..200 {
@@ -205,7 +205,7 @@ fn a_transaction_that_ends_in_a_deadlock_is_not_done() {
 /// be committed by a later one of the same connection.
 #[test]
 fn a_transaction_that_waits_too_long_for_a_lock_leaves_nothing() {
-    with_server("wait", async |server| {
+    with_server(async |server| {
         let connector = server.connector("repeatable-read");
         let (mut client, mut observer) = (connect(&connector).await, connect(&connector).await);
         assert!(client.call(&put("locked", 0)).await.is_ok());
@@ -226,7 +226,7 @@ fn a_transaction_that_waits_too_long_for_a_lock_leaves_nothing() {
 /// MariaDB takes back the whole transaction, so that a COMMIT after the error commits nothing.
 #[test]
 fn a_row_that_has_changed_since_the_snapshot_ends_the_transaction() {
-    with_server("changed", async |server| {
+    with_server(async |server| {
         let (mut one, mut other) = (server.connection().await, server.connection().await);
         for statement in [
             "CREATE TABLE t (k INT PRIMARY KEY, v INT)",
@@ -251,12 +251,12 @@ fn a_row_that_has_changed_since_the_snapshot_ends_the_transaction() {
 
 #[test]
 fn encrypted_connections_check_what_they_are_told_to() {
-    let server = Server::start_with("tls", |folder| {
+    let server = Server::start_with(|folder| {
         let file = |option: &str, name: &str| format!("--ssl-{option}={}", folder.join(name).display());
         certificates::create(folder).then(|| vec![file("cert", "server.pem"), file("key", "server.key")])
     });
     with(server, async |server| {
-        let (ca, other) = (server.folder.join("ca.pem"), server.folder.join("other.pem"));
+        let (ca, other) = (server.folder.path().join("ca.pem"), server.folder.path().join("other.pem"));
         // This user is refused over a connection that is not encrypted.
         assert!(no_connection(&server.described(json!({ "user": "encrypted" }))).await.contains("1045"));
         for keys in [
@@ -280,7 +280,7 @@ fn encrypted_connections_check_what_they_are_told_to() {
 
 #[test]
 fn a_server_without_tls_is_refused_if_tls_is_required() {
-    with_server("plain", async |server| {
+    with_server(async |server| {
         let why = no_connection(&server.described(json!({ "user": "elenchus", "tls": "require" }))).await;
         assert!(why.starts_with("the server does not support TLS"), "{why}");
     });

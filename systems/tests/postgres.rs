@@ -37,8 +37,8 @@ fn described(address: &str, keys: serde_json::Value) -> SqlConnector {
 }
 
 /// Runs `body` with a server that answers.
-fn with_server(name: &str, body: impl AsyncFnOnce(&Server)) {
-    with(Server::start(name), body);
+fn with_server(body: impl AsyncFnOnce(&Server)) {
+    with(Server::start(), body);
 }
 
 fn with(server: Option<Server>, body: impl AsyncFnOnce(&Server)) {
@@ -65,7 +65,7 @@ fn int(n: i64) -> Outcome<Response> {
 
 #[test]
 fn requests_have_the_effects_that_they_name() {
-    with_server("requests", async |server| {
+    with_server(async |server| {
         let mut client = connect(&connector(server.port, "serializable")).await;
         let done = Outcome::Ok(Response::Done);
         let nil = Outcome::Ok(Response::Value(Value::Nil));
@@ -104,7 +104,7 @@ fn requests_have_the_effects_that_they_name() {
 
 #[test]
 fn of_two_transactions_that_conflict_one_is_not_done() {
-    with_server("conflict", async |server| {
+    with_server(async |server| {
         let connector = connector(server.port, "serializable");
         let (mut one, mut other) = (connect(&connector).await, connect(&connector).await);
         let mut aborted = 0;
@@ -131,7 +131,7 @@ fn of_two_transactions_that_conflict_one_is_not_done() {
 
 #[test]
 fn a_deadlock_ends_one_transaction() {
-    with_server("deadlock", async |server| {
+    with_server(async |server| {
         let connector = connector(server.port, "read-committed");
         let (mut one, mut other) = (connect(&connector).await, connect(&connector).await);
         for round in 0..100 {
@@ -154,7 +154,7 @@ fn a_deadlock_ends_one_transaction() {
 
 #[test]
 fn a_transaction_that_has_failed_is_never_reported_as_committed() {
-    with_server("failed", async |server| {
+    with_server(async |server| {
         let mut client = connect(&connector(server.port, "serializable")).await;
         // PostgreSQL refuses this text, and answers a COMMIT after it with ROLLBACK and without an error.
         let broken = Request::Txn(vec![put("a", 1), append("a", "\0"), put("b", 1)]);
@@ -170,7 +170,7 @@ fn a_transaction_that_has_failed_is_never_reported_as_committed() {
 /// The server warns that the transaction is on no standby, and then answers as if it were.
 #[test]
 fn a_commit_that_does_not_wait_for_its_standby_is_in_doubt() {
-    with_server("standby", async |server| {
+    with_server(async |server| {
         let admin = admin(server).await;
         // By default this would keep the warning from the client.
         admin
@@ -237,7 +237,7 @@ async fn cut_at_commit(listener: tokio::net::TcpListener, port: u16, executed: b
 
 #[test]
 fn a_connection_that_breaks_during_the_commit_leaves_the_outcome_in_doubt() {
-    with_server("cut", async |server| {
+    with_server(async |server| {
         let mut observer = connect(&connector(server.port, "serializable")).await;
         for (key, executed) in [("lost", false), ("kept", true)] {
             let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a free port");
@@ -260,7 +260,7 @@ fn a_connection_that_breaks_during_the_commit_leaves_the_outcome_in_doubt() {
 
 #[test]
 fn a_server_that_ends_leaves_no_request_unanswered_and_is_used_again() {
-    with_server("ended", async |server| {
+    with_server(async |server| {
         let mut client = connect(&connector(server.port, "serializable")).await;
         let mut other = connect(&connector(server.port, "serializable")).await;
         assert_eq!(client.call(&put("a", 1)).await, Outcome::Ok(Response::Done));
@@ -281,13 +281,13 @@ fn a_server_that_ends_leaves_no_request_unanswered_and_is_used_again() {
 
 /// The first process of the server.
 fn postmaster(server: &Server) -> String {
-    let file = std::fs::read_to_string(server.folder.join("postmaster.pid")).expect("the server runs");
+    let file = std::fs::read_to_string(server.folder.path().join("postmaster.pid")).expect("the server runs");
     file.lines().next().expect("its process").to_owned()
 }
 
 #[test]
 fn encrypted_connections_check_what_they_are_told_to() {
-    let server = Server::start_with("tls", |folder| {
+    let server = Server::start_with(|folder| {
         let arguments = ["-c", "ssl=on", "-c", "ssl_cert_file=server.pem", "-c", "ssl_key_file=server.key"];
         certificates::create(folder).then(|| arguments.to_vec())
     });
@@ -295,7 +295,7 @@ fn encrypted_connections_check_what_they_are_told_to() {
         let address = format!("127.0.0.1:{}", server.port);
         // Fails over a connection that is not encrypted.
         let encrypted = "SELECT 1 / count(*) FROM pg_stat_ssl WHERE pid = pg_backend_pid() AND ssl";
-        let (ca, other) = (server.folder.join("ca.pem"), server.folder.join("other.pem"));
+        let (ca, other) = (server.folder.path().join("ca.pem"), server.folder.path().join("other.pem"));
         assert!(
             no_connection(&described(&address, json!({ "session": [encrypted] }))).await.contains("22012")
         );
@@ -325,7 +325,7 @@ fn encrypted_connections_check_what_they_are_told_to() {
 
 #[test]
 fn a_server_without_tls_is_refused_if_tls_is_required() {
-    with_server("plain", async |server| {
+    with_server(async |server| {
         let address = format!("127.0.0.1:{}", server.port);
         let why = no_connection(&described(&address, json!({ "tls": "require" }))).await;
         assert!(why.starts_with("the server does not support TLS"), "{why}");

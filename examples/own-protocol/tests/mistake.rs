@@ -10,9 +10,8 @@ fn run(folder: &str, words: &str) -> (Option<i32>, String) {
 
 #[test]
 fn the_mistake_is_found_made_small_and_explained() {
-    let folder = std::env::temp_dir().join(format!("elenchus-own-protocol-{}", std::process::id()));
-    std::fs::create_dir_all(&folder).expect("a temporary folder");
-    let at = folder.to_str().expect("UTF-8");
+    let folder = tempfile::tempdir().expect("a temporary directory");
+    let at = folder.path().to_str().expect("UTF-8");
     let test = "test --protocol primary-backup --sim --time-limit 10s --seed 1 --nemesis";
     let (code, said) = run(at, &format!("{test} none"));
     assert_eq!(code, Some(0), "{said}");
@@ -21,5 +20,4 @@ fn the_mistake_is_found_made_small_and_explained() {
     let (code, said) = run(at, "shrink store/latest --time 5s");
     assert_eq!(code, Some(0), "{said}");
     assert!(said.contains("becomes leader") && said.contains("contradicts"), "{said}");
-    std::fs::remove_dir_all(&folder).expect("it can be removed");
 }

@@ -11,7 +11,7 @@ mod server;
 
 #[test]
 fn the_commit_of_a_failed_transaction_is_an_error() {
-    let Some(server) = server::Server::start("commit") else { return };
+    let Some(server) = server::Server::start() else { return };
     let description = serde_json::from_str("{}").expect("every key has a default");
     let (host, encryption) = ("127.0.0.1".into(), Rc::default());
     let (port, schema) = (server.port, Default::default());

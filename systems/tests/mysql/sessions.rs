@@ -10,7 +10,7 @@ use serde_json::json;
 
 #[test]
 fn unusual_server_defaults_change_no_outcome() {
-    with_server("defaults", async |server| {
+    with_server(async |server| {
         let mut admin = server.connection().await;
         let settings = [
             "autocommit = 0",
@@ -51,7 +51,7 @@ fn unusual_server_defaults_change_no_outcome() {
 
 #[test]
 fn the_server_reports_its_level_and_why_it_refuses() {
-    with_server("reports", async |server| {
+    with_server(async |server| {
         let weaker = ["SET SESSION TRANSACTION ISOLATION LEVEL READ UNCOMMITTED"];
         for (keys, ran) in [
             (json!({ "user": "elenchus" }), "serializable"),
@@ -93,7 +93,7 @@ fn an_error_on_galera_is_certain_only_while_the_cluster_is_unchanged() {
     if !std::path::Path::new(GALERA).is_file() {
         return needs::skip("galera", &format!("{GALERA} is not there"));
     }
-    let server = Server::start_with("galera", |_| {
+    let server = Server::start_with(|_| {
         let group = ports::listener().local_addr().expect("bound");
         Some(vec![
             "--wsrep-on=ON".into(),

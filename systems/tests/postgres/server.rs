@@ -6,16 +6,19 @@ pub mod needs;
 pub mod ports;
 
 use nix::sys::signal::{Signal, kill};
-use nix::unistd::{Pid, Uid};
-use std::path::{Path, PathBuf};
+use nix::unistd::{Pid, Uid, User};
+use std::os::unix::fs::chown;
+use std::path::Path;
 use std::process::{Child, Command, Stdio};
+use tempfile::TempDir;
 
 const PROGRAMS: &str = "/usr/lib/postgresql/15/bin";
 
 /// A server that is shut down at the end of the test.
 pub struct Server {
     process: Child,
-    pub folder: PathBuf,
+    #[allow(dead_code, reason = "the unit test of this crate only needs it to be removed")]
+    pub folder: TempDir,
     pub port: u16,
 }
 
@@ -32,32 +35,32 @@ pub fn program(name: &str) -> Command {
 
 impl Server {
     /// `None` if PostgreSQL is not installed.
-    pub fn start(name: &str) -> Option<Server> {
-        Server::start_with(name, |_| Some(Vec::new()))
+    pub fn start() -> Option<Server> {
+        Server::start_with(|_| Some(Vec::new()))
     }
 
     /// Starts it with the arguments that `prepare` returns for the folder of its data; `None`: something is missing.
-    pub fn start_with(name: &str, prepare: impl FnOnce(&Path) -> Option<Vec<&str>>) -> Option<Server> {
+    pub fn start_with(prepare: impl FnOnce(&Path) -> Option<Vec<&str>>) -> Option<Server> {
         if !Path::new(PROGRAMS).is_dir() {
             needs::skip("postgres", &format!("{PROGRAMS} is not there"));
             return None;
         }
-        let folder = std::env::temp_dir().join(format!("elenchus-pg-{}-{name}", std::process::id()));
-        let _ = std::fs::remove_dir_all(&folder);
+        let folder = TempDir::with_prefix("elenchus-pg-").expect("a temporary directory");
+        if Uid::effective().is_root() {
+            let user = User::from_name("postgres").expect("the list of users").expect("the server's user");
+            chown(folder.path(), Some(user.uid.as_raw()), None).expect("root may do that");
+        }
         let made = program("initdb")
             .args(["-U", "postgres", "-A", "trust", "--no-sync", "-D"])
-            .arg(&folder)
+            .arg(folder.path())
             .stdout(Stdio::null())
             .status();
         assert!(made.expect("initdb starts").success());
-        let Some(arguments) = prepare(&folder) else {
-            let _ = std::fs::remove_dir_all(&folder);
-            return None;
-        };
+        let arguments = prepare(folder.path())?;
         let port = ports::listener().local_addr().expect("bound").port();
         let process = program("postgres")
             .arg("-D")
-            .arg(&folder)
+            .arg(folder.path())
             .args(["-h", "127.0.0.1", "-p", &port.to_string(), "-c", "unix_socket_directories="])
             .args(["-c", "fsync=off"])
             .args(arguments)
@@ -74,6 +77,5 @@ impl Drop for Server {
         // An immediate shutdown: the server ends its processes itself.
         let _ = kill(Pid::from_raw(self.process.id() as i32), Signal::SIGQUIT);
         let _ = self.process.wait();
-        let _ = std::fs::remove_dir_all(&self.folder);
     }
 }

@@ -27,7 +27,8 @@ impl Pool {
             return None;
         }
         let port = ports::listener().local_addr().expect("bound").port();
-        let (file, users) = (server.folder.join("pgbouncer.ini"), server.folder.join("users.txt"));
+        let (file, users) =
+            (server.folder.path().join("pgbouncer.ini"), server.folder.path().join("users.txt"));
         let settings = format!(
             "[databases]\npostgres = host=127.0.0.1 port={}\n[pgbouncer]\nlisten_addr = 127.0.0.1\n\
              listen_port = {port}\nunix_socket_dir =\nauth_type = trust\nauth_file = {}\n\
@@ -51,7 +52,7 @@ impl Drop for Pool {
 
 #[test]
 fn each_transaction_behind_a_pool_has_its_level_and_settings() {
-    with_server("pool", async |server| {
+    with_server(async |server| {
         let Some(pool) = Pool::start(server) else { return };
         let admin = admin(server).await;
         admin.batch_execute("CREATE SCHEMA other").await.expect("a superuser");
@@ -80,7 +81,7 @@ fn each_transaction_behind_a_pool_has_its_level_and_settings() {
 
 #[test]
 fn a_second_user_gets_tables_in_its_own_schema_and_text_stays_text() {
-    with_server("schema", async |server| {
+    with_server(async |server| {
         let admin = admin(server).await;
         let user = r#"CREATE USER "Bob's"; CREATE SCHEMA AUTHORIZATION "Bob's";
                       ALTER USER "Bob's" SET standard_conforming_strings = off"#;
@@ -105,7 +106,7 @@ fn a_second_user_gets_tables_in_its_own_schema_and_text_stays_text() {
 
 #[test]
 fn the_server_reports_its_level_and_why_it_refuses() {
-    with_server("reports", async |server| {
+    with_server(async |server| {
         let (admin, address) = (admin(server).await, format!("127.0.0.1:{}", server.port));
         let users = "ALTER USER postgres SET default_transaction_isolation = 'repeatable read'; \
                      CREATE USER reader; ALTER USER reader SET default_transaction_read_only = on; \
@@ -144,7 +145,7 @@ fn the_server_reports_its_level_and_why_it_refuses() {
 
 #[test]
 fn clients_that_connect_at_once_create_the_tables_once() {
-    with_server("once", async |server| {
+    with_server(async |server| {
         let admin = admin(server).await;
         let count = "CREATE SEQUENCE attempts; \
                      CREATE FUNCTION count_attempt() RETURNS event_trigger LANGUAGE plpgsql \
