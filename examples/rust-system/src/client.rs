@@ -12,7 +12,6 @@ use elenchus_core::value::Value;
 use serde_json::{Value as Json, json};
 use std::collections::BTreeMap;
 use std::io;
-use std::net::SocketAddr;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufStream};
 use tokio::net::TcpStream;
 
@@ -21,18 +20,20 @@ pub const OFFERED: &[Capability] = &[Capability::Kv, Capability::Append];
 
 /// Opens clients.
 pub struct ShelfConnector {
-    addresses: BTreeMap<NodeId, SocketAddr>,
+    addresses: BTreeMap<NodeId, String>,
+    namespace: String,
 }
 
 impl ShelfConnector {
-    /// Clients of the nodes at these addresses.
-    pub fn new(addresses: BTreeMap<NodeId, SocketAddr>) -> ShelfConnector {
-        ShelfConnector { addresses }
+    /// Clients of the nodes at these addresses, which put `namespace` in front of every key.
+    pub fn new(addresses: BTreeMap<NodeId, String>, namespace: &str) -> ShelfConnector {
+        ShelfConnector { addresses, namespace: namespace.into() }
     }
 
     /// A connection to a node.
     pub async fn open(&self, node: &NodeId) -> io::Result<Connection> {
-        Ok(Connection(BufStream::new(TcpStream::connect(self.addresses[node]).await?)))
+        let stream = BufStream::new(TcpStream::connect(&self.addresses[node]).await?);
+        Ok(Connection { stream, namespace: self.namespace.clone() })
     }
 }
 
@@ -54,15 +55,18 @@ impl Connector for ShelfConnector {
 }
 
 /// A connection to one node.
-pub struct Connection(BufStream<TcpStream>);
+pub struct Connection {
+    stream: BufStream<TcpStream>,
+    namespace: String,
+}
 
 impl Connection {
     /// Sends one request and waits for its answer.
     pub async fn ask(&mut self, request: &Json) -> io::Result<Json> {
-        self.0.write_all(format!("{request}\n").as_bytes()).await?;
-        self.0.flush().await?;
+        self.stream.write_all(format!("{request}\n").as_bytes()).await?;
+        self.stream.flush().await?;
         let mut answer = String::new();
-        match self.0.read_line(&mut answer).await? {
+        match self.stream.read_line(&mut answer).await? {
             0 => Err(io::ErrorKind::UnexpectedEof.into()),
             _ => Ok(serde_json::from_str(&answer)?),
         }
@@ -72,7 +76,7 @@ impl Connection {
 impl Client for Connection {
     fn call<'a>(&'a mut self, request: &'a Request) -> LocalFuture<'a, Outcome<Response>> {
         Box::pin(async move {
-            let Some(encoded) = encode(request) else {
+            let Some(encoded) = encode(request, &self.namespace) else {
                 return Outcome::not_done("the store does not support this request");
             };
             match self.ask(&encoded).await {
@@ -83,15 +87,16 @@ impl Client for Connection {
     }
 }
 
-fn encode(request: &Request) -> Option<Json> {
+fn encode(request: &Request, namespace: &str) -> Option<Json> {
+    let full = |key: &str| format!("{namespace}{key}");
     Some(match request {
-        Request::Get { key } => json!({ "op": "get", "key": key }),
-        Request::Put { key, value } => json!({ "op": "put", "key": key, "value": json_of(value)? }),
+        Request::Get { key } => json!({ "op": "get", "key": full(key) }),
+        Request::Put { key, value } => json!({ "op": "put", "key": full(key), "value": json_of(value)? }),
         Request::Cas { key, from, to } => {
-            json!({ "op": "cas", "key": key, "from": json_of(from)?, "to": json_of(to)? })
+            json!({ "op": "cas", "key": full(key), "from": json_of(from)?, "to": json_of(to)? })
         }
-        Request::Append { key, text } => json!({ "op": "append", "key": key, "text": text }),
-        Request::Delete { key } => json!({ "op": "delete", "key": key }),
+        Request::Append { key, text } => json!({ "op": "append", "key": full(key), "text": text }),
+        Request::Delete { key } => json!({ "op": "delete", "key": full(key) }),
         _ => return None,
     })
 }

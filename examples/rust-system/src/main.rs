@@ -1,14 +1,16 @@
-//! `elenchus` with two more systems: a small store, correct and with a bug.
+//! `elenchus` with two more systems (a small store, correct and with a bug) and one more client kind.
 //!
 //! | module | contents |
 //! |---|---|
 //! | `node` | the store, which runs on each node |
 //! | `client` | the client of one node, for workloads |
+//! | `kind` | the same client for `[cluster.client]` of a campaign file |
 //! | `system` | the adapter: how a node is started, when it is ready, which node leads |
 //!
 //! The nodes run this program too, with a special first argument.
 
 mod client;
+mod kind;
 mod node;
 mod system;
 
@@ -23,6 +25,7 @@ fn main() -> ExitCode {
     elenchus::main(
         Registry::builtin()
             .program("rust-system")
+            .with_client(kind::SHELF)
             .system(
                 "shelf",
                 "the first node has all keys, on its disk; the others ask it",

@@ -44,8 +44,9 @@ impl ShelfSystem {
             let argv = vec![site.program()?, NODE.into(), site.address(node).to_string(), first_address, log];
             spawns.insert(node.clone(), Spawn { argv, env: Vec::new(), cwd: Some(data), user: None });
         }
-        let addresses = site.nodes().iter().map(|node| (node.clone(), site.address(node))).collect();
-        Ok(ShelfSystem { spawns, connector: ShelfConnector::new(addresses) })
+        let addresses =
+            site.nodes().iter().map(|node| (node.clone(), site.address(node).to_string())).collect();
+        Ok(ShelfSystem { spawns, connector: ShelfConnector::new(addresses, "") })
     }
 
     async fn role(&self, node: &NodeId) -> Result<Json, Cause> {

@@ -1,12 +1,12 @@
 //! Runs the example as a user does: it has all commands of `elenchus`.
 
-use std::path::PathBuf;
 use std::process::{Command, Output};
+use tempfile::{NamedTempFile, TempDir};
 
-fn run(store: &str, arguments: &[&str]) -> (Output, PathBuf) {
-    let store = std::env::temp_dir().join(format!("rust-system-{}-{store}", std::process::id()));
+fn run(arguments: &[&str]) -> (Output, TempDir) {
+    let store = TempDir::new().expect("a temporary directory");
     let mut command = Command::new(env!("CARGO_BIN_EXE_rust-system"));
-    let output = command.args(arguments).args(["--store", store.to_str().expect("text")]).output();
+    let output = command.args(arguments).arg("--store").arg(store.path()).output();
     (output.expect("the program starts"), store)
 }
 
@@ -21,26 +21,24 @@ const SHORT: [&str; 9] =
 
 #[test]
 fn the_correct_store_is_valid_while_nodes_are_killed() {
-    let (output, store) = run("shelf", &[&["test", "--system", "shelf"], &SHORT[..], &["3"]].concat());
+    let (output, store) = run(&[&["test", "--system", "shelf"], &SHORT[..], &["3"]].concat());
     expect_code(&output, 0);
-    let trial = std::fs::read_to_string(store.join("latest/trial.json")).expect("a trial");
+    let trial = std::fs::read_to_string(store.path().join("latest/trial.json")).expect("a trial");
     assert!(trial.contains("the first node answers"), "{trial}");
-    let _ = std::fs::remove_dir_all(store);
 }
 
 #[test]
 fn the_bug_is_found_and_the_command_that_repeats_it_names_this_program() {
     // The first node leads, so it is killed. A write right after the restart hides the loss of its key; more
     // clients use more keys at a time.
-    let campaign = std::env::temp_dir().join(format!("rust-system-{}.toml", std::process::id()));
+    let campaign = NamedTempFile::with_suffix(".toml").expect("a temporary file");
     let schedule = "system = \"forgetful\"\nnodes = 3\ntime-limit = \"5s\"\nrate = 100\nconcurrency = 30\n\
                     [[schedule]]\nat = \"2s\"\nfor = \"1s\"\nfault = { kill = { nodes = \"primaries\" } }\n";
     std::fs::write(&campaign, schedule).expect("a temporary file");
-    let (output, store) = run("forgetful", &["test", campaign.to_str().expect("text"), "--seed", "3"]);
+    let (output, _store) = run(&["test", campaign.path().to_str().expect("text"), "--seed", "3"]);
     expect_code(&output, 1);
     let said = String::from_utf8_lossy(&output.stdout);
     assert!(said.contains("again: rust-system test"), "{said}");
-    let _ = (std::fs::remove_dir_all(store), std::fs::remove_file(campaign));
 }
 
 #[test]
@@ -52,10 +50,9 @@ fn its_systems_are_listed_with_the_built_in_ones() {
 
 #[test]
 fn the_program_of_the_first_release_still_works() {
-    let store = std::env::temp_dir().join(format!("released-rust-system-{}", std::process::id()));
+    let store = TempDir::new().expect("a temporary directory");
     let mut command = Command::new(env!("CARGO_BIN_EXE_released-rust-system"));
     command.args(["test", "--system", "shelf", "--nodes", "3", "--time-limit", "2s", "--nemesis", "none"]);
-    let output = command.arg("--store").arg(&store).output().expect("it starts");
+    let output = command.arg("--store").arg(store.path()).output().expect("it starts");
     expect_code(&output, 0);
-    let _ = std::fs::remove_dir_all(store);
 }
