@@ -103,8 +103,8 @@ pub trait ClientOptions: Any + Debug + Send + Sync {
         None
     }
 
-    /// The protocol and the settings, if the client is a [`SqlConnector`](crate::sql::SqlConnector).
-    /// The verdict `sql-sessions` and the statements in a report depend on them.
+    /// Protocol and settings, if the client is a [`SqlConnector`](crate::sql::SqlConnector). The
+    /// verdict `sql-sessions` and the statements in a report depend on them.
     fn database(&self) -> Option<(Protocol, &SqlDescription)> {
         None
     }
