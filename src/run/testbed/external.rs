@@ -1,6 +1,6 @@
 //! A cluster that runs already: Elenchus only connects clients to it.
 
-use super::{NOTHING_LEFT, Testbed, described, listen, ready_or_stopped, runtime};
+use super::{NOTHING_LEFT, RunningTestbed, described, listen, ready_or_stopped, runtime};
 use crate::run::Failed;
 use crate::run::context::{Isolation, Trial};
 use crate::run::live::LiveWorld;
@@ -25,7 +25,7 @@ impl<W: Workload + ?Sized> Default for External<W> {
     }
 }
 
-impl<W: Workload + ?Sized> Testbed<W> for External<W> {
+impl<W: Workload + ?Sized> RunningTestbed<W> for External<W> {
     fn isolation(&self) -> Isolation {
         Isolation { means: "none".into(), why: "the nodes belong to an external cluster".into() }
     }

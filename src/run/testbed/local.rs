@@ -1,7 +1,7 @@
 //! Isolated processes on this machine.
 
 use super::nodes::Nodes;
-use super::{Testbed, bundled, described, runtime};
+use super::{RunningTestbed, bundled, described, runtime};
 use crate::plan::TrialSpec;
 use crate::run::Failed;
 use crate::run::context::{Isolation, Trial};
@@ -38,7 +38,7 @@ impl<W: Workload + ?Sized> Local<W> {
     }
 }
 
-impl<W: Workload + ?Sized> Testbed<W> for Local<W> {
+impl<W: Workload + ?Sized> RunningTestbed<W> for Local<W> {
     fn isolation(&self) -> Isolation {
         let (means, why) = self.isolation.clone();
         Isolation { means, why }

@@ -1,6 +1,6 @@
 //! A map in this process instead of a cluster: for trying out workloads and for measuring the event loop.
 
-use super::{NOTHING_LEFT, Testbed, listen, ready_or_stopped, runtime};
+use super::{NOTHING_LEFT, RunningTestbed, listen, ready_or_stopped, runtime};
 use crate::run::Failed;
 use crate::run::context::{Isolation, Trial};
 use crate::run::live::LiveWorld;
@@ -23,7 +23,7 @@ impl<W: Workload + ?Sized> Default for Memory<W> {
     }
 }
 
-impl<W: Workload + ?Sized> Testbed<W> for Memory<W> {
+impl<W: Workload + ?Sized> RunningTestbed<W> for Memory<W> {
     fn isolation(&self) -> Isolation {
         Isolation { means: "none".into(), why: "the system lives in this process".into() }
     }

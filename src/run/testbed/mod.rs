@@ -1,6 +1,6 @@
 //! Where the nodes of a trial run, one file for each kind.
 //!
-//! [`plan::Testbed`] says which one a trial has and what is possible there; the files here operate them.
+//! [`Testbed`] says which one a trial has and what is possible there; the files here operate them.
 
 pub mod bundled;
 pub mod described;
@@ -16,7 +16,7 @@ use super::context::{Isolation, Trial};
 use super::interrupt::{self, Stop};
 use super::live::LiveWorld;
 use super::site::MakeSystem;
-use crate::plan;
+use crate::plan::Testbed;
 use elenchus_core::workload::Workload;
 use elenchus_core::world::World;
 use elenchus_host::local::LocalTestbed;
@@ -24,14 +24,14 @@ use elenchus_host::signals::Listening;
 use tokio::runtime::Runtime;
 
 /// The nodes of one trial. Its methods are called once each, in this order; the last two on every way out of a trial.
-pub(super) trait Testbed<W: Workload + ?Sized> {
+pub(super) trait RunningTestbed<W: Workload + ?Sized> {
     /// How the nodes are isolated from each other, for the trial's record.
     fn isolation(&self) -> Isolation;
 
     /// Starts the nodes or connects to them, and prepares the workload. `false`: the user ended the trial meanwhile.
     fn provision(&mut self, trial: &mut Trial<'_, W>) -> Result<bool, Failed>;
 
-    /// Clients and faults, once [`Testbed::provision`] has returned `true`.
+    /// Clients and faults, once [`RunningTestbed::provision`] has returned `true`.
     fn world(&mut self) -> &mut dyn World<W::Op, W::Ret>;
 
     /// Heals all faults, stops the nodes and fetches their logs. `completed`: the trial was carried out as planned.
@@ -62,17 +62,17 @@ pub enum TestbedChoice {
 
 impl TestbedChoice {
     /// `None` for processes on this machine, whose [`LocalTestbed`] exists only after a fork.
-    pub(super) fn without_fork(testbed: plan::Testbed, traced: bool) -> Option<TestbedChoice> {
+    pub(super) fn without_fork(testbed: Testbed, traced: bool) -> Option<TestbedChoice> {
         match testbed {
-            plan::Testbed::Memory => Some(TestbedChoice::Memory),
-            plan::Testbed::Simulation => Some(TestbedChoice::Simulated { traced }),
-            plan::Testbed::Bundled | plan::Testbed::Local => None,
-            plan::Testbed::Hosts => Some(TestbedChoice::Ssh),
-            plan::Testbed::External => Some(TestbedChoice::External),
+            Testbed::Memory => Some(TestbedChoice::Memory),
+            Testbed::Simulation => Some(TestbedChoice::Simulated { traced }),
+            Testbed::Bundled | Testbed::Local => None,
+            Testbed::Hosts => Some(TestbedChoice::Ssh),
+            Testbed::External => Some(TestbedChoice::External),
         }
     }
 
-    pub(super) fn open<W: Workload + ?Sized>(self) -> Box<dyn Testbed<W>> {
+    pub(super) fn open<W: Workload + ?Sized>(self) -> Box<dyn RunningTestbed<W>> {
         match self {
             TestbedChoice::Memory => Box::new(memory::Memory::default()),
             TestbedChoice::Local(testbed, make) => Box::new(local::Local::new(*testbed, make)),

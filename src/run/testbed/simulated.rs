@@ -1,6 +1,6 @@
 //! Simulated nodes, network and time, all in this thread.
 
-use super::Testbed;
+use super::RunningTestbed;
 use crate::plan::TrialSpec;
 use crate::run::Failed;
 use crate::run::any_workload::AnyWorkload;
@@ -57,7 +57,7 @@ impl<W: Workload + ?Sized> Simulated<W> {
     }
 }
 
-impl<W: Workload + ?Sized> Testbed<W> for Simulated<W> {
+impl<W: Workload + ?Sized> RunningTestbed<W> for Simulated<W> {
     fn isolation(&self) -> Isolation {
         isolation()
     }

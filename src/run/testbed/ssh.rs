@@ -4,7 +4,7 @@
 //! were on every way out; those that cannot be reached are named.
 
 use super::nodes::Nodes;
-use super::{Testbed, listen, runtime};
+use super::{RunningTestbed, listen, runtime};
 use crate::hosts::{accesses, host_of, settings};
 use crate::plan::TrialSpec;
 use crate::run::Failed;
@@ -65,7 +65,7 @@ impl<W: Workload + ?Sized> Default for Ssh<W> {
     }
 }
 
-impl<W: Workload + ?Sized> Testbed<W> for Ssh<W> {
+impl<W: Workload + ?Sized> RunningTestbed<W> for Ssh<W> {
     fn isolation(&self) -> Isolation {
         Isolation { means: "hosts".into(), why: "each node has a host of its own, reached over SSH".into() }
     }
