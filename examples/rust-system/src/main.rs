@@ -1,4 +1,4 @@
-//! `elenchus` with two more systems (a small store, correct and with a bug) and one more client kind.
+//! `elenchus` with two more systems (a small store, correct and with a bug), a client kind and a workload.
 //!
 //! | module | contents |
 //! |---|---|
@@ -6,6 +6,7 @@
 //! | `client` | the client of one node, for workloads |
 //! | `kind` | the same client for `[cluster.client]` of a campaign file |
 //! | `system` | the adapter: how a node is started, when it is ready, which node leads |
+//! | `workload` | a workload with its own option |
 //!
 //! The nodes run this program too, with a special first argument.
 
@@ -13,6 +14,7 @@ mod client;
 mod kind;
 mod node;
 mod system;
+mod workload;
 
 use elenchus::registry::Registry;
 use std::process::ExitCode;
@@ -26,6 +28,7 @@ fn main() -> ExitCode {
         Registry::builtin()
             .program("rust-system")
             .with_client(kind::SHELF)
+            .with_workload(&workload::BATCH)
             .system(
                 "shelf",
                 "the first node has all keys, on its disk; the others ask it",

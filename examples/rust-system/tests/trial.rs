@@ -49,6 +49,33 @@ fn its_systems_are_listed_with_the_built_in_ones() {
 }
 
 #[test]
+fn its_workload_has_its_own_option() {
+    let campaign = NamedTempFile::with_suffix(".toml").expect("a temporary file");
+    let text = "system = 'memory'\nworkload = 'batch'\nbatch-steps = 9\ntime-limit = '1s'\nrate = 200";
+    std::fs::write(&campaign, text).expect("a temporary file");
+    let file = campaign.path().to_str().expect("text");
+
+    let (output, store) = run(&["test", file, "--batch-steps", "7", "--seed", "1"]);
+    expect_code(&output, 0);
+    let read = |name: &str| std::fs::read_to_string(store.path().join("latest").join(name)).expect("a trial");
+    let plan: serde_json::Value = serde_json::from_str(&read("plan.json")).expect("JSON");
+    assert_eq!(plan["workload-options"], serde_json::json!({ "batch-steps": 7 }));
+    assert!(plan["again"].as_str().is_some_and(|again| again.contains("--batch-steps 7")), "{plan}");
+    let steps =
+        |line: &str| serde_json::from_str::<serde_json::Value>(line).ok()?["value"].as_array().map(Vec::len);
+    assert_eq!(read("history.jsonl").lines().filter_map(steps).max(), Some(7));
+
+    for (flags, why) in [
+        (["--batch-steps", "0"], "a batch needs a step"),
+        (["--workload", "set"], "line 3: batch-steps: only the workload `batch` has this option"),
+    ] {
+        let (output, _store) = run(&[&["test", file], &flags[..]].concat());
+        expect_code(&output, 254);
+        assert!(String::from_utf8_lossy(&output.stderr).contains(why), "{output:?}");
+    }
+}
+
+#[test]
 fn the_program_of_the_first_release_still_works() {
     let store = TempDir::new().expect("a temporary directory");
     let mut command = Command::new(env!("CARGO_BIN_EXE_released-rust-system"));
