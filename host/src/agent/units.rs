@@ -361,8 +361,8 @@ impl Units {
         restore::resume(&state)
     }
 
-    /// As [`Machines::skew`]. The fault is listed before it begins: only this agent can correct the
-    /// processes' clocks, so `heal` has to kill them.
+    /// As [`NodeAction::ClockFault`]. The fault is listed before it begins: only this agent can
+    /// correct the processes' clocks, so `heal` has to kill them.
     async fn set_clock_fault(&self, node: &NodeId, fault: Option<ClockFault>) -> Result<Option<i64>, String> {
         let (unit, main_process) = (self.unit(node)?, self.main_process(node)?);
         if fault.is_some() && unit.clock_entry.get().is_none() {
