@@ -13,6 +13,8 @@ use elenchus_core::history::History;
 use elenchus_core::process::NodeId;
 use elenchus_core::time::Time;
 use elenchus_core::trace::{Line, Node, TraceMessage};
+use petgraph::graph::{DiGraph, NodeIndex};
+use petgraph::visit::{Dfs, Walker};
 use std::collections::BTreeMap;
 
 /// The lane of the diagram in which an event is drawn.
@@ -24,7 +26,7 @@ pub enum Lane {
     Node(usize),
 }
 
-/// An event with its direct causes.
+/// An event of a trial.
 #[derive(Clone, Debug)]
 pub struct CausalEvent<'t> {
     /// When it happened.
@@ -33,8 +35,6 @@ pub struct CausalEvent<'t> {
     pub lane: Lane,
     /// What happened.
     pub kind: EventKind<'t>,
-    /// The positions of the events directly before it.
-    pub predecessors: Vec<usize>,
 }
 
 /// What happened.
@@ -54,6 +54,8 @@ pub enum EventKind<'t> {
 pub struct CausalGraph<'t> {
     /// The events.
     pub events: Vec<CausalEvent<'t>>,
+    /// An edge leads from the position of each event to those of the events directly before it.
+    happens_after: DiGraph<(), ()>,
     /// For each node, the events of its trace lines.
     traced: Vec<Vec<usize>>,
     names: TraceNames,
@@ -117,6 +119,7 @@ impl<'t> CausalGraph<'t> {
         position: impl Fn(&NodeId) -> Option<usize>,
     ) -> CausalGraph<'t> {
         let mut events = Vec::with_capacity(all.len());
+        let mut happens_after = DiGraph::new();
         let mut traced = vec![Vec::new(); output.nodes.len()];
         let mut last: BTreeMap<Lane, usize> = BTreeMap::new();
         let mut sent: BTreeMap<(String, u64, u64), usize> = BTreeMap::new();
@@ -147,9 +150,12 @@ impl<'t> CausalGraph<'t> {
                 }
                 _ => {}
             }
-            events.push(CausalEvent { at, lane, kind, predecessors });
+            let event = happens_after.add_node(());
+            happens_after
+                .extend_with_edges(predecessors.into_iter().map(|before| (event, NodeIndex::new(before))));
+            events.push(CausalEvent { at, lane, kind });
         }
-        CausalGraph { events, traced, names: TraceNames::of(output.nodes) }
+        CausalGraph { events, happens_after, traced, names: TraceNames::of(output.nodes) }
     }
 
     /// The event of a trace line that a violation names.
@@ -165,14 +171,18 @@ impl<'t> CausalGraph<'t> {
         self.events.iter().position(is_it)
     }
 
+    /// The positions of the events directly before an event.
+    pub fn predecessors(&self, event: usize) -> impl Iterator<Item = usize> {
+        self.happens_after.neighbors(NodeIndex::new(event)).map(NodeIndex::index)
+    }
+
     /// For each event, whether one of `effects` depends on it or is the event itself.
     pub fn causes(&self, effects: &[usize]) -> Vec<bool> {
         let mut is_cause = vec![false; self.events.len()];
-        let mut open = effects.to_vec();
-        while let Some(number) = open.pop() {
-            if !std::mem::replace(&mut is_cause[number], true) {
-                open.extend(&self.events[number].predecessors);
-            }
+        let mut search = Dfs::empty(&self.happens_after);
+        search.stack.extend(effects.iter().copied().map(NodeIndex::new));
+        for cause in search.iter(&self.happens_after) {
+            is_cause[cause.index()] = true;
         }
         is_cause
     }

@@ -143,10 +143,9 @@ fn compose(
 /// For each receipt of a message, the event that sent it.
 fn senders(graph: &CausalGraph<'_>) -> BTreeMap<usize, usize> {
     let pair = |number: usize, event: &CausalEvent<'_>| {
-        let sent =
-            event.predecessors.iter().copied().find(|before| {
-                graph.events[*before].lane != event.lane && is_sending(&graph.events[*before])
-            })?;
+        let sent = graph
+            .predecessors(number)
+            .find(|before| graph.events[*before].lane != event.lane && is_sending(&graph.events[*before]))?;
         matches!(event.kind, EventKind::Traced(line) if line.name.starts_with("Receive"))
             .then_some((number, sent))
     };

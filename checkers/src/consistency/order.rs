@@ -6,7 +6,9 @@
 //! writes are collected in auxiliary nodes, so that the graph stays linear in the size of the history.
 
 use super::versions::Version;
-use std::collections::VecDeque;
+use petgraph::algo::kosaraju_scc;
+use petgraph::graph::{DiGraph, NodeIndex};
+use petgraph::visit::{Bfs, EdgeRef, Walker};
 
 /// A node: a version, or an auxiliary node for several versions.
 pub(super) type Node = usize;
@@ -14,11 +16,16 @@ pub(super) type Node = usize;
 /// Marks the absence of an operation.
 const NO_OPERATION: usize = usize::MAX;
 
+/// The operations that prove a constraint.
+type Proof = [usize; 2];
+
 /// Constraints of the form "no later than" between versions.
 pub(super) struct VersionOrder {
     versions: usize,
-    /// For each node, those that come no earlier, and the operations that prove it.
-    edges: Vec<Vec<(Node, [usize; 2])>>,
+    /// The number of versions and auxiliary nodes.
+    nodes: usize,
+    /// Each with a node, one that comes no earlier, and the proof.
+    constraints: Vec<(NodeIndex, NodeIndex, Proof)>,
 }
 
 /// Two versions that would each have to precede the other.
@@ -33,13 +40,13 @@ pub(super) struct Cycle {
 
 impl VersionOrder {
     pub(super) fn new(versions: usize) -> VersionOrder {
-        VersionOrder { versions, edges: vec![Vec::new(); versions] }
+        VersionOrder { versions, nodes: versions, constraints: Vec::new() }
     }
 
     /// Adds an auxiliary node: versions ordered before it precede everything ordered after it.
     pub(super) fn add_auxiliary(&mut self) -> Node {
-        self.edges.push(Vec::new());
-        self.edges.len() - 1
+        self.nodes += 1;
+        self.nodes - 1
     }
 
     /// Adds the constraint that `a` comes no later than `b`, proved by these operations.
@@ -47,93 +54,99 @@ impl VersionOrder {
         if a != b {
             let mut proof = [NO_OPERATION; 2];
             proof.iter_mut().zip(because).for_each(|(slot, operation)| *slot = *operation);
-            self.edges[a].push((b, proof));
+            self.constraints.push((NodeIndex::new(a), NodeIndex::new(b), proof));
         }
     }
 
-    /// Finds a contradiction, if there is one.
-    pub(super) fn find_cycle(&self) -> Option<Cycle> {
-        let component = self.components();
-        let mut first = vec![usize::MAX; self.edges.len()];
-        for (version, own) in component.into_iter().enumerate().take(self.versions) {
-            if first[own] != usize::MAX {
-                let versions = (first[own], version);
-                let (forward_proof, backward_proof) =
-                    (self.path(versions.0, versions.1), self.path(versions.1, versions.0));
-                return Some(Cycle { versions, forward_proof, backward_proof });
-            }
-            first[own] = version;
+    /// Finds a contradiction, if there is one: the earliest version that contradicts one before it.
+    pub(super) fn find_cycle(self) -> Option<Cycle> {
+        let mut graph = DiGraph::with_capacity(self.nodes, self.constraints.len());
+        for _ in 0..self.nodes {
+            graph.add_node(());
         }
-        None
+        // petgraph lists the latest edge of a node first, and proofs prefer the earliest constraint.
+        graph.extend_with_edges(self.constraints.into_iter().rev());
+        let first_two_versions = |mut component: Vec<NodeIndex>| {
+            component.sort_unstable();
+            let second = *component.get(1).filter(|node| node.index() < self.versions)?;
+            Some((component[0], second))
+        };
+        // `tarjan_scc` recurses, and would overflow the stack on a long history.
+        let components = kosaraju_scc(&graph).into_iter();
+        let (a, b) = components.filter_map(first_two_versions).min_by_key(|(_, second)| *second)?;
+        Some(Cycle {
+            versions: (a.index(), b.index()),
+            forward_proof: shortest_proof(&graph, a, b),
+            backward_proof: shortest_proof(&graph, b, a),
+        })
+    }
+}
+
+/// The operations on a shortest path between two nodes of one component.
+fn shortest_proof(graph: &DiGraph<(), Proof>, from: NodeIndex, to: NodeIndex) -> Vec<usize> {
+    let mut reached_by = vec![None; graph.node_count()];
+    for node in Bfs::new(graph, from).iter(graph).take_while(|node| *node != to) {
+        for edge in graph.edges(node) {
+            reached_by[edge.target().index()].get_or_insert((node, edge.weight()));
+        }
+    }
+    let (mut at, mut operations) = (to, Vec::new());
+    while let Some((before, proof)) = reached_by[at.index()].filter(|_| at != from) {
+        operations.extend(proof.iter().filter(|operation| **operation != NO_OPERATION));
+        at = before;
+    }
+    operations.sort_unstable();
+    operations.dedup();
+    operations
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Each constraint is proved by the operation with its index.
+    fn order(versions: usize, constraints: impl IntoIterator<Item = (Node, Node)>) -> VersionOrder {
+        let mut order = VersionOrder::new(versions);
+        for (operation, (a, b)) in constraints.into_iter().enumerate() {
+            order.add_constraint(a, b, &[operation]);
+        }
+        order
     }
 
-    /// The operations on a shortest path.
-    fn path(&self, from: Node, to: Node) -> Vec<usize> {
-        let mut before: Vec<Option<(Node, [usize; 2])>> = vec![None; self.edges.len()];
-        let mut queue = VecDeque::from([from]);
-        while let Some(node) = queue.pop_front() {
-            for (next, proof) in &self.edges[node] {
-                if before[*next].is_none() && *next != from {
-                    before[*next] = Some((node, *proof));
-                    queue.push_back(*next);
-                }
-            }
-        }
-        let (mut at, mut operations) = (to, Vec::new());
-        while let Some((node, proof)) = before[at].filter(|_| at != from) {
-            operations.extend(proof.iter().filter(|operation| **operation != NO_OPERATION));
-            at = node;
-        }
-        operations.sort_unstable();
-        operations.dedup();
-        operations
+    #[test]
+    fn a_chain_of_a_million_versions_does_not_overflow_the_stack() {
+        const VERSIONS: usize = 1_000_000;
+        let ring = (0..VERSIONS).map(|version| (version, (version + 1) % VERSIONS));
+        assert!(order(VERSIONS, ring.clone().take(VERSIONS - 1)).find_cycle().is_none());
+        let cycle = order(VERSIONS, ring).find_cycle().expect("the last constraint closes the chain");
+        assert_eq!((cycle.versions, cycle.forward_proof), ((0, 1), vec![0]));
+        assert!(cycle.backward_proof.into_iter().eq(1..VERSIONS));
     }
 
-    /// The number of the strongly connected component of each node (Tarjan 1972, without recursion).
-    fn components(&self) -> Vec<usize> {
-        const UNVISITED: usize = usize::MAX;
-        let count = self.edges.len();
-        let (mut index, mut low) = (vec![UNVISITED; count], vec![0; count]);
-        let (mut component, mut stack, mut next) = (vec![UNVISITED; count], Vec::new(), 0);
-        let mut components = 0;
-        for root in 0..count {
-            if index[root] != UNVISITED {
-                continue;
-            }
-            let mut path: Vec<(Node, usize)> = vec![(root, 0)];
-            while let Some((node, edge)) = path.pop() {
-                if edge == 0 {
-                    (index[node], low[node]) = (next, next);
-                    next += 1;
-                    stack.push(node);
-                } else {
-                    let (child, _) = self.edges[node][edge - 1];
-                    low[node] = low[node].min(low[child]);
-                }
-                let mut descended = false;
-                for (place, (child, _)) in self.edges[node].iter().enumerate().skip(edge) {
-                    if index[*child] == UNVISITED {
-                        path.push((node, place + 1));
-                        path.push((*child, 0));
-                        descended = true;
-                        break;
-                    }
-                    if component[*child] == UNVISITED {
-                        low[node] = low[node].min(index[*child]);
-                    }
-                }
-                if descended || low[node] != index[node] {
-                    continue;
-                }
-                while let Some(member) = stack.pop() {
-                    component[member] = components;
-                    if member == node {
-                        break;
-                    }
-                }
-                components += 1;
-            }
-        }
-        component
+    #[test]
+    fn proofs_are_shortest_paths_of_the_earliest_constraints() {
+        let long = [(0, 2), (2, 3), (3, 1)];
+        let short = [(0, 5), (0, 4), (4, 1), (5, 1)];
+        let back = [(1, 0), (1, 0)];
+        let cycle = order(6, [&long[..], &short, &back].concat()).find_cycle().expect("a cycle");
+        assert_eq!(
+            (cycle.versions, cycle.forward_proof, cycle.backward_proof),
+            ((0, 1), vec![3, 6], vec![7])
+        );
+    }
+
+    #[test]
+    fn the_earliest_contradiction_is_shown() {
+        let cycle = order(4, [(0, 3), (3, 0), (1, 2), (2, 1)]).find_cycle().expect("a cycle");
+        assert_eq!(cycle.versions, (1, 2));
+    }
+
+    #[test]
+    fn a_cycle_through_one_version_is_no_contradiction() {
+        let mut order = VersionOrder::new(2);
+        let auxiliary = order.add_auxiliary();
+        order.add_constraint(1, auxiliary, &[0]);
+        order.add_constraint(auxiliary, 1, &[1]);
+        assert!(order.find_cycle().is_none());
     }
 }

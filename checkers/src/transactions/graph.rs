@@ -1,4 +1,9 @@
 //! The order between transactions as a graph: an edge from the one that must come first.
+//!
+//! This is not petgraph's `Csr`, which needs sorted edges and allows only one between two nodes.
+//! Building a graph and finding its components takes six times as many instructions with it (one
+//! and a half without the sorting), and the only algorithm for its components, `tarjan_scc`,
+//! recurses and overflows the stack on a long history. The tests use petgraph as an oracle.
 
 /// What an edge follows from, as a bit, so that a search can choose which edges it uses.
 pub(super) type Kind = u8;

@@ -1,6 +1,7 @@
 //! The checker against the definitions, on small histories.
 
 mod cases;
+mod graph;
 mod limits;
 mod padding;
 mod small;
