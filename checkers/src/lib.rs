@@ -59,7 +59,6 @@ pub mod watch;
 
 mod anomaly_names;
 mod exhibits;
-mod fast_hash;
 mod trial;
 mod vacuity;
 

@@ -21,13 +21,13 @@ pub(crate) use doubt::leaves_doubt;
 pub use types::{TypeMismatch, key_mismatch, type_mismatch};
 
 use crate::anomaly_names::without_name;
-use crate::fast_hash::FastMap;
 use elenchus_core::event::{Index, Kind};
 use elenchus_core::history::{EventRef, History};
 use elenchus_core::process::Process;
 use elenchus_core::time::Time;
 use elenchus_core::value::Value;
 use elenchus_core::verdict::{Exhibit, Validity, Verdict};
+use rustc_hash::FxHashMap;
 use std::collections::{HashMap, HashSet};
 
 /// A probable mistake of a client.
@@ -207,7 +207,7 @@ fn doubtful_error(event: &EventRef<'_>) -> Option<String> {
 }
 
 fn went_on_after_info(history: &History) -> Vec<Lint> {
-    let mut doubtful: FastMap<Process, Index> = FastMap::default();
+    let mut doubtful: FxHashMap<Process, Index> = FxHashMap::default();
     let mut found = Vec::new();
     for index in 0..history.len() as Index {
         let process = history.process(index);

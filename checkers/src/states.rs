@@ -10,9 +10,9 @@
 //! Not included: whether a node is down or paused, because a trace does not show it. Such a node keeps its
 //! last known state.
 
-use crate::fast_hash::FastMap;
 use elenchus_core::random::Seed;
 use elenchus_core::trace::{Line, Node, Role, name};
+use rustc_hash::FxHashMap;
 
 /// Collects the abstract states. See the module.
 #[derive(Debug, Default)]
@@ -21,7 +21,7 @@ pub struct States {
     nodes: Vec<NodeState>,
     /// The hash of each state, by a second one that needs no sorting. A collision undercounts the states,
     /// on which no verdict depends.
-    seen: FastMap<u64, u64>,
+    seen: FxHashMap<u64, u64>,
     /// The terms, logs and commit indices of all nodes.
     ranks: [Ranks; 3],
     /// For the last digits of a node's number, the position of the last such node in `names`.

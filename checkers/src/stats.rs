@@ -2,7 +2,6 @@
 //!
 //! A function that never succeeded was not tested, so that the other checkers say little about it.
 
-use crate::fast_hash::FastMap;
 use crate::trial::{Placement, Tally, ended, error_text, quoted};
 use elenchus_core::budget::Budget;
 use elenchus_core::checker::Checker;
@@ -11,6 +10,7 @@ use elenchus_core::history::{History, Malformed};
 use elenchus_core::process::NodeId;
 use elenchus_core::value::Value;
 use elenchus_core::verdict::{Validity, Verdict};
+use rustc_hash::FxHashMap;
 use serde_json::{Map, Value as Json, json};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -116,7 +116,7 @@ fn judge(all: &Tally, by_f: &BTreeMap<&str, Tally>) -> Verdict {
 /// The errors with their numbers, the most common first, then in alphabetical order.
 fn errors(history: &History) -> Vec<(String, usize)> {
     let mut counts: BTreeMap<String, usize> = BTreeMap::new();
-    let mut values: FastMap<&Value, usize> = FastMap::default();
+    let mut values: FxHashMap<&Value, usize> = FxHashMap::default();
     let completions = history
         .errors()
         .filter(|(at, _)| history.kind(*at) != Kind::Invoke && history.partner(*at).is_some());

@@ -3,13 +3,13 @@
 use crate::consensus::log::Log;
 use crate::consensus::node_state::{LineContext, Location};
 use crate::consensus::violation::{Details, Violations};
-use crate::fast_hash::FastMap;
 use elenchus_core::trace::{Role, name};
+use rustc_hash::FxHashMap;
 
 #[derive(Debug, Default)]
 pub(super) struct AppendOnly {
     /// The log of each node while it leads.
-    leaders: FastMap<usize, LeaderLog>,
+    leaders: FxHashMap<usize, LeaderLog>,
 }
 
 #[derive(Debug)]

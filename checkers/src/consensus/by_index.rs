@@ -3,19 +3,19 @@
 //! A long trial has millions of entries, and uses neighbours at about the same time. They share a page, so that a look-up
 //! rarely misses the cache, and a growing map moves no entry.
 
-use crate::fast_hash::FastMap;
+use rustc_hash::FxHashMap;
 
 /// The indices of a page, which only affects speed and memory. A trace with scattered indices takes a page for each.
 const PAGE: u64 = 16;
 
 #[derive(Debug)]
 pub(super) struct ByIndex<T> {
-    pages: FastMap<u64, Box<[Option<T>; PAGE as usize]>>,
+    pages: FxHashMap<u64, Box<[Option<T>; PAGE as usize]>>,
 }
 
 impl<T> Default for ByIndex<T> {
     fn default() -> ByIndex<T> {
-        ByIndex { pages: FastMap::default() }
+        ByIndex { pages: FxHashMap::default() }
     }
 }
 

@@ -4,13 +4,13 @@
 use crate::consensus::node_state::{LineContext, Location};
 use crate::consensus::quorum_sizes::distinct;
 use crate::consensus::violation::{Details, Violations};
-use crate::fast_hash::FastMap;
 use elenchus_core::trace::name;
+use rustc_hash::FxHashMap;
 
 #[derive(Debug, Default)]
 pub(super) struct Certificates {
     /// The digest of the requests at each sequence number.
-    committed: FastMap<u64, (u64, Location)>,
+    committed: FxHashMap<u64, (u64, Location)>,
 }
 
 impl Certificates {

@@ -7,13 +7,13 @@
 use crate::consensus::by_index::ByIndex;
 use crate::consensus::node_state::{LineContext, Location};
 use crate::consensus::violation::{Details, Violations};
-use crate::fast_hash::FastMap;
 use elenchus_core::trace::{EntryMark, name};
+use rustc_hash::FxHashMap;
 
 #[derive(Debug, Default)]
 pub(super) struct LogMatching {
     /// The entries of each term.
-    entries: FastMap<u64, ByIndex<Known>>,
+    entries: FxHashMap<u64, ByIndex<Known>>,
     /// The number of entries that were compared with an earlier one of the same index and term.
     compared: u64,
 }

@@ -7,13 +7,13 @@
 
 use crate::consensus::node_state::{LineContext, Location, NodeId};
 use crate::consensus::violation::{Details, Violations};
-use crate::fast_hash::FastMap;
 use elenchus_core::trace::name;
+use rustc_hash::FxHashMap;
 
 #[derive(Debug, Default)]
 pub(super) struct OneVote {
     /// Votes that were certainly given, by voter and term.
-    given: FastMap<(NodeId, u64), GivenVote>,
+    given: FxHashMap<(NodeId, u64), GivenVote>,
     /// The latest vote of each node since its start.
     in_memory: Vec<Option<Vote>>,
     /// Whether disks may lose data: then votes from before and after a restart are not compared.

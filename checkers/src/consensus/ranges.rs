@@ -5,16 +5,16 @@
 
 use crate::consensus::node_state::{LineContext, Location};
 use crate::consensus::violation::{Details, Violations};
-use crate::fast_hash::FastMap;
 use elenchus_core::trace::name;
+use rustc_hash::FxHashMap;
 use std::ops::Range;
 
 #[derive(Debug, Default)]
 pub(super) struct Ranges {
     /// The groups with their keys, by the number of splits.
-    served: FastMap<u64, Vec<(u32, Range<u64>, Location)>>,
+    served: FxHashMap<u64, Vec<(u32, Range<u64>, Location)>>,
     /// Whether a transaction was committed, and by which group.
-    outcomes: FastMap<u64, (bool, u32, Location)>,
+    outcomes: FxHashMap<u64, (bool, u32, Location)>,
     /// For each node and group: how often the node advanced the commit index of another group since it heard the
     /// leader of this one.
     progress: Vec<Vec<(u32, u64)>>,

@@ -7,15 +7,15 @@
 use crate::consensus::by_index::ByIndex;
 use crate::consensus::node_state::{LineContext, Location};
 use crate::consensus::violation::{Details, Violations};
-use crate::fast_hash::FastMap;
 use elenchus_core::trace::name;
+use rustc_hash::FxHashMap;
 
 #[derive(Debug, Default)]
 pub(super) struct StateMachineSafety {
     /// The term of the committed entry at each index, and the line that contains it.
     committed: ByIndex<(u64, Location)>,
     /// The digest of the state after each index.
-    states: FastMap<u64, (u64, Location)>,
+    states: FxHashMap<u64, (u64, Location)>,
     /// For each node, the number of its start, and the index up to which its committed entries were compared.
     compared_up_to: Vec<(u64, u64)>,
     /// The number of states that were compared with another node's.

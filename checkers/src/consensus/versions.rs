@@ -6,16 +6,16 @@
 
 use crate::consensus::node_state::{LineContext, Location, NodeId};
 use crate::consensus::violation::{Details, Violations};
-use crate::fast_hash::FastMap;
 use elenchus_core::trace::{Quorum, name};
+use rustc_hash::FxHashMap;
 use std::rc::Rc;
 
 #[derive(Debug, Default)]
 pub(super) struct Versions {
     /// The highest version that each node has written to each key.
-    written: FastMap<(NodeId, u64), Rc<Write>>,
+    written: FxHashMap<(NodeId, u64), Rc<Write>>,
     /// What that was when an operation began.
-    before: FastMap<(NodeId, u64), Rc<Write>>,
+    before: FxHashMap<(NodeId, u64), Rc<Write>>,
     /// The number of operations that were compared with a write before them.
     pub compared: u64,
     /// The fewest replicas that a read and the write before it had in common.

@@ -1,9 +1,9 @@
 //! The writes of a history of transactions, and which of them a set of reads proves to be missing.
 
-use crate::fast_hash::FastMap;
 use crate::transactions::{Answers, CycleKind, Level, Objects, Step};
 use elenchus_core::event::Index;
 use elenchus_core::outcome::Outcome;
+use rustc_hash::FxHashMap;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The writes that did or may have taken effect, by key.
@@ -108,7 +108,7 @@ impl WriteLog {
     /// Keeps the writes that certainly replaced all versions in `seen`, because they had read them.
     /// Any other version may be the later one, at every level.
     fn keep_later_versions(&self, missing: &mut Vec<&Write>, writes: &[Write], seen: &BTreeSet<i64>) {
-        let mut acknowledged: FastMap<i64, Index> = FastMap::default();
+        let mut acknowledged: FxHashMap<i64, Index> = FxHashMap::default();
         for write in writes {
             if let Some(value) = write.value.filter(|value| seen.contains(value)) {
                 let done = acknowledged.entry(value).or_insert(write.done);

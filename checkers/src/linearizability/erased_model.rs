@@ -9,9 +9,10 @@ use super::schedule::Class;
 use super::task::{Position, Task};
 use super::unsound::{UnsoundReduction, is_enabled};
 use super::usage::vec_bytes;
-use crate::fast_hash::hash_of;
 use elenchus_core::model::Model;
 use elenchus_core::outcome::Outcome;
+use rustc_hash::FxBuildHasher;
+use std::hash::BuildHasher;
 
 /// How operations act on the states of one table.
 pub(super) trait Transitions {
@@ -278,7 +279,7 @@ impl<S: Eq + std::hash::Hash> Known<S> {
 
     /// The number of a state, and whether it is new.
     fn intern(&mut self, state: S) -> (u32, bool) {
-        let hash = hash_of(&state);
+        let hash = FxBuildHasher.hash_one(&state);
         match self.index.find(hash, |id| self.states[id as usize] == state) {
             Lookup::Known(id) => (id, false),
             Lookup::Vacant(at) => {
@@ -291,7 +292,7 @@ impl<S: Eq + std::hash::Hash> Known<S> {
     }
 
     fn find(&self, state: &S) -> Option<u32> {
-        self.index.get(hash_of(state), |id| self.states[id as usize] == *state)
+        self.index.get(FxBuildHasher.hash_one(state), |id| self.states[id as usize] == *state)
     }
 }
 

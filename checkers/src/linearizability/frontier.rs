@@ -18,7 +18,7 @@ use super::counts::{Counts, CountsId};
 use super::hash_index::{HashIndex, Lookup};
 use super::slot_set::SlotSet;
 use super::usage::vec_bytes;
-use crate::fast_hash::FastHasher;
+use rustc_hash::FxHasher;
 use std::hash::Hasher;
 
 /// A partial linearization, reduced to what affects its completions.
@@ -67,7 +67,7 @@ impl<W: SlotSet> Comparison<'_, W> {
     }
 
     fn hash(&self, configuration: &Configuration<W>, level: u32) -> u64 {
-        let mut hasher = FastHasher::default();
+        let mut hasher = FxHasher::default();
         let state = if self.state_is_implied { 0 } else { configuration.state };
         hasher.write_u64(u64::from(state) << 32 | u64::from(level));
         let words = configuration.linearized.words().iter().zip(configuration.overwritten.words());
@@ -212,7 +212,7 @@ pub(super) fn remove_dominated<W: SlotSet>(
 ) {
     order.clear();
     for (i, configuration) in frontier.iter().enumerate() {
-        let mut hasher = FastHasher::default();
+        let mut hasher = FxHasher::default();
         hasher.write_u32(configuration.state);
         let mut good = 0;
         let words = configuration.linearized.words().iter().zip(configuration.overwritten.words());

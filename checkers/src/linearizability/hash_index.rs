@@ -48,7 +48,7 @@ impl HashIndex {
     }
 
     fn place(&self, hash: u64, same: impl Fn(u32) -> bool) -> Lookup {
-        let short = (hash >> 32) as u32;
+        let short = shorten(hash);
         let mask = self.slots.len() - 1;
         let mut at = short as usize & mask;
         loop {
@@ -65,7 +65,7 @@ impl HashIndex {
 
     /// Stores a number in the vacant slot that [`HashIndex::find`] just returned for this hash.
     pub(super) fn fill(&mut self, at: usize, hash: u64, id: u32) {
-        self.slots[at] = Slot { epoch: self.epoch, hash: (hash >> 32) as u32, id };
+        self.slots[at] = Slot { epoch: self.epoch, hash: shorten(hash), id };
         self.len += 1;
     }
 
@@ -99,13 +99,21 @@ impl HashIndex {
     }
 }
 
+/// The bits of a hash that choose a slot. They are mixed once more, because the low bits of FxHash
+/// ignore the highest bits of a word, and two sets of slots may differ only there.
+#[inline]
+fn shorten(hash: u64) -> u32 {
+    (hash.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32) as u32
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fast_hash::hash_of;
+    use rustc_hash::FxBuildHasher;
+    use std::hash::BuildHasher;
 
     fn number(index: &mut HashIndex, values: &mut Vec<u64>, value: u64) -> u32 {
-        let hash = hash_of(&value);
+        let hash = FxBuildHasher.hash_one(value);
         match index.find(hash, |id| values[id as usize] == value) {
             Lookup::Known(id) => id,
             Lookup::Vacant(at) => {

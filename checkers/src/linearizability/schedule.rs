@@ -10,9 +10,8 @@ use super::erased_model::{KeyOperations, ModelOperations, Timing};
 use super::observers::Observers;
 use super::task::{Position, Task};
 use super::usage::{BudgetUsage, Spent, vec_bytes};
-use crate::fast_hash::FastMap;
 use elenchus_core::model::Model;
-use std::collections::HashMap;
+use rustc_hash::FxHashMap;
 
 /// An operation that certainly ended.
 pub(super) struct Required {
@@ -101,7 +100,7 @@ impl<'s> Schedule<'s> {
         }
         usage.add_base_bytes(vec_bytes(&steps) + vec_bytes(&required) + bytes)?;
         let (observers, until) = Observers::new(&mut *operations, (count, all), usage)?;
-        let (classes, known) = (Vec::new(), HashMap::default());
+        let (classes, known) = (Vec::new(), FxHashMap::default());
         let mut grouping = Grouping { operations: &mut *operations, observers: &observers, classes, known };
         for (task, until) in (count..all).zip(until) {
             usage.count_step()?;
@@ -125,7 +124,7 @@ struct Grouping<'g, 's> {
     operations: &'g mut (dyn KeyOperations + 's),
     observers: &'g Observers,
     classes: Vec<Class>,
-    known: FastMap<Effect, u32>,
+    known: FxHashMap<Effect, u32>,
 }
 
 /// The number of classes that are compared with an operation of which the model gives neither source nor

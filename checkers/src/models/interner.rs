@@ -4,8 +4,8 @@
 //! Most histories number their values from zero. These integers are found by index, all other values by a
 //! hash.
 
-use crate::fast_hash::FastMap;
 use elenchus_core::value::Value;
+use rustc_hash::FxHashMap;
 use std::collections::HashMap;
 
 /// The ids of values.
@@ -14,9 +14,9 @@ pub(super) struct Interner<'h> {
     dense: Vec<u32>,
     /// The maximum length of `dense`. It is proportional to the number of values, to bound the memory.
     dense_max: usize,
-    sparse: FastMap<&'h Value, u32>,
+    sparse: FxHashMap<&'h Value, u32>,
     /// The same for [`Interner::id_of_copy`].
-    copies: FastMap<Value, u32>,
+    copies: FxHashMap<Value, u32>,
     count: u32,
 }
 

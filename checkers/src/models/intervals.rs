@@ -22,9 +22,9 @@ pub(super) mod explain;
 pub(super) mod slots;
 pub(super) mod uncovered;
 
-use crate::fast_hash::FastMap;
 use crate::linearizability::{NEVER, Position};
 use deadlines::Deadline;
+use rustc_hash::FxHashMap;
 use slots::{Slot, SlotRange};
 use std::collections::HashSet;
 use std::hash::Hash;
@@ -341,7 +341,7 @@ struct IntervalsBuilder<V> {
     unknown_removals: Vec<Slot>,
 }
 
-type Numbers<V> = FastMap<V, u32>;
+type Numbers<V> = FxHashMap<V, u32>;
 
 impl<V: Copy + Eq + Hash> IntervalsBuilder<V> {
     fn number(&mut self, value: V) -> u32 {

@@ -6,6 +6,7 @@
 
 use super::graph::{EITHER, Edge, FAN, Graph, Kind, NEXT, PROCESS, REALTIME, RW, WR, WW};
 use super::levels::Excluded;
+use rustc_hash::FxHashMap;
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
@@ -238,7 +239,7 @@ pub(super) fn shortest(
     is_within: impl Fn(u32, u64) -> bool,
     left: &mut usize,
 ) -> Option<(u64, Vec<(u32, Kind)>)> {
-    let mut reached = crate::fast_hash::FastMap::<u32, (u64, u32, Kind)>::default();
+    let mut reached = FxHashMap::<u32, (u64, u32, Kind)>::default();
     let mut next = BinaryHeap::from([Reverse((0u64, from))]);
     reached.insert(from, (0, from, 0));
     while let Some(Reverse((cost, node))) = next.pop() {

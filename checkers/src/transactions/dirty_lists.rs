@@ -6,8 +6,8 @@
 use super::finding::Anomaly;
 use super::shown::Shown;
 use super::steps::{End, Transactions};
-use crate::fast_hash::FastMap;
 use elenchus_core::value::Value;
+use rustc_hash::FxHashMap;
 use std::collections::BTreeSet;
 
 /// A read, and the step and the transaction that appended each of its elements.
@@ -30,7 +30,7 @@ pub(super) fn examine(
         }
     };
     let mut reads: Vec<Read> = Vec::new();
-    let mut last_read_of: FastMap<u32, u32> = FastMap::default();
+    let mut last_read_of: FxHashMap<u32, u32> = FxHashMap::default();
     for &(read, _) in committed().filter(|(step, _)| !all.steps[*step as usize].is_write) {
         let (mut appends, mut aborted) = (Vec::new(), None);
         for element in all.list(read) {

@@ -5,6 +5,8 @@
 //! and a half without the sorting), and the only algorithm for its components, `tarjan_scc`,
 //! recurses and overflows the stack on a long history. The tests use petgraph as an oracle.
 
+use rustc_hash::FxHashMap;
+
 /// What an edge follows from, as a bit, so that a search can choose which edges it uses.
 pub(super) type Kind = u8;
 
@@ -194,7 +196,7 @@ impl Graph {
     /// The part of the graph with these nodes. A node has the number of its position in `members`, which must list
     /// transactions first.
     pub fn part(&self, members: &[u32]) -> Graph {
-        let mut numbers = crate::fast_hash::FastMap::default();
+        let mut numbers = FxHashMap::default();
         numbers.extend(members.iter().zip(0u32..).map(|(node, number)| (*node, number)));
         let mut edges = Vec::new();
         for (node, from) in members.iter().zip(0..) {

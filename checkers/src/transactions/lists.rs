@@ -8,8 +8,8 @@ use super::finding::Anomaly;
 use super::graph::{Edge, RW, WR};
 use super::shown::{Shown, UNPLACED};
 use super::steps::{ByKey, End, Transactions};
-use crate::fast_hash::FastMap;
 use elenchus_core::value::Value;
+use rustc_hash::FxHashMap;
 use std::ops::Range;
 
 /// No step: no known transaction appended this element.
@@ -195,7 +195,7 @@ struct Elements<'h> {
     /// For integers near each other: the number at the distance from `least`.
     near: Vec<u32>,
     least: i64,
-    others: FastMap<&'h Value, u32>,
+    others: FxHashMap<&'h Value, u32>,
 }
 
 impl<'h> Elements<'h> {

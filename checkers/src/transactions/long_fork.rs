@@ -6,12 +6,12 @@
 use super::cycles::through;
 use super::graph::{Edge, Graph, WR};
 use super::steps::{Key, key_name};
-use crate::fast_hash::FastMap;
 use elenchus_core::budget::Budget;
 use elenchus_core::checker::Checker;
 use elenchus_core::event::{Index, Kind};
 use elenchus_core::history::{History, Malformed};
 use elenchus_core::verdict::{Anomaly, Exhibit, Validity, Verdict};
+use rustc_hash::FxHashMap;
 
 /// The checker of reads that saw writes in different orders.
 #[derive(Clone, Copy, Debug)]
@@ -39,7 +39,7 @@ fn reads(history: &History) -> Result<Vec<Read<'_>>, Malformed> {
         };
         let object = history.partner(done).and_then(|call| history.key_id(call));
         // Only a transaction's first step on a key shows its snapshot.
-        let (mut keys, mut touched) = (Vec::new(), FastMap::default());
+        let (mut keys, mut touched) = (Vec::new(), FxHashMap::default());
         for step in history.value(done).as_items().unwrap_or_default() {
             let Some([f, key, value]) = step.as_items() else { return Err(malformed()) };
             if touched.insert(key, ()).is_none() && matches!(f.as_text(), Some("r" | "read")) {
@@ -62,7 +62,7 @@ impl Checker for LongFork {
         let reads = reads(history)?;
         // A read follows the write of each key that it saw, and precedes those of its other keys.
         let count = reads.len() as u32;
-        let (mut writes, mut edges) = (FastMap::default(), Vec::new());
+        let (mut writes, mut edges) = (FxHashMap::default(), Vec::new());
         for (number, read) in (0..).zip(&reads) {
             for (key, is_present) in &read.keys {
                 let next = count + writes.len() as u32;

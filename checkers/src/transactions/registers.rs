@@ -8,8 +8,8 @@ use super::finding::Anomaly;
 use super::graph::{Edge, RW, WR, WW};
 use super::shown::Shown;
 use super::steps::{ByKey, End, Transactions};
-use crate::fast_hash::FastMap;
 use elenchus_core::value::Value;
+use rustc_hash::FxHashMap;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
@@ -90,7 +90,7 @@ impl Examiner<'_, '_> {
     /// Finds the write that each read of a key saw. The result is false if values do not identify it.
     fn find_writers(&mut self, key: u32, initial: &Value) -> bool {
         let range = self.by_key.range(key);
-        let mut writes: FastMap<&Value, u32> = FastMap::default();
+        let mut writes: FxHashMap<&Value, u32> = FxHashMap::default();
         for (step, _) in self.by_key.steps[range.clone()].iter().filter(|(step, _)| self.write(*step)) {
             if writes.insert(self.all.steps[*step as usize].value, *step).is_some() {
                 self.shown.repeated.push(*step);
@@ -145,7 +145,7 @@ impl Examiner<'_, '_> {
         let range = self.by_key.range(key);
         let mut versions: Vec<Version> = Vec::new();
         // The position of the version that a transaction left.
-        let mut of_transaction: FastMap<u32, u32> = FastMap::default();
+        let mut of_transaction: FxHashMap<u32, u32> = FxHashMap::default();
         let mut reads: Vec<(u32, u32, Seen)> = Vec::new();
         let mut at = range.start;
         while at < range.end {
@@ -244,7 +244,7 @@ impl Examiner<'_, '_> {
     /// Adds what holds in every order of the versions.
     fn partial_order(&mut self, key: &OpenKey) {
         let OpenKey { versions, reads } = key;
-        let mut children: FastMap<Before, Vec<u32>> = FastMap::default();
+        let mut children: FxHashMap<Before, Vec<u32>> = FxHashMap::default();
         for (number, version) in (0u32..).zip(versions) {
             let before = if version.before == Before::Unknown { Before::Initial } else { version.before };
             children.entry(before).or_default().push(number);
@@ -253,7 +253,7 @@ impl Examiner<'_, '_> {
                 self.shown.edges.push(Edge { from, to: version.transaction, kind: WW });
             }
         }
-        let mut readers: FastMap<Before, Vec<u32>> = FastMap::default();
+        let mut readers: FxHashMap<Before, Vec<u32>> = FxHashMap::default();
         for (step, own, version) in reads {
             if version.is_none() {
                 self.shown.versions[*step as usize] = 0;

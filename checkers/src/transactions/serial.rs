@@ -6,7 +6,7 @@
 
 use super::graph::{Edge, Graph, Kind};
 use super::registers::OpenKey;
-use crate::fast_hash::{FastMap, hash_of};
+use rustc_hash::FxHashMap;
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, BinaryHeap};
 
@@ -33,10 +33,10 @@ struct Access {
 
 /// The place of each transaction in a serial execution that respects the graph. `None`: none was found.
 pub(super) fn places(graph: &Graph, mask: Kind, keys: &[OpenKey]) -> Option<Vec<u32>> {
-    let mut accesses: FastMap<u32, Vec<Access>> = FastMap::default();
-    let mut readers: Vec<FastMap<Option<u32>, u32>> = vec![FastMap::default(); keys.len()];
+    let mut accesses: FxHashMap<u32, Vec<Access>> = FxHashMap::default();
+    let mut readers: Vec<FxHashMap<Option<u32>, u32>> = vec![FxHashMap::default(); keys.len()];
     for (key, open) in (0u32..).zip(keys) {
-        let mut own: FastMap<u32, Access> = FastMap::default();
+        let mut own: FxHashMap<u32, Access> = FxHashMap::default();
         for (transaction, version) in open.readers() {
             own.entry(transaction).or_insert(Access { key, ..Access::default() }).read = Some(version);
         }
@@ -63,7 +63,7 @@ pub(super) fn places(graph: &Graph, mask: Kind, keys: &[OpenKey]) -> Option<Vec<
             places: vec![NOT_EXECUTED; before.len()],
             free: Free { round, transactions: graph.transactions, nodes: BinaryHeap::new() },
             waiting: vec![BTreeSet::new(); keys.len()],
-            learned: FastMap::default(),
+            learned: FxHashMap::default(),
             readers: readers.clone(),
             before: before.clone(),
         };
@@ -84,9 +84,9 @@ type Waiting = (u32, Option<u32>);
 struct Execution<'g> {
     graph: &'g Graph,
     mask: Kind,
-    accesses: &'g FastMap<u32, Vec<Access>>,
+    accesses: &'g FxHashMap<u32, Vec<Access>>,
     /// For each key how many transactions still have to read each version.
-    readers: Vec<FastMap<Option<u32>, u32>>,
+    readers: Vec<FxHashMap<Option<u32>, u32>>,
     /// For each node how many others have to come first.
     before: Vec<u32>,
     /// The present version of each key.
@@ -100,7 +100,7 @@ struct Execution<'g> {
     /// For each key the transactions that wait for another version of it.
     waiting: Vec<BTreeSet<u32>>,
     /// What was learned from wrong choices: which transactions have to follow one.
-    learned: FastMap<u32, Vec<u32>>,
+    learned: FxHashMap<u32, Vec<u32>>,
 }
 
 /// The nodes that may be next, those of the log's beginning first.
@@ -117,7 +117,7 @@ impl Free {
     fn push(&mut self, node: u32) {
         let shift = match self.round {
             0 => 0,
-            round => hash_of(&(round, node)) % SHIFT_MAX,
+            round => scramble(round, node) % SHIFT_MAX,
         };
         let rank = if node < self.transactions { u64::from(node) + shift } else { 0 };
         self.nodes.push(Reverse((rank, node)));
@@ -128,14 +128,23 @@ impl Free {
     }
 }
 
+/// A pseudorandom number. Whether an order is found can depend on it, so it is not taken from a
+/// hasher, whose values differ between versions and platforms.
+fn scramble(round: u32, node: u32) -> u64 {
+    let mix =
+        |sum: u64, word: u32| (sum.rotate_left(5) ^ u64::from(word)).wrapping_mul(0x517c_c1b7_2722_0a95);
+    let mixed = mix(mix(0, round), node);
+    (mixed ^ (mixed >> 32)).wrapping_mul(0x9e37_79b9_7f4a_7c15)
+}
+
 /// What nodes wait for: needed only after a wrong choice.
 struct Waits {
     /// The graph with its edges reversed.
     before: Graph,
     /// The transactions that read each version of a key.
-    readers: Vec<FastMap<Option<u32>, Vec<u32>>>,
+    readers: Vec<FxHashMap<Option<u32>, Vec<u32>>>,
     /// What was learned: which transactions one has to follow.
-    learned: FastMap<u32, Vec<u32>>,
+    learned: FxHashMap<u32, Vec<u32>>,
 }
 
 impl Waits {
@@ -146,14 +155,14 @@ impl Waits {
             edges.extend(graph.edges(node, Kind::MAX).map(reversed));
         }
         let readers = |key: &OpenKey| {
-            let mut readers: FastMap<Option<u32>, Vec<u32>> = FastMap::default();
+            let mut readers: FxHashMap<Option<u32>, Vec<u32>> = FxHashMap::default();
             key.readers().for_each(|(own, version)| readers.entry(version).or_default().push(own));
             readers
         };
         Waits {
             before: Graph::new(graph.transactions, graph.nodes(), &edges),
             readers: keys.iter().map(readers).collect(),
-            learned: FastMap::default(),
+            learned: FxHashMap::default(),
         }
     }
 }
@@ -166,7 +175,7 @@ impl Execution<'_> {
         let mut undone_max = UNDONE_PER_NODE * self.before.len();
         let mut waits: Option<Waits> = None;
         let mut doubts = self.before.len();
-        let mut tried: FastMap<(u32, u32), u32> = FastMap::default();
+        let mut tried: FxHashMap<(u32, u32), u32> = FxHashMap::default();
         loop {
             while let Some(node) = self.free.pop() {
                 let is_free = self.before[node as usize] == 0 && self.places[node as usize] == NOT_EXECUTED;
@@ -244,7 +253,7 @@ impl Execution<'_> {
     fn circle(&self, keys: &[OpenKey], waits: &Waits) -> Vec<Waiting> {
         let is_open = |node: &u32| self.places[*node as usize] == NOT_EXECUTED;
         let Some(start) = (0..self.before.len() as u32).find(is_open) else { return Vec::new() };
-        let (mut path, mut position) = (Vec::<Waiting>::new(), FastMap::<u32, usize>::default());
+        let (mut path, mut position) = (Vec::<Waiting>::new(), FxHashMap::<u32, usize>::default());
         let mut node = start;
         while !position.contains_key(&node) {
             position.insert(node, path.len());

@@ -1,9 +1,9 @@
 //! Transactions as the checker uses them: numbered keys, and one array with the steps of all.
 
-use crate::fast_hash::FastMap;
 use elenchus_core::event::{Index, Kind};
 use elenchus_core::history::{History, Malformed};
 use elenchus_core::value::Value;
+use rustc_hash::FxHashMap;
 use std::ops::Range;
 
 /// How a transaction ended.
@@ -227,7 +227,7 @@ fn not_steps(value: &Value) -> String {
 #[derive(Default)]
 struct KeyNumbers<'h> {
     small: Vec<u32>,
-    others: FastMap<Key<'h>, u32>,
+    others: FxHashMap<Key<'h>, u32>,
 }
 
 impl<'h> KeyNumbers<'h> {

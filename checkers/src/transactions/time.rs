@@ -2,15 +2,15 @@
 
 use super::graph::{Edge, PROCESS, REALTIME};
 use super::steps::{End, Transactions};
-use crate::fast_hash::FastMap;
+use rustc_hash::FxHashMap;
 
 /// Adds the order of each process, and that of real time, within each independent object. The result is the new number
 /// of nodes: the added ones stand for moments, so that the edges are as many as the transactions, and not as many as
 /// their pairs.
 pub(super) fn connect(all: &Transactions<'_>, mut nodes: u32, edges: &mut Vec<Edge>) -> u32 {
-    let mut latest: FastMap<(Option<u32>, u32), u32> = FastMap::default();
+    let mut latest: FxHashMap<(Option<u32>, u32), u32> = FxHashMap::default();
     // The latest moment of each object, and whether a transaction has begun after it.
-    let mut moments: FastMap<Option<u32>, (u32, bool)> = FastMap::default();
+    let mut moments: FxHashMap<Option<u32>, (u32, bool)> = FxHashMap::default();
     let committed = (0..).zip(&all.all).filter(|(_, one)| one.end == End::Committed);
     let mut ended: Vec<(u32, u32)> = committed.map(|(number, one)| (one.done, number)).collect();
     ended.sort_unstable();

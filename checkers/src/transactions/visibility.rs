@@ -9,15 +9,15 @@ use super::graph::{Edge, PROCESS, WR};
 use super::shown::{Shown, UNPLACED};
 use super::steps::Transactions;
 use super::tangles::Tangle;
-use crate::fast_hash::FastMap;
+use rustc_hash::FxHashMap;
 
 /// How many processes the vector clocks cover in one pass. More processes take more passes, but no more memory.
 const BATCH: usize = 32;
 
 /// For each key the transaction's read with the oldest version, of those that have a known version and precede its own
 /// writes to the key.
-fn oldest_reads(all: &Transactions<'_>, versions: &[u32], own: u32) -> FastMap<u32, usize> {
-    let mut reads = FastMap::default();
+fn oldest_reads(all: &Transactions<'_>, versions: &[u32], own: u32) -> FxHashMap<u32, usize> {
+    let mut reads = FxHashMap::default();
     for step in all.range(own).rev() {
         let key = all.steps[step].key;
         if all.steps[step].is_write {
@@ -55,7 +55,7 @@ pub(super) fn fractured(all: &Transactions<'_>, tangle: &Tangle, shown: &mut Sho
 /// For each process its writes that happened, in order: the node and the step.
 fn writes_by_process(all: &Transactions<'_>, tangle: &Tangle, shown: &Shown) -> Vec<Vec<(u32, usize)>> {
     let mut processes: Vec<Vec<(u32, usize)>> = Vec::new();
-    let mut numbers: FastMap<u32, usize> = FastMap::default();
+    let mut numbers: FxHashMap<u32, usize> = FxHashMap::default();
     for (node, own) in (0..).zip(tangle.transactions()).filter(|(_, own)| shown.has_happened[**own as usize])
     {
         let process = all.all[*own as usize].process;
@@ -85,7 +85,7 @@ pub(super) fn uncausal(
     let position = topological_order(&tangle.part, WR | PROCESS);
     let mut edges: Vec<Edge> = tangle.part.all_edges(WR | PROCESS).collect();
     edges.sort_by_key(|edge| position[edge.from as usize]);
-    let mut reads: FastMap<u32, Vec<(u32, usize)>> = FastMap::default();
+    let mut reads: FxHashMap<u32, Vec<(u32, usize)>> = FxHashMap::default();
     for (node, own) in (0..).zip(tangle.transactions()) {
         for (key, read) in oldest_reads(all, &shown.versions, *own) {
             reads.entry(key).or_default().push((node, read));

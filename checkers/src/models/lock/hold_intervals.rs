@@ -24,10 +24,10 @@
 //! [`super::alternation`]).
 
 use super::{Effect, Holder, LockOp, LockRet, effect, fence};
-use crate::fast_hash::FastMap;
 use crate::linearizability::{NEVER, Position, Task};
 use elenchus_core::model::Model;
 use elenchus_core::value::Value;
+use rustc_hash::FxHashMap;
 
 /// No task.
 const NONE: u32 = u32::MAX;
@@ -156,7 +156,7 @@ impl<'t, 'h, M: Model<Op = LockOp, Ret = LockRet>> HoldIntervals<'t, 'h, M> {
 
     /// Groups the tasks by holder. Returns the declined releases with their groups.
     fn group(&mut self, initial: Option<&Holder>) -> Vec<(u32, u32)> {
-        let mut numbers: FastMap<&Holder, u32> = FastMap::default();
+        let mut numbers: FxHashMap<&Holder, u32> = FxHashMap::default();
         numbers.reserve(self.tasks.len() / 2);
         let mut denials = Vec::new();
         for (task, at) in self.tasks.iter().zip(0u32..) {
@@ -504,7 +504,7 @@ impl<'t, 'h, M: Model<Op = LockOp, Ret = LockRet>> HoldIntervals<'t, 'h, M> {
 /// The owners of a lock.
 #[derive(Default)]
 pub(in crate::models) struct Owners<'h> {
-    pub numbers: FastMap<&'h Value, u32>,
+    pub numbers: FxHashMap<&'h Value, u32>,
     pub of_group: Vec<u32>,
 }
 

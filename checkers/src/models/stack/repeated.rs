@@ -12,12 +12,12 @@
 //! A peek of an open push is also tried after each later call of a push, which can then get under the value.
 //! The argument is our own; it agrees with the oracle on all small histories.
 
-use crate::fast_hash::FastMap;
 use crate::linearizability::{NEVER, Position, Shortcut};
 use crate::models::interner::Interner;
 use crate::models::intervals::{ContainerOp, Effect, Observed};
 use elenchus_core::random::Seed;
 use elenchus_core::value::Value;
+use rustc_hash::FxHashMap;
 
 /// The most pushes that are copied or compared; after that the generic search takes over.
 const WORK_MAX: usize = 20_000_000;
@@ -139,9 +139,9 @@ struct Search {
     /// The calls of each class, which are used in their order.
     in_doubt: Vec<Vec<Moment>>,
     /// The class of each value.
-    classes: FastMap<u32, usize>,
+    classes: FxHashMap<u32, usize>,
     /// For each shape of a state, the uses of operations in doubt with which it was reached.
-    reached: FastMap<Vec<u64>, Vec<Vec<u32>>>,
+    reached: FxHashMap<Vec<u64>, Vec<Vec<u32>>>,
     work: usize,
     bytes: usize,
 }
