@@ -12,7 +12,7 @@ use elenchus_core::fault_log;
 use elenchus_core::history::{History, Malformed};
 use elenchus_core::time::Time;
 use elenchus_core::verdict::{Validity, Verdict};
-use serde_json::{Value as Json, json};
+use serde_json::{Map, Value as Json, json};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -60,9 +60,8 @@ impl Checker for Availability {
         let Some(fraction) = all.ok_fraction() else {
             return Ok(Verdict::new(NAME, Validity::Unknown, "no operation was invoked"));
         };
-        let during = serde_json::Map::from_iter(
-            during.iter().map(|(kind, _, tally)| ((*kind).to_owned(), figures(tally))),
-        );
+        let during: Map<_, _> =
+            during.iter().map(|(kind, _, tally)| ((*kind).to_owned(), figures(tally))).collect();
         let (gap, since) = longest_gap(history);
         let why = match all.ok {
             0 => "no operation succeeded".to_owned(),

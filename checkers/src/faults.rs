@@ -10,7 +10,7 @@ use elenchus_core::fault::Fault;
 use elenchus_core::fault_log::{self, Span};
 use elenchus_core::history::{History, Malformed};
 use elenchus_core::verdict::{Validity, Verdict};
-use serde_json::{Value as Json, json};
+use serde_json::{Map, Value as Json, json};
 use std::collections::BTreeMap;
 
 /// Gives `unknown` if a kind of fault that was requested by name, or a fault that was written out in the
@@ -83,9 +83,8 @@ impl Checker for Faults {
             let why = format!("{hit} of {} hit while an operation was open", count(spans.len(), "fault"));
             Verdict::new(NAME, Validity::Valid, with_unfit(why, &spans) + &self.caveat())
         };
-        let by_kind = serde_json::Map::from_iter(
-            kinds.iter().map(|(kind, spans)| ((*kind).to_owned(), figures(spans))),
-        );
+        let by_kind: Map<_, _> =
+            kinds.iter().map(|(kind, spans)| ((*kind).to_owned(), figures(spans))).collect();
         let verdict = match spans.iter().filter(|span| span.was_unfit()).count() {
             0 => verdict,
             unfit => verdict.with_figure(UNFIT_FIGURE, unfit),

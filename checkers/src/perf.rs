@@ -7,7 +7,7 @@ use elenchus_core::event::Kind;
 use elenchus_core::history::{History, Malformed};
 use elenchus_core::time::Time;
 use elenchus_core::verdict::{Validity, Verdict};
-use serde_json::{Value as Json, json};
+use serde_json::{Map, Value as Json, json};
 use std::collections::BTreeMap;
 
 /// Latency and rate of the operations that succeeded.
@@ -51,9 +51,10 @@ impl Checker for Perf {
         let why = format!("{} operations succeeded, {:.0} a second", all.len(), rate(all.len(), seconds));
         let by_f: BTreeMap<_, _> =
             history.names().iter().zip(by_f).filter(|(_, all)| !all.is_empty()).collect();
-        let by_f = serde_json::Map::from_iter(
-            by_f.into_iter().map(|(f, mut latencies)| (f.to_string(), figures(&mut latencies, seconds))),
-        );
+        let by_f: Map<_, _> = by_f
+            .into_iter()
+            .map(|(f, mut latencies)| (f.to_string(), figures(&mut latencies, seconds)))
+            .collect();
         Ok(Verdict::new(NAME, Validity::Valid, why)
             .with_figure("seconds", seconds)
             .with_figure("all", total)
@@ -67,7 +68,7 @@ fn figures(latencies: &mut [u64], seconds: f64) -> Json {
     let named = |(nth, (name, _)): (usize, &(&str, f64))| {
         ((*name).to_owned(), json!(found.map(|ns| ns[nth] / 1_000)))
     };
-    let quantiles = serde_json::Map::from_iter(QUANTILES.iter().enumerate().map(named));
+    let quantiles: Map<_, _> = QUANTILES.iter().enumerate().map(named).collect();
     json!({ "ok": latencies.len(), "ok_per_s": rate(latencies.len(), seconds), "latency_us": quantiles })
 }
 

@@ -18,7 +18,7 @@ use elenchus_core::process::NodeId;
 use elenchus_core::time::Time;
 use elenchus_core::verdict::{Anomaly, Validity, Verdict};
 use probe::Probe;
-use serde_json::json;
+use serde_json::{Map, json};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -187,8 +187,7 @@ impl Checker for Recovery {
             (node.to_string(), json!(answers.recovered(&healing).map(|answer| millis(answer.at))))
         });
         let writes = probe.as_ref().map(|probe| self.writes(probe, &healing));
-        let verdict =
-            self.verdict(reads, writes).with_figure("first_ok_ms", serde_json::Map::from_iter(first_ok));
+        let verdict = self.verdict(reads, writes).with_figure("first_ok_ms", first_ok.collect::<Map<_, _>>());
         Ok(match probe {
             Some(Probe::Accepted { at, .. }) => verdict.with_figure("write_ok_ms", millis(at)),
             _ => verdict,

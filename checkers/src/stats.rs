@@ -83,8 +83,8 @@ impl Checker for Stats {
         verdict = verdict.with_figure("by_f", figures(&by_f));
         if !by_node.is_empty() {
             let nodes = self.placement.nodes.iter().zip(&by_node);
-            let by_node =
-                serde_json::Map::from_iter(nodes.map(|(node, by_f)| (node.to_string(), node_figures(by_f))));
+            let by_node: Map<_, _> =
+                nodes.map(|(node, by_f)| (node.to_string(), node_figures(by_f))).collect();
             verdict = verdict.with_figure("by_node", by_node);
         }
         Ok(verdict)
@@ -139,7 +139,7 @@ fn errors(history: &History) -> Vec<(String, usize)> {
 }
 
 fn figures(by_f: &BTreeMap<&str, Tally>) -> Map<String, Json> {
-    serde_json::Map::from_iter(by_f.iter().map(|(f, tally)| ((*f).to_owned(), tally.figures().into())))
+    by_f.iter().map(|(f, tally)| ((*f).to_owned(), tally.figures().into())).collect()
 }
 
 fn node_figures(by_f: &BTreeMap<&str, Tally>) -> Json {

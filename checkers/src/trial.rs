@@ -137,7 +137,7 @@ impl Tally {
 
     pub(crate) fn figures(&self) -> Map<String, Json> {
         let pairs = [("ok", json!(self.ok)), ("fail", json!(self.fail)), ("info", json!(self.info))];
-        serde_json::Map::from_iter(pairs.map(|(name, figure)| (name.to_owned(), figure)))
+        pairs.into_iter().map(|(name, figure)| (name.to_owned(), figure)).collect()
     }
 }
 

@@ -14,6 +14,7 @@ use elenchus_core::checker::{Decided, Incremental, Watch};
 use elenchus_core::event::{Index, Kind};
 use elenchus_core::history::{History, Malformed};
 use elenchus_core::verdict::Verdict;
+use std::cmp::Reverse;
 
 /// A key with more operations is judged only at the end: it is in use for long, and would be judged again and again.
 const AHEAD_MAX: usize = 4_096;
@@ -93,7 +94,7 @@ impl<'c> ByKey<'c> {
     ) -> Result<Vec<Examined>, Malformed> {
         let parts = self.keys.len();
         let mut numbers: Vec<usize> = (0..parts).collect();
-        numbers.sort_by_key(|number| std::cmp::Reverse(self.keys[*number].calls.len()));
+        numbers.sort_by_key(|number| Reverse(self.keys[*number].calls.len()));
         let limits = Limits::new(budget, parts);
         let results = run_jobs(parts, budget.threads_max, &|part| {
             let (key, known) = (&self.keys[numbers[part]], watch.begins(part));

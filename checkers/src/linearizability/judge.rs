@@ -19,6 +19,7 @@ use elenchus_core::event::Index;
 use elenchus_core::model::Model;
 use elenchus_core::operation::Operation;
 use elenchus_core::verdict::{Anomaly, Validity};
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Mutex;
@@ -84,7 +85,7 @@ pub(super) fn judge_watched<M: Insight>(
     watch: &dyn Watch,
 ) -> Vec<Finding<M::Key>> {
     let mut jobs = partition(model, operations);
-    jobs.sort_by_key(|job| std::cmp::Reverse(job.operations.len()));
+    jobs.sort_by_key(|job| Reverse(job.operations.len()));
     let limits = Limits::new(budget, jobs.len());
     let result = run_jobs(jobs.len(), budget.threads_max, &|job| {
         let Part { key, operations: part, .. } = &jobs[job];

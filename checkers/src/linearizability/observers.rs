@@ -22,6 +22,7 @@ use super::erased_model::{KeyOperations, Transitions};
 use super::task::{NEVER, Position};
 use super::unsound::{UnsoundReduction, is_enabled};
 use super::usage::{BudgetUsage, Spent};
+use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
 /// The most pairs of state and observer that are tried; beyond it every state counts as observable. Like the
@@ -103,7 +104,7 @@ impl Observers {
         for (rank, (at, state)) in observers.excluded.by_position().into_iter().take(2).enumerate() {
             observers.exclusions[rank] = (at, Some(state));
         }
-        observers.without_source.sort_by_key(|observer| std::cmp::Reverse(observer.done));
+        observers.without_source.sort_by_key(|observer| Reverse(observer.done));
         let mut links: Vec<Link> = Vec::new();
         for task in required..all {
             if operations.observes(task) {
@@ -117,7 +118,7 @@ impl Observers {
         let until = observers.propagate_doubt(operations, required..all, &links, usage)?;
         if let Some(growing) = &mut observers.growing {
             growing.extend(observers.doubtful_sources.by_position());
-            growing.sort_by_key(|(until, _)| std::cmp::Reverse(*until));
+            growing.sort_by_key(|(until, _)| Reverse(*until));
         }
         Ok((observers, until))
     }
@@ -294,7 +295,7 @@ impl Latest {
     /// The positions and their states, the latest first.
     fn by_position(&self) -> Vec<(Position, u32)> {
         let mut all: Vec<_> = self.all().collect();
-        all.sort_by_key(|(at, _)| std::cmp::Reverse(*at));
+        all.sort_by_key(|(at, _)| Reverse(*at));
         all
     }
 }

@@ -88,7 +88,7 @@ fn find_evidence(
     };
     // Without a separate limit, this search would use up the time in which the anomaly is explained.
     let partial = search(&without_reserve(budget)).partial(refuted_key.interval(failed).done);
-    witness.sort_by_key(|at| refuted_key.interval(*at).call);
+    witness.sort_by_cached_key(|at| refuted_key.interval(*at).call);
     let of = |places: Vec<usize>| places.into_iter().map(|at| part[at]).collect();
     Evidence { witness: of(witness), minimal, guilty: part[guilty], partial: of(partial) }
 }

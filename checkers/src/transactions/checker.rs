@@ -15,7 +15,7 @@ use elenchus_core::checker::Checker;
 use elenchus_core::history::{History, Malformed};
 use elenchus_core::value::Value;
 use elenchus_core::verdict::{self, Validity, Verdict};
-use serde_json::json;
+use serde_json::{Map, json};
 
 /// What transactions read and write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -229,7 +229,7 @@ impl Checker for Isolation {
             .with_figure("cycles", cycles)
             .with_figure("transactions", transactions)
             .with_figure("keys", keys)
-            .with_figure("anomalies", serde_json::Map::from_iter(counted))
+            .with_figure("anomalies", counted.collect::<Map<_, _>>())
             .with_figure("ruled_out", examined.weakest_ruled_out())
             .with_figure("possible", possible);
         verdict.class = anomalies.first().map(|anomaly| anomaly.class.clone());

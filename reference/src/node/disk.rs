@@ -350,7 +350,7 @@ impl Worker {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::node::tests::Scratch;
+    use tempfile::TempDir;
 
     fn write(file: &str, offset: u64, bytes: &[u8]) -> Command {
         Command::Write { file: file.into(), offset, bytes: bytes.to_vec() }
@@ -361,7 +361,7 @@ mod tests {
     }
 
     /// Executes the commands as one batch and returns the files.
-    fn after(scratch: &Scratch, commands: Vec<Command>) -> Result<Vec<(String, Vec<u8>)>, DiskError> {
+    fn after(scratch: &TempDir, commands: Vec<Command>) -> Result<Vec<(String, Vec<u8>)>, DiskError> {
         let mut worker = Worker::new(DataFolder::open(scratch.path())?);
         for command in commands {
             worker.execute(command)?;
@@ -377,7 +377,7 @@ mod tests {
 
     #[test]
     fn commands_are_executed_in_order() {
-        let scratch = Scratch::new();
+        let scratch = TempDir::new().unwrap();
         let commands = vec![
             write("log", 0, b"abc"),
             write("log", 3, b"def"),
@@ -397,7 +397,7 @@ mod tests {
 
     #[test]
     fn a_renamed_file_is_written_under_its_new_name() {
-        let scratch = Scratch::new();
+        let scratch = TempDir::new().unwrap();
         let commands = vec![
             write("log", 0, b"old and long"),
             write("log.new", 0, b"new"),
@@ -410,7 +410,7 @@ mod tests {
 
     #[test]
     fn a_second_node_cannot_use_the_folder() {
-        let scratch = Scratch::new();
+        let scratch = TempDir::new().unwrap();
         let first = DataFolder::open(scratch.path()).unwrap();
         assert!(matches!(DataFolder::open(scratch.path()), Err(DiskError::Locked(_))));
         drop(first);
@@ -420,7 +420,7 @@ mod tests {
     #[test]
     fn names_outside_of_the_folder_are_rejected() {
         for name in ["../x", "/etc/x", "", ".", "..", ".lock", "a/b", "a\0b"] {
-            let scratch = Scratch::new();
+            let scratch = TempDir::new().unwrap();
             let result = after(&scratch, vec![write(name, 0, b"x")]);
             assert!(matches!(result, Err(DiskError::InvalidName { .. })), "{name:?}: {result:?}");
         }
@@ -428,7 +428,7 @@ mod tests {
 
     #[test]
     fn a_subfolder_in_the_data_folder_is_an_error() {
-        let scratch = Scratch::new();
+        let scratch = TempDir::new().unwrap();
         std::fs::create_dir_all(scratch.path().join("folder")).unwrap();
         let folder = DataFolder::open(scratch.path()).unwrap();
         assert!(matches!(folder.read(), Err(DiskError::Io { action: "read", .. })));
@@ -436,7 +436,7 @@ mod tests {
 
     #[test]
     fn the_thread_reports_syncs_in_order_and_errors_once() {
-        let scratch = Scratch::new();
+        let scratch = TempDir::new().unwrap();
         let (reports, mut reports_received) = tokio::sync::mpsc::unbounded_channel();
         let mut disk = Disk::start(DataFolder::open(scratch.path()).unwrap(), reports).unwrap();
         let mut synced = Vec::new();
@@ -458,7 +458,7 @@ mod tests {
 
     #[test]
     fn dropping_the_disk_unlocks_the_folder() {
-        let scratch = Scratch::new();
+        let scratch = TempDir::new().unwrap();
         let (reports, _said) = tokio::sync::mpsc::unbounded_channel();
         let disk = Disk::start(DataFolder::open(scratch.path()).unwrap(), reports).unwrap();
         disk.submit(vec![write("log", 0, b"kept")]);

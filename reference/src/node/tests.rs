@@ -14,31 +14,9 @@ use elenchus_core::trace::{Line, Node};
 use std::collections::BTreeMap;
 use std::io::{Read, Write};
 use std::net::{TcpListener as StdListener, TcpStream};
-use std::path::Path;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
-
-/// A temporary folder of one test.
-pub(super) struct Scratch(PathBuf);
-
-impl Scratch {
-    pub(super) fn new() -> Scratch {
-        static NEXT: AtomicU64 = AtomicU64::new(0);
-        let name = format!("elenchus-node-{}-{}", std::process::id(), NEXT.fetch_add(1, Ordering::Relaxed));
-        Scratch(std::env::temp_dir().join(name))
-    }
-
-    pub(super) fn path(&self) -> &Path {
-        &self.0
-    }
-}
-
-impl Drop for Scratch {
-    fn drop(&mut self) {
-        let _ = std::fs::remove_dir_all(&self.0);
-    }
-}
+use tempfile::TempDir;
 
 const CLUSTER: u64 = 0xfeed;
 const TIMER: Timer = Timer(1);
@@ -262,7 +240,7 @@ impl Client {
 }
 
 /// Options of `count` nodes on free ports.
-fn options(scratch: &Scratch, count: usize) -> Vec<NodeOptions> {
+fn options(scratch: &TempDir, count: usize) -> Vec<NodeOptions> {
     let listeners: Vec<StdListener> = (0..count).map(|_| ports::listener()).collect();
     let peers: Vec<SocketAddr> = listeners.iter().map(|listener| listener.local_addr().unwrap()).collect();
     let options = |me: usize| NodeOptions {
@@ -285,7 +263,7 @@ fn put() -> Command {
 
 #[test]
 fn acknowledged_writes_survive_a_restart() {
-    let scratch = Scratch::new();
+    let scratch = TempDir::new().unwrap();
     let options = &options(&scratch, 1)[0];
     let node = Running::start(options);
     let mut client = node.client();
@@ -302,7 +280,7 @@ fn acknowledged_writes_survive_a_restart() {
 
 #[test]
 fn messages_reach_peers_that_start_later_or_restart() {
-    let scratch = Scratch::new();
+    let scratch = TempDir::new().unwrap();
     let options = options(&scratch, 2);
     let first = Running::start(&options[0]);
     for _ in 0..2 {
@@ -321,7 +299,7 @@ fn messages_reach_peers_that_start_later_or_restart() {
 
 #[test]
 fn a_node_that_halts_returns_the_reason_and_writes_its_trace_first() {
-    let scratch = Scratch::new();
+    let scratch = TempDir::new().unwrap();
     let mut options = options(&scratch, 1).remove(0);
     options.trace = Some(scratch.path().join("trace.jsonl"));
     std::fs::create_dir_all(&options.data).unwrap();
@@ -334,11 +312,10 @@ fn a_node_that_halts_returns_the_reason_and_writes_its_trace_first() {
 
 #[test]
 fn trace_lines_are_written_before_later_answers_are_sent() {
-    let scratch = Scratch::new();
+    let scratch = TempDir::new().unwrap();
     let mut options = options(&scratch, 1).remove(0);
     let trace = scratch.path().join("trace.jsonl");
     options.trace = Some(trace.clone());
-    std::fs::create_dir_all(scratch.path()).unwrap();
     std::fs::write(&trace, "{\"event\":\"cut o").unwrap();
     let node = Running::start(&options);
     let mut client = node.client();
@@ -353,7 +330,7 @@ fn trace_lines_are_written_before_later_answers_are_sent() {
 
 #[test]
 fn a_rename_is_done_before_later_answers_are_sent() {
-    let scratch = Scratch::new();
+    let scratch = TempDir::new().unwrap();
     let options = &options(&scratch, 1)[0];
     let node = Running::start(options);
     let mut client = node.client();
@@ -366,7 +343,7 @@ fn a_rename_is_done_before_later_answers_are_sent() {
 
 #[test]
 fn a_failing_disk_ends_the_node_with_the_reason() {
-    let scratch = Scratch::new();
+    let scratch = TempDir::new().unwrap();
     let node = Running::start(&options(&scratch, 1)[0]);
     let mut client = node.client();
     assert_eq!(client.write(Command::Get { key: "x".into() }), None);
@@ -375,7 +352,7 @@ fn a_failing_disk_ends_the_node_with_the_reason() {
 
 #[test]
 fn setting_the_clock_changes_status_and_timers() {
-    let scratch = Scratch::new();
+    let scratch = TempDir::new().unwrap();
     let node = Running::start(&options(&scratch, 1)[0]);
     let mut client = node.client();
     assert_eq!(client.status(), ("waiting".into(), 0));
@@ -399,7 +376,7 @@ fn setting_the_clock_changes_status_and_timers() {
 
 #[test]
 fn invalid_connections_are_closed_and_valid_ones_continue() {
-    let scratch = Scratch::new();
+    let scratch = TempDir::new().unwrap();
     let node = Running::start(&options(&scratch, 2)[0]);
     let mut client = node.client();
     let hellos = [
@@ -425,7 +402,7 @@ fn invalid_connections_are_closed_and_valid_ones_continue() {
 
 #[test]
 fn two_nodes_cannot_share_a_folder() {
-    let scratch = Scratch::new();
+    let scratch = TempDir::new().unwrap();
     let mut options = options(&scratch, 2);
     let first = Running::start(&options[0]);
     first.client().append("mine");
@@ -437,7 +414,7 @@ fn two_nodes_cannot_share_a_folder() {
 
 #[test]
 fn invalid_options_are_rejected() {
-    let scratch = Scratch::new();
+    let scratch = TempDir::new().unwrap();
     let mut options = options(&scratch, 1).remove(0);
     options.me = Peer(1);
     assert!(matches!(Running::start(&options).wait_for_error(), NodeError::Options(_)));
@@ -445,7 +422,7 @@ fn invalid_options_are_rejected() {
 
 #[test]
 fn invalid_settings_are_rejected() {
-    let scratch = Scratch::new();
+    let scratch = TempDir::new().unwrap();
     let valid = RaftOptions::default();
     let invalid = [
         RaftOptions { heartbeat_ms: 0, ..valid.clone() },
@@ -462,7 +439,7 @@ fn invalid_settings_are_rejected() {
 
 #[test]
 fn options_can_be_passed_as_an_argument() {
-    let scratch = Scratch::new();
+    let scratch = TempDir::new().unwrap();
     let options = options(&scratch, 3).remove(1);
     let argument = serde_json::to_string(&options).unwrap();
     assert_eq!(serde_json::from_str::<NodeOptions>(&argument).unwrap(), options);

@@ -157,7 +157,7 @@ pub(super) struct MembershipHistory(BTreeMap<Index, Arc<Membership>>);
 impl MembershipHistory {
     /// `first` is in force from `index` on; its entry is at `index` or before.
     pub fn new(index: Index, first: Arc<Membership>) -> MembershipHistory {
-        MembershipHistory(BTreeMap::from_iter([(index, first)]))
+        MembershipHistory(BTreeMap::from([(index, first)]))
     }
 
     /// The configuration in force, and the index of its entry.

@@ -227,7 +227,7 @@ impl WitnessSearch<'_> {
         let mut suspected = vec![false; self.count];
         self.refuted_key.suspects(failed).into_iter().for_each(|at| suspected[at] = true);
         let mut order: Vec<usize> = (0..self.count).collect();
-        order.sort_by_key(|at| {
+        order.sort_by_cached_key(|at| {
             let Interval { call, done, is_inert, .. } = self.refuted_key.interval(*at);
             let later = done > end;
             let distance = if later { call } else { end - done };

@@ -10,6 +10,7 @@ use elenchus_core::model::Model;
 use elenchus_core::operation::Operation;
 use elenchus_core::outcome::{Failure, Outcome};
 use elenchus_core::value::Value;
+use std::cmp::Reverse;
 use std::fmt::Display;
 
 /// A model of a collection that is judged without search.
@@ -227,7 +228,7 @@ impl<M: CollectionModel> Explainer<'_, '_, M> {
     /// Operations that contradict each other equally, the one that returned last first: it is blamed.
     fn by_return(&self, ids: &[u32]) -> Vec<u32> {
         let mut ids = ids.to_vec();
-        ids.sort_by_key(|id| std::cmp::Reverse(self.operation(*id).map(|operation| operation.done)));
+        ids.sort_by_key(|id| Reverse(self.operation(*id).map(|operation| operation.done)));
         ids
     }
 

@@ -87,7 +87,7 @@ impl Cluster {
 
 #[test]
 fn a_removed_member_can_return_and_the_configuration_survives_a_restart() {
-    let scratch = Scratch::new();
+    let scratch = TempDir::new().unwrap();
     let options = options(&scratch, 4);
     let cluster = Cluster::start(&options);
     let leader = cluster.leader();
@@ -119,7 +119,7 @@ fn a_removed_member_can_return_and_the_configuration_survives_a_restart() {
 
 #[test]
 fn removing_two_voters_at_once_requires_a_joint_configuration() {
-    let scratch = Scratch::new();
+    let scratch = TempDir::new().unwrap();
     let cluster = Cluster::start(&options(&scratch, 4));
     cluster.write(1);
     let leader = cluster.leader();
@@ -141,7 +141,7 @@ fn removing_two_voters_at_once_requires_a_joint_configuration() {
 
 #[test]
 fn leadership_is_transferred() {
-    let scratch = Scratch::new();
+    let scratch = TempDir::new().unwrap();
     let cluster = Cluster::start(&options(&scratch, 3));
     cluster.write(1);
     let started = Instant::now();
