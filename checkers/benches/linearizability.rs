@@ -5,18 +5,17 @@
 //! without the history itself, and the limit if one is set. Every history is generated from a seed. A case
 //! that the search cannot decide in 20 s and 1 GiB is reported as such; a wrong answer ends the program.
 //!
-//! The registers are judged by search alone ([`Searched`]), even if the model has a shortcut.
+//! The registers are judged by search alone ([`WithoutShortcut`]), even if the model has a shortcut.
 
 mod heap;
 
-use elenchus_checkers::linearizability::{Answer, Insight, judge};
+use elenchus_checkers::linearizability::{Answer, Insight, WithoutShortcut, judge};
 use elenchus_checkers::models::register::{
     Register, RegisterOp, RegisterRet, RegisterVocabulary, failed_cas_is_refused,
 };
 use elenchus_checkers::synthetic::Simulation;
 use elenchus_core::budget::Budget;
 use elenchus_core::format;
-use elenchus_core::model::Model;
 use elenchus_core::operation::Operation;
 use elenchus_core::outcome::{Failure, Outcome};
 use elenchus_core::random::{Rng, Seed};
@@ -26,63 +25,6 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 type RegisterOperation = Operation<RegisterOp, RegisterRet>;
-
-/// A register without a shortcut.
-struct Searched(Register);
-
-impl Model for Searched {
-    type Op = RegisterOp;
-    type Ret = RegisterRet;
-    type Key = Value;
-    type State = Value;
-
-    fn init(&self, key: &Value) -> Value {
-        self.0.init(key)
-    }
-
-    fn step(
-        &self,
-        state: &Value,
-        op: &RegisterOp,
-        outcome: &Outcome<RegisterRet>,
-    ) -> impl IntoIterator<Item = Value> {
-        self.0.step(state, op, outcome)
-    }
-
-    fn key(&self, op: &RegisterOp) -> Value {
-        self.0.key(op)
-    }
-
-    fn describe(&self, op: &RegisterOp, outcome: &Outcome<RegisterRet>) -> String {
-        self.0.describe(op, outcome)
-    }
-
-    fn inert(&self, op: &RegisterOp, outcome: &Outcome<RegisterRet>) -> bool {
-        self.0.inert(op, outcome)
-    }
-
-    fn overwrites(&self, op: &RegisterOp) -> bool {
-        self.0.overwrites(op)
-    }
-
-    fn target(&self, op: &RegisterOp) -> Option<Value> {
-        self.0.target(op)
-    }
-
-    fn source(&self, op: &RegisterOp, outcome: &Outcome<RegisterRet>) -> Option<Value> {
-        self.0.source(op, outcome)
-    }
-
-    fn excludes(&self, op: &RegisterOp, outcome: &Outcome<RegisterRet>) -> Option<Value> {
-        self.0.excludes(op, outcome)
-    }
-
-    fn weight(&self, state: &Value) -> usize {
-        self.0.weight(state)
-    }
-}
-
-impl Insight for Searched {}
 
 /// The change in a history of a correct register.
 #[derive(Clone, Copy, PartialEq)]
@@ -256,8 +198,8 @@ fn refuted(part: &[RegisterOperation]) -> bool {
     seen.push(Value::Nil);
     let budget = Budget::new(Duration::from_millis(200), 1 << 28);
     seen.into_iter().all(|initial| {
-        let model = Searched(Register { initial, ..Register::default() });
-        matches!(judge(&model, part, &budget)[0].answer, Answer::Refuted { .. })
+        let model = Register { initial, ..Register::default() };
+        matches!(judge(&WithoutShortcut(&model), part, &budget)[0].answer, Answer::Refuted { .. })
     })
 }
 
@@ -294,9 +236,9 @@ fn run(case: &Case, seed: u64) {
         return;
     };
     drop(correct);
-    let mut runs = vec![measure(&Searched(Register::default()), &history)];
+    let mut runs = vec![measure(&WithoutShortcut(&Register::default()), &history)];
     while runs.len() < 3 && runs[0].0 < 3_000.0 {
-        runs.push(measure(&Searched(Register::default()), &history));
+        runs.push(measure(&WithoutShortcut(&Register::default()), &history));
     }
     runs.sort_by(|a, b| a.0.total_cmp(&b.0));
     let (took, peak, what) = runs.swap_remove(runs.len() / 2);
@@ -336,7 +278,7 @@ fn etcd_logs() {
                 .map(|_| {
                     let budget = Budget::new(Duration::from_secs(20), 1 << 30);
                     let began = Instant::now();
-                    let findings = judge(&Searched(Register::default()), history, &budget);
+                    let findings = judge(&WithoutShortcut(&Register::default()), history, &budget);
                     let took = began.elapsed().as_secs_f64() * 1e3;
                     assert!(findings.iter().all(|finding| !matches!(finding.answer, Answer::Unknown { .. })));
                     took

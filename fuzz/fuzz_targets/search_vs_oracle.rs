@@ -1,10 +1,9 @@
 #![no_main]
 //! Each byte is an event of one of three processes: it begins an operation, or ends its open one.
 
-use elenchus_checkers::linearizability::{Answer, Insight, judge};
+use elenchus_checkers::linearizability::{Answer, Insight, WithoutShortcut, judge};
 use elenchus_checkers::models::register::{NilReads, Register, RegisterOp, RegisterRet};
 use elenchus_core::budget::Budget;
-use elenchus_core::model::Model;
 use elenchus_core::operation::Operation;
 use elenchus_core::outcome::{Failure, Outcome};
 use elenchus_core::process::Process;
@@ -13,47 +12,6 @@ use elenchus_core::value::Value;
 use elenchus_fuzz::is_linearizable;
 
 type RegisterOperation = Operation<RegisterOp, RegisterRet>;
-
-/// The register without the near-linear method.
-struct Searched(Register);
-
-impl Model for Searched {
-    type Op = RegisterOp;
-    type Ret = RegisterRet;
-    type Key = Value;
-    type State = Value;
-    fn init(&self, key: &Value) -> Value {
-        self.0.init(key)
-    }
-    fn step(
-        &self,
-        state: &Value,
-        op: &RegisterOp,
-        outcome: &Outcome<RegisterRet>,
-    ) -> impl IntoIterator<Item = Value> {
-        self.0.step(state, op, outcome)
-    }
-    fn key(&self, op: &RegisterOp) -> Value {
-        self.0.key(op)
-    }
-    fn describe(&self, op: &RegisterOp, outcome: &Outcome<RegisterRet>) -> String {
-        self.0.describe(op, outcome)
-    }
-    fn inert(&self, op: &RegisterOp, outcome: &Outcome<RegisterRet>) -> bool {
-        self.0.inert(op, outcome)
-    }
-    fn overwrites(&self, op: &RegisterOp) -> bool {
-        self.0.overwrites(op)
-    }
-    fn target(&self, op: &RegisterOp) -> Option<Value> {
-        self.0.target(op)
-    }
-    fn source(&self, op: &RegisterOp, outcome: &Outcome<RegisterRet>) -> Option<Value> {
-        self.0.source(op, outcome)
-    }
-}
-
-impl Insight for Searched {}
 
 const OPERATIONS_MAX: usize = 8;
 
@@ -67,7 +25,7 @@ libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
         "the near-linear method: {operations:?}"
     );
     assert_eq!(
-        is_judged_linearizable(&Searched(register), &operations),
+        is_judged_linearizable(&WithoutShortcut(&register), &operations),
         expected,
         "the search: {operations:?}"
     );

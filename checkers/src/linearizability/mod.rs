@@ -26,6 +26,7 @@
 //! | `verdict` | the verdict: sentences, figures, and whether enough was examined |
 //! | `unexamined` | answers in the log that the model does not check |
 //! | `usage` | time, memory and steps used, against the budget |
+//! | `without_shortcut` | a model that is always checked by search, for tests and benchmarks |
 
 mod breadth_first;
 mod by_key;
@@ -52,6 +53,7 @@ mod unexamined;
 mod unsound;
 mod usage;
 mod verdict;
+mod without_shortcut;
 mod witness;
 
 #[cfg(test)]
@@ -61,6 +63,8 @@ pub use judge::{Answer, Finding, judge};
 pub use shortcut::Shortcut;
 pub use task::{NEVER, Position, Task};
 pub use usage::Spent;
+#[doc(hidden)]
+pub use without_shortcut::WithoutShortcut;
 pub use witness::{Evidence, evidence};
 
 use by_key::ByKey;

@@ -247,6 +247,7 @@ mod tests {
     use crate::linearizability::tests::exhaustive::{Keep, Sort, compare_all, judge_all};
     use crate::linearizability::tests::{Tally, random, search_says};
     use crate::linearizability::{Insight, Shortcut, Task, check_operations};
+    use crate::models::testing::check_hints;
     use crate::synthetic::Simulation;
     use elenchus_core::budget::Budget;
     use elenchus_core::operation::Operation;
@@ -469,22 +470,7 @@ mod tests {
         let rets =
             [LogRet::Done, LogRet::At(1), LogRet::Entry(Value::Int(1)), entries(&[1]), entries(&[2, 1])];
         outcomes.extend(rets.into_iter().map(Outcome::Ok));
-        for state in &states {
-            for op in acts.clone().map(of) {
-                for outcome in &outcomes {
-                    let after: Vec<_> = model.step(state, &op, outcome).into_iter().collect();
-                    if model.inert(&op, outcome) {
-                        assert!(
-                            after.iter().all(|after| after == state),
-                            "{op:?} {outcome:?} from {state:?}"
-                        );
-                    }
-                    if model.source(&op, outcome).is_some_and(|source| source != *state) {
-                        assert!(after.is_empty(), "{op:?} {outcome:?} from {state:?}");
-                    }
-                }
-            }
-        }
+        check_hints(&model, &acts.map(of), &outcomes, &states);
     }
 
     #[test]

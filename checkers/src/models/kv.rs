@@ -365,6 +365,7 @@ mod oracle_tests;
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::models::testing::check_hints;
 
     fn values() -> [Value; 5] {
         [Value::Nil, Value::str(""), Value::str("a"), Value::str("ab"), Value::Int(1)]
@@ -406,37 +407,9 @@ mod tests {
 
     #[test]
     fn hints_hold_in_every_state() {
-        let states = || values().map(|value| KvState::new(&value));
+        let states = values().map(|value| KvState::new(&value));
         for model in models() {
-            for op in ops() {
-                for outcome in outcomes() {
-                    for state in states() {
-                        let after = after(&model, &state, &op, &outcome);
-                        if model.inert(&op, &outcome) {
-                            assert!(after.iter().all(|s| *s == state), "{op:?} {outcome:?} from {state:?}");
-                        }
-                        if model.source(&op, &outcome).is_some_and(|source| source != state) {
-                            assert!(after.is_empty(), "{op:?} {outcome:?} from {state:?}");
-                        }
-                        if let Some(excluded) = model.excludes(&op, &outcome) {
-                            let expected: &[KvState] =
-                                if state == excluded { &[] } else { std::slice::from_ref(&state) };
-                            assert_eq!(after, expected, "{op:?} {outcome:?} from {state:?}");
-                        }
-                        if model.grows(&op, &outcome) {
-                            let grown = |s: &KvState| model.grows_into(&state, s);
-                            assert!(!after.is_empty() && after.iter().all(grown), "{op:?} from {state:?}");
-                        }
-                        if let Some(target) = model.target(&op) {
-                            assert!(after.iter().all(|s| *s == state || *s == target), "{op:?} {outcome:?}");
-                        }
-                    }
-                    if model.overwrites(&op) && !matches!(outcome, Outcome::Fail(_)) {
-                        let of = states().map(|state| self::after(&model, &state, &op, &outcome));
-                        assert!(of.iter().all(|s| s.len() == 1 && *s == of[0]), "{op:?} {outcome:?}");
-                    }
-                }
-            }
+            check_hints(&model, &ops(), &outcomes(), &states);
         }
     }
 

@@ -59,6 +59,9 @@ pub mod table;
 pub mod total_queue;
 pub mod watch;
 
+#[cfg(test)]
+mod testing;
+
 use crate::linearizability::Case;
 use elenchus_core::model::Model;
 use elenchus_core::value::Value;

@@ -2,6 +2,7 @@
 
 use super::notation::RegisterOperation;
 use super::oracle::is_linearizable;
+use super::quirky_register::QuirkyRegister;
 use super::{
     DoubtMode, SearchResult, Strategy, answer, answer_in, answer_in_depth, answer_in_order, search_says,
 };
@@ -267,40 +268,9 @@ fn shortcut_and_oracle_agree_on_random_histories_of_values_set_once() {
     assert!(linearizable > 20_000 && known - linearizable > 10_000, "{linearizable} of {known}");
 }
 
-/// A register that gives no hints.
-struct Hintless(Register);
-
-impl Model for Hintless {
-    type Op = RegisterOp;
-    type Ret = RegisterRet;
-    type Key = Value;
-    type State = Value;
-
-    fn init(&self, key: &Value) -> Value {
-        self.0.init(key)
-    }
-
-    fn step(
-        &self,
-        state: &Value,
-        op: &RegisterOp,
-        outcome: &Outcome<RegisterRet>,
-    ) -> impl IntoIterator<Item = Value> {
-        self.0.step(state, op, outcome)
-    }
-
-    fn key(&self, op: &RegisterOp) -> Value {
-        self.0.key(op)
-    }
-
-    fn describe(&self, op: &RegisterOp, outcome: &Outcome<RegisterRet>) -> String {
-        self.0.describe(op, outcome)
-    }
-}
-
 #[test]
 fn search_and_oracle_agree_for_a_model_without_hints() {
-    let (model, mut rng) = (Hintless(Register::default()), Seed(34).rng());
+    let (model, mut rng) = (QuirkyRegister::<()>::default(), Seed(34).rng());
     for _ in 0..20_000 {
         let (count, values, doubt) = (rng.between(2, 8) as usize, rng.between(1, 3), rng.below(5));
         let operations = random(&mut rng, count, 4, values, doubt);

@@ -3,6 +3,7 @@
 use super::agreement::{few_values, random, simulated};
 use super::notation::{RegisterOperation, parse};
 use super::oracle::is_linearizable;
+use super::quirky_register::{Quirk, QuirkyRegister};
 use crate::linearizability::witness::evidence_after;
 use crate::linearizability::{Answer, Evidence, Insight, Shortcut, Task, check_operations, evidence, judge};
 use crate::models::lock::{Holder, LockOp, LockRet};
@@ -258,48 +259,23 @@ fn the_longest_linearization_of_a_long_history_is_complete() {
 }
 
 /// A register whose shortcut is slow and refutes without naming a contradiction.
+type Slow = QuirkyRegister<SlowShortcut>;
+
 #[derive(Default)]
-struct Slow {
-    register: Register,
+struct SlowShortcut {
     /// For each call of the shortcut, when it ends.
     answers: Mutex<Vec<Instant>>,
 }
 
+impl Quirk for SlowShortcut {}
+
 /// The duration for each operation.
 const PAUSE: Duration = Duration::from_millis(15);
-
-impl Model for Slow {
-    type Op = RegisterOp;
-    type Ret = RegisterRet;
-    type Key = Value;
-    type State = Value;
-
-    fn init(&self, key: &Value) -> Value {
-        self.register.init(key)
-    }
-
-    fn step(
-        &self,
-        state: &Value,
-        op: &RegisterOp,
-        outcome: &Outcome<RegisterRet>,
-    ) -> impl IntoIterator<Item = Value> {
-        self.register.step(state, op, outcome)
-    }
-
-    fn key(&self, op: &RegisterOp) -> Value {
-        self.register.key(op)
-    }
-
-    fn describe(&self, op: &RegisterOp, outcome: &Outcome<RegisterRet>) -> String {
-        self.register.describe(op, outcome)
-    }
-}
 
 impl Insight for Slow {
     fn shortcut(&self, tasks: &[Task<'_, Slow>]) -> Option<Shortcut> {
         let time = PAUSE * tasks.len() as u32;
-        self.answers.lock().expect("no test panics here").push(Instant::now() + time);
+        self.quirk.answers.lock().expect("no test panics here").push(Instant::now() + time);
         std::thread::sleep(time);
         let reads = |task: &&Task<'_, Slow>| task.outcome.is_ok() && task.done > task.call;
         let refuted = tasks.iter().filter(reads).count() >= 3;
@@ -317,7 +293,7 @@ fn a_shortcut_is_not_called_if_it_would_end_after_the_deadline() {
         let deadline = Instant::now() + time;
         let found = evidence_after(&model, &operations, &part, 3, (&budget, 10 * PAUSE));
         assert!(!found.minimal && found.witness.len() >= 3, "{found:?}");
-        let answers = model.answers.lock().expect("no shortcut panics");
+        let answers = model.quirk.answers.lock().expect("no shortcut panics");
         assert!(answers.len() >= called && (called > 0 || answers.is_empty()), "{answers:?}");
         // A machine may pause between reading the clock and the call.
         let late = Duration::from_millis(100);

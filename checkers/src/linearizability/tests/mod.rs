@@ -8,6 +8,7 @@ mod in_doubt;
 mod notation;
 pub(crate) mod oracle;
 pub(crate) mod order_free;
+mod quirky_register;
 pub(crate) mod random;
 mod recorded;
 mod small_registers;

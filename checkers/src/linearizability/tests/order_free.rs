@@ -2,13 +2,13 @@
 
 use super::exhaustive::try_all;
 use super::notation::RegisterOperation;
+use super::quirky_register::{Quirk, QuirkyRegister};
 use super::small_registers::{first_value_is_one, sort};
 use super::{Tally, oracle, search_says};
 use crate::linearizability::Insight;
-use crate::models::register::{Register, RegisterOp, RegisterRet};
+use crate::models::register::Register;
 use elenchus_core::model::Model;
 use elenchus_core::outcome::Outcome;
-use elenchus_core::value::Value;
 use std::fmt::Debug;
 
 /// A kind of operation: its arguments and its outcome.
@@ -74,47 +74,22 @@ fn orders<M: Model>(
     count
 }
 
-/// A register that wrongly gives the hint that the order of its operations does not matter.
-struct WrongHint(Register);
+#[derive(Default)]
+struct ClaimsOrderFree;
 
-impl Model for WrongHint {
-    type Op = RegisterOp;
-    type Ret = RegisterRet;
-    type Key = Value;
-    type State = Value;
-
-    fn init(&self, key: &Value) -> Value {
-        self.0.init(key)
-    }
-
-    fn step(
-        &self,
-        state: &Value,
-        op: &RegisterOp,
-        outcome: &Outcome<RegisterRet>,
-    ) -> impl IntoIterator<Item = Value> {
-        self.0.step(state, op, outcome)
-    }
-
-    fn key(&self, op: &RegisterOp) -> Value {
-        self.0.key(op)
-    }
-
-    fn describe(&self, op: &RegisterOp, outcome: &Outcome<RegisterRet>) -> String {
-        self.0.describe(op, outcome)
-    }
-
-    fn order_free(&self, _: &RegisterOp, _: &Outcome<RegisterRet>) -> bool {
-        true
-    }
+impl Quirk for ClaimsOrderFree {
+    const ORDER_FREE: bool = true;
 }
+
+/// A register that wrongly gives the hint that the order of its operations does not matter.
+type WrongHint = QuirkyRegister<ClaimsOrderFree>;
 
 impl Insight for WrongHint {}
 
 #[test]
 fn a_wrong_hint_is_refuted_by_the_orders_of_two_writes() {
     let kinds: Vec<Kind<WrongHint>> = ["w1", "w2", "r1"].map(|name| sort::<WrongHint>(name).parts()).into();
-    let refuted = of_every_order(&WrongHint(Register::default()), &kinds);
+    let refuted = of_every_order(&WrongHint::default(), &kinds);
     assert!(refuted.is_err_and(|words| words.contains("end in")), "two writes end in two states");
 }
 
@@ -126,7 +101,7 @@ fn a_wrong_hint_is_refuted_by_small_histories() {
         let wrong = search_says(model, operations) != expected;
         Tally { histories: wrong.into(), ..Tally::default() }
     };
-    let tally = try_all(&WrongHint(Register::default()), &sorts, (4, 3), first_value_is_one, wrong);
+    let tally = try_all(&WrongHint::default(), &sorts, (4, 3), first_value_is_one, wrong);
     assert!(tally.histories > 0, "the search does not use the hint");
 }
 

@@ -2,12 +2,12 @@
 
 use super::agreement::{few_values, simulated};
 use super::notation::{RegisterOperation, parse};
+use super::quirky_register::{Quirk, QuirkyRegister};
 use crate::linearizability::judge::judge_watched;
 use crate::linearizability::{Answer, Insight, check_operations, judge};
 use crate::models::register::{NilReads, Register, RegisterOp, RegisterRet, failed_cas_is_refused};
 use elenchus_core::budget::Budget;
 use elenchus_core::checker::{Decided, Known, Watch};
-use elenchus_core::model::Model;
 use elenchus_core::outcome::Outcome;
 use elenchus_core::random::Seed;
 use elenchus_core::value::Value;
@@ -215,33 +215,17 @@ fn a_correct_register_with_one_read_of_an_unwritten_value_is_invalid() {
     }
 }
 
-/// A model that panics at one value.
-struct PanicsAtNine(Register);
+#[derive(Default)]
+struct NineIsTooMany;
 
-impl Model for PanicsAtNine {
-    type Op = RegisterOp;
-    type Ret = RegisterRet;
-    type Key = Value;
-    type State = Value;
-    fn init(&self, key: &Value) -> Value {
-        self.0.init(key)
-    }
-    fn step(
-        &self,
-        state: &Value,
-        op: &RegisterOp,
-        outcome: &Outcome<RegisterRet>,
-    ) -> impl IntoIterator<Item = Value> {
+impl Quirk for NineIsTooMany {
+    fn before_step(op: &RegisterOp) {
         assert!(op.sets() != Some(&Value::Int(9)), "nine is too many");
-        self.0.step(state, op, outcome).into_iter().collect::<Vec<_>>()
-    }
-    fn key(&self, op: &RegisterOp) -> Value {
-        self.0.key(op)
-    }
-    fn describe(&self, op: &RegisterOp, outcome: &Outcome<RegisterRet>) -> String {
-        self.0.describe(op, outcome)
     }
 }
+
+/// A model that panics at one value.
+type PanicsAtNine = QuirkyRegister<NineIsTooMany>;
 
 impl Insight for PanicsAtNine {}
 
@@ -251,12 +235,12 @@ fn a_model_that_panics_leaves_its_key_unknown_and_the_others_judged() {
     operations.extend(with_key(parse("               |-w2-| |-r3-|"), 2));
     for threads in [1, 2] {
         let budget = Budget::unlimited().with_threads(threads);
-        let findings = judge(&PanicsAtNine(Register::default()), &operations, &budget);
+        let findings = judge(&PanicsAtNine::default(), &operations, &budget);
         assert!(
             matches!(&findings[0].answer, Answer::Unknown { why, .. } if why.contains("nine is too many"))
         );
         assert!(matches!(findings[1].answer, Answer::Refuted { .. }));
-        let verdict = check_operations(&PanicsAtNine(Register::default()), &operations, &budget);
+        let verdict = check_operations(&PanicsAtNine::default(), &operations, &budget);
         assert_eq!(verdict.validity, Validity::Invalid);
         assert_eq!(verdict.figures["keys_unknown"], 1);
     }
@@ -278,7 +262,7 @@ fn a_watcher_is_notified_of_every_key() {
     operations.extend(with_key(parse("               |-w2-| |-r3-|"), 2));
     operations.extend(with_key(parse("                             |-w2-|"), 3));
     let recorder = Recorder::default();
-    judge_watched(&PanicsAtNine(Register::default()), &operations, &Budget::unlimited(), &recorder);
+    judge_watched(&PanicsAtNine::default(), &operations, &Budget::unlimited(), &recorder);
     let decisions = recorder.0.into_inner().expect("no thread panics");
     let validities: Vec<Validity> = decisions.iter().map(|part| part.validity).collect();
     assert_eq!(validities, [Validity::Unknown, Validity::Invalid, Validity::Valid]);
@@ -307,8 +291,7 @@ fn parts_whose_answer_is_known_are_not_examined() {
     let mut operations = with_key(parse("|-w9-| |-r9-| |-w9-|"), 1);
     operations.extend(with_key(parse("                     |-w2-| |-r3-|"), 2));
     operations.extend(with_key(parse("                                    |-r4-|"), 3));
-    let findings =
-        judge_watched(&PanicsAtNine(Register::default()), &operations, &Budget::unlimited(), &KnownAnswers);
+    let findings = judge_watched(&PanicsAtNine::default(), &operations, &Budget::unlimited(), &KnownAnswers);
     assert_eq!(findings[0].answer, Answer::Unknown { reached: 0, why: "it kills the process".into() });
     assert_eq!(findings[1].answer, Answer::Linearizable);
     assert!(matches!(findings[2].answer, Answer::Refuted { .. }));

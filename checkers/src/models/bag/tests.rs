@@ -5,7 +5,8 @@ use crate::linearizability::tests::exhaustive::{Sort, compare_all, judge_all, tr
 use crate::linearizability::tests::order_free::of_every_order;
 use crate::linearizability::tests::random::compare_many;
 use crate::linearizability::tests::{Tally, compare};
-use crate::models::collection::tests::{by_search, by_shortcut, check_linearization};
+use crate::models::collection::tests::{are_numbered_in_order, check_linearization, check_long_histories};
+use crate::models::testing::{check_encoding, check_hints, compare_with_search, outcomes_with};
 use crate::synthetic::Simulation;
 use elenchus_core::operation::Operation;
 use elenchus_core::random::{Rng, Seed};
@@ -51,11 +52,7 @@ fn named(operation: &BagOperation) -> Option<i64> {
 
 /// Values are numbered in the order in which they first appear.
 fn canonical(operations: &[BagOperation]) -> bool {
-    let mut highest = 0;
-    operations.iter().filter_map(named).all(|value| {
-        highest = highest.max(value).min(highest + 1);
-        value <= highest
-    })
+    are_numbered_in_order(operations.iter().filter_map(named))
 }
 
 /// The same, and each value is put in at most once.
@@ -149,37 +146,25 @@ fn random_histories_agree_with_the_oracle() {
     assert!((24_000..28_000).contains(&tally.linearizable), "{tally:?}");
 }
 
-fn simulated(operations: usize, clients: usize, doubt_permille: u64, seed: u64) -> Vec<BagOperation> {
-    let simulation = Simulation { operations, clients, doubt_permille, seed };
+fn simulated(simulation: Simulation) -> Vec<BagOperation> {
     simulation.run(&Bag::default(), Contents::new([]), choose, answer)
 }
 
 #[test]
 fn linearizations_of_long_histories_are_valid() {
-    for seed in 0..300 {
-        let doubt_permille = [0, 20, 100, 400][seed as usize % 4];
-        let operations = simulated(300, 2 + seed as usize % 20, doubt_permille, seed);
-        assert_ne!(by_shortcut(&Bag::default(), &operations), Some(false), "{seed}");
-        check_linearization(&Bag::default(), &operations);
-    }
+    check_long_histories(&Bag::default(), simulated);
 }
 
 #[test]
 fn search_agrees_on_a_thousand_operations() {
-    let (model, mut decided, mut refuted) = (Bag::default(), 0, 0);
-    for seed in 0..24 {
-        let mut operations = simulated(1_000, 4, 2 * (seed % 3), seed);
+    let (decided, refuted) = compare_with_search(&Bag::default(), 24, |seed| {
+        let mut operations =
+            simulated(Simulation { operations: 1_000, clients: 4, doubt_permille: 2 * (seed % 3), seed });
         if seed >= 8 {
             corrupt(&mut Seed(seed).rng(), &mut operations);
         }
-        if let (Some(search), Some(shortcut)) =
-            (by_search(&model, &operations), by_shortcut(&model, &operations))
-        {
-            assert_eq!(search, shortcut, "seed {seed}");
-            decided += 1;
-            refuted += u32::from(!search);
-        }
-    }
+        operations
+    });
     assert!(decided >= 16 && refuted >= 4, "{refuted} of {decided}");
 }
 
@@ -188,41 +173,17 @@ fn the_hints_hold_in_every_state() {
     let states = [vec![], vec![1], vec![2], vec![1, 2], vec![1, 1, 2]];
     let states = states.map(|items| Contents::new(items.into_iter().map(Value::Int)));
     let answers = [BagRet::Done, BagRet::Empty, BagRet::Value(Value::Int(1)), BagRet::Value(Value::Int(2))];
-    let mut outcomes = vec![Outcome::info("timeout"), Outcome::Fail(Failure::Refused(None))];
-    for answer in answers {
-        outcomes.push(Outcome::Ok(answer.clone()));
-        outcomes.push(Outcome::Fail(Failure::Refused(Some(answer))));
-    }
-    let model = Bag::default();
-    for op in [put(1), TAKE] {
-        for outcome in &outcomes {
-            for state in &states {
-                let after: Vec<Contents> = model.step(state, &op, outcome).into_iter().collect();
-                if model.inert(&op, outcome) {
-                    assert!(after.iter().all(|s| s == state), "{op:?} {outcome:?} from {state:?}");
-                }
-                if model.source(&op, outcome).is_some_and(|source| source != *state) {
-                    assert!(after.is_empty(), "{op:?} {outcome:?} from {state:?}");
-                }
-                assert!(!model.overwrites(&op) && model.target(&op).is_none());
-            }
-        }
-    }
+    let (model, ops) = (Bag::default(), [put(1), TAKE]);
+    check_hints(&model, &ops, &outcomes_with(answers), &states);
+    assert!(ops.iter().all(|op| !model.overwrites(op) && model.target(op).is_none()));
 }
 
 #[test]
 fn decoding_reverses_encoding() {
     let v = BagVocabulary;
     for key in [Value::Nil, Value::Int(3)] {
-        for (op, ret) in [
-            (BagOp::Put { key: key.clone(), value: Value::Int(7) }, BagRet::Done),
-            (BagOp::Take { key: key.clone() }, BagRet::Value(Value::Int(7))),
-            (BagOp::Take { key: key.clone() }, BagRet::Empty),
-        ] {
-            let call = v.encode_op(&op);
-            assert_eq!(v.decode_op(call.f, call.key.as_ref(), &call.value).as_ref(), Ok(&op));
-            assert_eq!(v.decode_ret(&op, &v.encode_ret(&op, &ret)), Ok(ret));
-        }
+        check_encoding(&v, BagOp::Put { key: key.clone(), value: Value::Int(7) }, &[BagRet::Done]);
+        check_encoding(&v, BagOp::Take { key }, &[BagRet::Value(Value::Int(7)), BagRet::Empty]);
     }
     assert_eq!(v.decode_op("dequeue", None, &Value::Nil), Ok(TAKE));
     assert!(v.decode_op("put", None, &Value::Nil).is_err());

@@ -1,15 +1,12 @@
 //! Helpers for the tests of queues and bags.
 
-use crate::linearizability::{Answer, Insight, Shortcut, Task, judge};
-use elenchus_core::budget::Budget;
-use elenchus_core::model::Model;
-use elenchus_core::operation::Operation;
-use elenchus_core::outcome::Outcome;
-use std::time::Duration;
+use crate::linearizability::{Insight, Shortcut, Task};
+use crate::models::testing::{OperationOf, by_shortcut};
+use crate::synthetic::Simulation;
 
 /// If the model's shortcut accepts these operations, checks that its linearization is one.
 #[track_caller]
-pub fn check_linearization<M: Insight>(model: &M, operations: &[Operation<M::Op, M::Ret>]) {
+pub fn check_linearization<M: Insight>(model: &M, operations: &[OperationOf<M>]) {
     let tasks: Vec<Task<'_, M>> = Task::all(operations).collect();
     if model.shortcut(&tasks) != Some(Shortcut::Linearizable) || tasks.is_empty() {
         return;
@@ -42,55 +39,22 @@ pub fn check_linearization<M: Insight>(model: &M, operations: &[Operation<M::Op,
     }
 }
 
-/// A model without its shortcut.
-struct WithoutShortcut<'m, M>(&'m M);
-
-impl<M: Model> Model for WithoutShortcut<'_, M> {
-    type Op = M::Op;
-    type Ret = M::Ret;
-    type Key = M::Key;
-    type State = M::State;
-
-    fn init(&self, key: &M::Key) -> M::State {
-        self.0.init(key)
-    }
-
-    fn step(
-        &self,
-        state: &M::State,
-        op: &M::Op,
-        outcome: &Outcome<M::Ret>,
-    ) -> impl IntoIterator<Item = M::State> {
-        self.0.step(state, op, outcome)
-    }
-
-    fn key(&self, op: &M::Op) -> M::Key {
-        self.0.key(op)
-    }
-
-    fn describe(&self, op: &M::Op, outcome: &Outcome<M::Ret>) -> String {
-        self.0.describe(op, outcome)
-    }
-
-    fn inert(&self, op: &M::Op, outcome: &Outcome<M::Ret>) -> bool {
-        self.0.inert(op, outcome)
-    }
+/// Whether values are numbered in the order in which they first appear.
+pub fn are_numbered_in_order(mut values: impl Iterator<Item = i64>) -> bool {
+    let mut highest = 0;
+    values.all(|value| {
+        highest = highest.max(value).min(highest + 1);
+        value <= highest
+    })
 }
 
-impl<M: Model> Insight for WithoutShortcut<'_, M> {}
-
-/// Whether the operations are linearizable, by search alone; `None` if that takes too long.
-pub fn by_search<M: Model>(model: &M, operations: &[Operation<M::Op, M::Ret>]) -> Option<bool> {
-    let budget = Budget::new(Duration::from_secs(2), 256 << 20);
-    match judge(&WithoutShortcut(model), operations, &budget).pop()?.answer {
-        Answer::Linearizable => Some(true),
-        Answer::Refuted { .. } => Some(false),
-        Answer::Unknown { .. } => None,
+/// Checks the linearizations of long histories of a correct collection.
+#[track_caller]
+pub fn check_long_histories<M: Insight>(model: &M, simulated: impl Fn(Simulation) -> Vec<OperationOf<M>>) {
+    for seed in 0..300 {
+        let (clients, doubt_permille) = (2 + seed as usize % 20, [0, 20, 100, 400][seed as usize % 4]);
+        let operations = simulated(Simulation { operations: 300, clients, doubt_permille, seed });
+        assert_ne!(by_shortcut(model, &operations), Some(false), "{seed}");
+        check_linearization(model, &operations);
     }
-}
-
-/// Whether the operations are linearizable, by the model's shortcut.
-pub fn by_shortcut<M: Insight>(model: &M, operations: &[Operation<M::Op, M::Ret>]) -> Option<bool> {
-    let tasks: Vec<Task<'_, M>> = Task::all(operations).collect();
-    model.shortcut(&tasks).map(|shortcut| shortcut == Shortcut::Linearizable)
 }

@@ -6,12 +6,11 @@ use crate::linearizability::tests::order_free::of_every_order;
 use crate::linearizability::tests::random::compare_many;
 use crate::linearizability::tests::{Tally, search_says};
 use crate::linearizability::{Insight, Shortcut, Task, check_operations};
+use crate::models::testing::{check_sentence, verdict_on};
 use crate::synthetic::Simulation;
 use elenchus_core::budget::Budget;
 use elenchus_core::operation::Operation;
-use elenchus_core::process::Process;
 use elenchus_core::random::{Rng, Seed};
-use elenchus_core::time::Time;
 use elenchus_core::verdict::{Validity, Verdict};
 
 type SetOperation = Operation<SetOp, SetRet>;
@@ -184,31 +183,15 @@ fn random_histories_agree_with_the_oracle() {
 
 /// Each row is an operation: its name, process, call and return.
 fn verdict(rows: &[(&str, u32, u32, u32)]) -> Verdict {
-    let time = |at: u32| Time(u64::from(at) * 1_000_000);
-    let operation = |(name, process, call, done): &(&str, u32, u32, u32)| {
-        let (op, outcome, open) = match name.strip_suffix('x') {
-            Some(name) => (operation(name).0, Outcome::not_done("no quorum"), false),
-            None => operation(name),
-        };
-        SetOperation {
-            process: Process(*process),
-            op,
-            outcome,
-            call: *call,
-            done: if open { SetOperation::OPEN } else { *done },
-            called: time(*call),
-            ended: Some(time(*done)),
-        }
-    };
-    let operations: Vec<_> = rows.iter().map(operation).collect();
-    check_operations(&GrowOnlySet::default(), &operations, &Budget::unlimited())
+    verdict_on(&GrowOnlySet::default(), rows, |name| match name.strip_suffix('x') {
+        Some(name) => (operation(name).0, Outcome::not_done("no quorum"), false),
+        None => operation(name),
+    })
 }
 
 #[track_caller]
 fn expect_anomaly(rows: &[(&str, u32, u32, u32)], class: &str, sentence: &str) {
-    let verdict = verdict(rows);
-    let words = crate::anomaly_names::without_name(class, &verdict.why);
-    assert_eq!((verdict.class.as_deref(), words), (Some(class), sentence));
+    check_sentence(&verdict(rows), class, sentence);
 }
 
 #[test]

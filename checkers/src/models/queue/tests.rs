@@ -5,7 +5,8 @@ use crate::linearizability::check_operations;
 use crate::linearizability::tests::exhaustive::{Sort, compare_all, judge_all, try_all};
 use crate::linearizability::tests::random::compare_many;
 use crate::linearizability::tests::{Tally, compare};
-use crate::models::collection::tests::{by_search, by_shortcut, check_linearization};
+use crate::models::collection::tests::{are_numbered_in_order, check_linearization, check_long_histories};
+use crate::models::testing::{check_encoding, check_hints, compare_with_search, outcomes_with};
 use crate::synthetic::Simulation;
 use elenchus_core::budget::Budget;
 use elenchus_core::operation::Operation;
@@ -68,11 +69,7 @@ fn named(operation: &QueueOperation) -> Option<i64> {
 
 /// Values are numbered in the order in which they first appear.
 fn canonical(operations: &[QueueOperation]) -> bool {
-    let mut highest = 0;
-    operations.iter().filter_map(named).all(|value| {
-        highest = highest.max(value).min(highest + 1);
-        value <= highest
-    })
+    are_numbered_in_order(operations.iter().filter_map(named))
 }
 
 /// The same, and each value is enqueued at most once.
@@ -238,38 +235,30 @@ fn many_random_histories_agree_with_the_oracle() {
     println!("{:?}", on_random_histories(2, 1_000_000));
 }
 
-fn simulated(operations: usize, clients: usize, doubt_permille: u64, seed: u64) -> Vec<QueueOperation> {
-    let simulation = Simulation { operations, clients, doubt_permille, seed };
-    let choose = if seed.is_multiple_of(2) { choose } else { mostly_dequeue };
+fn simulated(simulation: Simulation) -> Vec<QueueOperation> {
+    let choose = if simulation.seed.is_multiple_of(2) { choose } else { mostly_dequeue };
     simulation.run(&Queue::default(), Contents::new([]), choose, answer)
 }
 
 #[test]
 fn linearizations_of_long_histories_are_valid() {
-    for seed in 0..300 {
-        let doubt_permille = [0, 20, 100, 400][seed as usize % 4];
-        let operations = simulated(300, 2 + seed as usize % 20, doubt_permille, seed);
-        assert_ne!(by_shortcut(&Queue::default(), &operations), Some(false), "{seed}");
-        check_linearization(&Queue::default(), &operations);
-    }
+    check_long_histories(&Queue::default(), simulated);
 }
 
 #[test]
 fn search_agrees_on_a_thousand_operations() {
-    let (model, mut decided, mut refuted) = (Queue::default(), 0, 0);
-    for seed in 0..24 {
-        let mut operations = simulated(1_000, 3, 2 * (seed % 2), 2 * seed + 1);
+    let (decided, refuted) = compare_with_search(&Queue::default(), 24, |seed| {
+        let mut operations = simulated(Simulation {
+            operations: 1_000,
+            clients: 3,
+            doubt_permille: 2 * (seed % 2),
+            seed: 2 * seed + 1,
+        });
         if seed >= 8 {
             corrupt(&mut Seed(seed).rng(), &mut operations);
         }
-        if let (Some(search), Some(shortcut)) =
-            (by_search(&model, &operations), by_shortcut(&model, &operations))
-        {
-            assert_eq!(search, shortcut, "seed {seed}");
-            decided += 1;
-            refuted += u32::from(!search);
-        }
-    }
+        operations
+    });
     assert!(decided >= 10 && refuted >= 4, "{refuted} of {decided}");
 }
 
@@ -330,44 +319,19 @@ fn the_hints_hold_in_every_state() {
     let states = states.map(|items| Contents::new(items.into_iter().map(Value::Int)));
     let answers =
         [QueueRet::Done, QueueRet::Empty, QueueRet::Value(Value::Int(1)), QueueRet::Value(Value::Int(2))];
-    let mut outcomes = vec![Outcome::info("timeout"), Outcome::Fail(Failure::Refused(None))];
-    for answer in answers {
-        outcomes.push(Outcome::Ok(answer.clone()));
-        outcomes.push(Outcome::Fail(Failure::Refused(Some(answer))));
-    }
-    let model = Queue::default();
-    for op in [enqueue(1), DEQUEUE, PEEK] {
-        for outcome in &outcomes {
-            for state in &states {
-                let after: Vec<Contents> = model.step(state, &op, outcome).into_iter().collect();
-                if model.inert(&op, outcome) {
-                    assert!(after.iter().all(|s| s == state), "{op:?} {outcome:?} from {state:?}");
-                }
-                if model.source(&op, outcome).is_some_and(|source| source != *state) {
-                    assert!(after.is_empty(), "{op:?} {outcome:?} from {state:?}");
-                }
-                assert!(!model.overwrites(&op) && model.target(&op).is_none());
-            }
-        }
-    }
+    let (model, ops) = (Queue::default(), [enqueue(1), DEQUEUE, PEEK]);
+    check_hints(&model, &ops, &outcomes_with(answers), &states);
+    assert!(ops.iter().all(|op| !model.overwrites(op) && model.target(op).is_none()));
 }
 
 #[test]
 fn decoding_reverses_encoding() {
     let v = QueueVocabulary;
     for key in [Value::Nil, Value::Int(3)] {
-        let some = QueueRet::Value(Value::Int(7));
-        for (op, ret) in [
-            (QueueOp::Enqueue { key: key.clone(), value: Value::Int(7) }, QueueRet::Done),
-            (QueueOp::Dequeue { key: key.clone() }, some.clone()),
-            (QueueOp::Dequeue { key: key.clone() }, QueueRet::Empty),
-            (QueueOp::Peek { key: key.clone() }, some),
-            (QueueOp::Peek { key: key.clone() }, QueueRet::Empty),
-        ] {
-            let call = v.encode_op(&op);
-            assert_eq!(v.decode_op(call.f, call.key.as_ref(), &call.value).as_ref(), Ok(&op));
-            assert_eq!(v.decode_ret(&op, &v.encode_ret(&op, &ret)), Ok(ret));
-        }
+        let answers = [QueueRet::Value(Value::Int(7)), QueueRet::Empty];
+        check_encoding(&v, QueueOp::Enqueue { key: key.clone(), value: Value::Int(7) }, &[QueueRet::Done]);
+        check_encoding(&v, QueueOp::Dequeue { key: key.clone() }, &answers);
+        check_encoding(&v, QueueOp::Peek { key }, &answers);
     }
     assert!(v.decode_op("enqueue", None, &Value::Nil).is_err());
     assert!(v.decode_op("push", None, &Value::Int(1)).is_err());

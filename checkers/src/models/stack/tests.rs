@@ -1,20 +1,20 @@
 //! Tests of the stack: its hints, its vocabulary, and its shortcut compared with the oracle.
 
 use super::*;
-use crate::anomaly_names::without_name;
+use crate::linearizability::check_operations;
 use crate::linearizability::tests::Tally;
-use crate::linearizability::tests::exhaustive::{Sort, compare_all, judge_all};
+use crate::linearizability::tests::exhaustive::{Keep, compare_all, judge_all};
 use crate::linearizability::tests::random::compare_many;
-use crate::linearizability::{Answer, check_operations, judge as judge_operations};
+use crate::models::testing::container::{
+    self, COMPLETE, Container, DOUBT, KNOWN, PEEKS, REFUSED, TWICE, all, check, judged,
+};
+use crate::models::testing::{by_search, check_encoding};
 use crate::synthetic::Simulation;
 use elenchus_core::budget::Budget;
 use elenchus_core::operation::Operation;
-use elenchus_core::process::Process;
 use elenchus_core::random::{Rng, Seed};
-use elenchus_core::time::Time;
 use elenchus_core::verdict::Validity;
 use std::collections::HashSet;
-use std::time::Duration;
 
 type StackOperation = Operation<StackOp, StackRet>;
 
@@ -33,29 +33,27 @@ fn top(value: i64) -> StackRet {
     StackRet::Top(int(value))
 }
 
-/// `+1` pushes, `-1` pops, `=1` peeks; `-_` and `=_` found nothing, `-` alone does not say what it found.
-/// With `?` the operation is in doubt; with `*` it may never have happened, but its answer is known if it
-/// did; with `!` it was refused.
-fn sort(name: &str) -> Sort<Stack> {
-    let (what, rest) = name.split_at(1);
-    let (number, end) = rest.split_at(rest.find(['?', '*', '!']).unwrap_or(rest.len()));
-    let value = number.parse().ok();
-    let op = match what {
-        "+" => push(value.expect("a push names its value")),
-        "-" => POP,
-        _ => PEEK,
-    };
-    let ret = match (what, value) {
-        ("+", _) => StackRet::Done,
-        (_, Some(value)) => top(value),
-        (_, None) => StackRet::Empty,
-    };
-    match end {
-        "?" => Sort::new(op, Outcome::info("timeout")),
-        "*" => Sort::optional(op, Outcome::Ok(ret)),
-        "!" if number.is_empty() => Sort::new(op, Outcome::Fail(Failure::Refused(None))),
-        "!" => Sort::new(op, Outcome::Fail(Failure::Refused(Some(ret)))),
-        _ => Sort::new(op, Outcome::Ok(ret)),
+impl Container for Stack {
+    const REMOVE: StackOp = POP;
+    const PEEK: StackOp = PEEK;
+    const DONE: StackRet = StackRet::Done;
+    const EMPTY: StackRet = StackRet::Empty;
+    const KEEP: Keep<Self> = pushed_once_in_order;
+
+    fn add(value: i64) -> StackOp {
+        push(value)
+    }
+
+    fn found(value: i64) -> StackRet {
+        top(value)
+    }
+
+    fn state(values: &[i64]) -> Pile {
+        values.iter().copied().map(int).collect()
+    }
+
+    fn simulate(simulation: Simulation) -> Vec<StackOperation> {
+        simulation.run(&Stack::default(), Pile::default(), choose, answer)
     }
 }
 
@@ -80,37 +78,6 @@ fn pushed_once_in_order(operations: &[StackOperation]) -> bool {
     true
 }
 
-fn all(model: &Stack, names: &str, count: usize) -> [u64; 3] {
-    let sorts: Vec<_> = names.split_whitespace().map(sort).collect();
-    let Tally { histories, linearizable, by_shortcut } =
-        compare_all(model, &sorts, count, 3, pushed_once_in_order);
-    [histories, linearizable, by_shortcut]
-}
-
-/// The numbers of the checker alone, without the comparison with an exhaustive search.
-fn judged(model: &Stack, names: &str, count: usize) -> [u64; 3] {
-    let sorts: Vec<_> = names.split_whitespace().map(sort).collect();
-    let Tally { histories, linearizable, by_shortcut } =
-        judge_all(model, &sorts, count, pushed_once_in_order);
-    [histories, linearizable, by_shortcut]
-}
-
-const COMPLETE: &str = "+1 -1 +2 -2 +3 -3 -_";
-const PEEKS: &str = "+1 -1 =1 +2 -2 =2 =_";
-const DOUBT: &str = "+1 -1 +2 -2 +1? +2? -? =1 -_";
-const KNOWN: &str = "+1 -1 +2 -2 +1* +2* -1* -2* =2 -_ -?";
-const TWICE: &str = "+1 -1 =1 -_ +2 -2 +1? +1! -1?";
-const REFUSED: &str = "+1 -1 =1 -! -1! -_! +1! =? +1?";
-
-/// The enumeration determines the numbers of histories and linearizable ones: if they change, histories were
-/// lost or gained. Hardly any history needs a search.
-#[track_caller]
-fn check<const N: usize>(numbers: [[u64; 3]; N], expected: [[u64; 2]; N]) {
-    assert_eq!(numbers.map(|[histories, linearizable, _]| [histories, linearizable]), expected);
-    let few_need_search = |[histories, _, known]: &[u64; 3]| (histories - known) * 1_000 <= *histories;
-    assert!(numbers.iter().all(few_need_search), "{numbers:?}");
-}
-
 #[test]
 fn the_shortcut_agrees_on_every_small_history() {
     let model = Stack::default();
@@ -120,7 +87,7 @@ fn the_shortcut_agrees_on_every_small_history() {
 
 #[test]
 fn values_pushed_twice_are_found_in_every_order_of_calls() {
-    let sorts: Vec<Sort<Stack>> = TWICE.split(' ').map(sort).collect();
+    let sorts = Stack::sorts(TWICE);
     let Tally { histories, linearizable, .. } = compare_all(&Stack::default(), &sorts, 4, 3, |_| true);
     assert_eq!([histories, linearizable], [34627, 9801]);
 }
@@ -208,7 +175,7 @@ fn repeated_values_agree_on_random_histories() {
 #[test]
 fn a_push_gets_under_a_peeked_value_only_while_the_push_of_that_value_is_open() {
     for (pushed, is_valid) in [(6, false), (8, true)] {
-        let operations = history(&[
+        let operations = Stack::history(&[
             (0, "+1", 0, 1),
             (0, "-1", 2, 3),
             (0, "+1", 4, pushed),
@@ -219,14 +186,14 @@ fn a_push_gets_under_a_peeked_value_only_while_the_push_of_that_value_is_open() 
         ]);
         let said = Stack::default().shortcut(&Task::all(&operations).collect::<Vec<_>>());
         assert_eq!(said.map(|said| said == Shortcut::Linearizable), Some(is_valid));
-        assert_eq!(by_search_alone(&operations), Some(is_valid));
+        assert_eq!(by_search(&Stack::default(), &operations), Some(is_valid));
     }
 }
 
 #[test]
 #[ignore = "long: millions of histories"]
 fn repeated_values_agree_on_every_history_of_six_operations() {
-    let sorts: Vec<Sort<Stack>> = "+1 -1 =1 +2 -2 +1? -?".split(' ').map(sort).collect();
+    let sorts = Stack::sorts("+1 -1 =1 +2 -2 +1? -?");
     let tally = judge_all(&Stack::default(), &sorts, 6, |_| true);
     assert!(tally.histories > 1_000_000 && tally.by_shortcut == tally.histories, "{tally:?}");
 }
@@ -254,115 +221,19 @@ fn repeated_values_agree_with_the_generic_search_on_longer_histories() {
     assert!(refuted > 500 && undecided < 40, "{refuted} refuted, {undecided} undecided");
 }
 
-/// A history of a correct stack.
-fn simulated(operations: usize, clients: usize, doubt_permille: u64, seed: u64) -> Vec<StackOperation> {
-    let simulation = Simulation { operations, clients, doubt_permille, seed };
-    simulation.run(&Stack::default(), Pile::default(), choose, answer)
-}
-
 #[test]
 fn the_shortcut_accepts_long_histories_of_a_correct_stack() {
-    let mut open = Vec::new();
-    for seed in 0..120 {
-        let operations = simulated(3_000, 2 + seed as usize % 19, 10 * (seed % 6), seed);
-        let tasks: Vec<_> = Task::all(&operations).collect();
-        match Stack::default().shortcut(&tasks) {
-            Some(Shortcut::Linearizable) => {}
-            Some(refuted) => panic!("seed {seed}: {refuted:?}"),
-            None => open.push(seed),
-        }
-    }
-    assert!(open.len() < 2, "{open:?}");
+    container::check_long_histories_are_accepted::<Stack>();
 }
 
 #[test]
 fn search_and_shortcut_agree_on_a_thousand_operations() {
-    let (mut rng, mut decided, mut refuted) = (Seed(5).rng(), 0, 0);
-    for seed in 0..40 {
-        let mut operations = simulated(1_000, 2, 0, seed);
-        if seed % 2 == 0 {
-            corrupt(&mut rng, &mut operations);
-        }
-        let shortcut = Stack::default().shortcut(&Task::all(&operations).collect::<Vec<_>>());
-        let search = by_search_alone(&operations);
-        let (Some(shortcut), Some(search)) = (shortcut, search) else { continue };
-        assert_eq!(shortcut == Shortcut::Linearizable, search, "seed {seed}");
-        decided += 1;
-        refuted += u32::from(!search);
-    }
-    assert!(decided >= 10 && refuted >= 4, "{decided} decided, {refuted} refuted");
-}
-
-/// The answer of the search, if it finds one within a second.
-fn by_search_alone(operations: &[StackOperation]) -> Option<bool> {
-    let budget = Budget::new(Duration::from_secs(1), 1 << 26);
-    match judge_operations(&WithoutShortcut(Stack::default()), operations, &budget)[0].answer {
-        Answer::Linearizable => Some(true),
-        Answer::Refuted { .. } => Some(false),
-        Answer::Unknown { .. } => None,
-    }
-}
-
-/// The stack without its shortcut.
-struct WithoutShortcut(Stack);
-
-impl Model for WithoutShortcut {
-    type Op = StackOp;
-    type Ret = StackRet;
-    type Key = Value;
-    type State = Pile;
-
-    fn init(&self, key: &Value) -> Pile {
-        self.0.init(key)
-    }
-
-    fn step(
-        &self,
-        state: &Pile,
-        op: &StackOp,
-        outcome: &Outcome<StackRet>,
-    ) -> impl IntoIterator<Item = Pile> {
-        self.0.step(state, op, outcome)
-    }
-
-    fn key(&self, op: &StackOp) -> Value {
-        self.0.key(op)
-    }
-
-    fn describe(&self, op: &StackOp, outcome: &Outcome<StackRet>) -> String {
-        self.0.describe(op, outcome)
-    }
-}
-
-impl Insight for WithoutShortcut {}
-
-/// A history in the order of the calls: for each operation its process, its name as in [`sort`], its call and
-/// its return.
-fn history(lines: &[(u32, &str, u32, u32)]) -> Vec<StackOperation> {
-    let operation = |(process, name, call, done): &(u32, &str, u32, u32)| {
-        let (op, outcome) = sort(name).parts();
-        let done = if outcome.is_info() { StackOperation::OPEN } else { *done };
-        let (called, process) = (Time(u64::from(*call)), Process(*process));
-        StackOperation { process, op, outcome, call: *call, done, called, ended: None }
-    };
-    lines.iter().map(operation).collect()
-}
-
-#[track_caller]
-fn anomaly_of(lines: &[(u32, &str, u32, u32)]) -> (String, String, usize) {
-    let verdict = check_operations(&Stack::default(), &history(lines), &Budget::unlimited());
-    assert_eq!(verdict.validity, Validity::Invalid, "{}", verdict.why);
-    let anomaly = &verdict.anomalies[0];
-    let sentence = without_name(&anomaly.class, &anomaly.sentence).to_owned();
-    (anomaly.class.clone(), sentence, anomaly.operations.len())
+    container::check_search_agrees::<Stack>(corrupt);
 }
 
 #[test]
 fn anomalies_have_a_class_and_a_message() {
-    let check = |lines: &[(u32, &str, u32, u32)], class: &str, sentence: &str| {
-        let (named, words, _) = anomaly_of(lines);
-        assert_eq!((named.as_str(), words.as_str()), (class, sentence));
-    };
+    let check = container::check_anomaly::<Stack>;
     check(&[(0, "+1", 0, 1), (1, "-2", 2, 3)], "phantom-value", "process 1 popped 2, which was never pushed");
     check(
         &[(1, "-2", 0, 1), (0, "+2", 2, 3)],
@@ -402,17 +273,17 @@ fn anomalies_have_a_class_and_a_message() {
 #[test]
 fn a_lost_value_is_out_of_order_only_if_no_operation_can_have_popped_it() {
     let lost = [(0, "+1", 0, 1), (0, "+2", 2, 3), (1, "-1", 5, 6)];
-    assert_eq!(anomaly_of(&lost).0, "out-of-order");
+    assert_eq!(container::anomaly_of::<Stack>(&lost).0, "out-of-order");
     let excused = [(0, "+1", 0, 1), (0, "+2", 2, 3), (2, "-?", 4, 0), (1, "-1", 5, 6)];
-    let verdict = check_operations(&Stack::default(), &history(&excused), &Budget::unlimited());
+    let verdict = check_operations(&Stack::default(), &Stack::history(&excused), &Budget::unlimited());
     assert_ne!(verdict.validity, Validity::Invalid, "{}", verdict.why);
 }
 
 #[test]
 fn initial_values_are_at_the_bottom() {
     let stack = Stack::holding(&Value::vector([int(1), int(2)])).expect("a list");
-    let in_order = history(&[(0, "-2", 0, 1), (0, "-1", 2, 3), (0, "-_", 4, 5)]);
-    let reversed = history(&[(0, "-1", 0, 1), (0, "-2", 2, 3)]);
+    let in_order = Stack::history(&[(0, "-2", 0, 1), (0, "-1", 2, 3), (0, "-_", 4, 5)]);
+    let reversed = Stack::history(&[(0, "-1", 0, 1), (0, "-2", 2, 3)]);
     let says = |of: &[StackOperation]| stack.shortcut(&Task::all(of).collect::<Vec<_>>());
     assert_eq!(says(&in_order), Some(Shortcut::Linearizable));
     assert!(matches!(says(&reversed), Some(Shortcut::Refuted(_))));
@@ -421,58 +292,22 @@ fn initial_values_are_at_the_bottom() {
 
 #[test]
 fn the_hints_hold_in_every_state() {
-    let piles: Vec<Pile> = [&[][..], &[1], &[2], &[1, 2], &[2, 1]]
-        .map(|values| values.iter().copied().map(int).collect())
-        .into();
-    let rets = [StackRet::Done, StackRet::Empty, top(1), top(2)];
-    let mut outcomes: Vec<Outcome<StackRet>> =
-        vec![Outcome::info("timeout"), Outcome::Fail(Failure::Refused(None))];
-    for ret in rets {
-        outcomes.push(Outcome::Ok(ret.clone()));
-        outcomes.push(Outcome::Fail(Failure::Refused(Some(ret))));
-    }
-    let (model, mut tried) = (Stack::default(), 0);
-    for op in [push(1), POP, PEEK] {
-        for outcome in &outcomes {
-            for state in &piles {
-                let after: Vec<Pile> = model.step(state, &op, outcome).into_iter().collect();
-                if model.inert(&op, outcome) {
-                    assert!(after.iter().all(|s| s == state), "{op:?} {outcome:?} from {state:?}");
-                }
-                if model.source(&op, outcome).is_some_and(|source| source != *state) {
-                    assert!(after.is_empty(), "{op:?} {outcome:?} from {state:?}");
-                }
-                tried += after.len();
-            }
-        }
-    }
-    assert!(tried > 20, "hardly anything is possible");
+    container::check_hints_in_every_state::<Stack>();
 }
 
 #[test]
 fn a_pop_may_change_the_stack_unless_it_was_empty() {
-    let model = Stack::default();
-    assert!(!model.inert(&POP, &Outcome::Ok(top(1))) && !model.inert(&POP, &Outcome::info("timeout")));
-    assert!(model.inert(&POP, &Outcome::Ok(StackRet::Empty)) && model.inert(&PEEK, &Outcome::Ok(top(1))));
+    container::check_inert_removals::<Stack>();
 }
 
 #[test]
 fn decoding_reverses_encoding() {
     let v = StackVocabulary;
     for key in [Value::Nil, int(4)] {
-        let push = StackOp::Push { key: key.clone(), value: int(7) };
-        let cases = [
-            (push, vec![StackRet::Done]),
-            (StackOp::Pop { key: key.clone() }, vec![StackRet::Empty, top(7)]),
-            (StackOp::Peek { key }, vec![StackRet::Empty, top(7)]),
-        ];
-        for (op, rets) in cases {
-            let call = v.encode_op(&op);
-            assert_eq!(v.decode_op(call.f, call.key.as_ref(), &call.value).as_ref(), Ok(&op));
-            for ret in rets {
-                assert_eq!(v.decode_ret(&op, &v.encode_ret(&op, &ret)), Ok(ret));
-            }
-        }
+        let answers = [StackRet::Empty, top(7)];
+        check_encoding(&v, StackOp::Push { key: key.clone(), value: int(7) }, &[StackRet::Done]);
+        check_encoding(&v, StackOp::Pop { key: key.clone() }, &answers);
+        check_encoding(&v, StackOp::Peek { key }, &answers);
     }
     assert_eq!(v.decode_op("top", None, &Value::Nil), Ok(PEEK));
     assert!(
