@@ -1,13 +1,37 @@
-//! Random values and histories, with many cases that are difficult for readers.
+//! Strategies for values and histories, with many cases that are difficult for readers.
 
 use elenchus_core::event::{Event, Kind};
 use elenchus_core::format::jsonl::{Header, write_event, write_header};
 use elenchus_core::history::History;
 use elenchus_core::process::{NodeId, Process};
-use elenchus_core::random::Rng;
 use elenchus_core::time::Time;
 use elenchus_core::value::Value;
-use std::sync::Arc;
+use proptest::collection::{SizeRange, vec};
+use proptest::option;
+use proptest::prelude::*;
+use proptest::sample::select;
+use proptest::test_runner::{Config, RngAlgorithm, RngSeed, TestRunner};
+use std::collections::HashMap;
+
+/// Runs a test on this many inputs, the same in every run. A failure shows the smallest input found.
+#[track_caller]
+pub fn for_all<S: Strategy>(cases: u32, inputs: S, test: impl Fn(S::Value)) {
+    let config = Config {
+        cases,
+        rng_seed: RngSeed::Fixed(1),
+        // Each `prop_oneof!` seeds generators for its alternatives, which is slow with ChaCha.
+        rng_algorithm: RngAlgorithm::XorShift,
+        failure_persistence: None,
+        ..Config::default()
+    };
+    let result = TestRunner::new(config).run(&inputs, |input| {
+        test(input);
+        Ok(())
+    });
+    if let Err(error) = result {
+        panic!("{error}");
+    }
+}
 
 /// Words with a meaning in some format, and similar ones.
 const WORDS: [&str; 40] = [
@@ -53,164 +77,171 @@ const WORDS: [&str; 40] = [
     "…",
 ];
 
-/// A random text.
-pub fn text(rng: &mut Rng) -> String {
-    match rng.below(4) {
-        0..=1 => (*rng.pick(&WORDS)).to_owned(),
-        2 => format!("{}{}", rng.pick(&WORDS), rng.pick(&WORDS)),
-        _ => (0..rng.below(6)).filter_map(|_| char::from_u32(rng.below(0x11_0000) as u32)).collect(),
+fn text() -> BoxedStrategy<String> {
+    prop_oneof![
+        2 => select(&WORDS).prop_map(str::to_owned),
+        1 => (select(&WORDS), select(&WORDS)).prop_map(|(a, b)| format!("{a}{b}")),
+        1 => vec(0..0x11_0000u32, 0..6).prop_map(|codes| codes.into_iter().filter_map(char::from_u32).collect()),
+    ]
+    .boxed()
+}
+
+fn float() -> BoxedStrategy<f64> {
+    const SPECIAL: [f64; 9] =
+        [0.0, -0.0, f64::NAN, f64::INFINITY, f64::NEG_INFINITY, f64::MAX, f64::MIN_POSITIVE, 1e16, 5e-324];
+    prop_oneof![
+        (0..1000).prop_map(|eighths| f64::from(eighths) / 8.0),
+        select(&SPECIAL),
+        any::<u64>().prop_map(|whole| whole as f64),
+        any::<u64>().prop_map(f64::from_bits),
+    ]
+    .boxed()
+}
+
+fn integer() -> BoxedStrategy<i64> {
+    prop_oneof![
+        -5..15i64,
+        (any::<i64>(), 0..64).prop_map(|(bits, shift)| bits >> shift),
+        select(&[i64::MIN, i64::MAX, 999_999_999_999_999_999, 1_000_000_000_000_000_000, -1]),
+    ]
+    .boxed()
+}
+
+/// A value that contains no others.
+fn scalar() -> BoxedStrategy<Value> {
+    let big = prop_oneof![
+        text(),
+        integer().prop_map(|number| number.to_string()),
+        (integer(), 0..1u64 << 50).prop_map(|(high, low)| format!("{high}{low:018}")),
+    ];
+    let decimal = prop_oneof![
+        text(),
+        (integer(), 0..100).prop_map(|(whole, fraction)| format!("{whole}.{fraction}M")),
+        (integer(), 1..10).prop_map(|(numerator, denominator)| format!("{numerator}/{denominator}")),
+    ];
+    let code = prop_oneof![0..0x100u32, 0..0x11_0000u32];
+    let words: &[fn(Box<str>) -> Value] = &[Value::Str, Value::Keyword, Value::Symbol];
+    prop_oneof![
+        1 => Just(Value::Nil),
+        2 => integer().prop_map(Value::Int),
+        3 => (select(words), text()).prop_map(|(word, text)| word(text.into())),
+        1 => any::<bool>().prop_map(Value::Bool),
+        1 => float().prop_map(Value::Float),
+        1 => code.prop_map(|code| Value::Char(char::from_u32(code).unwrap_or('x'))).boxed(),
+        1 => big.prop_map(|text| Value::BigInt(text.into())).boxed(),
+        1 => decimal.prop_map(|text| Value::Decimal(text.into())).boxed(),
+    ]
+    .boxed()
+}
+
+/// A value that is nested up to `depth`.
+pub fn value(depth: u32) -> BoxedStrategy<Value> {
+    if depth == 0 {
+        return scalar();
     }
+    let inner = value(depth - 1);
+    let map = |key| vec((key, inner.clone()), 0..4).prop_map(|entries| Value::Map(entries.into()));
+    let items = || vec(inner.clone(), 0..4);
+    prop_oneof![
+        22 => scalar(),
+        2 => items().prop_map(Value::vector),
+        2 => items().prop_map(|items| Value::List(items.into())),
+        2 => items().prop_map(|items| Value::Set(items.into())),
+        1 => map(text().prop_map(|key| Value::Str(key.into())).boxed()),
+        1 => map(inner.clone()),
+        2 => (text(), inner.clone()).prop_map(|(tag, value)| Value::Tagged(Box::new((tag.into(), value)))),
+    ]
+    .boxed()
 }
 
-fn float(rng: &mut Rng) -> f64 {
-    match rng.below(4) {
-        0 => f64::from_bits(rng.next_u64()),
-        1 => rng.below(1000) as f64 / 8.0,
-        2 => *rng.pick(&[
-            0.0,
-            -0.0,
-            f64::NAN,
-            f64::INFINITY,
-            f64::NEG_INFINITY,
-            f64::MAX,
-            f64::MIN_POSITIVE,
-            1e16,
-            5e-324,
-        ]),
-        _ => rng.next_u64() as f64,
-    }
-}
-
-fn integer(rng: &mut Rng) -> i64 {
-    match rng.below(3) {
-        0 => rng.below(20) as i64 - 5,
-        1 => rng.next_u64() as i64 >> rng.below(64),
-        _ => *rng.pick(&[i64::MIN, i64::MAX, 999_999_999_999_999_999, 1_000_000_000_000_000_000, -1]),
-    }
-}
-
-/// A random value, nested up to `depth`.
-pub fn value(rng: &mut Rng, depth: u32) -> Value {
-    let boxed = |rng: &mut Rng| text(rng).into_boxed_str();
-    match rng.below(if depth == 0 { 11 } else { 16 }) {
-        0 => Value::Nil,
-        1 => Value::Bool(rng.chance(1, 2)),
-        2..=3 => Value::Int(integer(rng)),
-        4 => Value::Float(float(rng)),
-        5 => Value::BigInt(match rng.below(3) {
-            0 => boxed(rng),
-            1 => integer(rng).to_string().into(),
-            _ => format!("{}{:018}", integer(rng), rng.below(1 << 50)).into(),
-        }),
-        6 => Value::Decimal(match rng.below(3) {
-            0 => boxed(rng),
-            1 => format!("{}.{}M", integer(rng), rng.below(100)).into(),
-            _ => format!("{}/{}", integer(rng), 1 + rng.below(9)).into(),
-        }),
-        7 => {
-            let bound = if rng.chance(1, 2) { 0x100 } else { 0x11_0000 };
-            Value::Char(char::from_u32(rng.below(bound) as u32).unwrap_or('x'))
-        }
-        8 => Value::Str(boxed(rng)),
-        9 => Value::Keyword(boxed(rng)),
-        10 => Value::Symbol(boxed(rng)),
-        11 => Value::List(items(rng, depth - 1)),
-        12 => Value::Vector(items(rng, depth - 1)),
-        13 => Value::Set(items(rng, depth - 1)),
-        14 => {
-            let plain = rng.chance(1, 2);
-            let key =
-                |rng: &mut Rng| if plain { Value::Str(text(rng).into()) } else { value(rng, depth - 1) };
-            Value::Map((0..rng.below(4)).map(|_| (key(rng), value(rng, depth - 1))).collect())
-        }
-        _ => Value::Tagged(Box::new((boxed(rng), value(rng, depth - 1)))),
-    }
-}
-
-fn items(rng: &mut Rng, depth: u32) -> Box<[Value]> {
-    (0..rng.below(4)).map(|_| value(rng, depth)).collect()
-}
-
-/// Events of a valid history: each process alternately invokes and completes; events of the nemesis are
-/// arbitrary.
-pub fn events(rng: &mut Rng, count: usize) -> Vec<Event> {
-    let mut open: Vec<Option<(Arc<str>, Option<Value>)>> = vec![None; 5];
-    let event = |rng: &mut Rng| {
-        let slot = rng.below(5) as usize;
-        let process = [0, 1, 70_000, u32::MAX - 1, u32::MAX][slot];
-        let slot = &mut open[slot];
-        let (kind, f, key) = match slot.take() {
-            _ if process == u32::MAX => {
-                (*rng.pick(&[Kind::Info, Kind::Invoke, Kind::Ok]), text(rng).into(), None)
-            }
-            Some((f, key)) => {
-                (*rng.pick(&[Kind::Ok, Kind::Fail, Kind::Info]), f, key.filter(|_| rng.chance(3, 4)))
-            }
-            None => {
-                let call = (Arc::from(text(rng)), rng.chance(1, 2).then(|| value(rng, 1)));
-                *slot = Some(call.clone());
-                (Kind::Invoke, call.0, call.1)
-            }
-        };
-        Event {
-            time: Time(if rng.chance(1, 8) { rng.next_u64() } else { rng.below(1 << 40) }),
+/// A completion, or any event of the nemesis.
+fn event() -> impl Strategy<Value = Event> {
+    let time = prop_oneof![7 => 0..1u64 << 40, 1 => any::<u64>()];
+    let process = select(&[0, 1, 70_000, u32::MAX - 1, Process::NEMESIS.0]);
+    let kind = select(&[Kind::Ok, Kind::Fail, Kind::Info]);
+    let (key, error) = (option::of(value(1)), option::weighted(0.25, value(2)));
+    let extra = option::weighted(0.25, vec((text().prop_map_into(), value(2)), 1..3));
+    (time, process, kind, text(), key, value(3), error, extra).prop_map(
+        |(time, process, kind, f, key, value, error, extra)| Event {
+            time: Time(time),
             process: Process(process),
             kind,
-            f,
+            f: f.into(),
             key,
-            value: value(rng, 3),
-            error: rng.chance(1, 4).then(|| value(rng, 2)),
-            extra: (0..rng.below(8).saturating_sub(5)).map(|_| (text(rng).into(), value(rng, 2))).collect(),
-        }
-    };
-    let mut event = event;
-    (0..count).map(|_| event(rng)).collect()
+            value,
+            error,
+            extra: extra.unwrap_or_default(),
+        },
+    )
 }
 
-/// A random history with this many events.
-pub fn history(rng: &mut Rng, count: usize) -> History {
-    History::seal(events(rng, count)).expect("the events are those of a valid history")
-}
-
-/// A random header of the present version.
-pub fn header(rng: &mut Rng) -> Header {
-    Header {
-        name: text(rng),
-        workload: text(rng),
-        initial: value(rng, 2),
-        concurrency: rng.next_u64() as u32,
-        nodes: (0..rng.below(6)).map(|_| NodeId::new(&text(rng))).collect(),
-        seed: rng.next_u64(),
-        began: "2026-01-02T03:04:05Z".into(),
-        extra: (0..rng.below(3)).map(|i| (format!("extra {i} {}", text(rng)), value(rng, 2))).collect(),
-        ..Header::default()
-    }
-}
-
-/// A history of a register as trials write it, with `count` events.
-pub fn register_lines(rng: &mut Rng, count: u32) -> Vec<u8> {
-    let mut out = Vec::new();
-    write_header(&mut out, &header(rng));
-    let mut open: [Option<(Value, Value)>; 5] = Default::default();
-    for index in 0..count {
-        let process = rng.below(5) as usize;
-        let value = Value::vector([Value::Int(rng.below(9) as i64), Value::Int(rng.below(9) as i64)]);
-        let kind = if open[process].is_some() { Kind::Ok } else { Kind::Invoke };
-        let (key, value) = open[process].get_or_insert((Value::Int(7), value)).clone();
-        if kind == Kind::Ok {
-            open[process] = None;
-        }
-        let event = Event {
-            time: Time(u64::from(index) * 1000),
-            process: Process(process as u32),
-            kind,
-            f: "cas".into(),
-            key: Some(key.clone()),
-            value: value.clone(),
-            error: None,
-            extra: Vec::new(),
+/// A valid history: each process alternately invokes and completes.
+pub fn history(events: impl Into<SizeRange>) -> impl Strategy<Value = History> {
+    vec((event(), prop::bool::weighted(0.75)), events).prop_map(|events| {
+        let mut open = HashMap::new();
+        let in_turn = |(event, repeats_key): (Event, bool)| match open.remove(&event.process) {
+            _ if event.process.is_nemesis() => {
+                let kind = if event.kind == Kind::Fail { Kind::Invoke } else { event.kind };
+                Event { kind, key: None, ..event }
+            }
+            Some((f, key)) => Event { f, key: if repeats_key { key } else { None }, ..event },
+            None => {
+                open.insert(event.process, (event.f.clone(), event.key.clone()));
+                Event { kind: Kind::Invoke, ..event }
+            }
         };
-        write_event(&mut out, &event.at(index));
-    }
-    out
+        History::seal(events.into_iter().map(in_turn)).expect("the events are those of a valid history")
+    })
+}
+
+/// A header of the present version.
+pub fn header() -> impl Strategy<Value = Header> {
+    let (nodes, extra) = (vec(text(), 0..6), vec((text(), value(2)), 0..3));
+    (text(), text(), value(2), any::<u32>(), nodes, any::<u64>(), extra).prop_map(
+        |(name, workload, initial, concurrency, nodes, seed, extra)| Header {
+            name,
+            workload,
+            initial,
+            concurrency,
+            nodes: nodes.iter().map(|name| NodeId::new(name)).collect(),
+            seed,
+            began: "2026-01-02T03:04:05Z".into(),
+            extra: extra
+                .into_iter()
+                .zip(0..)
+                .map(|((key, value), i)| (format!("extra {i} {key}"), value))
+                .collect(),
+            ..Header::default()
+        },
+    )
+}
+
+/// A history of a register as trials write it, with a header and `count` events.
+pub fn register_lines(count: usize) -> impl Strategy<Value = Vec<u8>> {
+    (header(), vec((0..5u32, 0..9i64, 0..9i64), count)).prop_map(|(header, steps)| {
+        let (mut out, mut open) = (Vec::new(), HashMap::new());
+        write_header(&mut out, &header);
+        for (index, (process, from, to)) in (0u32..).zip(steps) {
+            let (kind, value) = match open.remove(&process) {
+                Some(value) => (Kind::Ok, value),
+                None => {
+                    let value = Value::vector([Value::Int(from), Value::Int(to)]);
+                    open.insert(process, value.clone());
+                    (Kind::Invoke, value)
+                }
+            };
+            let event = Event {
+                time: Time(u64::from(index) * 1000),
+                process: Process(process),
+                kind,
+                f: "cas".into(),
+                key: Some(Value::Int(7)),
+                value,
+                error: None,
+                extra: Vec::new(),
+            };
+            write_event(&mut out, &event.at(index));
+        }
+        out
+    })
 }

@@ -1,8 +1,11 @@
 //! Damaged files: the result is an exact error or a reported end, never a panic or a silent loss.
 
-use crate::arbitrary;
+use crate::arbitrary::{self, for_all};
 use elenchus_core::format::{Format, ReadError, edn, encoding, jsonl, read};
-use elenchus_core::random::Seed;
+use elenchus_core::history::History;
+use proptest::collection::vec;
+use proptest::prelude::*;
+use proptest::sample::{Index, select};
 
 #[track_caller]
 fn refuses(text: &str, line: usize, column: usize, what: &str) {
@@ -220,9 +223,7 @@ fn nesting_too_deep_is_an_error_and_not_an_overflow() {
 
 #[test]
 fn a_last_line_that_is_cut_off_at_any_byte_is_dropped_and_reported() {
-    let mut rng = Seed(3).stream("torn").rng();
-    for _ in 0..20 {
-        let bytes = arbitrary::register_lines(&mut rng, 12);
+    for_all(20, arbitrary::register_lines(12), |bytes| {
         let whole = jsonl::read(&bytes).unwrap();
         let last = bytes[..bytes.len() - 1].iter().rposition(|&byte| byte == b'\n').unwrap() + 1;
         for cut in last..=bytes.len() {
@@ -237,34 +238,35 @@ fn a_last_line_that_is_cut_off_at_any_byte_is_dropped_and_reported() {
                 .is_some_and(|torn| torn.starts_with("line 13, the last, is cut off and was dropped"));
             assert_eq!(message, !kept && cut > last, "cut at {cut}");
         }
-    }
+    });
 }
 
 #[test]
 fn a_header_that_is_cut_off_at_any_byte_leaves_an_empty_history() {
-    let bytes = arbitrary::register_lines(&mut Seed(4).rng(), 0);
-    for cut in 1..bytes.len() - 1 {
-        let recording = jsonl::read(&bytes[..cut]).unwrap_or_else(|error| panic!("cut at {cut}: {error}"));
-        assert!(recording.header.is_none() && recording.history.is_empty());
-        assert!(recording.torn.is_some(), "cut at {cut}");
-    }
+    for_all(20, arbitrary::register_lines(0), |bytes| {
+        for cut in 1..bytes.len() - 1 {
+            let recording =
+                jsonl::read(&bytes[..cut]).unwrap_or_else(|error| panic!("cut at {cut}: {error}"));
+            assert!(recording.header.is_none() && recording.history.is_empty());
+            assert!(recording.torn.is_some(), "cut at {cut}");
+        }
+    });
 }
 
 #[test]
 fn a_line_of_edn_that_is_cut_off_at_any_byte_is_dropped_and_reported() {
-    let mut bytes = Vec::new();
-    edn::write_history(
-        &mut bytes,
-        &jsonl::read(&arbitrary::register_lines(&mut Seed(6).rng(), 12)).unwrap().history,
-    );
-    let last = bytes[..bytes.len() - 1].iter().rposition(|&byte| byte == b'\n').unwrap() + 1;
-    for cut in last..=bytes.len() {
-        let recording =
-            edn::read_lines(&bytes[..cut]).unwrap_or_else(|error| panic!("cut at {cut}: {error}"));
-        let kept = cut + 1 >= bytes.len();
-        assert_eq!(recording.history.len(), if kept { 12 } else { 11 });
-        assert_eq!(recording.torn.is_some(), !kept && cut > last, "cut at {cut}");
-    }
+    for_all(20, arbitrary::register_lines(12), |lines| {
+        let mut bytes = Vec::new();
+        edn::write_history(&mut bytes, &jsonl::read(&lines).unwrap().history);
+        let last = bytes[..bytes.len() - 1].iter().rposition(|&byte| byte == b'\n').unwrap() + 1;
+        for cut in last..=bytes.len() {
+            let recording =
+                edn::read_lines(&bytes[..cut]).unwrap_or_else(|error| panic!("cut at {cut}: {error}"));
+            let kept = cut + 1 >= bytes.len();
+            assert_eq!(recording.history.len(), if kept { 12 } else { 11 });
+            assert_eq!(recording.torn.is_some(), !kept && cut > last, "cut at {cut}");
+        }
+    });
     let error = edn::read_lines(b"{:process 1 :type :invoke :f :r}\n{:proc\n{}\n").unwrap_err();
     assert_eq!(error.to_string(), "line 2, column 7: expected a value, found the end");
     let error = edn::read_lines(b"{:process 1 :type :invoke\n:f :r}\n").unwrap_err();
@@ -362,24 +364,29 @@ fn an_event_without_an_end_does_not_hide_those_after_it() {
 
 #[test]
 fn readers_never_panic_on_damaged_files() {
-    let mut rng = Seed(5).stream("damage").rng();
-    for i in 0..6_000 {
-        let history = arbitrary::history(&mut rng, 6);
-        let mut bytes = Vec::new();
-        match i % 4 {
-            0 => edn::write_history(&mut bytes, &history),
-            1 => history.events().for_each(|event| jsonl::write_event(&mut bytes, &event)),
-            2 => bytes.extend_from_slice(LOG.as_bytes()),
-            _ => bytes.extend_from_slice(PORCUPINE.as_bytes()),
-        }
-        for _ in 0..rng.between(1, 4) {
-            let at = rng.below(bytes.len() as u64 + 1) as usize;
-            match rng.below(5) {
+    let written = |write: fn(&mut Vec<u8>, &History)| {
+        arbitrary::history(6).prop_map(move |history| {
+            let mut bytes = Vec::new();
+            write(&mut bytes, &history);
+            bytes
+        })
+    };
+    let file = prop_oneof![
+        Just(Vec::from(LOG)),
+        Just(Vec::from(PORCUPINE)),
+        written(edn::write_history),
+        written(|bytes, history| history.events().for_each(|event| jsonl::write_event(bytes, &event))),
+    ];
+    let damage = (0..5, any::<Index>(), any::<u8>(), select(b"{}[]()\"\\#:;,_ \n"));
+    for_all(6_000, (file, vec(damage, 1..=4)), |(mut bytes, damages)| {
+        for (kind, at, byte, punctuation) in damages {
+            let at = at.index(bytes.len() + 1);
+            match kind {
                 0 => bytes.truncate(at),
-                1 => bytes.insert(at, rng.next_u64() as u8),
-                2 => bytes.insert(at, *rng.pick(b"{}[]()\"\\#:;,_ \n")),
+                1 => bytes.insert(at, byte),
+                2 => bytes.insert(at, punctuation),
                 _ if at == bytes.len() => {}
-                3 => bytes[at] ^= 1 << rng.below(8),
+                3 => bytes[at] ^= 1 << (byte % 8),
                 _ => drop(bytes.drain(at..bytes.len().min(at + 5))),
             }
         }
@@ -391,7 +398,7 @@ fn readers_never_panic_on_damaged_files() {
                 assert_eq!(edn::read(&again).map(|read| read.history), Ok(recording.history));
             }
         }
-    }
+    });
 }
 
 #[test]
@@ -421,15 +428,12 @@ fn readers_never_panic_on_random_bytes() {
         b"0\t:invoke\t:read\tnil",
         b"-9e99",
     ];
-    let mut rng = Seed(8).stream("bytes").rng();
-    for _ in 0..20_000 {
-        let mut bytes = Vec::new();
-        for _ in 0..rng.below(30) {
-            match rng.below(8) {
-                0 => bytes.push(rng.next_u64() as u8),
-                _ => bytes.extend_from_slice(WORDS[rng.below(WORDS.len() as u64) as usize]),
-            }
-        }
+    let piece = prop_oneof![
+        7 => select(&WORDS).prop_map(<[u8]>::to_vec),
+        1 => any::<u8>().prop_map(|byte| vec![byte]),
+    ];
+    for_all(20_000, vec(piece, 0..30), |pieces| {
+        let bytes = pieces.concat();
         for format in Format::ALL.map(Some).into_iter().chain([None]) {
             if let Err(error) = read(&bytes, format) {
                 let text = encoding::decode(&bytes).unwrap_or_default();
@@ -437,7 +441,7 @@ fn readers_never_panic_on_random_bytes() {
                 assert!((1..=lines).contains(&error.line) && error.column > 0, "{error} in {bytes:?}");
             }
         }
-    }
+    });
 }
 
 const PORCUPINE: &str = r#"[{"ClientId":0,"Input":{"f":"cas","key":"x","from":1,"to":2},"Call":1,"Output":{"ok":false,"saw":3},"Return":5},

@@ -1,9 +1,10 @@
 //! Porcupine's operations are converted to a log: ordered by time, with calls before returns at the same
 //! time.
 
+use crate::arbitrary::for_all;
 use elenchus_core::event::Kind;
 use elenchus_core::format::{Format, Recording, detect, porcupine_json, read};
-use elenchus_core::random::Seed;
+use proptest::collection::vec;
 
 /// Each event as `process kind f key value error`.
 fn lines(recording: &Recording) -> Vec<String> {
@@ -156,22 +157,18 @@ fn unknown_fields_are_an_error_with_line_and_column() {
 
 #[test]
 fn random_operations_keep_their_order_in_time() {
-    let mut rng = Seed(9).stream("porcupine").rng();
-    for _ in 0..300 {
-        let count = rng.below(12);
+    for_all(300, vec((0..4, -10..10i64, 0..10i64), 0..12), |operations| {
         let mut lines = String::new();
         let mut intervals = Vec::new();
-        for i in 0..count {
-            let call = rng.below(20) as i64 - 10;
-            let end = call + rng.below(10) as i64;
+        for (i, (client, call, duration)) in operations.into_iter().enumerate() {
+            let end = call + duration;
             intervals.push((call, end));
-            let client = rng.below(4);
             lines += &format!(
                 r#"{{"ClientId":{client},"Input":{{"f":"w","value":{i}}},"Call":{call},"Output":{i},"Return":{end}}}"#
             );
         }
         let history = porcupine_json::read(lines.as_bytes()).expect("it is whole").history;
-        let mut seen = vec![(0, 0); count as usize];
+        let mut seen = vec![(0, 0); intervals.len()];
         for event in history.events() {
             let i = event.value.as_int().expect("a number") as usize;
             if event.kind == Kind::Invoke { seen[i].0 = event.index } else { seen[i].1 = event.index }
@@ -181,5 +178,5 @@ fn random_operations_keep_their_order_in_time() {
                 assert_eq!(a.1 < b.0, seen[i].1 < seen[j].0, "{lines}");
             }
         }
-    }
+    });
 }

@@ -1,14 +1,16 @@
 //! Histories are read back exactly as they were written.
 
-use crate::arbitrary;
+use crate::arbitrary::{self, for_all};
 use elenchus_core::event::{Event, Kind};
 use elenchus_core::format::jsonl::{self, Header};
 use elenchus_core::format::{Format, Recording, detect, edn, read};
 use elenchus_core::history::History;
 use elenchus_core::process::Process;
-use elenchus_core::random::Seed;
 use elenchus_core::time::Time;
 use elenchus_core::value::Value;
+use proptest::collection::vec;
+use proptest::option;
+use proptest::sample::select;
 
 fn jsonl_of(header: Option<&Header>, history: &History) -> Vec<u8> {
     let mut out = Vec::new();
@@ -40,16 +42,14 @@ fn event_with(value: Value) -> Event {
 
 #[test]
 fn every_value_is_read_back_from_edn_and_json() {
-    let mut rng = Seed(1).stream("values").rng();
-    for _ in 0..30_000 {
-        let value = arbitrary::value(&mut rng, 4);
+    for_all(30_000, arbitrary::value(4), |value| {
         let text = value.to_string();
         assert!(!text.contains('\n'), "{text}");
         assert_eq!(edn::read_value(&text).as_ref(), Ok(&value), "{text}");
         let history = History::seal([event_with(value)]).unwrap();
         let line = jsonl_of(None, &history);
         assert_eq!(reads(&line).history, history, "{}", String::from_utf8_lossy(&line));
-    }
+    });
 }
 
 #[test]
@@ -64,42 +64,36 @@ fn all_formats_nest_equally_deep() {
     ];
     let cores =
         [Value::Int(1), Value::vector([]), Value::keyword("a"), Value::keyword("a b"), Value::Map([].into())];
-    let mut rng = Seed(6).stream("deep").rng();
+    let check = |core: &Value, wrappers: &[fn(Value) -> Value]| {
+        let nested = wrappers.iter().fold(core.clone(), |inner, wrap| wrap(inner));
+        let history = History::seal([event_with(nested)]).unwrap();
+        let jsonl = jsonl::read(&jsonl_of(None, &history)).map(|read| read.history);
+        let edn = edn::read(&edn_of(&history)).map(|read| read.history);
+        if wrappers.len() <= 512 {
+            assert_eq!((jsonl.as_ref(), edn.as_ref()), (Ok(&history), Ok(&history)));
+        } else {
+            let whats = [jsonl, edn].map(|read| read.unwrap_err().what);
+            assert!(whats.iter().all(|what| what.ends_with("nested more than 512 deep")), "{whats:?}");
+        }
+    };
     for depth in 510..=514 {
         for core in &cores {
-            for one in wrap {
-                for mixed in [false, true] {
-                    let nest = |inner, _| if mixed { rng.pick(&wrap)(inner) } else { one(inner) };
-                    let history = History::seal([event_with((0..depth).fold(core.clone(), nest))]).unwrap();
-                    let jsonl = jsonl::read(&jsonl_of(None, &history)).map(|read| read.history);
-                    let edn = edn::read(&edn_of(&history)).map(|read| read.history);
-                    if depth <= 512 {
-                        assert_eq!((jsonl.as_ref(), edn.as_ref()), (Ok(&history), Ok(&history)));
-                    } else {
-                        let whats = [jsonl, edn].map(|read| read.unwrap_err().what);
-                        assert!(
-                            whats.iter().all(|what| what.ends_with("nested more than 512 deep")),
-                            "{whats:?}"
-                        );
-                    }
-                }
-            }
+            wrap.into_iter().for_each(|one| check(core, &vec![one; depth]));
         }
+        let mixed = (select(cores.to_vec()), vec(select(wrap.to_vec()), depth));
+        for_all(40, mixed, |(core, wrappers)| check(&core, &wrappers));
     }
 }
 
 #[test]
 fn every_history_is_read_back_from_both_formats() {
-    let mut rng = Seed(2).stream("histories").rng();
-    for i in 0..2_000 {
-        let history = arbitrary::history(&mut rng, i % 40);
-        let header = rng.chance(1, 2).then(|| arbitrary::header(&mut rng));
+    for_all(2_000, (arbitrary::history(0..40), option::of(arbitrary::header())), |(history, header)| {
         let jsonl = reads(&jsonl_of(header.as_ref(), &history));
         assert_eq!(jsonl, Recording { header, history: history.clone(), torn: None, complaints: vec![] });
         let edn = edn_of(&history);
         assert_eq!(reads(&edn).history, history, "{}", String::from_utf8_lossy(&edn));
         assert_eq!(edn_of(&reads(&edn).history), edn);
-    }
+    });
 }
 
 #[test]

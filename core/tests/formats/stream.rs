@@ -1,9 +1,11 @@
 //! A log that is read in blocks gives the history, or the error, of the whole text.
 
+use crate::arbitrary::for_all;
 use elenchus_core::format::jsonl::{self, Block, Stream};
 use elenchus_core::format::{ReadError, Recording};
-use elenchus_core::random::Seed;
 use elenchus_core::value::Value;
+use proptest::sample::select;
+use std::cell::Cell;
 
 const LOG: &str = r#"{"elenchus":"history","version":1}
 {"index":0,"time":1700000000000000000,"process":0,"type":"invoke","f":"cas","key":10,"value":[1,2]}
@@ -28,25 +30,25 @@ fn in_blocks(text: &[u8], size: usize) -> Result<Recording, ReadError> {
 
 #[test]
 fn damaged_logs_are_read_as_the_whole_text_is() {
-    let (mut rng, mut read, mut refused) = (Seed(1).rng(), 0, 0);
-    for _ in 0..30_000 {
+    let (read, refused) = (Cell::new(0), Cell::new(0));
+    let damage = (0..5, 0..LOG.len(), select(b"{}[],:\"\\ \r\n0159.e-x\0\xff"), 0..20usize);
+    for_all(30_000, (damage, 1..=400usize), |((kind, at, byte, length), block_size)| {
         let mut text = LOG.as_bytes().to_vec();
-        let at = rng.below(text.len() as u64) as usize;
-        let byte = *rng.pick(b"{}[],:\"\\ \r\n0159.e-x\0\xff");
-        match rng.below(5) {
+        match kind {
             0 => text[at] = byte,
             1 => text.insert(at, byte),
             2 => drop(text.remove(at)),
-            3 => drop(text.splice(at..at, LOG.bytes().skip(at).take(rng.below(20) as usize))),
+            3 => drop(text.splice(at..at, LOG.bytes().skip(at).take(length))),
             _ => text.truncate(at),
         }
         if Stream::can_read(&text) {
             let whole = jsonl::read(&text);
-            assert_eq!(in_blocks(&text, rng.between(1, 400) as usize), whole, "{}", text.escape_ascii());
-            *(if whole.is_ok() { &mut read } else { &mut refused }) += 1;
+            assert_eq!(in_blocks(&text, block_size), whole, "{}", text.escape_ascii());
+            let counter = if whole.is_ok() { &read } else { &refused };
+            counter.update(|count| count + 1);
         }
-    }
-    assert!(read > 5_000 && refused > 5_000, "{read}, {refused}");
+    });
+    assert!(read.get() > 5_000 && refused.get() > 5_000, "{read:?}, {refused:?}");
 }
 
 #[test]
