@@ -5,16 +5,15 @@
 //! clock shows its offset only half of the time, so it is read a few times.
 
 use crate::Colours;
-use crate::join::join_all;
 use crate::kind::{FaultKind, OnNodes};
 use crate::node_state::{Effect, NodeFault, NodeStates, RunState};
 use crate::target::{self, Reach};
-use elenchus_core::LocalFuture;
 use elenchus_core::cluster::Cluster;
 use elenchus_core::fault::{ClockFault, Fault, FaultId, UNFIT};
 use elenchus_core::outcome::Cause;
 use elenchus_core::process::NodeId;
 use elenchus_core::random::Rng;
+use futures_util::future::join_all;
 
 pub(crate) const KIND: FaultKind = FaultKind {
     name: "clock",
@@ -143,19 +142,17 @@ pub(crate) async fn last_readings(
     nodes: &[NodeId],
     (id, fault): (FaultId, &ClockFault),
 ) -> Vec<Reading> {
-    let read = |node| -> LocalFuture<'_, _> {
-        Box::pin(async move {
-            if !states.is_running(node).await {
-                return Ok(None);
-            }
-            let offset = read_until(cluster, node, None, |offset| proves(fault, offset)).await?;
-            if offset.is_some_and(|offset| proves(fault, offset)) {
-                states.mark_hit(node, id).await;
-            }
-            Ok(offset)
-        })
+    let read = |node| async move {
+        if !states.is_running(node).await {
+            return Ok(None);
+        }
+        let offset = read_until(cluster, node, None, |offset| proves(fault, offset)).await?;
+        if offset.is_some_and(|offset| proves(fault, offset)) {
+            states.mark_hit(node, id).await;
+        }
+        Ok(offset)
     };
-    join_all(nodes.iter().map(read).collect()).await
+    join_all(nodes.iter().map(read)).await
 }
 
 /// Checks that a clock which was corrected reads so, unless another fault still changes it.

@@ -24,7 +24,6 @@ pub mod byzantine;
 pub mod clock;
 pub mod damage;
 pub mod disk;
-mod join;
 pub mod kill;
 mod kind;
 mod legacy;

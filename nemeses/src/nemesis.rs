@@ -4,16 +4,15 @@
 //! [`Nemesis::heal`] or [`Nemesis::heal_all`] still undo it. An abandoned future must be dropped before its
 //! fault is healed, or it may continue to inject afterwards.
 
-use crate::join::join_all;
 use crate::kind::OnNodes;
 use crate::node_state::{Effect, NodeFault, NodeStates};
 use crate::partition::{self, LinkCut};
 use crate::{FaultName, clock, target};
-use elenchus_core::LocalFuture;
 use elenchus_core::cluster::Cluster;
 use elenchus_core::fault::{Fault, FaultId, Proof};
 use elenchus_core::outcome::Cause;
 use elenchus_core::process::NodeId;
+use futures_util::future::join_all;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 
@@ -77,13 +76,10 @@ impl Nemesis {
     /// fault that was in force. Those that failed stay in force, and a second call tries them again.
     pub async fn heal_all(&self, cluster: &dyn Cluster) -> Vec<(FaultId, Result<Proof, Cause>)> {
         let ids = self.in_force();
-        let heals =
-            ids.iter().map(|&id| -> LocalFuture<'_, _> { Box::pin(self.heal(cluster, id)) }).collect();
-        let proofs = join_all(heals).await;
+        let proofs = join_all(ids.iter().map(|&id| self.heal(cluster, id))).await;
         // An abandoned injection may have left a node in another state than the one recorded, though its
         // fault is healed.
-        let reconcile = |node| -> LocalFuture<'_, _> { Box::pin(self.nodes.reconcile(cluster, node)) };
-        join_all(self.nodes.names().map(reconcile).collect()).await;
+        join_all(self.nodes.names().map(|node| self.nodes.reconcile(cluster, node))).await;
         ids.into_iter().zip(proofs).collect()
     }
 
@@ -99,16 +95,14 @@ impl Nemesis {
         nodes: &[NodeId],
         fault: &NodeFault,
     ) -> Result<Vec<(NodeId, Effect)>, Cause> {
-        let inject = |node| -> LocalFuture<'_, _> {
-            Box::pin(async move {
-                let mut effect = self.nodes.add(cluster, node, id, fault).await?;
-                if let NodeFault::Clock(skew) = fault {
-                    clock::confirm_injection(&self.nodes, cluster, node, (id, skew), &mut effect).await?;
-                }
-                Ok(effect)
-            })
+        let inject = |node| async move {
+            let mut effect = self.nodes.add(cluster, node, id, fault).await?;
+            if let NodeFault::Clock(skew) = fault {
+                clock::confirm_injection(&self.nodes, cluster, node, (id, skew), &mut effect).await?;
+            }
+            Ok(effect)
         };
-        collect(nodes, join_all(nodes.iter().map(inject).collect()).await)
+        collect(nodes, join_all(nodes.iter().map(inject)).await)
     }
 
     async fn heal_nodes(
@@ -122,15 +116,13 @@ impl Nemesis {
             NodeFault::Clock(skew) => clock::last_readings(&self.nodes, cluster, nodes, (id, skew)).await,
             _ => vec![Ok(None); nodes.len()],
         };
-        let heal = |(node, last_reading)| -> LocalFuture<'_, _> {
-            Box::pin(async move {
-                let mut effect = self.nodes.remove(cluster, node, id).await?;
-                effect.last_reading = last_reading;
-                clock::confirm_correction(&self.nodes, cluster, node, &mut effect).await?;
-                Ok(effect)
-            })
+        let heal = |(node, last_reading)| async move {
+            let mut effect = self.nodes.remove(cluster, node, id).await?;
+            effect.last_reading = last_reading;
+            clock::confirm_correction(&self.nodes, cluster, node, &mut effect).await?;
+            Ok(effect)
         };
-        collect(nodes, join_all(nodes.iter().zip(readings).map(heal).collect()).await)
+        collect(nodes, join_all(nodes.iter().zip(readings).map(heal)).await)
     }
 }
 
