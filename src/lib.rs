@@ -10,6 +10,7 @@
 //! | [`registry`] | lists the systems and workloads |
 //! | [`planner`], [`plan`] | turns a campaign into trials in which every choice is made; those trials as data |
 //! | [`doctor`] | reports which faults this machine and the hosts allow |
+//! | `trials` | runs and checks series of trials: a campaign, the gallery or a replay |
 //! | [`run`] | runs one trial and records its history |
 //! | [`hosts`] | turns the SSH hosts of a cluster description into settings for `elenchus-host` |
 //! | [`sim`] | runs a trial in simulated time |
@@ -53,6 +54,7 @@ pub mod sim;
 #[doc(hidden)]
 pub mod store;
 mod text_file;
+mod trials;
 
 #[doc(hidden)]
 pub use elenchus_host::{agent, local};

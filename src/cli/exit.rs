@@ -53,6 +53,17 @@ impl From<Ending> for Exit {
     }
 }
 
+impl From<Exit> for Ending {
+    fn from(exit: Exit) -> Ending {
+        match exit {
+            Exit::Valid => Ending::Valid,
+            Exit::Unknown => Ending::Unknown,
+            Exit::Usage | Exit::Broken => Ending::Broken,
+            Exit::Invalid => Ending::Invalid,
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

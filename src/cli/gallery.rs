@@ -1,29 +1,19 @@
 //! `elenchus gallery`: searches for each of the known bugs with the same campaign, and tests the correct
 //! build with it.
 
-use super::examine::{self, Keep};
-use super::interrupt;
-use super::{StoreArgs, broken, usage};
+use super::{StoreArgs, broken, interrupt, usage};
+use crate::campaign::BugName;
 use crate::campaign::quantity::Span;
-use crate::campaign::{BugName, Campaign, Faults, Nodes};
-use crate::check::judge::Judge;
 use crate::cli::exit::Exit;
-use crate::plan::{CampaignPlan, TrialSpec};
 use crate::registry::Registry;
-use crate::results::gallery::{self, BuildResult};
-use crate::results::{Ending, Row};
-use crate::search::mutation::DEPTH;
-use crate::shrink::{self, Shrinker, Size, Trials};
+use crate::results::{Ending, gallery};
 use crate::store;
 use crate::terminal::in_line;
+use crate::trials::gallery::{Event, Gallery, ending};
 use clap::Args;
-use elenchus_core::client::Capability;
-use elenchus_core::process::NodeId;
-use elenchus_reference::protocols::{self, KnownBug, Protocol, RAFT};
-use std::path::{Path, PathBuf};
-use std::sync::Mutex;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
-use std::time::{Duration, Instant};
+use elenchus_reference::protocols::{self, KnownBug, RAFT};
+use serde_json::json;
+use std::path::PathBuf;
 
 /// Arguments of `gallery`.
 #[derive(Debug, Args)]
@@ -62,23 +52,6 @@ pub struct GalleryArgs {
     json: bool,
 }
 
-/// The workloads, in turn.
-const WORKLOADS: [&str; 4] = ["register", "set", "bank", "append"];
-/// Operations per second.
-const RATE: f64 = 150.0;
-/// The numbers of nodes. Each is used for two seeds in turn, one with priorities and one without.
-const NODES: [usize; 4] = [5, 4, 3, 4];
-
-/// The workload of a seed. The turn begins with the next one each time, so that every workload gets odd and even seeds.
-/// A protocol without transactions has its default workload.
-fn workload(protocol: &Protocol, seed: u64) -> Option<&'static str> {
-    if !protocol.offers.contains(&Capability::Txn) {
-        return None;
-    }
-    let count = WORKLOADS.len() as u64;
-    Some(WORKLOADS[((seed + seed / count) % count) as usize])
-}
-
 /// Searches for the bugs, then for violations in the correct build.
 pub fn run(args: &GalleryArgs, registry: &Registry) -> Exit {
     if args.seeds == 0 || args.finds == 0 || args.jobs == Some(0) {
@@ -94,7 +67,17 @@ pub fn run(args: &GalleryArgs, registry: &Registry) -> Exit {
             known.join(", ")
         ));
     };
-    let runner = Runner { args, registry, protocol, folder: &folder };
+    let runner = Gallery {
+        registry,
+        protocol,
+        folder: &folder,
+        seeds: args.seeds,
+        finds: args.finds,
+        time_limit: args.time_limit,
+        shrink: args.shrink.0,
+        jobs,
+        on_event: if args.json { &print_json } else { &print },
+    };
     let mut bugs: Vec<&KnownBug> = protocol.bugs.iter().collect();
     if !args.bugs.is_empty() {
         bugs.clear();
@@ -105,218 +88,53 @@ pub fn run(args: &GalleryArgs, registry: &Registry) -> Exit {
             }
         }
     }
-    if let Err(why) = runner.plan(None, 1) {
+    if let Err(why) = runner.validate() {
         return usage(&why);
     }
     interrupt::exit_with(
         "interrupted: there is no table; the findings so far are listed above".into(),
         Some(folder.clone()),
     );
-    let mut builds = runner.search_for(&bugs, jobs);
-    let hardest = builds.iter().map(|build| build.rows.len() as u64).max().unwrap_or(0);
-    builds.push(runner.correct_build(args.correct.unwrap_or(hardest), jobs));
-    let _ = std::fs::remove_dir_all(&folder);
+    let builds = runner.run(&bugs, args.correct);
     if !args.json {
         output!("\n{}\n{}", gallery::table(&builds), gallery::summary(&builds, args.seeds));
     }
     if let Some(path) = &args.markdown
-        && let Err(e) = store::write_whole(path, page(&builds, args, registry).as_bytes())
+        && let Err(e) = store::write_whole(path, runner.page(&builds).as_bytes())
     {
         return broken(&format!("cannot write {}: {e}", path.display()));
     }
-    exit(&builds, !args.bugs.is_empty())
+    ending(&builds, !args.bugs.is_empty()).into()
 }
 
-/// The exit code: valid if every bug was found and the correct build has no violation. A bug that the campaign is
-/// known to miss counts only if it was asked for by name; it would otherwise hide that another one is missed.
-fn exit(builds: &[BuildResult], are_named: bool) -> Exit {
-    let broken = builds.iter().any(|build| build.count(Ending::Broken) > 0);
-    let alarm = builds.iter().any(|build| build.bug.is_none() && build.violations().next().is_some());
-    let missed = builds.iter().any(|build| build.is_missed() && (are_named || !build.is_out_of_reach()));
-    match (alarm, broken, missed) {
-        (true, ..) => Exit::Invalid,
-        (_, true, _) => Exit::Broken,
-        (.., true) => Exit::Unknown,
-        _ => Exit::Valid,
-    }
-}
-
-fn page(builds: &[BuildResult], args: &GalleryArgs, registry: &Registry) -> String {
-    let chosen = if args.protocol == RAFT {
-        String::new()
-    } else {
-        format!("--protocol {} --require-recovery ", args.protocol)
-    };
-    let campaign = format!(
-        "{} test {chosen}--sim --vary --nemesis all --rate {RATE} --time-limit {} --workload … --bug … --seed …",
-        registry.program_name(),
-        args.time_limit
-    );
-    let cores = std::thread::available_parallelism().map_or(1, usize::from);
-    let build = if cfg!(debug_assertions) { "debug" } else { "release" };
-    let note = format!(
-        "Measured with {} on {cores} cores ({build} build, version {}).",
-        processor(),
-        env!("CARGO_PKG_VERSION")
-    );
-    let page = gallery::markdown(builds, args.seeds, &campaign, &note);
-    match args.protocol.as_str() {
-        RAFT => page,
-        protocol => page.replacen("# The bug gallery", &format!("# The bug gallery of {protocol}"), 1),
-    }
-}
-
-/// The model name of the machine's processor.
-fn processor() -> String {
-    let text = std::fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
-    let name = text.lines().find_map(|line| line.strip_prefix("model name")?.split_once(": "));
-    name.map_or_else(|| "an unknown processor".into(), |(_, name)| name.trim().to_owned())
-}
-
-/// The options that all trials of the gallery share.
-struct Runner<'a> {
-    args: &'a GalleryArgs,
-    registry: &'a Registry,
-    protocol: &'static Protocol,
-    folder: &'a Path,
-}
-
-impl Runner<'_> {
-    /// The trial of a seed, with a bug or of the correct build.
-    fn plan(&self, bug: Option<&'static KnownBug>, seed: u64) -> Result<TrialSpec, String> {
-        let count = NODES[(seed / 2 % NODES.len() as u64) as usize].max(self.protocol.nodes_min());
-        let nodes = NodeId::numbered(count).iter().map(ToString::to_string).collect();
-        let campaign = Campaign {
-            name: Some("gallery".into()),
-            sim: true,
-            vary: true,
-            protocol: (self.protocol.name != RAFT).then(|| self.protocol.name.into()),
-            workload: workload(self.protocol, seed).map(str::to_owned),
-            // Some bugs are only seen by what no longer happens.
-            require_recovery: self.protocol.name != RAFT,
-            nodes: Some(Nodes::named(nodes)?),
-            rate: Some(RATE),
-            time_limit: Some(self.args.time_limit),
-            nemesis: Some(Faults::All),
-            seed: Some(seed),
-            // Links with priorities reveal many bugs early, equal links those that need speed. Half of the
-            // seeds use each.
-            priorities: seed.is_multiple_of(2).then_some(DEPTH),
-            bug: bug.map(|bug| BugName(bug.name.into())).into_iter().collect(),
-            check_timeout: Some(Span(Duration::from_secs(120))),
-            ..Campaign::default()
-        };
-        let plan = CampaignPlan::of(self.registry, &campaign, seed, None).map_err(|why| why.to_string())?;
-        plan.trials.into_iter().next().ok_or_else(|| "there is no trial to run".into())
-    }
-
-    fn examine(&self, bug: Option<&'static KnownBug>, seed: u64, judge: &mut Judge) -> Row {
-        let plan = self.plan(bug, seed).expect("the plan of another seed was valid");
-        let folder = self.folder.join(format!("{}-{seed}", bug.map_or("correct", |bug| bug.name)));
-        let row = examine::examine(self.registry, seed as usize, &plan, &folder, judge, Keep::Nothing);
-        if self.args.json {
-            let bug = bug.map(|bug| bug.name);
-            output!("{}", serde_json::json!({ "bug": bug, "row": row }));
+fn print(event: Event<'_>) {
+    match event {
+        Event::Trial { bug: None, row } if row.end == Ending::Invalid => {
+            output!("the correct build, seed {}: {}\n  {}", row.seed, in_line(&row.why), row.again);
         }
-        row
-    }
-
-    /// Searches for the bugs, several at a time, each with one seed after the other.
-    fn search_for(&self, bugs: &[&'static KnownBug], jobs: usize) -> Vec<BuildResult> {
-        let (next, shown) = (AtomicUsize::new(0), Mutex::new(Vec::new()));
-        std::thread::scope(|scope| {
-            for _ in 0..jobs.min(bugs.len()) {
-                scope.spawn(|| {
-                    let mut judge = Judge::default();
-                    while let Some(bug) = bugs.get(next.fetch_add(1, Ordering::Relaxed)) {
-                        let build = self.build(bug, &mut judge);
-                        self.report(&build);
-                        shown.lock().expect("no job panics while it holds the lock").push(build);
-                    }
-                });
-            }
-        });
-        let mut builds = shown.into_inner().expect("no job panics while it holds the lock");
-        builds.sort_by_key(|build| bugs.iter().position(|bug| Some(*bug) == build.bug));
-        builds
-    }
-
-    fn build(&self, bug: &'static KnownBug, judge: &mut Judge) -> BuildResult {
-        let mut build = BuildResult { bug: Some(bug), rows: Vec::new(), shrunk: None };
-        for seed in 1..=self.args.seeds {
-            build.rows.push(self.examine(Some(bug), seed, judge));
-            if build.violations().count() >= self.args.finds {
-                break;
+        Event::Searched(build) => {
+            let again = build.violations().next().map_or("", |row| &row.again);
+            match build.first() {
+                Some(first) => output!(
+                    "{}: seed {first}, {} of {}{}  {again}",
+                    build.name(),
+                    build.violations().count(),
+                    build.rows.len(),
+                    build.shrunk.map_or_else(String::new, |size| format!(", shrunk to {size}"))
+                ),
+                None => output!("{}: not in {} seeds", build.name(), build.rows.len()),
             }
         }
-        // The earlier a violation is visible, the fewer events there are to leave out.
-        let soonest = build.violations().min_by_key(|row| (row.first_ns.unwrap_or(u64::MAX), row.seed));
-        let soonest = soonest.map(|row| row.seed);
-        build.shrunk = soonest.and_then(|seed| self.shrunk(bug, seed, judge));
-        build
+        Event::Trial { .. } | Event::Shrunk { .. } => {}
     }
+}
 
-    /// Shrinks a trial with a violation, unless the options forbid it. Returns the size.
-    fn shrunk(&self, bug: &'static KnownBug, seed: u64, judge: &mut Judge) -> Option<Size> {
-        let Span(time) = self.args.shrink;
-        if time.is_zero() {
-            return None;
+fn print_json(event: Event<'_>) {
+    match event {
+        Event::Trial { bug, row } => output!("{}", json!({ "bug": bug.map(|bug| bug.name), "row": row })),
+        Event::Shrunk { bug, seed, size } => {
+            output!("{}", json!({ "bug": bug.name, "seed": seed, "shrunk": size }))
         }
-        let plan = self.plan(Some(bug), seed).expect("the plan of another seed was valid");
-        let folder = self.folder.join(format!("{}-{seed}-whole", bug.name));
-        examine::examine(self.registry, seed as usize, &plan, &folder, judge, Keep::All);
-        let whole = shrink::script_of_trial(self.registry, &folder, None);
-        let _ = std::fs::remove_dir_all(&folder);
-        let trials = Trials::new(self.registry, 1, Instant::now() + time, u64::MAX);
-        let mut shrinker = Shrinker::begin(&trials, whole.ok()?)?;
-        shrinker.run(|_, _| {});
-        let size = shrinker.size();
-        if self.args.json {
-            output!("{}", serde_json::json!({ "bug": bug.name, "seed": seed, "shrunk": size }));
-        }
-        Some(size)
-    }
-
-    fn report(&self, build: &BuildResult) {
-        if self.args.json {
-            return;
-        }
-        let again = build.violations().next().map_or("", |row| &row.again);
-        match build.first() {
-            Some(first) => output!(
-                "{}: seed {first}, {} of {}{}  {again}",
-                build.name(),
-                build.violations().count(),
-                build.rows.len(),
-                build.shrunk.map_or_else(String::new, |size| format!(", shrunk to {size}"))
-            ),
-            None => output!("{}: not in {} seeds", build.name(), build.rows.len()),
-        }
-    }
-
-    /// Runs the correct build with so many seeds.
-    fn correct_build(&self, seeds: u64, jobs: usize) -> BuildResult {
-        let (next, rows) = (AtomicU64::new(1), Mutex::new(Vec::new()));
-        std::thread::scope(|scope| {
-            for _ in 0..jobs {
-                scope.spawn(|| {
-                    let mut judge = Judge::default();
-                    loop {
-                        let seed = next.fetch_add(1, Ordering::Relaxed);
-                        if seed > seeds {
-                            break;
-                        }
-                        let row = self.examine(None, seed, &mut judge);
-                        if row.end == Ending::Invalid && !self.args.json {
-                            output!("the correct build, seed {seed}: {}\n  {}", in_line(&row.why), row.again);
-                        }
-                        rows.lock().expect("no job panics while it holds the lock").push(row);
-                    }
-                });
-            }
-        });
-        let mut rows = rows.into_inner().expect("no job panics while it holds the lock");
-        rows.sort_by_key(|row: &Row| row.seed);
-        BuildResult { bug: None, rows, shrunk: None }
+        Event::Searched(_) => {}
     }
 }

@@ -8,20 +8,17 @@ mod check_trace;
 mod client;
 mod diagram;
 mod doctor;
-mod examine;
 pub mod exit;
 mod faults;
 mod gallery;
 mod heal;
 mod init;
 mod interrupt;
-mod junit;
 mod list;
 mod merge;
 mod replay;
 mod report;
 mod shrink;
-#[cfg(target_os = "linux")]
 mod test;
 #[cfg(target_os = "linux")]
 mod trial;

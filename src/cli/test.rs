@@ -1,12 +1,13 @@
 //! `elenchus test`: runs trials one after the other, judges each and writes its report.
 
 use super::check;
-use super::junit::{self, TestCase};
 use super::{PlanArgs, StoreArgs, broken, usage};
+use crate::check::judge::Judge;
 use crate::check::verdicts::{self, Verdicts};
 use crate::cli::exit::Exit;
 use crate::plan::{CampaignPlan, TrialSpec};
 use crate::registry::Registry;
+use crate::results::junit::{self, TestCase};
 use crate::run::launch::carry_out;
 use crate::store::utc;
 use crate::store::{self, Store, file};
@@ -75,7 +76,7 @@ pub fn run(args: &TestArgs, registry: &Registry) -> Exit {
         cases.push(TestCase {
             name: format!("{}.{}", trial.name, trial.workload),
             seed: trial.seed.0,
-            exit,
+            end: exit.into(),
             why: why(&folder, exit, trouble),
             remark: crashes(&folder),
             seconds: began.elapsed().as_secs_f64(),
@@ -148,7 +149,7 @@ fn one(registry: &Registry, trial: &TrialSpec, folder: &Path, args: &TestArgs) -
     if !args.json {
         print_plan(trial, folder);
     }
-    let mut judge = check::Judge::default();
+    let mut judge = Judge::default();
     judge.begin(folder, trial);
     let trouble = carry_out(registry, trial, folder).err();
     if let Some(why) = &trouble {

@@ -4,6 +4,7 @@
 //! Therefore an interrupted campaign can resume, and shards can be joined although they ran independently.
 
 pub mod gallery;
+pub(crate) mod junit;
 
 use crate::search::{Coverage, Search};
 use nix::errno::Errno;

@@ -6,7 +6,6 @@ use super::{broken, usage};
 use crate::campaign::quantity::{Bytes, Span};
 use crate::check::agreement::{Agreement, Checked, Summary};
 use crate::check::job::{self, Job};
-pub(super) use crate::check::judge::Judge;
 use crate::check::process::watchdog::Answer;
 use crate::check::process::worker;
 use crate::check::recorded::flags;

@@ -3,7 +3,12 @@
 mod shrink;
 
 use crate::common::Store as Folder;
+use crate::common::live::signal;
+use crate::common::{expect_code, program_command, text};
+use nix::sys::signal::Signal;
 use std::path::{Path, PathBuf};
+use std::process::Stdio;
+use std::time::Duration;
 
 fn files(folder: &Path) -> Vec<(PathBuf, Vec<u8>)> {
     let mut found =
@@ -53,6 +58,29 @@ fn replay_detects_a_changed_history() {
     std::fs::write(&history, text.replacen("\"type\":\"ok\"", "\"type\":\"info\"", 1)).unwrap();
     let (code, said) = folder.run(&format!("replay {}", latest.display()));
     assert!(code == Some(255) && said.contains("differs") && said.contains("history.jsonl"), "{said}");
+}
+
+#[test]
+fn a_replay_removes_its_temporary_directory_even_if_it_is_interrupted() {
+    let temporary = Folder::new("replay-scratch");
+    let entries = || std::fs::read_dir(&temporary.0).expect("our own directory").flatten();
+    let replay = |time_limit| {
+        let mut command = program_command();
+        command.args(["replay", "--seed", "5", "--time-limit", time_limit]).env("TMPDIR", &temporary.0);
+        command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("the program starts")
+    };
+    let output = replay("2s").wait_with_output().expect("it ends");
+    assert!(text(&output.stdout).contains("identical"), "{}", text(&output.stderr));
+    assert_eq!(entries().count(), 0);
+
+    let mut child = replay("3600s");
+    while !entries().any(|entry| entry.path().join("first/history.jsonl").exists()) {
+        assert!(child.try_wait().expect("our own child").is_none(), "it ended before it was interrupted");
+        std::thread::sleep(Duration::from_millis(10));
+    }
+    signal(child.id(), Signal::SIGINT);
+    expect_code(&child.wait_with_output().expect("it ends"), 255);
+    assert_eq!(entries().count(), 0);
 }
 
 #[test]

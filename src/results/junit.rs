@@ -1,6 +1,6 @@
-//! `--junit`: the trials in JUnit's XML format, for build servers.
+//! The results of trials in JUnit's XML format, for build servers.
 
-use crate::cli::exit::Exit;
+use super::Ending;
 use std::fmt::Write;
 
 /// One trial, as a test case.
@@ -10,7 +10,7 @@ pub struct TestCase {
     /// The trial's seed.
     pub seed: u64,
     /// The result.
-    pub exit: Exit,
+    pub end: Ending,
     /// The reasons of the verdicts.
     pub why: String,
     /// What is worth knowing of a valid trial: a node that ended by itself.
@@ -22,9 +22,9 @@ pub struct TestCase {
 /// The trials as one test suite. A violation is a failure. A trial that failed or was not decided is an
 /// error, since it showed nothing.
 pub fn render(cases: &[TestCase]) -> String {
-    let count = |wanted: &dyn Fn(Exit) -> bool| cases.iter().filter(|case| wanted(case.exit)).count();
-    let failures = count(&|exit| exit == Exit::Invalid);
-    let errors = count(&|exit| !matches!(exit, Exit::Valid | Exit::Invalid));
+    let count = |wanted: &dyn Fn(Ending) -> bool| cases.iter().filter(|case| wanted(case.end)).count();
+    let failures = count(&|end| end == Ending::Invalid);
+    let errors = count(&|end| !matches!(end, Ending::Valid | Ending::Invalid));
     let mut xml = String::from("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n");
     let _ = writeln!(
         xml,
@@ -38,14 +38,14 @@ pub fn render(cases: &[TestCase]) -> String {
             "  <testcase classname=\"{name}\" name=\"seed {}\" time=\"{:.3}\"",
             case.seed, case.seconds
         );
-        let _ = match case.exit {
-            Exit::Valid if case.remark.is_empty() => writeln!(xml, "/>"),
-            Exit::Valid => {
+        let _ = match case.end {
+            Ending::Valid if case.remark.is_empty() => writeln!(xml, "/>"),
+            Ending::Valid => {
                 let remark = escaped(&case.remark);
                 writeln!(xml, "><system-out>{remark}</system-out></testcase>")
             }
             // Some build servers show the attribute, others the text.
-            Exit::Invalid => writeln!(xml, "><failure message=\"{why}\">{why}</failure></testcase>"),
+            Ending::Invalid => writeln!(xml, "><failure message=\"{why}\">{why}</failure></testcase>"),
             _ => writeln!(xml, "><error message=\"{why}\">{why}</error></testcase>"),
         };
     }
@@ -75,17 +75,17 @@ mod tests {
 
     #[test]
     fn a_violation_is_a_failure_and_an_undecided_trial_an_error() {
-        let case = |exit| TestCase {
+        let case = |end| TestCase {
             name: "a<b".into(),
             seed: 7,
-            exit,
+            end,
             why: "\"x\" & y".into(),
             remark: String::new(),
             seconds: 1.5,
         };
-        let crashed = TestCase { remark: "n2 ended".into(), ..case(Exit::Valid) };
+        let crashed = TestCase { remark: "n2 ended".into(), ..case(Ending::Valid) };
         assert!(render(&[crashed]).contains("><system-out>n2 ended</system-out></testcase>"));
-        let xml = render(&[case(Exit::Valid), case(Exit::Invalid), case(Exit::Unknown)]);
+        let xml = render(&[case(Ending::Valid), case(Ending::Invalid), case(Ending::Unknown)]);
         assert!(xml.contains("tests=\"3\" failures=\"1\" errors=\"1\""), "{xml}");
         let why = "&quot;x&quot; &amp; y";
         assert!(xml.contains(&format!("<failure message=\"{why}\">{why}</failure>")), "{xml}");

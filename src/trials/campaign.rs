@@ -1,0 +1,181 @@
+//! The trials of a campaign (workloads × nemeses × seeds), and what an earlier run has left of them.
+
+use crate::campaign::{Campaign, Faults};
+use crate::plan::{CampaignPlan, TrialSpec};
+use crate::results::{Head, Results, ResultsError};
+use crate::search::coverage_log::COVERAGE;
+use crate::search::mutation::DEPTH;
+use crate::search::{CoverageLog, Guide, Search};
+use crate::store::Store;
+use elenchus_core::random::Seed;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::str::FromStr;
+
+/// The folder of the plans with mutated schedules.
+pub(super) const PLANS: &str = "plans";
+
+/// What differs between the trials of a campaign.
+pub struct Matrix<'a> {
+    /// If there are none, the workload of the campaign.
+    pub workloads: &'a [String],
+    /// If there are none, the nemesis of the campaign.
+    pub nemeses: &'a [Faults],
+    /// The first seed.
+    pub seed: u64,
+    /// The number of seeds.
+    pub count: u32,
+    pub search: Search,
+}
+
+impl Matrix<'_> {
+    /// All trials, ordered by seed. `plan` gets `flags` with one workload and one nemesis.
+    pub fn trials(
+        &self,
+        flags: &Campaign,
+        plan: impl Fn(Campaign) -> Result<CampaignPlan, String>,
+    ) -> Result<Vec<TrialSpec>, String> {
+        let mut cells = Vec::new();
+        for workload in each_or(self.workloads, &flags.workload) {
+            for nemesis in each_or(self.nemeses, &flags.nemesis) {
+                let cell = plan(Campaign {
+                    workload: workload.clone(),
+                    nemesis,
+                    seed: Some(self.seed),
+                    priorities: flags.priorities.or((self.search != Search::Random).then_some(DEPTH)),
+                    test_count: Some(self.count),
+                    ..flags.clone()
+                })?;
+                cells.push(cell.trials.into_iter());
+            }
+        }
+        let mut all = Vec::new();
+        for _ in 0..self.count {
+            all.extend(cells.iter_mut().filter_map(Iterator::next));
+        }
+        Ok(all)
+    }
+}
+
+fn each_or<T: Clone>(values: &[T], default: &Option<T>) -> Vec<Option<T>> {
+    if values.is_empty() { vec![default.clone()] } else { values.iter().cloned().map(Some).collect() }
+}
+
+/// One of several parts of a campaign.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Shard {
+    index: usize,
+    of: usize,
+}
+
+impl FromStr for Shard {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Shard, String> {
+        let parsed = text.split_once('/').and_then(|(i, n)| Some((i.parse().ok()?, n.parse().ok()?)));
+        match parsed {
+            Some((index, of)) if 1 <= index && index <= of => Ok(Shard { index, of }),
+            _ => Err("expected I/N with 1 ≤ I ≤ N, such as 2/8".into()),
+        }
+    }
+}
+
+impl Shard {
+    /// The whole campaign.
+    pub const WHOLE: Shard = Shard { index: 1, of: 1 };
+
+    fn has(self, trial: usize) -> bool {
+        trial % self.of == self.index - 1
+    }
+}
+
+/// The directory of the campaign, or of one shard, that begins with this trial.
+pub fn directory(store: &Store, first: &TrialSpec, shard: Shard) -> PathBuf {
+    let seed = first.seed.0;
+    store.root().join(&first.name).join(match shard {
+        Shard::WHOLE => format!("campaign-{seed}"),
+        Shard { index, of } => format!("campaign-{seed}-{index}of{of}"),
+    })
+}
+
+/// A campaign that is ready to start or to resume.
+pub struct Pending<'a> {
+    pub(super) folder: &'a Path,
+    /// The trials of all shards.
+    pub(super) trials: &'a [TrialSpec],
+    /// The positions of those that are left to run.
+    pub todo: Vec<usize>,
+    /// The results of earlier runs.
+    pub results: Results,
+    pub(super) coverage_log: Option<CoverageLog>,
+    pub(super) guide: Option<Guide>,
+}
+
+impl<'a> Pending<'a> {
+    /// Reads what earlier runs have left in `folder`, or creates it. There must be a trial.
+    pub fn open(
+        folder: &'a Path,
+        trials: &'a [TrialSpec],
+        shard: Shard,
+        search: Search,
+    ) -> Result<Pending<'a>, String> {
+        let first = &trials[0];
+        let head = Head {
+            version: 1,
+            name: first.name.clone(),
+            program: env!("CARGO_PKG_VERSION").into(),
+            first: first.again.clone(),
+            trials: trials.len(),
+            search,
+        };
+        fs::create_dir_all(folder).map_err(|e| format!("{}: {e}", folder.display()))?;
+        let results = Results::open(folder, &head).map_err(|e| describe(&e))?;
+        let todo = (0..trials.len())
+            .filter(|trial| shard.has(*trial) && !results.rows.contains_key(trial))
+            .collect();
+        let (coverage_log, guide) = resume_search(search, folder, trials, &results)?;
+        Ok(Pending { folder, trials, todo, results, coverage_log, guide })
+    }
+}
+
+/// Describes an error of the results file, with a way out if they belong to another campaign.
+fn describe(error: &ResultsError) -> String {
+    match error {
+        ResultsError::Other { .. } => format!(
+            "{error}; use the flags that the campaign was started with to resume it, or another --name or --store to start a new one"
+        ),
+        error => error.to_string(),
+    }
+}
+
+/// The states that earlier trials reached, and the planner of a guided campaign.
+fn resume_search(
+    search: Search,
+    folder: &Path,
+    trials: &[TrialSpec],
+    results: &Results,
+) -> Result<(Option<CoverageLog>, Option<Guide>), String> {
+    if !trials.iter().any(|trial| trial.testbed().can().replay) {
+        return Ok((None, None));
+    }
+    let at = |error: std::io::Error| format!("{}/{COVERAGE}: {error}", folder.display());
+    let (coverage_log, gains) =
+        CoverageLog::open(folder, |trial| results.rows.contains_key(&trial)).map_err(at)?;
+    if search != Search::Guided {
+        return Ok((Some(coverage_log), None));
+    }
+    fs::create_dir_all(folder.join(PLANS)).map_err(|error| format!("{}: {error}", folder.display()))?;
+    let mut guide = Guide::new(trials.to_vec(), Seed(trials.first().map_or(0, |first| first.seed.0)));
+    let done = results.rows.len();
+    for trial in 0..done {
+        let gain = gains.get(trial).filter(|gain| gain.trial == trial && results.rows.contains_key(&trial));
+        let Some(gain) = gain else {
+            return Err(at(std::io::Error::other(format!(
+                "the states of trial {trial} are missing; start again with another --store"
+            ))));
+        };
+        guide.plan();
+        guide.take(gain.clone());
+    }
+    Ok((Some(coverage_log), Some(guide)))
+}

@@ -1,0 +1,243 @@
+//! Searches for each known bug of a protocol with the same campaign, and tests the correct build with it.
+
+use super::examine::{self, Keep};
+use crate::campaign::quantity::Span;
+use crate::campaign::{BugName, Campaign, Faults, Nodes};
+use crate::check::judge::Judge;
+use crate::plan::{CampaignPlan, TrialSpec};
+use crate::registry::Registry;
+use crate::results::gallery::{self, BuildResult};
+use crate::results::{Ending, Row};
+use crate::search::mutation::DEPTH;
+use crate::shrink::{self, Shrinker, Size, Trials};
+use elenchus_core::client::Capability;
+use elenchus_core::process::NodeId;
+use elenchus_reference::protocols::{KnownBug, Protocol, RAFT};
+use std::path::Path;
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::time::{Duration, Instant};
+
+/// The options that all trials of the gallery share.
+pub struct Gallery<'a> {
+    pub registry: &'a Registry,
+    pub protocol: &'static Protocol,
+    /// The directory of the running trials; it is removed at the end.
+    pub folder: &'a Path,
+    /// The most seeds for each bug.
+    pub seeds: u64,
+    /// The search for a bug stops after so many findings.
+    pub finds: usize,
+    /// The length of a trial, in simulated time.
+    pub time_limit: Span,
+    /// The most time for shrinking a finding; zero turns shrinking off.
+    pub shrink: Duration,
+    /// The number of trials at once.
+    pub jobs: usize,
+    /// Called on the thread of each job.
+    pub on_event: &'a (dyn Fn(Event<'_>) + Sync),
+}
+
+/// The progress of the gallery.
+pub enum Event<'a> {
+    /// A trial has ended. The correct build has no bug.
+    Trial { bug: Option<&'static KnownBug>, row: &'a Row },
+    /// The earliest finding of a bug was shrunk.
+    Shrunk { bug: &'static KnownBug, seed: u64, size: Size },
+    /// The search for a bug has ended.
+    Searched(&'a BuildResult),
+}
+
+impl Gallery<'_> {
+    /// Tests that the trials can be planned.
+    pub fn validate(&self) -> Result<(), String> {
+        self.plan(None, 1).map(drop)
+    }
+
+    /// Searches for the bugs, then for violations in the correct build: with `correct` seeds, or as many as any
+    /// bug needed.
+    pub fn run(&self, bugs: &[&'static KnownBug], correct: Option<u64>) -> Vec<BuildResult> {
+        let mut builds = self.search_for(bugs);
+        let hardest = builds.iter().map(|build| build.rows.len() as u64).max().unwrap_or(0);
+        builds.push(self.correct_build(correct.unwrap_or(hardest)));
+        let _ = std::fs::remove_dir_all(self.folder);
+        builds
+    }
+
+    /// The page of the gallery, in Markdown.
+    pub fn page(&self, builds: &[BuildResult]) -> String {
+        let chosen = if self.protocol.name == RAFT {
+            String::new()
+        } else {
+            format!("--protocol {} --require-recovery ", self.protocol.name)
+        };
+        let campaign = format!(
+            "{} test {chosen}--sim --vary --nemesis all --rate {RATE} --time-limit {} --workload … --bug … --seed …",
+            self.registry.program_name(),
+            self.time_limit
+        );
+        let cores = std::thread::available_parallelism().map_or(1, usize::from);
+        let build = if cfg!(debug_assertions) { "debug" } else { "release" };
+        let note = format!(
+            "Measured with {} on {cores} cores ({build} build, version {}).",
+            processor(),
+            env!("CARGO_PKG_VERSION")
+        );
+        let page = gallery::markdown(builds, self.seeds, &campaign, &note);
+        match self.protocol.name {
+            RAFT => page,
+            protocol => page.replacen("# The bug gallery", &format!("# The bug gallery of {protocol}"), 1),
+        }
+    }
+
+    /// The trial of a seed, with a bug or of the correct build.
+    fn plan(&self, bug: Option<&'static KnownBug>, seed: u64) -> Result<TrialSpec, String> {
+        let count = NODES[(seed / 2 % NODES.len() as u64) as usize].max(self.protocol.nodes_min());
+        let nodes = NodeId::numbered(count).iter().map(ToString::to_string).collect();
+        let campaign = Campaign {
+            name: Some("gallery".into()),
+            sim: true,
+            vary: true,
+            protocol: (self.protocol.name != RAFT).then(|| self.protocol.name.into()),
+            workload: workload(self.protocol, seed).map(str::to_owned),
+            // Some bugs are only seen by what no longer happens.
+            require_recovery: self.protocol.name != RAFT,
+            nodes: Some(Nodes::named(nodes)?),
+            rate: Some(RATE),
+            time_limit: Some(self.time_limit),
+            nemesis: Some(Faults::All),
+            seed: Some(seed),
+            // Links with priorities reveal many bugs early, equal links those that need speed. Half of the
+            // seeds use each.
+            priorities: seed.is_multiple_of(2).then_some(DEPTH),
+            bug: bug.map(|bug| BugName(bug.name.into())).into_iter().collect(),
+            check_timeout: Some(Span(Duration::from_secs(120))),
+            ..Campaign::default()
+        };
+        let plan = CampaignPlan::of(self.registry, &campaign, seed, None).map_err(|why| why.to_string())?;
+        plan.trials.into_iter().next().ok_or_else(|| "there is no trial to run".into())
+    }
+
+    fn examine(&self, bug: Option<&'static KnownBug>, seed: u64, judge: &mut Judge) -> Row {
+        let plan = self.plan(bug, seed).expect("the plan of another seed was valid");
+        let folder = self.folder.join(format!("{}-{seed}", bug.map_or("correct", |bug| bug.name)));
+        let row = examine::examine(self.registry, seed as usize, &plan, &folder, judge, Keep::Nothing);
+        (self.on_event)(Event::Trial { bug, row: &row });
+        row
+    }
+
+    /// Searches for the bugs, several at a time, each with one seed after the other.
+    fn search_for(&self, bugs: &[&'static KnownBug]) -> Vec<BuildResult> {
+        let (next, shown) = (AtomicUsize::new(0), Mutex::new(Vec::new()));
+        std::thread::scope(|scope| {
+            for _ in 0..self.jobs.min(bugs.len()) {
+                scope.spawn(|| {
+                    let mut judge = Judge::default();
+                    while let Some(bug) = bugs.get(next.fetch_add(1, Ordering::Relaxed)) {
+                        let build = self.build(bug, &mut judge);
+                        (self.on_event)(Event::Searched(&build));
+                        shown.lock().expect("no job panics while it holds the lock").push(build);
+                    }
+                });
+            }
+        });
+        let mut builds = shown.into_inner().expect("no job panics while it holds the lock");
+        builds.sort_by_key(|build| bugs.iter().position(|bug| Some(*bug) == build.bug));
+        builds
+    }
+
+    fn build(&self, bug: &'static KnownBug, judge: &mut Judge) -> BuildResult {
+        let mut build = BuildResult { bug: Some(bug), rows: Vec::new(), shrunk: None };
+        for seed in 1..=self.seeds {
+            build.rows.push(self.examine(Some(bug), seed, judge));
+            if build.violations().count() >= self.finds {
+                break;
+            }
+        }
+        // The earlier a violation is visible, the fewer events there are to leave out.
+        let soonest = build.violations().min_by_key(|row| (row.first_ns.unwrap_or(u64::MAX), row.seed));
+        let soonest = soonest.map(|row| row.seed);
+        build.shrunk = soonest.and_then(|seed| self.shrunk(bug, seed, judge));
+        build
+    }
+
+    /// Shrinks a trial with a violation, unless the options forbid it. Returns the size.
+    fn shrunk(&self, bug: &'static KnownBug, seed: u64, judge: &mut Judge) -> Option<Size> {
+        let time = self.shrink;
+        if time.is_zero() {
+            return None;
+        }
+        let plan = self.plan(Some(bug), seed).expect("the plan of another seed was valid");
+        let folder = self.folder.join(format!("{}-{seed}-whole", bug.name));
+        examine::examine(self.registry, seed as usize, &plan, &folder, judge, Keep::All);
+        let whole = shrink::script_of_trial(self.registry, &folder, None);
+        let _ = std::fs::remove_dir_all(&folder);
+        let trials = Trials::new(self.registry, 1, Instant::now() + time, u64::MAX);
+        let mut shrinker = Shrinker::begin(&trials, whole.ok()?)?;
+        shrinker.run(|_, _| {});
+        let size = shrinker.size();
+        (self.on_event)(Event::Shrunk { bug, seed, size });
+        Some(size)
+    }
+
+    /// Runs the correct build with so many seeds.
+    fn correct_build(&self, seeds: u64) -> BuildResult {
+        let (next, rows) = (AtomicU64::new(1), Mutex::new(Vec::new()));
+        std::thread::scope(|scope| {
+            for _ in 0..self.jobs {
+                scope.spawn(|| {
+                    let mut judge = Judge::default();
+                    loop {
+                        let seed = next.fetch_add(1, Ordering::Relaxed);
+                        if seed > seeds {
+                            break;
+                        }
+                        let row = self.examine(None, seed, &mut judge);
+                        rows.lock().expect("no job panics while it holds the lock").push(row);
+                    }
+                });
+            }
+        });
+        let mut rows = rows.into_inner().expect("no job panics while it holds the lock");
+        rows.sort_by_key(|row: &Row| row.seed);
+        BuildResult { bug: None, rows, shrunk: None }
+    }
+}
+
+/// The overall result: valid if every bug was found and the correct build has no violation. A bug that the campaign is
+/// known to miss counts only if it was asked for by name; it would otherwise hide that another one is missed.
+pub fn ending(builds: &[BuildResult], are_named: bool) -> Ending {
+    let broken = builds.iter().any(|build| build.count(Ending::Broken) > 0);
+    let alarm = builds.iter().any(|build| build.bug.is_none() && build.violations().next().is_some());
+    let missed = builds.iter().any(|build| build.is_missed() && (are_named || !build.is_out_of_reach()));
+    match (alarm, broken, missed) {
+        (true, ..) => Ending::Invalid,
+        (_, true, _) => Ending::Broken,
+        (.., true) => Ending::Unknown,
+        _ => Ending::Valid,
+    }
+}
+
+/// The workloads, in turn.
+const WORKLOADS: [&str; 4] = ["register", "set", "bank", "append"];
+/// Operations per second.
+const RATE: f64 = 150.0;
+/// The numbers of nodes. Each is used for two seeds in turn, one with priorities and one without.
+const NODES: [usize; 4] = [5, 4, 3, 4];
+
+/// The workload of a seed. The turn begins with the next one each time, so that every workload gets odd and even seeds.
+/// A protocol without transactions has its default workload.
+fn workload(protocol: &Protocol, seed: u64) -> Option<&'static str> {
+    if !protocol.offers.contains(&Capability::Txn) {
+        return None;
+    }
+    let count = WORKLOADS.len() as u64;
+    Some(WORKLOADS[((seed + seed / count) % count) as usize])
+}
+
+/// The model name of the machine's processor.
+fn processor() -> String {
+    let text = std::fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
+    let name = text.lines().find_map(|line| line.strip_prefix("model name")?.split_once(": "));
+    name.map_or_else(|| "an unknown processor".into(), |(_, name)| name.trim().to_owned())
+}
