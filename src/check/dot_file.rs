@@ -1,6 +1,7 @@
 //! The file of `check --dot`: one graph with the dependency cycles of all histories.
 //!
-//! The file is always replaced, if necessary with an empty graph, so that it never shows an earlier check.
+//! Once a history is checked the file is replaced, if necessary with an empty graph, so that it does not show an
+//! earlier check.
 
 use super::recorded::manifest::Row;
 use elenchus_checkers::dot::DependencyGraph;
@@ -22,8 +23,7 @@ pub enum DotError {
     Io { path: PathBuf, error: io::Error },
 }
 
-/// Tests before a check that its graph can be written, and empties an earlier graph. `report` is the directory
-/// that the check will create.
+/// Tests before a check that its graph can be written. `report` is the directory that the check will create.
 pub fn prepare(path: &Path, rows: &[Row], report: Option<&Path>) -> Result<(), DotError> {
     if path == Path::new("-") {
         return Err(DotError::StandardOutput);
@@ -32,7 +32,10 @@ pub fn prepare(path: &Path, rows: &[Row], report: Option<&Path>) -> Result<(), D
         return Err(DotError::Input(path.into()));
     }
     let probed = match fs::metadata(path) {
-        Ok(data) if data.is_file() || data.is_dir() => return replace(path, ""),
+        Ok(data) if data.is_file() || data.is_dir() => {
+            refuse_other_content(path)?;
+            File::options().append(true).open(path).map(drop)
+        }
         // The reader of a pipe would take a closed probe for the end of the graph.
         Ok(_) => Ok(()),
         Err(_) if report.is_some_and(|report| is_directly_in(path, report)) => Ok(()),
@@ -44,11 +47,12 @@ pub fn prepare(path: &Path, rows: &[Row], report: Option<&Path>) -> Result<(), D
 
 /// Writes the graph.
 pub fn write(path: &Path, graph: &DependencyGraph) -> Result<(), DotError> {
-    replace(path, &graph.to_string())
+    refuse_other_content(path)?;
+    fs::write(path, graph.to_string()).map_err(|error| DotError::Io { path: path.into(), error })
 }
 
-/// Writes a file, unless it has something other than a graph: in `check --dot a.edn b.edn` it is a history.
-fn replace(path: &Path, text: &str) -> Result<(), DotError> {
+/// Refuses a file with something other than a graph: in `check --dot a.edn b.edn` it is a history.
+fn refuse_other_content(path: &Path) -> Result<(), DotError> {
     const START: &[u8] = b"digraph";
     let failed = |error| DotError::Io { path: path.into(), error };
     let mut start = Vec::new();
@@ -60,7 +64,7 @@ fn replace(path: &Path, text: &str) -> Result<(), DotError> {
     if !start.is_empty() && start != START {
         return Err(DotError::OtherContent(path.into()));
     }
-    fs::write(path, text).map_err(failed)
+    Ok(())
 }
 
 fn is_same_file(one: &Path, other: &Path) -> bool {

@@ -123,7 +123,7 @@ pub fn run(args: &CheckArgs) -> Exit {
     {
         return usage(&error.to_string());
     }
-    let mut graph = DependencyGraph::default();
+    let (mut graph, mut has_verdicts) = (DependencyGraph::default(), false);
     let style = Style { json: args.json, evidence: args.evidence || rows.len() == 1 };
     let (mut summary, mut worst) = (Summary::default(), Exit::Valid);
     batch::judge_all(&rows, |row, outcome| {
@@ -131,12 +131,14 @@ pub fn run(args: &CheckArgs) -> Exit {
         let draw = |_| graph.add(&checked.path().to_string_lossy(), checked.verdicts());
         show::result(&checked, args.dot.as_ref().map(draw), style);
         summary.count(&checked);
+        has_verdicts |= matches!(outcome.answer, Answer::Verdicts(_));
         worst = worst.max(exit(&checked));
         if matches!(outcome.report, Some(Err(_))) {
             worst = worst.max(Exit::Broken);
         }
     });
-    if let Some(path) = &args.dot {
+    // A mistyped input must not cost the user an earlier graph.
+    if let Some(path) = args.dot.as_ref().filter(|_| has_verdicts) {
         match dot_file::write(path, &graph) {
             Ok(()) => show::graph(path, graph.cycle_count(), style),
             Err(error) => worst = worst.max(broken(&error.to_string())),

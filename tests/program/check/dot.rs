@@ -95,11 +95,21 @@ fn the_cycles_of_all_inputs_are_in_one_graph() {
 fn a_check_without_a_cycle_replaces_an_earlier_graph() {
     let store = Store::new("dot-stale");
     let skewed = store.file("skew.edn", skew(":x", ":y"));
-    for (history, code) in [(FRESH, 0), (STALE, 1), ("{", 254)] {
+    for (history, code) in [(FRESH, 0), (STALE, 1)] {
         assert!(!store.draw(&[&skewed, "--consistency", "serializable"], 1).1.contains(EMPTY));
         let (output, graph) = store.draw(&[&store.file("h.jsonl", format!("{history}\n{FRESH}"))], code);
         assert!(graph.contains(EMPTY) && edges(&graph).is_empty(), "{graph}");
         assert!(text(&output.stderr).contains(EMPTY), "{}", text(&output.stderr));
+    }
+}
+
+#[test]
+fn an_input_that_cannot_be_checked_keeps_an_earlier_graph() {
+    let store = Store::new("dot-kept");
+    let skewed = store.file("skew.edn", skew(":x", ":y"));
+    let (_, graph) = store.draw(&[&skewed, "--consistency", "serializable"], 1);
+    for input in [store.path("missing.edn"), store.file("h.jsonl", format!("{{\n{FRESH}"))] {
+        assert_eq!(store.draw(&[&input], 254).1, graph);
     }
 }
 
