@@ -1,4 +1,4 @@
-//! The registry of faults: one line for each. Everything else about a fault is in its own file.
+//! The registry of faults: one line for each. What a fault does to nodes is in its own file.
 
 use crate::kind::FaultKind;
 use crate::target::Reach;

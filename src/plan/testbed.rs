@@ -1,7 +1,7 @@
 //! Where the nodes of a trial run, and what is possible there.
 //!
-//! [`Testbed::of`] alone derives the place from a system's name and a cluster's description. Other code asks the
-//! testbed what it can do, so that a new one is a row in this file.
+//! `Testbed::of` alone derives the place from a system's name and a cluster's description. Other code asks the
+//! testbed what it can do. `docs/ARCHITECTURE.md` says how to add one.
 
 use super::TrialSpec;
 use crate::campaign::Campaign;
@@ -131,7 +131,7 @@ impl Testbed {
             Testbed::Hosts => {
                 Some(("hosts", cluster?.hosts.as_ref()?.0.iter().map(|(name, _)| name.clone()).collect()))
             }
-            _ => None,
+            Testbed::Memory | Testbed::Simulation | Testbed::Bundled | Testbed::Local => None,
         }
     }
 }

@@ -115,7 +115,9 @@ impl NodeAction {
             NodeAction::PacketFault(_) => Some(NodeCondition::Packets),
             NodeAction::DiskFault(_) => Some(NodeCondition::Disk),
             NodeAction::Limit(_) => Some(NodeCondition::Limit),
-            _ => None,
+            NodeAction::Kill | NodeAction::ReadClock | NodeAction::PowerOff(_) | NodeAction::Damage(_) => {
+                None
+            }
         }
     }
 
