@@ -24,6 +24,9 @@ pub struct Nemesis {
     in_force: RefCell<BTreeMap<FaultId, Affected>>,
 }
 
+// The released type has this auto trait. It owns its state, but `BTreeMap` asks its values for `RefUnwindSafe`.
+impl std::panic::UnwindSafe for Nemesis {}
+
 /// What a fault affects, recorded from before its injection until it is undone.
 #[derive(Clone, Debug)]
 enum Affected {
