@@ -15,6 +15,7 @@ use elenchus_core::event::{Index, Kind};
 use elenchus_core::history::{History, Malformed};
 use elenchus_core::verdict::Verdict;
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 
 /// A key with more operations is checked only at the end: it is in use for long, and would be checked again
 /// and again.
@@ -110,7 +111,11 @@ impl<'c> ByKey<'c> {
     }
 
     /// Gives the findings that fail first their operations, as indices into the returned calls.
-    fn calls_for_evidence(&self, findings: &mut [Finding<usize>]) -> Vec<Index> {
+    fn calls_for_evidence(
+        &self,
+        findings: &mut [Finding<usize>],
+        excerpts: &BTreeMap<usize, Vec<Index>>,
+    ) -> Vec<Index> {
         let mut refuted = Vec::new();
         for Finding { key, operations, answer, .. } in findings {
             if let Answer::Refuted { failed, at } = answer {
@@ -121,7 +126,7 @@ impl<'c> ByKey<'c> {
         let mut calls = Vec::new();
         for (_, key, operations, failed) in refuted.into_iter().take(ANOMALIES_MAX) {
             let first = calls.len();
-            calls.extend_from_slice(&self.keys[key].calls);
+            calls.extend_from_slice(excerpts.get(&key).unwrap_or(&self.keys[key].calls));
             *operations = (first..calls.len()).collect();
             *failed += first;
         }
@@ -136,15 +141,16 @@ impl<'c> ByKey<'c> {
     ) -> Result<Verdict, Malformed> {
         let (mut unexamined, mut coverage) = (self.recorded.prepare(history)?, Coverage::default());
         self.assign(history)?;
-        let mut findings = Vec::with_capacity(self.keys.len());
+        let (mut findings, mut excerpts) = (Vec::with_capacity(self.keys.len()), BTreeMap::new());
         for examined in self.examine_all(history, budget, watch)? {
             unexamined.merge(examined.unexamined);
             coverage.merge(&examined.coverage);
+            excerpts.extend(examined.excerpt.map(|calls| (examined.key, calls)));
             findings.push(examined.result.finding(examined.key, Vec::new()));
         }
         let ranks = self.recorded.ranks();
         findings.sort_by_key(|finding| ranks[finding.key]);
-        let calls = self.calls_for_evidence(&mut findings);
+        let calls = self.calls_for_evidence(&mut findings, &excerpts);
         let counts = (self.keys.iter().map(|key| key.calls.len()).sum(), coverage);
         let verdict = self.recorded.with_operations(history, &calls, &|judged| {
             overall_verdict(judged, counts, &findings, self.subject, budget)

@@ -104,6 +104,16 @@ pub trait Insight: Model {
         false
     }
 
+    /// As [`Insight::accepts_stream`], for a model that can also find the part of a long key that fails. It may run the
+    /// stream several times.
+    #[doc(hidden)]
+    fn scan(&self, count: usize, stream: &mut OperationStream<'_, Self>) -> Scan
+    where
+        Self: Sized,
+    {
+        if self.accepts_stream(count, stream) { Scan::Linearizable } else { Scan::Undecided }
+    }
+
     /// A linearization found without a search, as task numbers ([`Task::id`]) in its order: it contains every
     /// operation that returned, and the indeterminate ones that must have happened. `None` if the model knows
     /// none. It is called only with operations that are linearizable.
@@ -141,6 +151,23 @@ pub trait Insight: Model {
     {
         case.witness.clone()
     }
+}
+
+/// Calls a function with each operation of a key, until that returns `false`.
+#[doc(hidden)]
+pub type OperationStream<'s, M> =
+    dyn FnMut(&mut dyn FnMut(&Operation<<M as Model>::Op, <M as Model>::Ret>) -> bool) + 's;
+
+/// The result of [`Insight::scan`].
+#[doc(hidden)]
+#[derive(Debug)]
+pub enum Scan {
+    /// The operations are linearizable.
+    Linearizable,
+    /// They are not. Those with these calls first fail at the same return, and include the evidence.
+    Excerpt(Vec<Index>),
+    /// The key must be checked as usual.
+    Undecided,
 }
 
 /// One refuted key, for which a model writes an explanation.

@@ -4,7 +4,7 @@ use super::final_state::{final_state, keeps};
 use super::judge::{KeyResult, Limits, judge_part};
 use super::unexamined::Unexamined;
 use super::verdict::{JudgedHistory, ModelHistory};
-use super::{Insight, Linearizability};
+use super::{Answer, Insight, Linearizability, Scan};
 use crate::vacuity::{Coverage, observes};
 use elenchus_core::checker::Known;
 use elenchus_core::event::Index;
@@ -16,7 +16,7 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 /// The operations of a longer key are first offered to the model one at a time. Tests do so with all keys.
-/// Unless the model accepts them all, the key is checked as usual.
+/// Unless the model accepts them all or finds the part that fails, the key is checked as usual.
 const HELD_MAX: usize = if cfg!(test) { 0 } else { 1 << 14 };
 
 /// The result of a key, and what the verdict counts of it.
@@ -24,6 +24,8 @@ const HELD_MAX: usize = if cfg!(test) { 0 } else { 1 << 14 };
 pub(super) struct Examined {
     pub key: usize,
     pub result: KeyResult,
+    /// The calls of the operations that the result refers to, unless these are all.
+    pub excerpt: Option<Vec<Index>>,
     pub coverage: Coverage,
     pub unexamined: Unexamined,
 }
@@ -212,25 +214,42 @@ impl<V: Vocabulary, M: Insight<Op = V::Op, Ret = V::Ret>> RecordedKeys for Model
         let of = |result| Examined {
             key,
             result,
+            excerpt: None,
             coverage: Coverage::default(),
             unexamined: Unexamined::default(),
         };
+        let key = &self.keys[key];
+        let judge = |operations: &[Decoded<V>]| {
+            judge_part(model, key, operations, &(0..operations.len()).collect::<Vec<_>>(), limits)
+        };
         if known.is_none() && calls.get(HELD_MAX).is_some() && !limits.budget.is_over() {
-            let (mut examined, mut is_whole) = (of(KeyResult::of(Known::Valid)), false);
-            let stream = |take: &mut dyn FnMut(&Decoded<V>) -> bool| {
-                is_whole = calls.iter().all(|call| {
+            // The first run of the stream counts the operations.
+            let (mut examined, mut is_whole) = (of(KeyResult::of(Known::Valid)), None);
+            let scan = model.scan(calls.len(), &mut |take| {
+                let has_ended = calls.iter().all(|call| {
                     let Ok(operation) = &self.decode(history, *call) else { return false };
-                    self.count(history, operation, observed_at, &mut examined);
+                    if is_whole.is_none() {
+                        self.count(history, operation, observed_at, &mut examined);
+                    }
                     take(operation)
                 });
-            };
-            if model.accepts_stream(calls.len(), stream) && is_whole {
-                return Ok((examined, None));
+                is_whole.get_or_insert(has_ended);
+            });
+            match (scan, is_whole) {
+                (Scan::Linearizable, Some(true)) => return Ok((examined, None)),
+                (Scan::Excerpt(calls), Some(true)) => {
+                    let operations = self.decode_all(history, &calls)?;
+                    let result = judge(&operations);
+                    if matches!(result.answer, Answer::Refuted { .. }) {
+                        let anomaly = result.anomaly(model, key, &operations);
+                        return Ok((Examined { result, excerpt: Some(calls), ..examined }, anomaly));
+                    }
+                }
+                _ => {}
             }
         }
-        let (operations, key) = (self.decode_all(history, calls)?, &self.keys[key]);
-        let judge = || judge_part(model, key, &operations, &(0..calls.len()).collect::<Vec<_>>(), limits);
-        let mut examined = of(known.map_or_else(judge, KeyResult::of));
+        let operations = self.decode_all(history, calls)?;
+        let mut examined = of(known.map_or_else(|| judge(&operations), KeyResult::of));
         operations.iter().for_each(|operation| self.count(history, operation, observed_at, &mut examined));
         let anomaly = examined.result.anomaly(model, key, &operations);
         Ok((examined, anomaly))

@@ -6,6 +6,7 @@
 //! without a reason was refused ([`failed_cas_is_refused`]).
 
 mod chains;
+mod excerpt;
 mod explain;
 mod linearization;
 mod possible_values;

@@ -80,7 +80,7 @@ pub(super) fn few_values(rng: &mut Rng, _: usize, _: &Value) -> RegisterOp {
 }
 
 /// Operations that set no value twice, and whose cas mostly succeed.
-fn values_set_once(rng: &mut Rng, number: usize, state: &Value) -> RegisterOp {
+pub(super) fn values_set_once(rng: &mut Rng, number: usize, state: &Value) -> RegisterOp {
     let (key, value) = (Value::Nil, Value::Int(number as i64));
     match rng.below(4) {
         0 => RegisterOp::Write { key, value },

@@ -3,6 +3,7 @@
 
 mod agreement;
 mod evidence;
+mod excerpt;
 pub(crate) mod exhaustive;
 mod in_doubt;
 mod notation;

@@ -5,9 +5,11 @@
 
 use super::chains::Chains;
 use super::possible_values::PossibleValues;
-use super::{Register, RegisterOp, RegisterRet, linearization, zones};
+use super::{Register, RegisterOp, RegisterRet, excerpt, linearization, zones};
 use crate::exhibits::span;
-use crate::linearizability::{Case, Insight, Shortcut, Task, Telling, WITNESS_SHOWN_MAX};
+use crate::linearizability::{
+    Case, Insight, OperationStream, Scan, Shortcut, Task, Telling, WITNESS_SHOWN_MAX,
+};
 use crate::models::initial_value_hint::with_initial_value_hint;
 use crate::models::with_key;
 use elenchus_core::model::Model;
@@ -31,7 +33,11 @@ impl Insight for Register {
         count: usize,
         stream: impl FnOnce(&mut dyn FnMut(&RegisterOperation) -> bool),
     ) -> bool {
-        Chains::of_stream(self, count, stream).is_ok_and(zones::accepts)
+        Chains::of_stream(self, count, stream).is_ok_and(|mut chains| zones::accepts(&mut chains) == Ok(true))
+    }
+
+    fn scan(&self, count: usize, stream: &mut OperationStream<'_, Register>) -> Scan {
+        excerpt::scan(self, count, stream)
     }
 
     fn linearization(&self, tasks: &[Task<'_, Register>]) -> Option<Vec<u32>> {

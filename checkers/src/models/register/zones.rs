@@ -38,18 +38,17 @@ pub(super) fn shortcut(register: &Register, tasks: &[Task<'_, Register>]) -> Opt
     }
 }
 
-/// Whether these chains are certainly linearizable.
-pub(super) fn accepts(mut chains: Chains<'_>) -> bool {
-    chains.link().and_then(|()| Zones::new(&chains)).is_ok_and(|zones| {
-        chains.refused.is_empty()
-            || matches!(refused_cas::place(&mut chains, zones), refused_cas::Placement::Possible)
-    })
+/// Whether these chains are certainly linearizable. An error shows that they are not, even without the refused cas.
+pub(super) fn accepts(chains: &mut Chains<'_>) -> Result<bool, Contradiction> {
+    let zones = chains.link().and_then(|()| Zones::new(chains))?;
+    Ok(chains.refused.is_empty()
+        || matches!(refused_cas::place(chains, zones), refused_cas::Placement::Possible))
 }
 
 /// Operations that contradict each other, each given by the position of its call or its return.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Contradiction {
-    ends: Vec<Position>,
+    pub ends: Vec<Position>,
 }
 
 impl Contradiction {
