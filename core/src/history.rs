@@ -9,13 +9,15 @@
 //! order of events is their position.
 
 mod builder;
+mod packed;
 mod sessions;
 
 pub(crate) use builder::Draft;
 pub use builder::HistoryBuilder;
-pub(crate) use sessions::SessionsBuilder;
 #[doc(hidden)]
-pub use sessions::{SessionStep, Sessions};
+pub use packed::{Packed, PackedStep, StepFunction};
+pub(crate) use packed::{ParsedStep, StepValue};
+pub(crate) use sessions::SessionsBuilder;
 
 use crate::event::{Event, Index, Kind};
 use crate::operation::Operation;
@@ -42,12 +44,12 @@ pub struct Malformed {
 pub struct History {
     times: Vec<Time>,
     processes: Vec<Process>,
-    /// The kind in the low two bits, [`NEMESIS`] and [`RARE`].
+    /// The kind in the low two bits, [`PACKED`], [`NEMESIS`] and [`RARE`].
     marks: Vec<u8>,
     functions: Vec<u16>,
     /// Positions in `distinct_keys`, or [`NONE`].
     keys: Vec<u32>,
-    /// Positions in `distinct_values`, the first of which is nil.
+    /// Positions in `distinct_values`, the first of which is nil; or the numbers of packed transactions.
     values: Vec<u32>,
     /// The position of the completion of an invocation and vice versa, or [`NONE`].
     partners: Vec<Index>,
@@ -62,8 +64,8 @@ pub struct History {
     of_nemesis: Vec<Index>,
     /// The earliest time and the latest.
     span: (Time, Time),
-    /// If present, it has the values instead of `distinct_values`.
-    sessions: Option<Box<Sessions>>,
+    packed: Box<Packed>,
+    is_untimed: bool,
 }
 
 /// Fields that few events have.
@@ -84,6 +86,8 @@ const NONE: u32 = u32::MAX;
 const RARE: u8 = 0x80;
 /// The bit of a mark for an event of the nemesis.
 const NEMESIS: u8 = 0x40;
+/// The bit of a mark for an event whose value is a packed transaction.
+const PACKED: u8 = 0x20;
 /// The number of events whose rare fields are searched one by one.
 const BLOCK: usize = 16;
 
@@ -186,8 +190,8 @@ impl History {
             time: self.time(index),
             process: self.process(index),
             kind: self.kind(index),
-            f: &self.names[usize::from(self.functions[index as usize])],
-            key: self.key_id(index).map(|id| &self.distinct_keys[id as usize]),
+            f: self.name(index),
+            key: self.key(index),
             value: self.value(index),
             error: rare.and_then(|rare| rare.error.as_ref()),
             extra: rare.map_or(&[], |rare| &rare.extra),
@@ -246,7 +250,10 @@ impl History {
     /// The value of the event.
     #[inline]
     pub fn value(&self, index: Index) -> &Value {
-        &self.values()[self.values[index as usize] as usize]
+        match self.transaction(index) {
+            None => &self.distinct_values[self.values[index as usize] as usize],
+            Some(number) => self.packed.event_value(number, self.kind(index) != Kind::Invoke),
+        }
     }
 
     /// The functions that occur, each once, in the order of their first events.
@@ -262,14 +269,37 @@ impl History {
     /// The values of all events, and nil. Some occur more than once.
     #[inline]
     pub fn values(&self) -> &[Value] {
-        self.sessions.as_ref().map_or(&self.distinct_values, |sessions| sessions.values())
+        if self.packed.steps.is_empty() {
+            return &self.distinct_values;
+        }
+        let packed = (0..self.len() as Index).filter(|index| self.transaction(*index).is_some());
+        let all = self.distinct_values.iter().chain(packed.map(|index| self.value(index)));
+        self.packed.all_values.get_or_init(|| all.cloned().collect())
     }
 
-    /// The steps of its transactions, if it was read from a format without times. Asking such a history for the value
-    /// of any event creates those of all, which is slow.
+    /// The same without those of packed transactions.
     #[doc(hidden)]
-    pub fn sessions(&self) -> Option<&Sessions> {
-        self.sessions.as_deref()
+    pub fn unpacked_values(&self) -> &[Value] {
+        &self.distinct_values
+    }
+
+    /// The transactions that are stored in a compact form. Asking for the value of such an event creates it, and keeps it.
+    #[doc(hidden)]
+    pub fn packed(&self) -> &Packed {
+        &self.packed
+    }
+
+    /// The steps of the event, if it is packed. Its reads have the results of its completion, if that is packed too.
+    #[doc(hidden)]
+    #[inline]
+    pub fn packed_steps(&self, index: Index) -> Option<&[PackedStep]> {
+        self.transaction(index).map(|number| &self.packed.steps[self.packed.range(number)])
+    }
+
+    /// Whether it was read from a format that has only the order within each process.
+    #[doc(hidden)]
+    pub fn is_untimed(&self) -> bool {
+        self.is_untimed
     }
 
     /// The functions that clients invoke.
@@ -289,7 +319,7 @@ impl History {
 
     /// The positions of the clients' invocations, in order.
     pub fn invocations(&self) -> impl DoubleEndedIterator<Item = Index> {
-        let is_invocation = |(_, mark): &(usize, &u8)| *mark & !RARE == Kind::Invoke as u8;
+        let is_invocation = |(_, mark): &(usize, &u8)| *mark & !(RARE | PACKED) == Kind::Invoke as u8;
         self.marks.iter().enumerate().filter(is_invocation).map(|(index, _)| index as Index)
     }
 
@@ -305,7 +335,7 @@ impl History {
 
     /// The number of the clients' invocations at these positions.
     pub(crate) fn count_invocations(&self, positions: std::ops::Range<usize>) -> usize {
-        self.marks[positions].iter().filter(|mark| *mark & !RARE == Kind::Invoke as u8).count()
+        self.marks[positions].iter().filter(|mark| *mark & !(RARE | PACKED) == Kind::Invoke as u8).count()
     }
 
     /// The clients' operations in the order of their invocations, decoded by the workload's vocabulary.
@@ -374,6 +404,22 @@ impl History {
             }),
             Kind::Invoke | Kind::Info => Outcome::Info(cause(completion)),
         })
+    }
+
+    #[inline]
+    fn name(&self, index: Index) -> &str {
+        &self.names[usize::from(self.name_id(index))]
+    }
+
+    #[inline]
+    fn key(&self, index: Index) -> Option<&Value> {
+        self.key_id(index).map(|id| &self.distinct_keys[id as usize])
+    }
+
+    /// The number of the event's transaction, if that is packed.
+    #[inline]
+    fn transaction(&self, index: Index) -> Option<u32> {
+        (self.marks[index as usize] & PACKED != 0).then(|| self.values[index as usize])
     }
 
     #[inline]

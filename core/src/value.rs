@@ -60,6 +60,7 @@ impl Value {
     }
 
     /// The integer, if this is one that fits 64 bits.
+    #[inline]
     pub fn as_int(&self) -> Option<i64> {
         if let Value::Int(n) = self { Some(*n) } else { None }
     }
@@ -73,6 +74,7 @@ impl Value {
     }
 
     /// The items, if this is a vector or a list.
+    #[inline]
     pub fn as_items(&self) -> Option<&[Value]> {
         match self {
             Value::Vector(items) | Value::List(items) => Some(items),
@@ -81,6 +83,7 @@ impl Value {
     }
 
     /// Whether this is `nil`.
+    #[inline]
     pub fn is_nil(&self) -> bool {
         matches!(self, Value::Nil)
     }

@@ -4,9 +4,10 @@
 //! stays, because the system itself may mix up the types; the warning with it names the events.
 
 use elenchus_core::event::{Index, Kind};
-use elenchus_core::history::{EventRef, History};
+use elenchus_core::history::{EventRef, History, StepFunction};
 use elenchus_core::value::Value;
 use elenchus_core::verdict::{Validity, Verdict};
+use rustc_hash::FxHashMap;
 use std::collections::{HashMap, HashSet};
 
 /// Two events whose values differ only in their type.
@@ -58,7 +59,7 @@ pub fn type_mismatch(history: &History, verdict: &Verdict) -> Option<TypeMismatc
     exhibits.sort_by_key(|exhibit| !exhibit.guilty);
     let ends = exhibits.iter().flat_map(|exhibit| [exhibit.done, Some(exhibit.call)]).flatten();
     let seen = ends.flat_map(|index| read_by(&history.event(index)).into_iter().map(move |v| (index, v)));
-    let mut read: HashMap<Content<'_>, (Index, &Value)> = HashMap::new();
+    let mut read: FxHashMap<Content<'_>, (Index, &Value)> = FxHashMap::default();
     for (index, value) in seen.take(COMPARED_MAX) {
         if let Some(content) = content(value) {
             read.entry(content).or_insert((index, value));
@@ -70,16 +71,14 @@ pub fn type_mismatch(history: &History, verdict: &Verdict) -> Option<TypeMismatc
     let mut written: HashSet<&Value> = HashSet::new();
     let mut found: Vec<(Index, &Value, Index, &Value)> = Vec::new();
     for call in history.invocations() {
-        for other in written_by(&history.event(call)) {
-            let Some((event, value)) = content(other).and_then(|content| read.get(&content)) else {
-                continue;
-            };
+        for_each_written(history, call, |other| {
+            let Some((event, value)) = content(other).and_then(|content| read.get(&content)) else { return };
             if other == *value {
                 written.insert(other);
             } else if differs_in_type(value, other) && found.len() < COMPARED_MAX {
                 found.push((*event, value, call, other));
             }
-        }
+        });
     }
     let (event, value, earlier, other) = found.into_iter().find(|(_, value, ..)| !written.contains(value))?;
     Some(TypeMismatch { event, value: value.clone(), earlier, other: other.clone(), of_keys: false })
@@ -148,19 +147,26 @@ fn read_by<'h>(event: &EventRef<'h>) -> Vec<&'h Value> {
     match (event.kind, event.f, event.value.as_items()) {
         (Kind::Ok, _, Some(steps)) if is_transaction(steps) => of_steps(steps, &["r", "read"]),
         (Kind::Ok, "cas", _) => Vec::new(),
-        (Kind::Ok, ..) => singles(event.value),
-        (Kind::Fail, ..) => event.error.map(singles).unwrap_or_default(),
+        (Kind::Ok, ..) => singles(event.value).collect(),
+        (Kind::Fail, ..) => event.error.into_iter().flat_map(singles).collect(),
         (Kind::Invoke, "cas", Some([from, _])) => vec![from],
         _ => Vec::new(),
     }
 }
 
-/// The single values that an invocation writes.
-fn written_by<'h>(call: &EventRef<'h>) -> Vec<&'h Value> {
+/// Calls `take` with the single values that an invocation writes.
+fn for_each_written<'h>(history: &'h History, call: Index, mut take: impl FnMut(&'h Value)) {
+    if let Some(steps) = history.packed_steps(call) {
+        let writes = steps.iter().filter(|step| step.function != StepFunction::Read);
+        return writes.flat_map(|step| singles(history.packed().value(step).0)).for_each(take);
+    }
+    let call = history.event(call);
     match (call.f, call.value.as_items()) {
-        (_, Some(steps)) if is_transaction(steps) => of_steps(steps, &["w", "write", "append"]),
-        ("cas", Some([_, to])) => vec![to],
-        _ => singles(call.value),
+        (_, Some(steps)) if is_transaction(steps) => {
+            of_steps(steps, &["w", "write", "append"]).into_iter().for_each(take);
+        }
+        ("cas", Some([_, to])) => take(to),
+        _ => singles(call.value).for_each(take),
     }
 }
 
@@ -183,13 +189,14 @@ fn of_steps<'h>(steps: &'h [Value], functions: &[&str]) -> Vec<&'h Value> {
 }
 
 /// A value, or those in a list, a set or a map of values.
-fn singles(value: &Value) -> Vec<&Value> {
-    match value {
-        Value::Nil => Vec::new(),
-        Value::List(items) | Value::Vector(items) | Value::Set(items) => items.iter().collect(),
-        Value::Map(pairs) => pairs.iter().map(|(_, value)| value).collect(),
-        single => vec![single],
-    }
+fn singles(value: &Value) -> impl Iterator<Item = &Value> {
+    let (items, pairs): (&[Value], &[(Value, Value)]) = match value {
+        Value::Nil => (&[], &[]),
+        Value::List(items) | Value::Vector(items) | Value::Set(items) => (items, &[]),
+        Value::Map(pairs) => (&[], pairs),
+        single => (std::slice::from_ref(single), &[]),
+    };
+    items.iter().chain(pairs.iter().map(|(_, value)| value))
 }
 
 #[cfg(test)]

@@ -7,7 +7,7 @@
 
 use super::catalogue::{CATALOGUE, Entry};
 use elenchus_core::event::{Index, Kind};
-use elenchus_core::history::{EventRef, History};
+use elenchus_core::history::{EventRef, History, StepFunction};
 use elenchus_core::value::Value;
 use std::collections::HashSet;
 
@@ -72,11 +72,14 @@ pub fn transactions(history: &History) -> Option<Transactions> {
     if !has_collections(history) {
         return None;
     }
-    let mut steps =
-        history.invocations().filter_map(|call| Some((call, steps(history.value(call))?))).peekable();
-    let first = steps.peek()?.0;
     let appends = |step: &Value| step.as_items().is_some_and(|step| step[0].as_text() == Some("append"));
-    Some(Transactions { first, append: steps.any(|(_, steps)| steps.iter().any(appends)) })
+    let appends = |call: Index| match history.packed_steps(call) {
+        Some(steps) => Some(steps.iter().any(|step| step.function == StepFunction::Append)),
+        None => steps(history.value(call)).map(|steps| steps.iter().any(appends)),
+    };
+    let mut found = history.invocations().filter_map(|call| Some((call, appends(call)?))).peekable();
+    let first = found.peek()?.0;
+    Some(Transactions { first, append: found.any(|(_, appends)| appends) })
 }
 
 /// Whether a value is a list of steps, such as `[[:r x nil] [:append y 3]]`.
@@ -120,7 +123,7 @@ fn compound_argument(history: &History) -> Option<Index> {
 }
 
 fn has_collections(history: &History) -> bool {
-    history.values().iter().any(is_compound)
+    !history.packed().steps().is_empty() || history.values().iter().any(is_compound)
 }
 
 fn is_compound(value: &Value) -> bool {

@@ -40,8 +40,10 @@ impl InitialValues {
 
     /// The values of the keys in the steps of transactions. Anything but a map is the value of every key.
     pub fn of_steps(initial: &Value, history: &History) -> InitialValues {
-        let steps = history.invocations().filter_map(|call| history.value(call).as_items()).flatten();
-        let keys: BTreeSet<&Value> = steps.filter_map(|step| step.as_items()?.get(1)).collect();
+        let unpacked = history.invocations().filter(|call| history.packed_steps(*call).is_none());
+        let steps = unpacked.filter_map(|call| history.value(call).as_items()).flatten();
+        let keys = steps.filter_map(|step| step.as_items()?.get(1));
+        let keys: BTreeSet<&Value> = keys.chain(history.packed().keys()).collect();
         match initial {
             Value::Map(pairs) => InitialValues::matching(pairs, &keys),
             _ => {

@@ -209,7 +209,7 @@ impl Checker for Isolation {
     }
 
     fn check(&self, history: &History, budget: &Budget) -> Result<Verdict, Malformed> {
-        if !self.is_promised && history.sessions().is_some() && self.levels[0].order == Order::RealTime {
+        if !self.is_promised && history.is_untimed() && self.levels[0].order == Order::RealTime {
             let levels = vec![named("strong-session-serializable").expect("it is a level")];
             return Isolation { levels, ..self.clone() }.check(history, budget);
         }

@@ -169,7 +169,7 @@ impl Explainer<'_, '_> {
                 focus.extend(positions(self.unwritten(step)));
             }
         }
-        shortened(self.all.steps[step as usize].value, &focus)
+        shortened(&self.all.value(step), &focus)
     }
 
     fn key(&self, step: u32) -> String {

@@ -80,7 +80,9 @@ impl<'h> Examiner<'_, 'h> {
             let is_new = std::mem::replace(&mut self.shown.versions[append as usize], position) == UNPLACED;
             is_new && all.all[writer as usize].end != End::Aborted
         };
-        if !(reads.clone().all(|read| longest.starts_with(all.list(read))) && (0..).zip(longest).all(place)) {
+        let is_prefix =
+            |list: &[Value]| std::ptr::eq(list.as_ptr(), longest.as_ptr()) || longest.starts_with(list);
+        if !(reads.clone().all(|read| is_prefix(all.list(read))) && (0..).zip(longest).all(place)) {
             appends.drain(begin..).for_each(|(append, _)| self.shown.versions[append as usize] = UNPLACED);
             dirty_lists::examine(all, steps, append_of, &mut self.shown);
             return None;

@@ -1,9 +1,10 @@
 //! Transactions as the checker uses them: numbered keys, and one array with the steps of all.
 
 use elenchus_core::event::{Index, Kind};
-use elenchus_core::history::{History, Malformed, SessionStep, Sessions};
+use elenchus_core::history::{History, Malformed, PackedStep, StepFunction};
 use elenchus_core::value::Value;
 use rustc_hash::FxHashMap;
+use std::borrow::Cow;
 use std::ops::Range;
 
 /// How a transaction ended.
@@ -41,7 +42,8 @@ pub(super) struct Step<'h> {
     pub key: u32,
     /// Whether it appends to a list or writes a register.
     pub is_write: bool,
-    /// What it wrote or read; nil for a read whose answer is not known.
+    /// What it wrote or read; nil for a read whose answer is not known. A list may be longer than what was read: see
+    /// [`Transactions::list`].
     pub value: &'h Value,
 }
 
@@ -50,6 +52,8 @@ pub(super) struct Transactions<'h> {
     pub all: Vec<Transaction>,
     pub steps: Vec<Step<'h>>,
     pub keys: Vec<Key<'h>>,
+    /// With lists, the number of elements that each step read.
+    lengths: Vec<u32>,
     /// Whether the positions of events show which transaction ended before which began, also between processes.
     pub is_timed: bool,
 }
@@ -60,11 +64,20 @@ pub(super) type Key<'h> = (Option<u32>, &'h Value);
 impl<'h> Transactions<'h> {
     /// Decodes the transactions of a history whose writes have this name: `append` or `w`.
     pub fn of(history: &'h History, write: &str) -> Result<Transactions<'h>, Malformed> {
-        if let Some(sessions) = history.sessions().filter(|_| write == WRITE) {
-            return Ok(Transactions::of_sessions(history, sessions));
-        }
-        let is_timed = history.sessions().is_none();
-        let mut found = Transactions { all: Vec::new(), steps: Vec::new(), keys: Vec::new(), is_timed };
+        let mut found = Transactions {
+            all: Vec::with_capacity(history.len() / 2),
+            steps: Vec::with_capacity(history.packed().steps().len()),
+            keys: Vec::new(),
+            lengths: Vec::new(),
+            is_timed: !history.is_untimed(),
+        };
+        let (packed, has_lists) = (history.packed(), write == APPEND);
+        // The others take the general path, which explains what is wrong with them.
+        let fits = |step: &PackedStep| match (step.function, packed.value(step)) {
+            (StepFunction::Read, (_, Some(_))) => has_lists,
+            (StepFunction::Read, (value, None)) => !has_lists || value.is_nil() || value.as_items().is_some(),
+            (function, _) => has_lists == (function == StepFunction::Append),
+        };
         let mut numbers = KeyNumbers::default();
         for call in history.invocations() {
             let completion = history.partner(call);
@@ -77,30 +90,25 @@ impl<'h> Transactions<'h> {
             let (first, object) = (found.steps.len() as u32, history.key_id(call));
             // Only the completion of a committed transaction has answers; others often have an error there.
             let event = completion.filter(|_| end == End::Committed).unwrap_or(call);
-            let malformed = |what: String| Malformed { index: event, what };
-            let items = history.value(event).as_items();
-            let items = items.ok_or_else(|| malformed(not_steps(history.value(event))))?;
-            if end == End::Committed && !answers(history.value(call).as_items().unwrap_or_default(), items) {
-                let asked = history.value(call);
-                return Err(malformed(format!(
-                    "expected the invocation's steps, {asked}, with their results"
-                )));
-            }
-            for item in items {
-                let (is_write, key, value) = step(item, write).map_err(malformed)?;
-                let is_short = matches!(item.as_items(), Some([_, _]));
-                if is_write && is_short {
-                    return Err(malformed(format!("expected a value to write, found {item}")));
+            let mut add = |is_write: bool, key: &'h Value, (value, length): (&'h Value, Option<u32>)| {
+                found.steps.push(Step { key: numbers.of(object, key, &mut found.keys), is_write, value });
+                if has_lists {
+                    found.lengths.push(length.unwrap_or(value.as_items().unwrap_or_default().len() as u32));
                 }
-                // A forgotten answer would count as a read of the initial value.
-                if is_short && end == End::Committed {
-                    return Err(malformed(format!("expected the result of this read, found {item}")));
+            };
+            if let Some(steps) = history.packed_steps(event).filter(|steps| steps.iter().all(fits)) {
+                for step in steps {
+                    let is_write = step.function != StepFunction::Read;
+                    let value =
+                        if is_write || end == End::Committed { packed.value(step) } else { (NIL, None) };
+                    add(is_write, &packed.keys()[step.key as usize], value);
                 }
-                if !is_write && write == APPEND && !value.is_nil() && value.as_items().is_none() {
-                    return Err(malformed(format!("expected a list as the result of a read, found {value}")));
-                }
-                let key = numbers.of(object, key, &mut found.keys);
-                found.steps.push(Step { key, is_write, value });
+            } else {
+                let asked = (end == End::Committed).then(|| history.value(call));
+                decode(history.value(event), asked, write, |is_write, key, value| {
+                    add(is_write, key, (value, None))
+                })
+                .map_err(|what| Malformed { index: event, what })?;
             }
             found.all.push(Transaction {
                 call,
@@ -113,27 +121,6 @@ impl<'h> Transactions<'h> {
             });
         }
         Ok(found)
-    }
-
-    /// The same for a history whose steps are decoded already.
-    fn of_sessions(history: &History, sessions: &'h Sessions) -> Transactions<'h> {
-        let transaction = |(number, call): (usize, Index)| Transaction {
-            call,
-            done: call + 1,
-            process: history.process(call).0,
-            object: None,
-            end: if history.kind(call + 1) == Kind::Ok { End::Committed } else { End::Aborted },
-            first: sessions.range(number).start as u32,
-            end_of_steps: sessions.range(number).end as u32,
-        };
-        let step =
-            |step: &'h SessionStep| Step { key: step.key, is_write: step.is_write, value: &step.value };
-        Transactions {
-            all: history.invocations().enumerate().map(transaction).collect(),
-            steps: sessions.steps().iter().map(step).collect(),
-            keys: sessions.keys().iter().map(|key| (None, key)).collect(),
-            is_timed: false,
-        }
     }
 
     /// The positions of a transaction's steps.
@@ -159,7 +146,17 @@ impl<'h> Transactions<'h> {
 
     /// The list that a step read.
     pub fn list(&self, step: u32) -> &'h [Value] {
-        self.steps[step as usize].value.as_items().unwrap_or_default()
+        let items = self.steps[step as usize].value.as_items().unwrap_or_default();
+        self.lengths.get(step as usize).map_or(items, |length| &items[..*length as usize])
+    }
+
+    /// What a step wrote or read.
+    pub fn value(&self, step: u32) -> Cow<'h, Value> {
+        let (value, list) = (self.steps[step as usize].value, self.list(step));
+        match value.as_items() {
+            Some(items) if items.len() > list.len() => Cow::Owned(Value::Vector(list.into())),
+            _ => Cow::Borrowed(value),
+        }
     }
 
     /// Whether the transaction of a write wrote nothing else to the key after it.
@@ -220,6 +217,35 @@ pub(super) const APPEND: &str = "append";
 pub(super) const WRITE: &str = "w";
 
 const NIL: &Value = &Value::Nil;
+
+/// Calls `add` with the parts of each step of an event. `asked` is the value of the invocation, if the event has answers.
+fn decode<'h>(
+    value: &'h Value,
+    asked: Option<&Value>,
+    write: &str,
+    mut add: impl FnMut(bool, &'h Value, &'h Value),
+) -> Result<(), String> {
+    let items = value.as_items().ok_or_else(|| not_steps(value))?;
+    if let Some(asked) = asked.filter(|asked| !answers(asked.as_items().unwrap_or_default(), items)) {
+        return Err(format!("expected the invocation's steps, {asked}, with their results"));
+    }
+    for item in items {
+        let (is_write, key, value) = step(item, write)?;
+        let is_short = matches!(item.as_items(), Some([_, _]));
+        if is_write && is_short {
+            return Err(format!("expected a value to write, found {item}"));
+        }
+        // A forgotten answer would count as a read of the initial value.
+        if is_short && asked.is_some() {
+            return Err(format!("expected the result of this read, found {item}"));
+        }
+        if !is_write && write == APPEND && !value.is_nil() && value.as_items().is_none() {
+            return Err(format!("expected a list as the result of a read, found {value}"));
+        }
+        add(is_write, key, value);
+    }
+    Ok(())
+}
 
 /// The parts of `[:r key value]` or `[:append key value]`: whether it writes, its key and its value.
 fn step<'h>(item: &'h Value, write: &str) -> Result<(bool, &'h Value, &'h Value), String> {

@@ -66,6 +66,7 @@ impl Fields<'_> {
             f: &self.f.expect("readers refuse events without a function"),
             key: self.key,
             value: self.value.unwrap_or(Value::Nil),
+            steps: &mut [],
             error: self.error,
             extra: self.extra,
         })

@@ -292,7 +292,7 @@ impl<'a> Reader<'a> {
                 }
             }
         }
-        Ok(Value::Vector(self.items.drain(mark..).collect()))
+        Ok(Value::Vector(self.items.split_off(mark).into()))
     }
 
     fn object(&mut self, depth: usize) -> Result<Value, Box<ParseError>> {

@@ -11,7 +11,6 @@ mod stream;
 pub use read::read;
 pub use stream::{Block, Stream};
 
-pub(super) use plain_event::{PlainEvent, leading_number};
 pub(super) use read::read_into;
 
 use super::fields::escape;

@@ -11,6 +11,7 @@ mod fields;
 pub mod jepsen_log;
 mod json;
 pub mod jsonl;
+mod plain_event;
 pub mod porcupine_json;
 pub mod sessions;
 mod text;
@@ -115,7 +116,11 @@ pub fn read(bytes: &[u8], format: Option<Format>) -> Result<Recording, ReadError
     read_into(HistoryBuilder::new(), &text, format.unwrap_or_else(|| detect_text(&text)))
 }
 
-fn read_into(builder: HistoryBuilder, text: &[u8], format: Format) -> Result<Recording, ReadError> {
+pub(crate) fn read_into(
+    builder: HistoryBuilder,
+    text: &[u8],
+    format: Format,
+) -> Result<Recording, ReadError> {
     match format {
         Format::Jsonl => jsonl::read_into(builder, text),
         Format::Edn => edn::read_into(builder, text),

@@ -1,6 +1,7 @@
 //! Builds a history, one event at a time, and refuses the first event that cannot be part of one.
 
-use super::{BLOCK, History, Malformed, NEMESIS, NONE, RARE, Rare};
+use super::packed::{Packer, ParsedStep};
+use super::{BLOCK, History, Malformed, NEMESIS, NONE, PACKED, RARE, Rare};
 use crate::event::{Event, Index, Kind};
 use crate::process::Process;
 use crate::time::Time;
@@ -21,6 +22,7 @@ pub struct HistoryBuilder {
     named_processes: HashMap<Box<str>, u32>,
     /// The position at which any event is refused.
     refused: Option<Index>,
+    packer: Option<Packer>,
 }
 
 /// An event to be added, with its function by reference.
@@ -31,6 +33,8 @@ pub(crate) struct Draft<'a> {
     pub f: &'a str,
     pub key: Option<Value>,
     pub value: Value,
+    /// The steps of a transaction. If there are any, they replace the value.
+    pub steps: &'a mut [ParsedStep],
     pub error: Option<Value>,
     pub extra: Vec<(Arc<str>, Value)>,
 }
@@ -54,7 +58,8 @@ impl HistoryBuilder {
                 rare_before: Vec::new(),
                 of_nemesis: Vec::new(),
                 span: (Time::MAX, Time::ZERO),
-                sessions: None,
+                packed: Box::default(),
+                is_untimed: false,
             },
             open: Open::default(),
             name_ids: HashMap::new(),
@@ -64,7 +69,13 @@ impl HistoryBuilder {
             extra_names: HashSet::new(),
             named_processes: HashMap::new(),
             refused: None,
+            packer: None,
         }
+    }
+
+    /// A builder that packs transactions. Their values are missing from its history until that is sealed.
+    pub(crate) fn packing() -> HistoryBuilder {
+        HistoryBuilder { packer: Some(Packer::default()), ..HistoryBuilder::new() }
     }
 
     /// A builder that refuses the event at this position, so that the error of the reader has its line and
@@ -86,7 +97,7 @@ impl HistoryBuilder {
     /// Adds the next event of the log. An error does not change the builder.
     pub fn push(&mut self, event: Event) -> Result<(), Malformed> {
         let Event { time, process, kind, f, key, value, error, extra } = event;
-        self.push_draft(Draft { time, process, kind, f: &f, key, value, error, extra })
+        self.push_draft(Draft { time, process, kind, f: &f, key, value, steps: &mut [], error, extra })
     }
 
     /// The history so far.
@@ -107,6 +118,8 @@ impl HistoryBuilder {
         history.distinct_keys.shrink_to_fit();
         history.distinct_values.shrink_to_fit();
         history.rare.shrink_to_fit();
+        *history.packed = self.packer.unwrap_or_default().packed;
+        history.packed.steps.shrink_to_fit();
         history
     }
 
@@ -144,7 +157,10 @@ impl HistoryBuilder {
             self.history.rare.push(rare);
         }
         let key = self.key(draft.key, partner);
-        let value = self.value(draft.value, partner);
+        let value = match draft.steps.is_empty() && !matches!(draft.value, Value::Vector(_)) {
+            true => self.value(draft.value, partner),
+            false => self.vector(draft.value, draft.steps, partner, &mut mark),
+        };
         let history = &mut self.history;
         history.span = (history.span.0.min(draft.time), history.span.1.max(draft.time));
         history.times.push(draft.time);
@@ -191,7 +207,7 @@ impl HistoryBuilder {
                 return Err(format!(
                     "process {process} invokes `{}`, but its `{}` from event {call} has not completed",
                     draft.f,
-                    self.history.event(call).f
+                    self.history.name(call)
                 ));
             }
             (kind, None) => {
@@ -203,14 +219,14 @@ impl HistoryBuilder {
             }
             (_, Some(call)) => call,
         };
-        let invocation = self.history.event(call);
-        if !is_same_name(invocation.f, draft.f) {
+        let invoked = self.history.name(call);
+        if !is_same_name(invoked, draft.f) {
             return Err(format!(
-                "process {process} completes `{}`, but its pending invocation is `{}` from event {call}",
-                draft.f, invocation.f
+                "process {process} completes `{}`, but its pending invocation is `{invoked}` from event {call}",
+                draft.f
             ));
         }
-        match (invocation.key, &draft.key) {
+        match (self.history.key(call), &draft.key) {
             (Some(asked), Some(ended)) if asked != ended => Err(format!(
                 "process {process} completes `{}` on key {ended}, but invoked it on key {asked} in event \
                  {call}",
@@ -255,12 +271,41 @@ impl HistoryBuilder {
         })
     }
 
+    /// Stores a vector or the steps of a transaction. If they are packed, the result is the number of the transaction.
+    #[inline(never)]
+    fn vector(
+        &mut self,
+        value: Value,
+        steps: &mut [ParsedStep],
+        partner: Option<Index>,
+        mark: &mut u8,
+    ) -> u32 {
+        if let Some(packer) = self.packer.as_mut().filter(|_| *mark & NEMESIS == 0) {
+            let mut split = ParsedStep::split(&value).unwrap_or_default();
+            let steps = if steps.is_empty() { &mut split[..] } else { &mut *steps };
+            let number = match partner {
+                _ if steps.is_empty() => None,
+                None => packer.invoke(steps),
+                Some(call) => self.history.transaction(call).filter(|number| packer.complete(*number, steps)),
+            };
+            if let Some(number) = number {
+                *mark |= PACKED;
+                return number;
+            }
+        }
+        match steps.is_empty() {
+            true => self.value(value, partner),
+            false => self.value(ParsedStep::join(steps.iter_mut().map(ParsedStep::take)), partner),
+        }
+    }
+
     /// Most completions of writes repeat the invocation's value, most invocations of reads have none.
     #[inline(always)]
     fn value(&mut self, value: Value, partner: Option<Index>) -> u32 {
         if value.is_nil() {
             return 0;
         }
+        let partner = partner.filter(|call| self.history.transaction(*call).is_none());
         let values = &mut self.history.distinct_values;
         if let Some(call) = partner {
             let id = self.history.values[call as usize];

@@ -5,7 +5,7 @@
 
 use crate::format::jsonl::{Block, Stream};
 use crate::format::{self, Format, ReadError, Recording, edn, encoding};
-use crate::history::History;
+use crate::history::{History, HistoryBuilder};
 use std::io::{self, Read};
 use std::sync::mpsc::{Receiver, Sender, channel};
 
@@ -30,26 +30,44 @@ pub fn read(
     source: &mut (dyn Read + Send),
     format: Option<Format>,
 ) -> Result<(Format, Recording), HistoryError> {
-    let mut log = GrowingLog::default();
-    let is_long = read_block(source, &mut log.text)?;
-    if is_long && format.is_none_or(|format| format == Format::Jsonl) && Stream::can_read(&log.text) {
-        return Ok((Format::Jsonl, log.finish(source)?));
+    read_into(HistoryBuilder::new(), source, format)
+}
+
+/// The same with [packed](History::packed) transactions. That saves time and memory, unless something asks for the values
+/// of most events.
+#[doc(hidden)]
+pub fn read_packed(
+    source: &mut (dyn Read + Send),
+    format: Option<Format>,
+) -> Result<(Format, Recording), HistoryError> {
+    read_into(HistoryBuilder::packing(), source, format)
+}
+
+fn read_into(
+    builder: HistoryBuilder,
+    source: &mut (dyn Read + Send),
+    format: Option<Format>,
+) -> Result<(Format, Recording), HistoryError> {
+    let mut text = Vec::new();
+    let is_long = read_block(source, &mut text)?;
+    if is_long && format.is_none_or(|format| format == Format::Jsonl) && Stream::can_read(&text) {
+        return Ok((Format::Jsonl, GrowingLog { stream: Stream::new(builder), text }.finish(source)?));
     }
-    if is_long && format.is_none_or(|format| format == Format::Edn) && edn::Stream::can_read(&log.text) {
-        let mut stream = edn::Stream::default();
-        let rest = in_blocks(source, log.text, edn::Stream::parse, |block| {
+    if is_long && format.is_none_or(|format| format == Format::Edn) && edn::Stream::can_read(&text) {
+        let mut stream = edn::Stream::new(builder);
+        let rest = in_blocks(source, text, edn::Stream::parse, |block| {
             stream.add(block);
             Ok(())
         })?;
         return Ok((Format::Edn, stream.finish(&rest)?));
     }
     if is_long {
-        source.read_to_end(&mut log.text)?;
+        source.read_to_end(&mut text)?;
     }
     // Decoding happens in place, so that the readers need not copy the text.
-    let text = encoding::decode(log.text)?;
+    let text = encoding::decode(text)?;
     let format = format.unwrap_or_else(|| format::detect(&text));
-    Ok((format, format::read(&text, Some(format))?))
+    Ok((format, format::read_into(builder, &text, format)?))
 }
 
 /// The part of a log in JSON lines that was read. It must not be used after an error.

@@ -2,6 +2,7 @@
 
 mod arbitrary;
 mod damaged;
+mod packed;
 mod porcupine;
 mod recorded;
 mod round_trip;

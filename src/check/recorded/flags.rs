@@ -162,8 +162,8 @@ fn initial_type(job: &Job, history: &History) -> Result<Option<String>, String> 
         .iter()
         .flat_map(|value| lookalikes(value).into_iter().map(move |other| (other, value)))
         .collect();
-    let found = history.values().iter().find_map(|other| Some((other, *meant.get(other)?)));
-    Ok(found.filter(|(_, value)| !history.values().contains(value)).map(|(other, value)| {
+    let found = history.unpacked_values().iter().find_map(|other| Some((other, *meant.get(other)?)));
+    Ok(found.filter(|(_, value)| !history.unpacked_values().contains(value)).map(|(other, value)| {
         format!("warning: --initial has {value}, but the history has {other}, which is a different value")
     }))
 }

@@ -58,10 +58,11 @@ pub fn read(job: &Job) -> Result<Input, String> {
     let named = |name: &String| Format::named(name).ok_or_else(|| format!("unknown format `{name}`"));
     let format = job.format.as_ref().map(named).transpose()?;
     let mut source = Cursor::new(beginning).chain(source);
-    let (format, recording) = history_file::read(&mut source, format).map_err(|error| match error {
-        HistoryError::Io(e) => format!("{context}: {e}"),
-        HistoryError::Text(e) => format!("{}: {e}", path.display()),
-    })?;
+    let (format, recording) =
+        history_file::read_packed(&mut source, format).map_err(|error| match error {
+            HistoryError::Io(e) => format!("{context}: {e}"),
+            HistoryError::Text(e) => format!("{}: {e}", path.display()),
+        })?;
     drop(source);
     // Its order would count as real time, which could raise a false alarm.
     if recording.header.iter().flat_map(|header| &header.extra).any(|(name, _)| name == UNTIMED) {
@@ -298,6 +299,7 @@ fn is_named(key: &Value, name: &str) -> bool {
 fn are_tuples(history: &History) -> bool {
     let mut clear = 0;
     history.keys().is_empty()
+        && history.packed().steps().is_empty()
         && history.invocations().all(|call| match history.value(call).as_items() {
             Some([key, value]) => {
                 clear +=

@@ -228,7 +228,7 @@ impl<'a> Reader<'a> {
             let item = self.value(depth + 1)?;
             self.items.push(item);
         }
-        Ok(self.items.drain(mark..).collect())
+        Ok(self.items.split_off(mark).into())
     }
 
     fn map(&mut self, depth: usize) -> Result<Box<[(Value, Value)]>, Box<ParseError>> {

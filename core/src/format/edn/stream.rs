@@ -6,18 +6,16 @@
 use super::Reader;
 use super::history::{read_line, read_sequence};
 use super::name::is_token;
-use crate::event::Kind;
 use crate::format::Recording;
-use crate::format::jsonl::{Block, PlainEvent, leading_number};
+use crate::format::jsonl::Block;
+use crate::format::plain_event::{PlainEvent, PlainReader};
 use crate::format::text::{ReadError, ended, line_end};
-use crate::history::HistoryBuilder;
-use crate::process::Process;
+use crate::history::{HistoryBuilder, ParsedStep};
 use crate::value::Value;
 
 const RECORD: &[u8] = b"#jepsen.history.Op";
 
 /// A history of which some blocks were read.
-#[derive(Default)]
 pub(crate) struct Stream {
     builder: HistoryBuilder,
     lines: usize,
@@ -26,6 +24,10 @@ pub(crate) struct Stream {
 }
 
 impl Stream {
+    pub fn new(builder: HistoryBuilder) -> Stream {
+        Stream { builder, lines: 0, rest: None }
+    }
+
     /// Whether a file with this beginning can be read in blocks: it has UTF-8, line feeds, and no vector around its events.
     pub fn can_read(beginning: &[u8]) -> bool {
         let (first, rest) = beginning.split_at(line_end(beginning, 0));
@@ -38,7 +40,7 @@ impl Stream {
         let mut reader = Reader::new(&[]);
         Block::parse_lines(&block.text, &mut block.lines, |line, event| {
             reader.restart(line);
-            plain_event(&mut reader, event)
+            plain_event(&mut reader, event, &mut block.steps)
         });
     }
 
@@ -47,9 +49,10 @@ impl Stream {
         let (text, mut start) = (std::str::from_utf8(&block.text), 0);
         for (end, event) in block.lines.drain(..).take_while(|_| self.rest.is_none()) {
             let index = self.builder.len() as u64;
-            let is_added =
-                text.ok().and_then(|text| event.add_to(&mut self.builder, index, &text[start..])).is_some();
-            if !is_added && read_line(&block.text[start..end], &mut self.builder).is_err() {
+            let add = |text: &str| event.add_to(&mut self.builder, index, &text[start..], &mut block.steps);
+            if text.ok().and_then(add).is_none()
+                && read_line(&block.text[start..end], &mut self.builder).is_err()
+            {
                 break;
             }
             self.lines += 1;
@@ -72,30 +75,26 @@ impl Stream {
 }
 
 /// Sets the fields of an event to those of the reader's line; `None` if that is no [`PlainEvent`].
-fn plain_event(reader: &mut Reader<'_>, event: &mut PlainEvent) -> Option<()> {
-    skip(reader, RECORD);
-    skip(reader, b"{").then_some(())?;
+fn plain_event(reader: &mut Reader<'_>, event: &mut PlainEvent, steps: &mut Vec<ParsedStep>) -> Option<()> {
+    reader.eat(RECORD);
+    reader.eat(b"{").then_some(())?;
     // The fields are mostly in about this order, and then a round or two read them all.
     loop {
         let before = reader.at;
-        field(reader, b":index ", &mut event.index, |reader| natural(reader)?.try_into().ok())?;
-        field(reader, b":time ", &mut event.time, natural)?;
-        field(reader, b":type :", &mut event.kind, kind)?;
-        field(reader, b":process ", &mut event.process, |reader| {
-            u32::try_from(natural(reader)?).ok().map(Process).filter(|process| !process.is_nemesis())
-        })?;
+        field(reader, b":index ", &mut event.index, |reader| reader.natural()?.try_into().ok())?;
+        field(reader, b":time ", &mut event.time, Reader::natural)?;
+        field(reader, b":type :", &mut event.kind, Reader::kind)?;
+        field(reader, b":process ", &mut event.process, Reader::process)?;
         field(reader, b":f :", &mut event.f, |reader| {
             let start = reader.at;
-            reader.at += reader.bytes[start..]
-                .iter()
-                .position(|byte| !is_token(*byte))
-                .filter(|length| *length > 0)?;
+            reader.at +=
+                reader.rest().iter().position(|byte| !is_token(*byte)).filter(|length| *length > 0)?;
             Some(start.try_into().ok()?..reader.at.try_into().ok()?)
         })?;
-        field(reader, b":key ", &mut event.key, value)?;
-        field(reader, b":value ", &mut event.value, value)?;
-        field(reader, b":error ", &mut event.error, value)?;
-        if &reader.bytes[reader.at..] == b"}" {
+        field(reader, b":key ", &mut event.key, |reader| reader.plain_value(0))?;
+        field(reader, b":value ", &mut event.value, |reader| reader.event_value(steps, &mut event.steps))?;
+        field(reader, b":error ", &mut event.error, |reader| reader.plain_value(0))?;
+        if reader.rest() == b"}" {
             return Some(());
         }
         (reader.at > before).then_some(())?;
@@ -104,60 +103,41 @@ fn plain_event(reader: &mut Reader<'_>, event: &mut PlainEvent) -> Option<()> {
 
 /// Reads a field if it is the next one, with the separator after it.
 #[inline(always)]
-fn field<T>(
-    reader: &mut Reader<'_>,
+fn field<'a, T>(
+    reader: &mut Reader<'a>,
     name: &[u8],
     field: &mut Option<T>,
-    parse: impl FnOnce(&mut Reader<'_>) -> Option<T>,
+    parse: impl FnOnce(&mut Reader<'a>) -> Option<T>,
 ) -> Option<()> {
-    if field.is_some() || !skip(reader, name) {
+    if field.is_some() || !reader.eat(name) {
         return Some(());
     }
     *field = Some(parse(reader)?);
-    (skip(reader, b", ") || skip(reader, b" ") || reader.peek() == Some(b'}')).then_some(())
+    reader.separator().or_else(|| (reader.peek() == Some(b'}')).then_some(()))
 }
 
-#[inline(always)]
-fn skip(reader: &mut Reader<'_>, text: &[u8]) -> bool {
-    let is_next = reader.bytes[reader.at..].starts_with(text);
-    if is_next {
-        reader.at += text.len();
+impl PlainReader for Reader<'_> {
+    const NIL: &'static [u8] = b"nil";
+    const STEPS: [&'static [u8]; 3] = [b"[:r", b"[:w", b"[:append"];
+    const HAS_KEYWORDS: bool = true;
+
+    #[inline(always)]
+    fn rest(&self) -> &[u8] {
+        &self.bytes[self.at..]
     }
-    is_next
-}
 
-#[inline(always)]
-fn natural(reader: &mut Reader<'_>) -> Option<u64> {
-    let (number, digits) = leading_number(&reader.bytes[reader.at..])?;
-    reader.at += digits;
-    Some(number)
-}
-
-#[inline(always)]
-fn kind(reader: &mut Reader<'_>) -> Option<Kind> {
-    if skip(reader, b"invoke") {
-        Some(Kind::Invoke)
-    } else if skip(reader, b"ok") {
-        Some(Kind::Ok)
-    } else if skip(reader, b"fail") {
-        Some(Kind::Fail)
-    } else {
-        skip(reader, b"info").then_some(Kind::Info)
+    #[inline(always)]
+    fn position(&mut self) -> &mut usize {
+        &mut self.at
     }
-}
 
-#[inline(always)]
-fn value(reader: &mut Reader<'_>) -> Option<Value> {
-    let start = reader.at;
-    let plain = if skip(reader, b"nil") {
-        Some(Value::Nil)
-    } else {
-        natural(reader).and_then(|n| n.try_into().ok()).map(Value::Int)
-    };
-    if plain.is_some() && matches!(reader.peek(), Some(b',' | b' ' | b'}')) {
-        return plain;
+    #[inline(always)]
+    fn separator(&mut self) -> Option<()> {
+        (self.eat(b" ") || self.eat(b", ")).then_some(())
     }
-    reader.at = start;
-    reader.skip(1).ok()?;
-    reader.value(0).ok()
+
+    fn general_value(&mut self, depth: usize) -> Option<Value> {
+        self.skip(depth.max(1)).ok()?;
+        self.value(depth).ok()
+    }
 }

@@ -3,12 +3,13 @@
 //! [`Block::parse`] needs no other block, so that one thread can parse while another one builds the history. The result,
 //! and every error, is that of [`super::read`] on the whole text.
 
-use super::plain_event::PlainEvent;
+use super::plain_event;
 use super::read::{Content, has_object_a_line};
 use crate::format::json::Reader;
+use crate::format::plain_event::PlainEvent;
 use crate::format::text::{ReadError, ended, line_end};
 use crate::format::{Format, Recording, detect_text};
-use crate::history::{History, HistoryBuilder};
+use crate::history::{History, HistoryBuilder, ParsedStep};
 
 /// Some lines of a log. A block can be used again, which saves its allocations.
 #[derive(Default)]
@@ -16,6 +17,7 @@ pub struct Block {
     pub(in crate::format) text: Vec<u8>,
     /// The end of each line, and its event; one without fields if it is not plain.
     pub(in crate::format) lines: Vec<(usize, PlainEvent)>,
+    pub(in crate::format) steps: Vec<ParsedStep>,
 }
 
 impl Block {
@@ -25,7 +27,7 @@ impl Block {
         let mut reader = Reader::new(&[]);
         Block::parse_lines(&self.text, &mut self.lines, |line, event| {
             (reader.bytes, reader.at) = (line, 0);
-            event.parse(&mut reader)
+            plain_event::parse(&mut reader, event, &mut self.steps)
         });
     }
 
@@ -33,6 +35,7 @@ impl Block {
         let complete = text.iter().rposition(|byte| *byte == b'\n').map_or(0, |end| end + 1);
         std::mem::swap(&mut self.text, text);
         text.clear();
+        self.steps.clear();
         text.extend(self.text.drain(complete..));
     }
 
@@ -65,11 +68,15 @@ pub struct Stream {
 
 impl Default for Stream {
     fn default() -> Stream {
-        Stream { content: Content::new(HistoryBuilder::new()), lines: 0 }
+        Stream::new(HistoryBuilder::new())
     }
 }
 
 impl Stream {
+    pub(crate) fn new(builder: HistoryBuilder) -> Stream {
+        Stream { content: Content::new(builder), lines: 0 }
+    }
+
     /// Whether a file with this beginning can be read in blocks: it has UTF-8, line feeds and an event on each line.
     pub fn can_read(beginning: &[u8]) -> bool {
         let (first, rest) = beginning.split_at(line_end(beginning, 0));
@@ -86,9 +93,10 @@ impl Stream {
         for (end, event) in block.lines.drain(..) {
             self.lines += 1;
             let index = self.content.next_index();
+            let builder = &mut self.content.builder;
             if text
                 .ok()
-                .and_then(|text| event.add_to(&mut self.content.builder, index, &text[start..]))
+                .and_then(|text| event.add_to(builder, index, &text[start..], &mut block.steps))
                 .is_none()
             {
                 let line = &block.text[start..end];

@@ -4,7 +4,7 @@
 
 use crate::format::json::Reader;
 use crate::format::text::ParseError;
-use crate::history::{History, SessionsBuilder};
+use crate::history::{History, SessionsBuilder, StepFunction, StepValue};
 use crate::process::Process;
 use crate::value::Value;
 use rustc_hash::FxHashSet;
@@ -33,12 +33,11 @@ pub(super) fn read(text: &[u8]) -> Parsed<History> {
     }
     reader.end("the end of the input after the sessions")?;
     // As in dbcop, version 0 is the initial one unless it is written.
-    let zeros = builder.steps.iter().filter(|step| step.is_write && step.value == Value::Int(0));
+    let (steps, zero) = (&mut builder.packer.packed.steps, StepValue::Own(Value::Int(0)));
+    let zeros = steps.iter().filter(|step| step.function == StepFunction::Write && step.value == zero);
     let written: FxHashSet<u32> = zeros.map(|step| step.key).collect();
-    for step in
-        builder.steps.iter_mut().filter(|step| step.value == Value::Int(0) && !written.contains(&step.key))
-    {
-        step.value = Value::Nil;
+    for step in steps.iter_mut().filter(|step| step.value == zero && !written.contains(&step.key)) {
+        step.value = StepValue::Own(Value::Nil);
     }
     builder
         .seal(|transaction| ranks[transaction as usize])

@@ -12,7 +12,7 @@ const ABORTED: i128 = -1;
 
 pub(super) fn read(text: &[u8]) -> Result<History, Box<ParseError>> {
     let (mut builder, mut numbers) = (SessionsBuilder::default(), FxHashMap::default());
-    builder.steps.reserve(memchr::memchr_iter(b'(', text).count());
+    builder.packer.packed.steps.reserve(memchr::memchr_iter(b'(', text).count());
     let (mut at, mut last) = (0, None);
     loop {
         at = skip_space(text, at);
