@@ -130,6 +130,10 @@ impl Isolation {
         if broken == "repeatable-read" && possible.contains(&"strong-snapshot-isolation") {
             why.push_str("; PostgreSQL's REPEATABLE READ is `snapshot-isolation`");
         }
+        let allows_lost_updates = |level: &&Level| level.is_internal && !level.keeps_updates;
+        if anomaly.class == Anomaly::IncompatibleOrder.name() && self.levels.iter().all(allows_lost_updates) {
+            why.push_str("; if the system merges concurrent appends by design, test it with registers");
+        }
         let may_be_initial = self.objects == Objects::Registers && !self.is_trial && self.initial.is_nil();
         // The formats without times define the initial value.
         if may_be_initial && all.is_timed && anomaly.class == Anomaly::GarbageRead.name() {
@@ -170,7 +174,7 @@ impl Isolation {
         }
         let beyond = match examined.weakest_ruled_out() {
             out if out.is_empty() => String::new(),
-            out => format!("; ruled out: {} and all stronger levels", out.join(" and ")),
+            out => format!("; ruled out: {} and all stronger levels", out.join(", ")),
         };
         let names = self.levels.iter().map(|level| level.name).collect::<Vec<_>>().join(", ");
         let read = if examined.has_read { "" } else { ", but no transaction read another's write" };

@@ -172,11 +172,15 @@ pub(super) fn single(
 
 /// A cycle through one of these edges, each of which lies on a cycle of a [doubled](Graph::doubled) graph.
 pub(super) fn nonadjacent(doubled: &Graph, edges: &[Edge]) -> Option<Cycle> {
-    shortest_through(doubled, edges, Kind::MAX).map(|cycle| Cycle { links: simple(cycle.links) })
+    shortest_through(doubled, edges, Kind::MAX)
+        .map(|cycle| Cycle { links: simple(cycle.links, is_nonadjacent) })
 }
 
-/// The part of a closed path that visits each transaction once, and still has no two overwritten reads in succession.
-pub(super) fn simple(mut links: Vec<(u32, Kind)>) -> Vec<(u32, Kind)> {
+/// The part of a closed path that visits each transaction once, and is still of its kind.
+pub(super) fn simple(
+    mut links: Vec<(u32, Kind)>,
+    is_of_kind: fn(&[(u32, Kind)]) -> bool,
+) -> Vec<(u32, Kind)> {
     let twice = |links: &[(u32, Kind)]| {
         (0..links.len()).find_map(|first| {
             let second = (first + 1..links.len()).find(|second| links[*second].0 == links[first].0)?;
@@ -187,7 +191,7 @@ pub(super) fn simple(mut links: Vec<(u32, Kind)>) -> Vec<(u32, Kind)> {
         // One of the two halves is a cycle of the same kind.
         let half = links[first..second].to_vec();
         let rest: Vec<_> = links[..first].iter().chain(&links[second..]).copied().collect();
-        links = if is_nonadjacent(&half) { half } else { rest };
+        links = if is_of_kind(&half) { half } else { rest };
     }
     links
 }

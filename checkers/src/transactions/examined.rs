@@ -1,13 +1,13 @@
 //! The anomalies of a history whose versions have a known order, and the levels that it satisfies.
 
 use super::cycles::{CycleKind, Order, Proof};
-use super::finding::{Anomaly, Refutation};
+use super::finding::{Anomaly, Case, Refutation};
 use super::graph::{Graph, RW, WR};
 use super::levels::{LEVELS, Level};
 use super::shown::Shown;
 use super::steps::Transactions;
 use super::tangles::{self, Search, Tangle};
-use super::{simplest, time, visibility};
+use super::{prefix, simplest, time, visibility};
 use elenchus_core::budget::Budget;
 use std::collections::BTreeMap;
 
@@ -37,7 +37,7 @@ pub(super) struct Examined {
     pub holds: Vec<&'static Level>,
     /// Whether a transaction read what another one wrote.
     pub has_read: bool,
-    /// Levels that no order of the writes to registers satisfies.
+    /// Levels that are violated, whether or not a known anomaly shows it.
     pub violated: Vec<&'static Level>,
     /// The proofs of that, for requested levels.
     pub refutations: Vec<Refutation>,
@@ -72,10 +72,10 @@ pub(super) fn examine(all: &Transactions<'_>, mut shown: Shown, effort: &Effort<
             }
         }
         examined.find_cycles(all, &timed, (Order::RealTime, known), effort);
+        examined.check_prefix(&graph, effort);
     }
-    let is_decided = |level: &Level| !examined.gaps.iter().any(|(anomaly, _)| level.excludes(*anomaly));
     let levels = LEVELS.iter().chain(effort.levels.iter().copied());
-    examined.holds = levels.filter(|level| !examined.is_ruled_out(level) && is_decided(level)).collect();
+    examined.holds = levels.filter(|level| examined.has_no_anomaly(level)).collect();
     examined
 }
 
@@ -163,6 +163,35 @@ impl Examined {
         }
     }
 
+    /// Checks the prefix levels that do not follow from the others.
+    fn check_prefix(&mut self, graph: &Graph, effort: &Effort<'_>) {
+        let mut levels: Vec<&Level> = LEVELS.iter().filter(|level| level.is_prefix()).collect();
+        levels.extend(effort.levels.iter().filter(|level| level.is_prefix() && !LEVELS.contains(level)));
+        for level in levels {
+            let is_implied =
+                |other: &Level| !other.is_prefix() && other.implies(level) && self.has_no_anomaly(other);
+            if self.is_explained(level) || LEVELS.iter().any(is_implied) {
+                continue;
+            }
+            let Some(cycle) = prefix::cycle(graph, &self.shown.missed, level.order) else { continue };
+            self.violated.push(level);
+            if effort.levels.iter().any(|asked| asked.implies(level) && !self.is_explained(asked)) {
+                let anomaly = Anomaly::Cycle(cycle.kind(), cycle.order());
+                self.refutations.push(Refutation::new(
+                    level,
+                    anomaly,
+                    cycle.transactions(),
+                    vec![Case::of(&cycle)],
+                ));
+            }
+        }
+    }
+
+    /// Whether the searches for a level's anomalies were complete, and found none.
+    fn has_no_anomaly(&self, level: &Level) -> bool {
+        !self.is_ruled_out(level) && !self.gaps.iter().any(|(anomaly, _)| level.excludes(*anomaly))
+    }
+
     fn add(&mut self, proof: Proof) {
         self.cycles.push((Anomaly::Cycle(proof.kind, proof.order), proof));
     }
@@ -183,6 +212,7 @@ impl Examined {
         let cycles = self.cycles.iter().map(|(anomaly, _)| anomaly);
         let cycles = cycles.chain(self.refutations.iter().map(|one| &one.anomaly));
         cycles.chain(self.shown.findings.0.keys()).any(|anomaly| level.excludes(*anomaly))
+            || self.refutations.iter().any(|one| level.implies(one.level))
     }
 
     /// Why a level neither holds nor is ruled out.

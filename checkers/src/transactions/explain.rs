@@ -66,7 +66,7 @@ impl Explainer<'_, '_> {
             };
         }
         if cases.len() > CASES_MAX {
-            sentence += &format!("; and so on, in {} cases", cases.len());
+            sentence += &format!("; and so on, in {} cases (the report has all)", cases.len());
         } else if cases.is_empty() && witness.is_cycle() {
             sentence = cycle_sentence(witness);
         }
@@ -313,9 +313,11 @@ impl Explainer<'_, '_> {
         }
         let Some((one, other)) = cause else { return "of what they read and wrote".into() };
         let (key, (wrote, written)) = (self.key(one), self.verbs());
+        let is_unread = self.objects == Objects::Lists && self.versions[other as usize] == UNPLACED;
+        let proof = (kind == WW && is_unread).then(|| self.read_of(one)).flatten().unwrap_or_default();
         let [one, other] = [one, other].map(|step| format!("`{}`", self.value(step, None)));
         match kind {
-            WW => format!("{second} {wrote} {other} to {key} after {first}'s {one}"),
+            WW => format!("{second} {wrote} {other} to {key} after {first}'s {one}{proof}"),
             WR => format!("{second} read {one} from {key}, which {first} had {written}"),
             RW => format!("{first} read {one} from {key} and missed {other}, which {second} {wrote}"),
             NEXT => format!(
@@ -324,6 +326,21 @@ impl Explainer<'_, '_> {
             ),
             _ => format!("they {wrote} {one} and {other} to {key}, assumed to be in this order"),
         }
+    }
+
+    /// A clause with a read of an append, which shows that those that were never read came later.
+    fn read_of(&self, append: u32) -> Option<String> {
+        let (all, Step { key, value, .. }) = (self.all, self.all.steps[append as usize]);
+        let has_seen = |read: &u32| {
+            let step = &all.steps[*read as usize];
+            !step.is_write
+                && step.key == key
+                && all.list(*read).contains(value)
+                && all.is_committed(all.transaction_of(*read))
+        };
+        let read = (append..all.steps.len() as u32).chain((0..append).rev()).find(has_seen)?;
+        let process = all.all[all.transaction_of(read) as usize].process;
+        Some(format!(" (process {process} read `{}` without it)", self.value(read, None)))
     }
 
     fn earlier(&self, (a, first): (u32, &str), (b, second): (u32, &str)) -> String {

@@ -2,6 +2,7 @@
 
 use super::cycles::{Cycle, CycleKind, Order};
 use super::graph::Kind;
+use super::levels::Level;
 use super::steps::Transactions;
 use std::collections::BTreeMap;
 
@@ -147,6 +148,14 @@ pub(super) struct Case {
 }
 
 impl Case {
+    /// A cycle that assumes nothing.
+    pub fn of(cycle: &Cycle) -> Case {
+        let pairs = cycle.links.iter().zip(cycle.links.iter().cycle().skip(1));
+        let links =
+            pairs.map(|(&(from, kind), &(to, _))| Link { kind, transactions: [from, to], steps: None });
+        Case { assumed: Vec::new(), links: links.collect() }
+    }
+
     pub fn cycle(&self) -> Cycle {
         Cycle { links: self.links.iter().map(|link| (link.transactions[0], link.kind)).collect() }
     }
@@ -161,6 +170,8 @@ impl Case {
 
 /// Transactions that have an anomaly in whichever order they wrote.
 pub(super) struct Refutation {
+    /// The level that they violate.
+    pub level: &'static Level,
     pub anomaly: Anomaly,
     /// Those on the cycle of the first case in its order, then the others.
     pub transactions: Vec<u32>,
@@ -169,12 +180,17 @@ pub(super) struct Refutation {
 }
 
 impl Refutation {
-    pub fn new(anomaly: Anomaly, mut transactions: Vec<u32>, mut cases: Vec<Case>) -> Refutation {
+    pub fn new(
+        level: &'static Level,
+        anomaly: Anomaly,
+        mut transactions: Vec<u32>,
+        mut cases: Vec<Case>,
+    ) -> Refutation {
         cases.sort_by_key(|case| std::cmp::Reverse((case.cycle().kind(), case.cycle().order())));
         let cycle = cases.first().map_or(&[][..], |case| &case.links);
         transactions.sort_by_cached_key(|own| {
             cycle.iter().position(|link| link.transactions[0] == *own).unwrap_or(usize::MAX)
         });
-        Refutation { anomaly, transactions, cases }
+        Refutation { level, anomaly, transactions, cases }
     }
 }

@@ -72,7 +72,16 @@ pub const LEVELS: &[Level] = {
         level("cursor-stability", &["PL-CS"], O::None, E::Information, false, true),
         level("read-atomic", &[], O::None, E::Fractured, true, false),
         level("causal", &["causal-consistency"], O::Process, E::Uncausal, true, false),
-        level("consistent-view", &["PL-2+"], O::None, E::Single, false, true),
+        level("prefix", &["prefix-consistency"], O::None, E::Nonadjacent, true, false),
+        // Both are defined by the same cycles (Cerone & Gotsman 2018).
+        level(
+            "consistent-view",
+            &["PL-2+", "parallel-snapshot-isolation", "PSI"],
+            O::None,
+            E::Single,
+            false,
+            true,
+        ),
         level("repeatable-read", &["PL-2.99"], O::None, E::Any, false, true),
         level("snapshot-isolation", &["PL-SI", "SI", "snapshot"], O::None, E::Nonadjacent, true, true),
         level("serializable", &["PL-3", "conflict-serializable"], O::None, E::Any, true, true),
@@ -92,6 +101,7 @@ pub const LEVELS: &[Level] = {
             false,
             false,
         ),
+        level("strong-session-prefix", &[], O::Process, E::Nonadjacent, true, false),
         level("strong-session-snapshot-isolation", &[], O::Process, E::Nonadjacent, true, true),
         level("strong-session-serializable", &[], O::Process, E::Any, true, true),
         level("strong-read-uncommitted", &["strong-PL-1"], O::RealTime, E::Writes, false, false),
@@ -100,6 +110,13 @@ pub const LEVELS: &[Level] = {
         level("strict-serializable", &["PL-SS", "strong-serializable"], O::RealTime, E::Any, true, true),
     ]
 };
+
+/// Stronger forms of levels that need a search. If one holds, it leads to an order much sooner.
+pub(super) const GUESSES: &[Level] = &[
+    level("strong-consistent-view", &[], Order::RealTime, Excluded::Single, false, true),
+    level("strong-session-consistent-view", &[], Order::Process, Excluded::Single, false, true),
+    level("strong-prefix", &[], Order::RealTime, Excluded::Nonadjacent, true, false),
+];
 
 /// Levels that other tools accept by name, and that are not tested here.
 pub const UNTESTED: &[&str] = &[
@@ -113,9 +130,7 @@ pub const UNTESTED: &[&str] = &[
     "PL-3U",
     "monotonic-atomic-view",
     "causal-cerone",
-    "prefix",
     "update-atomic",
-    "parallel-snapshot-isolation",
     "1SR",
     "session-serializable",
     "view-serializable",
@@ -153,6 +168,17 @@ impl Level {
             && self.keeps_updates >= other.keeps_updates
     }
 
+    /// Whether it is snapshot isolation without the rule against concurrent writes. Such a level forbids only some
+    /// cycles of the kinds with an overwritten read, so it [excludes](Level::excludes) none of these kinds.
+    pub fn is_prefix(&self) -> bool {
+        self.cycles == Excluded::Nonadjacent && !self.keeps_updates
+    }
+
+    /// Whether deciding it is NP-complete for registers.
+    pub(super) fn needs_search(&self) -> bool {
+        self.keeps_updates || self.is_prefix()
+    }
+
     /// Whether an anomaly proves that a history does not satisfy this level.
     pub fn excludes(&self, anomaly: Anomaly) -> bool {
         match anomaly {
@@ -167,6 +193,7 @@ impl Level {
             Anomaly::LostUpdate => self.keeps_updates,
             Anomaly::FracturedRead => self.cycles >= Excluded::Fractured,
             Anomaly::CausalViolation => self.cycles >= Excluded::Uncausal && self.order >= Order::Process,
+            Anomaly::Cycle(kind, _) if self.is_prefix() && kind >= CycleKind::Single => false,
             Anomaly::Cycle(kind, order) => self.order >= order && self.cycles.excludes(kind),
         }
     }

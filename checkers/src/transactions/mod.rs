@@ -17,6 +17,7 @@
 //! | `time` | the order of processes and of real time |
 //! | `graph`, `cycles`, `tangles` | the graph, its cycles, and the worst kind of them |
 //! | `visibility` | transactions that were seen in part, and causality |
+//! | `prefix` | the cycles that prefix consistency forbids |
 //! | `vocabulary` | the recorded form, for workloads |
 //! | `finding`, `explain` | anomalies and their sentences |
 //! | `simplest`, [`witness`] | the simplest example of an anomaly; its operations and dependencies, for drawings |
@@ -34,6 +35,7 @@ mod graph;
 mod levels;
 mod lists;
 mod long_fork;
+mod prefix;
 mod registers;
 mod shown;
 mod simplest;

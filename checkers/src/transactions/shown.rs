@@ -9,6 +9,8 @@ use super::steps::{End, Transactions};
 pub(super) struct Shown {
     /// The order that they prove between transactions.
     pub edges: Vec<Edge>,
+    /// The overwritten reads of lost updates that [`NEXT`] edges only imply if updates are kept.
+    pub missed: Vec<Edge>,
     /// The number of nodes of these edges: the transactions, then the auxiliary nodes.
     pub nodes: u32,
     /// Anomalies that a few reads prove by themselves.
@@ -71,6 +73,12 @@ impl Shown {
             let later = writers.iter().filter(|to| *to != first);
             self.edges.extend(later.map(|to| Edge { from: *first, to: *to, kind: NEXT }));
             self.edges.extend(rest.iter().map(|from| Edge { from: *from, to: *first, kind: NEXT }));
+            if !rest.is_empty() {
+                let fan = self.nodes;
+                self.nodes += 1;
+                self.missed.extend(rest.iter().map(|from| Edge { from: *from, to: fan, kind: RW }));
+                self.missed.extend(writers.iter().map(|to| Edge { from: fan, to: *to, kind: FAN }));
+            }
         }
         if others.len() > 1 && writers.len() > 1 {
             let fan = self.nodes;

@@ -1,6 +1,7 @@
 //! The classes of anomalies in a history, including those that the requested level allows.
 
 use super::figure;
+use super::levels::{Levels, Status};
 use elenchus_checkers::transactions::{Anomaly, CycleKind, LEVELS, Level, Order};
 use elenchus_core::verdict::Verdict;
 use std::collections::BTreeMap;
@@ -21,12 +22,19 @@ pub struct Class {
 }
 
 /// The classes of a verdict: forbidden ones first, the worst before the others.
-pub fn of(verdict: &Verdict, requested: &[&Level]) -> Vec<Class> {
+pub fn of(verdict: &Verdict, levels: &Levels) -> Vec<Class> {
+    let requested = &levels.requested;
+    // These forbid only some cycles of a class, so only the examples in the verdict are known to violate them.
+    let is_violated_prefix = |level: &&Level| level.is_prefix() && levels.status(level) == Status::Violated;
+    let prefixes: Vec<&Level> = requested.iter().copied().filter(is_violated_prefix).collect();
     let mut counts: BTreeMap<String, u64> = figure(verdict, "anomalies");
     counts.extend(figure::<BTreeMap<String, u64>>(verdict, "cycle_counts"));
     let class = |(name, count): (String, u64)| {
         let anomaly = Anomaly::named(&name);
-        let forbids = |level: &Level| anomaly.is_some_and(|anomaly| level.excludes(anomaly));
+        let excludes = |level: &Level| anomaly.is_some_and(|anomaly| level.excludes(anomaly));
+        let is_of_prefix = verdict.anomalies.iter().any(|shown| shown.class == name)
+            && !requested.iter().any(|level| excludes(level));
+        let forbids = |level: &Level| excludes(level) || (is_of_prefix && prefixes.contains(&level));
         let is_weakest = |level: &Level| {
             !LEVELS.iter().any(|other| other != level && level.implies(other) && forbids(other))
         };
@@ -37,6 +45,7 @@ pub fn of(verdict: &Verdict, requested: &[&Level]) -> Vec<Class> {
             meaning: anomaly.map(meaning).unwrap_or_default(),
             rules_out: weakest.map(|level| level.name).collect(),
             is_allowed: anomaly.is_some()
+                && prefixes.is_empty()
                 && !requested.is_empty()
                 && !requested.iter().any(|level| forbids(level)),
         }

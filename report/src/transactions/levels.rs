@@ -39,8 +39,13 @@ impl Levels {
         let is_recorded = !statuses.is_empty();
         let requested = if is_recorded { listed("requested") } else { requested_in(&verdict.why) };
         let ruled_out = listed("ruled_out");
+        let held =
+            statuses.iter().filter(|(_, status)| *status == "holds").filter_map(|(name, _)| named(name));
         let holds = |level: &&Level| match is_recorded {
-            true => statuses.get(level.name).is_some_and(|status| status == "holds"),
+            // An older verdict lacks the newer levels.
+            true => statuses
+                .get(level.name)
+                .map_or(held.clone().any(|one| one.implies(level)), |status| status == "holds"),
             // The release's figure `possible` also has levels that it did not check.
             false => verdict.validity == Validity::Valid && requested.iter().any(|one| one.implies(level)),
         };
@@ -88,9 +93,10 @@ fn requested_in(why: &str) -> Vec<&'static Level> {
 
 /// The diagram. Stronger levels are above, and those that add process or real-time order are on the right.
 #[rustfmt::skip]
-const GRID: [[&str; 4]; 5] = [
+const GRID: [[&str; 4]; 6] = [
     ["repeatable-read",  "serializable",       "strong-session-serializable",       "strict-serializable"],
     ["consistent-view",  "snapshot-isolation", "strong-session-snapshot-isolation", "strong-snapshot-isolation"],
+    ["",                 "prefix",             "strong-session-prefix",             ""],
     ["",                 "read-atomic",        "causal",                            ""],
     ["cursor-stability", "read-committed",     "strong-session-read-committed",     "strong-read-committed"],
     ["",                 "read-uncommitted",   "strong-session-read-uncommitted",   "strong-read-uncommitted"],

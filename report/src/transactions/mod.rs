@@ -36,7 +36,7 @@ impl Isolation {
     pub fn of(verdicts: &[Verdict]) -> Option<Isolation> {
         let verdict = verdicts.iter().find(|verdict| verdict.figures.contains_key("ruled_out"))?;
         let levels = levels::Levels::of(verdict);
-        let (classes, notes) = (classes::of(verdict, &levels.requested), vendors::notes(verdicts, &levels));
+        let (classes, notes) = (classes::of(verdict, &levels), vendors::notes(verdicts, &levels));
         Some(Isolation { classes, levels, notes })
     }
 }

@@ -202,6 +202,24 @@ fn all_classes_are_counted_even_if_the_level_allows_them() {
 }
 
 #[test]
+fn a_class_that_prefix_consistency_forbids_in_part_is_allowed_only_if_the_level_holds() {
+    let table = |history: &[&str]| {
+        text_between(&page_of(&trial(history, "prefix").write()), "id=\"classes\"", "</table>")
+    };
+    let long_fork = table(&[
+        "0 ok [[:append :a 1]]",
+        "1 ok [[:append :b 1]]",
+        "2 ok [[:r :a [1]] [:r :b []]]",
+        "3 ok [[:r :a []] [:r :b [1]]]",
+    ]);
+    assert!(
+        long_fork.contains("(G-nonadjacent-item) 1 prefix") && !long_fork.contains("(allowed)"),
+        "{long_fork}"
+    );
+    assert!(table(&SEVERAL[..4]).contains("lost update (allowed) 2 cursor-stability"));
+}
+
+#[test]
 fn a_level_holds_only_if_it_was_checked() {
     let levels = |trial: Trial| Levels::of(&trial.verdicts[0]);
     let skew = levels(trial(&SKEW, "serializable"));

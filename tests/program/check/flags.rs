@@ -219,9 +219,9 @@ fn a_jepsen_run_is_checked_at_the_level_in_its_log() {
             "jepsen.log",
         ),
         (
-            "Command line:\nlein run test --consistency-models read-committed,prefix\n",
+            "Command line:\nlein run test --consistency-models read-committed,update-atomic\n",
             2,
-            "`prefix`, which cannot",
+            "`update-atomic`, which cannot",
         ),
         ("jepsen.cli: Test options:\n {:consistency-models [:read-committed],\n", 0, "jepsen.log"),
         ("Command line:\nlein run test --isolation read-committed\n", 2, "--consistency"),

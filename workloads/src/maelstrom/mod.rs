@@ -167,6 +167,7 @@ pub fn is_stricter(challenge: Challenge, level: Option<&Level>, verdict: &Verdic
     let is_reported = |anomaly| match anomaly {
         // Elle calls both `internal`.
         Anomaly::MissedOwnWrite | Anomaly::FutureRead => level.excludes(Anomaly::Internal),
+        Anomaly::Cycle(CycleKind::Single | CycleKind::Nonadjacent, _) if level.is_prefix() => true,
         _ => level.excludes(anomaly) && !challenge.overlooks(anomaly),
     };
     match verdict.validity {

@@ -246,17 +246,7 @@ fn writers(
 ) -> (Vec<u32>, Vec<bool>) {
     let steps = || (0u32..).zip(&all.steps);
     let reads = || steps().filter(|(at, step)| !step.is_write && all.is_committed(owners[*at as usize]));
-    // A hash table of steps. A map that holds the keys and values takes six times the memory.
-    let mut table =
-        vec![UNKNOWN; (2 * steps().filter(|(_, step)| step.is_write).count() + 1).next_power_of_two()];
-    let slot = |table: &[u32], step: &Step<'_>| {
-        let mut slot = FxBuildHasher.hash_one((step.key, step.value)) as usize & (table.len() - 1);
-        let differs = |other: &Step<'_>| other.key != step.key || other.value != step.value;
-        while all.steps.get(table[slot] as usize).is_some_and(differs) {
-            slot = (slot + 1) & (table.len() - 1);
-        }
-        slot
-    };
+    let mut table = WriteTable::new(all);
     let (mut is_skipped, mut rewrites_initial) = (vec![false; all.keys.len()], false);
     let mut skip = |write: u32| {
         if !std::mem::replace(&mut is_skipped[all.steps[write as usize].key as usize], true) {
@@ -264,34 +254,84 @@ fn writers(
         }
     };
     for (at, step) in steps().filter(|(_, step)| step.is_write) {
-        let slot = slot(&table, step);
-        if std::mem::replace(&mut table[slot], at) != UNKNOWN {
+        if table.insert(at, step) != UNKNOWN {
             skip(at);
         }
         rewrites_initial |= step.value == initial[step.key as usize];
     }
     if rewrites_initial {
         let of_initial = reads().filter(|(_, step)| step.value == initial[step.key as usize]);
-        of_initial
-            .map(|(_, step)| table[slot(&table, step)])
-            .filter(|write| *write != UNKNOWN)
-            .for_each(skip);
+        of_initial.map(|(_, step)| table.get(step)).filter(|write| *write != UNKNOWN).for_each(skip);
     }
     let mut seen = vec![UNKNOWN; all.steps.len()];
-    for (at, step) in reads().filter(|(_, step)| !is_skipped[step.key as usize]) {
+    // Most reads return the latest write to their key, which saves a cache miss in the table.
+    let mut latest: Vec<Option<(u32, &Value)>> = vec![None; all.keys.len()];
+    for (at, step) in steps() {
+        if step.is_write {
+            latest[step.key as usize] = Some((at, step.value));
+        }
+        if step.is_write || !all.is_committed(owners[at as usize]) {
+            continue;
+        }
         if step.value == initial[step.key as usize] {
             seen[at as usize] = INITIAL;
             continue;
         }
-        let write = table[slot(&table, step)];
+        let write = match latest[step.key as usize] {
+            Some((write, value)) if value == step.value => write,
+            _ => table.get(step),
+        };
         seen[at as usize] = write;
         match owners.get(write as usize).map(|writer| (*writer as usize, all.all[*writer as usize].end)) {
             None => shown.findings.add(Anomaly::GarbageRead, vec![at]),
+            Some(_) if is_skipped[step.key as usize] => {}
             Some((_, End::Aborted)) => shown.findings.add(Anomaly::AbortedRead, vec![at, write]),
             Some((writer, _)) => shown.has_happened[writer] = true,
         }
     }
     (seen, is_skipped)
+}
+
+/// A hash table of writes, by their keys and values. A map that holds those takes three times the memory.
+struct WriteTable<'t, 'h> {
+    steps: &'t [Step<'h>],
+    /// A step or [`UNKNOWN`], and a part of its hash.
+    slots: Vec<(u32, u32)>,
+}
+
+impl<'t, 'h> WriteTable<'t, 'h> {
+    fn new(all: &'t Transactions<'h>) -> WriteTable<'t, 'h> {
+        let count = all.steps.iter().filter(|step| step.is_write).count();
+        WriteTable {
+            steps: &all.steps,
+            slots: vec![(UNKNOWN, 0); (count + count / 2 + 1).next_power_of_two()],
+        }
+    }
+
+    /// The slot for a step's key and value, and their part of the hash.
+    #[inline]
+    fn find(&self, step: &Step<'_>) -> (usize, u32) {
+        let (hash, mask) = (FxBuildHasher.hash_one((step.key, step.value)), self.slots.len() - 1);
+        let (mut slot, tag) = (hash as usize & mask, (hash >> 32) as u32);
+        let is_same = |other: &Step<'_>| other.key == step.key && other.value == step.value;
+        while let (write @ ..UNKNOWN, other) = self.slots[slot]
+            && !(other == tag && is_same(&self.steps[write as usize]))
+        {
+            slot = (slot + 1) & mask;
+        }
+        (slot, tag)
+    }
+
+    /// The write of a step's value to its key, or [`UNKNOWN`].
+    fn get(&self, step: &Step<'_>) -> u32 {
+        self.slots[self.find(step).0].0
+    }
+
+    /// Adds a write, and returns the one that it repeats or [`UNKNOWN`].
+    fn insert(&mut self, write: u32, step: &Step<'_>) -> u32 {
+        let (slot, tag) = self.find(step);
+        std::mem::replace(&mut self.slots[slot], (write, tag)).0
+    }
 }
 
 /// Numbers in numbered groups.

@@ -52,7 +52,8 @@ struct Path {
     length: u8,
     has_ww: bool,
     has_rw: bool,
-    ends_with_rw: bool,
+    /// Whether its last edge rules out an overwritten read as the next one.
+    blocks_rw: bool,
 }
 
 fn link(kind: Kind, from: &Access, to: &Access) -> Link {
@@ -212,7 +213,7 @@ impl Search<'_> {
             self.work.spend(4)?;
             let Some(path) = self.extended(before.unwrap_or_default(), edge.0.kind) else { continue };
             let node = edge.0.transactions[1];
-            if node == goal && !(path.ends_with_rw && starts_with_rw) {
+            if node == goal && !(path.blocks_rw && starts_with_rw) {
                 let earlier = |(edge, before): &(Edge, Option<Path>)| {
                     Some(reached[&(edge.0.transactions[0], (*before)?)])
                 };
@@ -236,7 +237,8 @@ impl Search<'_> {
         let is_excluded = match self.level.cycles {
             Excluded::Any => return Some(path),
             Excluded::Nonadjacent => {
-                return (!(path.ends_with_rw && is_rw)).then_some(Path { ends_with_rw: is_rw, ..path });
+                let blocks_rw = is_rw || (kind == WW && self.level.is_prefix());
+                return (!(path.blocks_rw && is_rw)).then_some(Path { blocks_rw, ..path });
             }
             Excluded::Fractured => {
                 (next.has_ww, next.length) = (path.has_ww || kind == WW, (path.length + 1).min(3));

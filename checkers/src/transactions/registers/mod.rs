@@ -8,7 +8,7 @@
 //! | `accesses` | the version that each read saw; parts of a history |
 //! | `known` | the edges that hold in every order, for the search for cycles that lists use too |
 //! | `saturation` | the levels up to causal consistency, in polynomial time |
-//! | `polygraph`, `solver`, `dag` | the levels that forbid lost updates |
+//! | `polygraph`, `solver`, `dag` | prefix consistency and the levels that forbid lost updates |
 //! | `verify` | the check of the solver's order |
 //! | `cases` | the explanation of a violation |
 //! | `work` | limits |
@@ -26,11 +26,12 @@ mod work;
 use super::cycles::{CycleKind, Exhausted, Order};
 use super::examined::{self, Effort, Examined};
 use super::finding::{Anomaly, Case, Refutation};
-use super::levels::{Excluded, LEVELS, Level};
+use super::levels::{Excluded, GUESSES, LEVELS, Level};
 use super::steps::{End, Transactions};
 use accesses::Accesses;
 use elenchus_core::value::Value;
 use rustc_hash::FxHashMap;
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use work::Work;
@@ -55,8 +56,8 @@ pub(super) fn examine(
     let (accesses, mut shown) = Accesses::of(all, &initial);
     let mut initial: Vec<Option<&Value>> = initial.into_iter().map(Some).collect();
     shown.repeated.iter().for_each(|step| initial[all.steps[*step as usize].key as usize] = None);
-    let is_surveyed =
-        all.steps.len() <= effort.surveyed_steps_max || effort.levels.iter().any(|level| level.keeps_updates);
+    let is_surveyed = all.steps.len() <= effort.surveyed_steps_max
+        || effort.levels.iter().any(|level| level.needs_search());
     let examined = if is_surveyed {
         let is_complete = known::connect(all, &accesses, &mut shown);
         let mut examined = examined::examine(all, shown, effort);
@@ -80,7 +81,7 @@ pub(super) fn examine(
 
 /// Transactions that violate a level by themselves, or `None` if it holds.
 fn violation(accesses: &Accesses, level: &Level, work: &Work) -> Result<Option<Vec<u32>>, Exhausted> {
-    let core = match level.keeps_updates {
+    let core = match level.needs_search() {
         true => solver::solve(accesses, level, work)?.err(),
         false => saturation::violation(accesses, level, work)?,
     };
@@ -124,10 +125,12 @@ impl Decider<'_, '_> {
     fn decide_requested(&mut self, level: &'static Level) {
         // Most systems respect real time or sessions even if they do not promise it, and that leaves far fewer choices.
         let is_guess = |other: &&Level| {
-            let is_alike = other.cycles == level.cycles.max(Excluded::Nonadjacent);
+            let is_alike = [level.cycles, level.cycles.max(Excluded::Nonadjacent)].contains(&other.cycles);
             level.cycles >= Excluded::Single && is_alike && other.implies(level) && *other != level
         };
-        for other in LEVELS.iter().rev().filter(is_guess).chain([level]) {
+        let mut guesses: Vec<&Level> = LEVELS.iter().rev().chain(GUESSES).filter(is_guess).collect();
+        guesses.sort_by_key(|other| Reverse(other.order));
+        for other in guesses.into_iter().chain([level]) {
             let budget = self.effort.budget.clone();
             let share = budget.remaining().filter(|_| other != level).map(|time| time / 2);
             let work =
@@ -148,7 +151,7 @@ impl Decider<'_, '_> {
         let budget = self.effort.budget.clone().within(self.effort.budget.evidence_max);
         let work = Work::new(&budget, self.spent.saturating_add(OTHER_LEVELS_WORK));
         let mut levels: Vec<&Level> = LEVELS.iter().rev().collect();
-        levels.sort_by_key(|level| level.keeps_updates);
+        levels.sort_by_key(|level| level.needs_search());
         let _ = levels.into_iter().try_for_each(|level| self.decide(level, &work));
     }
 
@@ -157,7 +160,7 @@ impl Decider<'_, '_> {
         if !self.is_open(level) {
             return Ok(());
         }
-        let core = match level.keeps_updates {
+        let core = match level.needs_search() {
             false => saturation::violation(&self.accesses, level, work)?,
             true => match solver::solve(&self.accesses, level, work)? {
                 Ok(schedule) if verify::accepts(self.all, &self.initial, level, &schedule) => None,
@@ -222,7 +225,7 @@ impl Decider<'_, '_> {
         };
         let cases: Vec<Case> = cases.into_iter().map(|case| case.among(&core)).collect();
         self.rule_out(level, &core);
-        self.examined.refutations.push(Refutation::new(name(requested, level, &cases), core, cases));
+        self.examined.refutations.push(Refutation::new(level, name(requested, level, &cases), core, cases));
     }
 
     /// Removes transactions as long as the rest violates the level: first many at once, then one at a time.

@@ -1,10 +1,11 @@
-//! The constraints of the levels that forbid lost updates, as a polygraph (Papadimitriou 1979).
+//! The constraints of the levels that need a search, as a polygraph (Papadimitriou 1979).
 //!
 //! Versions that are linked by updates form a segment, which nothing may interrupt. Of two segments of a key, one ends
 //! before the other starts: each order is an edge or two. The level holds if all these choices can be made without a
-//! cycle. For snapshot isolation a transaction has two nodes, its start and its commit.
+//! cycle. For snapshot isolation a transaction has two nodes, its start and its commit. Prefix consistency allows
+//! writers to overlap and lose updates, so each version is a segment, and only their commits are ordered.
 
-use super::accesses::{Accesses, Groups, UNKNOWN};
+use super::accesses::{Access, Accesses, Groups, UNKNOWN};
 use crate::transactions::graph::Edge;
 use crate::transactions::levels::{Excluded, Level};
 use crate::transactions::steps::End;
@@ -31,19 +32,26 @@ pub(super) enum Cause {
 pub(super) struct Segment {
     /// Its first version.
     pub first: u32,
-    /// The start and the commit of its first writer.
+    /// The node of its first writer that must follow the previous segment, and the commit of that writer.
     pub start: u32,
     pub commit: u32,
     /// The node that must precede the start of the next segment.
     pub end: u32,
     /// The node that must precede the next commit, if there is another: it follows the readers' starts.
     pub read: Option<u32>,
+    /// The same under consistent view, where it need not precede the next writer, but must not follow from it.
+    pub unseen: Option<u32>,
 }
 
 impl Segment {
     /// The edges that put it before another segment.
     pub fn edges(self, next: Segment) -> impl Iterator<Item = (u32, u32)> + Clone {
         [(self.end, next.start)].into_iter().chain(self.read.map(|read| (read, next.commit)))
+    }
+
+    /// Pairs of nodes of which the second must not lead to the first, if it comes before another segment.
+    pub fn conditions(self, next: Segment) -> impl Iterator<Item = (u32, u32)> {
+        self.edges(next).chain(self.unseen.map(|unseen| (unseen, next.start)))
     }
 }
 
@@ -63,13 +71,15 @@ pub(super) struct Polygraph<'a> {
     pub readers: Groups,
     /// Whether reads that are overwritten are edges.
     has_snapshots: bool,
+    level: &'a Level,
 }
 
 impl<'a> Polygraph<'a> {
     /// The error has the transactions of a lost update.
-    pub fn of(accesses: &'a Accesses, level: &Level) -> Result<Polygraph<'a>, Vec<u32>> {
+    pub fn of(accesses: &'a Accesses, level: &'a Level) -> Result<Polygraph<'a>, Vec<u32>> {
         let mut updates = vec![UNKNOWN; accesses.writes.len() + accesses.keys];
-        for (version, write) in (0..).zip(&accesses.writes).filter(|(_, write)| write.seen != UNKNOWN) {
+        let is_update = |(_, write): &(u32, &Access)| level.keeps_updates && write.seen != UNKNOWN;
+        for (version, write) in (0..).zip(&accesses.writes).filter(is_update) {
             let other = std::mem::replace(&mut updates[accesses.slot(write) as usize], version);
             if other != UNKNOWN {
                 return Err([other, version, write.seen]
@@ -94,6 +104,7 @@ impl<'a> Polygraph<'a> {
             updates,
             readers: accesses.readers(),
             has_snapshots: level.cycles >= Excluded::Nonadjacent,
+            level,
         };
         let mut times = Vec::new();
         graph.ranks.resize(
@@ -111,8 +122,10 @@ impl<'a> Polygraph<'a> {
 
     fn add_key(&mut self, key: u32, versions: &[u32]) {
         let (accesses, first) = (self.accesses, self.segments.len() as u32);
-        for version in versions.iter().filter(|version| accesses.writes[**version as usize].seen == UNKNOWN) {
-            self.add_segment(*version);
+        for version in versions {
+            if !self.level.keeps_updates || accesses.writes[*version as usize].seen == UNKNOWN {
+                self.add_segment(*version);
+            }
         }
         let blind = first..self.segments.len() as u32;
         let initial = accesses.writes.len() as u32 + key;
@@ -123,7 +136,9 @@ impl<'a> Polygraph<'a> {
                 let edges = self.segments[blind.end as usize].edges(self.segments[next as usize]);
                 self.edges.extend(edges.map(|(from, to)| (from, to, Cause::Initial(blind.end))));
             }
-        } else if let Some(read) = self.after_readers(initial) {
+        } else if self.has_snapshots
+            && let Some(read) = self.after_readers(initial)
+        {
             let commits = blind.clone().map(|next| self.segments[next as usize].commit);
             self.edges.extend(commits.map(|to| (read, to, Cause::Read)));
         }
@@ -138,12 +153,15 @@ impl<'a> Polygraph<'a> {
             last = update;
         }
         let (start, end) = (writer(first), writer(last) + self.commits);
-        let (end, read) = match self.after_readers(last) {
+        let (end, read, unseen) = match self.after_readers(last) {
+            unseen if !self.has_snapshots => (end, None, unseen),
             // With one node for each transaction, the readers follow the writer anyway.
-            Some(read) if self.commits == 0 => (read, None),
-            read => (end, read),
+            Some(read) if self.commits == 0 => (read, None, None),
+            read => (end, read, None),
         };
-        self.segments.push(Segment { first, start, commit: start + self.commits, end, read });
+        let commit = start + self.commits;
+        let start = if self.level.keeps_updates { start } else { commit };
+        self.segments.push(Segment { first, start, commit, end, read, unseen });
     }
 
     /// Puts the readers of a version before its update.
@@ -156,7 +174,7 @@ impl<'a> Polygraph<'a> {
     /// A node that follows the readers of a version.
     fn after_readers(&mut self, slot: u32) -> Option<u32> {
         match self.readers.of(slot) {
-            _ if !self.has_snapshots => None,
+            _ if self.level.cycles < Excluded::Single => None,
             [] => None,
             [reader] => Some(*reader),
             readers => {

@@ -171,7 +171,8 @@ impl Solver<'_> {
         overlaps
     }
 
-    /// Makes the choices that the graph forces. The result is whether there were any.
+    /// Makes the choices that the graph forces. The result is whether they grew by more than 1%: otherwise another
+    /// round would cost more than it saves.
     fn prune(&mut self, words: usize) -> Result<bool, Exhausted> {
         let reach = Reachability::of(&self.dag, words, self.work);
         let position = |node: u32| reach.position[node as usize];
@@ -183,7 +184,7 @@ impl Solver<'_> {
             for at in key.clone() {
                 let second = self.sorted[at as usize];
                 let later = self.segment(second);
-                let end = later.read.map_or(0, position).max(position(later.end));
+                let end = later.read.or(later.unseen).map_or(0, position).max(position(later.end));
                 let starts_earlier =
                     |other: &u32| position(self.segment(self.sorted[*other as usize]).start) <= end;
                 let last =
@@ -194,7 +195,7 @@ impl Solver<'_> {
                 for other in others.rev().filter(|other| *other != at) {
                     let first = self.sorted[other as usize];
                     let earlier = self.segment(first);
-                    if later.edges(earlier).any(|(from, to)| reach.leads(to, from) == Some(true))
+                    if later.conditions(earlier).any(|(from, to)| reach.leads(to, from) == Some(true))
                         && !is_implied(earlier, later)
                         && !forced.iter().any(|between| {
                             is_implied(earlier, self.segment(*between))
@@ -213,7 +214,7 @@ impl Solver<'_> {
                 }
             }
         }
-        Ok(self.choices.len() > known)
+        Ok(self.choices.len() > known + known / 100)
     }
 
     fn choice(&self, [one, other]: [u32; 2]) -> Option<u32> {
@@ -393,7 +394,7 @@ impl Solver<'_> {
                 _ => Some(1),
             };
             if is_forced {
-                let mut opposite = self.edges([second, first]);
+                let mut opposite = self.segment(second).conditions(self.segment(first));
                 let path = opposite.find_map(|(from, to)| self.dag.path(to, from, cost, self.work));
                 links.extend(path.expect("the opposite closes a cycle"));
             }

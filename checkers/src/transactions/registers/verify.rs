@@ -12,7 +12,7 @@ use rustc_hash::FxHashMap;
 /// For each transaction that takes effect, when it starts and when it commits. Without snapshots both are the same.
 pub(super) type Schedule = Vec<Option<[u32; 2]>>;
 
-/// Whether a schedule satisfies a level that forbids lost updates. `initial` has the initial value of each key, or `None`
+/// Whether a schedule satisfies a level that needs a search. `initial` has the initial value of each key, or `None`
 /// if the key is not checked.
 pub(super) fn accepts(
     all: &Transactions<'_>,
@@ -96,7 +96,8 @@ fn explains_reads(
         for (key, value) in written {
             let versions = &mut versions[key as usize];
             let last = versions.len() - 1;
-            if !is_visible(&versions[last]) || read.get(&key).is_some_and(|seen| *seen != last) {
+            let is_lost = !is_visible(&versions[last]) || read.get(&key).is_some_and(|seen| *seen != last);
+            if is_lost && level.keeps_updates {
                 return false;
             }
             edges.extend(versions[last].1.map(|(from, _)| Edge { from, to: own, kind: WW }));

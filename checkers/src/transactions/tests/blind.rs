@@ -110,6 +110,7 @@ impl Oracle<'_> {
             Excluded::Fractured => direct,
             Excluded::Uncausal => closed(direct),
             Excluded::Single => closed(direct | conflicts),
+            Excluded::Nonadjacent if level.is_prefix() => u32::MAX.unbounded_shr(direct.leading_zeros()),
             Excluded::Nonadjacent => u32::MAX.unbounded_shr((direct | conflicts).leading_zeros()),
             Excluded::Any => u32::MAX,
         };
@@ -182,7 +183,7 @@ fn brute_force_agrees_on_up_to_seven_transactions() {
     let count = seeds.count();
     println!("of {count} histories, each level holds in {holding:?}; {by_cases} explanations by cases");
     assert!(
-        holding[1..9].iter().all(|holding| (count / 5..count).contains(holding)) && by_cases > count / 50
+        holding[1..10].iter().all(|holding| (count / 5..count).contains(holding)) && by_cases > count / 50
     );
 }
 

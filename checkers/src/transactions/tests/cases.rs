@@ -1,7 +1,7 @@
 //! Histories that are written out, each for one rule.
 
 use super::*;
-use elenchus_core::format::{self, edn};
+use elenchus_core::format;
 use elenchus_core::history::History;
 
 /// One transaction after the other, each as `process outcome steps`. A suffix such as `:key 7` is part of both events.
@@ -198,6 +198,33 @@ fn nothing_is_concluded_from_a_key_with_a_repeated_value() {
 }
 
 #[test]
+fn a_value_that_nobody_wrote_is_found_on_a_register_with_a_repeated_value() {
+    let history = |read: &str| ["0 ok [[:w :a 1]]", "1 fail [[:w :a 1]]", read].map(str::to_owned);
+    expect(&check(&history("2 ok [[:r :a 1]]"), "causal"), Validity::Unknown, "repeats an earlier write");
+    expect(&check(&history("2 ok [[:r :a 7]]"), "causal"), Validity::Invalid, "no transaction wrote `7`");
+}
+
+#[test]
+fn an_append_that_was_never_read_is_ordered_by_a_read_without_it() {
+    let history = [
+        "0 ok [[:append :a 1] [:append :b 1]]",
+        "1 ok [[:append :a 2] [:append :b 2]]",
+        "2 ok [[:r :a [1]]]",
+        "3 ok [[:r :b [2]]]",
+    ];
+    for words in ["`1` (process 2 read `[1]` without it)", "`2` (process 3 read `[2]` without it)"] {
+        expect(&check(&history, "read-uncommitted"), Validity::Invalid, words);
+    }
+}
+
+#[test]
+fn merged_appends_are_explained_at_levels_that_allow_lost_updates() {
+    let history = ["0 ok [[:append :a 1] [:r :a [1]]]", "1 ok [[:append :a 2] [:r :a [2]]]"];
+    expect(&check(&history, "prefix"), Validity::Invalid, "test it with registers");
+    assert!(!check(&history, "serializable").why.contains("registers"));
+}
+
+#[test]
 fn registers_start_with_their_initial_values() {
     let with = |initial: &str, history: &[&str]| {
         let checker = Isolation::new(Objects::Registers, vec![level("strict-serializable")]);
@@ -244,4 +271,44 @@ fn independent_objects_share_neither_keys_nor_sessions() {
         let forks = ["0 ok [[:r :a 1] [:r :b nil]] :key 1", "0 ok [[:r :a 1] [:r :b 1]] :key 1", &other];
         expect(&LongFork.check(&serial(&forks), &Budget::unlimited()).expect("a verdict"), expected, "");
     }
+}
+
+#[test]
+fn prefix_consistency_allows_lost_updates_and_psi_allows_long_forks() {
+    for (write, [none, one, two]) in [(":append", ["[]", "[1]", "[1 2]"]), (":w", ["nil", "1", "2"])] {
+        let lost_update = [
+            format!("0 ok [[:r :a {none}] [{write} :a 1]]"),
+            format!("1 ok [[:r :a {none}] [{write} :a 2]]"),
+            format!("2 ok [[:r :a {two}]]"),
+        ];
+        expect(&check(&lost_update, "strong-session-prefix"), Validity::Valid, "");
+        expect(&check(&lost_update, "parallel-snapshot-isolation"), Validity::Invalid, "missed");
+        let long_fork = [
+            format!("0 ok [[{write} :a 1]]"),
+            format!("1 ok [[{write} :b 1]]"),
+            format!("2 ok [[:r :a {one}] [:r :b {none}]]"),
+            format!("3 ok [[:r :a {none}] [:r :b {one}]]"),
+        ];
+        expect(&check(&long_fork, "parallel-snapshot-isolation"), Validity::Valid, "ruled out: prefix");
+        let verdict = check(&long_fork, "prefix");
+        expect(&verdict, Validity::Invalid, "from key :b and missed `1`, which T");
+        assert_eq!(
+            (classes(&verdict), verdict.anomalies[0].operations.len()),
+            (vec!["G-nonadjacent-item"], 4)
+        );
+    }
+}
+
+#[test]
+fn under_prefix_consistency_each_lost_update_misses_all_later_appends() {
+    // The third transaction sees the fourth, which overwrote the second. So it must see the second's append to :a.
+    let history = [
+        "0 ok [[:r :a []] [:append :a 1]]",
+        "1 ok [[:append :a 2] [:append :b 1]]",
+        "2 ok [[:r :a []] [:append :a 3] [:r :c [1]]]",
+        "3 ok [[:append :b 2] [:append :c 1]]",
+        "4 ok [[:r :b [1 2]]]",
+    ];
+    expect(&check(&history, "causal"), Validity::Valid, "");
+    expect(&check(&history, "prefix"), Validity::Invalid, "from key :a and missed `2`");
 }

@@ -14,7 +14,9 @@ use super::*;
 use elenchus_core::budget::Budget;
 use elenchus_core::checker::Checker;
 use elenchus_core::event::Kind as End;
+use elenchus_core::format::edn;
 use elenchus_core::random::{Rng, Seed};
+use elenchus_core::store::history_file;
 use elenchus_core::verdict::{Validity, Verdict};
 use small::{Small, Step};
 use std::ops::Range;
@@ -151,7 +153,7 @@ fn expect_definitions(all: &[Small], objects: Objects, name: &str) {
     let holds: Vec<&Level> = LEVELS.iter().filter(|level| small::satisfies(all, objects, level)).collect();
     let history = small::history(all, objects);
     // In a long history of registers, the weak levels are decided without the search for cycles.
-    let weak = LEVELS.iter().filter(|level| objects == Objects::Registers && !level.keeps_updates);
+    let weak = LEVELS.iter().filter(|level| objects == Objects::Registers && !level.needs_search());
     for (asked, surveyed_steps_max) in
         LEVELS.iter().map(|level| (level, usize::MAX)).chain(weak.map(|level| (level, 0)))
     {
@@ -202,6 +204,24 @@ fn definitions_agree_on_random_lists() {
 #[test]
 fn definitions_agree_on_random_registers() {
     compare(Objects::Registers);
+}
+
+#[test]
+fn packed_transactions_get_the_same_verdicts() {
+    for seed in seeds(2_000) {
+        let (rng, mut text) = (&mut Seed(seed).rng(), Vec::new());
+        let objects = [Objects::Lists, Objects::Registers][seed as usize % 2];
+        let history = small::history(&random(rng, objects, 5, 4, 2), objects);
+        edn::write_history(&mut text, &history);
+        let packed = history_file::read_packed(&mut &text[..], None).expect("a history").1.history;
+        assert!(packed.invocations().all(|call| packed.packed_steps(call).is_some()));
+        // Also as the other kind of objects, which is mostly an error.
+        for objects in [Objects::Lists, Objects::Registers] {
+            let checker = Isolation::new(objects, vec![&LEVELS[rng.below(LEVELS.len() as u64) as usize]]);
+            let [found, expected] = [&packed, &history].map(|one| checker.check(one, &Budget::unlimited()));
+            assert_eq!(found, expected, "seed {seed}");
+        }
+    }
 }
 
 /// All lists of some of these elements, in any order.

@@ -128,8 +128,9 @@ fn is_serializable(transactions: &[Small], objects: Objects, order: Order) -> bo
     worlds(transactions).iter().any(|world| next(world, &Lists::new(), objects, order))
 }
 
-/// Whether snapshots explain all answers, if of two that overlap and write one key only the first commits.
-fn is_snapshot_isolated(transactions: &[Small], objects: Objects, order: Order) -> bool {
+/// Whether snapshots explain all answers. If the level keeps updates, of two that overlap and write one key only the first
+/// commits.
+fn has_snapshots(transactions: &[Small], objects: Objects, level: &Level) -> bool {
     #[derive(Clone)]
     struct Open<'s> {
         one: &'s Small,
@@ -139,6 +140,8 @@ fn is_snapshot_isolated(transactions: &[Small], objects: Objects, order: Order) 
     #[derive(Clone, Default)]
     struct State {
         lists: Lists,
+        /// What was read of each list. A snapshot with appends of its own may be no prefix of the final list.
+        reads: Vec<(usize, Vec<i64>)>,
         versions: BTreeMap<usize, usize>,
     }
     fn next<'s>(
@@ -146,24 +149,25 @@ fn is_snapshot_isolated(transactions: &[Small], objects: Objects, order: Order) 
         open: &[Open<'s>],
         state: &State,
         objects: Objects,
-        order: Order,
+        level: &Level,
     ) -> bool {
         if left.is_empty() && open.is_empty() {
-            return true;
+            let list = |key: &usize| state.lists.get(key).map_or(&[][..], |list| list);
+            return state.reads.iter().all(|(key, read)| list(key).starts_with(read));
         }
         let begins = (0..left.len()).any(|at| {
             let one = left[at];
             let mut rest = left.to_vec();
             rest.remove(at);
             let waits = rest.iter().copied().chain(open.iter().map(|open| open.one));
-            if waits.clone().any(|other| precedes(other, one, order))
+            if waits.clone().any(|other| precedes(other, one, level.order))
                 || execute(one, &state.lists, objects).is_none()
             {
                 return false;
             }
             let mut open = open.to_vec();
             open.push(Open { one, versions: state.versions.clone() });
-            next(&rest, &open, state, objects, order)
+            next(&rest, &open, state, objects, level)
         });
         begins
             || (0..open.len()).any(|at| {
@@ -172,21 +176,25 @@ fn is_snapshot_isolated(transactions: &[Small], objects: Objects, order: Order) 
                 let mut state = state.clone();
                 for step in &one.steps {
                     if let Step::Append(key, element) = step {
-                        if state.versions.get(key) != versions.get(key) {
+                        if level.keeps_updates && state.versions.get(key) != versions.get(key) {
                             return false;
                         }
                         write(&mut state.lists, *key, *element, objects);
                     }
                 }
                 for step in &one.steps {
-                    if let Step::Append(key, _) = step {
-                        *state.versions.entry(*key).or_default() += 1;
+                    match step {
+                        Step::Append(key, _) => *state.versions.entry(*key).or_default() += 1,
+                        Step::Read(key, list) if objects == Objects::Lists && one.end == Kind::Ok => {
+                            state.reads.push((*key, list.clone()));
+                        }
+                        Step::Read(..) => {}
                     }
                 }
-                next(left, &rest, &state, objects, order)
+                next(left, &rest, &state, objects, level)
             })
     }
-    worlds(transactions).iter().any(|world| next(world, &[], &State::default(), objects, order))
+    worlds(transactions).iter().any(|world| next(world, &[], &State::default(), objects, level))
 }
 
 /// What the definitions by version orders need: for each key an order of all that was appended.
@@ -418,7 +426,7 @@ pub fn satisfies(transactions: &[Small], objects: Objects, level: &Level) -> boo
             let reaches = versions.closure(&versions.dependencies());
             versions.missed().into_iter().all(|(reader, writer)| !reaches[writer][reader])
         }),
-        Excluded::Nonadjacent => is_snapshot_isolated(transactions, objects, level.order),
+        Excluded::Nonadjacent => has_snapshots(transactions, objects, level),
         Excluded::Any if level.is_internal => is_serializable(transactions, objects, level.order),
         Excluded::Any => committed_and(&|versions| {
             versions.is_acyclic(&[versions.dependencies(), versions.missed()].concat())

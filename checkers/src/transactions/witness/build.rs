@@ -47,9 +47,14 @@ impl Witness {
                 .map(|end| numbers.iter().position(|number| *number == end).expect("it is listed"))
         };
         let assumption = |link: &Link| explainer.assumption(link, ends(link).map(name));
+        let explained = |link: &Link| {
+            let [from, to] = link.transactions;
+            let steps = link.steps.or_else(|| explainer.cause(from, to, link.kind));
+            dependency(explainer, &Link { steps, ..*link }, ends(link))
+        };
         let cases = cases.iter().map(|case| Case {
             condition: case.assumed.iter().map(assumption).collect::<Vec<_>>().join(" and "),
-            dependencies: case.links.iter().map(|link| dependency(explainer, link, ends(link))).collect(),
+            dependencies: case.links.iter().map(explained).collect(),
         });
         let mut cases: Vec<Case> = cases.collect();
         let dependencies = cases.first().map(|case| case.dependencies.clone()).unwrap_or_default();
