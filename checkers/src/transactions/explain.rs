@@ -314,7 +314,8 @@ impl Explainer<'_, '_> {
         let Some((one, other)) = cause else { return "of what they read and wrote".into() };
         let (key, (wrote, written)) = (self.key(one), self.verbs());
         let is_unread = self.objects == Objects::Lists && self.versions[other as usize] == UNPLACED;
-        let proof = (kind == WW && is_unread).then(|| self.read_of(one)).flatten().unwrap_or_default();
+        let proof =
+            (kind == WW && is_unread).then(|| self.read_between(one, other)).flatten().unwrap_or_default();
         let [one, other] = [one, other].map(|step| format!("`{}`", self.value(step, None)));
         match kind {
             WW => format!("{second} {wrote} {other} to {key} after {first}'s {one}{proof}"),
@@ -328,19 +329,21 @@ impl Explainer<'_, '_> {
         }
     }
 
-    /// A clause with a read of an append, which shows that those that were never read came later.
-    fn read_of(&self, append: u32) -> Option<String> {
+    /// A clause with a read that has one append and lacks another, which therefore came later.
+    fn read_between(&self, append: u32, later: u32) -> Option<String> {
         let (all, Step { key, value, .. }) = (self.all, self.all.steps[append as usize]);
         let has_seen = |read: &u32| {
             let step = &all.steps[*read as usize];
             !step.is_write
                 && step.key == key
                 && all.list(*read).contains(value)
+                && !all.list(*read).contains(all.steps[later as usize].value)
                 && all.is_committed(all.transaction_of(*read))
         };
         let read = (append..all.steps.len() as u32).chain((0..append).rev()).find(has_seen)?;
         let process = all.all[all.transaction_of(read) as usize].process;
-        Some(format!(" (process {process} read `{}` without it)", self.value(read, None)))
+        let [read, later] = [read, later].map(|step| self.value(step, None));
+        Some(format!(" (process {process} read `{read}`, without `{later}`)"))
     }
 
     fn earlier(&self, (a, first): (u32, &str), (b, second): (u32, &str)) -> String {

@@ -80,6 +80,7 @@ impl<'h> Examiner<'_, 'h> {
             let is_new = std::mem::replace(&mut self.shown.versions[append as usize], position) == UNPLACED;
             is_new && all.all[writer as usize].end != End::Aborted
         };
+        // Reads that share their memory need no comparison.
         let is_prefix =
             |list: &[Value]| std::ptr::eq(list.as_ptr(), longest.as_ptr()) || longest.starts_with(list);
         if !(reads.clone().all(|read| is_prefix(all.list(read))) && (0..).zip(longest).all(place)) {
