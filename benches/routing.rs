@@ -82,5 +82,6 @@ fn run(nodes: usize, window: usize, latency: u64) {
         messages / seconds,
         delays[delays.len() / 2] as f64 / 1000.0
     );
+    #[expect(clippy::disallowed_methods, reason = "a directory of this benchmark")]
     fs::remove_dir_all(store).expect("our own directory");
 }

@@ -14,11 +14,12 @@
 //! | [`ssh`] | connects to hosts, installs the agent and cleans up |
 //! | [`sidecar`] | the process that injects network and clock faults into a container |
 //! | [`signals`] | Ctrl-C, SIGTERM and SIGHUP |
-//! | [`logs`], [`shell`] | collected node logs; shell quoting |
+//! | [`logs`], [`shell`], [`directory`] | collected node logs; shell quoting; recursive removal |
 
 #![allow(unsafe_code, reason = "fork, ptrace, signal handlers and raw system calls")]
 
 pub mod agent;
+pub mod directory;
 pub mod local;
 pub mod logs;
 pub mod machines;

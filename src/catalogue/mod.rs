@@ -101,11 +101,12 @@ pub(crate) fn store_plan(trial: &TrialSpec, directory: &Path) -> io::Result<()> 
         return store::write_json(&path, &plan);
     };
     let copy = directory.join(TRIAL_FILES);
-    fs::create_dir(&copy)?;
-    unpack(files.entry, &copy)?;
     let escaped = |path: &Path| serde_json::to_string(path).map(|json| json[1..json.len() - 1].to_owned());
     let text = serde_json::to_string_pretty(&plan)?.replace(&escaped(files.path())?, &escaped(&copy)?);
-    store::write_whole(&path, (text + "\n").as_bytes())
+    // The plan comes first: it shows that the directory is ours.
+    store::write_whole(&path, (text + "\n").as_bytes())?;
+    fs::create_dir(&copy)?;
+    unpack(files.entry, &copy)
 }
 
 #[cfg(test)]

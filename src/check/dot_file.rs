@@ -4,9 +4,10 @@
 //! earlier check.
 
 use super::recorded::manifest::Row;
+use crate::store::output::Output;
 use elenchus_checkers::dot::DependencyGraph;
 use std::fs::{self, File};
-use std::io::{self, Read};
+use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{self, Path, PathBuf};
 
@@ -17,8 +18,6 @@ pub enum DotError {
     StandardOutput,
     #[error("--dot: {} is an input of this check; choose another file", .0.display())]
     Input(PathBuf),
-    #[error("--dot: {} exists and is not a DOT graph; choose another file, or remove it", .0.display())]
-    OtherContent(PathBuf),
     #[error("--dot: cannot write {}: {error}", path.display())]
     Io { path: PathBuf, error: io::Error },
 }
@@ -33,8 +32,7 @@ pub fn prepare(path: &Path, rows: &[Row], report: Option<&Path>) -> Result<(), D
     }
     let probed = match fs::metadata(path) {
         Ok(data) if data.is_file() || data.is_dir() => {
-            refuse_other_content(path)?;
-            File::options().append(true).open(path).map(drop)
+            Output::GRAPH.check(path).and_then(|()| File::options().append(true).open(path)).map(drop)
         }
         // The reader of a pipe would take a closed probe for the end of the graph.
         Ok(_) => Ok(()),
@@ -47,27 +45,10 @@ pub fn prepare(path: &Path, rows: &[Row], report: Option<&Path>) -> Result<(), D
 
 /// Writes the graph.
 pub fn write(path: &Path, graph: &DependencyGraph) -> Result<(), DotError> {
-    refuse_other_content(path)?;
-    fs::write(path, graph.to_string()).map_err(|error| DotError::Io { path: path.into(), error })
+    Output::GRAPH.write(path, &graph.to_string()).map_err(|error| DotError::Io { path: path.into(), error })
 }
 
-/// Refuses a file with something other than a graph: in `check --dot a.edn b.edn` it is a history.
-fn refuse_other_content(path: &Path) -> Result<(), DotError> {
-    const START: &[u8] = b"digraph";
-    let failed = |error| DotError::Io { path: path.into(), error };
-    let mut start = Vec::new();
-    if path.is_file() {
-        File::open(path)
-            .and_then(|file| file.take(START.len() as u64).read_to_end(&mut start))
-            .map_err(failed)?;
-    }
-    if !start.is_empty() && start != START {
-        return Err(DotError::OtherContent(path.into()));
-    }
-    Ok(())
-}
-
-fn is_same_file(one: &Path, other: &Path) -> bool {
+pub(super) fn is_same_file(one: &Path, other: &Path) -> bool {
     let id = |path: &Path| fs::metadata(path).ok().map(|data| (data.dev(), data.ino()));
     one == other || id(one).is_some_and(|one| Some(one) == id(other))
 }

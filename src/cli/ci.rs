@@ -4,10 +4,9 @@ use super::exit::Exit;
 use crate::report::index::campaign::Campaign;
 use crate::report::index::markdown;
 use crate::results::junit::{self, TestCase};
-use crate::store;
+use crate::store::output::Output;
 use clap::{Args, ValueEnum};
 use std::path::{Path, PathBuf};
-use std::{fs, io};
 
 /// `--fail-on`, `--junit` and `--summary`.
 #[derive(Clone, Debug, Args)]
@@ -16,12 +15,12 @@ pub(super) struct CiArgs {
     #[arg(long, value_enum, value_name = "VERDICT", default_value = "unknown")]
     fail_on: FailOn,
     /// Also write the results as JUnit XML
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", value_parser = Output::JUNIT.parser())]
     junit: Option<PathBuf>,
     /// Also write a summary in Markdown
     ///
     /// On GitHub Actions, give "$GITHUB_STEP_SUMMARY" to show it on the page of the run.
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", value_parser = Output::SUMMARY.parser())]
     summary: Option<PathBuf>,
 }
 
@@ -47,21 +46,20 @@ impl CiArgs {
     /// Writes the JUnit file, if one was requested.
     pub fn write_junit(&self, cases: &[TestCase]) {
         if let Some(path) = &self.junit {
-            write_file(path, || store::write_whole(path, junit::render(cases).as_bytes()));
+            write_file(Output::JUNIT, path, &junit::render(cases));
         }
     }
 
     /// Writes the Markdown summary, if one was requested.
     pub fn write_summary(&self, campaign: impl FnOnce() -> Campaign) {
         if let Some(path) = &self.summary {
-            // In place, because the file may be /dev/stdout, or one that the CI service has created.
-            write_file(path, || fs::write(path, markdown::render(&campaign())));
+            write_file(Output::SUMMARY, path, &markdown::render(&campaign()));
         }
     }
 }
 
-fn write_file(path: &Path, write: impl FnOnce() -> io::Result<()>) {
-    if let Err(e) = path.parent().map_or(Ok(()), fs::create_dir_all).and_then(|()| write()) {
+fn write_file(kind: Output, path: &Path, text: &str) {
+    if let Err(e) = kind.write(path, text) {
         message!("elenchus: cannot write {}: {e}; the verdict is not affected", path.display());
     }
 }

@@ -4,7 +4,8 @@ use super::{PlanArgs, broken, usage};
 use crate::campaign::{Faults, Nodes};
 use crate::cli::exit::Exit;
 use crate::registry::Registry;
-use crate::{shrink, store};
+use crate::shrink;
+use crate::store::output::Output;
 use clap::Args;
 use elenchus_reference::protocols::{self, Protocol};
 use std::path::PathBuf;
@@ -15,7 +16,7 @@ pub struct DiagramArgs {
     #[command(flatten)]
     plan: PlanArgs,
     /// Write the diagram to this SVG file
-    #[arg(long, short = 'o', value_name = "FILE")]
+    #[arg(long, short = 'o', value_name = "FILE", value_parser = Output::DIAGRAM.parser())]
     output: Option<PathBuf>,
 }
 
@@ -39,7 +40,7 @@ pub fn run(args: &DiagramArgs, registry: &Registry) -> Exit {
     };
     output!("{}", text.trim_end());
     if let Some(path) = &args.output
-        && let Err(error) = store::write_whole(path, svg.as_bytes())
+        && let Err(error) = Output::DIAGRAM.write(path, &svg)
     {
         return broken(&format!("cannot write {}: {error}", path.display()));
     }

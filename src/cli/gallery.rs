@@ -7,13 +7,15 @@ use crate::campaign::quantity::Span;
 use crate::cli::exit::Exit;
 use crate::registry::Registry;
 use crate::results::{Ending, gallery};
-use crate::store;
+use crate::store::output::Output;
 use crate::terminal::in_line;
 use crate::trials::gallery::{Event, Gallery, ending, machine};
 use clap::Args;
 use elenchus_reference::protocols::{self, KnownBug, Protocol, RAFT};
 use serde_json::json;
+use std::fs;
 use std::path::PathBuf;
+use tempfile::TempDir;
 
 /// Arguments of `gallery`.
 #[derive(Debug, Args)]
@@ -48,7 +50,7 @@ pub struct GalleryArgs {
     #[arg(long, short = 'j', value_name = "N")]
     jobs: Option<usize>,
     /// Also write the gallery's page, in Markdown
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", value_parser = Output::GALLERY.parser())]
     markdown: Option<PathBuf>,
     /// Print a JSON object for each trial instead of text
     #[arg(long)]
@@ -61,15 +63,19 @@ pub fn run(args: &GalleryArgs, registry: &Registry) -> Exit {
         return usage("--seeds, --finds and --jobs: must be at least 1");
     }
     let jobs = args.jobs.unwrap_or_else(|| std::thread::available_parallelism().map_or(1, usize::from));
-    let folder = args.store.store().root().join(format!("gallery-{}", std::process::id()));
     let selected = match selected(args) {
         Ok(selected) => selected,
         Err(why) => return usage(&why),
     };
+    let root = &args.store.store;
+    let scratch = match fs::create_dir_all(root).and_then(|()| TempDir::with_prefix_in("gallery-", root)) {
+        Ok(scratch) => scratch,
+        Err(e) => return usage(&format!("cannot write to {}: {e}; choose another --store", root.display())),
+    };
     let runner = |protocol| Gallery {
         registry,
         protocol,
-        folder: &folder,
+        folder: scratch.path(),
         first_seed: args.seed,
         seeds: args.seeds,
         finds: args.finds,
@@ -83,7 +89,7 @@ pub fn run(args: &GalleryArgs, registry: &Registry) -> Exit {
     }
     interrupt::exit_with(
         "interrupted: there is no table; the findings so far are listed above".into(),
-        Some(folder.clone()),
+        Some(scratch.path().into()),
     );
     let mut results = Vec::new();
     for (protocol, bugs) in &selected {
@@ -98,7 +104,7 @@ pub fn run(args: &GalleryArgs, registry: &Registry) -> Exit {
     }
     if let Some(path) = &args.markdown {
         let page = gallery::markdown(&results, &command(args, registry), &machine());
-        if let Err(e) = store::write_whole(path, page.as_bytes()) {
+        if let Err(e) = Output::GALLERY.write(path, &page) {
             return broken(&format!("cannot write {}: {e}", path.display()));
         }
     }

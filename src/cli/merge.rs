@@ -6,6 +6,7 @@ use crate::cli::exit::Exit;
 use crate::results::index::{self, INDEX};
 use crate::results::junit::TestCase;
 use crate::results::{self, results_in};
+use crate::store::output::Output;
 use clap::Args;
 use std::path::PathBuf;
 
@@ -18,7 +19,7 @@ pub struct MergeArgs {
     /// Where to write the HTML index
     ///
     /// [default: merged/index.html in the first shard's directory]
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", value_parser = Output::INDEX.parser())]
     index: Option<PathBuf>,
     /// Print one JSON object per trial instead of a table
     #[arg(long)]

@@ -15,7 +15,7 @@ pub enum StoreCommand {
     /// Remove old valid trials
     ///
     /// Removes the oldest valid trials until the store is within every given limit. Trials that are not valid,
-    /// are running or need healing are never removed, nor is store/latest.
+    /// are running, need healing, contain your own files or have a symbolic link, such as store/latest, stay.
     Prune(PruneArgs),
 }
 

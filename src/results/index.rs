@@ -6,6 +6,7 @@
 use super::{Ending, Head, Row};
 use crate::report::index::campaign::{self, Campaign};
 use crate::report::index::{Entry, Link, Status};
+use crate::store::output::Output;
 use crate::store::{self, file};
 use crate::trials::campaign::Shard;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_encode};
@@ -68,7 +69,7 @@ pub fn write_merged(
             }
         }
     }
-    store::write_whole(&path, campaign::render(&index).as_bytes())
+    Output::INDEX.write(&path, &campaign::render(&index))
 }
 
 /// The directory of a file; `.` for a plain name.

@@ -12,6 +12,8 @@ use super::{Failed, TestbedChoice, launch};
 use crate::check::verdicts::read_json;
 use crate::plan::TrialSpec;
 use crate::registry::Registry;
+use crate::store::heal::is_healed;
+use crate::store::remove::{Part, remove};
 use crate::store::{self, file};
 use elenchus_core::LocalFuture;
 use elenchus_host::signals::Listening;
@@ -46,6 +48,8 @@ pub(crate) fn with<T: Serialize + DeserializeOwned>(
         leave_running: false,
         ..plan.clone()
     };
+    // With a plan it is a trial, which `heal` accepts.
+    store::write_json(&folder.join(file::PLAN), &plan).map_err(|e| format!("{}: {e}", folder.display()))?;
     // With local nodes, `body` runs in another process.
     let result = folder.join("result.json");
     let ran = launch::on_testbed(registry, &plan, folder, false, |choice| {
@@ -55,16 +59,20 @@ pub(crate) fn with<T: Serialize + DeserializeOwned>(
         };
         start(&plan, choice, folder, body).map_err(|failed| failed.to_string())
     });
-    match ran {
+    let result = match ran {
         Ok(()) if !result.exists() => Err("interrupted".into()),
         Ok(()) => read_json(&result).map_err(|error| error.to_string()),
         // The error may name a log.
         Err(why) if folder.join(file::LOGS).exists() => {
-            let _ = std::fs::remove_dir_all(folder.join(file::DATA));
-            Err(format!("{why}; the logs are kept in {}", directory.keep().display()))
+            let _ = remove(folder, Part::Data);
+            return Err(format!("{why}; the logs are kept in {}", directory.keep().display()));
         }
         Err(why) => Err(why),
+    };
+    if !is_healed(folder) {
+        message!("elenchus: the cluster was not removed; run `elenchus heal {}`", directory.keep().display());
     }
+    result
 }
 
 fn start(

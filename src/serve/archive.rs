@@ -21,6 +21,7 @@ pub fn write(tree: &Tree, directory: &Path, name: &Path, out: &mut dyn Write) ->
     while let Some((path, metadata)) = pending.pop() {
         let inside = name.join(path.strip_prefix(directory).expect("it was found there"));
         let opened = match metadata.file_type() {
+            _ if !tree.owns(&path) => Err(io::Error::other("not written by Elenchus")),
             kind if kind.is_dir() => tree.entries(&path).map(|entries| {
                 pending.extend(entries.into_iter().rev());
                 None

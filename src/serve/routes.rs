@@ -155,6 +155,9 @@ impl Site {
             if files.len() == FILES_MAX {
                 return Ok((files, true));
             }
+            if !self.tree.owns(&path) {
+                continue;
+            }
             let name = path.strip_prefix(directory).expect("it was found there");
             let has_page = || {
                 name.iter().count() == DEPTH_MAX || name.ends_with(file::DATA) || self.tree.is_trial(&path)

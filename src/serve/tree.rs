@@ -3,13 +3,28 @@
 //! Paths are relative to the store. [`Tree::resolve`] removes their links, and [`Tree::open`] follows none, so
 //! a node that swaps a directory for a link in between gains nothing.
 
+use crate::results::RESULTS;
+use crate::results::index::INDEX;
+use crate::search::coverage_log::COVERAGE;
 use crate::store::listing::is_campaign;
-use crate::store::{self, file, is_trial};
+use crate::store::{self, file, is_trial, layout};
 use nix::fcntl::{OFlag, openat};
 use nix::sys::stat::Mode;
 use std::fs::{self, File, Metadata};
 use std::io;
 use std::path::{Component, Path, PathBuf};
+
+/// What a campaign's directory has besides its trials.
+const CAMPAIGN_FILES: [&str; 6] = ["", RESULTS, COVERAGE, INDEX, "merged", "merged/index.html"];
+/// What shrinking adds to a live trial, besides its runs.
+const SHRUNK_FILES: [&str; 6] = [
+    "shrunk",
+    "shrunk/runs",
+    "shrunk/runs.jsonl",
+    "shrunk/shrunk.toml",
+    "shrunk/model.json",
+    "shrunk/model.toml",
+];
 
 /// A store.
 #[derive(Clone)]
@@ -25,8 +40,22 @@ impl Tree {
         path.components().all(|part| matches!(part, Component::Normal(_))).then_some(())?;
         let real = self.root.join(path).canonicalize().ok()?;
         let path = real.strip_prefix(&self.root).ok()?;
-        let mut directories = path.ancestors().map(|directory| self.root.join(directory));
-        directories.any(|directory| is_trial(&directory) || is_campaign(&directory)).then(|| path.to_owned())
+        self.owns(path).then(|| path.to_owned())
+    }
+
+    /// Whether Elenchus wrote this path as a part of a trial or a campaign.
+    pub fn owns(&self, path: &Path) -> bool {
+        let is_directory = self.root.join(path).is_dir();
+        path.ancestors().any(|ancestor| {
+            let (directory, rest) = (self.root.join(ancestor), path.strip_prefix(ancestor).unwrap_or(path));
+            let is_among = |names: &[&str]| names.iter().any(|name| rest == Path::new(name));
+            let of_trial = || {
+                layout::has(rest, is_directory, false)
+                    || (layout::has(rest, is_directory, true) || is_among(&SHRUNK_FILES))
+                        && layout::has_own_plan(&directory)
+            };
+            is_trial(&directory) && of_trial() || is_among(&CAMPAIGN_FILES) && is_campaign(&directory)
+        })
     }
 
     /// Whether a node may have written the file or directory at this resolved path.

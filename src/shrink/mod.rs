@@ -39,6 +39,6 @@ mod trials;
 
 pub use from_trial::script_of_trial;
 pub use operation::draw;
-pub use output::write;
+pub use output::{check_output, write};
 pub use passes::{Pass, Shrinker, Size};
 pub use trials::{Reproduction, ScriptedRun, Trials, seen_at};

@@ -10,6 +10,7 @@ use crate::plan::{TrialSpec, message_faults};
 use crate::registry::Registry;
 use crate::report;
 use crate::run::TestbedChoice;
+use crate::store::remove::{self, Part};
 use crate::store::{self, file};
 use elenchus_core::fault::{Cut, Fault, Target};
 use elenchus_core::fault_log;
@@ -22,12 +23,23 @@ use elenchus_core::value::Value;
 use std::fs;
 use std::path::Path;
 
-/// Runs a script and writes its trial into `folder`, in place of what was there. Returns the verdicts.
+/// An error unless [`write()`] may use this directory: it is new or empty, or has only an earlier result.
+pub fn check_output(folder: &Path) -> Result<(), String> {
+    let real = folder.canonicalize().unwrap_or_else(|_| folder.into());
+    let why = match remove::check(&real, Part::Whole) {
+        Ok(()) if store::is_trial(&real) && !real.join(file::SHRUNK_PLAN).is_file() => "it is a trial".into(),
+        Ok(()) => return Ok(()),
+        Err(why) => why.to_string(),
+    };
+    Err(format!("cannot write to {}: {why}; choose a new or empty directory with --out", folder.display()))
+}
+
+/// Runs a script and writes its trial into `folder`, in place of an earlier result. Returns the verdicts.
 pub fn write(registry: &Registry, plan: &TrialSpec, folder: &Path) -> Result<Verdicts, String> {
     let at = |error: std::io::Error| format!("{}: {error}", folder.display());
-    if folder.exists() {
-        fs::remove_dir_all(folder).map_err(at)?;
-    }
+    check_output(folder)?;
+    let folder = &folder.canonicalize().unwrap_or_else(|_| folder.into());
+    remove::remove(folder, Part::Contents).map_err(|why| format!("{}: {why}", folder.display()))?;
     fs::create_dir_all(folder).map_err(at)?;
     store::write_json(&folder.join(file::PLAN), plan).map_err(at)?;
     store::write_json(&folder.join(file::SHRUNK_PLAN), plan).map_err(at)?;

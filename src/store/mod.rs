@@ -4,10 +4,14 @@
 //! that a trial that was killed can be found too. Every stage reads only its trial's folder, so that a folder
 //! can be moved and judged again.
 
+pub(crate) mod heal;
+pub(crate) mod layout;
 pub(crate) mod listing;
 pub(crate) mod lock;
 pub(crate) mod network;
+pub(crate) mod output;
 pub(crate) mod prune;
+pub(crate) mod remove;
 pub mod utc;
 
 pub use elenchus_core::store::file;
@@ -174,16 +178,30 @@ impl Store {
 }
 
 /// Points the links `current` and `latest` in a directory at a trial. Each is replaced in one step, so that it
-/// exists at every moment.
+/// exists at every moment. A user's own file or link of that name stays.
 pub(crate) fn link_latest(directory: &Path, folder: &Path) -> io::Result<()> {
     let root = directory.canonicalize()?;
     let target = folder.strip_prefix(&root).unwrap_or(folder);
     ["current", "latest"].into_iter().try_for_each(|name| {
+        let link = root.join(name);
+        // Ours leads to a trial, or did until that was removed.
+        let is_ours = link.symlink_metadata().is_err()
+            || link.is_symlink() && (is_trial(&link) || link.read_link().is_ok_and(|it| has_time(&it)));
+        if !is_ours {
+            message!("elenchus: {} is not a link to a trial, and was not changed", link.display());
+            return Ok(());
+        }
         let fresh = root.join(format!(".{name}.{}", std::process::id()));
         let _ = fs::remove_file(&fresh);
         std::os::unix::fs::symlink(target, &fresh)?;
-        fs::rename(&fresh, root.join(name))
+        fs::rename(&fresh, link)
     })
+}
+
+/// Whether a path contains a time in the form of [`utc::basic`].
+fn has_time(path: &Path) -> bool {
+    let shape = path.to_string_lossy().replace(|c: char| c.is_ascii_digit(), "0");
+    shape.contains("00000000T000000.000Z")
 }
 
 /// Whether a folder is that of a trial.
@@ -224,12 +242,18 @@ pub(crate) fn read_limited(path: &Path, bytes_max: u64) -> io::Result<Vec<u8>> {
 /// Replaces a file in one step: readers see the old content or the new one, never a part.
 pub fn write_whole(path: &Path, bytes: &[u8]) -> io::Result<()> {
     let mut name = path.file_name().unwrap_or_default().to_owned();
-    name.push(".new");
+    name.push(format!(".{}.new", std::process::id()));
     let fresh = path.with_file_name(name);
     // In a downloaded store, this name may be a link to any other file.
     let _ = fs::remove_file(&fresh);
     fs::write(&fresh, bytes)?;
     fs::rename(&fresh, path)
+}
+
+/// The name of the file that an interrupted [`write_whole`] was about to replace, or else the name itself.
+fn finished_name(name: &str) -> &str {
+    let stem = name.strip_suffix(".new");
+    stem.map_or(name, |stem| stem.trim_end_matches(|c: char| c.is_ascii_digit()).trim_end_matches('.'))
 }
 
 /// Writes a value as indented JSON.

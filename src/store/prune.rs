@@ -1,24 +1,21 @@
 //! Removes old valid trials from a store.
 //!
 //! A trial is removed only if its own files prove that it is valid, has ended and has left nothing to undo,
-//! and its campaign agrees. Results files stay, so campaigns can still be resumed and merged.
+//! its campaign agrees, and the user has neither added to it nor linked it. Results files stay, so campaigns can still be resumed and merged.
 
 use super::listing::{Contents, StoredTrial, is_campaign};
-use super::{file, is_trial, open_regular, read_limited, utc};
+use super::remove::{self, Part};
+use super::{is_trial, open_regular, utc};
 use crate::report::index::Status;
 use crate::results::{self, Ending, RESULTS, index};
-use crate::run::commands::{Outstanding, UndoJournal};
 use nix::errno::Errno;
 use nix::fcntl::{Flock, FlockArg};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 use std::fs::{self, File};
-use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
-
-const JOURNAL_BYTES_MAX: u64 = 64 << 20;
 
 /// The oldest valid trials are removed until the store is within all of these limits.
 #[derive(Clone, Copy, Debug)]
@@ -73,7 +70,9 @@ pub(crate) fn select(root: &Path, limits: Limits) -> Selection {
     for (ended, path) in valid {
         let is_old = oldest_kept.as_ref().is_some_and(|oldest| ended < *oldest);
         let is_over = is_old || limits.count.is_some_and(|limit| count > limit) || excess > 0;
-        if is_over && !linked.contains(&root.join(path)) {
+        let is_linked =
+            |trial: PathBuf| linked.iter().any(|it| it.starts_with(&trial) || trial.starts_with(it));
+        if is_over && !is_linked(root.join(path)) {
             let bytes = disk_usage(&root.join(path));
             (count, excess) = (count - 1, excess.saturating_sub(bytes));
             removals.push(Removal { path: path.clone(), ended, bytes });
@@ -96,7 +95,7 @@ pub(crate) fn remove(root: &Path, removals: &[Removal], mut report: impl FnMut(R
         };
         for removal in removals.into_iter().filter(|removal| parent.ended(&removal.path).is_some()) {
             let trial = root.join(&removal.path);
-            let removed = remove_trial(&trial).map(|()| removal);
+            let removed = remove::remove(&trial, Part::Whole).map(|()| removal);
             report(removed.map_err(|error| format!("cannot remove {}: {error}", trial.display())));
         }
         if is_campaign(&directory) {
@@ -155,47 +154,29 @@ impl<'a> Parent<'a> {
         }
         let trial = StoredTrial::read(self.root, path);
         let is_removable =
-            trial.entry.status == Status::Valid && is_healed(&directory) && !has_trials(&directory);
+            trial.entry.status == Status::Valid && remove::check(&directory, Part::Whole).is_ok();
         trial.completed.filter(|ended| is_removable && utc::is_extended(ended))
     }
 }
 
-/// Whether `heal` has no use for the trial's files.
-fn is_healed(directory: &Path) -> bool {
-    let has_no_processes = match read_limited(&directory.join(file::JOURNAL), JOURNAL_BYTES_MAX) {
-        Ok(journal) => journal.ends_with(b"\n{\"done\":{}}\n"),
-        Err(error) => error.kind() == io::ErrorKind::NotFound,
-    };
-    // `outstanding` would wait for a writer if the journal were a FIFO.
-    let is_readable = UndoJournal::path(directory).symlink_metadata().ok().is_none_or(|file| file.is_file());
-    has_no_processes
-        && !elenchus_host::ssh::undo::has_host_list(directory)
-        && is_readable
-        && matches!(UndoJournal::outstanding(directory), Ok(Outstanding::Nothing))
-}
-
-/// Whether another trial, such as a shrunk one, may be stored in this one.
-fn has_trials(directory: &Path) -> bool {
-    super::folders(directory)
-        .ok()
-        .is_none_or(|children| children.iter().any(|child| is_trial(child) || child.ends_with(file::SHRUNK)))
-}
-
-/// The targets of `latest` and `current`. If `root` is a part of a store, the links are above it.
-fn linked(root: &Path) -> Vec<PathBuf> {
-    let links = root.ancestors().take(3).flat_map(|store| ["latest", "current"].map(|link| store.join(link)));
-    links.filter_map(|link| link.canonicalize().ok()).collect()
-}
-
-/// Removes the subdirectories first. If that fails, the trial is still valid, and a later run can finish.
-fn remove_trial(directory: &Path) -> io::Result<()> {
-    for entry in fs::read_dir(directory)? {
-        let entry = entry?;
-        if entry.file_type()?.is_dir() {
-            fs::remove_dir_all(entry.path())?;
+/// The targets of the symbolic links in the store and in the two directories above it, since `root` may be a part
+/// of a store. The links in a trial are its own.
+fn linked(root: &Path) -> BTreeSet<PathBuf> {
+    let mut pending: Vec<(PathBuf, bool)> =
+        root.ancestors().take(3).map(|it| (it.into(), it == root)).collect();
+    let mut linked = BTreeSet::new();
+    while let Some((directory, is_in_store)) = pending.pop() {
+        for entry in fs::read_dir(&directory).into_iter().flatten().flatten() {
+            let (path, Ok(kind)) = (entry.path(), entry.file_type()) else { continue };
+            if kind.is_symlink() {
+                // A link to the store itself marks no trial.
+                linked.extend(path.canonicalize().ok().filter(|it| it.starts_with(root) && it != root));
+            } else if is_in_store && kind.is_dir() && !is_trial(&path) {
+                pending.push((path, true));
+            }
         }
     }
-    fs::remove_dir_all(directory)
+    linked
 }
 
 /// The bytes that a directory occupies, as `du` counts them. What cannot be read counts as empty.

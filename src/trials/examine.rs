@@ -12,6 +12,7 @@ use crate::shrink::seen_at;
 use crate::store::file;
 use crate::store::listing::kinds_that_hit;
 use crate::store::lock::Running;
+use crate::store::remove::{Kept, Part, remove};
 use elenchus_checkers::progress;
 use elenchus_core::verdict::{Validity, Verdict};
 use std::fs;
@@ -77,7 +78,7 @@ pub fn examine(
     row.states = row.reached.states.len();
     if keep == Keep::Nothing || (row.end == Ending::Valid && keep == Keep::Bad) {
         // Its seed or its plan is enough to run it again.
-        let _ = fs::remove_dir_all(folder);
+        let _ = remove(folder, Part::Whole);
     } else if let Err(e) = judge.report(&folder.canonicalize().unwrap_or_else(|_| folder.into())) {
         message!("elenchus: {}: cannot build the report: {e}", folder.display());
     }
@@ -93,10 +94,7 @@ fn verdicts(
     keep: Keep,
 ) -> Result<Verdicts, String> {
     let at = |error: std::io::Error| format!("{}: {error}", folder.display());
-    // An earlier, interrupted run of this trial may have left its folder.
-    if folder.exists() {
-        fs::remove_dir_all(folder).map_err(at)?;
-    }
+    make_room(folder)?;
     fs::create_dir_all(folder).map_err(at)?;
     let folder: PathBuf = folder.canonicalize().map_err(at)?;
     crate::catalogue::store_plan(plan, &folder).map_err(at)?;
@@ -122,6 +120,22 @@ fn verdicts(
         carry_out_traced(registry, plan, &folder, true)?;
     }
     Ok(verdicts)
+}
+
+/// Removes what an earlier, interrupted or broken run of a trial has left. With a user's files it is moved aside.
+fn make_room(folder: &Path) -> Result<(), String> {
+    match remove(folder, Part::Whole) {
+        Ok(()) => Ok(()),
+        Err(why @ (Kept::Link | Kept::NotOurs | Kept::Foreign(_))) => {
+            let names = (1..).map(|number| PathBuf::from(format!("{}.{number}", folder.display())));
+            let aside = names.into_iter().find(|name| name.symlink_metadata().is_err()).unwrap_or_default();
+            fs::rename(folder, &aside)
+                .map_err(|error| format!("cannot move {}: {error}", folder.display()))?;
+            message!("elenchus: moved {} to {}, because {why}", folder.display(), aside.display());
+            Ok(())
+        }
+        Err(why) => Err(format!("cannot remove {}: {why}", folder.display())),
+    }
 }
 
 /// Fills in the row from the verdicts.

@@ -10,6 +10,7 @@ use crate::registry::Registry;
 use crate::results::gallery::BuildResult;
 use crate::results::{Ending, Row};
 use crate::shrink::{self, Shrinker, Size, Trials};
+use crate::store::remove::{Part, remove};
 use elenchus_core::client::Capability;
 use elenchus_reference::protocols::{KnownBug, Protocol, RAFT};
 use std::path::Path;
@@ -61,7 +62,6 @@ impl Gallery<'_> {
         let mut builds = self.search_for(bugs);
         let hardest = builds.iter().map(|build| build.rows.len() as u64).max().unwrap_or(0);
         builds.push(self.correct_build(correct.unwrap_or(hardest)));
-        let _ = std::fs::remove_dir_all(self.folder);
         builds
     }
 
@@ -143,7 +143,7 @@ impl Gallery<'_> {
         let folder = self.folder.join(format!("{}-{seed}-whole", bug.name));
         examine::examine(self.registry, seed as usize, &plan, &folder, judge, Keep::All);
         let whole = shrink::script_of_trial(self.registry, &folder, None);
-        let _ = std::fs::remove_dir_all(&folder);
+        let _ = remove(&folder, Part::Whole);
         let trials = Trials::new(self.registry, 1, Instant::now() + time, u64::MAX);
         let mut shrinker = Shrinker::begin(&trials, whole.ok()?)?;
         shrinker.run(|_, _| {});

@@ -51,6 +51,7 @@ impl Drop for Store {
         if std::thread::panicking() {
             eprintln!("the store is kept: {}", self.0.display());
         } else {
+            #[expect(clippy::disallowed_methods, reason = "a directory of this test")]
             let _ = std::fs::remove_dir_all(&self.0);
         }
     }

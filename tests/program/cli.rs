@@ -238,6 +238,7 @@ fn a_trial_continues_without_standard_error_and_terminal() {
 fn a_trial_whose_folder_is_removed_ends_with_an_error() {
     let store = Store::new("removed");
     let child = under_way(&store, "60s", Stdio::piped());
+    #[expect(clippy::disallowed_methods, reason = "a directory of this test")]
     std::fs::remove_dir_all(store.0.join("register")).expect("our own folder");
     let begun = Instant::now();
     let output = child.wait_with_output().expect("it ends");

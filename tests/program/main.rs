@@ -29,6 +29,7 @@ mod log_patterns;
 mod maelstrom;
 mod old_keys;
 mod output;
+mod own_files;
 mod power;
 mod private_tmp;
 mod progress;

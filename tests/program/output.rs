@@ -78,6 +78,7 @@ fn a_campaign_has_junit_fail_on_and_a_progress_bar() {
     assert_eq!(store.run(&words).0, Some(1));
     // These runs resume the finished campaign.
     for (fail_on, code) in [("unknown", 1), ("invalid", 1), ("never", 0)] {
+        #[expect(clippy::disallowed_methods, reason = "a directory of this test")]
         std::fs::remove_dir_all(store.0.join("out")).expect("it was written");
         let (exit, said) = store.run(&format!("{words} --fail-on {fail_on}"));
         assert!(exit == Some(code) && !said.contains('\x1b'), "{said}");

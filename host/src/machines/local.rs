@@ -102,23 +102,9 @@ impl LocalMachines {
     }
 }
 
-/// Empties a directory. The directory itself stays, since a file system of the trial may be mounted there.
+#[expect(clippy::disallowed_methods, reason = "the node's data directory, which the trial created")]
 fn empty(folder: &Path) -> Result<(), Cause> {
-    let removed = std::fs::read_dir(folder).and_then(|mut entries| {
-        entries.try_for_each(|entry| {
-            let entry = entry?;
-            match entry.file_type()?.is_dir() {
-                true => std::fs::remove_dir_all(entry.path()),
-                false => std::fs::remove_file(entry.path()),
-            }
-        })
-    });
-    match removed {
-        Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
-            Err(format!("{}: {error}", folder.display()).into())
-        }
-        _ => Ok(()),
-    }
+    crate::directory::empty(folder).map_err(|error| format!("{}: {error}", folder.display()).into())
 }
 
 fn cause(error: impl std::fmt::Display) -> Cause {

@@ -4,13 +4,12 @@
 
 use super::EXIT_CODE;
 use nix::sys::signal::{SigSet, Signal};
-use std::fs;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// From here on, SIGINT and SIGTERM call `announce`, remove `folder` and exit with code 255. Must be
-/// called before any thread is started, because threads inherit the blocked signals; child
+/// From here on, SIGINT and SIGTERM call `announce`, remove `folder` and exit with code 255. It must be a
+/// temporary directory of this process. Must be called before any thread is started, because threads inherit the blocked signals; child
 /// processes do not.
 pub fn exit_on_signal(announce: impl FnOnce() + Send + 'static, folder: Option<PathBuf>) {
     let signals = SigSet::from_iter([Signal::SIGINT, Signal::SIGTERM]);
@@ -33,5 +32,4 @@ fn remove_and_exit(folder: &Path) {
         .args(["-c", &format!(r#"command -p rm -rf -- "$1"; exit {EXIT_CODE}"#), "elenchus"])
         .arg(folder)
         .exec();
-    let _ = fs::remove_dir_all(folder);
 }

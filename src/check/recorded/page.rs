@@ -1,6 +1,7 @@
 //! The report of a recorded history: the same page as for a trial, written into a directory of its own.
 
 use super::input::{Input, UNTIMED};
+use crate::check::dot_file::is_same_file;
 use crate::check::job::Job;
 use crate::check::verdicts::Verdicts;
 use crate::report;
@@ -28,7 +29,10 @@ pub fn write(
         ));
     }
     fs::create_dir_all(folder).map_err(|e| reason(folder, &e))?;
-    store::write_whole(&history, &lines(job, input, model)).map_err(|e| reason(&history, &e))?;
+    // The history of an earlier report may be the input.
+    if !is_same_file(&history, &job.history()) {
+        store::write_whole(&history, &lines(job, input, model)).map_err(|e| reason(&history, &e))?;
+    }
     let verdicts_file = folder.join(file::VERDICTS);
     store::write_json(&verdicts_file, &Verdicts::of(verdicts.to_vec()))
         .map_err(|e| reason(&verdicts_file, &e))?;

@@ -6,7 +6,7 @@ use crate::cli::{broken, usage};
 use crate::plan::{Testbed, TrialSpec};
 use crate::registry::Registry;
 use crate::shrink::live::{self, Budget, Original, Runs, Shrunk, Stop, Tally, Template};
-use crate::store::file;
+use crate::store::{file, heal};
 use crate::terminal;
 use clap::Args;
 use elenchus_host::shell::quoted;
@@ -50,11 +50,18 @@ pub(super) fn run(args: &ShrinkArgs, plan: TrialSpec, registry: &Registry) -> Ex
 /// An error means that nothing was started.
 fn shrink(args: &ShrinkArgs, plan: TrialSpec, registry: &Registry) -> Result<Exit, String> {
     let original = permitted(args, Original::read(plan, &args.folder, args.keep.as_deref())?)?;
-    live::check_healed(&args.folder)?;
+    heal::before_resuming(&args.folder)?;
     let out = args.out.clone().unwrap_or_else(|| args.folder.join(file::SHRUNK));
     let created = std::fs::create_dir_all(&out).and_then(|()| out.canonicalize());
     let out: PathBuf = created
         .map_err(|e| format!("cannot create {}: {e}; choose another location with --out", out.display()))?;
+    live::claim_output(&out)?;
+    if let Err(e) = heal::link_shrink_runs(&args.folder, &out) {
+        let (trial, out) = (args.folder.display(), out.display());
+        message!(
+            "elenchus: cannot write to {trial}: {e}; if shrinking is killed, run `elenchus heal --store {out}`"
+        );
+    }
     let template = Template::new(registry, &original.plan, &out)?;
     if !template.differences.is_empty() {
         message!(
@@ -70,7 +77,7 @@ fn shrink(args: &ShrinkArgs, plan: TrialSpec, registry: &Registry) -> Result<Exi
     terminal::wrapped("", &format!("{original}: {}", original.whole));
     if let earlier @ 1.. = runs.all().runs {
         let noun = if earlier == 1 { "run" } else { "runs" };
-        output!("resuming after {earlier} {noun}; remove {} to start again", out.display());
+        output!("resuming after {earlier} {noun}; to start again, choose another directory with --out");
     }
     let shrunk = match live::shrink(&original, &mut runs, &out) {
         Ok(shrunk) => shrunk,

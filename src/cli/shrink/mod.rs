@@ -35,6 +35,8 @@ pub struct ShrinkArgs {
     #[arg(long, value_name = "NAME")]
     keep: Option<String>,
     /// Output directory [default: `shrunk` in the trial directory]
+    ///
+    /// For a simulated trial it must be new or empty, or contain only an earlier result.
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
     #[command(flatten)]
@@ -56,6 +58,9 @@ pub fn run(args: &ShrinkArgs, registry: &Registry) -> Exit {
     };
     if let Some(flag) = args.live.first_given() {
         return usage(&format!("{flag}: only applies to live trials, and this one is simulated"));
+    }
+    if let Err(why) = spares_input(&args.folder, &out).and_then(|()| shrink::check_output(&out)) {
+        return usage(&why);
     }
     let budget = args.budget.map_or(Duration::from_secs(60), |budget| budget.0);
     let violation =
@@ -87,6 +92,18 @@ pub fn run(args: &ShrinkArgs, registry: &Registry) -> Exit {
             Exit::Valid
         }
         Err(why) => broken(&why),
+    }
+}
+
+/// An error if the result would replace the trial or the script that is shrunk.
+fn spares_input(input: &Path, out: &Path) -> Result<(), String> {
+    match (input.canonicalize(), out.canonicalize()) {
+        (Ok(real), Ok(real_out)) if real.starts_with(&real_out) => Err(format!(
+            "--out: {} contains {}, which is being shrunk; choose a new or empty directory",
+            out.display(),
+            input.display()
+        )),
+        _ => Ok(()),
     }
 }
 

@@ -14,10 +14,10 @@ use crate::report::index;
 use crate::repro;
 use crate::results::Ending;
 use crate::results::junit::TestCase;
-use crate::run::commands::{Outstanding, UndoJournal};
 use crate::run::launch::carry_out;
 use crate::store::listing::StoredTrial;
 use crate::store::lock::Running;
+use crate::store::remove::{Part, remove};
 use crate::store::utc;
 use crate::store::{self, Store, file};
 use crate::terminal;
@@ -253,11 +253,9 @@ pub(super) fn one(
     if let Err(e) = judge.report(folder) {
         message!("elenchus: cannot write the report: {e}; the verdict is not affected");
     }
-    // A command that has yet to undo a fault may need the files of its node.
-    let is_undone = || matches!(UndoJournal::outstanding(folder), Ok(Outstanding::Nothing));
-    if verdicts.validity == Validity::Valid && is_undone() {
+    if verdicts.validity == Validity::Valid {
         // The nodes' data is only useful after a violation. Failing to remove it is harmless.
-        let _ = std::fs::remove_dir_all(folder.join(file::DATA));
+        let _ = remove(folder, Part::Data);
     }
     match style {
         Style::Text { if_valid, .. } => {

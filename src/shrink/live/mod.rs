@@ -21,7 +21,7 @@ mod toml_text;
 
 pub(crate) use campaign::Template;
 pub(crate) use original::Original;
-pub(crate) use runs::{Budget, Runs, Stop, Tally, check_healed};
+pub(crate) use runs::{Budget, Runs, Stop, Tally, claim_output};
 
 use crate::store;
 use candidate::Candidate;

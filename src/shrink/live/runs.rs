@@ -12,7 +12,8 @@ use crate::registry::Registry;
 use crate::run::commands::{Outstanding, UndoJournal};
 use crate::run::launch::carry_out;
 use crate::store::lock::Running;
-use crate::store::{self, Store, file};
+use crate::store::remove::{Part, remove};
+use crate::store::{self, Store, file, heal};
 use crate::terminal;
 use elenchus_core::verdict::Validity;
 use elenchus_host::signals::EndSignals;
@@ -113,7 +114,7 @@ impl<'a> Runs<'a> {
     ) -> Result<Runs<'a>, String> {
         let path = out.join(LOG);
         let (log, records) = open_log(&path).map_err(|e| format!("{}: {e}", path.display()))?;
-        Store::at(out).trials().unwrap_or_default().iter().try_for_each(|run| check_healed(run))?;
+        Store::at(out).trials().unwrap_or_default().iter().try_for_each(|run| heal::before_resuming(run))?;
         let signals = EndSignals::take(true).map_err(|e| format!("cannot handle signals: {e}"))?;
         let (directory, began) = (out.join(RUNS), Instant::now());
         Ok(Runs {
@@ -222,7 +223,7 @@ impl<'a> Runs<'a> {
             let stop = match (check_healed(&directory), ran) {
                 (Err(why), _) => Stop::Failed(why),
                 _ if self.signals.received() => {
-                    let _ = fs::remove_dir_all(&directory);
+                    let _ = remove(&directory, Part::Whole);
                     Stop::Interrupted
                 }
                 (_, Err(why)) if has_failed => Stop::Failed(format!("{}: {why}", directory.display())),
@@ -236,9 +237,9 @@ impl<'a> Runs<'a> {
                     // Failing to remove files or to write a report does not change the outcome.
                     if is_measurement && outcome == Outcome::Reproduced {
                         let _ = judge.report(&directory);
-                        let _ = fs::remove_dir_all(directory.join(file::DATA));
+                        let _ = remove(&directory, Part::Data);
                     } else {
-                        let _ = fs::remove_dir_all(&directory);
+                        let _ = remove(&directory, Part::Whole);
                     }
                     let overhead_ms = (began.elapsed().as_millis() as u64).saturating_sub(candidate.limit_ms);
                     let record =
@@ -297,10 +298,29 @@ impl<'a> Runs<'a> {
 }
 
 /// An error if a fault of this trial may still be in force, which would falsify further runs.
-pub(crate) fn check_healed(directory: &Path) -> Result<(), String> {
+fn check_healed(directory: &Path) -> Result<(), String> {
     match UndoJournal::outstanding(directory)? {
         Outstanding::Nothing => Ok(()),
         _ => Err(format!("a fault is still in force: run `elenchus heal {}` first", directory.display())),
+    }
+}
+
+/// Marks `out` as ours with an empty log, unless shrinking would overwrite a file there that it has not written.
+pub(crate) fn claim_output(out: &Path) -> Result<(), String> {
+    let mut start = Vec::new();
+    let has_log = store::open_regular(&out.join(LOG)).and_then(|log| log.take(12).read_to_end(&mut start));
+    // The keys of a record are sorted.
+    let is_ours = has_log.is_ok() && b"{\"campaign\":".starts_with(&start);
+    let names = [LOG, RUNS, super::RESULT, "model.json", "model.toml"];
+    match names.into_iter().find(|name| !is_ours && out.join(name).symlink_metadata().is_ok()) {
+        Some(name) => Err(format!(
+            "{} exists, and `shrink` did not write it; choose a new or empty directory with --out",
+            out.join(name).display()
+        )),
+        None => {
+            let created = File::options().append(true).create(true).open(out.join(LOG));
+            created.map(drop).map_err(|error| format!("cannot write to {}: {error}", out.display()))
+        }
     }
 }
 

@@ -97,3 +97,21 @@ fn a_pruned_campaign_has_no_dead_links_and_is_still_complete() {
     assert!(code == Some(0) && said.contains("2 already done"), "{said}");
     assert!(store.run("merge store").1.contains("2 of 2 trials"));
 }
+
+#[test]
+fn a_trial_that_the_user_has_linked_or_added_to_stays() {
+    let store = Store::new("prune-marked");
+    let valid = |name: &str| trial(&store, name, "valid", 1, "a");
+    symlink(valid("a/linked"), store.0.join("store/baseline")).unwrap();
+    symlink(valid("a/file-linked").join("verdicts.json"), store.0.join("store/a/good.json")).unwrap();
+    symlink(valid("b/1/7").parent().unwrap(), store.0.join("beside-the-store")).unwrap();
+    write(valid("a/noted").join("NOTES.md"), "mine");
+    write(valid("a/nested").join("report/screenshot.png"), "mine");
+    let (unplanned, collected) = (valid("a/unplanned"), valid("a/among-logs"));
+    fs::rename(unplanned.join("plan.json"), unplanned.join("history.jsonl")).unwrap();
+    write(collected.join("logs.json"), "{}");
+    File::open(collected.join("logs.json")).unwrap().set_modified(std::time::UNIX_EPOCH).unwrap();
+    write(collected.join("logs/n1/why.txt"), "mine");
+    write(valid("a/plain").join("logs/n1/output.log"), "");
+    assert_eq!(selected(&store, "--max-count 0"), ["store/a/plain"]);
+}

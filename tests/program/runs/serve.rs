@@ -40,6 +40,7 @@ fn the_list_has_search_filters_and_pages_and_notices_changes() {
     assert!(server.page("/").contains("href=\"/files/c/campaign-1/index.html\""));
     assert!(server.page("/files/c/campaign-1/index.html").contains("2 of 12 trials found a violation"));
     trial(&store, "a/1", "invalid", 1, "alpha");
+    #[expect(clippy::disallowed_methods, reason = "a directory of this test")]
     fs::remove_dir_all(store.0.join("store/a/2")).unwrap();
     assert_eq!(listed(&server, "verdict=invalid"), ["a/1"]);
     (0..100).for_each(|n| drop(trial(&store, &format!("d/{n}"), "valid", 9, "delta")));
@@ -81,8 +82,18 @@ fn only_the_store_is_served_and_only_to_this_machine() {
     symlink(store.0.join("outside/secret"), directory.join("file")).unwrap();
     symlink("../../../outside", directory.join("directory")).unwrap();
     symlink("a/1", store.0.join("store/latest")).unwrap();
-    mkfifo(&directory.join("fifo"), Mode::S_IRWXU).unwrap();
+    mkfifo(&directory.join("setup.log"), Mode::S_IRWXU).unwrap();
+    // The store is a project with a history, and the trial has a file of the user.
+    for path in ["history.jsonl", ".env", "campaign.toml", "data/n1/secret", "a/1/secret", "results.jsonl"] {
+        write(store.0.join("store").join(path), "secret");
+    }
     let server = Server::start(&store);
+    for path in [".env", "campaign.toml", "data/n1/secret", "a/1/secret"] {
+        assert_eq!(server.get(&format!("/files/{path}")).0, 404, "{path}");
+    }
+    for path in ["history.jsonl", "results.jsonl"] {
+        fs::remove_file(store.0.join("store").join(path)).unwrap();
+    }
     assert!(server.page("/files/latest/plan.json").contains("workload"), "a link inside the store works");
     let absolute = format!("{}/outside/secret", store.0.display());
     let escapes = ["../outside/secret", "a/1/%2e%2e%2f..%2f../outside/secret", &absolute, "a/1/plan.json%00"];
@@ -93,7 +104,7 @@ fn only_the_store_is_served_and_only_to_this_machine() {
             assert_eq!(server.get(&format!("/{route}/{path}")).0, 404, "/{route}/{path}");
         }
     }
-    assert_eq!(server.get("/files/a/1/fifo").0, 403);
+    assert_eq!(server.get("/files/a/1/setup.log").0, 403);
     assert!(!server.page("/files/a/1").contains("secret"));
     for (headers, status) in [("Host: other.test\r\n", 403), ("", 403), ("Host: ci.test:1\r\n", 200)] {
         assert_eq!(server.request("GET", "/", headers).0, status, "{headers}");
@@ -135,8 +146,9 @@ fn an_archive_has_the_regular_files_and_names_the_rest() {
     let (log, long) = ((0..100_000).map(|n| n.to_string()).collect::<String>(), "n".repeat(200));
     write(directory.join(format!("logs/{long}/a b.log")), &log);
     write(store.0.join("secret"), "secret");
-    symlink(store.0.join("secret"), directory.join("link")).unwrap();
-    mkfifo(&directory.join("fifo"), Mode::S_IRWXU).unwrap();
+    symlink(store.0.join("secret"), directory.join("setup.log")).unwrap();
+    write(directory.join(".env"), "secret");
+    mkfifo(&directory.join("history.jsonl"), Mode::S_IRWXU).unwrap();
     let server = Server::start(&store);
     assert_eq!(server.page(&format!("/files/a/1/logs/{long}/a%20b.log")), log);
     let (_, head, body) = server.get("/archive/a/1");
@@ -149,8 +161,8 @@ fn an_archive_has_the_regular_files_and_names_the_rest() {
     }
     assert_eq!(files[&format!("logs/{long}/a b.log")], log);
     assert_eq!(files["plan.json"], fs::read_to_string(directory.join("plan.json")).unwrap());
-    assert!(!files.contains_key("link") && !files.contains_key("fifo"));
-    assert_eq!(files["NOT-ARCHIVED.txt"].lines().count(), 2);
+    assert!(["setup.log", "history.jsonl", ".env"].iter().all(|name| !files.contains_key(*name)));
+    assert_eq!(files["NOT-ARCHIVED.txt"].lines().count(), 3);
 }
 
 #[test]

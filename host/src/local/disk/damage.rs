@@ -135,7 +135,7 @@ fn roll_back(folder: &Path, pattern: Option<&FilePattern>, copy: &Path) -> Resul
             (format!("`{pattern}` was restored to its state"), restore_matches(folder, pattern, copy)?)
         }
     };
-    fs::remove_dir_all(copy).map_err(at(copy))?;
+    empty(copy)?;
     fs::rename(&newer, copy).map_err(at(&newer))?;
     let plural = if files == 1 { "" } else { "s" };
     Ok(format!("{what} at the start of the trial or at the last rollback: {files} file{plural}"))
@@ -212,13 +212,8 @@ fn walk(
 /// mount point.
 fn empty(folder: &Path) -> Result<(), DamageError> {
     fs::create_dir_all(folder).map_err(at(folder))?;
-    for entry in fs::read_dir(folder).map_err(at(folder))? {
-        let entry = entry.map_err(at(folder))?;
-        let path = entry.path();
-        let is_folder = entry.file_type().map_err(at(&path))?.is_dir();
-        if is_folder { fs::remove_dir_all(&path) } else { fs::remove_file(&path) }.map_err(at(&path))?;
-    }
-    Ok(())
+    #[expect(clippy::disallowed_methods, reason = "the node's data directory, or our copy of it")]
+    crate::directory::empty(folder).map_err(at(folder))
 }
 
 /// Copies files, directories and symbolic links; sockets, pipes and devices have no content. `is_selected`
@@ -359,7 +354,8 @@ mod tests {
         let scratch = scratch();
         let data = scratch.path().join("data");
         keep(&data, &scratch.path().join("copy")).unwrap();
-        fs::remove_dir_all(data.join("wal")).unwrap();
+        empty(&data.join("wal")).unwrap();
+        fs::remove_dir(data.join("wal")).unwrap();
         for name in ["old", "log", "new"] {
             fs::write(data.join(name), b"changed").unwrap();
         }

@@ -1,0 +1,101 @@
+//! Tells the files that Elenchus wrote into a trial's directory from those that a user put there.
+//!
+//! Stores of earlier releases have no list of their files, so the names decide. A stage that writes a new file
+//! must add it here, or its trials are neither pruned nor served whole.
+
+use super::{CollectedLogs, file, read_limited};
+use serde::Deserialize;
+use serde::de::IgnoredAny;
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+
+const PLAN_BYTES_MAX: u64 = 256 << 20;
+
+/// The files of a trial, and of the report of a recorded history. `*` is any one name.
+const CHECKED: &str = "plan.json trial.json history.jsonl verdicts.json report report/index.html \
+    report/anomaly.dot report/anomaly.png report/timeline.png report/latency-raw.png \
+    report/latency-quantiles.png report/rate.png";
+
+/// The other files of a trial. `**` is anything below a directory, where nodes choose the names.
+const RUN: &str = "campaign.toml setup.log journal.jsonl undo.jsonl hosts.json logs.json consensus.json \
+    states.json sql-servers.json sql.jsonl repro.sql shrunk.json story.svg story.txt \
+    network.json messages.tsv messages.svg results.edn jepsen.log history.edn history.txt \
+    latency-raw.png latency-quantiles.png rate.png node-logs node-logs/*.log \
+    trace trace/*.jsonl system system/* compose compose/* logs logs/*/** data data/*/**";
+
+/// Whether Elenchus created this directory for a trial. Users have files named `plan.json` too.
+pub(crate) fn has_own_plan(directory: &Path) -> bool {
+    #[derive(Deserialize)]
+    #[expect(dead_code, reason = "the plans of every release have these keys")]
+    struct Plan {
+        workload: IgnoredAny,
+        seed: IgnoredAny,
+        again: IgnoredAny,
+    }
+    let bytes = read_limited(&directory.join(file::PLAN), PLAN_BYTES_MAX);
+    bytes.is_ok_and(|bytes| serde_json::from_slice::<Plan>(&bytes).is_ok())
+}
+
+/// Whether Elenchus writes this path, relative to a trial's directory. `has_plan`: see [`has_own_plan`].
+pub(crate) fn has(path: &Path, is_directory: bool, has_plan: bool) -> bool {
+    let path = path.to_string_lossy();
+    let names: Vec<&str> = super::finished_name(&path).split('/').collect();
+    let fits = |pattern: &str| {
+        let (fixed, is_open) = pattern.strip_suffix("/**").map_or((pattern, false), |fixed| (fixed, true));
+        let length = fixed.split('/').count();
+        let has_length = match is_open {
+            true => names.len() > length || names.len() == length && is_directory,
+            false => names.len() == length,
+        };
+        let is_match = |(part, name): (&str, &&str)| {
+            part.strip_prefix('*').map_or(part == *name, |ending| name.ends_with(ending))
+        };
+        has_length && fixed.split('/').zip(&names).all(is_match)
+    };
+    path.is_empty() || CHECKED.split(' ').chain(RUN.split(' ').filter(|_| has_plan)).any(fits)
+}
+
+/// A file in a trial's directory that Elenchus did not write, relative to it.
+pub(crate) fn foreign_file(directory: &Path) -> io::Result<Option<PathBuf>> {
+    let modified = |path: &Path| path.symlink_metadata().and_then(|data| data.modified()).ok();
+    let collected = modified(&CollectedLogs::path(directory));
+    let mut pending = vec![PathBuf::new()];
+    while let Some(parent) = pending.pop() {
+        for entry in fs::read_dir(directory.join(&parent))? {
+            let entry = entry?;
+            let (path, is_directory) = (parent.join(entry.file_name()), entry.file_type()?.is_dir());
+            // Where any name is possible, the time decides. Only logs still grow after their collection.
+            let is_added = || {
+                [file::LOGS, "system", "compose"].iter().any(|open| path.starts_with(open))
+                    && !is_directory
+                    && path.extension().is_none_or(|extension| extension != "log")
+                    && collected.is_some_and(|collected| modified(&entry.path()) > Some(collected))
+            };
+            if !has(&path, is_directory, true) || is_added() {
+                return Ok(Some(path));
+            }
+            if is_directory && parent != Path::new(file::DATA) {
+                pending.push(path);
+            }
+        }
+    }
+    Ok(None)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_names_of_a_trial_are_its_own() {
+        for own in ["", "setup.log", "report/rate.png", "trace/n1.jsonl", "logs/n1/a/b", "plan.json.7.new"] {
+            assert!(has(Path::new(own), false, true), "{own}");
+        }
+        for other in
+            [".env", "notes", "report/mine.png", "trace/n1.txt", "logs/notes", "data/x", "a/plan.json"]
+        {
+            assert!(!has(Path::new(other), false, true), "{other}");
+        }
+        assert!(has(Path::new("data/n1"), true, true) && !has(Path::new("data/n1"), true, false));
+    }
+}
