@@ -16,6 +16,7 @@ pub(crate) mod status;
 
 pub(crate) use self_test::self_test;
 pub(crate) use setup::{Reach, Setup};
+pub(crate) use site::checksums_on_hosts;
 
 use crate::plan::TrialSpec;
 use crate::registry::Registry;

@@ -26,6 +26,16 @@ pub(super) enum Site {
     Hosts(Box<Runtime>, Vec<SshHost>),
 }
 
+/// The checksums of those of these programs and files that a trial's hosts have; `None` if a host does not answer.
+pub(crate) fn checksums_on_hosts(plan: &TrialSpec, names: Vec<String>) -> Option<String> {
+    let names: Vec<String> = names.iter().map(|name| quoted(name)).collect();
+    let command = format!(
+        "for n in {}; do p=$(command -v -- \"$n\") || p=$n; case $p in /*) test -f \"$p\" && cksum <\"$p\";; esac; done; true",
+        names.join(" ")
+    );
+    Some(Site::hosts(plan)?.ask(|_| command.clone()).ok()?.into_iter().map(|(_, sums)| sums).collect())
+}
+
 /// The result of looking for the server's program.
 pub(super) enum Lookup {
     Found(String),

@@ -14,6 +14,7 @@ use crate::search::Search;
 use crate::terminal;
 use crate::trials::campaign::{self, Matrix, Pending, Shard};
 use crate::trials::examine;
+use crate::trials::identity::{self, Subject};
 use crate::trials::scheduler::{self, Finished, Options, Stop};
 use clap::{Args, ValueEnum};
 use std::collections::BTreeSet;
@@ -92,14 +93,22 @@ pub fn run(args: &CampaignArgs, registry: &Registry) -> Exit {
         Err(why) => return usage(why),
     };
     let shard = args.shard.unwrap_or(Shard::WHOLE);
-    let folder = campaign::directory(&args.store.store(), first, shard);
+    let Subject { identity, unseen } = match identity::of(&trials, &args.store.store) {
+        Ok(subject) => subject,
+        Err(why) => return usage(&why),
+    };
+    let head = campaign::head(&trials, args.search, identity);
+    let folder = match campaign::directory(&args.store.store(), (&head, first.seed.0, shard), unseen) {
+        Ok(folder) => folder,
+        Err(why) => return usage(&why),
+    };
     let interrupted = interrupted(has_seed, &folder, first.seed.0);
     let publisher = Arc::new(Publisher::new(&folder, &args.ci));
     if simulated {
         let publisher = publisher.clone();
         interrupt::exit_after(move || publisher.interrupt(), interrupted.clone());
     }
-    let pending = match Pending::open(&folder, &trials, shard, args.search) {
+    let pending = match Pending::open(&folder, &trials, shard, &head) {
         Ok(pending) => pending,
         Err(why) => return usage(&why),
     };

@@ -5,7 +5,7 @@ use super::{summary, usage};
 use crate::cli::exit::Exit;
 use crate::results::index::{self, INDEX};
 use crate::results::junit::TestCase;
-use crate::results::{self, results_in};
+use crate::results::{self, Merged, ResultsError, results_in};
 use crate::store::output::Output;
 use clap::Args;
 use std::path::PathBuf;
@@ -30,10 +30,14 @@ pub struct MergeArgs {
 
 /// Combines the results. The result is `unknown` if trials are missing.
 pub fn run(args: &MergeArgs) -> Exit {
-    let (head, rows) = match results::merge(&args.shards) {
+    let Merged { head, rows, warnings } = match results::merge(&args.shards) {
         Ok(merged) => merged,
+        Err(e @ ResultsError::Other { .. }) => {
+            return usage(&format!("{e}; give only the directories of one campaign's shards"));
+        }
         Err(e) => return usage(&e.to_string()),
     };
+    warnings.iter().for_each(|warning| message!("warning: {warning}"));
     if args.json {
         for row in rows.values() {
             output!("{}", serde_json::to_string(row).expect("a row is plain data"));

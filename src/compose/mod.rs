@@ -15,6 +15,7 @@
 //! | `sidecar`, `image` | the container that changes a node's network and clock; its image |
 //! | `exec` | runs commands inside a container |
 //! | `redact` | removes secrets from the copy of a file |
+//! | `resolved` | the services and image IDs that identify a campaign |
 //! | `draft` | writes a campaign for a file |
 
 mod addresses;
@@ -29,6 +30,7 @@ mod model;
 mod program;
 mod project;
 mod redact;
+mod resolved;
 mod sidecar;
 pub(crate) mod startup;
 mod stream;
@@ -42,6 +44,7 @@ pub(crate) use model::Model;
 pub(crate) use program::Program;
 pub(crate) use project::{Member, Project};
 pub(crate) use redact::redacted;
+pub(crate) use resolved::resolved;
 
 use elenchus_core::outcome::Cause;
 use elenchus_systems::described::description::{ClusterDescription, Compose};

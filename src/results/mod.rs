@@ -6,6 +6,10 @@
 pub mod gallery;
 pub(crate) mod index;
 pub(crate) mod junit;
+mod merge;
+
+pub(crate) use merge::results_in;
+pub use merge::{Merged, merge};
 
 use crate::search::{Coverage, Search};
 use nix::errno::Errno;
@@ -41,6 +45,37 @@ pub struct Head {
     /// How the trials are chosen.
     #[serde(default, skip_serializing_if = "Search::is_random")]
     pub search: Search,
+    /// What the campaign tests. Earlier releases did not record it.
+    #[serde(default, skip_serializing_if = "Identity::is_empty")]
+    pub identity: Identity,
+}
+
+/// A checksum for each part of what a campaign tests: its plan, and its files, programs and images by name.
+pub type Identity = BTreeMap<String, String>;
+
+impl Head {
+    /// How this campaign differs from another one.
+    pub fn difference(&self, other: &Head) -> Option<String> {
+        let (own, others) = (&self.identity, &other.identity);
+        let is_recorded = !own.is_empty() && !others.is_empty();
+        let names = own.keys().chain(others.keys().filter(|name| !own.contains_key(*name)));
+        let changed: Vec<&str> =
+            names.filter(|name| own.get(*name) != others.get(*name)).map(String::as_str).collect();
+        Some(if self.search != other.search {
+            format!("its search is {:?}, not {:?}", self.search, other.search).to_lowercase()
+        } else if self.trials != other.trials {
+            format!("it has {} trials, not {}", self.trials, other.trials)
+        } else if (self.version, &self.program) != (other.version, &other.program) {
+            format!("it was run by version {}, not {}", self.program, other.program)
+        } else if is_recorded && !changed.is_empty() {
+            format!("it differs in {}", changed.join(", "))
+        } else if !is_recorded && self.first != other.first {
+            // With an identity this does not count, because it has the paths of one machine.
+            format!("its first trial is `{}`, not `{}`", self.first, other.first)
+        } else {
+            return None;
+        })
+    }
 }
 
 /// One trial that has ended.
@@ -191,8 +226,8 @@ impl Results {
         };
         let text = std::fs::read_to_string(&path).map_err(fail)?;
         let (found, rows) = parse(&path, &text)?;
-        if let Some(found) = found {
-            same(&path, &found, head)?;
+        if let Some(what) = found.and_then(|found| found.difference(head)) {
+            return Err(ResultsError::Other { path, what });
         }
         // An interrupted program may have left an incomplete last line.
         let whole = text.rfind('\n').map_or(0, |end| end + 1);
@@ -218,65 +253,12 @@ impl Results {
     }
 }
 
-/// Joins the results of shards: files, or the directories that hold them. A trial that is in several of them
-/// counts once.
-pub fn merge(paths: &[PathBuf]) -> Result<(Head, BTreeMap<usize, Row>), ResultsError> {
-    let mut joined: Option<Head> = None;
-    let mut rows = BTreeMap::new();
-    for path in paths.iter().flat_map(|path| results_in(path)) {
-        let text = std::fs::read_to_string(&path);
-        let text = text.map_err(|error| ResultsError::File { path: path.clone(), error })?;
-        let (head, more) = parse_begun(&path, &text)?;
-        match &joined {
-            Some(known) => same(&path, &head, known)?,
-            None => joined = Some(head),
-        }
-        rows.extend(more);
-    }
-    let head = joined.ok_or_else(|| ResultsError::Line {
-        path: PathBuf::new(),
-        line: 0,
-        what: "no results were given".into(),
-    })?;
-    Ok((head, rows))
-}
-
 /// The results in a campaign's directory, which may be damaged, or still in use.
 pub(crate) fn read(directory: &Path) -> Result<(Head, BTreeMap<usize, Row>), ResultsError> {
     let path = directory.join(RESULTS);
     let bytes = crate::store::read_limited(&path, INDEXED_BYTES_MAX);
     let bytes = bytes.map_err(|error| ResultsError::File { path: path.clone(), error })?;
     parse_begun(&path, &String::from_utf8_lossy(&bytes))
-}
-
-/// The results files that a path stands for: itself, that of a campaign's directory, or all in a store.
-pub(crate) fn results_in(path: &Path) -> Vec<PathBuf> {
-    if !path.is_dir() {
-        return vec![path.to_owned()];
-    }
-    let own = path.join(RESULTS);
-    let children = |directory: &Path| {
-        std::fs::read_dir(directory).into_iter().flatten().flatten().map(|entry| entry.path())
-    };
-    let below = children(path).flat_map(|name| children(&name).collect::<Vec<_>>());
-    let mut found: Vec<PathBuf> =
-        below.map(|shard| shard.join(RESULTS)).filter(|file| file.is_file()).collect();
-    found.sort();
-    if own.exists() || found.is_empty() { vec![own] } else { found }
-}
-
-fn same(path: &Path, found: &Head, wanted: &Head) -> Result<(), ResultsError> {
-    if found == wanted {
-        return Ok(());
-    }
-    let what = if found.search != wanted.search {
-        format!("its search is {:?}, not {:?}", found.search, wanted.search).to_lowercase()
-    } else if found.first != wanted.first {
-        format!("its first trial is `{}`, not `{}`", found.first, wanted.first)
-    } else {
-        format!("it has {} trials and was run by version {}", found.trials, found.program)
-    };
-    Err(ResultsError::Other { path: path.into(), what })
 }
 
 /// As [`parse`], for a file that must have its first line.
@@ -289,7 +271,7 @@ fn parse_begun(path: &Path, text: &str) -> Result<(Head, BTreeMap<usize, Row>), 
 /// The first line, and the trials. A last line without a line end is ignored, since it is incomplete.
 fn parse(path: &Path, text: &str) -> Result<(Option<Head>, BTreeMap<usize, Row>), ResultsError> {
     let whole = text.rfind('\n').map_or("", |end| &text[..end]);
-    let (mut head, mut rows) = (None, BTreeMap::new());
+    let (mut head, mut rows) = (None::<Head>, BTreeMap::<usize, Row>::new());
     for (at, line) in whole.lines().enumerate() {
         let wrong = |error: serde_json::Error| ResultsError::Line {
             path: path.into(),
@@ -300,7 +282,14 @@ fn parse(path: &Path, text: &str) -> Result<(Option<Head>, BTreeMap<usize, Row>)
             head = Some(serde_json::from_slice(line.as_bytes()).map_err(wrong)?);
         } else {
             let row: Row = serde_json::from_slice(line.as_bytes()).map_err(wrong)?;
-            rows.insert(row.trial, row);
+            if head.as_ref().is_some_and(|head| row.trial >= head.trials) {
+                let what = format!("the campaign has no trial {}", row.trial);
+                return Err(ResultsError::Line { path: path.into(), line: at + 1, what });
+            }
+            // A broken trial is retried. No other result is ever replaced by a better one.
+            if rows.get(&row.trial).is_none_or(|known| known.end == Ending::Broken || known.end < row.end) {
+                rows.insert(row.trial, row);
+            }
         }
     }
     Ok((head, rows))
@@ -337,7 +326,9 @@ pub fn table<'r>(rows: impl Iterator<Item = &'r Row>, width: Option<usize>) -> S
         let count = |end| rows.iter().filter(|row| row.end == end).count().to_string();
         let [valid, invalid, unknown, broken] =
             [Ending::Valid, Ending::Invalid, Ending::Unknown, Ending::Broken].map(count);
-        let states = rows.iter().map(|row| row.new_states).sum::<usize>().to_string();
+        let states = rows.iter().map(|row| row.new_states).sum::<usize>();
+        let is_counted = states > 0 || rows.iter().all(|row| row.states == 0);
+        let states = if is_counted { states.to_string() } else { "-".into() };
         let first = median(rows.iter().filter_map(|row| row.first_ns).collect());
         let first = first.map_or_else(|| "-".into(), |ns| format!("{:.1} s", ns as f64 / 1e9));
         let seconds = format!("{:.1}", rows.iter().map(|row| row.ms).sum::<u64>() as f64 / 1e3);
@@ -386,6 +377,7 @@ mod tests {
             first: "elenchus test --sim --seed 1".into(),
             trials: 4,
             search: Search::Random,
+            identity: Identity::new(),
         }
     }
 
@@ -445,13 +437,41 @@ mod tests {
         let [a, b, c] = directories.each_ref().map(|directory| directory.path().to_owned());
         Results::open(&a, &head()).unwrap().add(row(0, Ending::Valid)).unwrap();
         Results::open(&b, &head()).unwrap().add(row(1, Ending::Unknown)).unwrap();
-        let (_, rows) = merge(&[a.clone(), b.join(RESULTS), a.clone()]).unwrap();
+        let rows = merge(&[a.clone(), b.join(RESULTS), a.clone()]).unwrap().rows;
         assert_eq!(rows.len(), 2);
         assert_eq!(worst(rows.values()), Ending::Unknown);
         Results::open(&c, &Head { trials: 9, ..head() }).unwrap();
         assert!(merge(&[a.clone(), c.clone()]).is_err());
         std::fs::write(c.join(RESULTS), "what?\n").unwrap();
         assert!(merge(std::slice::from_ref(&c)).unwrap_err().to_string().contains("line 1"));
+    }
+
+    #[test]
+    fn the_worst_result_of_a_trial_counts_in_any_order_and_only_a_broken_one_is_replaced() {
+        let shard = |rows: &[Row]| {
+            let directory = tempfile::tempdir().unwrap();
+            let mut results = Results::open(directory.path(), &head()).unwrap();
+            rows.iter().for_each(|row| results.add(row.clone()).unwrap());
+            directory
+        };
+        let merged = |shards: &[&[Row]]| {
+            let shards: Vec<_> = shards.iter().map(|rows| shard(rows)).collect();
+            merge(&shards.iter().map(|it| it.path().into()).collect::<Vec<_>>())
+                .map(|it| it.rows[&0].end)
+                .ok()
+        };
+        let [valid, broken, invalid] =
+            [Ending::Valid, Ending::Broken, Ending::Invalid].map(|end| [row(0, end)]);
+        assert_eq!(merged(&[&invalid, &valid]), Some(Ending::Invalid));
+        assert_eq!(merged(&[&valid, &invalid]), Some(Ending::Invalid));
+        assert_eq!(merged(&[&[invalid.clone(), valid.clone()].concat()]), Some(Ending::Invalid));
+        assert_eq!(merged(&[&[broken, valid.clone()].concat()]), Some(Ending::Valid));
+        assert_eq!(merged(&[&valid, &[Row { nemesis: "clock".into(), ..row(0, Ending::Valid) }]]), None);
+        assert_eq!(
+            merged(&[&valid, &[row(4, Ending::Valid)]]),
+            None,
+            "it would stand in for a missing trial"
+        );
     }
 
     #[test]

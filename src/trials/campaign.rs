@@ -2,10 +2,10 @@
 
 use crate::campaign::{Campaign, Faults};
 use crate::plan::{CampaignPlan, TrialSpec};
-use crate::results::{Head, Results, ResultsError};
+use crate::results::{self, Ending, Head, Identity, RESULTS, Results};
 use crate::search::coverage_log::COVERAGE;
 use crate::search::{CoverageLog, DEPTH, Search};
-use crate::store::Store;
+use crate::store::{Store, heal, is_trial};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
@@ -98,13 +98,61 @@ impl Shard {
     }
 }
 
-/// The directory of the campaign, or of one shard, that begins with this trial.
-pub fn directory(store: &Store, first: &TrialSpec, shard: Shard) -> PathBuf {
-    let seed = first.seed.0;
-    store.campaign_directory(&first.name).join(match shard {
-        Shard::WHOLE => format!("campaign-{seed}"),
-        Shard { index, of } => format!("campaign-{seed}-{index}of{of}"),
-    })
+/// The first line of the results of these trials, which must not be empty.
+pub fn head(trials: &[TrialSpec], search: Search, identity: Identity) -> Head {
+    let (first, program) = (&trials[0], env!("CARGO_PKG_VERSION").into());
+    let (name, first) = (first.name.clone(), first.again.clone());
+    Head { version: 1, name, program, first, trials: trials.len(), search, identity }
+}
+
+/// The directory of a campaign or a shard: that of the run which it continues, or a new one beside the earlier runs.
+/// Heals what those have left. `unseen` says why a finished run proves nothing about the system as it is now.
+pub fn directory(
+    store: &Store,
+    (head, seed, shard): (&Head, u64, Shard),
+    unseen: Option<&str>,
+) -> Result<PathBuf, String> {
+    let mut runs = (1..).map(|run| {
+        let run = if run == 1 { String::new() } else { format!(".{run}") };
+        let shard =
+            if shard == Shard::WHOLE { String::new() } else { format!("-{}of{}", shard.index, shard.of) };
+        store.campaign_directory(&head.name).join(format!("campaign-{seed}{run}{shard}"))
+    });
+    let has_begun = |run: &PathBuf| fs::read(run.join(RESULTS)).is_ok_and(|bytes| bytes.contains(&b'\n'));
+    let earlier: Vec<PathBuf> = runs.clone().take_while(has_begun).collect();
+    let fresh = runs.nth(earlier.len()).expect("there is no last run");
+    for run in earlier.iter().chain([&fresh]) {
+        let trials = fs::read_dir(run).into_iter().flatten().flatten().map(|entry| entry.path());
+        trials.filter(|trial| is_trial(trial)).try_for_each(|trial| heal::before_resuming(&trial))?;
+    }
+    let mut reason = None;
+    for run in earlier.into_iter().rev() {
+        let (found, rows) = results::read(&run).map_err(|error| error.to_string())?;
+        let done = rows.values().filter(|row| row.end != Ending::Broken).count();
+        match (found.difference(head), unseen) {
+            (Some(what), _) => {
+                reason
+                    .get_or_insert(format!("{} has the results of another campaign: {what}", run.display()));
+            }
+            (None, Some(why)) if done >= shard.share(head.trials) => {
+                reason =
+                    Some(format!("{} is finished, but the system may have changed: {why}", run.display()));
+                break;
+            }
+            (None, _) => {
+                if found.identity.is_empty() {
+                    message!(
+                        "warning: an earlier release began {}, and did not record its files and programs; if \
+                         they have changed since, use another --store",
+                        run.display()
+                    );
+                }
+                return Ok(run);
+            }
+        }
+    }
+    reason.into_iter().for_each(|reason| message!("{reason}; starting afresh beside it"));
+    Ok(fresh)
 }
 
 /// A campaign that is ready to start or to resume.
@@ -125,19 +173,12 @@ impl<'a> Pending<'a> {
         folder: &'a Path,
         trials: &'a [TrialSpec],
         shard: Shard,
-        search: Search,
+        head: &Head,
     ) -> Result<Pending<'a>, String> {
-        let first = &trials[0];
-        let head = Head {
-            version: 1,
-            name: first.name.clone(),
-            program: env!("CARGO_PKG_VERSION").into(),
-            first: first.again.clone(),
-            trials: trials.len(),
-            search,
-        };
         fs::create_dir_all(folder).map_err(|e| format!("cannot create {}: {e}", folder.display()))?;
-        let results = Results::open(folder, &head).map_err(|e| describe(&e))?;
+        let mut results = Results::open(folder, head).map_err(|error| error.to_string())?;
+        // What broke them, such as a full disk, may have been fixed.
+        results.rows.retain(|_, row| row.end != Ending::Broken);
         let todo = (0..trials.len())
             .filter(|trial| shard.has(*trial) && !results.rows.contains_key(trial))
             .collect();
@@ -147,15 +188,5 @@ impl<'a> Pending<'a> {
             .transpose()
             .map_err(|error| format!("{}/{COVERAGE}: {error}", folder.display()))?;
         Ok(Pending { folder, trials, todo, results, coverage_log })
-    }
-}
-
-/// Describes an error in the results file, with advice if it belongs to another campaign.
-fn describe(error: &ResultsError) -> String {
-    match error {
-        ResultsError::Other { .. } => format!(
-            "{error}; resume it with its original flags, or start a new campaign with another --name or --store"
-        ),
-        error => error.to_string(),
     }
 }

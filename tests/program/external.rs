@@ -13,7 +13,7 @@ use std::process::{Child, Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
 /// Commands that fail if they are repeated or come in the wrong order.
-const CONTROL: &str = r#"
+pub const CONTROL: &str = r#"
 ready = { command = ["sh", "-c", "cd \"$0\"/state && ! test -e down.$1 -o -e paused.$1", "{campaign}", "{node}"] }
 [cluster.control]
 timeout = "5m"
@@ -31,7 +31,7 @@ proof.kill = "test -e state/down.{node}"
 "#;
 
 /// Writes a campaign whose `[cluster]` ends with `control`.
-fn write(store: &Store, port: u16, head: &str, control: &str) {
+pub fn write(store: &Store, port: u16, head: &str, control: &str) {
     let addresses = ["n1", "n2", "n3"].map(|node| format!("{node} = '127.0.0.1:{port}'")).join(", ");
     let cluster = format!("[cluster]\nexternal = true\naddresses = {{ {addresses} }}\n{}", client());
     let campaign = format!("concurrency = 3\nrate = 50\n{head}\n{cluster}\n{control}");
@@ -40,7 +40,7 @@ fn write(store: &Store, port: u16, head: &str, control: &str) {
 }
 
 /// A schedule of faults with their start and their duration.
-fn schedule(limit: &str, faults: &[(&str, &str, &str)]) -> String {
+pub fn schedule(limit: &str, faults: &[(&str, &str, &str)]) -> String {
     let table = |(at, lasts, fault): &(&str, &str, &str)| {
         format!("[[schedule]]\nat = '{at}'\nfor = '{lasts}'\nfault = {{ {fault} }}\n")
     };
@@ -48,7 +48,7 @@ fn schedule(limit: &str, faults: &[(&str, &str, &str)]) -> String {
 }
 
 /// The faults that are in force.
-fn state(store: &Store) -> Vec<String> {
+pub fn state(store: &Store) -> Vec<String> {
     let entries = fs::read_dir(store.0.join("state")).unwrap();
     let mut names: Vec<String> =
         entries.map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect();
@@ -61,7 +61,7 @@ fn errors(store: &Store) -> Vec<String> {
     faults.filter_map(|event| Some(event["error"].as_str()?.to_owned())).collect()
 }
 
-fn wait_until(what: &str, is_true: impl Fn() -> bool) {
+pub fn wait_until(what: &str, is_true: impl Fn() -> bool) {
     let began = Instant::now();
     while !is_true() {
         assert!(began.elapsed() < Duration::from_secs(120), "waited in vain until {what}");

@@ -37,6 +37,7 @@ mod protocols;
 mod recovery;
 mod released;
 mod repro;
+mod resume;
 mod roles;
 mod runs;
 mod scenarios;

@@ -93,8 +93,6 @@ fn a_campaign_resumes_and_its_shards_are_joined() {
     assert!(whole.contains("12 trials"), "{whole}");
     let (code, again) = folder.run(flags);
     assert!(code == Some(0) && again.contains("12 already done"), "{again}");
-    let (_, refused) = folder.run(&flags.replace("10s", "11s"));
-    assert!(refused.contains("another campaign"), "{refused}");
     let kept = std::fs::read_dir(folder.0.join("store/register/campaign-3")).unwrap().count();
     assert_eq!(kept, 3, "valid trials are in the results, the coverage and the index, and have no folder");
 
@@ -105,6 +103,12 @@ fn a_campaign_resumes_and_its_shards_are_joined() {
     let at = "store/register/campaign-3";
     let (code, said) = folder.run(&format!("merge {at}-1of2 {at}-2of2"));
     assert!(code == Some(0) && said.contains("12 of 12"), "{said}");
+    let new_states = |shards: &str| {
+        let (_, rows) = folder.run(&format!("merge --json {shards}"));
+        let count = |row| serde_json::from_str::<serde_json::Value>(row).unwrap()["new-states"].clone();
+        rows.lines().map(count).collect::<Vec<_>>()
+    };
+    assert_eq!(new_states(&format!("{at}-2of2 {at}-1of2")), new_states(at));
     std::fs::create_dir_all(folder.0.join("downloaded/register")).unwrap();
     let shard = folder.0.join(format!("{at}-2of2"));
     std::os::unix::fs::symlink(shard, folder.0.join("downloaded/register/campaign-3-2of2")).unwrap();
