@@ -71,6 +71,22 @@ fn another_class_does_not_count_and_a_spent_budget_is_reported() {
     let said = expect(&store, &format!("{SHRINK} --repeat 1"), 2, "mine/odd: did not reproduce in 3 runs");
     assert!(said.contains("another violation: even") && !said.contains("budget"), "{said}");
     assert!(!store.0.join("store/latest/shrunk/shrunk.toml").exists());
+    expect(&store, &format!("{SHRINK} --keep mine --repeat 1"), 0, "reproduced in 1 of 1 run");
+}
+
+#[test]
+fn heal_finds_the_runs_of_a_killed_shrink_and_foreign_files_stay() {
+    let (_turn, store) = (turn(), Store::new("shrink-killed"));
+    campaign(&store, MEMORY, "true");
+    expect(&store, "test c.toml", 1, "");
+    fs::write(store.0.join("runs.jsonl"), "mine, without a line end").unwrap();
+    expect(&store, &format!("{SHRINK} --out ."), 254, "runs.jsonl exists");
+    for (flag, out) in [("", "store/latest/shrunk"), ("--out elsewhere", "elsewhere")] {
+        expect(&store, &format!("{SHRINK} --runs 1 --repeat 1 {flag}"), 0, "");
+        let killed = r#"{"trial":{"version":1,"boot":"another","pids":"another","token":"t"}}"#;
+        fs::write(store.0.join(out).join("runs/001/journal.jsonl"), format!("{killed}\n")).unwrap();
+        expect(&store, "heal", 0, "runs/001: healed");
+    }
 }
 
 #[test]

@@ -22,6 +22,8 @@ use std::path::Path;
 pub(crate) struct Original {
     pub plan: TrialSpec,
     pub violation: ViolationKind,
+    /// Whether only the same class counts as the same violation.
+    keeps_class: bool,
     /// The faults that it injected, at their real times.
     pub whole: Candidate,
     /// When the violation was first visible; the time limit if only the final checks show it.
@@ -59,22 +61,30 @@ impl Original {
             };
             (fault.at_ms > seen_ms, times.iter().map(distance).min().unwrap_or(distance(&seen_ms)))
         });
-        Ok(Original { whole: Candidate::new(limit_ms, faults), plan, violation, seen_ms })
+        // This checker's classes describe one violation: a lost write is a stale read, or a value that reappears.
+        let keeps_class = keep.map_or(violation.checker != "linearizability", |keep| keep.contains('/'));
+        Ok(Original { whole: Candidate::new(limit_ms, faults), plan, violation, keeps_class, seen_ms })
     }
 
-    /// Whether this verdict has a violation of the same checker and class.
+    /// Whether this verdict has a violation of the same checker and, if that matters, class.
     pub(super) fn is_reproduced_by(&self, verdict: &Verdict) -> bool {
         let ViolationKind { checker, class } = &self.violation;
         let has_class = verdict.class.as_deref().unwrap_or_default() == class
             || verdict.anomalies.iter().any(|anomaly| anomaly.class == *class);
-        verdict.checker == *checker && verdict.validity == Validity::Invalid && has_class
+        verdict.checker == *checker
+            && verdict.validity == Validity::Invalid
+            && (has_class || !self.keeps_class)
     }
 }
 
 impl fmt::Display for Original {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let ViolationKind { checker, class } = &self.violation;
-        if class.is_empty() { f.write_str(checker) } else { write!(f, "{checker}/{class}") }
+        if class.is_empty() || !self.keeps_class {
+            f.write_str(checker)
+        } else {
+            write!(f, "{checker}/{class}")
+        }
     }
 }
 
