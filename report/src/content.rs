@@ -286,6 +286,7 @@ fn facts(folder: &Folder, operations: &Operations, length: Option<u64>) -> Vec<(
         facts.extend(value.filter(|value| !value.is_empty()).map(|value| (name.to_owned(), value)));
     };
     fact("server", folder.trial.entry("server_version"));
+    fact("overrides", folder.trial.entry("overrides"));
     fact("workload", header.workload.clone());
     fact("protocol", folder.plan.entry("protocol"));
     let sessions = folder.verdicts.iter().find_map(sql_sessions::parts);

@@ -1,11 +1,12 @@
 //! The table `[about]`, and the keys of `[variant.NAME]` that are not campaign keys.
 
+use super::versions::Versions;
 use serde::{Deserialize, Serialize};
 use std::num::NonZeroU8;
 
 /// `[about]`: what the system promises, and how its program is found.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
-#[serde(deny_unknown_fields, default, expecting = "a table `[about]`")]
+#[serde(rename_all = "kebab-case", deny_unknown_fields, default, expecting = "a table `[about]`")]
 pub struct About {
     /// One line about the system.
     pub summary: String,
@@ -24,13 +25,18 @@ pub struct About {
     expect: Option<Expect>,
     trials: Option<NonZeroU8>,
     anomaly: Option<Names>,
+    also: Option<Names>,
+    known_bug: Option<String>,
+    affects: Option<Vec<Versions>>,
+    /// The settings that bear on safety, and that the campaign changes from the server's defaults.
+    pub overrides: Vec<String>,
 }
 
 impl About {
     /// What is expected without a variant.
     pub(crate) fn default_variant(&self) -> Variant {
-        let About { guarantee, expect, trials, anomaly, .. } = self.clone();
-        Variant { about: guarantee, expect, trials, anomaly, known_bug: None }
+        let About { guarantee, expect, trials, anomaly, also, known_bug, affects, .. } = self.clone();
+        Variant { about: guarantee, expect, trials, anomaly, also, known_bug, affects, overrides: None }
     }
 
     /// How to get the system.
@@ -50,12 +56,18 @@ pub(crate) struct Variant {
     pub expect: Option<Expect>,
     /// A bug of the system, because of which `anomaly` occurs although the vendor promises otherwise.
     pub known_bug: Option<String>,
+    /// The versions that have this bug.
+    pub affects: Option<Vec<Versions>>,
+    /// In place of those of `[about]`.
+    pub overrides: Option<Vec<String>>,
     trials: Option<NonZeroU8>,
     anomaly: Option<Names>,
+    also: Option<Names>,
 }
 
 impl Variant {
-    pub const KEYS: [&str; 5] = ["about", "expect", "known-bug", "trials", "anomaly"];
+    pub const KEYS: [&str; 8] =
+        ["about", "expect", "known-bug", "affects", "overrides", "trials", "anomaly", "also"];
 
     /// The name of the campaign without a variant.
     pub const DEFAULT: &str = "default";
@@ -67,11 +79,12 @@ impl Variant {
 
     /// The classes of anomalies or the checkers of which one must be found. If empty, any will do.
     pub fn anomalies(&self) -> &[String] {
-        match &self.anomaly {
-            None => &[],
-            Some(Names::One(name)) => std::slice::from_ref(name),
-            Some(Names::Many(names)) => names,
-        }
+        self.anomaly.as_ref().map_or(&[], Names::all)
+    }
+
+    /// Whether a checker or a class of anomalies of this name may be found.
+    pub fn allows(&self, name: &String) -> bool {
+        self.anomaly.iter().chain(&self.also).any(|names| names.all().contains(name))
     }
 }
 
@@ -97,4 +110,13 @@ impl Expect {
 enum Names {
     One(String),
     Many(Vec<String>),
+}
+
+impl Names {
+    fn all(&self) -> &[String] {
+        match self {
+            Names::One(name) => std::slice::from_ref(name),
+            Names::Many(names) => names,
+        }
+    }
 }

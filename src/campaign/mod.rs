@@ -19,6 +19,7 @@ pub mod schedule;
 pub(crate) mod selection;
 pub(crate) mod source;
 pub mod templates;
+pub(crate) mod versions;
 pub(crate) mod workloads;
 
 pub use fault_table::FaultTable;

@@ -22,6 +22,7 @@ use toml::de::{DeTable, DeValue};
 pub(crate) struct Source {
     /// The user's file, then the entry and the one that it builds on.
     files: Vec<File>,
+    has_file: bool,
     entry: Option<Unpacked>,
     /// The entry, or else the file.
     base: Table,
@@ -61,7 +62,7 @@ impl Source {
         system: Option<&str>,
         is_own: &dyn Fn(&str) -> bool,
     ) -> Result<Source, CampaignError> {
-        let mut source = Source::default();
+        let mut source = Source { has_file: path.is_some(), ..Source::default() };
         if let Some(path) = path {
             let unreadable = |error| CampaignError::Read { path: path.into(), error };
             let text = text_file::read(path).map_err(unreadable)?;
@@ -114,7 +115,6 @@ impl Source {
                 "cannot write the files of `{name}` to a temporary directory: {error}"
             ))
         })?;
-        let has_file = !self.files.is_empty();
         let mut parse =
             |entry: &Entry| self.parse(format!("the entry `{}`", entry.name).into(), entry.campaign());
         let mut table = parse(entry)?;
@@ -124,7 +124,7 @@ impl Source {
             layers::apply(&mut parent, table, &Table::new()).map_err(|error| self.invalid(error))?;
             table = parent;
         }
-        match has_file {
+        match self.has_file {
             false => self.directory = unpacked.path().into(),
             true => layers::anchor(&mut table, &unpacked.path().to_string_lossy()),
         }
@@ -185,12 +185,37 @@ impl Source {
         names.into_iter().map(|name| name.get_ref().to_string()).collect()
     }
 
-    /// A key with which the file tests something other than what the entry's expectations are for.
-    pub fn changed_subject(&self) -> Option<&'static str> {
-        let keys =
-            ["workload", "consistency", "session-isolation", "nemesis", "schedule", "scenarios", "scenario"];
-        let has_own = layers::get(&self.overlay, "about.expect").is_some();
-        keys.into_iter().find(|key| self.overlay.contains_key(*key) && !has_own)
+    /// The dotted keys with which the file changes a variant whose expectation is the entry's.
+    pub fn changed_keys(&self, variant: &str) -> Vec<String> {
+        let of_variant = self.variants.get(variant).and_then(|keys| keys.get_ref().as_table());
+        let expect = of_variant.map_or(layers::get(&self.overlay, "about.expect"), |keys| keys.get("expect"));
+        let is_in_file = |at: usize| self.file_at(at) == Some(0);
+        if self.entry.is_none() || !self.has_file || expect.is_some_and(|it| is_in_file(it.span().start)) {
+            return Vec::new();
+        }
+        let mut changed = Vec::new();
+        let mut pending: Vec<(String, &Table)> =
+            [&self.overlay].into_iter().chain(of_variant).map(|it| (String::new(), it)).collect();
+        while let Some((prefix, table)) = pending.pop() {
+            for (key, value) in table {
+                let key = format!("{prefix}{}", key.get_ref());
+                match value.get_ref() {
+                    DeValue::Table(inner) if !inner.is_empty() => pending.push((key + ".", inner)),
+                    _ if !is_in_file(value.span().start) => {}
+                    DeValue::Array(keys) if key == "unset" => {
+                        changed
+                            .extend(keys.iter().filter_map(|key| Some(key.get_ref().as_str()?.to_owned())));
+                    }
+                    _ => changed.push(key),
+                }
+            }
+        }
+        changed
+    }
+
+    /// Whether the file has its own expectation for the campaign without a variant.
+    pub fn has_own_expectation(&self) -> bool {
+        layers::get(&self.overlay, "about.expect").is_some()
     }
 
     /// The keys of the selected variant, and what it expects.
@@ -300,6 +325,10 @@ impl Source {
             system: self.entry.as_ref().map(|entry| entry.name().to_owned()),
             variant: name.map(str::to_owned),
             summary: about.summary.clone(),
+            overrides: match variant.as_ref().and_then(|variant| variant.overrides.as_ref()) {
+                _ if running::is_external(&table) => Vec::new(),
+                own => own.unwrap_or(&about.overrides).clone(),
+            },
             files: self.entry.clone(),
             ..Server::default()
         });

@@ -1,18 +1,17 @@
 //! Compares the trials of a variant with the verdict that its campaign documents.
 
-use crate::campaign::about::{Expect, Variant};
+use crate::campaign::about::{About, Expect, Variant};
+use crate::campaign::versions::{Versions, version_in};
 use elenchus_core::verdict::{Validity, Verdict};
 use serde::Serialize;
+use std::collections::BTreeSet;
 
 /// How one trial ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Seen {
     Valid,
-    /// With the checkers that found a violation, and the classes of their anomalies.
-    Invalid {
-        checkers: Vec<String>,
-        classes: Vec<String>,
-    },
+    /// With each checker that found a violation, and the classes of its anomalies.
+    Invalid(Vec<(String, BTreeSet<String>)>),
     Unknown(String),
     Broken(String),
 }
@@ -20,22 +19,16 @@ pub(crate) enum Seen {
 impl Seen {
     /// The violations among these verdicts.
     pub fn invalid(verdicts: &[Verdict]) -> Seen {
-        let invalid = || verdicts.iter().filter(|verdict| verdict.validity == Validity::Invalid);
-        let named =
-            invalid().flat_map(|v| v.class.iter().chain(v.anomalies.iter().map(|anomaly| &anomaly.class)));
-        let mut classes = Vec::new();
-        for class in named {
-            if !classes.contains(class) {
-                classes.push(class.clone());
-            }
-        }
-        Seen::Invalid { checkers: invalid().map(|verdict| verdict.checker.clone()).collect(), classes }
+        let invalid = verdicts.iter().filter(|verdict| verdict.validity == Validity::Invalid);
+        let classes =
+            |v: &Verdict| v.class.iter().chain(v.anomalies.iter().map(|it| &it.class)).cloned().collect();
+        Seen::Invalid(invalid.map(|verdict| (verdict.checker.clone(), classes(verdict))).collect())
     }
 
     pub fn word(&self) -> &'static str {
         match self {
             Seen::Valid => "valid",
-            Seen::Invalid { .. } => "invalid",
+            Seen::Invalid(_) => "invalid",
             Seen::Unknown(_) => "unknown",
             Seen::Broken(_) => "broken",
         }
@@ -71,29 +64,146 @@ impl Outcome {
     }
 }
 
-/// The outcome of a variant with these trials, and its reason. `not_run` are the parts of its campaign
-/// that were left out.
+/// What a setting does to the documented verdicts of a campaign.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Effect {
+    /// Nothing: it says where the trial runs, or how it is recorded and checked.
+    None,
+    /// It may hide an anomaly.
+    Load,
+    /// They no longer apply.
+    Subject,
+}
+
+impl Effect {
+    /// The effect of a dotted key or a flag. One that is not listed counts as a change of the load.
+    pub fn of(key: &str) -> Effect {
+        const NONE: &str = "name system seed variant about requires campaign-directory checker log-pattern \
+            check-timeout check-memory isolation port-base trace username ssh-private-key \
+            strict-host-key-checking key-prefix cluster.hosts cluster.ssh cluster.user cluster.logs \
+            cluster.start-timeout cluster.install-timeout cluster.external cluster.addresses cluster.control \
+            cluster.client.user cluster.client.password cluster.client.token cluster.client.database \
+            cluster.client.tls cluster.client.tls-ca cluster.client.tls-cert cluster.client.tls-key \
+            cluster.client.start-timeout";
+        const SUBJECT: &str =
+            "workload consistency session-isolation nemesis schedule scenarios scenario cluster.client";
+        let is_in = |keys: &str| {
+            keys.split(' ')
+                .any(|it| key.strip_prefix(it).is_some_and(|rest| rest.is_empty() || rest.starts_with('.')))
+        };
+        match (is_in(NONE), is_in(SUBJECT)) {
+            (true, _) => Effect::None,
+            (_, true) => Effect::Subject,
+            _ => Effect::Load,
+        }
+    }
+}
+
+/// What the trials of a variant ran on.
+#[derive(Default)]
+pub(crate) struct Conditions<'a> {
+    /// The parts of its campaign that were left out.
+    pub not_run: &'a [String],
+    /// The flags and keys with which the user has changed its load or its servers.
+    pub changed: &'a [String],
+    /// The `[about]` of its campaign.
+    pub about: Option<&'a About>,
+    /// What the server's version command printed.
+    pub version: Option<&'a str>,
+}
+
+impl Conditions<'_> {
+    /// Whether the server has the variant's known bug; an error says why that is not known.
+    fn has_bug(&self, variant: &Variant) -> Result<bool, &'static str> {
+        let tested = self.about.into_iter().flat_map(|about| &about.tested);
+        let tested = || tested.filter_map(|text| Versions::named_in(text)).collect();
+        let affected: Vec<Versions> = variant.affects.clone().unwrap_or_else(tested);
+        match self.version.and_then(version_in) {
+            // A campaign that cannot tell versions apart.
+            _ if variant.affects.is_none() && self.about.is_none_or(|about| about.version.is_empty()) => {
+                Ok(true)
+            }
+            _ if affected.is_empty() => Err("`known-bug` names no versions: list them in `affects`"),
+            Some(version) => Ok(affected.iter().any(|versions| versions.contains(&version))),
+            None => Err("the server's version is not known"),
+        }
+    }
+}
+
+/// The outcome of a variant with these trials, and its reason.
 pub(crate) fn compare(
     variant: &Variant,
     expect: Expect,
     trials: &[Seen],
-    not_run: &[String],
+    conditions: &Conditions<'_>,
 ) -> (Outcome, String) {
-    if let Some(Seen::Invalid { checkers, classes }) = trials.last() {
-        let wanted = variant.anomalies();
-        let matching = wanted.iter().find(|name| classes.contains(name) || checkers.contains(name));
-        let found = if classes.is_empty() { checkers } else { classes }.join(", ");
-        if let (Some(bug), Some(_)) = (&variant.known_bug, matching) {
-            return (Outcome::KnownBug, format!("{found}, contrary to the documentation: {bug}"));
+    let changed = conditions.changed.join(", ");
+    let (outcome, why) = match trials.last() {
+        Some(Seen::Invalid(violations)) => with_violations(variant, expect, violations, conditions),
+        _ => without_violation(variant, expect, trials, conditions),
+    };
+    match outcome {
+        _ if changed.is_empty() => (outcome, why),
+        Outcome::NotAsDocumented if matches!(trials.last(), Some(Seen::Invalid(_))) => {
+            (outcome, format!("{why} (with your {changed})"))
         }
-        return match (expect, matching) {
-            (Expect::Valid, _) => (Outcome::NotAsDocumented, found),
-            (Expect::Invalid, None) if !wanted.is_empty() => {
-                (Outcome::NotAsDocumented, format!("{found}, instead of {}", wanted.join(" or ")))
-            }
-            (Expect::Invalid, _) => (Outcome::AsDocumented, found),
-        };
+        Outcome::NotSeen | Outcome::NotAsDocumented => (
+            Outcome::Unknown,
+            format!("the anomaly was not seen, but {changed} may have prevented it: leave that out"),
+        ),
+        _ => (outcome, why),
     }
+}
+
+fn with_violations(
+    variant: &Variant,
+    expect: Expect,
+    violations: &[(String, BTreeSet<String>)],
+    conditions: &Conditions<'_>,
+) -> (Outcome, String) {
+    let (mut found, mut unexpected) = (Vec::new(), Vec::new());
+    for (checker, classes) in violations {
+        let names: Vec<&String> = if classes.is_empty() { vec![checker] } else { classes.iter().collect() };
+        // This checker's classes are only descriptions of one kind of violation.
+        let is_one = checker == "linearizability" && names.iter().any(|name| variant.allows(name));
+        let others = names.iter().filter(|name| !is_one && !variant.allows(checker) && !variant.allows(name));
+        unexpected.extend(
+            others.map(|name| if *name == checker { checker.clone() } else { format!("{checker}/{name}") }),
+        );
+        found.extend(names.into_iter().map(String::as_str));
+    }
+    let (found, wanted) = (found.join(", "), variant.anomalies());
+    let is_found =
+        |name| violations.iter().any(|(checker, classes)| checker == name || classes.contains(name));
+    let disagreement = |why| (Outcome::NotAsDocumented, why);
+    match (&variant.known_bug, expect) {
+        (None, Expect::Valid) => disagreement(found),
+        (_, Expect::Valid) if wanted.is_empty() => disagreement(found),
+        _ if wanted.is_empty() => (Outcome::AsDocumented, found),
+        _ if !wanted.iter().any(is_found) => {
+            disagreement(format!("{found}, instead of {}", wanted.join(" or ")))
+        }
+        _ if !unexpected.is_empty() => {
+            disagreement(format!("{}, besides the expected anomaly", unexpected.join(", ")))
+        }
+        (None, _) => (Outcome::AsDocumented, found),
+        (Some(bug), _) => match conditions.has_bug(variant) {
+            Ok(true) => (Outcome::KnownBug, format!("{found}, contrary to the documentation: {bug}")),
+            Ok(false) => disagreement(format!(
+                "{found}, although this version is not among those with the known bug: {bug}"
+            )),
+            Err(why) => (Outcome::Unknown, format!("{found}, which may be a known bug ({bug}), but {why}")),
+        },
+    }
+}
+
+fn without_violation(
+    variant: &Variant,
+    expect: Expect,
+    trials: &[Seen],
+    conditions: &Conditions<'_>,
+) -> (Outcome, String) {
+    let not_run = conditions.not_run;
     // A trial without a verdict could have been the one with the anomaly.
     let trouble = |is_broken: bool| {
         trials.iter().find_map(|seen| match seen {
@@ -106,7 +216,9 @@ pub(crate) fn compare(
         _ if !not_run.is_empty() => {
             (Outcome::NotRun, format!("valid without {}", not_run.join("; and without ")))
         }
-        _ if variant.known_bug.is_some() => (Outcome::NotSeen, String::new()),
+        _ if variant.known_bug.is_some() && conditions.has_bug(variant) != Ok(false) => {
+            (Outcome::NotSeen, String::new())
+        }
         Expect::Valid => (Outcome::AsDocumented, String::new()),
         Expect::Invalid if variant.trials() > 1 => (Outcome::NotSeen, String::new()),
         Expect::Invalid => (Outcome::NotAsDocumented, "no violation was found".into()),
@@ -117,10 +229,72 @@ pub(crate) fn compare(
 mod tests {
     use super::*;
 
+    /// Violations, each as `CHECKER/CLASS/CLASS…`.
+    fn invalid(violations: &[&str]) -> Seen {
+        let split = |text: &&str| {
+            let mut names = text.split('/').map(str::to_owned);
+            (names.next().unwrap(), names.collect())
+        };
+        Seen::Invalid(violations.iter().map(split).collect())
+    }
+
+    fn outcome(keys: &str, seen: Seen, conditions: &Conditions<'_>) -> Outcome {
+        let variant: Variant = toml::from_str(keys).unwrap();
+        compare(&variant, variant.expect.unwrap(), &[seen], conditions).0
+    }
+
+    #[test]
+    fn every_violation_must_be_expected() {
+        let keys =
+            "expect = 'invalid'\nanomaly = ['G2-item', 'stale-read']\nalso = ['internal', 'convergence']";
+        for (violations, is_expected) in [
+            (&["isolation/G2-item/internal", "convergence/diverged"][..], true),
+            (&["linearizability/stale-read/reappeared"], true),
+            (&["isolation/internal"], false),
+            (&["isolation/G2-item/G1a"], false),
+            (&["isolation/G2-item", "log-patterns"], false),
+        ] {
+            let expected = if is_expected { Outcome::AsDocumented } else { Outcome::NotAsDocumented };
+            assert_eq!(
+                outcome(keys, invalid(violations), &Conditions::default()),
+                expected,
+                "{violations:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_known_bug_excuses_only_its_versions() {
+        let keys = "expect = 'valid'\nknown-bug = 'b'\nanomaly = 'lost'\n";
+        for (affects, tested, version, expected) in [
+            ("affects = ['..2.1']", "", Some("db 2.0.9"), Outcome::KnownBug),
+            ("affects = ['..2.1']", "'2.1'", Some("db 2.1.0"), Outcome::NotAsDocumented),
+            ("affects = ['..2.1']", "", None, Outcome::Unknown),
+            ("", "'DB 2.1'", Some("db 2.1.0"), Outcome::KnownBug),
+            ("", "'DB 2.1'", Some("db 9.9.9"), Outcome::NotAsDocumented),
+            ("", "", Some("db 2.1.0"), Outcome::Unknown),
+        ] {
+            let about: About = toml::from_str(&format!("version = ['db']\ntested = [{tested}]")).unwrap();
+            let conditions = Conditions { about: Some(&about), version, ..Conditions::default() };
+            assert_eq!(
+                outcome(&format!("{keys}{affects}"), invalid(&["set/lost"]), &conditions),
+                expected,
+                "{version:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn an_absent_anomaly_says_nothing_under_another_load() {
+        let conditions = Conditions { changed: &["`rate`".into()], ..Conditions::default() };
+        for keys in ["expect = 'invalid'", "expect = 'invalid'\ntrials = 3"] {
+            assert_eq!(outcome(keys, Seen::Valid, &conditions), Outcome::Unknown);
+        }
+    }
+
     #[test]
     fn only_the_documented_verdict_is_an_agreement() {
-        let stale =
-            || Seen::Invalid { checkers: vec!["linearizable".into()], classes: vec!["stale-read".into()] };
+        let stale = || invalid(&["linearizable/stale-read"]);
         let (unknown, broken) = (|| Seen::Unknown("slow".into()), || Seen::Broken("no port".into()));
         for (keys, trials, outcome) in [
             ("expect = 'valid'", vec![Seen::Valid], Outcome::AsDocumented),
@@ -136,10 +310,14 @@ mod tests {
             ("expect = 'invalid'\ntrials = 3", vec![unknown(), broken(), Seen::Valid], Outcome::Broken),
         ] {
             let variant: Variant = toml::from_str(keys).unwrap();
-            let compared = |not_run| compare(&variant, variant.expect.unwrap(), &trials, not_run).0;
-            assert_eq!(compared(&[]), outcome, "{keys}: {trials:?}");
+            assert_eq!(
+                compare(&variant, variant.expect.unwrap(), &trials, &Conditions::default()).0,
+                outcome,
+                "{keys}: {trials:?}"
+            );
             if trials == [Seen::Valid] {
-                assert_eq!(compare(&variant, Expect::Valid, &trials, &["faults".into()]).0, Outcome::NotRun);
+                let conditions = Conditions { not_run: &["faults".into()], ..Conditions::default() };
+                assert_eq!(compare(&variant, Expect::Valid, &trials, &conditions).0, Outcome::NotRun);
             }
         }
     }

@@ -2,13 +2,13 @@
 
 use super::test::{self, Style, TestArgs};
 use super::{PlanArgs, broken, fresh_seed, usage};
-use crate::campaign::Campaign;
 use crate::campaign::about::{Expect, Variant};
 use crate::catalogue::Reach;
-use crate::catalogue::expected::{Outcome, Seen, compare};
+use crate::catalogue::expected::{Conditions, Effect, Outcome, Seen, compare};
 use crate::check::verdicts::{self, Verdicts};
 use crate::cli::exit::Exit;
 use crate::plan::TrialSpec;
+use crate::planner::flag_keys;
 use crate::registry::Registry;
 use crate::store::{TrialEnd, TrialRecord, file, utc};
 use crate::terminal::in_line;
@@ -84,13 +84,6 @@ fn variants(
 ) -> Result<Vec<(String, PlanArgs, Variant, Expect)>, String> {
     let first = PlanArgs { selection: args.selection.with_variant(Variant::DEFAULT), ..args.clone() };
     let setup = first.setup(registry, Reach::Hosts)?;
-    if let Some(key) = setup.source.changed_subject() {
-        return Err(format!(
-            "--expected: the file changes `{key}`, so the system's documented verdicts do not apply; put the \
-             change into a `[variant.NAME]` with its own `expect`"
-        ));
-    }
-    setup.check_server()?;
     let names = match args.selection.variant.as_deref().or(setup.source.chosen()) {
         Some(one) => vec![one.to_owned()],
         None => {
@@ -104,6 +97,14 @@ fn variants(
             Variant::DEFAULT => setup.variant().clone(),
             name => setup.source.variant(name, None).map_err(|error| error.to_string())?.1,
         };
+        let changed = setup.source.changed_keys(&name);
+        let subject = changed.iter().find(|key| Effect::of(key) == Effect::Subject);
+        if let Some(key) = subject.filter(|_| !setup.source.has_own_expectation()) {
+            return Err(format!(
+                "--expected: the file changes `{key}`, so the system's documented verdicts do not apply; put the \
+                 change into a `[variant.NAME]` with its own `expect`, and select that"
+            ));
+        }
         let table = if name == Variant::DEFAULT { "about".into() } else { format!("variant.{name}") };
         let expect = variant.expect.ok_or_else(|| {
             format!("--expected: `[{table}]` has no `expect`; add it, or name a known system with --system")
@@ -115,7 +116,8 @@ fn variants(
         args.campaign.test_count = Some(variant.trials().into());
         Ok((name, args, variant, expect))
     };
-    names.into_iter().map(one).collect()
+    let variants = names.into_iter().map(one).collect::<Result<_, _>>()?;
+    setup.check_server().map(|()| variants)
 }
 
 /// Runs the trials of a variant until one finds a violation. Returns whether the user interrupted them;
@@ -130,6 +132,7 @@ fn run_variant(
     let plan = setup.runnable_plan(fresh_seed())?;
     let server = plan.trials[0].server.clone().unwrap_or_default();
     row.version = server.version;
+    server.overrides.iter().for_each(|what| message!("{}: overrides {what}", row.variant));
     let (store, time, mut seen) = (args.store.store(), utc::basic(SystemTime::now()), Vec::new());
     for (number, trial) in (1..).zip(&plan.trials) {
         let folder = test::prepare(&store, &plan, trial, setup.source.text(), &time)?;
@@ -141,29 +144,24 @@ fn run_variant(
         if record.is_ok_and(|record| record.end == TrialEnd::Interrupted) {
             return Ok(true);
         }
-        let is_last = matches!(ending, Seen::Invalid { .. });
+        let is_last = matches!(ending, Seen::Invalid(_));
         seen.push(ending);
         if is_last {
             break;
         }
     }
-    (row.outcome, row.why) = compare(variant, row.expect, &seen, &server.not_run);
-    if let (Outcome::NotSeen, Some(flag)) = (row.outcome, load_flag(&args.plan.campaign)) {
-        row.outcome = Outcome::Unknown;
-        row.why = format!("the anomaly was not seen, but {flag} may have prevented it: leave that out");
-    }
+    let matters = |key: &String| Effect::of(key) != Effect::None;
+    let keys =
+        setup.source.changed_keys(&row.variant).into_iter().filter(matters).map(|key| format!("`{key}`"));
+    let flags = flag_keys(&args.plan.campaign).into_iter().filter(matters).map(|key| format!("--{key}"));
+    let conditions = Conditions {
+        not_run: &server.not_run,
+        changed: &Vec::from_iter(keys.chain(flags)),
+        about: setup.campaign().about.as_ref(),
+        version: row.version.as_deref(),
+    };
+    (row.outcome, row.why) = compare(variant, row.expect, &seen, &conditions);
     Ok(false)
-}
-
-/// A given flag that changes the load for which a variant was written.
-fn load_flag(flags: &Campaign) -> Option<&'static str> {
-    let given = [
-        ("--concurrency", flags.concurrency.is_some()),
-        ("--rate", flags.rate.is_some()),
-        ("--nodes", flags.nodes.is_some()),
-        ("--time-limit", flags.time_limit.is_some()),
-    ];
-    given.into_iter().find_map(|(flag, is_given)| is_given.then_some(flag))
 }
 
 fn run_trial(args: &TestArgs, registry: &Registry, trial: &TrialSpec, folder: &Path) -> Seen {

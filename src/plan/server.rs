@@ -23,6 +23,9 @@ pub(crate) struct Server {
     /// The parts of the campaign that a running cluster does not allow, each with the reason.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub not_run: Vec<String>,
+    /// The safety settings that differ from the server's defaults.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub overrides: Vec<String>,
     /// The files of the known system, until a trial has its own copy.
     #[serde(skip)]
     pub files: Option<Unpacked>,

@@ -7,7 +7,15 @@ use elenchus_workloads::AnyOption;
 
 /// Whether these flags set this key.
 pub(crate) fn has_flag(flags: &Campaign, key: &str) -> bool {
-    again("", flags, Seed(0), None).split(' ').any(|word| word.strip_prefix("--") == Some(key))
+    flag_keys(flags).iter().any(|set| set == key)
+}
+
+/// The keys that these flags set, and `seed`.
+pub(crate) fn flag_keys(flags: &Campaign) -> Vec<String> {
+    again("", flags, Seed(0), None)
+        .split(' ')
+        .filter_map(|word| Some(word.strip_prefix("--")?.into()))
+        .collect()
 }
 
 /// The command that runs this one trial again.

@@ -37,7 +37,7 @@ mod simulation;
 pub(crate) mod swarm;
 mod workload;
 
-pub(crate) use command::has_flag;
+pub(crate) use command::{flag_keys, has_flag};
 
 use crate::campaign::quantity::{Bytes, Concurrency, Span};
 use crate::campaign::{Campaign, Values};

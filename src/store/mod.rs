@@ -66,6 +66,9 @@ pub struct TrialRecord {
     /// The parts of the campaign that a running cluster does not allow, each with the reason.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub not_run: Vec<String>,
+    /// The safety settings that differ from the server's defaults.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub overrides: Vec<String>,
     /// The program's version.
     pub program: String,
 }

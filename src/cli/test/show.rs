@@ -30,10 +30,11 @@ pub(super) fn print_subject(setup: &Setup<'_>) {
     }
 }
 
-/// Prints the server's version, and what a running cluster does not allow.
+/// Prints the server's version, its overridden settings, and what a running cluster does not allow.
 pub(in crate::cli) fn print_server(trial: &TrialSpec) {
     let Some(server) = &trial.server else { return };
     server.version.iter().for_each(|version| output!("server: {version}"));
+    server.overrides.iter().for_each(|what| terminal::wrapped("overrides: ", what));
     server.not_run.iter().for_each(|what| terminal::wrapped("not run: ", what));
 }
 

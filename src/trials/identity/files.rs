@@ -18,12 +18,14 @@ const FILES_MAX: usize = 10_000;
 const SCRIPT_BYTES_MAX: u64 = 256 << 10;
 
 /// Keys whose texts are prose, or name what a trial writes.
-const NO_INPUTS: [&str; 5] = ["assumptions", "summary", "logs", "not-run", "version"];
+const NO_INPUTS: [&str; 6] = ["assumptions", "summary", "overrides", "logs", "not-run", "version"];
 /// What belongs to the machine, or changes while it runs.
-const VOLATILE: &str = "/proc /sys /dev /run /var/run /var/log /etc/hosts /etc/hostname /etc/resolv.conf /etc/passwd";
+const VOLATILE: &str =
+    "/proc /sys /dev /run /var/run /var/log /etc/hosts /etc/hostname /etc/resolv.conf /etc/passwd";
 const VOLATILE_ENDINGS: [&str; 5] = [".log", ".out", ".pid", "/.git", "/__pycache__"];
 /// Words that precede a program.
-const WRAPPERS: &str = "! bash command do elif else env exec if nice nohup setsid sh sudo then time timeout until while";
+const WRAPPERS: &str =
+    "! bash command do elif else env exec if nice nohup setsid sh sudo then time timeout until while";
 /// Programs that differ between machines, and are not what is tested.
 const UTILITIES: &str = "awk basename cat chmod chown cp cut date dir dirname echo expr false find grep head id kill \
     ln ls mkdir mv printf readlink rm rmdir sed seq sleep sort tail tee test touch tr true wc which xargs";
@@ -123,7 +125,9 @@ impl Files {
         roots.sort_by_key(|(_, root)| std::cmp::Reverse(root.len()));
         let mut text = roots.iter().fold(text.to_owned(), |text, (name, root)| replaced(&text, root, name));
         let base = PathBuf::from(self.roots.get("{campaign}").map_or("/nonexistent", String::as_str));
-        let expand = |word: &str| base.join(roots.iter().fold(word.to_owned(), |it, (name, root)| it.replace(name, root)));
+        let expand = |word: &str| {
+            base.join(roots.iter().fold(word.to_owned(), |it, (name, root)| it.replace(name, root)))
+        };
         if is_input && text.contains(' ') {
             self.add_programs(&text);
         }
@@ -160,11 +164,14 @@ impl Files {
         let commands = without_comments(script).flat_map(|line| line.split([';', '&', '|', '(', '`']));
         for command in commands {
             let is_prefix = |word: &&str| {
-                is_in(WRAPPERS, word) || word.contains('=') || word.starts_with(|c: char| c == '-' || c.is_ascii_digit())
+                is_in(WRAPPERS, word)
+                    || word.contains('=')
+                    || word.starts_with(|c: char| c == '-' || c.is_ascii_digit())
             };
             let word = command.split_whitespace().find(|word| !is_prefix(word)).unwrap_or_default();
             let program = word.trim_matches(['\'', '"', ')']);
-            let is_name = !program.is_empty() && program.chars().all(|c| c.is_alphanumeric() || "-_.+".contains(c));
+            let is_name =
+                !program.is_empty() && program.chars().all(|c| c.is_alphanumeric() || "-_.+".contains(c));
             if !is_name || is_in(UTILITIES, program) || !self.programs.insert(program.into()) {
                 continue;
             }
@@ -179,14 +186,17 @@ impl Files {
     fn add(&mut self, path: &Path, name: &str) {
         let Ok(real) = path.canonicalize() else { return };
         let own = file_name(path);
-        let is_tool = real.is_file() && real.parent().is_some_and(|it| it.ends_with("bin")) && (is_in(UTILITIES, &own) || is_in(WRAPPERS, &own));
+        let is_tool = real.is_file()
+            && real.parent().is_some_and(|it| it.ends_with("bin"))
+            && (is_in(UTILITIES, &own) || is_in(WRAPPERS, &own));
         if is_tool || is_volatile(path) || real == self.store || !self.read.insert(real.clone()) {
             return;
         }
         if self.read.len() > FILES_MAX {
             self.unseen = Some("the campaign uses more than 10,000 files");
         } else if real.is_dir() {
-            let mut entries = Vec::from_iter(fs::read_dir(&real).into_iter().flatten().flatten().map(|it| it.path()));
+            let mut entries =
+                Vec::from_iter(fs::read_dir(&real).into_iter().flatten().flatten().map(|it| it.path()));
             entries.sort();
             entries.iter().for_each(|entry| self.add(entry, name));
         } else if real.is_file() {
@@ -201,8 +211,11 @@ impl Files {
     fn follow(&mut self, script: &Path) {
         let is_small = script.metadata().is_ok_and(|data| data.len() <= SCRIPT_BYTES_MAX);
         let Some(text) = is_small.then(|| fs::read_to_string(script).ok()).flatten() else { return };
-        let (directory, extension) = (script.parent().unwrap_or(script), script.extension().unwrap_or_default());
-        if extension == "sh" || text.lines().next().is_some_and(|it| it.starts_with("#!") && it.contains("sh")) {
+        let (directory, extension) =
+            (script.parent().unwrap_or(script), script.extension().unwrap_or_default());
+        if extension == "sh"
+            || text.lines().next().is_some_and(|it| it.starts_with("#!") && it.contains("sh"))
+        {
             self.add_programs(&text);
         }
         for word in BTreeSet::from_iter(words(&text)) {

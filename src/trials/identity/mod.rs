@@ -43,7 +43,9 @@ pub fn of(trials: &[TrialSpec], store: &Path) -> Result<Subject, String> {
     match &first.cluster {
         // The system under test is in this program.
         None => drop(identity.insert("this program".into(), this_build().into())),
-        Some(cluster) if cluster.external || cluster.has_units() => unseen = Some("the cluster is not started by Elenchus"),
+        Some(cluster) if cluster.external || cluster.has_units() => {
+            unseen = Some("the cluster is not started by Elenchus")
+        }
         Some(_) => {}
     }
     if let Some(compose) = first.cluster.as_ref().and_then(|cluster| cluster.compose.as_ref()) {

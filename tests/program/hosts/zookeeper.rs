@@ -14,7 +14,9 @@ fn zookeeper(testbed: &Testbed) {
         return;
     }
     let (campaign, hosts) = (testbed.folder.join("zookeeper.toml"), [1, 2, 3].map(address));
-    let text = format!("system = 'zookeeper'\ncluster = {{ hosts = {hosts:?}, ssh.user = 'root' }}");
+    let text = format!(
+        "system = 'zookeeper'\nvariant = 'snapshot-sync'\ncluster = {{ hosts = {hosts:?}, ssh.user = 'root' }}"
+    );
     std::fs::write(&campaign, text).expect("the testbed's directory is writable");
     let (code, output, folder) =
         begin_with(testbed, campaign.to_str().expect("text"), "zookeeper", &[]).end();

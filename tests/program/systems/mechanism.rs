@@ -22,6 +22,7 @@ program = ["toy-server-of-a-test", "lib/*/server"]
 version = ["{binary}", "--version"]
 install = ["get toy"]
 expect = "valid"
+overrides = ["sync = off"]
 
 [cluster]
 command = ["{binary}", "{campaign}/store.py", "{node}", "{ip}", "{port.client}", "30", "{peers:{ip}:{port.client}}"]
@@ -123,7 +124,8 @@ fn expected_compares_each_variant_and_records_the_version() {
     assert_eq!(code, Some(2), "{said}");
     assert_eq!(json(&store.latest().join("trial.json"))["server_version"], "toy 15");
     let page = std::fs::read_to_string(store.latest().join("report/index.html")).unwrap();
-    assert!(page.contains("<dt>server</dt>"));
+    assert!(page.contains("<dt>server</dt>") && page.contains("<dt>overrides</dt>"));
+    assert!(said.contains("overrides sync = off"), "{said}");
 }
 
 #[test]
@@ -133,7 +135,7 @@ fn a_running_cluster_keeps_only_the_client() {
     assert_eq!(trial["cluster"]["addresses"]["n2"], "127.0.0.1:2");
     assert!(trial["cluster"]["command"].is_null() && trial["server"]["not-run"][0].is_string(), "{trial}");
     assert!(trial["again"].as_str().unwrap().contains("--variant replicas --at 127.0.0.1:1,127.0.0.1:2"));
-    refused(&store, "plan c.toml --at 127.0.0.1:1 --variant quiet", &["line 33", "cluster.ready"]);
+    refused(&store, "plan c.toml --at 127.0.0.1:1 --variant quiet", &["line 34", "cluster.ready"]);
     refused(&store, "plan c.toml --at 127.0.0.1:1 --nemesis kill", &["--nemesis", "control"]);
     refused(&store, "plan c.toml --at me:secret@127.0.0.1:1", &["HOST:PORT"]);
     refused(&store, "plan c.toml --tls require", &["--tls", "--at"]);
@@ -172,6 +174,9 @@ fn a_file_is_merged_into_an_entry_and_keeps_its_lines() {
         &["the entry `consul`: line ", "no such port"],
     );
     refused(&with("workload = 'set'"), "test c.toml --expected", &["changes `workload`"]);
+    refused(&with("cluster.client.reads = 'stale'"), "test c.toml --expected", &["`cluster.client.reads`"]);
+    refused(&with("unset = ['nemesis']"), "test c.toml --expected", &["changes `nemesis`"]);
+    refused(&with("[variant.locks]\nworkload = 'set'"), "test c.toml --expected", &["changes `workload`"]);
     let replaced = directory("system = 'redis'\ncluster.files.'redis.conf' = 'appendfsync no'\n", &[]);
     refused(&replaced, "plan c.toml", &["line 2", "no effect", "[cluster.role.server]"]);
     refused(&store, "plan --system valkey", &["use `redis` to test it"]);

@@ -6,7 +6,10 @@ use crate::common::live::User;
 #[test]
 #[ignore = "slow: the gate runs it"]
 fn gate_only_trial_zookeeper_is_valid() {
-    trial("zookeeper", &["--time-limit", "15s", "--nemesis", "partition", "--seed", "1"]);
+    trial(
+        "zookeeper",
+        &Vec::from_iter("--variant snapshot-sync --time-limit 15s --nemesis partition --seed 1".split(' ')),
+    );
 }
 
 #[test]
