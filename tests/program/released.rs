@@ -17,7 +17,7 @@ struct Release {
     flags: &'static str,
 }
 
-const RELEASES: [Release; 2] = [
+const RELEASES: [Release; 3] = [
     Release {
         commit: "baa6c8e",
         trials: &[
@@ -44,6 +44,21 @@ const RELEASES: [Release; 2] = [
         ],
         count: 4,
         flags: "--search guided",
+    },
+    Release {
+        commit: "cdf05a8",
+        trials: &[
+            ("broadcast", 0),
+            ("etcd", 0),
+            ("kafka", 0),
+            ("postgres-write-skew", 1),
+            ("redis", 0),
+            ("redis-sentinel", 1),
+            ("sim-invalid", 1),
+            ("sim-swarm", 0),
+        ],
+        count: 3,
+        flags: "",
     },
 ];
 
@@ -144,6 +159,7 @@ fn a_stored_campaign_is_merged_and_continued() {
         let (code, said) = store.run(&format!("{command} --count {count} {flags} --store store"));
         assert_eq!(code, Some(0), "{said}");
         assert!(said.contains(&format!("{count} trials, {} already done", count - 2)), "{said}");
+        assert!(said.contains("warning: an earlier release"), "{said}");
         let after = fs::read_to_string(&results).expect("it is there");
         assert_eq!(after.lines().count(), count + 1, "{after}");
     });
