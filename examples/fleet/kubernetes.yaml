@@ -8,7 +8,7 @@ spec:
   completions: 8
   parallelism: 8
   completionMode: Indexed
-  # A restarted pod resumes where it stopped. Exit code 1 is a finding, not a failure.
+  # A restarted pod resumes where it stopped. A finding (exit code 1) fails its index without a retry.
   backoffLimitPerIndex: 3
   podFailurePolicy:
     rules:
