@@ -103,6 +103,35 @@ fn a_power_failure_kills_a_worker_in_a_session_of_its_own() {
 }
 
 #[test]
+fn a_power_failure_interrupts_a_slow_sync_and_a_kill_completes_it() {
+    let Some(_turn) = turn() else { return };
+    for (fault, proof) in
+        [("power = { nodes = 'n1', loss = 'unsynced' }", "unsynced bytes"), ("kill.nodes = 'n1'", "n1")]
+    {
+        let store = Store::new("power-slow-sync");
+        let campaign = store.0.join("campaign.toml");
+        let schedule = format!(
+            "nodes = 1\ntime-limit = '3s'\nok-min = '1%'\n\
+             [[schedule]]\nat = '500ms'\nfor = '2s'\nfault.disk = {{ nodes = 'n1', mode.slow-sync = '60s' }}\n\
+             [[schedule]]\nat = '1500ms'\nfor = '1s'\nfault.{fault}"
+        );
+        std::fs::write(&campaign, schedule).expect("our own directory");
+        let said = text(&run(&store, &[campaign.to_str().expect("text")]).stdout);
+        assert!(!said.contains("INVALID") && !said.contains("exited unexpectedly"), "{said}");
+        let kind = fault.split([' ', '.']).next().expect("a name");
+        assert!(proofs(&store.latest(), kind)[0].0.contains(proof), "{said}");
+        let events = crate::common::events(&store.latest());
+        let at = |kind: &str, phase: &str| {
+            events.iter().position(|it| it["f"] == kind && it["value"]["phase"] == phase)
+        };
+        assert!(
+            at(kind, "injected").expect("it ends") < at("disk", "healed").expect("it ends"),
+            "it has waited"
+        );
+    }
+}
+
+#[test]
 fn disk_faults_are_refused_without_namespaces() {
     let output = elenchus(&["plan", "--nemesis", "power", "--isolation", "proxy"]);
     expect_code(&output, 254);

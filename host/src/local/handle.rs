@@ -90,6 +90,12 @@ impl Supervisor {
         self.send(Request::Kill { node: node.clone() }).await.map(|done| done.processes)
     }
 
+    /// Like [`Supervisor::kill`], but returns as soon as the processes have got the signal. One that is inside a
+    /// system call may still exist then, but never returns from it.
+    pub(crate) async fn signal(&self, node: &NodeId) -> Result<(), SupervisorError> {
+        self.send(Request::Signal { node: node.clone() }).await.map(drop)
+    }
+
     /// Stops all processes of a node. Returns when all are stopped. An error if the node does not run.
     pub async fn pause(&self, node: &NodeId) -> Result<(), SupervisorError> {
         self.pause_tree(node).await.map(drop)

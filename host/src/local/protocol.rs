@@ -50,6 +50,11 @@ pub(super) enum Request {
         /// The node.
         node: NodeId,
     },
+    /// As `Kill`, but answered as soon as they have got the signal.
+    Signal {
+        /// The node.
+        node: NodeId,
+    },
     /// Stop all its processes; answered when all are stopped.
     Pause {
         /// The node.
@@ -68,6 +73,7 @@ impl Request {
         match self {
             Request::Start { node, .. }
             | Request::Kill { node }
+            | Request::Signal { node }
             | Request::Pause { node }
             | Request::Resume { node } => node,
         }

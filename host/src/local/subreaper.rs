@@ -276,6 +276,12 @@ impl<'a> NodeProcesses<'a> {
                 self.kills.push(id);
                 self.die();
             }
+            Request::Signal { .. } => {
+                self.is_killed = true;
+                self.die();
+                self.check();
+                self.notify(Notice::Done { id, done: RequestOutcome::default() });
+            }
             Request::Pause { .. } => self.pause(id),
             Request::Resume { .. } => self.resume(id),
         }

@@ -218,7 +218,7 @@ impl Supervisor {
             return self.forward(index, numbered);
         }
         let notice = match (request, &self.instances[index].unknown_because) {
-            (Request::Resume { .. }, _) | (Request::Kill { .. }, None) => {
+            (Request::Resume { .. }, _) | (Request::Kill { .. } | Request::Signal { .. }, None) => {
                 Notice::Done { id, done: RequestOutcome::default() }
             }
             (_, Some(why)) => Notice::Failed { id, why: why.clone() },

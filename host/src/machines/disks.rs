@@ -83,6 +83,11 @@ impl Disks {
         Ok(())
     }
 
+    /// The simulated disk of a node, if it has one.
+    pub(super) fn mounted(&self, node: &NodeId) -> Option<Arc<Disk>> {
+        self.storage(node).and_then(|storage| storage.disk.clone())
+    }
+
     /// Cuts the power of the disk. The node's processes have ended before.
     pub(super) async fn power_off(&self, node: &NodeId, loss: Loss) -> Result<Lost, Cause> {
         let disk = self.disk(node)?;
@@ -115,8 +120,7 @@ impl Disks {
     }
 
     fn disk(&self, node: &NodeId) -> Result<Arc<Disk>, Cause> {
-        let disk = self.storage(node).and_then(|storage| storage.disk.clone());
-        disk.ok_or_else(|| "disk faults are not enabled for this trial".into())
+        self.mounted(node).ok_or_else(|| "disk faults are not enabled for this trial".into())
     }
 }
 

@@ -16,6 +16,10 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+/// How often the slow syncs of a node are ended while it is being killed.
+const END_SYNCS_INTERVAL: Duration = Duration::from_millis(10);
 
 /// This machine's processes.
 pub struct LocalMachines {
@@ -65,8 +69,27 @@ impl LocalMachines {
     }
 
     /// Kills the node's processes; returns which.
-    async fn kill(&self, node: &NodeId) -> Result<ProcessCounts, Cause> {
-        self.supervisor.kill_tree(node).await.map_err(cause)
+    ///
+    /// A process cannot end while it waits for a slow sync, so the sync is completed, or fails with the power. That
+    /// happens only after the signal, because the process must not see the error.
+    async fn kill(&self, node: &NodeId, has_power: bool) -> Result<ProcessCounts, Cause> {
+        let end_syncs = async {
+            if let Some(disk) = self.disks.mounted(node)
+                && self.supervisor.signal(node).await.is_ok()
+            {
+                // A sync that was requested just before the signal may reach the disk later.
+                loop {
+                    disk.end_syncs(has_power);
+                    tokio::time::sleep(END_SYNCS_INTERVAL).await;
+                }
+            }
+            std::future::pending().await
+        };
+        tokio::select! {
+            biased;
+            killed = self.supervisor.kill_tree(node) => killed.map_err(cause),
+            never = end_syncs => never,
+        }
     }
 
     /// The running processes of the node.
@@ -130,7 +153,7 @@ impl Machines for LocalMachines {
     fn act<'a>(&'a self, node: &'a NodeId, action: NodeAction) -> LocalFuture<'a, Result<NodeEffect, Cause>> {
         Box::pin(async move {
             Ok(match action {
-                NodeAction::Kill => NodeEffect::Processes(Some(self.kill(node).await?)),
+                NodeAction::Kill => NodeEffect::Processes(Some(self.kill(node, true).await?)),
                 NodeAction::Pause => {
                     NodeEffect::Processes(Some(self.supervisor.pause_tree(node).await.map_err(cause)?))
                 }
@@ -152,7 +175,7 @@ impl Machines for LocalMachines {
                 NodeAction::DiskFault(fault) => NodeEffect::Affected(self.disks.ail(node, fault)?.count),
                 NodeAction::PowerOff(loss) => {
                     // The processes first: they may have acknowledged what they synced until their end.
-                    let processes = Some(self.kill(node).await?);
+                    let processes = Some(self.kill(node, false).await?);
                     let Lost { bytes, files } = self.disks.power_off(node, loss).await?;
                     NodeEffect::Lost { bytes, files, processes }
                 }

@@ -18,8 +18,8 @@ struct State {
     fault: Option<DiskFault>,
     /// How many operations the current fault has affected.
     affected: u64,
-    /// How often the fault was changed or healed.
-    fault_changes: u64,
+    /// How often the delays were ended early, by a change of the fault or otherwise.
+    wakeups: u64,
     /// How often the power was lost.
     power_losses: u64,
 }
@@ -39,7 +39,7 @@ pub(super) enum Sync {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Delayed {
     until: Instant,
-    fault_changes: u64,
+    wakeups: u64,
     power_losses: u64,
 }
 
@@ -52,9 +52,15 @@ impl FaultState {
     pub fn set(&self, fault: Option<DiskFault>) -> u64 {
         let mut state = self.state();
         state.fault = fault;
-        state.fault_changes += 1;
+        state.wakeups += 1;
         self.changed.notify_all();
         std::mem::take(&mut state.affected)
+    }
+
+    /// Completes all delayed syncs now.
+    pub fn complete_syncs(&self) {
+        self.state().wakeups += 1;
+        self.changed.notify_all();
     }
 
     /// Fails all delayed syncs, because the power was lost.
@@ -70,11 +76,7 @@ impl FaultState {
             Some(DiskFault::SlowSync { ms }) => {
                 state.affected += 1;
                 let until = Instant::now() + Duration::from_millis(ms);
-                Sync::Delayed(Delayed {
-                    until,
-                    fault_changes: state.fault_changes,
-                    power_losses: state.power_losses,
-                })
+                Sync::Delayed(Delayed { until, wakeups: state.wakeups, power_losses: state.power_losses })
             }
             Some(DiskFault::Failing) => {
                 state.affected += 1;
@@ -87,7 +89,7 @@ impl FaultState {
     /// Waits as long as a delayed sync takes. False: the power was lost, and nothing may be synced any more.
     pub fn wait(&self, slow: Delayed) -> bool {
         let mut state = self.state();
-        while state.fault_changes == slow.fault_changes && state.power_losses == slow.power_losses {
+        while state.wakeups == slow.wakeups && state.power_losses == slow.power_losses {
             let left = slow.until.saturating_duration_since(Instant::now());
             if left.is_zero() {
                 break;

@@ -49,6 +49,14 @@ impl Disk {
         self.state.tree().sync_all()
     }
 
+    /// Ends the slow syncs that are in progress. Without power they fail, and make nothing durable.
+    pub fn end_syncs(&self, has_power: bool) {
+        match has_power {
+            true => self.state.fault_state.complete_syncs(),
+            false => self.state.fault_state.power_lost(),
+        }
+    }
+
     /// Loses the power: data that is not synced is lost. Must be called after the processes of the node have
     /// ended; by then their mapped pages have arrived here as writes.
     pub fn power_off(&self, loss: Loss) -> io::Result<Lost> {

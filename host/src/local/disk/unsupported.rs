@@ -29,6 +29,11 @@ impl Disk {
     }
 
     /// Cannot be called.
+    pub fn end_syncs(&self, _has_power: bool) {
+        match self.0 {}
+    }
+
+    /// Cannot be called.
     pub fn power_off(&self, _loss: Loss) -> io::Result<Lost> {
         match self.0 {}
     }
