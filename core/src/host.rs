@@ -37,6 +37,23 @@ pub trait Host {
         limit: Duration,
     ) -> LocalFuture<'a, Result<Ran, Cause>>;
 
+    /// As [`Host::run`], with additional environment variables, by name and value.
+    ///
+    /// The values may be secrets, so a host should keep them out of the arguments of every process. The default
+    /// cannot: it passes them to `env`.
+    fn run_with_env<'a>(
+        &'a self,
+        argv: &'a [String],
+        env: &'a [(String, String)],
+        folder: &'a Path,
+        limit: Duration,
+    ) -> LocalFuture<'a, Result<Ran, Cause>> {
+        let variables = env.iter().map(|(name, value)| format!("{name}={value}"));
+        let words = ["env".into(), "--".into()].into_iter().chain(variables).chain(argv.iter().cloned());
+        let words: Vec<String> = words.collect();
+        Box::pin(async move { self.run(&words, folder, limit).await })
+    }
+
     /// Writes a file, and creates its parent directories.
     fn write<'a>(&'a self, path: &'a Path, text: &'a str) -> LocalFuture<'a, Result<(), Cause>>;
 

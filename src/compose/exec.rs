@@ -17,11 +17,12 @@ const OUTPUT_KEPT: usize = 4 << 20;
 const NO_FILES: &str = "files cannot be copied into a container";
 
 impl Container {
-    async fn exec(&self, argv: &[String]) -> Result<Ran, Cause> {
+    async fn exec(&self, argv: &[String], env: &[(String, String)]) -> Result<Ran, Cause> {
         // A command that needs no shell itself must also run in an image without one.
         let direct =
-            Invocation::unwrapped(argv).filter(|(_, command)| command.first().is_some_and(|it| it != "sh"));
-        let (env, command) = direct.unwrap_or((&[], argv));
+            Invocation::unwrapped(argv).filter(|command| command.first().is_some_and(|it| it != "sh"));
+        let command = direct.unwrap_or(argv);
+        let env: Vec<String> = env.iter().map(|(name, value)| format!("{name}={value}")).collect();
         let request = json!({ "Cmd": command, "Env": env, "AttachStdout": true, "AttachStderr": true });
         let created = self.post("exec", &request).await;
         let created =
@@ -41,7 +42,7 @@ impl Container {
             let about = self.engine.get(&format!("{path}/json")).await?;
             if let Some(code) = about["ExitCode"].as_i64().filter(|_| about["Running"] != true) {
                 // The engine reports on standard output that it cannot start the program.
-                if code == 126 && stderr.is_empty() {
+                if matches!(code, 126 | 127) && stderr.is_empty() {
                     std::mem::swap(&mut stdout, &mut stderr);
                 }
                 return Ok(Ran {
@@ -60,11 +61,21 @@ impl Host for Container {
     fn run<'a>(
         &'a self,
         argv: &'a [String],
+        folder: &'a Path,
+        limit: Duration,
+    ) -> LocalFuture<'a, Result<Ran, Cause>> {
+        self.run_with_env(argv, &[], folder, limit)
+    }
+
+    fn run_with_env<'a>(
+        &'a self,
+        argv: &'a [String],
+        env: &'a [(String, String)],
         _: &'a Path,
         limit: Duration,
     ) -> LocalFuture<'a, Result<Ran, Cause>> {
         Box::pin(async move {
-            let ran = tokio::time::timeout(limit, self.exec(argv)).await;
+            let ran = tokio::time::timeout(limit, self.exec(argv, env)).await;
             ran.unwrap_or_else(|_| Err(format!("timed out after {limit:?}").into()))
         })
     }

@@ -23,10 +23,20 @@ impl Host for SshSystemHost {
         folder: &'a Path,
         limit: Duration,
     ) -> LocalFuture<'a, Result<Ran, Cause>> {
+        self.run_with_env(argv, &[], folder, limit)
+    }
+
+    fn run_with_env<'a>(
+        &'a self,
+        argv: &'a [String],
+        env: &'a [(String, String)],
+        folder: &'a Path,
+        limit: Duration,
+    ) -> LocalFuture<'a, Result<Ran, Cause>> {
         let words: Vec<String> = argv.iter().map(|word| quoted(word)).collect();
         let command = format!("cd {} && {}", quoted(&folder.to_string_lossy()), words.join(" "));
         Box::pin(async move {
-            let output = self.0.run_as_root(Purpose::Work, &command, limit).await.map_err(cause)?;
+            let output = self.0.run_as_root_with_env(&command, env, limit).await.map_err(cause)?;
             Ok(Ran {
                 is_success: output.is_success(),
                 ending: output.status(),

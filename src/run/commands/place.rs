@@ -61,13 +61,24 @@ impl Host for Offline {
         directory: &'a Path,
         limit: Duration,
     ) -> LocalFuture<'a, Result<Ran, Cause>> {
+        self.run_with_env(argv, &[], directory, limit)
+    }
+
+    fn run_with_env<'a>(
+        &'a self,
+        argv: &'a [String],
+        env: &'a [(String, String)],
+        directory: &'a Path,
+        limit: Duration,
+    ) -> LocalFuture<'a, Result<Ran, Cause>> {
         let user = (!nix::unistd::geteuid().is_root()).then_some("--map-root-user");
         let words = ["unshare", "--net"].into_iter().chain(user).map(str::to_owned);
         let argv: Vec<String> = words.chain(argv.iter().cloned()).collect();
         Box::pin(async move {
             // The trial may have removed its nodes' directories.
             LocalHost.folder(directory).await?;
-            LocalHost.run(&argv, directory, limit).await.map_err(|why| format!("unshare: {why}").into())
+            let ran = LocalHost.run_with_env(&argv, env, directory, limit).await;
+            ran.map_err(|why| format!("unshare: {why}").into())
         })
     }
 

@@ -23,10 +23,20 @@ impl Host for LocalHost {
         folder: &'a Path,
         limit: Duration,
     ) -> LocalFuture<'a, Result<Ran, Cause>> {
+        self.run_with_env(argv, &[], folder, limit)
+    }
+
+    fn run_with_env<'a>(
+        &'a self,
+        argv: &'a [String],
+        env: &'a [(String, String)],
+        folder: &'a Path,
+        limit: Duration,
+    ) -> LocalFuture<'a, Result<Ran, Cause>> {
         Box::pin(async move {
             let (program, arguments) = argv.split_first().ok_or("the command is empty")?;
             let mut command = Command::new(program);
-            command.args(arguments).current_dir(folder).kill_on_drop(true);
+            command.args(arguments).envs(env.iter().cloned()).current_dir(folder).kill_on_drop(true);
             command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
             #[cfg(unix)]
             command.process_group(0);

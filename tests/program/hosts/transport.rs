@@ -4,6 +4,7 @@ use super::roles;
 use super::testbed::{PASSWORD, Testbed, address, eventually};
 use crate::common::is_here;
 use elenchus::hosts::settings;
+use elenchus_core::host::Host;
 use elenchus_core::process::NodeId;
 use elenchus_host::ssh::client::{Access, Config, LocalUser, Purpose, SshCause, SshError, SshHost};
 use elenchus_systems::described::hosts::{Ssh, Trust, Variable};
@@ -246,6 +247,7 @@ fn sudo(testbed: &Testbed) {
     let place = address(1).parse().expect("a place");
     let access = Access::resolve(&testbed.node(1), &place, &settings(&ssh), &Config::default(), &local)
         .expect("valid settings");
+    let system = elenchus_host::ssh::system_host(access.clone(), true).expect("threads");
     let host = SshHost::new(access, true).expect("threads");
     block_on(async {
         let plain = host.run(Purpose::Work, "id -un", LIMIT).await.expect("an answer");
@@ -257,6 +259,12 @@ fn sudo(testbed: &Testbed) {
         let mut output = String::new();
         stream.socket.read_to_string(&mut output).await.expect("an end");
         assert_eq!(output, "root\n10.77.0.254\n");
+        let script = r#"cat /proc/[0-9]*/cmdline; echo "<$KEY>""#;
+        let (argv, env) = (["sh", "-c", script].map(str::to_owned), [("KEY".into(), "open 'sesame".into())]);
+        let ran = system.run_with_env(&argv, &env, "/".as_ref(), LIMIT).await.expect("an answer");
+        let printed = text(&ran.stdout);
+        assert!(printed.contains("sudo\0") && printed.contains("<open 'sesame>"), "{printed}");
+        assert_eq!(printed.matches("sesame").count(), 1, "{printed}");
     });
     testbed.shell(1, "rm /etc/sudoers.d/tester");
     let refused = block_on(host.run_as_root(Purpose::Work, "true", LIMIT)).expect("an answer");

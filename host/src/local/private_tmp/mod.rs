@@ -53,7 +53,19 @@ impl Host for PrefixedHost {
         folder: &'a Path,
         limit: Duration,
     ) -> LocalFuture<'a, Result<Ran, Cause>> {
-        Box::pin(async move { self.host.run(&[&self.prefix, argv].concat(), folder, limit).await })
+        self.run_with_env(argv, &[], folder, limit)
+    }
+
+    fn run_with_env<'a>(
+        &'a self,
+        argv: &'a [String],
+        env: &'a [(String, String)],
+        folder: &'a Path,
+        limit: Duration,
+    ) -> LocalFuture<'a, Result<Ran, Cause>> {
+        Box::pin(
+            async move { self.host.run_with_env(&[&self.prefix, argv].concat(), env, folder, limit).await },
+        )
     }
 
     fn write<'a>(&'a self, path: &'a Path, text: &'a str) -> LocalFuture<'a, Result<(), Cause>> {

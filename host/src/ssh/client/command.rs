@@ -8,7 +8,7 @@ use super::session::Connection;
 use crate::shell::quoted;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use ssh2::Channel;
-use std::io::{self, Read};
+use std::io::{self, Read, Write};
 use std::time::Duration;
 
 /// How much of each stream is kept.
@@ -75,6 +75,19 @@ pub(super) fn with_limit(command: &str, sudo: bool, limit: Duration) -> String {
     format!("exec {sudo}sh -c {}", quoted(&limited))
 }
 
+/// A shell command that reads these variables from its standard input first, and that input.
+///
+/// `sshd` and `sudo` drop most variables, and arguments are visible to all users and are logged by `sudo`.
+pub(super) fn with_env(command: &str, env: &[(String, String)]) -> (String, String) {
+    if env.is_empty() {
+        return (command.to_owned(), String::new());
+    }
+    let variables: Vec<String> = env.iter().map(|(name, value)| quoted(&format!("{name}={value}"))).collect();
+    // Input that is cut short lacks the closing brace, so the command never runs with only some variables.
+    let input = format!("export {}; }}", variables.join(" "));
+    (format!("eval \"{{ $(cat)\" || exit; {command}"), input)
+}
+
 /// Runs a line in the login shell.
 pub(super) fn run(
     connection: &Connection,
@@ -82,7 +95,22 @@ pub(super) fn run(
     what: &str,
     deadline: Deadline,
 ) -> Result<Output, AttemptError> {
+    run_with_input(connection, line, "", what, deadline)
+}
+
+/// As [`run`], with a short text on its standard input.
+pub(super) fn run_with_input(
+    connection: &Connection,
+    line: &str,
+    input: &str,
+    what: &str,
+    deadline: Deadline,
+) -> Result<Output, AttemptError> {
     let mut channel = start(connection, line, what, deadline)?;
+    // If this fails, the command has ended or the connection is lost, and reading reports which.
+    if !input.is_empty() && channel.write_all(input.as_bytes()).is_ok() {
+        let _ = channel.send_eof();
+    }
     connection.session.set_blocking(false);
     let mut output = Output::default();
     let read = read_output(connection, &mut channel, &mut output, what, deadline);
@@ -182,5 +210,19 @@ mod tests {
         let output = std::process::Command::new("sh").args(["-c", &line]).output().expect("a shell");
         assert_eq!(String::from_utf8_lossy(&output.stdout), "it's$HOME");
         assert_eq!(output.status.code(), Some(3));
+    }
+
+    #[test]
+    fn variables_arrive_through_the_input_or_the_command_does_not_run() {
+        let value = "it's \"$(x)\"; }\n\n";
+        let (command, input) = with_env("printenv KEY", &[("KEY".into(), value.into())]);
+        assert!(!command.contains("$(x)"), "{command}");
+        let printed = |input: &str| {
+            let mut shell = std::process::Command::new("sh");
+            shell.args(["-c", r#"printf %s "$1" | sh -c "$0""#, &command, input]).env("KEY", "other");
+            String::from_utf8(shell.output().expect("a shell").stdout).expect("text")
+        };
+        assert_eq!(printed(&input), format!("{value}\n"));
+        assert_eq!([printed(""), printed("export A=1")], ["", ""]);
     }
 }

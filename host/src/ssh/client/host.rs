@@ -86,7 +86,7 @@ impl SshHost {
 
     /// Runs a shell command as the SSH user.
     pub async fn run(&self, purpose: Purpose, command: &str, limit: Duration) -> Result<Output, SshError> {
-        self.shell(purpose, command, false, limit).await
+        self.shell(purpose, command, &[], false, limit).await
     }
 
     /// Runs a shell command as root if the host was created with `sudo`, otherwise as the SSH user.
@@ -96,20 +96,34 @@ impl SshHost {
         command: &str,
         limit: Duration,
     ) -> Result<Output, SshError> {
-        self.shell(purpose, command, self.sudo, limit).await
+        self.shell(purpose, command, &[], self.sudo, limit).await
+    }
+
+    /// As [`SshHost::run_as_root`], with environment variables that appear in the arguments of no process.
+    pub(crate) async fn run_as_root_with_env(
+        &self,
+        command: &str,
+        env: &[(String, String)],
+        limit: Duration,
+    ) -> Result<Output, SshError> {
+        self.shell(Purpose::Work, command, env, self.sudo, limit).await
     }
 
     async fn shell(
         &self,
         purpose: Purpose,
         command: &str,
+        env: &[(String, String)],
         sudo: bool,
         limit: Duration,
     ) -> Result<Output, SshError> {
         let what = abbreviated(command);
-        let (line, name) = (command::with_limit(command, sudo, limit), what.clone());
+        let (command, input) = command::with_env(command, env);
+        let (line, name) = (command::with_limit(&command, sudo, limit), what.clone());
         self.connection(purpose)
-            .run(&what, limit, move |connection, deadline| command::run(connection, &line, &name, deadline))
+            .run(&what, limit, move |connection, deadline| {
+                command::run_with_input(connection, &line, &input, &name, deadline)
+            })
             .await
     }
 

@@ -12,8 +12,6 @@ use std::time::{Duration, Instant};
 /// then holds on any host and after the controller has died, and the output so far still arrives.
 const LIMITED: &str =
     r#"if command -v timeout >/dev/null; then exec timeout -s KILL "$0" "$@"; fi; exec "$@""#;
-/// Runs its arguments.
-const EXEC: [&str; 4] = ["sh", "-c", r#"exec "$@""#, "sh"];
 /// How long after its time limit the result of a command may arrive.
 const GRACE: Duration = Duration::from_secs(2);
 /// How many characters of its output an error shows.
@@ -36,22 +34,19 @@ impl Invocation {
         Invocation { argv: [prefix, &self.argv].concat(), ..self }
     }
 
-    /// The variables and the command that [`Invocation::run`] has wrapped in these words, for a host that may have
-    /// no shell.
+    /// The command that [`Invocation::run`] has wrapped in these words, for a host that may have no shell.
     #[doc(hidden)]
-    pub fn unwrapped(argv: &[String]) -> Option<(&[String], &[String])> {
-        let [_, _, script, _, _, _, rest @ ..] = argv else { return None };
-        let end = rest.windows(EXEC.len()).position(|words| words == EXEC).filter(|_| script == LIMITED)?;
-        Some((&rest[..end], &rest[end + EXEC.len()..]))
+    pub fn unwrapped(argv: &[String]) -> Option<&[String]> {
+        let [_, _, script, _, command @ ..] = argv else { return None };
+        (script == LIMITED).then_some(command)
     }
 
     /// Runs the command in a directory of the host, and returns its standard output. If it fails or
     /// exceeds the limit, the error has its status and the end of its output, on one line.
     pub async fn run(&self, host: &dyn Host, directory: &Path, limit: Duration) -> Result<String, Cause> {
         let seconds = format!("{:.3}", limit.as_secs_f64().max(0.001));
-        // The script comes before the secrets: errors of SSH quote the beginning of a command.
-        let mut argv = ["sh", "-c", LIMITED, &seconds, "env", "--"].map(str::to_owned).to_vec();
-        let mut secrets = Vec::new();
+        let argv = [&["sh", "-c", LIMITED, &seconds].map(str::to_owned), &self.argv[..]].concat();
+        let (mut env, mut secrets) = (Vec::new(), Vec::new());
         for (name, value) in &self.env {
             let value = match value {
                 Secret::Plain(text) => text.clone(),
@@ -62,17 +57,14 @@ impl Invocation {
                     secret
                 }
             };
-            argv.push(format!("{name}={value}"));
+            env.push((name.clone(), value));
         }
-        // `env` would take a program with `=` in its path for a variable.
-        argv.extend(EXEC.map(str::to_owned));
-        argv.extend_from_slice(&self.argv);
         let redacted = |text: &str| {
             let secrets = secrets.iter().filter(|secret| !secret.is_empty());
             secrets.fold(text.to_owned(), |text, secret| text.replace(secret, "[secret]"))
         };
         let began = Instant::now();
-        let ran = host.run(&argv, directory, limit.saturating_add(GRACE)).await;
+        let ran = host.run_with_env(&argv, &env, directory, limit.saturating_add(GRACE)).await;
         let timed_out = (began.elapsed() >= limit).then(|| format!("timed out after {limit:?}"));
         let ran = ran.map_err(|why| match (one_line(&redacted(&why.0), SHOWN_MAX), &timed_out) {
             (why, Some(timed_out)) => format!("{timed_out}: {why}"),

@@ -108,6 +108,15 @@ fn a_secret_is_neither_stored_nor_shown() {
 }
 
 #[test]
+#[cfg(target_os = "linux")]
+fn variables_are_in_the_arguments_of_no_process() {
+    let mut invocation = resolve(&shell("cat /proc/$$/cmdline /proc/$PPID/cmdline; echo \"<$TOKEN>\""));
+    invocation.env.insert("TOKEN".into(), Secret::Plain("open-sesame".into()));
+    let printed = run(&invocation, LONG).unwrap();
+    assert!(printed.ends_with("<open-sesame>\n") && printed.matches("sesame").count() == 1, "{printed}");
+}
+
+#[test]
 fn an_abandoned_command_ends_with_its_children() {
     let directory = tempfile::tempdir().unwrap();
     let invocation = resolve(&shell("sleep 600 & echo $! >new; mv new pid; wait"));
