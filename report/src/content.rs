@@ -126,9 +126,11 @@ impl Content {
         mark_roles(&mut operations, &anomalies);
 
         let spans = fault_log::spans(history);
-        let notes = fault_log::notes(history);
-        let faults: Vec<FaultRow> =
+        let (mut notes, secrets) = (fault_log::notes(history), &folder.secrets);
+        notes.iter_mut().flat_map(|note| &mut note.fields).for_each(|(_, text)| *text = secrets.hide(text));
+        let mut faults: Vec<FaultRow> =
             spans.iter().map(|span| FaultRow::of(span, span.spec(history).as_ref(), Time(end))).collect();
+        faults.iter_mut().for_each(|fault| fault.proof = secrets.hide(&fault.proof));
         let in_force: Vec<FaultInterval> = faults.iter().filter_map(FaultRow::interval).collect();
         let nodes = folder.slot_nodes();
         let node = |process| node_of(process, header.concurrency, &nodes).map(str::to_owned);
@@ -149,7 +151,8 @@ impl Content {
 
         let drawn = operations.choose(DRAWN_MAX);
         let chars_max = if drawn.len() > TEXTS_LONG_MAX { TEXT_CHARS_MANY } else { TEXT_CHARS_MAX };
-        let texts = drawn.iter().map(|&i| text_of(history, &operations.all[i as usize], chars_max)).collect();
+        let text = |&i: &u32| text_of(history, &operations.all[i as usize], chars_max, secrets);
+        let texts = drawn.iter().map(text).collect();
         let node_of_operation = |process| node_of(process, header.concurrency, &nodes);
         let statistics = statistics(&operations, &header.nodes, node_of_operation, timed);
         Content {

@@ -5,6 +5,7 @@
 //! are shown unchanged, so that older and newer directories can be read.
 
 use crate::escape::shorten;
+use crate::secrets::Secrets;
 use crate::{FileError, ReportError};
 use elenchus_core::format::{Format, Recording, encoding, jsonl};
 use elenchus_core::history::History;
@@ -42,6 +43,8 @@ pub struct Folder {
     pub logs: Vec<String>,
     /// Problems with the files.
     pub remarks: Vec<String>,
+    /// The secrets of the plan. Only the history still has them.
+    pub secrets: Secrets,
 }
 
 /// The header of a history; all fields may be missing.
@@ -102,7 +105,7 @@ impl Folder {
     /// Reads the rest of a directory whose history was read.
     pub fn with_history(path: &Path, recording: Recording) -> Result<Folder, ReportError> {
         let file = path.join(file::VERDICTS);
-        let verdicts: VerdictsFile = read_json(&file).map_err(|e| ReportError::at(&file, e))?;
+        let mut verdicts: VerdictsFile = read_json(&file).map_err(|e| ReportError::at(&file, e))?;
         if verdicts.version > VERSION_MAX {
             let what = FileError::Version { found: verdicts.version, newest: VERSION_MAX };
             return Err(ReportError::at(&file, what));
@@ -111,10 +114,15 @@ impl Folder {
         remarks.extend(recording.torn.map(|torn| format!("history.jsonl: {torn}")));
         let header = recording.header.map(Header::of).unwrap_or_default();
         let instances = if header.instances.is_empty() { &header.nodes } else { &header.instances };
+        let [mut plan, mut trial] =
+            [file::PLAN, file::TRIAL].map(|name| read_object(path, name, &mut remarks));
+        let secrets = Secrets::take_from(&mut plan);
+        secrets.hide_in_json(&mut trial);
+        verdicts.verdicts.iter_mut().for_each(|verdict| secrets.hide_in_verdict(verdict));
         Ok(Folder {
             logs: instances.iter().filter(|instance| has_output(path, instance)).cloned().collect(),
-            plan: read_document(path, file::PLAN, &mut remarks),
-            trial: read_document(path, file::TRIAL, &mut remarks),
+            plan: document(plan),
+            trial: document(trial),
             history: recording.history,
             header,
             // The file's own verdict may be more severe than those of the checkers, but never less.
@@ -123,6 +131,7 @@ impl Folder {
             diagram: fs::read_to_string(path.join(file::DIAGRAM)).ok(),
             messages: fs::read_to_string(path.join(MESSAGES_DIAGRAM)).ok(),
             remarks,
+            secrets,
         })
     }
 }
@@ -171,13 +180,13 @@ fn has_output(folder: &Path, instance: &str) -> bool {
 }
 
 /// Reads an optional file; an error becomes a remark.
-fn read_document(folder: &Path, name: &str, remarks: &mut Vec<String>) -> Document {
+fn read_object(folder: &Path, name: &str, remarks: &mut Vec<String>) -> serde_json::Value {
     match read_json(&folder.join(name)) {
-        Ok(object) => document(object),
-        Err(FileError::Io(error)) if error.kind() == ErrorKind::NotFound => Document::default(),
+        Ok(object) => serde_json::Value::Object(object),
+        Err(FileError::Io(error)) if error.kind() == ErrorKind::NotFound => serde_json::Value::Null,
         Err(error) => {
             remarks.push(format!("{name} could not be read: {error}"));
-            Document::default()
+            serde_json::Value::Null
         }
     }
 }
@@ -186,8 +195,9 @@ fn read_json<T: DeserializeOwned>(path: &Path) -> Result<T, FileError> {
     Ok(serde_json::from_slice(encoding::decode_text(fs::read(path)?)?.as_bytes())?)
 }
 
-fn document(object: serde_json::Map<String, serde_json::Value>) -> Document {
+fn document(object: serde_json::Value) -> Document {
     let mut document = Document::default();
+    let serde_json::Value::Object(object) = object else { return document };
     for (key, value) in object {
         if key == "again" {
             document.again = Some(match value {

@@ -9,6 +9,7 @@
 //! | module | what it does |
 //! |---|---|
 //! | [`folder`] | reads a trial directory |
+//! | [`secrets`] | hides passwords and tokens |
 //! | [`content`] | decides what the report shows |
 //! | [`operations`], [`series`], [`statistics`], [`faults`], [`scene`], [`transactions`], [`sql`] | compute its parts |
 //! | [`page`] | renders the HTML page |
@@ -28,6 +29,7 @@ pub mod page;
 pub mod pictures;
 pub mod scale;
 pub mod scene;
+pub mod secrets;
 pub mod series;
 pub mod sql;
 pub mod statistics;

@@ -6,6 +6,7 @@
 //! if their operations do not overlap.
 
 use crate::escape::shorten;
+use crate::secrets::Secrets;
 use elenchus_core::event::{Index, Kind};
 use elenchus_core::history::History;
 use elenchus_core::process::Process;
@@ -197,7 +198,7 @@ fn outcome_of(done: Option<Kind>) -> Outcome {
 
 /// The arguments and the result of an operation in at most `chars_max` characters: `1`, `→ 3`, `[1 2] ·
 /// refused, saw 5`. The function, the key and the outcome are shown beside it.
-pub fn text_of(history: &History, op: &Op, chars_max: usize) -> String {
+pub fn text_of(history: &History, op: &Op, chars_max: usize, secrets: &Secrets) -> String {
     let asked = history.event(op.call).value;
     let done = op.done.map(|index| history.event(index));
     let mut text = String::new();
@@ -208,7 +209,7 @@ pub fn text_of(history: &History, op: &Op, chars_max: usize) -> String {
     let part = match (done.kind, done.error) {
         (Kind::Ok, _) if done.value == asked && !asked.is_nil() => String::new(),
         (Kind::Ok, _) => format!("→ {}", value_text(done.value, chars_max)),
-        (_, Some(error)) => format!("· {}", error_text(error, chars_max)),
+        (_, Some(error)) => format!("· {}", error_text(error, chars_max, secrets)),
         (_, None) => String::new(),
     };
     if !text.is_empty() && !part.is_empty() {
@@ -218,13 +219,17 @@ pub fn text_of(history: &History, op: &Op, chars_max: usize) -> String {
     shorten(&text, chars_max)
 }
 
-fn error_text(error: &Value, chars_max: usize) -> String {
+/// How much of an error is searched for secrets.
+const ERROR_CHARS_MAX: usize = 1_000;
+
+fn error_text(error: &Value, chars_max: usize, secrets: &Secrets) -> String {
     match error.as_items() {
         Some([kind, saw]) if kind.as_text() == Some("refused") => {
             format!("refused, saw {}", value_text(saw, chars_max))
         }
         Some([kind]) if kind.as_text() == Some("refused") => "refused".to_owned(),
-        _ => error.as_text().map_or_else(|| value_text(error, chars_max), |text| shorten(text, chars_max)),
+        // A secret that is cut short would not be recognised.
+        _ => shorten(&secrets.hide(&value_text(error, ERROR_CHARS_MAX)), chars_max),
     }
 }
 

@@ -6,6 +6,7 @@
 use super::{Ending, Head, Row};
 use crate::report::index::campaign::{self, Campaign};
 use crate::report::index::{Entry, Link, Status};
+use crate::report::secrets::Secrets;
 use crate::store::output::Output;
 use crate::store::{self, file};
 use crate::trials::campaign::Shard;
@@ -108,9 +109,9 @@ fn entry(head: &Head, row: &Row) -> Entry {
         path: row.directory(),
         checkers: row.found.iter().map(|found| found.checker.clone()).collect(),
         classes: classes.cloned().collect(),
-        why: row.why.clone(),
+        why: Secrets::default().hide(&row.why),
         hit: row.hit.clone(),
-        again: row.again.clone(),
+        again: Secrets::default().hide_in_command(&row.again),
         ..Entry::default()
     }
 }

@@ -1,6 +1,7 @@
 //! The results of trials as JUnit XML, for CI.
 
 use super::{Ending, Row};
+use crate::report::secrets::Secrets;
 use std::fmt::Write;
 
 /// One trial, as a test case.
@@ -22,12 +23,14 @@ pub struct TestCase {
 impl TestCase {
     /// A trial of this campaign. The name includes the nemesis, because several nemeses share each seed.
     pub fn of(campaign: &str, row: &Row) -> TestCase {
+        let secrets = Secrets::default();
+        let why = secrets.hide(&row.why);
         TestCase {
             name: format!("{campaign}.{}.{}", row.workload, row.nemesis),
             seed: row.seed,
             end: row.end,
-            why: format!("{}; run it again: {}", row.why, row.again),
-            remark: row.why.clone(),
+            why: format!("{why}; run it again: {}", secrets.hide_in_command(&row.again)),
+            remark: why,
             seconds: row.ms as f64 / 1e3,
         }
     }

@@ -6,6 +6,7 @@
 use super::{TrialEnd, file, is_trial, lock, read_limited, utc};
 use crate::report::escape::shorten;
 use crate::report::index::{Entry, Status};
+use crate::report::secrets::Secrets;
 use crate::results::RESULTS;
 use elenchus_core::format::encoding;
 use elenchus_core::verdict::Validity;
@@ -138,7 +139,7 @@ impl StoredTrial {
             seed: plan.seed,
             began: began(&directory, record.as_ref()),
             path: path.into_owned(),
-            again: shorten(&plan.again, TEXT_CHARS_MAX),
+            again: shorten(&Secrets::default().hide_in_command(&plan.again), TEXT_CHARS_MAX),
             ..Entry::default()
         };
         let end = record.as_ref().map(|record| record.end);
@@ -159,7 +160,9 @@ impl StoredTrial {
         if !damage.is_empty() && !matches!(entry.status, Status::Running | Status::Invalid) {
             (entry.status, entry.why) = (Status::Broken, damage.join("; "));
         }
-        entry.why = shorten(&entry.why, TEXT_CHARS_MAX);
+        if !entry.why.is_empty() {
+            entry.why = shorten(&Secrets::of_trial(&directory).hide(&entry.why), TEXT_CHARS_MAX);
+        }
         let completed =
             record.filter(|record| record.end == TrialEnd::Completed).and_then(|record| record.ended);
         StoredTrial { entry, completed }

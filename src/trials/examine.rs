@@ -74,6 +74,9 @@ pub fn examine(
         Ok(verdicts) => summarize(&mut row, &verdicts),
         Err(why) => row.why = why,
     }
+    if !row.why.is_empty() {
+        row.why = crate::report::secrets::Secrets::of_trial(folder).hide(&row.why);
+    }
     row.reached = verdicts::read_json(&folder.join(file::STATES)).unwrap_or_default();
     row.states = row.reached.states.len();
     if keep == Keep::Nothing || (row.end == Ending::Valid && keep == Keep::Bad) {

@@ -115,12 +115,13 @@ pub fn run(args: &TestArgs, registry: &Registry) -> Exit {
         let style = if args.json { Style::Json } else { Style::Text { is_terse, if_valid } };
         let began = std::time::Instant::now();
         let (exit, error) = one(registry, trial, &folder, &args.store, style);
+        let secrets = crate::report::secrets::Secrets::of_trial(&folder);
         cases.push(TestCase {
             name: format!("{}.{}", trial.name, trial.workload),
             seed: trial.seed.0,
             end: exit.into(),
-            why: why(&folder, exit, error),
-            remark: remarks(&folder),
+            why: secrets.hide(&why(&folder, exit, error)),
+            remark: secrets.hide(&remarks(&folder)),
             seconds: began.elapsed().as_secs_f64(),
         });
         ran.push(folder);

@@ -1,0 +1,228 @@
+//! Hides the passwords and tokens that a campaign has written out, in everything that is made for sharing.
+//!
+//! In a plan they are recognised by the words around them. Other text, such as a fencing token in a verdict, may look
+//! the same and be no secret, so only the values from the plan and the passwords in URLs are hidden there.
+
+use elenchus_core::store::file;
+use elenchus_core::verdict::Verdict;
+use regex_automata::meta::Regex;
+use serde_json::Value;
+use std::ops::Range;
+use std::path::Path;
+use std::sync::LazyLock;
+
+/// What replaces a secret.
+const MARK: &str = "[redacted]";
+
+/// The end of the name of a key, variable, header or flag whose value is a secret.
+const NAME: &str = r"(?:(?i-u:pass(?:word|wd|phrase)?|pwd|secret|token|auth(?:orization)?|cookie|credentials?|(?:api|access|secret|master|encryption|license)[_-]?key)|_KEY)";
+/// A quoted value, or a word.
+const VALUE: &str = r#"(?:"([^"]+)"|'([^']+)'|([^ \t\r\n"'&;]+))"#;
+/// The same, unless it is the next flag.
+const ARGUMENT: &str = r#"(?:"([^"]+)"|'([^']+)'|([^ \t\r\n"'&;-][^ \t\r\n"'&;]*))"#;
+/// The password in a URL.
+const IN_URL: &str = r"://[^ \t\r\n/:]*:([^ \t\r\n/]+)@";
+/// A shorter secret is hidden only where it is recognised, because other words contain it by chance.
+const CHARS_MIN: usize = 5;
+/// The keys of a plan whose values a report must show, even if a password is the same word.
+const PUBLIC: [&str; 5] = ["name", "kind", "user", "database", "workload"];
+
+fn compile(patterns: &[&str]) -> Vec<Regex> {
+    patterns.iter().map(|pattern| Regex::new(pattern).expect("the expression is valid")).collect()
+}
+
+static IS_NAME: LazyLock<Vec<Regex>> = LazyLock::new(|| compile(&[&format!("{NAME}$")]));
+static URLS: LazyLock<Vec<Regex>> = LazyLock::new(|| compile(&[IN_URL]));
+/// Secrets in commands, statements and configuration files. Each group is one.
+static SETTINGS: LazyLock<Vec<Regex>> = LazyLock::new(|| {
+    compile(&[
+        IN_URL,
+        r"://([^ \t\r\n/:@]{16,})@",
+        &format!(r#"{NAME}["']?[ \t]*[=:][ \t]*(?:(?i-u:bearer|basic|token) )?{VALUE}"#),
+        &format!(r"(?:(?:^|[ \t])--?[a-zA-Z0-9_.-]*{NAME}|requirepass|masterauth|Bearer)[ \t]+{ARGUMENT}"),
+        r#"(?i-u:password|identified (?:with [a-z0-9_]+ )?by)[ \t]+\\?["']([^"'\\]+)"#,
+        &format!(r"(?:(?:redis|valkey)-cli[^\n;|]* -a |(?:mysql|mariadb)[^\n;|]* -p){ARGUMENT}"),
+        r#"(?:^|[ \t])(?:-u|--user)[ =]["']?[^ \t\r\n:"']+:([^ \t\r\n"']+)"#,
+    ])
+});
+
+/// The secrets of one trial. By default there are none, and only passwords in URLs are hidden.
+#[derive(Clone, Debug, Default)]
+pub struct Secrets {
+    /// The longest first, because it may contain another.
+    values: Vec<String>,
+}
+
+impl Secrets {
+    /// Those in the plan of the trial in this directory.
+    pub fn of_trial(folder: &Path) -> Secrets {
+        let plan = std::fs::read(folder.join(file::PLAN)).unwrap_or_default();
+        Secrets::take_from(&mut serde_json::from_slice(&plan).unwrap_or_default())
+    }
+
+    /// Hides the secrets in a plan, and returns them.
+    pub fn take_from(plan: &mut Value) -> Secrets {
+        let (mut values, mut public) = (Vec::new(), Vec::new());
+        take("", plan, &mut values, &mut public);
+        values.retain(|value| value.len() >= CHARS_MIN && !public.contains(value));
+        values.sort_by_key(|value| std::cmp::Reverse(value.len()));
+        let secrets = Secrets { values };
+        secrets.hide_in_json(plan);
+        secrets
+    }
+
+    /// The text without secrets.
+    pub fn hide(&self, text: &str) -> String {
+        let text = if text.contains("://") { replaced(text, &find(&URLS, text)) } else { text.to_owned() };
+        self.values.iter().fold(text, |text, value| text.replace(value, MARK))
+    }
+
+    /// The same for a command line, which may also have secrets that no plan is at hand for.
+    pub fn hide_in_command(&self, command: &str) -> String {
+        self.hide(&replaced(command, &find_in_setting(command)))
+    }
+
+    /// Hides them in all strings.
+    pub fn hide_in_json(&self, value: &mut Value) {
+        match value {
+            Value::String(text) => *text = self.hide(text),
+            Value::Array(items) => items.iter_mut().for_each(|item| self.hide_in_json(item)),
+            Value::Object(entries) => entries.values_mut().for_each(|item| self.hide_in_json(item)),
+            _ => {}
+        }
+    }
+
+    /// Hides them in what a verdict quotes.
+    pub fn hide_in_verdict(&self, verdict: &mut Verdict) {
+        verdict.why = self.hide(&verdict.why);
+        verdict.figures.values_mut().for_each(|figure| self.hide_in_json(figure));
+        for anomaly in &mut verdict.anomalies {
+            anomaly.sentence = self.hide(&anomaly.sentence);
+            for exhibit in anomaly.operations.iter_mut().chain(&mut anomaly.context) {
+                exhibit.text = self.hide(&exhibit.text);
+            }
+        }
+    }
+}
+
+/// Hides the recognised secrets in the value of a key and adds them to `found`.
+fn take(key: &str, value: &mut Value, found: &mut Vec<String>, public: &mut Vec<String>) {
+    match value {
+        Value::Object(entries) => entries.iter_mut().for_each(|(key, item)| take(key, item, found, public)),
+        // A flag and its value are two words of a command.
+        Value::Array(items) if items.iter().all(Value::is_string) => {
+            let line = items.iter().filter_map(Value::as_str).collect::<Vec<_>>().join(" ");
+            let (ranges, mut start) = (find_in_setting(&line), 0);
+            for item in items {
+                let Value::String(word) = item else { continue };
+                let end = start + word.len();
+                let inside = ranges.iter().filter(|range| (start..end).contains(&range.start));
+                // An argument is a secret as a whole, also if it has spaces.
+                let inside = inside.map(|it| {
+                    let until = if it.start == start { end } else { it.end.min(end) };
+                    it.start - start..until - start
+                });
+                take_ranges(word, &inside.collect::<Vec<_>>(), found);
+                start = end + 1;
+            }
+        }
+        Value::Array(items) => items.iter_mut().for_each(|item| take("", item, found, public)),
+        Value::String(text) if may_have_name(key) && IS_NAME[0].is_match(key) && !text.is_empty() => {
+            // A server's error may quote the token of `Bearer TOKEN` alone.
+            found.extend(text.split_once(' ').map(|(_, token)| token.to_owned()));
+            found.push(std::mem::replace(text, MARK.into()));
+        }
+        Value::String(text) => {
+            public.extend(PUBLIC.contains(&key).then(|| text.clone()));
+            take_ranges(text, &find_in_setting(text), found);
+        }
+        _ => {}
+    }
+}
+
+fn take_ranges(text: &mut String, ranges: &[Range<usize>], found: &mut Vec<String>) {
+    found.extend(ranges.iter().map(|range| text[range.clone()].to_owned()));
+    *text = replaced(text, ranges);
+}
+
+/// Most plans have none of these words, and their reports need not compile the expressions.
+fn may_have_name(text: &str) -> bool {
+    let text = text.to_ascii_lowercase();
+    ["pass", "pwd", "secret", "token", "auth", "cookie", "credential", "key"]
+        .iter()
+        .any(|word| text.contains(word))
+}
+
+fn find_in_setting(text: &str) -> Vec<Range<usize>> {
+    let lower = text.to_ascii_lowercase();
+    if !may_have_name(text)
+        && !["://", "bearer", "identified", "-a ", " -p", "-u"].iter().any(|it| lower.contains(it))
+    {
+        return Vec::new();
+    }
+    let mut ranges = find(&SETTINGS, text);
+    // A variable or a placeholder only refers to the secret.
+    ranges.retain(|range| !text[range.clone()].starts_with(['$', '{']));
+    ranges
+}
+
+/// The groups of all matches, in the order of their starts.
+fn find(expressions: &[Regex], text: &str) -> Vec<Range<usize>> {
+    let mut ranges = Vec::new();
+    for captures in expressions.iter().flat_map(|expression| expression.captures_iter(text)) {
+        ranges.extend(captures.iter().skip(1).flatten().map(|span| span.range()));
+    }
+    ranges.sort_by_key(|range| range.start);
+    ranges
+}
+
+/// The text with a mark for each run of overlapping ranges.
+fn replaced(text: &str, ranges: &[Range<usize>]) -> String {
+    let (mut hidden, mut end) = (String::new(), 0);
+    for range in ranges {
+        if range.start >= end {
+            hidden.extend([&text[end..range.start], MARK]);
+        }
+        end = end.max(range.end);
+    }
+    hidden + &text[end..]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn written_secrets_are_hidden_in_the_plan_and_wherever_they_are_quoted() {
+        let mut plan = json!({
+            "again": "elenchus test --at https://me:zz01@db/x --password-env PW --ops-per-key 7 --seed 1",
+            "client": { "kind": "postgres", "password": "zz02-long", "headers": { "Authorization": "Bearer zz03-long" } },
+            "env": { "MINIO_ROOT_PASSWORD": "postgres", "AWS_SECRET_ACCESS_KEY": "zz04", "PW": { "env": "PGPASSWORD" } },
+            "command": ["db", "--requirepass", "zz05 zz06", "--token=zz07", "--no-auth", "--port", "7", "-x", "zz02-long"],
+            "setup": [
+                "psql -c \"CREATE USER u PASSWORD 'zz08'\" 'host=db password=zz09'",
+                "redis-cli -h db -a zz10 ping; mysql -u root -pzz11; curl -u me:zz12 'http://db/?token=zz13&kept=1'",
+                "etcdctl --password \"$PW\" auth enable",
+            ],
+            "files": { "db.conf": "masterauth zz14\nsecret: \"zz15 zz16\"\nport 7", "url": "amqp://:zz17@zz18@mq" },
+        });
+        let secrets = Secrets::take_from(&mut plan);
+        let shown = plan.to_string();
+        assert!(!shown.contains("zz"), "{shown}");
+        for kept in [
+            "me:[redacted]@db/x --password-env PW --ops-per-key 7 --seed 1",
+            r#""kind":"postgres""#,
+            "PGPASSWORD",
+            r#""--no-auth","--port","7""#,
+            "&kept=1",
+            r#"\"$PW\" auth enable"#,
+            r"\nport 7",
+        ] {
+            assert!(shown.contains(kept), "{kept}: {shown}");
+        }
+        assert_eq!(secrets.hide("bad zz03-long at x://a:b@c"), "bad [redacted] at x://a:[redacted]@c");
+        let innocent = "postgres at http://db:80/a@b granted fencing token: 5";
+        assert_eq!(secrets.hide(innocent), innocent);
+    }
+}
