@@ -6,7 +6,8 @@
 
 use crate::local::connections::Connections;
 use crate::local::filter::{self, Filter};
-use crate::local::netlink::Table;
+use crate::local::netlink::socket::Socket;
+use crate::local::netlink::{Table, routes};
 use crate::local::processes::Process;
 use crate::local::vdso::Clocks;
 use crate::local::{Packets, packets};
@@ -120,6 +121,9 @@ impl Sidecar {
                 Block::Drop | Block::Outbound => self.filter(block, peer)?.drop_from(&[peer])?,
             }
             self.blocked.insert((block, peer), 0);
+            if block == Block::Outbound {
+                drop_waiting_packets(peer)?;
+            }
             if let (Block::Reset, Ok(mut connections)) = (block, Connections::open()) {
                 counts.push((peer, connections.end_between(own, &[peer])?));
             }
@@ -167,6 +171,19 @@ impl Sidecar {
             self.packets = Some(((fault, senders), packets));
         }
         Ok(affected)
+    }
+}
+
+/// While a peer is down, packets to it wait for its ARP reply. They have passed the filter, and would arrive as soon as
+/// it starts.
+fn drop_waiting_packets(peer: IpAddr) -> io::Result<()> {
+    let mut socket = Socket::route()?;
+    // Without a route, nothing was sent.
+    let answers = socket.transact(vec![routes::route_to(peer)]).unwrap_or_default();
+    let Some(index) = answers.iter().find_map(|route| routes::parse_route(route)) else { return Ok(()) };
+    match socket.request(routes::delete_neighbour(index, peer)) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        deleted => deleted,
     }
 }
 

@@ -151,7 +151,7 @@ impl<'a> Setup<'a> {
         self.check_server()?;
         let mut plan = self.plan(seed)?;
         self.check_programs(&plan.trials[0])?;
-        plan.trials[0].cluster.iter().try_for_each(crate::compose::check).map_err(|why| why.to_string())?;
+        crate::compose::check(&plan.trials).map_err(|why| why.to_string())?;
         let version = self.version();
         for server in plan.trials.iter_mut().filter_map(|trial| trial.server.as_mut()) {
             server.version.clone_from(&version);

@@ -14,6 +14,8 @@ use std::net::{IpAddr, Ipv4Addr, UdpSocket};
 
 /// How often a network is created again if another program takes its subnet meanwhile.
 const ATTEMPTS: usize = 5;
+/// The first minor version of the API in which `connect` keeps a `mac_address`.
+const KEEPS_MAC: u32 = 54;
 
 /// A container, and its settings on one network.
 type Endpoint<'m> = (&'m Member, Value);
@@ -103,7 +105,9 @@ impl Project {
             endpoint["IPAMConfig"]["IPv4Address"] = address.to_string().into();
             endpoint["NetworkID"] = network["Id"].clone();
             let request = json!({ "Container": container.id, "EndpointConfig": endpoint });
-            self.engine.post(&format!("/networks/{name}/connect"), &request).await?;
+            let has_mac = !text(&endpoint["MacAddress"]).is_empty();
+            let engine = if has_mac { self.engine.preferring(KEEPS_MAC) } else { self.engine.clone() };
+            engine.post(&format!("/networks/{name}/connect"), &request).await?;
             if addresses.contains_key(member) {
                 continue;
             }

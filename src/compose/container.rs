@@ -1,6 +1,6 @@
 //! One container of an engine.
 
-use super::engine::Refusal;
+use super::engine::{LIMIT, Refusal};
 use super::{Engine, entries, stream, text};
 use elenchus_core::outcome::Cause;
 use elenchus_host::logs::KEPT_MAX;
@@ -78,12 +78,12 @@ impl Container {
         let path = format!("/containers/{}/logs?stdout=1&stderr=1&tail={tail}", self.id);
         let body = self.engine.send(Method::GET, &path, Vec::new(), &[]).await?.into_body();
         let mut left = KEPT_MAX;
-        stream::read_frames(body, has_terminal, |_, bytes| {
+        let copied = stream::read_frames(body, has_terminal, |_, bytes| {
             let too_large = || format!("larger than the limit of {} MiB", KEPT_MAX >> 20);
             left = left.checked_sub(bytes.len() as u64).ok_or_else(too_large)?;
             Ok(to.write_all(bytes)?)
-        })
-        .await
+        });
+        tokio::time::timeout(LIMIT, copied).await.map_err(|_| format!("it did not end within {LIMIT:?}"))?
     }
 
     /// As [`Container::copy_output`], into a new file.

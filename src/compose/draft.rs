@@ -49,7 +49,9 @@ fn text(model: &Model, file: &Path) -> Result<String, Cause> {
     };
     // The nodes of a cluster run the same image.
     let server = servers.iter().rev().max_by_key(|one| (system(one).is_some(), alike(one).len()));
-    let server = server.ok_or("the compose file has no service that could be a node")?;
+    let server = server.ok_or(
+        "the compose file has no service that could be a node; if they have profiles, set COMPOSE_PROFILES",
+    )?;
     let nodes = alike(server);
     let others: Vec<String> =
         servers.iter().flat_map(|it| it.nodes()).filter(|it| !nodes.contains(it)).collect();

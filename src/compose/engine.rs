@@ -18,7 +18,7 @@ use tokio::net::{TcpStream, UnixStream};
 /// The minor versions of the API, from the oldest that has all requests to the newest that is asked for.
 const VERSIONS: (u32, u32) = (40, 44);
 /// The time limit of an answer.
-const LIMIT: Duration = Duration::from_secs(120);
+pub(super) const LIMIT: Duration = Duration::from_secs(120);
 /// The same for the first request.
 const CONNECT_LIMIT: Duration = Duration::from_secs(10);
 
@@ -34,6 +34,8 @@ pub(crate) struct Engine {
     pub release: String,
     /// The start of each path, with the negotiated version.
     pub prefix: String,
+    /// The newest minor version that it has.
+    newest: u32,
 }
 
 /// A request that has failed.
@@ -59,7 +61,7 @@ impl Engine {
 
     /// Asks the engine at this address for its versions, and chooses one.
     pub async fn connect(host: String) -> Result<Engine, Cause> {
-        let unversioned = Engine { host, release: String::new(), prefix: String::new() };
+        let unversioned = Engine { host, release: String::new(), prefix: String::new(), newest: 0 };
         let about = tokio::time::timeout(CONNECT_LIMIT, unversioned.get("/version")).await;
         let about =
             about.map_err(|_| unversioned.failed(format!("no answer within {CONNECT_LIMIT:?}")))??;
@@ -67,7 +69,14 @@ impl Engine {
         let too_old =
             || unversioned.failed(format!("it lacks API 1.{}: install Docker 19.03 or later", VERSIONS.0));
         let prefix = format!("/v1.{}", version.ok_or_else(too_old)?);
-        Ok(Engine { release: text(&about["Version"]).into(), prefix, ..unversioned })
+        let newest = minor(text(&about["ApiVersion"])).unwrap_or_default();
+        Ok(Engine { release: text(&about["Version"]).into(), prefix, newest, ..unversioned })
+    }
+
+    /// The same engine, asked for its newest version if that is at least this one.
+    pub(super) fn preferring(&self, version: u32) -> Engine {
+        let prefix = if self.newest < version { self.prefix.clone() } else { format!("/v1.{}", self.newest) };
+        Engine { prefix, ..self.clone() }
     }
 
     /// Refuses an engine whose containers are out of reach. Their addresses may belong to other hosts here.
@@ -140,7 +149,9 @@ impl Engine {
             tokio::spawn(connection.with_upgrades());
             sender.send_request(request).await
         };
-        let response = response.await.map_err(|error| self.failed(error))?;
+        let response = tokio::time::timeout(LIMIT, response).await;
+        let response = response.map_err(|_| self.failed(format!("no answer to {path} within {LIMIT:?}")))?;
+        let response = response.map_err(|error| self.failed(error))?;
         let status = response.status().as_u16();
         if status < 400 {
             return Ok(response);
@@ -184,9 +195,12 @@ pub(super) fn filters(filters: &Value) -> String {
     format!("filters={}", utf8_percent_encode(&filters.to_string(), NON_ALPHANUMERIC))
 }
 
+fn minor(version: &str) -> Option<u32> {
+    version.strip_prefix("1.")?.parse().ok()
+}
+
 /// The minor version to ask for. An engine that has dropped all known ones gets its oldest.
 fn negotiate(oldest: &str, newest: &str) -> Option<u32> {
-    let minor = |version: &str| version.strip_prefix("1.")?.parse::<u32>().ok();
     let version = minor(newest)?.min(VERSIONS.1).max(minor(oldest).unwrap_or(0));
     (version >= VERSIONS.0).then_some(version)
 }

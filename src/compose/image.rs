@@ -2,7 +2,7 @@
 //!
 //! Importing takes seconds, so the image stays for later trials, until another build of Elenchus replaces it.
 
-use super::engine::filters;
+use super::engine::{LIMIT, filters};
 use super::{Engine, items, lock, stream, text};
 use crate::run::launch::program;
 use elenchus_core::outcome::Cause;
@@ -53,7 +53,10 @@ impl SidecarImage {
         let mut progress =
             engine.send(Method::POST, &path, archive(&program, &libraries)?, &[]).await?.into_body();
         let mut said = Vec::new();
-        while let Some(bytes) = stream::next_bytes(&mut progress).await? {
+        let late = |_| format!("cannot import {}: no progress within {LIMIT:?}", image.name);
+        while let Some(bytes) =
+            tokio::time::timeout(LIMIT, stream::next_bytes(&mut progress)).await.map_err(late)??
+        {
             said.extend_from_slice(&bytes);
         }
         match engine.get(&format!("/images/{}/json", image.name)).await {

@@ -17,17 +17,48 @@ pub(super) struct Restriction {
     limit: Limit,
     /// The settings that the compose file has asked for.
     original: Value,
-    /// The kernel's counter when it was last read. It begins at 0 with each start.
-    counter: u64,
+    /// The kernel's counters when they were last read.
+    counters: Counters,
     /// How often the limit was reached until then.
     pub reached: u64,
+}
+
+/// They begin at 0 with each start.
+#[derive(Clone, Copy)]
+struct Counters {
+    reached: u64,
+    /// The pages that were scanned to free memory. Under cgroup v2, `reached` counts only failures to do so.
+    scanned: u64,
+}
+
+impl Counters {
+    async fn read(container: &Container, limit: Limit) -> Result<Counters, Refusal> {
+        Ok(Counters::of(&container.get("stats?stream=0&one-shot=1").await?, limit))
+    }
+
+    fn of(stats: &Value, limit: Limit) -> Counters {
+        let [reached, scanned] = match limit {
+            Limit::Cpu { .. } => [&stats["cpu_stats"]["throttling_data"]["throttled_periods"], &Value::Null],
+            Limit::Memory { .. } => {
+                [&stats["memory_stats"]["failcnt"], &stats["memory_stats"]["stats"]["pgscan"]]
+            }
+        }
+        .map(|counter| counter.as_u64().unwrap_or(0));
+        Counters { reached, scanned }
+    }
+
+    /// How often the limit was reached at least since the earlier reading.
+    fn reached_since(self, earlier: Counters) -> u64 {
+        let growth = |now: u64, before: u64| now.checked_sub(before).unwrap_or(now);
+        growth(self.reached, earlier.reached).max(growth(self.scanned, earlier.scanned).min(1))
+    }
 }
 
 impl Restriction {
     /// A limit that is not imposed yet.
     pub async fn new(container: &Container, limit: Limit) -> Result<Restriction, Cause> {
         let original = container.inspect().await?["HostConfig"].take();
-        Ok(Restriction { limit, original, counter: counter(container, limit).await?, reached: 0 })
+        Ok(Restriction { limit, original, counters: Counters::read(container, limit).await?, reached: 0 })
     }
 
     pub async fn impose(&self, container: &Container) -> Result<(), Refusal> {
@@ -63,9 +94,9 @@ impl Restriction {
 
     /// Adds how often the limit was reached since the last call. The count is lost when the container ends.
     pub async fn count(&mut self, container: &Container) -> Result<(), Cause> {
-        let now = counter(container, self.limit).await?;
-        self.reached += now.checked_sub(self.counter).unwrap_or(now);
-        self.counter = now;
+        let now = Counters::read(container, self.limit).await?;
+        self.reached += now.reached_since(self.counters);
+        self.counters = now;
         Ok(())
     }
 
@@ -90,11 +121,17 @@ async fn update(container: &Container, settings: &Value) -> Result<(), Refusal> 
     }
 }
 
-async fn counter(container: &Container, limit: Limit) -> Result<u64, Refusal> {
-    let stats = container.get("stats?stream=0&one-shot=1").await?;
-    let counter = match limit {
-        Limit::Cpu { .. } => &stats["cpu_stats"]["throttling_data"]["throttled_periods"],
-        Limit::Memory { .. } => &stats["memory_stats"]["failcnt"],
-    };
-    Ok(counter.as_u64().unwrap_or(0))
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_memory_limit_that_only_forces_reclaim_is_reached() {
+        let read = |failures: u64, pages: u64| {
+            let stats = json!({ "memory_stats": { "failcnt": failures, "stats": { "pgscan": pages } } });
+            Counters::of(&stats, Limit::Memory { mib: 8 })
+        };
+        let reached = [read(1, 50), read(1, 900), read(4, 900)].map(|now| now.reached_since(read(1, 50)));
+        assert_eq!(reached, [0, 1, 3]);
+    }
 }

@@ -2,11 +2,13 @@
 //!
 //! A container gets a new network namespace at each start, and runs before its sidecar has restored the rules there.
 //! Meanwhile its peers hold both directions of each cut link, and none of them starts at the same time. For that to
-//! work every start must pass through here, so Elenchus takes over the restart policies.
+//! work every start must pass through here, so Elenchus takes over the restart policies. No peer can stand in for a packet
+//! or clock fault, so a node that has one is paused until its sidecar is back.
 
 use super::container::State;
 use super::image::SidecarImage;
 use super::limits::Restriction;
+use super::services::{ServiceContainer, Services};
 use super::sidecar::Sidecar;
 use super::{Container, POLL, Project, stream, text};
 use elenchus_core::LocalFuture;
@@ -48,6 +50,7 @@ pub(crate) struct ComposeMachines(Rc<Cluster>);
 
 struct Cluster {
     nodes: Vec<Node>,
+    services: Services,
     cuts: RefCell<BTreeMap<FaultId, Cut>>,
     /// The engine's events, until they are read.
     events: RefCell<Option<Incoming>>,
@@ -77,6 +80,8 @@ struct Node {
     out_of_memory: Cell<u64>,
     packets: Cell<Option<PacketFault>>,
     affected_packets: Cell<u64>,
+    /// Whether its clock was changed and not corrected since, so that it will be changed again after a start.
+    has_clock_fault: Cell<bool>,
 }
 
 impl ComposeMachines {
@@ -84,6 +89,7 @@ impl ComposeMachines {
     pub async fn new(
         project: &Project,
         containers: Vec<NodeContainer>,
+        services: Vec<ServiceContainer>,
         has_sidecars: bool,
     ) -> Result<Self, Cause> {
         let image = if has_sidecars { Some(SidecarImage::ensure(&project.engine).await?) } else { None };
@@ -105,17 +111,21 @@ impl ComposeMachines {
                 out_of_memory: Cell::default(),
                 packets: Cell::default(),
                 affected_packets: Cell::default(),
+                has_clock_fault: Cell::default(),
             });
         }
         let path =
             format!("/events?{}", project.query(json!({ "type": ["container"], "event": ["die", "oom"] })));
         let events = project.engine.send(Method::GET, &path, Vec::new(), &[]).await?.into_body();
         let (events, has_lost_events) = (RefCell::new(Some(events)), Cell::new(false));
-        Ok(ComposeMachines(Rc::new(Cluster { nodes, cuts: RefCell::default(), events, has_lost_events })))
+        let (services, cuts) = (Services::new(services), RefCell::default());
+        Ok(ComposeMachines(Rc::new(Cluster { nodes, services, cuts, events, has_lost_events })))
     }
 
     /// Starts the sidecars of the running nodes, and switches restart policies off. Returns the instances that had one.
     pub async fn take_over(&self) -> Result<Vec<NodeId>, Cause> {
+        let ids: Vec<&str> = self.0.nodes.iter().map(|node| node.container.id.as_str()).collect();
+        self.0.services.take_over(&ids).await?;
         let mut restarted = Vec::new();
         for node in &self.0.nodes {
             let about = node.container.inspect().await?;
@@ -199,18 +209,26 @@ impl Cluster {
         loop {
             match node.container.state().await? {
                 State::Paused => return Ok(()),
-                State::Running if node.has_sidecar_running().await => return Ok(()),
+                State::Running if node.has_sidecar_running().await => {
+                    return self.services.start_companions(&node.container).await;
+                }
                 // Its own policy has restarted it, before that was switched off.
                 State::Running => break,
                 State::Down if !self.cut_off(node).any(|peer| peer.is_starting.get()) => break,
                 State::Down | State::Restarting => sleep(POLL).await,
             }
         }
+        self.services.kill_companions(&node.container).await?;
         node.is_starting.set(true);
+        let mut is_frozen = false;
         let started = async {
             self.update_all(|other| self.cut_off(node).any(|peer| peer.is(other))).await?;
             node.lose_sidecar().await;
             node.container.post("start", &Value::Null).await?;
+            if node.packets.get().is_some() || node.has_clock_fault.get() {
+                // This fails if the node has exited already.
+                is_frozen = node.container.post("pause", &Value::Null).await.is_ok();
+            }
             let addresses = node.container.addresses().await?;
             let has_moved = *node.addresses.borrow() != addresses;
             for other in &self.nodes {
@@ -221,7 +239,13 @@ impl Cluster {
         };
         let started = started.await;
         node.is_starting.set(false);
-        started.and(self.update_all(|other| self.cut_off(node).any(|peer| peer.is(other))).await)
+        let started =
+            started.and(self.update_all(|other| self.cut_off(node).any(|peer| peer.is(other))).await);
+        if is_frozen && node.container.state().await? == State::Paused {
+            node.container.post("unpause", &Value::Null).await?;
+        }
+        started?;
+        self.services.start_companions(&node.container).await
     }
 
     async fn act(&self, node: &Node, action: NodeAction) -> Result<NodeEffect, Cause> {
@@ -239,7 +263,10 @@ impl Cluster {
                 if let Some(restriction) = &mut *limit {
                     let _ = restriction.count(&node.container).await;
                 }
-                processes(node.kill().await?)
+                self.services.excuse_companions(&node.container);
+                let has_killed = node.kill().await?;
+                self.services.kill_companions(&node.container).await?;
+                processes(has_killed)
             }
             NodeAction::Pause => {
                 let state = node.container.state().await?;
@@ -260,6 +287,7 @@ impl Cluster {
                 NodeEffect::Affected(node.affected_packets.take())
             }
             NodeAction::ClockFault(fault) => {
+                node.has_clock_fault.set(fault.is_some());
                 let effect = node.ask(|| Request::SetClock(fault)).await?;
                 if effect.is_none() && fault.is_some() {
                     return Err(format!("{} is not running", node.instance).into());
@@ -344,7 +372,7 @@ impl Cluster {
         Request::Network { own: node.addresses.borrow().clone(), blocked, packets }
     }
 
-    /// Reports the exits of nodes until the engine ends its stream of events.
+    /// Reports the exits of containers until the engine ends its stream of events.
     async fn watch(&self, mut events: Incoming, exits: &mpsc::UnboundedSender<Exit>) {
         let mut received = Vec::new();
         while let Ok(Some(bytes)) = stream::next_bytes(&mut events).await {
@@ -353,14 +381,19 @@ impl Cluster {
                 let event: Value = serde_json::from_slice(&received[..end]).unwrap_or_default();
                 received.drain(..=end);
                 let actor = &event["Actor"];
+                let code = text(&actor["Attributes"]["exitCode"]).parse().unwrap_or(-1);
                 let Some(node) = self.nodes.iter().find(|node| actor["ID"] == node.container.id) else {
+                    if event["Action"] == "die"
+                        && let Some(crash) = self.services.crash(&event, code).await
+                    {
+                        let _ = exits.send(crash);
+                    }
                     continue;
                 };
                 if event["Action"] == "oom" {
                     node.out_of_memory.set(node.out_of_memory.get() + 1);
                     continue;
                 }
-                let code = text(&actor["Attributes"]["exitCode"]).parse().unwrap_or(-1);
                 if code == KILLED && node.kills.get() > 0 {
                     node.kills.set(node.kills.get() - 1);
                     continue;

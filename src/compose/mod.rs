@@ -8,10 +8,12 @@
 //! | `engine`, `stream` | a client of the Engine API; the framing of a container's output |
 //! | `program` | runs Compose |
 //! | `model`, `yaml` | the services of a file, and what prevents or endangers a trial |
+//! | `storage`, `foreign` | where their data lives; the containers of others that share it, or their names |
 //! | `project`, `container` | what a trial has created, and its removal; one container |
 //! | `addresses` | gives each container an address that it keeps when it restarts |
 //! | `startup` | waits for health checks and one-shot services |
 //! | `machines`, `limits` | injects faults |
+//! | `services` | the containers that are not nodes |
 //! | `sidecar`, `image` | the container that changes a node's network and clock; its image |
 //! | `exec` | runs commands inside a container |
 //! | `redact` | removes secrets from the copy of a file |
@@ -23,6 +25,7 @@ mod container;
 pub(crate) mod draft;
 mod engine;
 mod exec;
+mod foreign;
 mod image;
 mod limits;
 mod machines;
@@ -31,23 +34,29 @@ mod program;
 mod project;
 mod redact;
 mod resolved;
+mod services;
 mod sidecar;
 pub(crate) mod startup;
+mod storage;
 mod stream;
 mod yaml;
 
 pub(crate) use container::Container;
 pub(crate) use engine::Engine;
 pub(crate) use exec::NOT_RUNNING;
+pub(crate) use foreign::OtherTrials;
 pub(crate) use machines::{ComposeMachines, NodeContainer};
 pub(crate) use model::Model;
 pub(crate) use program::Program;
 pub(crate) use project::{Member, Project};
 pub(crate) use redact::redacted;
 pub(crate) use resolved::resolved;
+pub(crate) use services::ServiceContainer;
 
+use crate::plan::TrialSpec;
 use elenchus_core::outcome::Cause;
-use elenchus_systems::described::description::{ClusterDescription, Compose};
+use elenchus_nemeses::FaultName;
+use elenchus_systems::described::description::Compose;
 use nix::errno::Errno;
 use nix::fcntl::{Flock, FlockArg};
 use serde_json::Value;
@@ -60,21 +69,27 @@ use std::time::Duration;
 /// The pause between two questions to the engine about a state that is awaited.
 const POLL: Duration = Duration::from_millis(100);
 
-/// Checks that a trial of this cluster can start, and prints the warnings about its file, once for each file.
-pub(crate) fn check(description: &ClusterDescription) -> Result<(), Cause> {
+/// Checks that these trials of one cluster can start, and prints the warnings about its file, once for each file.
+pub(crate) fn check(plans: &[TrialSpec]) -> Result<(), Cause> {
     static CHECKED: Mutex<Vec<Compose>> = Mutex::new(Vec::new());
     let mut checked = CHECKED.lock().unwrap_or_else(PoisonError::into_inner);
+    let Some(description) = plans.first().and_then(|plan| plan.cluster.as_ref()) else { return Ok(()) };
     let Some(compose) = description.compose.as_ref().filter(|it| !checked.contains(it)) else {
         return Ok(());
     };
     let model = block_on(async {
         let engine = Engine::connect(Engine::default_host()).await?;
         engine.check_local().await?;
-        let model = Program::find(compose, &Project::fresh_name()).await?.model().await?;
+        let mut model = Program::find(compose, &Project::fresh_name()).await?.model().await?;
         model.check(description)?;
-        model.check_images(&engine).await.map(|()| model)
+        model.complete(&engine).await?;
+        model.check_alone(&engine, &compose.file, OtherTrials::Ignore).await.map(|()| model)
     })?;
-    model.warnings().iter().for_each(|warning| message!("warning: {warning}"));
+    model
+        .warnings()
+        .iter()
+        .chain(&check_faults(&model, plans)?)
+        .for_each(|warning| message!("warning: {warning}"));
     let inherited = inherited_variables(compose).join(", ");
     if !inherited.is_empty() {
         message!(
@@ -84,6 +99,19 @@ pub(crate) fn check(description: &ClusterDescription) -> Result<(), Cause> {
     }
     checked.push(compose.clone());
     Ok(())
+}
+
+/// Refuses faults of these trials that would make a correct system look broken, and returns warnings about the others.
+pub(crate) fn check_faults(model: &Model, plans: &[TrialSpec]) -> Result<Vec<String>, Cause> {
+    let Some(description) = plans.first().and_then(|plan| plan.cluster.as_ref()) else {
+        return Ok(Vec::new());
+    };
+    let mut warnings = Vec::from_iter(model.check_tmpfs(description, plans.iter().any(storage::kills))?);
+    let has_ipv6 = entries(&model.root["networks"]).any(|(_, network)| network["enable_ipv6"] == "true");
+    if has_ipv6 && plans.iter().any(|plan| plan.has_fault(FaultName::Packets)) {
+        warnings.push("`packets` affects only IPv4, and the compose file enables IPv6".into());
+    }
+    Ok(warnings)
 }
 
 /// The variables of the files that get their values from this process. Secrets belong there, so they are left out.

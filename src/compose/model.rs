@@ -4,24 +4,40 @@ use super::{Engine, entries, items, text, yaml};
 use elenchus_core::outcome::Cause;
 use elenchus_systems::described::description::ClusterDescription;
 use serde_json::Value;
-use std::path::Path;
 
 /// The output of `compose config`. It may contain secrets.
 pub(crate) struct Model {
-    root: Value,
-    project: String,
+    pub(super) root: Value,
+    pub(super) project: String,
 }
 
 /// A service of the file.
 #[derive(Clone, Copy)]
 pub(crate) struct Service<'m> {
     pub name: &'m str,
-    keys: &'m Value,
+    pub(super) keys: &'m Value,
 }
 
 impl Model {
     pub(super) fn parse(config: &str, project: &str) -> Model {
         Model { root: yaml::parse(config), project: project.into() }
+    }
+
+    /// The same without the services whose profiles are not in this comma-separated list. Compose v2 has left them out
+    /// itself.
+    pub(super) fn with_profiles(mut self, active: &str) -> Model {
+        let is_active = |profile: &Value| active.split(',').any(|it| it.trim() == text(profile));
+        if self.is_of_v1()
+            && let Some(Value::Object(services)) = self.root.get_mut("services")
+        {
+            services.retain(|_, keys| keys["profiles"].is_null() || items(&keys["profiles"]).any(is_active));
+        }
+        self
+    }
+
+    /// Whether Compose v1 has printed it, which leaves out the project's name.
+    pub(super) fn is_of_v1(&self) -> bool {
+        self.root["name"].is_null()
     }
 
     pub fn services(&self) -> impl Iterator<Item = Service<'_>> {
@@ -38,7 +54,9 @@ impl Model {
     pub fn check(&self, description: &ClusterDescription) -> Result<(), Cause> {
         let unknown = |key: &str, name: &str, known: Vec<String>| {
             let known = known.join(", ");
-            format!("cluster.compose.{key}: the file has no service `{name}`; expected one of {known}")
+            format!(
+                "cluster.compose.{key}: the file has no service `{name}`; expected one of {known}, or a service whose profile is in COMPOSE_PROFILES"
+            )
         };
         let nodes = description.compose_nodes().unwrap_or_default();
         for node in &nodes {
@@ -76,11 +94,33 @@ impl Model {
         Ok(())
     }
 
+    /// Checks that the engine has what the file expects of it, and adds the options of the volumes that exist.
+    pub async fn complete(&mut self, engine: &Engine) -> Result<(), Cause> {
+        self.check_images(engine).await?;
+        for kind in ["networks", "volumes"] {
+            let named: Vec<(String, String)> =
+                self.named(kind).map(|(key, name)| (key.into(), name.into())).collect();
+            for (key, name) in named {
+                let keys = &mut self.root[kind][key];
+                match engine.get(&format!("/{kind}/{name}")).await {
+                    Ok(mut found) => keys["driver_opts"] = found["Options"].take(),
+                    Err(refusal) if refusal.status == 404 && is_external(keys) => {
+                        return Err(format!(
+                            "{name} is in the file's external {kind}, but does not exist: create it"
+                        )
+                        .into());
+                    }
+                    Err(refusal) if refusal.status == 404 => {}
+                    Err(refusal) => return Err(format!("`{name}` in {kind}: {}", refusal.message).into()),
+                }
+            }
+        }
+        Ok(())
+    }
+
     /// Checks that the engine has every image that Compose does not build. A trial never pulls one.
-    pub async fn check_images(&self, engine: &Engine) -> Result<(), Cause> {
-        let is_needed =
-            |service: &Service<'_>| ["build", "profiles"].iter().all(|key| service.keys[key].is_null());
-        for service in self.services().filter(is_needed) {
+    async fn check_images(&self, engine: &Engine) -> Result<(), Cause> {
+        for service in self.services().filter(|service| !service.is_built()) {
             let image = service.key("image");
             match engine.get(&format!("/images/{image}/json")).await {
                 Ok(_) => {}
@@ -108,20 +148,8 @@ impl Model {
             listed("container names", names),
             listed("host ports", ports),
             listed("subnets", subnets),
-            listed("network names", self.named("networks")),
+            listed("network names", self.named("networks").map(|(_, name)| name.to_owned())),
         ];
-        lists.into_iter().flatten().collect()
-    }
-
-    /// Where data can outlive a trial.
-    pub fn lasting(&self) -> Vec<String> {
-        let mounts = self.services().flat_map(|service| items(&service.keys["volumes"]));
-        // A mounted file is configuration.
-        let directories = mounts
-            .filter_map(writable_bind)
-            .filter(|path| Path::new(path).is_dir() || !Path::new(path).exists());
-        let lists =
-            [listed("bind mounts", directories.map(str::to_owned)), listed("volumes", self.named("volumes"))];
         lists.into_iter().flatten().collect()
     }
 
@@ -134,14 +162,17 @@ impl Model {
         fixed.into_iter().chain(lasting).collect()
     }
 
-    /// The networks or volumes whose names are not those of the project.
-    fn named(&self, kind: &str) -> impl Iterator<Item = String> {
+    /// The networks or volumes whose names are not those of the project: each key, with its name.
+    pub(super) fn named(&self, kind: &str) -> impl Iterator<Item = (&str, &str)> + use<'_> {
         entries(&self.root[kind]).filter_map(|(key, keys)| {
-            let is_external = !keys["external"].is_null() && keys["external"] != "false";
-            let name = keys["name"].as_str().or(is_external.then_some(key.as_str()))?;
-            (!name.starts_with(&self.project)).then(|| name.to_owned())
+            let name = keys["name"].as_str().or(is_external(keys).then_some(key.as_str()))?;
+            (!name.starts_with(&self.project)).then_some((key.as_str(), name))
         })
     }
+}
+
+fn is_external(keys: &Value) -> bool {
+    !keys["external"].is_null() && keys["external"] != "false"
 }
 
 impl<'m> Service<'m> {
@@ -171,6 +202,11 @@ impl<'m> Service<'m> {
         })
     }
 
+    /// Whether Compose builds its image if that is missing.
+    pub fn is_built(self) -> bool {
+        !self.keys["build"].is_null()
+    }
+
     /// Whether nothing suggests that it keeps running.
     pub fn may_be_one_shot(self) -> bool {
         let is_kept_running = matches!(self.key("restart"), "always" | "unless-stopped");
@@ -178,20 +214,8 @@ impl<'m> Service<'m> {
     }
 }
 
-/// The host's path of a mount, if the container can write to it.
-fn writable_bind(mount: &Value) -> Option<&str> {
-    match mount.as_str() {
-        Some(short) => {
-            let parts: Vec<&str> = short.split(':').collect();
-            let is_read_only = parts.get(2).is_some_and(|modes| modes.split(',').any(|mode| mode == "ro"));
-            (parts.len() > 1 && short.starts_with('/') && !is_read_only).then(|| parts[0])
-        }
-        None => (mount["type"] == "bind" && mount["read_only"] != "true").then(|| text(&mount["source"])),
-    }
-}
-
 /// `host ports (80, 443)`; `None` without any.
-fn listed(kind: &str, values: impl Iterator<Item = String>) -> Option<String> {
+pub(super) fn listed(kind: &str, values: impl Iterator<Item = String>) -> Option<String> {
     let mut values: Vec<String> = values.filter(|value| !value.is_empty()).collect();
     values.sort();
     values.dedup();
@@ -203,10 +227,11 @@ mod tests {
     use super::*;
 
     const V1: &str = "services:\n  db.a:\n    container_name: one\n    ports:\n    - 127.0.0.1:81:80/tcp\n    \
-        - target: 90\n    volumes:\n    - /no/data:/data:rw\n    - /no/conf:/conf:ro\n    - own:/own:rw\n  b:\n    \
+        - target: 90\n    volumes:\n    - /no/data:/data:rw\n    - /no/conf:/conf:ro\n    - own:/own:rw\n    - theirs:/t\n  b:\n    \
         network_mode: host\n    scale: 2\nvolumes:\n  own: {}\n  theirs:\n    external: true\n";
     const V2: &str = "services:\n  db.a:\n    container_name: one\n    ports:\n      - target: 80\n        \
         published: \"81\"\n      - target: 90\n    volumes:\n      - type: bind\n        source: /no/data\n      \
+        - type: volume\n        source: theirs\n      \
         - type: bind\n        source: /no/conf\n        read_only: true\n  b:\n    network_mode: host\n    \
         deploy:\n      replicas: 2\nvolumes:\n  own:\n    name: p_own\n  theirs:\n    name: theirs\n";
 
@@ -227,5 +252,15 @@ mod tests {
             assert!(model.check(&toml::from_str(published).unwrap()).unwrap_err().0.contains("use 80"));
             assert!(check("b").unwrap_err().contains("expected one of b-1, b-2, db-a"));
         }
+    }
+
+    #[test]
+    fn only_services_with_an_active_profile_count() {
+        let config = "services:\n  a:\n    image: x\n  b:\n    profiles:\n    - debug\n    - all\n";
+        let count = |config: &str, active| Model::parse(config, "p").with_profiles(active).services().count();
+        assert_eq!(
+            [count(config, ""), count(config, "web, all"), count(&format!("name: p\n{config}"), "")],
+            [1, 2, 2]
+        );
     }
 }

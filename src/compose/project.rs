@@ -7,7 +7,7 @@ use futures_util::future::join_all;
 use serde_json::{Value, json};
 
 /// The label that Compose puts on what it creates. A volume or network that existed before lacks it.
-const LABEL: &str = "com.docker.compose.project";
+pub(super) const LABEL: &str = "com.docker.compose.project";
 /// How often removal is attempted. A request of a killed Compose may still create something.
 const ROUNDS: usize = 30;
 
@@ -29,6 +29,12 @@ pub(crate) struct Member {
 impl Project {
     pub fn fresh_name() -> String {
         format!("elenchus-{}", crate::registry::fresh_prefix())
+    }
+
+    /// Whether a project has a name like those of [`Project::fresh_name`].
+    pub(super) fn is_of_trial(name: &str) -> bool {
+        name.strip_prefix("elenchus-")
+            .is_some_and(|id| id.len() >= 8 && id.chars().all(|c| c.is_ascii_hexdigit()))
     }
 
     /// The labels that make an object part of the project.

@@ -20,7 +20,7 @@ pub(crate) struct Resolved {
 pub(crate) fn resolved(compose: &Compose) -> Result<Resolved, Cause> {
     block_on(async {
         let engine = Engine::connect(Engine::default_host()).await?;
-        let config = Program::find(compose, PROJECT).await?.run(&["config"]).await?;
+        let config = Program::find(compose, PROJECT).await?.config().await?;
         let (model, mut images) = (Model::parse(&config, PROJECT), BTreeMap::new());
         for image in model.services().map(|service| service.key("image")).filter(|image| !image.is_empty()) {
             if let Ok(found) = engine.get(&format!("/images/{image}/json")).await {

@@ -1,7 +1,8 @@
 //! The controller's side of [`elenchus_host::sidecar`]: its container, and the connection to it.
 
+use super::engine::LIMIT;
 use super::image::SidecarImage;
-use super::{Container, Project, stream, text};
+use super::{Container, Project, items, stream, text};
 use elenchus_core::outcome::Cause;
 use elenchus_host::sidecar::{Reply, Request};
 use hyper::Method;
@@ -25,6 +26,11 @@ impl Sidecar {
         if network == "host" || network.starts_with("container:") || !text(&settings["PidMode"]).is_empty() {
             return Err("a node must have its own network and PID namespaces".into());
         }
+        // Docker's AppArmor profile lets a process trace only those that have the same one.
+        let has_own_profile = |option: &Value| text(option).starts_with("apparmor");
+        let is_unconfined =
+            settings["Privileged"] == true || items(&settings["SecurityOpt"]).any(has_own_profile);
+        let security: &[&str] = if is_unconfined { &["apparmor=unconfined"] } else { &[] };
         let shared = format!("container:{}", node.id);
         let request = json!({
             "Image": image.name,
@@ -37,6 +43,7 @@ impl Sidecar {
                 "NetworkMode": shared,
                 "PidMode": shared,
                 "CapAdd": ["NET_ADMIN", "NET_RAW", "SYS_PTRACE"],
+                "SecurityOpt": security,
                 "LogConfig": { "Type": "none" },
             },
         });
@@ -58,6 +65,11 @@ impl Sidecar {
 
     /// Sends a request, after starting the sidecar if necessary. The future must not be dropped.
     pub async fn ask(&mut self, request: &Request) -> Result<Reply, Cause> {
+        let reply = tokio::time::timeout(LIMIT, self.exchange(request)).await;
+        reply.map_err(|_| format!("no answer within {LIMIT:?}"))?
+    }
+
+    async fn exchange(&mut self, request: &Request) -> Result<Reply, Cause> {
         let mut connection = match self.connection.take() {
             Some(connection) => connection,
             None => self.start().await?,

@@ -61,6 +61,11 @@ impl<'m> Goal<'m> {
         }
     }
 
+    /// Whether the container is meant to run until the end of the trial.
+    pub fn must_run(&self) -> bool {
+        self.is_one_shot == Some(false)
+    }
+
     /// What is missing, if anything. An error if waiting is of no use.
     async fn missing(&self) -> Result<Option<String>, Cause> {
         let Member { name, container, .. } = self.member;

@@ -1,7 +1,7 @@
 //! Checks of what a compose file needs: an engine, Compose, its services and their images.
 
 use super::Finding;
-use crate::compose::{self, Engine, Program, Project};
+use crate::compose::{self, Engine, OtherTrials, Program, Project};
 use crate::plan::TrialSpec;
 use elenchus_core::outcome::Cause;
 
@@ -18,6 +18,7 @@ pub fn examine(plan: &TrialSpec) -> Vec<Finding> {
             Err(why) => Finding::no(what, why.to_string(), "the campaign", "see the error").needed(),
         });
     };
+    let mut about_faults = Vec::new();
     let examined = compose::block_on(async {
         let engine = async {
             let engine = Engine::connect(Engine::default_host()).await?;
@@ -28,17 +29,18 @@ pub fn examine(plan: &TrialSpec) -> Vec<Finding> {
             |it: Engine| format!("{} at {}, API {}", it.release, it.host, it.prefix.trim_start_matches("/v"));
         add("Docker engine", engine.clone().map(about));
         let program = Program::find(settings, &Project::fresh_name()).await?;
-        let model = program.model().await?;
+        let mut model = program.model().await?;
         let read = format!("read by {}; it has a service for each node", program.words.join(" "));
         add("compose file", model.check(description).map(|()| read));
         if let Ok(engine) = &engine {
-            add(
-                "images",
-                model
-                    .check_images(engine)
-                    .await
-                    .map(|()| "the engine has them, or Compose builds them".into()),
-            );
+            let completed = model.complete(engine).await;
+            add("images", completed.map(|()| "the engine has them, or Compose builds them".into()));
+            let alone = model.check_alone(engine, &settings.file, OtherTrials::Ignore).await;
+            add("other containers", alone.map(|()| "none shares a name or data with the trial".into()));
+        }
+        match compose::check_faults(&model, std::slice::from_ref(plan)) {
+            Ok(warnings) => about_faults = warnings,
+            Err(why) => add("faults", Err(why)),
         }
         Ok(model.warnings())
     });
@@ -46,10 +48,9 @@ pub fn examine(plan: &TrialSpec) -> Vec<Finding> {
         add("compose file", Err(why));
         Vec::new()
     });
-    let (lost, remedy) = (
-        "trials of this file depend on each other",
-        "none, but run `docker compose down` if your own stack is up",
-    );
+    let (lost, remedy) = ("trials of this file depend on each other", "none");
     findings.extend(warnings.into_iter().map(|why| Finding::no("independent trials", why, lost, remedy)));
+    let limited = |why| Finding::no("faults", why, "a verdict may mislead", "see the warning");
+    findings.extend(about_faults.into_iter().map(limited));
     findings
 }

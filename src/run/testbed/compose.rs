@@ -6,7 +6,11 @@ use super::local::output;
 use super::nodes::Nodes;
 use super::{RunningTestbed, listen, runtime, unless_stopped};
 use crate::compose::startup::{self, Goal};
-use crate::compose::{self, ComposeMachines, Engine, Member, Model, NodeContainer, Program, Project};
+use crate::compose::{
+    self, ComposeMachines, Engine, Member, Model, NodeContainer, OtherTrials, Program, Project,
+    ServiceContainer,
+};
+use crate::plan::TrialSpec;
 use crate::run::commands::{CommandFaults, Place, Undo};
 use crate::run::context::{Isolation, Trial};
 use crate::run::live::{LiveCluster, LiveWorld};
@@ -29,12 +33,15 @@ use std::cell::RefCell;
 use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
+use std::time::Duration;
 use tokio::runtime::Runtime;
 
 /// Printed when a second Ctrl-C ends the process, and when the containers cannot be removed in the end.
 const HEAL_LATER: &str = "containers may be left: run `elenchus heal` to remove them";
 /// The directory of a trial with the compose files, the images, and the output of services that are not nodes.
 const DIRECTORY: &str = "compose";
+/// The time limit for creating the containers if Compose may have to build an image.
+const BUILD_LIMIT: Duration = Duration::from_secs(30 * 60);
 
 pub(super) struct Containers<W: Workload + ?Sized> {
     /// The runtime, until the world has it.
@@ -96,8 +103,8 @@ impl<W: Workload + ?Sized> RunningTestbed<W> for Containers<W> {
         trial.record.assumptions = system.assumptions().lines;
         trial.keep_record()?;
         let plan = &trial.plan;
-        let cluster =
-            LiveCluster::new(plan, system.clone(), machines.clone(), trial.folder, output(trial.folder));
+        let output = outputs(plan, trial.folder);
+        let cluster = LiveCluster::new(plan, system.clone(), machines.clone(), trial.folder, output);
         let cluster = cluster.map_err(Failed::Setup)?.with_proxy(trial.proxy.clone());
         let cluster = Rc::new(cluster.with_restarts(restarted));
         let commands =
@@ -146,10 +153,11 @@ impl Created {
         let compose = description.compose.as_ref().ok_or("the campaign has no [cluster.compose] section")?;
         let project =
             Project { engine: Engine::connect(Engine::default_host()).await?, name: Project::fresh_name() };
-        let program = Program::find(compose, &project.name).await?;
-        let model = program.model().await?;
+        let mut program = Program::find(compose, &project.name).await?;
+        let mut model = program.model().await?;
         model.check(description)?;
-        model.check_images(&project.engine).await?;
+        model.complete(&project.engine).await?;
+        let about_faults = compose::check_faults(&model, std::slice::from_ref(&trial.plan))?;
         let Trial { plan, setup, record, folder, undo, .. } = trial;
         // Standard error, so that standard output is valid JSON with `--json`.
         if launch::previous_isolation().is_none() {
@@ -160,23 +168,34 @@ impl Created {
                 program.words.join(" ")
             );
         }
-        model.warnings().iter().for_each(|warning| setup.line(&format!("warning: {warning}")));
+        model
+            .warnings()
+            .iter()
+            .chain(&about_faults)
+            .for_each(|warning| setup.line(&format!("warning: {warning}")));
         record.wiped = Some(model.lasting().is_empty());
         if !model.warnings().is_empty() {
             let waiting = || message!("waiting for another trial of {}", compose.file.display());
             self.turn = Some(compose::lock(&compose.file, waiting).await?);
         }
+        model.check_alone(&project.engine, &compose.file, OtherTrials::Count).await?;
+        std::fs::create_dir_all(folder.join(DIRECTORY))?;
         undo.record(Undo::of_project(&project))?;
         setup.line(&format!("creating the project {}", project.name));
-        program.run(&["up", "--no-start"]).await?;
+        let mut limit = description.start_limit();
+        if model.services().any(|service| service.is_built()) {
+            limit = limit.max(BUILD_LIMIT);
+        }
+        let own_file = folder.join(DIRECTORY).join("elenchus.yaml");
+        let created = tokio::time::timeout(limit, program.create(&model, &project, &own_file)).await;
+        created.map_err(|_| setup.late(limit))??;
         let members = project.members(&model).await?;
         let instances = plan.instances();
         let instance =
             |member: &Member| instances.iter().find(|it| it.node().as_str() == member.name).cloned();
-        let output_of = |member: &Member| match instance(member) {
-            Some(instance) => output(folder)(&instance),
-            None => folder.join(DIRECTORY).join(format!("{}.log", member.name)),
-        };
+        let output = outputs(plan, folder);
+        let output_of =
+            |member: &Member| output(&instance(member).unwrap_or_else(|| NodeId::new(&member.name)));
         self.outputs = members.iter().map(|member| (member.clone(), output_of(member))).collect();
         keep(compose, &model, &project.record(&members).await?, folder)?;
 
@@ -216,12 +235,16 @@ impl Created {
                 output,
             });
         }
-        let others = members.iter().filter(|member| instance(member).is_none());
-        goals.extend(others.map(|member| Goal::of_service(member, description, &model)));
+        let mut services = Vec::new();
+        for member in members.iter().filter(|member| instance(member).is_none()) {
+            let (goal, container) = (Goal::of_service(member, description, &model), member.container.clone());
+            services.push(ServiceContainer::new(&member.name, container, output_of(member), goal.must_run()));
+            goals.push(goal);
+        }
         let has_sidecars = [FaultName::Partition, FaultName::Packets, FaultName::Clock]
             .into_iter()
             .any(|it| plan.has_fault(it));
-        let machines = Rc::new(ComposeMachines::new(&project, containers, has_sidecars).await?);
+        let machines = Rc::new(ComposeMachines::new(&project, containers, services, has_sidecars).await?);
         self.machines = Some(machines.clone());
 
         setup.line("starting the containers with Compose");
@@ -269,11 +292,18 @@ impl Created {
     }
 }
 
+/// The file for the output of an instance, or of another container.
+fn outputs(plan: &TrialSpec, folder: &Path) -> impl Fn(&NodeId) -> PathBuf + use<> {
+    let (instances, of_instance, directory) = (plan.instances(), output(folder), folder.join(DIRECTORY));
+    move |name| {
+        if instances.contains(name) { of_instance(name) } else { directory.join(format!("{name}.log")) }
+    }
+}
+
 /// Writes the compose files without their secrets, and the record of the images.
 fn keep(compose: &Compose, model: &Model, record: &serde_json::Value, folder: &Path) -> Result<(), Cause> {
     let directory = folder.join(DIRECTORY);
     let write = || {
-        std::fs::create_dir_all(&directory)?;
         for (number, path) in compose.files().enumerate() {
             let name = if number == 0 { "compose.yaml".into() } else { format!("override-{number}.yaml") };
             let text = String::from_utf8_lossy(&std::fs::read(path)?).into_owned();

@@ -1,5 +1,7 @@
 //! Clusters of a compose file. The images are made from local files, so no registry is needed.
 
+mod services;
+
 use crate::common::live::{signal, turn};
 use crate::common::{
     Store, events, is_here, json, processes_naming, program, program_command, proofs, refused, skip, text,
@@ -40,7 +42,7 @@ impl Images {
         let mut users = users();
         if *users == 0 {
             let script = format!("{EXAMPLE}/image.sh");
-            assert!(works(&[&script, &image("etcd"), "etcd", "etcdctl"]));
+            assert!(works(&[&script, &image("etcd"), "etcd", "etcdctl", "bash", "sleep"]));
             assert!(works(&[&script, &image("node"), program()]));
         }
         *users += 1;
@@ -183,7 +185,7 @@ fn what_containers_cannot_do_is_refused_before_anything_starts() {
         ("[nemesis.own]\ninject = 'true'\nrestart = true", "", "", "must be running"),
         ("", "command = ['etcd']", "", "the compose file says"),
         ("", "external = true", "", "cannot be combined"),
-        ("", "", "clients = ['web']", "`web` is not in `nodes`"),
+        ("", "", "clients = ['web']", "`web` is not in `nodes`: add it there if it should get faults"),
         ("", "", "overrides = ['absent.yaml']", "absent.yaml: No such file"),
     ];
     for (top, cluster, compose, words) in cases {
@@ -300,7 +302,7 @@ fn gate_only_a_hidden_crash_is_reported_and_only_the_trials_objects_are_removed(
             Campaign::etcd(&format!("time-limit = '600s'\n{faults}"), ETCD, "overrides = ['more.yaml']");
         let more = format!(
             "services:\n  seed:\n    image: {}\n    command: etcdctl --endpoints etcd1:2379 endpoint health\n    \
-             depends_on: {{ etcd1: {{ condition: service_healthy }} }}\n    volumes: ['kept:/kept']\n\
+             depends_on: {{ etcd1: {{ condition: service_healthy }} }}\n    volumes: ['kept:/kept:ro']\n\
              volumes:\n  kept: {{ name: {theirs} }}\n",
             image("etcd")
         );

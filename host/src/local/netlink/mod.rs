@@ -12,7 +12,7 @@ pub mod reset;
 pub mod routes;
 pub mod sock_diag;
 #[cfg(target_os = "linux")]
-pub(super) mod socket;
+pub(crate) mod socket;
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 

@@ -1,4 +1,4 @@
-//! Netlink messages for interfaces, by name or number, and for route lookups.
+//! Netlink messages for interfaces, by name or number, for route lookups, and for neighbours.
 //!
 //! Layouts follow `linux/rtnetlink.h` and `linux/if_link.h`.
 
@@ -6,11 +6,13 @@ use super::{
     ACK, CREATE, EXCLUSIVE, HEADER, IFLA_IFNAME, IFLA_INFO_KIND, IFLA_LINKINFO, Message, NEW_LINK,
     find_attribute, interface,
 };
-use std::net::Ipv4Addr;
+use std::net::IpAddr;
 
 const DELETE_LINK: u16 = 17;
 const GET_LINK: u16 = 18;
 const GET_ROUTE: u16 = 26;
+const DELETE_NEIGHBOUR: u16 = 29;
+const NEIGHBOUR_ADDRESS: u16 = 1;
 const IFLA_MTU: u16 = 4;
 const ROUTE_TO: u16 = 1;
 const ROUTE_BY: u16 = 4;
@@ -58,12 +60,26 @@ impl Interface {
 }
 
 /// Requests the route to this address; [`parse_route`] reads the answer.
-pub fn route_to(address: Ipv4Addr) -> Message {
-    const INET: u8 = 2;
-    const WHOLE: u8 = 32;
+pub fn route_to(address: impl Into<IpAddr>) -> Message {
+    let (family, octets) = family_and_octets(address.into());
+    let prefix = octets.len() as u8 * 8;
     Message::new(GET_ROUTE, ACK)
-        .body(&[INET, WHOLE, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0])
-        .attribute(ROUTE_TO, &address.octets())
+        .body(&[family, prefix, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0])
+        .attribute(ROUTE_TO, &octets)
+}
+
+/// Removes an address from the neighbour table of interface `index`, with the packets that wait for its resolution.
+pub fn delete_neighbour(index: u32, address: IpAddr) -> Message {
+    let (family, octets) = family_and_octets(address);
+    let body = [[family, 0, 0, 0], index.to_ne_bytes(), [0; 4]].concat();
+    Message::new(DELETE_NEIGHBOUR, ACK).body(&body).attribute(NEIGHBOUR_ADDRESS, &octets)
+}
+
+fn family_and_octets(address: IpAddr) -> (u8, Vec<u8>) {
+    match address {
+        IpAddr::V4(address) => (libc::AF_INET as u8, address.octets().into()),
+        IpAddr::V6(address) => (libc::AF_INET6 as u8, address.octets().into()),
+    }
 }
 
 /// The number of the interface of the route.
@@ -95,7 +111,7 @@ mod tests {
     #[test]
     fn a_route_is_requested_for_one_address() {
         check(
-            route_to(Ipv4Addr::new(10, 77, 0, 2)),
+            route_to([10, 77, 0, 2]),
             "24000000 1a000500 07000000 00000000  02200000 00000000 00000000  08000100 0a4d0002",
         );
     }

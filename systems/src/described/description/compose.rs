@@ -5,6 +5,9 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
+const NOT_A_NODE: &str = "add it there if it should get faults. For a load balancer that should not, use roles: give \
+    it one with `clients = true`, and limit the faults to the others with `roles`";
+
 /// `[cluster.compose]`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
@@ -24,6 +27,9 @@ pub struct Compose {
     /// The services that must exit with 0 before the trial begins; by default they are guessed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub one_shot: Option<Vec<String>>,
+    /// The paths of the nodes' `tmpfs` mounts whose contents may be lost in a kill.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub disposable: Vec<String>,
     /// Values for the variables of the file.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub env: BTreeMap<String, String>,
@@ -109,7 +115,7 @@ impl ClusterDescription {
             return invalid("compose.clients", "with roles, set `clients = true` in a role instead");
         }
         match clients.iter().find(|name| !compose.nodes.contains(name)) {
-            Some(name) => invalid("compose.clients", &format!("`{name}` is not in `nodes`: add it there")),
+            Some(name) => invalid("compose.clients", &format!("`{name}` is not in `nodes`: {NOT_A_NODE}")),
             None if clients.is_empty() => invalid("compose.clients", "names no node"),
             None => Ok(()),
         }
