@@ -74,7 +74,7 @@ struct CheckArgs {
     /// A comma-separated list of kv, append, peek, txn, lock, fencing and watch.
     #[arg(long, value_name = "LIST", value_delimiter = ',', default_value = "kv", value_parser = offered)]
     capabilities: Vec<Offered>,
-    /// Number of nodes to start [default: one, if the cluster allows it]
+    /// Number of nodes to start [default: one, or all if that is not enough]
     #[arg(long, value_name = "NUMBER", requires = "described")]
     nodes: Option<Nodes>,
     /// How long to wait for a response [default: 3s, or the campaign's timeout if that is longer]

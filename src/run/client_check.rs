@@ -6,7 +6,7 @@ use super::interrupt::Stop;
 use super::live::LiveCluster;
 use super::shutdown;
 use super::site::MakeSystem;
-use super::startup::{SystemConnector, await_nodes, setup_limit, start_nodes, with_exits};
+use super::startup::{SystemConnector, await_nodes, start_nodes, with_exits, within_limit};
 use super::testbed::{NOTHING_LEFT, described, listen, local, runtime};
 use crate::plan::TrialSpec;
 use elenchus_core::client::Connector;
@@ -58,15 +58,16 @@ pub fn on_local<T>(
     let cluster = Rc::new(cluster.map_err(Failed::Setup)?);
     let mut setup = SetupLog::new(folder);
     let ready = async {
-        let started = start_nodes(&cluster, &*system, described.as_deref(), plan, &mut setup);
-        let started = tokio::time::timeout(setup_limit(plan), started).await;
-        started.unwrap_or_else(|_| Err(setup.overdue(setup_limit(plan))))?;
-        described::set_up_sql(described.as_ref().and_then(|system| system.sql()).as_deref(), &mut setup).await
+        let ready = within_limit(plan, &mut setup, async |setup| {
+            start_nodes(&cluster, &*system, described.as_deref(), plan, setup).await?;
+            described::set_up_sql(described.as_ref().and_then(|system| system.sql()).as_deref(), setup).await
+        });
+        let Err(failed) = ready.await else { return Ok(()) };
+        Err(with_exits(failed, &cluster, described.as_deref(), folder).await)
     };
     let stop: Stop = Box::pin(async move { drop(interrupts.next().await) });
     LocalSet::new().block_on(&runtime, async {
         let tried = until_stopped(stop, ready, &system, described.as_deref(), body).await;
-        let tried = tried.map_err(|failed| with_exits(failed, &cluster));
         shutdown::stop(&cluster, &*system, plan).await;
         cluster.stop_all().await;
         tried
@@ -82,11 +83,10 @@ pub fn on_external<T>(plan: &TrialSpec, folder: &Path, body: impl AsyncFnOnce(Cl
     let runtime = runtime()?;
     let (_listening, stop) = listen(&runtime, NOTHING_LEFT)?;
     let mut setup = SetupLog::new(folder);
-    let ready = async {
-        let ready = tokio::time::timeout(setup_limit(plan), await_nodes(&system, plan, &mut setup)).await;
-        ready.unwrap_or_else(|_| Err(setup.overdue(setup_limit(plan))))?;
-        described::set_up_sql(described.sql().as_deref(), &mut setup).await
-    };
+    let ready = within_limit(plan, &mut setup, async |setup| {
+        await_nodes(&system, plan, setup).await?;
+        described::set_up_sql(described.sql().as_deref(), setup).await
+    });
     LocalSet::new().block_on(&runtime, until_stopped(stop, ready, &system, Some(&*described), body))
 }
 

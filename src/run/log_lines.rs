@@ -1,6 +1,6 @@
 //! Finds the log lines that the steps of scenarios wait for.
 
-use crate::check::log_patterns::Pattern;
+use crate::check::log_patterns::{Escapes, Pattern};
 use crate::plan::TrialSpec;
 use elenchus_core::process::NodeId;
 use elenchus_core::world::Note;
@@ -24,15 +24,16 @@ impl AwaitedLines {
     /// A note for each pattern that this line of an instance matches.
     pub fn notes(&self, instance: &NodeId, line: &[u8]) -> Vec<Note> {
         let line = String::from_utf8_lossy(line);
-        let line = line.trim_end();
+        let shown = Escapes::default().strip(&line);
+        let (shown, line) = (shown.trim_end(), line.trim_end());
         let note = |pattern: &Pattern| Note {
             f: LOG_NOTE,
             fields: vec![
                 ("node", instance.to_string()),
                 ("pattern", pattern.text.clone()),
-                ("line", line.chars().take(CHARS_MAX).collect()),
+                ("line", shown.chars().take(CHARS_MAX).collect()),
             ],
         };
-        self.0.iter().filter(|pattern| pattern.find(line).is_some()).map(note).collect()
+        self.0.iter().filter(|pattern| pattern.find_in_either(shown, line).is_some()).map(note).collect()
     }
 }

@@ -14,6 +14,7 @@
 //! | [`live`] | clients, nodes and faults in real time |
 //! | `commands` | faults that a campaign's own commands inject, and the journal that undoes them |
 //! | `startup`, [`shutdown`] | starts the nodes and waits until they are ready; stops them and keeps their logs |
+//! | `earlier_logs` | keeps the logs that a restart would overwrite |
 //! | [`workload`], `any_workload`, [`site`] | workloads without their types; the trial as a user's own system sees it |
 //! | [`client_check`] | starts a cluster only to try its client |
 //! | `database` | starts a SQL database, or connects to it, only to run a script |
@@ -24,6 +25,7 @@ pub mod client_check;
 pub(crate) mod commands;
 mod context;
 pub(crate) mod database;
+mod earlier_logs;
 pub mod event_loop;
 mod interrupt;
 pub(crate) mod launch;

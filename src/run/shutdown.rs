@@ -3,6 +3,7 @@
 //! The history is complete by then. A failure here is a line of `setup.log`; only log patterns depend on it.
 
 use crate::plan::TrialSpec;
+use crate::run::earlier_logs::EarlierLogs;
 use crate::run::live::LiveCluster;
 use crate::store::{CollectedLogs, file};
 use elenchus_core::process::NodeId;
@@ -66,32 +67,48 @@ pub struct Collector {
     system: Rc<dyn System>,
     nodes: Vec<NodeId>,
     folder: PathBuf,
+    earlier: Option<Rc<EarlierLogs>>,
 }
 
 impl Collector {
     /// A collector for the trial in `folder`.
     pub fn new(system: Rc<dyn System>, nodes: &[NodeId], folder: &Path) -> Collector {
-        Collector { system, nodes: nodes.to_vec(), folder: folder.into() }
+        Collector { system, nodes: nodes.to_vec(), folder: folder.into(), earlier: None }
+    }
+
+    /// The copies from before restarts, which the cluster must ask for, if the plan needs them.
+    pub(super) fn earlier(&mut self, plan: &TrialSpec) -> Option<Rc<EarlierLogs>> {
+        self.earlier = EarlierLogs::new(plan, self.system.clone(), &self.folder, |node, mut paths, to| {
+            let copied = tokio::task::spawn_blocking(move || {
+                paths.retain(|path| path.exists());
+                keep_all(&node, &paths, &to)
+            });
+            Box::pin(async { copied.await.unwrap_or_else(|error| vec![error.to_string()]) })
+        });
+        self.earlier.clone()
     }
 
     fn collect(&self) -> Vec<String> {
-        let mut lines = Vec::new();
-        for node in &self.nodes {
-            let to = self.folder.join(file::LOGS).join(node.as_str());
-            let mut left = KEPT_MAX;
-            for from in self.system.logs(node) {
-                if from.is_symlink() {
-                    lines.push(format!("{node}: cannot save {}: it is a symbolic link", from.display()));
-                    continue;
-                }
-                let kept = fs::create_dir_all(&to).and_then(|()| keep(&from, &fresh(&to, &from), &mut left));
-                if let Err(why) = kept {
-                    lines.push(format!("{node}: cannot save {}: {why}", from.display()));
-                }
-            }
-        }
+        let logs = self.folder.join(file::LOGS);
+        let keep = |node: &NodeId| keep_all(node, &self.system.logs(node), &logs.join(node.as_str()));
+        let mut lines: Vec<String> = self.nodes.iter().flat_map(keep).collect();
+        lines.extend(self.earlier.iter().flat_map(|earlier| earlier.finish()));
         lines
     }
+}
+
+/// Copies the logs of a node into a directory. Returns a line for each failure.
+fn keep_all(node: &NodeId, paths: &[PathBuf], to: &Path) -> Vec<String> {
+    let (mut lines, mut left) = (Vec::new(), KEPT_MAX);
+    for from in paths {
+        if from.is_symlink() {
+            lines.push(format!("{node}: cannot save {}: it is a symbolic link", from.display()));
+        } else if let Err(why) = fs::create_dir_all(to).and_then(|()| keep(from, &fresh(to, from), &mut left))
+        {
+            lines.push(format!("{node}: cannot save {}: {why}", from.display()));
+        }
+    }
+    lines
 }
 
 impl Drop for Collector {

@@ -2,9 +2,10 @@
 
 use super::Failed;
 use super::context::SetupLog;
-use super::live::LiveCluster;
 use super::live::leaders::{self, LeaderGroup};
+use super::live::{LiveCluster, last_lines};
 use crate::plan::TrialSpec;
+use crate::store::file;
 use elenchus_core::LocalFuture;
 use elenchus_core::client::{Capability, Client, Connector};
 use elenchus_core::cluster::Cluster;
@@ -13,7 +14,9 @@ use elenchus_core::process::{NodeId, Process};
 use elenchus_core::system::System;
 use elenchus_core::workload::Workload;
 use elenchus_systems::described::DescribedSystem;
+use elenchus_systems::described::command::one_line;
 use elenchus_systems::described::description::ClusterDescription;
+use std::path::Path;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -30,10 +33,23 @@ const EXTERNAL_PATIENCE: Duration = Duration::from_secs(3);
 /// How often preparing the workload is tried again, and after which pause.
 const PREPARE_RETRIES: u32 = 5;
 const PREPARE_PAUSE: Duration = Duration::from_millis(500);
+/// The line of `setup.log` before [`prepare`].
+pub(super) const PREPARING: &str = "connecting a client and preparing the workload";
+/// How many characters of a node's last output an error shows.
+const QUOTED_MAX: usize = 600;
+/// How long fetching them from a host may take.
+const QUOTE_LIMIT: Duration = Duration::from_secs(5);
 
-/// How long the cluster of this trial may take to come up.
-pub(super) fn setup_limit(plan: &TrialSpec) -> Duration {
-    start_timeout(plan) + leader_grace(plan).unwrap_or_default()
+/// Runs all steps from nodes that may not run yet to the first operation, within the time that the cluster may take to
+/// come up. The error names the step that `setup` has logged last.
+pub(super) async fn within_limit(
+    plan: &TrialSpec,
+    setup: &mut SetupLog,
+    steps: impl AsyncFnOnce(&mut SetupLog) -> Result<(), Failed>,
+) -> Result<(), Failed> {
+    let limit = start_timeout(plan) + leader_grace(plan).unwrap_or_default();
+    let done = tokio::time::timeout(limit, steps(setup)).await;
+    done.unwrap_or_else(|_| Err(setup.overdue(limit)))
 }
 
 /// How long the set-up waits for a leader before it runs without one; `None` if it need not guess.
@@ -111,21 +127,58 @@ fn check_alive(cluster: &LiveCluster, instance: &NodeId) -> Result<(), Failed> {
     let Some(status) = cluster.died(instance).filter(|_| !cluster.is_restarted(instance)) else {
         return Ok(());
     };
-    let log = cluster.log(instance);
-    Err(Failed::Setup(format!("{instance} exited ({status}); its log is {}", log.display())))
+    Err(Failed::Setup(format!("{instance} {status}")))
 }
 
-/// Adds the exits so far to the error of a cluster that did not come up: they are often its cause.
-pub(super) fn with_exits(failed: Failed, cluster: &LiveCluster) -> Failed {
+/// Adds the exits so far to the error of a cluster that did not come up, since they are often its cause, and quotes
+/// the first of those instances. `folder` is the trial's.
+pub(super) async fn with_exits(
+    failed: Failed,
+    cluster: &LiveCluster,
+    described: Option<&DescribedSystem>,
+    folder: &Path,
+) -> Failed {
     let Failed::Setup(mut why) = failed else { return failed };
-    for (instance, count, status) in cluster.startup_exits() {
-        if count > 1 {
+    let mut exits = cluster.startup_exits();
+    // The one that the error already names comes first.
+    exits.sort_by_key(|(instance, _, status)| why != format!("{instance} {status}"));
+    for (number, (instance, count, status)) in exits.iter().enumerate() {
+        let exit = format!("{instance} {status}");
+        if *count > 1 {
             why += &format!("; {instance} exited {count} times (last: {status})");
-        } else if !why.starts_with(&format!("{instance} ended")) {
-            why += &format!("; {instance} ended ({status})");
+        } else if why != exit {
+            why += &format!("; {exit}");
+        }
+        if number == 0 {
+            let logs = folder.join(file::LOGS).join(instance);
+            why += &match last_output(cluster, described, &NodeId::new(instance)).await {
+                Some(last) => {
+                    format!("; its log in {} ends with `{}`", logs.display(), one_line(&last, QUOTED_MAX))
+                }
+                None => format!("; its logs are in {}", logs.display()),
+            };
         }
     }
     Failed::Setup(why)
+}
+
+/// The last lines of an instance's output, or else of the first of its log files that has any.
+async fn last_output(
+    cluster: &LiveCluster,
+    described: Option<&DescribedSystem>,
+    instance: &NodeId,
+) -> Option<String> {
+    let output = cluster.log(instance);
+    let (None, Some(described)) = (last_lines(&output), described) else { return last_lines(&output) };
+    let (host, directory) = described.machine(instance);
+    for path in [output].into_iter().chain(described.logs(instance)) {
+        let tail = ["tail", "-n", "5", "--", &path.to_string_lossy()].map(str::to_owned);
+        let ran = host.run(&tail, directory, QUOTE_LIMIT).await.ok()?;
+        if ran.is_success && !ran.stdout.trim_ascii().is_empty() {
+            return Some(String::from_utf8_lossy(&ran.stdout).into_owned());
+        }
+    }
+    None
 }
 
 /// Repeats each `wait` command of this stage's roles until it succeeds.
@@ -203,6 +256,7 @@ pub(super) async fn await_nodes(
 ) -> Result<(), Failed> {
     install(&**system, setup).await?;
     for node in &plan.nodes {
+        setup.line(&format!("waiting for {node}"));
         while let Err(why) = system.ready(node).await {
             setup.line(&format!("{node} is not ready: {why}"));
             tokio::time::sleep(POLL).await;

@@ -16,9 +16,9 @@ fn a_match_in_the_output_of_a_node_is_a_violation() {
     assert!(code == Some(1) && said.contains("at logs/n1/output.log:1, which matches"), "{said}");
 
     let folder = store.latest();
-    fs::write(folder.join("logs/n1/output.log"), "\n<b>\x1b[31mpanic\n").unwrap();
+    fs::write(folder.join("logs/n1/output.log"), "\n<b>\x07\x1b[31mpanic\n").unwrap();
     let (code, said) = store.run("check latest");
-    assert!(code == Some(1) && said.contains(r"`<b>\u001b[31mpanic` at logs/n1/output.log:2"), "{said}");
+    assert!(code == Some(1) && said.contains(r"`<b>\u0007panic` at logs/n1/output.log:2"), "{said}");
     let verdicts = json(&folder.join("verdicts.json"));
     let verdict = verdicts["verdicts"].as_array().unwrap().iter().find(|v| v["checker"] == "log-patterns");
     assert_eq!(verdict.unwrap()["figures"]["first_matches"][0]["node"], "n1");
@@ -45,4 +45,31 @@ fn a_pattern_that_cannot_be_checked_is_refused_with_its_line() {
             "{said}"
         );
     }
+}
+
+#[test]
+fn a_log_that_a_restart_overwrites_is_searched_and_no_line_twice() {
+    let (_turn, store) = (turn(), Store::new("log-pattern-restart"));
+    // The first process exits, and the second one is killed.
+    let script = "echo >> starts; n=$(wc -l < starts); echo kept $n >> a.log; echo lost $n > b.log; \
+                  test $n -gt 1 && exec python3 $0 n1 {ip} 7000 0 {ip}:7000";
+    let example = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/python-client");
+    let campaign = format!(
+        "nodes = 1\ntime-limit = '2s'\nrate = 10\nconcurrency = 1\nlog-pattern = [{{ pattern = '^(kept|lost) [12]' }}]\n\
+         schedule = [{{ at = '200ms', for = '100ms', fault = {{ kill = {{ nodes = 'n1' }} }} }}]\n\
+         [cluster]\ncommand = ['sh', '-c', '{script}', '{example}/store.py']\nrestart = 'on-exit'\n\
+         logs = ['a.log', 'b.log']\nports.client = 7000\nready.tcp = '{{ip}}:7000'\n\
+         client = {{ kind = 'exec', command = ['python3', '{example}/client.py'] }}"
+    );
+    fs::write(store.0.join("campaign.toml"), campaign).unwrap();
+    if !crate::common::is_here("python3") {
+        return;
+    }
+    let (code, said) = store.run("test campaign.toml --store .");
+    if said.contains("allows no namespaces") {
+        return crate::common::skip("namespaces", "the kernel grants none");
+    }
+    assert!(code == Some(1) && said.contains("(and 3 more)"), "{said}");
+    let read = |name| fs::read_to_string(store.latest().join("logs/n1").join(name)).ok();
+    assert_eq!(["earlier-1/b.log", "earlier-2/a.log"].map(read), [Some("lost 1\n".into()), None]);
 }

@@ -96,7 +96,7 @@ fn a_role_that_ends_during_startup_is_named() {
     // It counts as ready at once, and the stage never ends.
     let roles = "[cluster.role.back]\ncommand = ['sh', '-c', 'exit 3']\nnodes = 1\nwait = ['false']";
     let Some((code, said)) = run(&store, &["test"], &campaign(NO_FAULTS, roles)) else { return };
-    assert!(code == Some(255) && said.contains("n1/back exited (exited with code 3)"), "{said}");
+    assert!(code == Some(255) && said.contains("n1/back exited with code 3;"), "{said}");
 }
 
 #[test]

@@ -112,3 +112,64 @@ membership = { remove = "touch stuck {campaign}/removed-{node}", add = "true" }"
     let (failed, added) = (history.find("is not ready after 9s"), history.find("n2: added back"));
     assert!(failed.is_some() && failed < added, "{history}");
 }
+
+#[test]
+fn a_server_that_never_answers_ends_the_trial_at_the_start_timeout() {
+    let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = silent.local_addr().unwrap();
+    std::thread::scope(|scope| {
+        for kind in ["redis", "zookeeper", "postgres", "mysql"] {
+            scope.spawn(move || {
+                let store = Store::new("silent");
+                let login = if ["postgres", "mysql"].contains(&kind) { "client.user = 'me'" } else { "" };
+                let campaign = format!(
+                    "[cluster]\nexternal = true\nstart-timeout = '300ms'\naddresses.n1 = '{address}'\n\
+                     client.kind = '{kind}'\n{login}"
+                );
+                std::fs::write(store.0.join("campaign.toml"), campaign).unwrap();
+                let (code, said) = store.run("test campaign.toml");
+                assert!(code == Some(255) && said.contains("not ready after 300ms"), "{kind}: {said}");
+            });
+        }
+    });
+}
+
+#[test]
+fn client_check_starts_all_nodes_if_one_is_not_enough_and_an_exit_is_quoted() {
+    let (_turn, store) = (turn(), Store::new("all-nodes"));
+    let script = r#"test -n '{others:x}' || { echo too few >&2; exit 7; }; exec \"$@\""#;
+    let cluster = campaign("nodes = 2", r#"ready = { tcp = "{ip}:{port.client}" }"#);
+    let cluster =
+        cluster.replacen("command = [", &format!(r#"command = ["sh", "-c", "{script}", "sh", "#), 1);
+    let Some((code, said)) = run(&store, "client check --campaign", &cluster) else { return };
+    assert!(code == Some(0) && said.contains("starting all 2 nodes"), "{said}");
+    assert!(said.matches("code 7").count() == 1 && said.contains("ends with `too few`"), "{said}");
+    let (code, said) = run(&store, "test --nodes 1 --nemesis none", &cluster).expect("it ran before");
+    assert!(code == Some(255) && said.contains("n1 exited with code 7; its log in"), "{said}");
+}
+
+#[test]
+fn what_is_made_for_sharing_hides_the_secrets_of_the_campaign() {
+    let (_turn, store) = (turn(), Store::new("secrets"));
+    let env = "env = { DB_PASSWORD = 'sesame-1', UPSTREAM = 'db://me:sesame-2@db' }\nready.tcp = '{ip}:7000'";
+    let cluster = campaign(
+        "nodes = 1\nnemesis = 'none'\ntime-limit = '300ms'\nlog-pattern = [{ pattern = 'login' }]",
+        env,
+    );
+    let script = r#"command = ["sh", "-c", "echo login $DB_PASSWORD; exec \"$@\"", "sh", "#;
+    let cluster = cluster.replacen("command = [", script, 1);
+    for command in ["test --junit a.xml --summary a.md", "campaign --count 1 --junit b.xml --summary b.md"] {
+        let Some((code, said)) = run(&store, command, &cluster) else { return };
+        assert_eq!(code, Some(1), "{said}");
+    }
+    let (mut pending, mut shared) = (vec![store.0.clone()], 0);
+    while let Some(path) = pending.pop() {
+        pending.extend(path.read_dir().into_iter().flatten().map(|entry| entry.unwrap().path()));
+        if path.extension().is_some_and(|it| it == "html" || it == "xml" || it == "md") {
+            let text = std::fs::read_to_string(&path).unwrap();
+            assert!(!text.contains("sesame") && text.contains("login [redacted]"), "{}", path.display());
+            shared += 1;
+        }
+    }
+    assert!(shared >= 7, "{shared}");
+}

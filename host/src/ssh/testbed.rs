@@ -205,13 +205,9 @@ impl SshTestbed {
         let command = format!("chmod -R a+rX -- {}/logs", quoted(&agent_folder(&self.folder)));
         let fetched = on_all_hosts(&self.hosts, |host| {
             let here = instances.iter().filter(|instance| instance.node() == *host.node());
-            let paths = here
-                .flat_map(|instance| system.logs(instance).into_iter().map(|path| (instance.clone(), path)));
-            let logs = LogCopy {
-                paths: paths.collect(),
-                copies: format!("{}/kept", self.folder),
-                to: to.to_owned(),
-            };
+            let logs: Vec<LogCopy> =
+                here.map(|one| self.log_copy(one.clone(), system.logs(one), to.join(one.as_str()))).collect();
+            let to = to.join(host.node().as_str());
             // The output of all instances of a node is below the node's directory.
             let output = self.logs(host.node());
             let command = command.clone();
@@ -219,10 +215,14 @@ impl SshTestbed {
                 if let Err(error) = host.run_as_root(Purpose::Work, &command, FETCH_MAX).await {
                     return Ok(vec![format!("logs: {error}")]);
                 }
-                let output = host.download(&output, &logs.to.join(host.node().as_str()), UPLOAD_MAX).await;
+                let output = host.download(&output, &to, UPLOAD_MAX).await;
                 let mut lines: Vec<String> =
                     output.err().map(|error| format!("logs: {error}")).into_iter().collect();
-                lines.extend(logs.fetch(&host).await);
+                for logs in logs {
+                    if !logs.fetch(&host, &mut lines).await {
+                        break;
+                    }
+                }
                 Ok(lines)
             }
         });
@@ -230,6 +230,21 @@ impl SshTestbed {
             Ok(lines) => lines.into_iter().flatten().collect(),
             Err(why) => vec![why.to_string()],
         }
+    }
+
+    /// Fetches those of an instance's files and directories that exist into `to`. Returns the failures.
+    pub async fn fetch_existing(&self, instance: NodeId, paths: Vec<PathBuf>, to: PathBuf) -> Vec<String> {
+        let Some(host) = self.hosts.iter().find(|host| *host.node() == instance.node()) else {
+            return vec![HostsError::NoHost(instance).to_string()];
+        };
+        let mut lines = Vec::new();
+        LogCopy { must_exist: false, ..self.log_copy(instance, paths, to) }.fetch(host, &mut lines).await;
+        lines
+    }
+
+    fn log_copy(&self, instance: NodeId, paths: Vec<PathBuf>, to: PathBuf) -> LogCopy {
+        let copies = format!("{}/kept/{}", self.folder, instance.as_str().replace('/', "."));
+        LogCopy { copies, instance, paths, to, must_exist: true }
     }
 
     /// Ends the agents, which undo all changes, and removes what the trial put on the hosts. The error names
@@ -242,53 +257,60 @@ impl SshTestbed {
     }
 }
 
-/// The logs on one host, and where they are copied.
+/// The logs of an instance, and where they are copied.
 struct LogCopy {
-    /// The files and directories, each with its instance.
-    paths: Vec<(NodeId, PathBuf)>,
-    /// A directory on the host for copies that the SSH user can read.
+    instance: NodeId,
+    /// The files and directories.
+    paths: Vec<PathBuf>,
+    /// The start of the paths on the host for copies that the SSH user can read.
     copies: String,
-    /// The directory on this machine that has a subdirectory for each instance.
+    /// The directory on this machine.
     to: PathBuf,
+    /// Whether a missing log is a failure.
+    must_exist: bool,
 }
 
 impl LogCopy {
-    /// Fetches the logs; returns the failures.
-    async fn fetch(&self, host: &SshHost) -> Vec<String> {
-        let mut lines = vec![];
-        for (number, (instance, from)) in (1..).zip(&self.paths) {
-            let failure = |why: String| format!("{instance}: cannot save {}: {why}", from.display());
-            let copies = format!("{}/{number}", self.copies);
+    /// Fetches the logs, and adds a line for each failure. `false`: the host does not answer.
+    async fn fetch(&self, host: &SshHost, lines: &mut Vec<String>) -> bool {
+        for (number, from) in (1..).zip(&self.paths) {
+            let failure = |why: String| format!("{}: cannot save {}: {why}", self.instance, from.display());
+            let copies = format!("{}.{number}", self.copies);
             let copied = host.run_as_root(Purpose::Work, &copy_command(from, &copies), FETCH_MAX).await;
             match copied {
                 Ok(output) if output.is_success() => {
                     let copy = Path::new(&copies).join(from.file_name().unwrap_or_default());
-                    let to = fresh(&self.to.join(instance.as_str()), from);
-                    if let Err(error) = host.download(&copy, &to, UPLOAD_MAX).await {
+                    if let Err(error) = std::fs::create_dir_all(&self.to) {
+                        lines.push(failure(error.to_string()));
+                    } else if let Err(error) = host.download(&copy, &fresh(&self.to, from), UPLOAD_MAX).await
+                    {
                         lines.push(failure(error.to_string()));
                     }
                 }
+                Ok(output) if output.code == Some(MISSING) && !self.must_exist => {}
                 Ok(output) => lines.push(failure(output.status_with_error())),
-                // A host that does not answer is not waited for again.
                 Err(error) => {
                     lines.push(failure(error.to_string()));
-                    break;
+                    return false;
                 }
             }
         }
-        lines
+        true
     }
 }
 
-/// The command that copies a file or a directory to where every user can read it. Links are removed: they
-/// could lead to any file.
+/// The exit code of [`copy_command`] if there is nothing to copy.
+const MISSING: i32 = 66;
+
+/// The command that copies a file or a directory to where every user can read it, and replaces the previous copy.
+/// Links are removed: they could lead to any file.
 fn copy_command(from: &Path, to: &str) -> String {
     let (from, to) = (quoted(&from.to_string_lossy()), quoted(to));
     let most = KEPT_MAX >> 10;
     format!(
-        "if test -L {from} || test ! -e {from}; then echo it does not exist >&2; exit 1; fi; size=$(du \
+        "if test -L {from} || test ! -e {from}; then echo it does not exist >&2; exit {MISSING}; fi; size=$(du \
          -sk -- {from} | cut -f1); if test \"$size\" -gt {most}; then echo \"$size KiB exceeds the \
-         limit of {most} KiB\" >&2; exit 1; fi; mkdir -p -- {to} && cp -RP -- {from} {to}/ && find {to} \
+         limit of {most} KiB\" >&2; exit 1; fi; rm -rf -- {to} && mkdir -p -- {to} && cp -RP -- {from} {to}/ && find {to} \
          -type l -delete && chmod -R a+rX -- {to}"
     )
 }

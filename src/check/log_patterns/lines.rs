@@ -23,27 +23,31 @@ pub(super) struct Piece<'l> {
     pub ends_line: bool,
 }
 
+/// The text of a log file.
+pub(crate) fn decompressed(path: &Path) -> io::Result<Box<dyn BufRead>> {
+    // Opening a FIFO would block.
+    if !path.metadata()?.is_file() {
+        return Err(io::Error::other("it is not a regular file"));
+    }
+    let mut file = BufReader::new(File::open(path)?);
+    // Searching compressed bytes would find nothing, and pass.
+    let unsupported = |format| Err(io::Error::other(format!("{format} compression is not supported")));
+    Ok(match file.fill_buf()? {
+        [0x1f, 0x8b, ..] => Box::new(BufReader::new(MultiGzDecoder::new(file))),
+        [0x28, 0xb5, 0x2f, 0xfd, ..] | [0x50..=0x5f, 0x2a, 0x4d, 0x18, ..] => {
+            Box::new(BufReader::new(Zstd { file, decoder: FrameDecoder::new() }))
+        }
+        [0xfd, b'7', b'z', b'X', b'Z', ..] => return unsupported("xz"),
+        [b'B', b'Z', b'h', b'1'..=b'9', ..] => return unsupported("bzip2"),
+        [b'P', b'K', 3, 4, ..] => return unsupported("zip"),
+        [0x04, 0x22, 0x4d, 0x18, ..] => return unsupported("lz4"),
+        _ => Box::new(file),
+    })
+}
+
 impl Lines {
     pub fn open(path: &Path) -> io::Result<Lines> {
-        // Opening a FIFO would block.
-        if !path.metadata()?.is_file() {
-            return Err(io::Error::other("it is not a regular file"));
-        }
-        let mut file = BufReader::new(File::open(path)?);
-        // Searching compressed bytes would find nothing, and pass.
-        let unsupported = |format| Err(io::Error::other(format!("{format} compression is not supported")));
-        let source: Box<dyn BufRead> = match file.fill_buf()? {
-            [0x1f, 0x8b, ..] => Box::new(BufReader::new(MultiGzDecoder::new(file))),
-            [0x28, 0xb5, 0x2f, 0xfd, ..] | [0x50..=0x5f, 0x2a, 0x4d, 0x18, ..] => {
-                Box::new(BufReader::new(Zstd { file, decoder: FrameDecoder::new() }))
-            }
-            [0xfd, b'7', b'z', b'X', b'Z', ..] => return unsupported("xz"),
-            [b'B', b'Z', b'h', b'1'..=b'9', ..] => return unsupported("bzip2"),
-            [b'P', b'K', 3, 4, ..] => return unsupported("zip"),
-            [0x04, 0x22, 0x4d, 0x18, ..] => return unsupported("lz4"),
-            _ => Box::new(file),
-        };
-        Ok(Lines { source, buffer: Vec::new() })
+        Ok(Lines { source: decompressed(path)?, buffer: Vec::new() })
     }
 
     /// The next piece; `None` at the end of the file.

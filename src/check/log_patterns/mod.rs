@@ -3,11 +3,14 @@
 //! The logs are complete only after the trial, so they are not searched by the child process that starts
 //! with it. The search needs no supervision: it has bounded memory, and tests its deadline after each line.
 
+mod escapes;
 mod lines;
 mod pattern;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use escapes::Escapes;
+pub(crate) use lines::decompressed;
 pub(crate) use pattern::Pattern;
 
 use super::verdicts::read_json;
@@ -126,7 +129,7 @@ impl Search<'_> {
         let mut is_listed = vec![false; self.patterns.len()];
         // The searches in the current line, if it has several pieces; `None` once one has its answer.
         let mut long: Vec<Option<LongLine<'_>>> = Vec::new();
-        let (mut line, mut undecided) = (1, None);
+        let (mut line, mut undecided, mut escapes) = (1, None, Escapes::default());
         while let Some(piece) = lines.next_piece()? {
             if self.budget.is_over() {
                 return Err(io::Error::other(format!("`check-timeout` was reached at line {line}")));
@@ -134,20 +137,23 @@ impl Search<'_> {
             if long.is_empty() && !piece.ends_line {
                 long.extend(self.patterns.iter().map(|pattern| Some(LongLine::new(pattern))));
             }
+            let shown = escapes.strip(&piece.text);
             for (index, pattern) in self.patterns.iter().enumerate() {
                 let found = match long.get_mut(index) {
-                    None => Ok(pattern.find(&piece.text)),
+                    None => Ok(pattern.find_in_either(&shown, &piece.text)),
                     Some(None) => continue,
-                    Some(Some(search)) => search.find(&piece.text, piece.ends_line),
+                    Some(Some(search)) => {
+                        search.find(&shown, piece.ends_line).map(|end| end.map(|end| (&*shown, end)))
+                    }
                 };
                 match found {
                     Ok(None) => continue,
                     Err(Undecided) => undecided = undecided.or(Some(line)),
-                    Ok(Some(end)) => {
+                    Ok(Some((text, end))) => {
                         self.matches += 1;
                         if !std::mem::replace(&mut is_listed[index], true) && self.listed.len() < LISTED_MAX {
                             let (node, file) = (node.clone(), path.display().to_string());
-                            let (pattern, text) = (pattern.text.clone(), excerpt(&piece.text, end));
+                            let (pattern, text) = (pattern.text.clone(), excerpt(text, end));
                             self.listed.push(Match { node, file, line, pattern, text });
                         }
                     }
@@ -158,6 +164,7 @@ impl Search<'_> {
             }
             if piece.ends_line {
                 long.clear();
+                escapes = Escapes::default();
                 line += 1;
                 self.lines += 1;
             }

@@ -49,6 +49,13 @@ impl Pattern {
     pub fn find(&self, line: &str) -> Option<usize> {
         self.regex.find(line).map(|found| found.end())
     }
+
+    /// The first of a line's two forms that matches, and the end of the match: without its escape sequences, or as it
+    /// was written, since a pattern may look for a colour.
+    pub fn find_in_either<'l>(&self, shown: &'l str, written: &'l str) -> Option<(&'l str, usize)> {
+        let mut forms = [shown].into_iter().chain((shown.len() != written.len()).then_some(written));
+        forms.find_map(|line| Some((line, self.find(line)?)))
+    }
 }
 
 fn has_line_break(hir: &Hir) -> bool {

@@ -57,6 +57,17 @@ fn line_endings_and_invalid_utf8_hide_no_match() {
 }
 
 #[test]
+fn escape_sequences_hide_no_match() {
+    let log = b"\x1b[32mINFO\x1b[0m no FATALITY\n\x1b]0;open\n\x1b[1;38;5;9mFATAL\x1b(B\x1b[m: \x1b]8;;file:a\x1b\\wal\x1b]8;;\x07\r\n";
+    assert_eq!(line_of(r"\bFATAL\b", log), Some(3));
+    assert_eq!(line_of("^FATAL: wal$", log), Some(3));
+    assert_eq!(line_of(r"\x1b\[1;38", log), Some(3), "a pattern may still look for a colour");
+    assert_eq!(line_of("^INFO FATAL", log), None);
+    let split = format!("{} \x1b[31mFATAL", "x".repeat(PIECE_MAX - 3));
+    assert_eq!(line_of("x FATAL", split.as_bytes()), Some(1));
+}
+
+#[test]
 fn a_long_line_matches_as_a_whole() {
     let line = |end: &str| format!("first\nbegin{}{end}", "x".repeat(PIECE_MAX - 6)).into_bytes();
     assert_eq!(line_of("^beginx+panic$", &line("panic\r\nlast")), Some(2));

@@ -1,5 +1,5 @@
-//! Tests the client of a campaign, with a cluster of one node that is started for it or with an external
-//! cluster.
+//! Tests the client of a campaign, with an external cluster or one that is started for it: with one node, and with all
+//! if that is not enough.
 //!
 //! SSH hosts are not supported: nodes run there only during a trial. Start a node by hand, and test the
 //! program with it.
@@ -18,47 +18,65 @@ use elenchus_systems::described::DescribedSystem;
 use elenchus_systems::exec::{Node, START_LIMIT};
 use std::path::Path;
 
+/// The exit code of the controller if one node was not enough.
+const NEEDS_ALL_NODES: i32 = 3;
+
 /// Tests the client of a campaign file or of a known system.
 pub(super) fn check(args: &CheckArgs, registry: &Registry) -> Exit {
     let flags = Campaign { system: args.system.clone(), ..Campaign::default() };
     let setup = Setup::new(registry, args.campaign.as_deref(), (&flags, &args.selection), Reach::ThisMachine);
     let planned = setup.and_then(|setup| {
         setup.check_server()?;
-        let plan = plan(&setup, args.nodes.clone(), registry)?;
-        setup.check_programs(&plan).map(|()| plan)
+        let (plan, whole) = plan(&setup, args.nodes.clone(), registry)?;
+        setup.check_programs(&plan).map(|()| (plan, whole))
     });
-    let plan = match planned {
-        Ok(plan) => plan,
+    let (plan, whole) = match planned {
+        Ok(plans) => plans,
         Err(why) => return usage(&why),
     };
+    let exit = attempt(args, registry, &plan, whole.is_some()).or_else(|| {
+        let whole = whole?;
+        message!("elenchus: starting all {} nodes; `--nodes` skips the attempt with one", whole.nodes.len());
+        attempt(args, registry, &whole, false)
+    });
+    exit.unwrap_or(Exit::Broken)
+}
+
+/// Tests the client with the cluster of a plan. `None`: it `is_partial`, and has shown nothing.
+fn attempt(args: &CheckArgs, registry: &Registry, plan: &TrialSpec, is_partial: bool) -> Option<Exit> {
     let can = plan.testbed().can();
     if let Err(why) = can.client_check {
-        return usage(why);
+        return Some(usage(why));
     }
     let folder = match tempfile::TempDir::with_prefix("elenchus-client-check-") {
         Ok(folder) => folder,
-        Err(error) => return broken(&format!("cannot create a temporary directory: {error}")),
+        Err(error) => return Some(broken(&format!("cannot create a temporary directory: {error}"))),
     };
     let exit = match can.starts_nodes {
         false => {
-            match client_check::on_external(&plan, folder.path(), async |client| {
-                examine(args, registry, &plan, client).await
+            match client_check::on_external(plan, folder.path(), async |client| {
+                examine(args, registry, plan, client).await
             }) {
                 Ok(findings) => shown(args, findings),
                 Err(why) => broken(&why.to_string()),
             }
         }
-        true => on_local_testbed(args, registry, &plan, folder.path()),
+        true => on_local_testbed(args, registry, plan, folder.path(), is_partial)?,
     };
     if !matches!(exit, Exit::Valid) && folder.path().join("logs").exists() {
         let logs = folder.keep().join("logs");
         message!("elenchus: the node and client logs are kept in {}", logs.display());
     }
-    exit
+    Some(exit)
 }
 
-/// The campaign as a trial without faults, with these nodes; by default with one if possible, else with all.
-fn plan(setup: &Setup<'_>, nodes: Option<Nodes>, registry: &Registry) -> Result<TrialSpec, String> {
+/// The campaign as a trial without faults, with these nodes; by default with one if possible, else with all. If that
+/// leaves nodes out, the second trial has all.
+fn plan(
+    setup: &Setup<'_>,
+    nodes: Option<Nodes>,
+    registry: &Registry,
+) -> Result<(TrialSpec, Option<TrialSpec>), String> {
     let campaign = setup.campaign().clone();
     if let Some(table) = &campaign.custom_workload {
         let what = "only the standard requests can be tested, not those of `[workload]`; try them with \
@@ -94,38 +112,62 @@ fn plan(setup: &Setup<'_>, nodes: Option<Nodes>, registry: &Registry) -> Result<
         return Err("--nodes does not apply: the campaign already lists the nodes of this cluster".to_owned());
     }
     if fixed {
-        return one(quiet).map_err(describe);
+        return Ok((one(quiet).map_err(describe)?, None));
     }
     // The stages of roles may wait for a number of replicas.
     if nodes.is_some() || quiet.cluster.as_ref().is_some_and(|cluster| !cluster.role.is_empty()) {
-        return one(Campaign { nodes: nodes.or(quiet.nodes.clone()), ..quiet }).map_err(describe);
+        return Ok((
+            one(Campaign { nodes: nodes.or(quiet.nodes.clone()), ..quiet }).map_err(describe)?,
+            None,
+        ));
     }
     let first = quiet.nodes.as_ref().map_or("n1", |nodes| nodes.0[0].as_str()).to_owned();
     let single = Campaign { nodes: Some(Nodes(vec![first])), ..quiet.clone() };
-    one(single).or_else(|_| one(quiet)).map_err(describe)
+    match (one(single), one(quiet)) {
+        (Ok(single), whole) => Ok((single, whole.ok().filter(|whole| whole.nodes.len() > 1))),
+        (Err(_), whole) => Ok((whole.map_err(describe)?, None)),
+    }
 }
 
-fn on_local_testbed(args: &CheckArgs, registry: &Registry, plan: &TrialSpec, folder: &Path) -> Exit {
+fn on_local_testbed(
+    args: &CheckArgs,
+    registry: &Registry,
+    plan: &TrialSpec,
+    folder: &Path,
+    is_partial: bool,
+) -> Option<Exit> {
     let body = |testbed| {
         let found = client_check::on_local(registry.maker_of(plan), plan, testbed, folder, async |client| {
             examine(args, registry, plan, client).await
         });
+        let is_inconclusive = |checks: &[Check]| {
+            !checks.iter().all(Check::has_passed) && checks.iter().all(|check| check.violation().is_none())
+        };
         let exit = match found {
+            Err(why) if is_partial => {
+                message!("elenchus: with one node, {why}");
+                return NEEDS_ALL_NODES;
+            }
+            Ok(Some(findings)) if is_partial && is_inconclusive(&findings) => {
+                message!("elenchus: with one node, not all checks could run");
+                return NEEDS_ALL_NODES;
+            }
             Ok(findings) => shown(args, findings),
             Err(why) => broken(&why.to_string()),
         };
         i32::from(exit.code())
     };
     let wish = TestbedRequest { isolation: plan.isolation, nodes: &plan.nodes, port_base: plan.port_base };
-    match local::run_trial(wish, folder, body) {
+    Some(match local::run_trial(wish, folder, body) {
         Ok(ended) => match ended.controller {
             Some(Status::Exited(0)) => Exit::Valid,
             Some(Status::Exited(1)) => Exit::Invalid,
             Some(Status::Exited(2)) => Exit::Unknown,
+            Some(Status::Exited(NEEDS_ALL_NODES)) => return None,
             _ => Exit::Broken,
         },
         Err(why) => broken(&why.to_string()),
-    }
+    })
 }
 
 /// Prints the results; there are none if the user interrupted the tests.

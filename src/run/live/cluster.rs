@@ -7,6 +7,7 @@ use super::restart::{Change, Restarts};
 use super::watch::{Leaders, Notes, RecordNote};
 use crate::plan::TrialSpec;
 use crate::run::commands::CommandFaults;
+use crate::run::earlier_logs::EarlierLogs;
 use crate::run::log_lines::AwaitedLines;
 use crate::run::private_tmp;
 use crate::store::file;
@@ -52,6 +53,7 @@ pub struct LiveCluster {
     restarts: Restarts,
     commands: OnceCell<CommandFaults>,
     proxy: Option<Rc<ConnectionProxy>>,
+    earlier_logs: Option<Rc<EarlierLogs>>,
     notes: Notes,
     /// The exit status of each instance that has ended by itself since its last start.
     dead: RefCell<BTreeMap<NodeId, String>>,
@@ -90,6 +92,7 @@ impl LiveCluster {
             restarts: Restarts::of(plan),
             commands: OnceCell::new(),
             proxy: None,
+            earlier_logs: None,
             notes: Notes::default(),
             dead: RefCell::default(),
             affected: RefCell::default(),
@@ -102,6 +105,17 @@ impl LiveCluster {
     /// The same cluster, with the proxy through which its clients connect.
     pub(crate) fn with_proxy(self, proxy: Option<Rc<ConnectionProxy>>) -> LiveCluster {
         LiveCluster { proxy, ..self }
+    }
+
+    /// The same cluster, which saves an instance's logs before anything that may overwrite them.
+    pub(in crate::run) fn with_earlier_logs(self, earlier_logs: Option<Rc<EarlierLogs>>) -> LiveCluster {
+        LiveCluster { earlier_logs, ..self }
+    }
+
+    async fn save_logs(&self, instance: &NodeId) {
+        if let Some(earlier) = &self.earlier_logs {
+            earlier.save(instance).await;
+        }
     }
 
     /// The same cluster, in which these instances are restarted when they end by themselves.
@@ -145,6 +159,10 @@ impl LiveCluster {
     }
 
     async fn start_process(&self, node: &NodeId) -> Result<(), Cause> {
+        // What the first start overwrites was written before the trial.
+        if self.notes.is_recording() || self.died(node).is_some() {
+            self.save_logs(node).await;
+        }
         let spawn = self.system.spawn(node);
         let log = self.log(node);
         let spawn = local::Spawn {
@@ -225,6 +243,11 @@ impl LiveCluster {
             self.affected.borrow_mut().insert(node.clone(), processes.clone());
         }
         Ok(effect)
+    }
+
+    async fn damage_by(&self, node: &NodeId, action: NodeAction) -> Result<String, Cause> {
+        self.save_logs(node).await;
+        self.machines.act(node, action).await?.damaged()
     }
 
     /// Kills all nodes, also paused ones.
@@ -331,7 +354,11 @@ impl Cluster for LiveCluster {
     }
 
     fn power_off<'a>(&'a self, node: &'a NodeId, loss: Loss) -> LocalFuture<'a, Result<Lost, Cause>> {
-        Box::pin(async move { self.act_on_processes(node, NodeAction::PowerOff(loss)).await?.lost() })
+        Box::pin(async move {
+            // Logs in the data directory are rarely synced.
+            self.save_logs(node).await;
+            self.act_on_processes(node, NodeAction::PowerOff(loss)).await?.lost()
+        })
     }
 
     fn ail<'a>(
@@ -343,7 +370,7 @@ impl Cluster for LiveCluster {
     }
 
     fn damage<'a>(&'a self, node: &'a NodeId, damage: FileDamage) -> LocalFuture<'a, Result<String, Cause>> {
-        Box::pin(async move { self.machines.act(node, NodeAction::Damage(damage)).await?.damaged() })
+        Box::pin(self.damage_by(node, NodeAction::Damage(damage)))
     }
 
     fn damage_files<'a>(
@@ -352,8 +379,7 @@ impl Cluster for LiveCluster {
         damage: FileDamage,
         pattern: &'a str,
     ) -> LocalFuture<'a, Result<String, Cause>> {
-        let action = NodeAction::DamageFiles(damage, pattern.to_owned());
-        Box::pin(async move { self.machines.act(node, action).await?.damaged() })
+        Box::pin(self.damage_by(node, NodeAction::DamageFiles(damage, pattern.to_owned())))
     }
 
     fn set_lie<'a>(&'a self, node: &'a NodeId, lie: Option<Lie>) -> LocalFuture<'a, Result<HeldBack, Cause>> {
@@ -386,6 +412,7 @@ impl Cluster for LiveCluster {
             let _no_restart = self.restarts.begin(node, Change::Kill).await;
             membership.remove(node).await?;
             self.machines.act(node, NodeAction::Kill).await?;
+            self.save_logs(node).await;
             self.machines.wipe(node, membership.state(node)).await
         })
     }
@@ -412,6 +439,8 @@ impl Cluster for LiveCluster {
         phase: FaultPhase,
     ) -> LocalFuture<'a, Result<Proof, Cause>> {
         Box::pin(async move {
+            // The command may restart the node by itself.
+            self.save_logs(instance).await;
             self.commands
                 .get()
                 .ok_or("this cluster has no command faults")?

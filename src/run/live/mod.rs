@@ -18,6 +18,8 @@ pub use elenchus_host::machines::{
     DataFolder, Disks, LocalMachines, Machines, NodeAction, NodeCondition, NodeEffect,
 };
 
+pub(super) use watch::last_lines;
+
 use clients::Clients;
 use elenchus_core::LocalFuture;
 use elenchus_core::client::Connector;

@@ -97,6 +97,11 @@ impl Notes {
         *self.record.borrow_mut() = Some(record);
     }
 
+    /// Whether the history has begun.
+    pub fn is_recording(&self) -> bool {
+        self.record.borrow().is_some()
+    }
+
     /// The instances that have an `exit` among the notes that are kept: how many, and the last status.
     pub fn early_exits(&self) -> Vec<(String, usize, String)> {
         let mut exits: BTreeMap<String, (usize, String)> = BTreeMap::new();
@@ -135,7 +140,7 @@ const LINES_MAX: usize = 5;
 const TAIL_BYTES: i64 = 2_048;
 
 /// The last lines of a file; `None` if it has none here, as on another host.
-fn last_lines(path: &Path) -> Option<String> {
+pub fn last_lines(path: &Path) -> Option<String> {
     let mut file = File::open(path).ok()?;
     let length = file.metadata().ok()?.len();
     if length > TAIL_BYTES as u64 {

@@ -64,7 +64,7 @@ impl<W: Workload + ?Sized> RunningTestbed<W> for Local<W> {
                 None,
             ),
         };
-        self.logs = Some(Collector::new(system.clone(), &trial.plan.instances(), trial.folder));
+        let logs = self.logs.insert(Collector::new(system.clone(), &trial.plan.instances(), trial.folder));
         trial.record.assumptions = system.assumptions().lines;
         trial.keep_record()?;
         let plan = &trial.plan;
@@ -77,7 +77,8 @@ impl<W: Workload + ?Sized> RunningTestbed<W> for Local<W> {
         };
         let output = output(trial.folder);
         let cluster = LiveCluster::new(plan, system.clone(), machines.clone(), trial.folder, output);
-        let cluster = Rc::new(cluster.map_err(Failed::Setup)?.with_proxy(trial.proxy.clone()));
+        let cluster = cluster.map_err(Failed::Setup)?.with_earlier_logs(logs.earlier(plan));
+        let cluster = Rc::new(cluster.with_proxy(trial.proxy.clone()));
         let connector: Rc<dyn Connector> = Rc::new(SystemConnector(system.clone()));
         let workload = trial.workload.clone();
         let world =

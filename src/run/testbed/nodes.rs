@@ -7,7 +7,7 @@ use crate::run::context::Trial;
 use crate::run::interrupt::Stop;
 use crate::run::live::{LiveCluster, LiveWorld};
 use crate::run::shutdown;
-use crate::run::startup::{prepare, setup_limit, start_nodes, with_exits};
+use crate::run::startup::{PREPARING, prepare, start_nodes, with_exits, within_limit};
 use elenchus_core::client::Connector;
 use elenchus_core::system::System;
 use elenchus_core::workload::Workload;
@@ -34,27 +34,28 @@ impl Nodes {
         mut stop: Stop,
     ) -> Result<bool, Failed> {
         let Nodes { system, described, connector, machines, cluster } = self;
-        let Trial { workload, plan, setup, sql, undo, .. } = trial;
+        let Trial { workload, plan, setup, sql, undo, folder, .. } = trial;
         if let Some(system) = described {
             cluster.define_faults(
                 CommandFaults::new(plan, system.clone(), undo.clone()).map_err(Failed::Setup)?,
             );
         }
-        let limit = setup_limit(plan);
-        let started = world.block_on(async {
-            let started = async {
+        let is_started = world.block_on(async {
+            let started = within_limit(plan, setup, async |setup| {
                 start_nodes(cluster, &**system, described.as_deref(), plan, setup).await?;
                 set_up_sql(sql.as_deref(), setup).await?;
+                setup.line(PREPARING);
                 prepare(&**workload, &**connector, plan, tokio::time::sleep).await?;
                 machines.settle().await.map_err(|why| Failed::Setup(why.to_string()))
-            };
+            });
             tokio::select! {
-                started = tokio::time::timeout(limit, started) => started.ok().map(|started| started.map(|()| true)),
-                () = &mut stop => Some(Ok(false)),
+                started = started => match started {
+                    Ok(()) => Ok(true),
+                    Err(failed) => Err(with_exits(failed, cluster, described.as_deref(), folder).await),
+                },
+                () = &mut stop => Ok(false),
             }
-        });
-        let is_started = started.unwrap_or_else(|| Err(setup.overdue(limit)));
-        let is_started = is_started.map_err(|failed| with_exits(failed, cluster))?;
+        })?;
         if is_started {
             world.attach(cluster.clone());
             world.interrupt_when(stop);

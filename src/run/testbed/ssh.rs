@@ -8,6 +8,7 @@ use super::{RunningTestbed, listen, runtime, unless_stopped};
 use crate::hosts::{accesses, host_of, settings};
 use crate::plan::TrialSpec;
 use crate::run::context::{Isolation, Trial};
+use crate::run::earlier_logs::EarlierLogs;
 use crate::run::interrupt::Stop;
 use crate::run::live::{LiveCluster, LiveWorld, data_folders};
 use crate::run::startup::SystemConnector;
@@ -40,7 +41,8 @@ pub(super) struct Ssh<W: Workload + ?Sized> {
     /// The runtime, until the world has it.
     runtime: Option<Runtime>,
     world: Option<LiveWorld<W>>,
-    hosts: Option<SshTestbed>,
+    hosts: Option<Rc<SshTestbed>>,
+    earlier_logs: Option<Rc<EarlierLogs>>,
     agents: Option<Rc<AgentMachines>>,
     system: Option<Rc<dyn System>>,
     /// The nodes that are units of systemd.
@@ -56,6 +58,7 @@ impl<W: Workload + ?Sized> Default for Ssh<W> {
             runtime: None,
             world: None,
             hosts: None,
+            earlier_logs: None,
             agents: None,
             system: None,
             units: Vec::new(),
@@ -87,7 +90,7 @@ impl<W: Workload + ?Sized> RunningTestbed<W> for Ssh<W> {
         }
         let hosts = reach(&trial.plan.nodes, &description, trial.folder);
         let Some(hosts) = unless_stopped(runtime, &mut stop, hosts)? else { return Ok(false) };
-        let hosts = self.hosts.insert(hosts);
+        let hosts = self.hosts.insert(Rc::new(hosts));
         let Some(lines) = unless_stopped(runtime, &mut stop, hosts.start_agents())? else {
             return Ok(false);
         };
@@ -118,6 +121,7 @@ impl<W: Workload + ?Sized> RunningTestbed<W> for Ssh<W> {
                 failures.extend(errors.iter().map(|error| format!("cannot collect the journal of {error}")));
             }
             failures.extend(hosts.collect(&**system, &trial.plan.instances(), &logs).await);
+            failures.extend(self.earlier_logs.iter().flat_map(|earlier| earlier.finish()));
             failures.iter().for_each(|line| setup.line(line));
             CollectedLogs::write(trial.folder, failures);
             setup.line("collected the logs");
@@ -186,7 +190,14 @@ impl<W: Workload + ?Sized> Ssh<W> {
             output.map_or_else(PathBuf::new, |(_, path)| path.clone())
         };
         let cluster = LiveCluster::new(&trial.plan, system.clone(), agents.clone(), trial.folder, output);
-        let cluster = Rc::new(cluster.map_err(Failed::Setup)?.with_proxy(trial.proxy.clone()));
+        let hosts = hosts.clone();
+        self.earlier_logs =
+            EarlierLogs::new(&trial.plan, system.clone(), trial.folder, move |node, paths, to| {
+                let hosts = hosts.clone();
+                Box::pin(async move { hosts.fetch_existing(node, paths, to).await })
+            });
+        let cluster = cluster.map_err(Failed::Setup)?.with_earlier_logs(self.earlier_logs.clone());
+        let cluster = Rc::new(cluster.with_proxy(trial.proxy.clone()));
         let nodes = self.nodes.insert(Nodes {
             system,
             described: Some(described),

@@ -8,6 +8,7 @@ mod command_faults;
 mod consul;
 mod instances;
 mod known;
+mod restarts;
 mod roles;
 mod shrink;
 mod testbed;

@@ -165,7 +165,7 @@ fn members(testbed: &Testbed) {
     (1..=5).for_each(|i| expect_nothing_left(testbed, i));
 }
 
-fn has_fuse() -> bool {
+pub fn has_fuse() -> bool {
     let has = fs::OpenOptions::new().read(true).write(true).open("/dev/fuse").is_ok();
     if !has {
         skip("fuse", "/dev/fuse cannot be opened");

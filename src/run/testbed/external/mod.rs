@@ -17,7 +17,7 @@ use crate::run::commands::CommandFaults;
 use crate::run::context::{Isolation, Trial};
 use crate::run::live::{LiveCluster, LiveWorld};
 use crate::run::shutdown::Collector;
-use crate::run::startup::{SystemConnector, await_nodes, prepare, setup_limit};
+use crate::run::startup::{PREPARING, SystemConnector, await_nodes, prepare, within_limit};
 use control::ExternalMachines;
 use elenchus_core::client::Connector;
 use elenchus_core::system::System;
@@ -57,7 +57,7 @@ impl<W: Workload + ?Sized> RunningTestbed<W> for External<W> {
         let machines =
             ExternalMachines::new(description, system.clone(), &trial.plan.nodes, trial.undo.clone());
         let system: Rc<dyn System> = system;
-        self.logs = Some(Collector::new(system.clone(), &trial.plan.nodes, trial.folder));
+        let logs = self.logs.insert(Collector::new(system.clone(), &trial.plan.nodes, trial.folder));
         trial.record.assumptions = system.assumptions().lines;
         trial.keep_record()?;
         let Trial { workload, plan, setup, sql, folder, .. } = trial;
@@ -67,18 +67,21 @@ impl<W: Workload + ?Sized> RunningTestbed<W> for External<W> {
         let world =
             LiveWorld::new(runtime, workload.clone(), connector.clone(), &plan.nodes, plan.concurrency);
         let (world, _) = self.started.insert((world, listening));
-        let is_ready = ready_or_stopped(world, stop, async {
-            let ready = tokio::time::timeout(setup_limit(plan), await_nodes(&system, plan, setup)).await;
-            ready.unwrap_or_else(|_| Err(setup.overdue(setup_limit(plan))))?;
+        let ready = within_limit(plan, setup, async |setup| {
+            await_nodes(&system, plan, setup).await?;
             described::set_up_sql(sql.as_deref(), setup).await?;
+            setup.line(PREPARING);
             prepare(&**workload, &*connector, plan, tokio::time::sleep).await
-        })?;
+        });
+        let is_ready = ready_or_stopped(world, stop, ready)?;
         if is_ready && plan.has_faults() {
             let machines = Rc::new(machines);
             let cluster =
                 LiveCluster::new(plan, system, machines, folder, output(folder)).map_err(Failed::Setup)?;
             cluster.define_faults(commands);
-            world.attach(Rc::new(cluster.with_proxy(trial.proxy.clone())));
+            world.attach(Rc::new(
+                cluster.with_earlier_logs(logs.earlier(plan)).with_proxy(trial.proxy.clone()),
+            ));
         }
         Ok(is_ready)
     }
