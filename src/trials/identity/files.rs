@@ -28,7 +28,7 @@ const WRAPPERS: &str =
     "! bash command do elif else env exec if nice nohup setsid sh sudo then time timeout until while";
 /// Programs that differ between machines, and are not what is tested.
 const UTILITIES: &str = "awk basename cat chmod chown cp cut date dir dirname echo expr false find grep head id kill \
-    ln ls mkdir mv printf readlink rm rmdir sed seq sleep sort tail tee test touch tr true wc which xargs";
+    ln ls mkdir mv printf ps pwd readlink rm rmdir sed seq sleep sort tail tee test touch tr true uname wc which xargs";
 /// Programs that read sources which no command names.
 const BUILD_TOOLS: &str = "cargo dotnet go gradle lein make mix mvn npm npx sbt";
 
