@@ -66,6 +66,7 @@ pub struct History {
     span: (Time, Time),
     packed: Box<Packed>,
     is_untimed: bool,
+    has_late_keys: bool,
 }
 
 /// Fields that few events have.
@@ -158,7 +159,8 @@ impl History {
     /// Makes a history of events: pairs each completion with the open invocation of its process. The history
     /// is malformed if a completion has no invocation, or another function or key than its invocation, or if
     /// a process invokes an operation while another is open. Events of the nemesis are kept and never paired.
-    /// An invocation without a completion is an indeterminate operation.
+    /// An invocation without a completion is an indeterminate operation, and one without a key gets that of its
+    /// completion.
     pub fn seal(events: impl IntoIterator<Item = Event>) -> Result<History, Malformed> {
         let mut builder = HistoryBuilder::new();
         for event in events {
@@ -300,6 +302,18 @@ impl History {
     #[doc(hidden)]
     pub fn is_untimed(&self) -> bool {
         self.is_untimed
+    }
+
+    /// Whether some invocation got its key from its completion.
+    #[doc(hidden)]
+    pub fn has_late_keys(&self) -> bool {
+        self.has_late_keys
+    }
+
+    /// The clients' events that have an error or extra fields.
+    #[doc(hidden)]
+    pub fn annotated_events(&self) -> impl Iterator<Item = EventRef<'_>> {
+        self.rare.iter().map(|rare| self.event(rare.index)).filter(|event| !event.process.is_nemesis())
     }
 
     /// The functions that clients invoke.

@@ -21,6 +21,11 @@ pub fn from_value<T: DeserializeOwned>(value: &Value) -> Result<T, String> {
     serde_json::from_value(to_json(value)?).map_err(|error| error.to_string())
 }
 
+/// JSON text as a [`Value`], as [`from_json`] would give it. Unlike `serde_json`, it keeps integers of any size exact.
+pub fn parse_json(text: &str) -> Result<Value, String> {
+    crate::format::json::read_plain(text)
+}
+
 /// A JSON value as a [`Value`].
 pub fn from_json(json: serde_json::Value) -> Value {
     match json {
@@ -72,6 +77,15 @@ pub fn to_json(value: &Value) -> Result<serde_json::Value, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn parsed_integers_stay_exact() {
+        let text = r##"{"b": [1.5, 18446744073709551615], "#edn": ":x", "a": 1, "a": null}"##;
+        assert_eq!(parse_json(text), Ok(from_json(serde_json::from_str(text).expect("JSON"))));
+        let wide = "-340282366920938463463374607431768211457";
+        assert_eq!(parse_json(wide), Ok(Value::BigInt(wide.into())));
+        assert!(parse_json("1 2").is_err());
+    }
 
     #[test]
     fn json_is_converted_to_a_value_and_back() {

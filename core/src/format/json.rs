@@ -4,10 +4,18 @@ use super::edn;
 use super::text::{Bytes, DEPTH_MAX, ParseError, push_i64, unicode_escape};
 use crate::value::Value;
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 use std::fmt::Write;
 
 /// The key of an object that contains a value as EDN.
 const EDN: &str = "#edn";
+
+/// Reads a text that is one value. Objects are sorted by key, and no key has a special meaning.
+pub(crate) fn read_plain(text: &str) -> Result<Value, String> {
+    let mut reader = Reader { is_plain: true, ..Reader::new(text.as_bytes()) };
+    let value = reader.value(0).and_then(|value| reader.end("the end of the text").map(|()| value));
+    value.map_err(|error| format!("{} at byte {}", error.what, error.at))
+}
 
 /// Writes a value as JSON, on one line.
 pub(crate) fn write_value(value: &Value, out: &mut Vec<u8>) {
@@ -84,11 +92,13 @@ pub(crate) struct Reader<'a> {
     /// Items of open arrays, innermost last: each array is then one allocation of its size.
     items: Vec<Value>,
     entries: Vec<(Value, Value)>,
+    /// See [`read_plain`].
+    is_plain: bool,
 }
 
 impl<'a> Reader<'a> {
     pub fn new(bytes: &'a [u8]) -> Reader<'a> {
-        Reader { bytes, at: 0, items: Vec::new(), entries: Vec::new() }
+        Reader { bytes, at: 0, items: Vec::new(), entries: Vec::new(), is_plain: false }
     }
 
     /// Continues with another line.
@@ -305,6 +315,11 @@ impl<'a> Reader<'a> {
             self.entries.push((Value::Str(key.into()), value));
         }
         let entries = self.entries.drain(mark..);
+        if self.is_plain {
+            let mut sorted = BTreeMap::new();
+            sorted.extend(entries);
+            return Ok(Value::Map(sorted.into_iter().collect()));
+        }
         // A value as EDN has the depth of the object around it; other entries are one level deeper.
         if depth == DEPTH_MAX && entries.as_slice().iter().any(|(key, _)| is_plain_key(key)) {
             return Err(ParseError::too_deep(start));

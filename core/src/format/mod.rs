@@ -9,7 +9,7 @@ pub mod edn;
 pub mod encoding;
 mod fields;
 pub mod jepsen_log;
-mod json;
+pub(crate) mod json;
 pub mod jsonl;
 mod plain_event;
 pub mod porcupine_json;

@@ -225,9 +225,12 @@ fn decode_input(input: Value, names: &mut Names) -> Result<Input, String> {
 /// Decodes an output: a value, or an object with further fields.
 fn decode_output(at: i64, input: &Input, output: Value) -> Result<End, String> {
     let mut end = End { at, kind: Kind::Ok, output: Value::Nil, error: None };
-    let Value::Map(fields) = output else {
-        end.output = if &*input.f == "cas" { input.value.clone() } else { output };
-        return Ok(end);
+    let fields = match output {
+        Value::Map(fields) => fields,
+        // A bare boolean says whether the swap happened.
+        Value::Bool(_) if &*input.f == "cas" => [(Value::str("ok"), output)].into(),
+        Value::Nil if &*input.f == "cas" => [].into(),
+        output => return Ok(End { output, ..end }),
     };
     let (mut saw, mut exists) = (None, true);
     for (name, content) in fields {
@@ -262,7 +265,8 @@ fn decode_output(at: i64, input: &Input, output: Value) -> Result<End, String> {
             end.error = Some(Value::vector([Value::str("refused")].into_iter().chain(saw)));
         }
         Kind::Info => end.output = input.value.clone(),
-        _ if &*input.f == "cas" => end.output = input.value.clone(),
+        // The model refuses a successful `cas` with the result false.
+        _ if &*input.f == "cas" && end.output != Value::Bool(false) => end.output = input.value.clone(),
         _ if matches!(&*input.f, "put" | "append" | "write") && end.output.as_text() == Some("") => {
             end.output = Value::Nil;
         }

@@ -60,6 +60,7 @@ impl HistoryBuilder {
                 span: (Time::MAX, Time::ZERO),
                 packed: Box::default(),
                 is_untimed: false,
+                has_late_keys: false,
             },
             open: Open::default(),
             name_ids: HashMap::new(),
@@ -266,9 +267,15 @@ impl HistoryBuilder {
             }
         }
         let (ids, count) = (&mut self.key_ids, self.history.len());
-        self.recent_keys.position(key, count, &mut self.history.distinct_keys, |key, keys| {
+        let id = self.recent_keys.position(key, count, &mut self.history.distinct_keys, |key, keys| {
             *ids.entry(key).or_insert_with_key(|key| push(key.clone(), keys))
-        })
+        });
+        // Checkers take the key of an operation from its invocation.
+        if let Some(call) = partner {
+            self.history.keys[call as usize] = id;
+            self.history.has_late_keys = true;
+        }
+        id
     }
 
     /// Stores a vector or the steps of a transaction. If they are packed, the result is the number of the transaction.

@@ -3,7 +3,7 @@
 //! Each transaction becomes an invocation directly followed by its completion. Only the order within each process is
 //! meaningful.
 
-use super::packed::{Packer, ParsedStep, StepFunction};
+use super::packed::{Packer, ParsedStep, StepFunction, StepValue};
 use super::{Draft, History, HistoryBuilder, Malformed, PACKED};
 use crate::event::Kind;
 use crate::process::Process;
@@ -19,6 +19,8 @@ pub(crate) struct SessionsBuilder {
     pub transactions: Vec<(Process, bool)>,
     /// Consecutive steps of one transaction.
     runs: Vec<(u32, Range<u32>)>,
+    /// Whether some steps belong to no run.
+    has_gaps: bool,
 }
 
 impl SessionsBuilder {
@@ -33,11 +35,32 @@ impl SessionsBuilder {
         }
     }
 
+    /// Removes the transactions with which the first session begins, if they only write the initial value. Returns
+    /// whether there were any.
+    pub fn remove_setup(&mut self) -> bool {
+        let Some(&(first, _)) = self.transactions.first() else { return false };
+        let is_setup = |(transaction, run): &&(u32, Range<u32>)| {
+            let mut steps = self.packer.packed.steps[run.start as usize..run.end as usize].iter();
+            self.transactions[*transaction as usize] == (first, true)
+                && steps.all(|step| {
+                    step.function == StepFunction::Write && step.value == StepValue::Own(Value::Nil)
+                })
+        };
+        if !self.runs.first().is_some_and(|run| is_setup(&run)) {
+            return false;
+        }
+        let others = self.runs.iter().filter(|run| !is_setup(run));
+        let end = others.map(|(transaction, _)| *transaction).min().unwrap_or(u32::MAX);
+        self.runs.retain(|(transaction, _)| *transaction >= end);
+        self.has_gaps = end > 0;
+        self.has_gaps
+    }
+
     /// The history with the transactions in the order of their ranks, and without those that have no steps.
     pub fn seal(mut self, rank: impl Fn(u32) -> u64) -> Result<History, Malformed> {
         let mut packed = self.packer.packed;
         let place = |(transaction, _): &(u32, Range<u32>)| (rank(*transaction), *transaction);
-        if !self.runs.is_sorted_by_key(place) {
+        if self.has_gaps || !self.runs.is_sorted_by_key(place) {
             self.runs.sort_by_key(place);
             let runs = self.runs.iter().map(|(_, run)| &packed.steps[run.start as usize..run.end as usize]);
             packed.steps = runs.flatten().cloned().collect();

@@ -43,7 +43,12 @@ fn errors_of_json_lines_have_a_position_and_what_was_expected() {
         12,
         "expected a process: a number below 4294967295 or \"nemesis\"",
     );
-    refuses(&after(r#"{"f":"ä","time":-2}"#), 2, 17, "expected an integer from 0 to 18446744073709551615");
+    refuses(
+        &after(r#"{"f":"ä","time":-2}"#),
+        2,
+        17,
+        "expected an integer from 0 to 18446744073709551615 in \"time\" (nanoseconds), found -2",
+    );
     refuses(&after(r#"{"f":"x","f":"y"}"#), 2, 14, "duplicate key `f`");
     refuses(
         &after(r#"{"type":"okay"}"#),

@@ -73,3 +73,26 @@ fn damaged_files_are_read_or_refused() {
         }
     });
 }
+
+#[test]
+fn plume_may_begin_with_comments_and_a_setup() {
+    let rest = "r(7,0,1,5) # initial\nw(8,3,1,5)\n";
+    let expected = ["1 ok [[:r 7 nil] [:w 8 3]]"];
+    assert_eq!(completions(&format!("# by hand\n\n#\n{rest}")), expected);
+    assert_eq!(completions(&format!("w(7,0,4,0)\nw(8,0,4,0)\nw(9,0,4,1)\n{rest}")), expected);
+    for no_setup in ["w(7,0,4,0)\nw(8,1,4,0)", "w(7,0,4,0)\nr(8,0,4,0)", "w(7,0,4,-1)"] {
+        assert_eq!(completions(&format!("{no_setup}\n{rest}")).len(), 2, "{no_setup}");
+    }
+    assert_eq!(completions(&format!("w(7,0,4,0)\n{rest}w(9,1,4,0)")).len(), 2);
+}
+
+#[test]
+fn dbcop_is_detected_whatever_the_order_of_its_keys() {
+    let data = r#""data": [[], [{"committed": true, "events": [["w", 3, 4]]}]]"#;
+    for text in [format!("{{{data}}}"), format!(r#"{{"end": "x", "params": {{"n": 1}}, {data}}}"#)] {
+        assert_eq!(completions(&text), ["1 ok [[:w 3 4]]"]);
+    }
+    for other in [format!(r#"{{"process": 0, {data}}}"#), r#"{"data": [[1]]}"#.into(), "#a.Op{}".into()] {
+        assert_eq!(SessionFormat::detect(other.as_bytes()), None, "{other}");
+    }
+}

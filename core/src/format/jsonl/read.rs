@@ -195,7 +195,7 @@ fn read_fields<'a>(reader: &mut Reader<'a>, content: &mut Content) -> Result<Fie
         let set = match name.as_ref() {
             "index" | "time" if skip_absent(reader) => Ok(()),
             "index" => {
-                let index = natural(reader, u64::MAX)?;
+                let index = natural(reader, "index", u64::MAX)?;
                 // A log with a header is ours, and counts from 0.
                 if builder.is_empty() && content.header.is_none() {
                     content.first_index = index;
@@ -208,7 +208,7 @@ fn read_fields<'a>(reader: &mut Reader<'a>, content: &mut Content) -> Result<Fie
                 }
                 set_once(&mut fields.index, "index", index)
             }
-            "time" => set_once(&mut fields.time, "time", Time(natural(reader, u64::MAX)?)),
+            "time" => set_once(&mut fields.time, "time", Time(natural(reader, "time", u64::MAX)?)),
             "process" => {
                 let (process, name) = process(reader, builder)?;
                 fields.extra.extend(name.map(|name| (builder.extra_name("process"), name)));
@@ -249,9 +249,9 @@ fn read_header(reader: &mut Reader<'_>, start: usize) -> Result<Header, Box<Pars
             "name" => header.name = text(reader)?.into(),
             "workload" => header.workload = text(reader)?.into(),
             "initial" => header.initial = reader.value(0)?,
-            "concurrency" => header.concurrency = natural(reader, u64::from(u32::MAX))? as u32,
+            "concurrency" => header.concurrency = natural(reader, "concurrency", u64::from(u32::MAX))? as u32,
             "nodes" => header.nodes = nodes(reader)?,
-            "seed" => header.seed = natural(reader, u64::MAX)?,
+            "seed" => header.seed = natural(reader, "seed", u64::MAX)?,
             "began" => header.began = text(reader)?.into(),
             _ => {
                 let value = reader.value(0)?;
@@ -267,7 +267,7 @@ fn read_header(reader: &mut Reader<'_>, start: usize) -> Result<Header, Box<Pars
 
 fn version(reader: &mut Reader<'_>) -> Result<u32, Box<ParseError>> {
     let at = reader.at;
-    let version = natural(reader, u64::MAX)?;
+    let version = natural(reader, "version", u64::MAX)?;
     if (1..=u64::from(VERSION)).contains(&version) {
         return Ok(version as u32);
     }
@@ -299,16 +299,20 @@ fn skip_absent(reader: &mut Reader<'_>) -> bool {
     is_absent
 }
 
-/// Reads an integer from 0 to `max`.
-fn natural(reader: &mut Reader<'_>, max: u64) -> Result<u64, Box<ParseError>> {
-    let at = reader.at;
-    let number = match reader.value(0)? {
+/// Reads the integer from 0 to `max` in a field.
+fn natural(reader: &mut Reader<'_>, field: &str, max: u64) -> Result<u64, Box<ParseError>> {
+    let (at, value) = (reader.at, reader.value(0)?);
+    let number = match &value {
         Value::BigInt(text) => text.parse().ok(),
-        value => whole(&value).and_then(|n| u64::try_from(n).ok()),
+        value => whole(value).and_then(|n| u64::try_from(n).ok()),
     };
-    number
-        .filter(|&n| n <= max)
-        .ok_or_else(|| ParseError::new(at, format!("expected an integer from 0 to {max}")))
+    number.filter(|&n| n <= max).ok_or_else(|| {
+        let unit = if field == "time" { " (nanoseconds)" } else { "" };
+        ParseError::new(
+            at,
+            format!("expected an integer from 0 to {max} in \"{field}\"{unit}, found {value}"),
+        )
+    })
 }
 
 /// A process, and its name if it has no number.

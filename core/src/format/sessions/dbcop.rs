@@ -2,6 +2,7 @@
 //!
 //! A session is an array of transactions: `{"events": [{"Write": {"variable": 0, "version": 1}}], "committed": true}`.
 
+use crate::format::fields::NAMES;
 use crate::format::json::Reader;
 use crate::format::text::ParseError;
 use crate::history::{History, SessionsBuilder, StepFunction, StepValue};
@@ -10,6 +11,31 @@ use crate::value::Value;
 use rustc_hash::FxHashSet;
 
 type Parsed<T> = Result<T, Box<ParseError>>;
+
+/// Whether a text begins with sessions, or with an object that has them in `data` or has dbcop's `params`.
+pub(super) fn detect(text: &[u8]) -> bool {
+    let begins_with = |reader: &mut Reader<'_>, keys: &[&str]| {
+        reader.takes(b'{') && matches!(reader.key(&mut true), Ok(Some(key)) if keys.contains(&&*key))
+    };
+    let has_sessions = |reader: &mut Reader<'_>| {
+        let is_nested = reader.takes(b'[') && reader.takes(b'[');
+        while b"[],".iter().any(|byte| reader.takes(*byte)) {}
+        is_nested && begins_with(reader, &["events", "committed"])
+    };
+    let (mut reader, mut first) = (Reader::new(text), true);
+    if !reader.takes(b'{') {
+        return has_sessions(&mut reader);
+    }
+    while let Ok(Some(key)) = reader.key(&mut first) {
+        match &*key {
+            "data" => return has_sessions(&mut reader),
+            "params" if begins_with(&mut Reader::new(&text[reader.at..]), &["id"]) => return true,
+            key if NAMES.contains(&key) || reader.value(0).is_err() => return false,
+            _ => {}
+        }
+    }
+    false
+}
 
 pub(super) fn read(text: &[u8]) -> Parsed<History> {
     let (mut reader, mut builder, mut ranks) = (Reader::new(text), SessionsBuilder::default(), Vec::new());

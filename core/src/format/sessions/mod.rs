@@ -36,26 +36,19 @@ impl SessionFormat {
     /// The format of a file that begins with these bytes, if it is one of these.
     pub fn detect(beginning: &[u8]) -> Option<SessionFormat> {
         let text = encoding::decode(beginning).ok()?;
-        let start: Vec<u8> =
-            text.iter().copied().filter(|byte| !byte.is_ascii_whitespace()).take(64).collect();
-        let brackets = start.iter().take_while(|byte| b"[],".contains(byte)).count();
-        let is_transaction =
-            |text: &[u8]| text.starts_with(b"{\"events\":") || text.starts_with(b"{\"committed\":");
-        match &start[..] {
-            [b'r' | b'w', b'(', ..] => Some(SessionFormat::Plume),
-            [b'[', b'[', ..] if is_transaction(&start[brackets..]) => Some(SessionFormat::Dbcop),
-            _ => start.starts_with(b"{\"params\":{\"id\":").then_some(SessionFormat::Dbcop),
-        }
+        let plume = plume::detect(&text).then_some(SessionFormat::Plume);
+        plume.or_else(|| dbcop::detect(&text).then_some(SessionFormat::Dbcop))
     }
 
     /// Reads a history. A truncated file is an error, because other sessions may have read what is missing.
     pub fn read(self, bytes: &[u8]) -> Result<Recording, ReadError> {
         let text = encoding::decode(bytes)?;
+        let mut complaints = Vec::new();
         let history = match self {
-            SessionFormat::Plume => plume::read(&text),
+            SessionFormat::Plume => plume::read(&text, &mut complaints),
             SessionFormat::Dbcop => dbcop::read(&text),
         };
         let history = history.map_err(|error: Box<ParseError>| ReadError::at(&text, error.at, error.what))?;
-        Ok(Recording { header: None, history, torn: None, complaints: Vec::new() })
+        Ok(Recording { header: None, history, torn: None, complaints })
     }
 }

@@ -1,8 +1,9 @@
 //! Plume's text: a line `r(key,value,session,transaction)` or `w(…)` for each step.
 //!
-//! Every key starts as 0, which becomes nil. The transaction -1 stands for all that aborted.
+//! Every key starts as 0, which becomes nil. The transaction -1 stands for all that aborted. A `#` begins a
+//! comment.
 
-use crate::format::text::ParseError;
+use crate::format::text::{ParseError, line_end};
 use crate::history::{History, SessionsBuilder};
 use crate::process::Process;
 use crate::value::Value;
@@ -10,7 +11,7 @@ use rustc_hash::FxHashMap;
 
 const ABORTED: i128 = -1;
 
-pub(super) fn read(text: &[u8]) -> Result<History, Box<ParseError>> {
+pub(super) fn read(text: &[u8], notes: &mut Vec<String>) -> Result<History, Box<ParseError>> {
     let (mut builder, mut numbers) = (SessionsBuilder::default(), FxHashMap::default());
     builder.packer.packed.steps.reserve(memchr::memchr_iter(b'(', text).count());
     let (mut at, mut last) = (0, None);
@@ -18,10 +19,19 @@ pub(super) fn read(text: &[u8]) -> Result<History, Box<ParseError>> {
         at = skip_space(text, at);
         let is_write = match text.get(at) {
             Some(letter @ (b'r' | b'w')) => *letter == b'w',
+            Some(b'#') => {
+                at = line_end(text, at);
+                continue;
+            }
             Some(_) => {
                 return Err(ParseError::expected("`r(key,value,session,transaction)` or `w(…)`", text, at));
             }
             None => {
+                if builder.remove_setup() {
+                    notes.push(
+                        "the file begins by writing only zeros, which is read as the initial state".into(),
+                    );
+                }
                 return builder.seal(|_| 0).map_err(|malformed| ParseError::new(at, malformed.to_string()));
             }
         };
@@ -55,6 +65,15 @@ pub(super) fn read(text: &[u8]) -> Result<History, Box<ParseError>> {
             if value == 0 { Value::Nil } else { number_value(value) },
         );
     }
+}
+
+/// Whether the first line that is no comment has a step.
+pub(super) fn detect(text: &[u8]) -> bool {
+    let mut at = skip_space(text, 0);
+    while text.get(at) == Some(&b'#') {
+        at = skip_space(text, line_end(text, at));
+    }
+    matches!(&text[at..], [b'r' | b'w', rest @ ..] if rest.trim_ascii_start().starts_with(b"("))
 }
 
 fn number_value(number: i128) -> Value {
