@@ -100,6 +100,7 @@ impl Checker for Evidence {
         };
         Ok(verdict
             .with_figure("requested", requested)
+            .with_figure("invoked", measured.invoked)
             .with_figure("answered", measured.answered)
             .with_figure("answered_after_faults", measured.answered_after_faults)
             .with_figure("longest_silence_ms", silence.as_millis() as u64))

@@ -14,10 +14,12 @@ mod reads;
 use crate::exhibits::count;
 use crate::linearizability::Spent;
 use crate::models::set::{SetOp, SetRet, SetVocabulary};
-use crate::vacuity::Coverage;
+use crate::trial::final_phase;
+use crate::vacuity::{Coverage, lacks_update, no_update};
 use element::{Element, Status};
 use elenchus_core::budget::Budget;
 use elenchus_core::checker::Checker;
+use elenchus_core::event::Index;
 use elenchus_core::history::{History, Malformed};
 use elenchus_core::operation::Operation;
 use elenchus_core::value::Value;
@@ -32,6 +34,7 @@ type SetOperation = Operation<SetOp, SetRet>;
 #[derive(Clone, Copy, Debug)]
 pub struct SetFull {
     linearizable: bool,
+    is_trial: bool,
 }
 
 const NAME: &str = "set-full";
@@ -43,12 +46,18 @@ const LISTED_MAX: usize = 32;
 impl SetFull {
     /// A set must contain an element as soon as it is known: stale elements are violations.
     pub fn linearizable() -> SetFull {
-        SetFull { linearizable: true }
+        SetFull { linearizable: true, is_trial: false }
     }
 
     /// A set may contain an element later, but must not lose it: stale elements are only counted.
     pub fn eventual() -> SetFull {
-        SetFull { linearizable: false }
+        SetFull { linearizable: false, is_trial: false }
+    }
+
+    /// The same for a trial, in which only a final read shows that an eventually consistent set lost an element.
+    #[must_use]
+    pub fn of_trial(self) -> SetFull {
+        SetFull { is_trial: true, ..self }
     }
 
     /// The verdict on operations given in the order of their calls.
@@ -63,11 +72,37 @@ impl SetFull {
         operations: &[SetOperation],
         budget: &Budget,
     ) -> Verdict {
+        self.verdict(initial, operations, 0, budget)
+    }
+
+    pub(crate) fn check_from(
+        &self,
+        initial: &BTreeSet<Value>,
+        history: &History,
+        budget: &Budget,
+    ) -> Result<Verdict, Malformed> {
+        let settled = match self.is_trial && !self.linearizable {
+            true => final_phase(history).map_or(Index::MAX, |(index, _)| index),
+            false => 0,
+        };
+        Ok(self.verdict(initial, &history.operations(&SetVocabulary)?, settled, budget))
+    }
+
+    /// Reads that begin before the position `settled` may lag behind.
+    fn verdict(
+        &self,
+        initial: &BTreeSet<Value>,
+        operations: &[SetOperation],
+        settled: Index,
+        budget: &Budget,
+    ) -> Verdict {
         let mut by_key: BTreeMap<&Value, Vec<&SetOperation>> = BTreeMap::new();
         for operation in operations {
             by_key.entry(operation.op.key()).or_default().push(operation);
         }
-        let mut report = Report { linearizable: self.linearizable, ..Report::default() };
+        let mut report = Report { linearizable: self.linearizable, settled, ..Report::default() };
+        let adds = operations.iter().filter(|operation| matches!(operation.op, SetOp::Add { .. }));
+        report.lacks_update = lacks_update(adds.map(|add| add.outcome.is_ok()), !initial.is_empty());
         for (key, own) in &by_key {
             report.examine(key, initial, own, budget);
         }
@@ -81,7 +116,7 @@ impl Checker for SetFull {
     }
 
     fn check(&self, history: &History, budget: &Budget) -> Result<Verdict, Malformed> {
-        Ok(self.judge(&history.operations(&SetVocabulary)?, budget))
+        self.check_from(&BTreeSet::new(), history, budget)
     }
 }
 
@@ -89,6 +124,10 @@ impl Checker for SetFull {
 #[derive(Default)]
 struct Report {
     linearizable: bool,
+    settled: Index,
+    /// The number of elements that are missing from the last read, which began too early to show a loss.
+    unsettled: usize,
+    lacks_update: bool,
     coverage: Coverage,
     reads: usize,
     /// For each set that was not examined, the limit that was reached.
@@ -120,7 +159,11 @@ impl Report {
             }
         }
         for element in reads.elements(operations) {
-            let status = element.status();
+            let mut status = element.status();
+            if status == Status::Lost && element.missing_from.is_some_and(|read| read.call < self.settled) {
+                self.unsettled += 1;
+                status = Status::Never;
+            }
             let (number, listed) = self.statuses.entry(status.name()).or_default();
             *number += 1;
             if !matches!(status, Status::Stable | Status::Never) && listed.len() < LISTED_MAX {
@@ -150,14 +193,26 @@ impl Report {
             Verdict::new(NAME, Validity::Unknown, why)
         } else if self.reads == 0 {
             Verdict::new(NAME, Validity::Unknown, "no read succeeded, so nothing was checked")
+        } else if self.unsettled > 0 {
+            let missing = count(self.unsettled, "missing element");
+            Verdict::new(
+                NAME,
+                Validity::Unknown,
+                format!("no final read succeeded, so {missing} may only be late"),
+            )
+        } else if self.lacks_update {
+            Verdict::new(NAME, Validity::Unknown, no_update("add"))
         } else if let Some(why) = self.coverage.vacuous() {
             Verdict::new(NAME, Validity::Unknown, why)
         } else {
-            let why = format!(
-                "all {} that {} should contain are present",
-                count(of(Status::Stable), "element"),
-                count(self.reads, "read")
-            );
+            let (elements, reads) =
+                (count(of(Status::Stable) + of(Status::Stale), "element"), count(self.reads, "read"));
+            let why = match of(Status::Stale) {
+                0 => format!("all {elements} that {reads} should contain are present"),
+                stale => {
+                    format!("no element was lost; {reads} showed {elements}, of which {stale} appeared late")
+                }
+            };
             Verdict::new(NAME, Validity::Valid, why)
         };
         let mut verdict = self.coverage.add_figures(verdict).with_figure("reads", self.reads);

@@ -26,6 +26,17 @@ pub(crate) fn observes<M: Model>(model: &M, operation: &Operation<M::Op, M::Ret>
     operation.outcome.is_ok() && !model.overwrites(&operation.op)
 }
 
+/// Whether no update succeeded, given whether each did. A history that only reads an initial state needs none.
+pub(crate) fn lacks_update(updates: impl Iterator<Item = bool>, has_initial: bool) -> bool {
+    let mut updates = updates.peekable();
+    (updates.peek().is_some() || !has_initial) && !updates.any(|is_ok| is_ok)
+}
+
+/// The reason of the verdict for such a history.
+pub(crate) fn no_update(function: &str) -> String {
+    format!("no {function} succeeded, so nothing was checked")
+}
+
 impl Coverage {
     /// Counts an operation.
     pub(crate) fn count<R>(&mut self, outcome: &Outcome<R>) {

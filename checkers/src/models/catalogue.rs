@@ -13,6 +13,7 @@ use super::lock::names::NamedLocks;
 use super::lock::{Holder, LockOp, LockRet, LockVocabulary, held_by_processes, paired, paired_permits};
 use super::multi_register::{Independent, IndependentVocabulary, MultiRegister};
 use super::mutex::Mutex;
+use super::needs_update::needs_update;
 use super::priority_queue::{Priority, PriorityQueue, PriorityQueueVocabulary};
 use super::queue::{Queue, QueueVocabulary};
 use super::reentrant_mutex::ReentrantMutex;
@@ -26,6 +27,7 @@ use super::total_queue::TotalQueue;
 use crate::bank::RecordedBank;
 use crate::guarded_set::{FencingTokens, Guarded, MutualExclusion};
 use crate::linearizability::{Insight, Linearizability, Reading, Subject};
+use crate::set_full::SetFull;
 use crate::transactions::{Isolation, LongFork, Objects};
 use crate::watch::WatchChecker;
 use elenchus_core::checker::Checker;
@@ -200,6 +202,14 @@ pub const CATALOGUE: &[Entry] = &[
         beside: &[],
     },
     Entry {
+        name: "set-full",
+        about: "the same, but reads may lag behind, as in Jepsen's set-full; never guessed",
+        functions: &["add", "read"],
+        needs: &[],
+        checker: eventual_set,
+        beside: &[],
+    },
+    Entry {
         name: "grow-only-set",
         about: "add elements, read them all: the reads are linearizable",
         functions: &["add", "read"],
@@ -212,7 +222,7 @@ pub const CATALOGUE: &[Entry] = &[
         about: "add, remove and contains; elements are independent",
         functions: &["add", "remove", "contains"],
         needs: &[],
-        checker: set_of_elements,
+        checker: element_set,
         beside: &[],
     },
     Entry {
@@ -430,29 +440,34 @@ fn multi_register(choices: &Choices) -> Result<Box<dyn Checker>, String> {
     }))))
 }
 
-fn element_set(choices: &Choices) -> Result<Linearizability<ElementSet, ElementSetVocabulary>, String> {
+fn element_set(choices: &Choices) -> Result<Box<dyn Checker>, String> {
     let initial = set::initial_elements(choices.initial.as_ref())?;
-    Ok(Linearizability::new(ElementSet { initial }, ElementSetVocabulary).of(choices.subject))
+    let checker = Linearizability::new(ElementSet { initial }, ElementSetVocabulary).of(choices.subject);
+    Ok(needs_update(&["contains", "remove"], choices, checker))
 }
 
 fn isolation(objects: Objects, choices: &Choices) -> Result<Box<dyn Checker>, String> {
     Ok(Box::new(Isolation::unnamed(objects).starting_as(choices.initial.as_ref())?))
 }
 
-fn set_of_elements(choices: &Choices) -> Result<Box<dyn Checker>, String> {
-    Ok(Box::new(element_set(choices)?))
-}
-
 fn recorded_set(choices: &Choices) -> Result<Box<dyn Checker>, String> {
     let initial = set::initial_elements(choices.initial.as_ref())?;
-    let checker = SetChecker { initial, elements: element_set(choices)? };
+    let checker =
+        SetChecker { initial, whole: SetFull::linearizable(), elements: Some(element_set(choices)?) };
     Ok(with_nil_reads(choices.nil_reads, Box::new(checker)))
+}
+
+fn eventual_set(choices: &Choices) -> Result<Box<dyn Checker>, String> {
+    let initial = set::initial_elements(choices.initial.as_ref())?;
+    let whole =
+        if choices.subject == Subject::Trial { SetFull::eventual().of_trial() } else { SetFull::eventual() };
+    Ok(with_nil_reads(choices.nil_reads, Box::new(SetChecker { initial, whole, elements: None })))
 }
 
 fn grow_only_set(choices: &Choices) -> Result<Box<dyn Checker>, String> {
     let initial = set::initial_elements(choices.initial.as_ref())?;
     let checker = Linearizability::new(GrowOnlySet { initial }, SetVocabulary).of(choices.subject);
-    Ok(with_nil_reads(choices.nil_reads, Box::new(checker)))
+    Ok(with_nil_reads(choices.nil_reads, needs_update(&["read"], choices, checker)))
 }
 
 fn counter(choices: &Choices) -> Result<Box<dyn Checker>, String> {
@@ -463,17 +478,20 @@ fn counter(choices: &Choices) -> Result<Box<dyn Checker>, String> {
             return Err(format!("the initial value of a counter must be a 64-bit integer, not {other}"));
         }
     };
-    Ok(Box::new(Linearizability::new(Counter { initial }, CounterVocabulary).of(choices.subject)))
+    let checker = Linearizability::new(Counter { initial }, CounterVocabulary).of(choices.subject);
+    Ok(needs_update(&["read"], choices, checker))
 }
 
 fn fifo_queue(choices: &Choices) -> Result<Box<dyn Checker>, String> {
     let queue = Queue { initial: initial_list(choices)? };
-    Ok(Box::new(Linearizability::new(queue, QueueVocabulary).of(choices.subject)))
+    let checker = Linearizability::new(queue, QueueVocabulary).of(choices.subject);
+    Ok(needs_update(&["dequeue", "peek"], choices, checker))
 }
 
 fn bag(choices: &Choices) -> Result<Box<dyn Checker>, String> {
     let bag = Bag { initial: initial_list(choices)? };
-    Ok(Box::new(Linearizability::new(bag, BagVocabulary).of(choices.subject)))
+    let checker = Linearizability::new(bag, BagVocabulary).of(choices.subject);
+    Ok(needs_update(&["take", "dequeue"], choices, checker))
 }
 
 /// The initial values of a queue or a bag: a list.
@@ -491,13 +509,14 @@ fn initial_list(choices: &Choices) -> Result<Vec<Value>, String> {
 
 fn stack(choices: &Choices) -> Result<Box<dyn Checker>, String> {
     let model = Stack::holding(choices.initial.as_ref().unwrap_or(&Value::Nil))?;
-    Ok(Box::new(Linearizability::new(model, StackVocabulary).of(choices.subject)))
+    let checker = Linearizability::new(model, StackVocabulary).of(choices.subject);
+    Ok(needs_update(&["pop", "peek", "top"], choices, checker))
 }
 
 fn priority_queue(choices: &Choices, priority: Priority) -> Result<Box<dyn Checker>, String> {
     let model = PriorityQueue::holding(choices.initial.as_ref().unwrap_or(&Value::Nil), priority)?;
     let checker = Linearizability::new(model, PriorityQueueVocabulary { priority });
-    Ok(Box::new(checker.of(choices.subject)))
+    Ok(needs_update(&["poll", "take-max", "take-min", "peek"], choices, checker.of(choices.subject)))
 }
 
 fn mutex(choices: &Choices) -> Result<Box<dyn Checker>, String> {
@@ -558,7 +577,7 @@ fn append_log(choices: &Choices) -> Result<Box<dyn Checker>, String> {
         other => return Err(format!("the initial value of a log must be a list of entries, not {other}")),
     };
     let checker = Linearizability::new(AppendLog { initial }, AppendLogVocabulary).of(choices.subject);
-    Ok(with_nil_reads(choices.nil_reads, Box::new(checker)))
+    Ok(with_nil_reads(choices.nil_reads, needs_update(&["read", "poll"], choices, checker)))
 }
 
 fn guarded(fencing: bool, choices: &Choices) -> Result<Box<dyn Checker>, String> {

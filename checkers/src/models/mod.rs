@@ -47,6 +47,7 @@ pub mod kv;
 pub mod lock;
 pub mod multi_register;
 pub mod mutex;
+mod needs_update;
 pub mod priority_queue;
 pub mod queue;
 pub mod reentrant_mutex;

@@ -3,9 +3,6 @@
 //! A set that is read as a whole is checked element by element ([`crate::set_full`]), as in trials. A set
 //! with `remove` or `contains` is checked by linearizability ([`super::element_set`]).
 
-use super::element_set::{ElementSet, ElementSetVocabulary};
-use crate::linearizability::Linearizability;
-use crate::models::set::SetVocabulary;
 use crate::set_full::SetFull;
 use elenchus_core::budget::Budget;
 use elenchus_core::checker::{Checker, Unwatched, Watch};
@@ -18,8 +15,10 @@ use std::collections::BTreeSet;
 pub(super) struct SetChecker {
     /// The initial elements of every set.
     pub initial: BTreeSet<Value>,
-    /// The checker for `remove` and `contains`, with the same initial elements.
-    pub elements: Linearizability<ElementSet, ElementSetVocabulary>,
+    /// The checker for reads of the whole set.
+    pub whole: SetFull,
+    /// The checker for `remove` and `contains`, with the same initial elements; `None` if the set has neither.
+    pub elements: Option<Box<dyn Checker>>,
 }
 
 impl Checker for SetChecker {
@@ -37,13 +36,10 @@ impl Checker for SetChecker {
         budget: &Budget,
         watch: &dyn Watch,
     ) -> Result<Verdict, Malformed> {
-        let clients = history.events().filter(|event| !event.process.is_nemesis());
-        match clients.map(|event| event.f).any(|f| matches!(f, "remove" | "contains")) {
-            true => self.elements.check_watched(history, budget, watch),
-            false => {
-                let operations = history.operations(&SetVocabulary)?;
-                Ok(SetFull::linearizable().judge_from(&self.initial, &operations, budget))
-            }
+        let has_elements = history.invoked_names().iter().any(|f| matches!(*f, "remove" | "contains"));
+        match self.elements.as_ref().filter(|_| has_elements) {
+            Some(elements) => elements.check_watched(history, budget, watch),
+            None => self.whole.check_from(&self.initial, history, budget),
         }
     }
 }

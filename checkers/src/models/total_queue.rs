@@ -6,13 +6,15 @@
 //! drain returned (*lost*); and a returned value that was not enqueued (*unexpected*).
 //!
 //! An indeterminate dequeue may have removed one value, an indeterminate drain any number. Values are lost
-//! only if more are missing than that.
+//! only if more are missing than that. If fewer are, or after any indeterminate drain, the verdict is `unknown`.
 //!
 //! There is no sequential model here, because a drain is many steps. If a queue has only dequeues,
 //! [`super::queue`] or [`super::bag`] judge it more strictly.
 
 use super::{key_column, key_of};
+use crate::evidence::OBSERVED_SHARE_MIN;
 use crate::exhibits::count;
+use crate::vacuity::{lacks_update, no_update};
 use elenchus_core::budget::Budget;
 use elenchus_core::checker::Checker;
 use elenchus_core::history::{History, Malformed};
@@ -149,7 +151,9 @@ impl TotalQueue {
         for operation in operations {
             by_key.entry(operation.op.key()).or_default().push(operation);
         }
-        let mut report = Report::default();
+        let enqueues = operations.iter().filter(|o| matches!(o.op, TotalQueueOp::Enqueue { .. }));
+        let lacks_update = lacks_update(enqueues.map(|o| o.outcome.is_ok()), !self.initial.is_empty());
+        let mut report = Report { lacks_update, ..Report::default() };
         for (key, own) in &by_key {
             report.examine(key, &self.initial, own);
         }
@@ -181,6 +185,9 @@ struct ValueRecord<'h> {
 struct Report {
     /// The number of queues that were not drained.
     undrained: usize,
+    indeterminate_drains: usize,
+    lacks_update: bool,
+    acknowledged: usize,
     enqueued: usize,
     out: usize,
     lost: usize,
@@ -201,7 +208,9 @@ impl Report {
         let records = records(initial, operations, last_drain);
         let in_doubt =
             |o: &&&QueueOperation| o.outcome.is_info() && !matches!(o.op, TotalQueueOp::Enqueue { .. });
-        let removable = match drains().any(|o| o.outcome.is_info()) {
+        let indeterminate_drains = drains().filter(|o| o.outcome.is_info()).count();
+        self.indeterminate_drains += indeterminate_drains;
+        let removable = match indeterminate_drains > 0 {
             true => usize::MAX,
             false => operations.iter().filter(in_doubt).count(),
         };
@@ -215,6 +224,7 @@ impl Report {
         let (mut reported_lost, mut reported_unexpected) = (0, 0);
         for (value, record) in &records {
             self.enqueued += record.in_at_most;
+            self.acknowledged += record.acknowledged;
             self.out += record.out;
             if record.is_unexpected() {
                 self.unexpected += record.out;
@@ -252,14 +262,32 @@ impl Report {
                 };
                 Verdict::new(NAME, Validity::Unknown, format!("{why}, so lost values cannot be detected"))
             }
+            None if self.lacks_update => Verdict::new(NAME, Validity::Unknown, no_update("enqueue")),
+            None if self.indeterminate_drains > 0 => {
+                let why = format!(
+                    "{} may have removed any value, so lost values cannot be detected ({} returned, {} missing); a \
+                     whole drain must fit into the client's timeout",
+                    count(self.indeterminate_drains, "indeterminate drain"),
+                    self.out,
+                    self.missing_in_doubt
+                );
+                Verdict::new(NAME, Validity::Unknown, why)
+            }
+            None if self.missing_in_doubt > 0 => {
+                let missing = count(self.missing_in_doubt, "acknowledged value");
+                let why =
+                    format!("{missing} never returned: either lost, or removed by indeterminate dequeues");
+                Verdict::new(NAME, Validity::Unknown, why)
+            }
+            None if ((self.acknowledged - self.late) as f64)
+                < OBSERVED_SHARE_MIN * self.acknowledged as f64 =>
+            {
+                let (late, all) = (self.late, count(self.acknowledged, "enqueue"));
+                let why = format!("{late} of {all} were acknowledged too late for the last drain");
+                Verdict::new(NAME, Validity::Unknown, why)
+            }
             None => {
                 let mut why = format!("no values were lost: {} returned", count(self.out, "value"));
-                if self.missing_in_doubt > 0 {
-                    why += &format!(
-                        "; {} more may have been removed by indeterminate operations",
-                        self.missing_in_doubt
-                    );
-                }
                 if self.late > 0 {
                     why += &format!("; {} more were acknowledged too late for the last drain", self.late);
                 }
@@ -365,7 +393,8 @@ impl ValueRecord<'_> {
         let because = match tried {
             None => "which was never enqueued".to_owned(),
             Some(tried) if self.in_at_most == 0 => {
-                format!("although its enqueue by process {} failed", tried.process)
+                let hint = "if it only timed out or threw an exception, record it as `info`";
+                format!("although its enqueue by process {} failed; {hint}", tried.process)
             }
             Some(tried) => format!("although process {} began to enqueue it only afterwards", tried.process),
         };

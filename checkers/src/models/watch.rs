@@ -104,6 +104,11 @@ impl Vocabulary for WatchVocabulary {
                 Some([value, Value::Int(revision)]) if value == written => WatchRet::Revision(*revision),
                 _ => WatchRet::Done,
             }),
+            WatchOp::Watch { from, .. }
+                if field(value, "from").is_some_and(|own| own.as_int() != Some(*from)) =>
+            {
+                Err(format!("a watch from revision {from} cannot return {value}"))
+            }
             WatchOp::Watch { .. } => seen(value).map(WatchRet::Seen).ok_or_else(|| {
                 format!(
                     "a watch must return {{\"next\" 9, \"end\" \"complete\", \"changes\" [[8 key \

@@ -188,3 +188,20 @@ fn initial_elements_are_known_from_the_start() {
     }
     assert_eq!(judge("+3").validity, Validity::Unknown);
 }
+
+#[test]
+fn a_set_without_an_acknowledged_add_is_unknown() {
+    for history in ["r", "+1x +2x r r", "+1? r", "+1? r1 r1"] {
+        unknown(history);
+    }
+    invalid("+1? r1 r", "lost");
+}
+
+#[test]
+fn only_a_settled_read_shows_that_an_eventual_set_lost_an_element() {
+    let of =
+        |history| SetFull::eventual().verdict(&BTreeSet::new(), &parse(history), 12, &Budget::unlimited());
+    assert_eq!(of("+1 +2 r1 rx").validity, Validity::Unknown);
+    assert_eq!(of("+1 +2 r1 r1").validity, Validity::Invalid);
+    assert_eq!(of("+1 +2 r1 r12").validity, Validity::Valid);
+}

@@ -178,7 +178,14 @@ impl Isolation {
         };
         let names = self.levels.iter().map(|level| level.name).collect::<Vec<_>>().join(", ");
         let read = if examined.has_read { "" } else { ", but no transaction read another's write" };
-        (Validity::Valid, format!("{names}: no item-level anomalies in {counts}{read}{beyond}"))
+        let interleaved = match examined.counts().contains_key(&Anomaly::MissedOwnWrite) {
+            true => {
+                "; warning: a transaction did not read its own write, so concurrent writes may have interleaved \
+                 (P0), which only read-committed and stronger levels report"
+            }
+            false => "",
+        };
+        (Validity::Valid, format!("{names}: no item-level anomalies in {counts}{read}{beyond}{interleaved}"))
     }
 }
 
@@ -264,7 +271,8 @@ impl Checker for Isolation {
                 "{} could not be checked, because a written value repeats an earlier write or the initial \
                  value (such as {} to {}); every write needs a unique value",
                 count(examined.shown.repeated.len(), "key"),
-                step.value,
+                // Plume's 0 is read as nil.
+                if step.value.is_nil() && !all.is_timed { &Value::Int(0) } else { step.value },
                 key_name(history, all.keys[step.key as usize])
             );
             // What was not examined is not valid.

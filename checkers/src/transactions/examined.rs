@@ -158,7 +158,7 @@ impl Examined {
         };
         if !tangles.iter().all(|tangle| visibility::uncausal(all, tangle, &mut self.shown, &mut may_continue))
         {
-            let why = "the causality check reached the time limit (--timeout)";
+            let why = "the causality check reached the time limit (--check-timeout)";
             self.gaps.push((Anomaly::CausalViolation, why.to_owned()));
         }
     }

@@ -5,13 +5,14 @@
 
 use super::cycles::through;
 use super::graph::{Edge, Graph, WR};
-use super::steps::{Key, key_name};
+use super::steps::{APPEND, End, Key, Transactions, WRITE, key_name};
+use crate::models::fit;
 use elenchus_core::budget::Budget;
 use elenchus_core::checker::Checker;
-use elenchus_core::event::{Index, Kind};
+use elenchus_core::event::Index;
 use elenchus_core::history::{History, Malformed};
 use elenchus_core::verdict::{Anomaly, Exhibit, Validity, Verdict};
-use rustc_hash::FxHashMap;
+use rustc_hash::{FxHashMap, FxHashSet};
 
 /// The checker of reads that saw writes in different orders.
 #[derive(Clone, Copy, Debug)]
@@ -29,28 +30,26 @@ struct Read<'h> {
 }
 
 /// The successful reads of several keys.
-fn reads(history: &History) -> Result<Vec<Read<'_>>, Malformed> {
-    let mut reads = Vec::new();
-    let completions = history.invocations().filter_map(|call| history.partner(call));
-    for done in completions.filter(|done| history.kind(*done) == Kind::Ok) {
-        let malformed = || Malformed {
-            index: done,
-            what: format!("expected the steps of a transaction, found {}", history.value(done)),
-        };
-        let object = history.partner(done).and_then(|call| history.key_id(call));
+fn reads<'h>(all: &Transactions<'h>) -> Vec<Read<'h>> {
+    let read = |number: u32| {
         // Only a transaction's first step on a key shows its snapshot.
-        let (mut keys, mut touched) = (Vec::new(), FxHashMap::default());
-        for step in history.value(done).as_items().unwrap_or_default() {
-            let Some([f, key, value]) = step.as_items() else { return Err(malformed()) };
-            if touched.insert(key, ()).is_none() && matches!(f.as_text(), Some("r" | "read")) {
-                keys.push(((object, key), !value.is_nil()));
-            }
-        }
-        if keys.len() > 1 {
-            reads.push(Read { done, keys });
-        }
-    }
-    Ok(reads)
+        let mut touched = FxHashSet::default();
+        let first = all.steps_of(number).iter().filter(|step| touched.insert(step.key) && !step.is_write);
+        let keys: Vec<_> = first.map(|step| (all.keys[step.key as usize], !step.value.is_nil())).collect();
+        (keys.len() > 1).then(|| Read { done: all.all[number as usize].done, keys })
+    };
+    (0..all.all.len() as u32).filter(|number| all.is_committed(*number)).filter_map(read).collect()
+}
+
+/// A warning if a read returned a value that nobody wrote. A fork depends only on whether a key has one.
+fn unwritten(history: &History, all: &Transactions<'_>) -> Option<String> {
+    let possible = (0..all.all.len() as u32).filter(|number| all.all[*number as usize].end != End::Aborted);
+    let steps = || possible.clone().flat_map(|number| all.steps_of(number));
+    let written: FxHashSet<_> =
+        steps().filter(|step| step.is_write).map(|step| (step.key, step.value)).collect();
+    let read = steps().find(|step| !step.value.is_nil() && !written.contains(&(step.key, step.value)))?;
+    let key = key_name(history, all.keys[read.key as usize]);
+    Some(format!("; warning: {} was read from {key} but never written, which rw-register checks", read.value))
 }
 
 impl Checker for LongFork {
@@ -59,7 +58,9 @@ impl Checker for LongFork {
     }
 
     fn check(&self, history: &History, _budget: &Budget) -> Result<Verdict, Malformed> {
-        let reads = reads(history)?;
+        let has_lists = fit::transactions(history).is_some_and(|found| found.append);
+        let all = Transactions::of(history, if has_lists { APPEND } else { WRITE })?;
+        let reads = reads(&all);
         // A read follows the write of each key that it saw, and precedes those of its other keys.
         let count = reads.len() as u32;
         let (mut writes, mut edges) = (FxHashMap::default(), Vec::new());
@@ -85,7 +86,8 @@ impl Checker for LongFork {
         };
         let forks: Vec<Anomaly> = components.iter().take(FORKS_MAX).filter_map(fork).collect();
         let Some(first) = forks.first() else {
-            let why = format!("{count} reads agree on one write order");
+            let warning = unwritten(history, &all).filter(|_| !has_lists).unwrap_or_default();
+            let why = format!("{count} reads agree on one write order{warning}");
             return Ok(Verdict::new(NAME, Validity::Valid, why));
         };
         let mut verdict = Verdict::new(NAME, Validity::Invalid, first.sentence.clone());

@@ -265,7 +265,8 @@ fn step<'h>(item: &'h Value, write: &str) -> Result<(bool, &'h Value, &'h Value)
 fn answers(asked: &[Value], answered: &[Value]) -> bool {
     let is_same = |(asked, answered): (&Value, &Value)| match (asked.as_items(), answered.as_items()) {
         (Some([f, key, value @ ..]), Some([g, other, answer @ ..])) => {
-            f == g && key == other && (value == answer || matches!(f.as_text(), Some("r" | "read")))
+            let is_read = matches!(f.as_text(), Some("r" | "read")) && value.len() <= 1;
+            f == g && key == other && (value == answer || is_read)
         }
         // The error of such a step is that of its reader.
         _ => true,

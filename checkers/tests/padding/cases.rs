@@ -25,7 +25,7 @@ use elenchus_checkers::models::semaphore::Semaphore;
 use elenchus_checkers::models::set::SetVocabulary;
 use elenchus_checkers::models::stack::{Stack, StackVocabulary};
 use elenchus_checkers::models::table::Table;
-use elenchus_checkers::{Availability, Convergence, Crashes, Evidence, Faults, Recovery, SetFull, Stats};
+use elenchus_checkers::{Availability, Convergence, Crashes, Evidence, Faults, Recovery, Stats};
 use elenchus_core::checker::Checker;
 use elenchus_core::process::NodeId;
 use elenchus_core::value::Value;
@@ -481,7 +481,7 @@ pub fn others() -> Vec<Case> {
     }
     vec![
         listed("set", "", SET, SETS),
-        checker("eventual set", || Box::new(SetFull::eventual()), written("", SET), SETS),
+        listed("set-full", "", SET, SETS),
         listed(
             "guarded-set",
             "",

@@ -50,14 +50,22 @@ fn an_acknowledged_value_that_no_drain_returns_is_lost() {
 
 #[test]
 fn a_value_that_no_drain_could_return_is_not_lost() {
-    check(&["3 ok drain []", "1 ok enqueue 7"], Validity::Valid, None, "1 more were acknowledged too late");
+    check(&["3 ok drain []", "1 ok enqueue 7"], Validity::Unknown, None, "acknowledged too late");
+    let one_late = ["1 ok enqueue 6", "3 ok drain [6]", "1 ok enqueue 7"];
+    check(&one_late, Validity::Valid, None, "1 more were acknowledged too late");
     check(&["1 ok enqueue 7", "3 ok drain []", "2 ok dequeue 7"], Validity::Valid, None, "1 value");
-    check(&["1 ok enqueue 7", "2 info dequeue nil", "3 ok drain []"], Validity::Valid, None, "indeterminate");
+    check(
+        &["1 ok enqueue 7", "2 info dequeue nil", "3 ok drain []"],
+        Validity::Unknown,
+        None,
+        "indeterminate",
+    );
+    check(&["1 ok enqueue 7", "2 info dequeue nil", "3 ok drain [7]"], Validity::Valid, None, "1 value");
     check(
         &["1 ok enqueue 7", "1 ok enqueue 8", "2 info drain nil", "3 ok drain []"],
-        Validity::Valid,
+        Validity::Unknown,
         None,
-        "2 more",
+        "(0 returned, 2 missing)",
     );
     let two = ["1 ok enqueue 7", "1 ok enqueue 8", "2 info dequeue nil", "3 ok drain []"];
     check(
@@ -81,7 +89,7 @@ fn a_value_that_was_not_enqueued_is_unexpected() {
         &["1 fail enqueue 7", "3 ok drain [7]"],
         Validity::Invalid,
         Some("unexpected"),
-        "although its enqueue by process 1 failed",
+        "although its enqueue by process 1 failed; if it only timed out",
     );
     check(&["1 fail enqueue 7", "1 ok enqueue 7", "3 ok drain [7]"], Validity::Valid, None, "");
 }
@@ -139,10 +147,20 @@ fn only_a_queue_that_loses_values_is_invalid() {
         }
         let list = |values: &[i64]| values.iter().map(i64::to_string).collect::<Vec<_>>().join(" ");
         let drained = judge(&[], &[&lines[..], &[format!("3 ok drain [{}]", list(&held))]].concat());
-        assert_eq!(drained.validity, Validity::Valid, "{lines:?} {}", drained.why);
+        let is_complete = certain.iter().all(|value| held.contains(value));
+        assert_eq!(
+            drained.validity,
+            if is_complete { Validity::Valid } else { Validity::Unknown },
+            "{lines:?} {}",
+            drained.why
+        );
         let taken = lines.iter().filter(|line| line.contains("info dequeue")).count();
         let robbed = judge(&[], &[&lines[..], &["3 ok drain []".to_owned()]].concat());
-        let expected = if certain.len() > taken { Validity::Invalid } else { Validity::Valid };
+        let expected = match certain.len() {
+            0 => Validity::Valid,
+            missing if missing <= taken => Validity::Unknown,
+            _ => Validity::Invalid,
+        };
         assert_eq!(robbed.validity, expected, "{lines:?} {}", robbed.why);
     }
 }

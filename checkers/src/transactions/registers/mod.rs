@@ -136,7 +136,7 @@ impl Decider<'_, '_> {
             let work =
                 Work::new(&share.into_iter().fold(budget, |budget, time| budget.within(time)), usize::MAX);
             if self.is_open(level) && self.decide(other, &work).is_err() && other == level {
-                let why = "the search for an order of the writes reached the time limit (--timeout)";
+                let why = "the search for an order of the writes reached the time limit (--check-timeout)";
                 self.examined
                     .gaps
                     .insert(0, (Anomaly::Cycle(CycleKind::Writes, Order::None), why.to_owned()));
