@@ -25,9 +25,18 @@ pub(super) fn apply(base: &mut Table, mut layer: Table, written: &Table) -> Resu
         }
     }
     // As with `--workload`, what belongs to the old workload need not fit the new one.
-    if let Some(workload) = text(&layer, "workload") {
+    let is_custom = |table: &Table| get(table, "workload").is_some_and(|value| value.get_ref().is_table());
+    let custom = (is_custom(&layer) && !is_custom(base)).then_some(elenchus_workloads::custom::NAME);
+    if let Some(workload) = text(&layer, "workload").or(custom) {
+        // A custom workload can check what the built-in one with its model can.
+        let like = match text(&layer, "workload.model") {
+            Some("list-append" | "rw-register") => "append",
+            Some("register" | "cas-register") => "register",
+            Some("set" | "set-full") => "set",
+            _ => workload,
+        };
         let consistency = text(base, "consistency").and_then(|name| name.parse::<Consistency>().ok());
-        if consistency.is_some_and(|consistency| !consistency.fits(workload)) {
+        if consistency.is_some_and(|consistency| !consistency.fits(like)) {
             base.remove("consistency");
         }
         retain(base, |key| !workloads::tunes_others(key, workload));

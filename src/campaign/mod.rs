@@ -41,6 +41,7 @@ use elenchus_systems::described::hosts::Trust;
 use elenchus_systems::memory::TransactionIsolation;
 use elenchus_systems::sql::description::Isolation;
 use elenchus_workloads::Guarantees;
+use elenchus_workloads::set::EVENTUAL;
 use serde::de::{self, Deserializer};
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -186,7 +187,7 @@ pub struct Campaign {
     ///
     /// For registers: linearizable or a weaker condition, under which clients read from followers where
     /// possible. For transactions (append, wr, long-fork, write-skew, bank): an isolation level. `elenchus
-    /// list` shows both.
+    /// list` shows both. For set: linearizable or eventual.
     #[arg(long, value_name = "CONDITION")]
     #[serde(default)]
     pub consistency: Option<Consistency>,
@@ -572,6 +573,7 @@ impl Consistency {
     pub(crate) fn is_one_of(&self, guarantees: Guarantees) -> bool {
         match guarantees {
             Guarantees::Conditions => self.condition().is_some() || self.chosen().is_none(),
+            Guarantees::Sets => self.chosen().is_none_or(|name| name == EVENTUAL),
             Guarantees::Levels(check) => self.level().is_some_and(|level| check(level).is_ok()),
             _ => false,
         }
@@ -595,13 +597,13 @@ impl FromStr for Consistency {
 
     fn from_str(text: &str) -> Result<Consistency, String> {
         let known = Consistency(text.trim().to_owned());
-        if known.level().is_some() || known.condition().is_some() {
+        if known.level().is_some() || known.condition().is_some() || known.0 == EVENTUAL {
             return Ok(known);
         }
         let names: Vec<&str> = CONDITIONS.iter().map(|condition| condition.name).collect();
         let levels: Vec<&str> = LEVELS.iter().map(|level| level.name).collect();
         Err(format!(
-            "unknown consistency model `{text}`: expected linearizable, {}, or for transactions {}",
+            "unknown consistency model `{text}`: expected linearizable, {}, for sets {EVENTUAL}, or for transactions {}",
             names.join(", "),
             levels.join(", ")
         ))
@@ -951,7 +953,7 @@ mod tests {
         refused("nodes = [\"a\", \"a\"]\n", "line 1", "twice");
         refused("port-base = 99999\n", "line 1", "port-base");
         refused("bug = [\"no-such-bug\"]\n", "line 1", "no-such-bug");
-        refused("consistency = \"eventual\"\n", "line 1", "sequential");
+        refused("consistency = \"eventful\"\n", "line 1", "sequential");
         refused("lease-ttl = \"2\"\n", "line 1", "lease-ttl");
         refused("fencing = true\nkey-count = -1\n", "line 2", "expected u32");
         refused("\nvalues = \"few\"\n", "line 2", "`unique` or `small`");

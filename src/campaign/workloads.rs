@@ -3,7 +3,7 @@
 use super::Campaign;
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 use clap::{Arg, ArgAction, ArgMatches, Command};
-use elenchus_workloads::{AnyOption, Guarantees, OptionValues, WorkloadInfo};
+use elenchus_workloads::{AnyOption, Guarantees, OptionValues, WorkloadInfo, custom};
 use serde::Deserialize;
 use serde::de::value::{MapAccessDeserializer, StringDeserializer};
 use serde::de::{self, DeserializeSeed, Deserializer, MapAccess, Visitor};
@@ -44,7 +44,8 @@ pub(crate) fn option(name: &str) -> Option<&'static dyn AnyOption> {
 
 /// Whether `key` is an option that only tunes the load, and only of other workloads than this one.
 pub(super) fn tunes_others(key: &str, workload: &str) -> bool {
-    let applies = named(workload).is_some_and(|info| info.option(key).is_some());
+    let custom = (workload == custom::NAME).then(custom::info);
+    let applies = named(workload).copied().or(custom).is_some_and(|info| info.option(key).is_some());
     !applies && option(key).is_some_and(|option| option.spec().is_tuning)
 }
 

@@ -2,7 +2,7 @@
 
 use super::job::Job;
 use super::judge::judge_trial;
-use super::process::watchdog::{Outcome, Watchdog};
+use super::process::watchdog::{Answer, Outcome, Watchdog};
 use super::recorded::manifest::Row;
 use super::recorded::{flags, jepsen_store, small_file};
 use crate::store::{file, is_trial};
@@ -93,6 +93,14 @@ fn at_once(rows: &[Row]) -> usize {
 }
 
 fn judge_one(watchdog: &mut Watchdog, job: &Job) -> Outcome {
+    let mut outcome = judge_path(watchdog, job);
+    if let Answer::Verdicts(verdicts) = &mut outcome.answer {
+        verdicts.iter_mut().for_each(flags::rename_limits);
+    }
+    outcome
+}
+
+fn judge_path(watchdog: &mut Watchdog, job: &Job) -> Outcome {
     let path = Path::new(&job.path);
     let has = |name: &str| path.join(name).is_file();
     if !path.is_dir() || !is_trial(path) {

@@ -4,8 +4,11 @@ use super::{Impossible, impossible};
 use crate::campaign::custom::WorkloadTable;
 use crate::campaign::{Campaign, Consistency};
 use crate::check::recorded::model::is_file;
+use crate::plan::TrialSpec;
 use crate::text_file;
+use elenchus_workloads::AnyOption;
 use elenchus_workloads::custom::{self, CustomSpec, Model, ModelError, OperationSpec};
+use elenchus_workloads::maelstrom::FINAL_WAIT;
 use std::num::NonZeroU16;
 use std::path::Path;
 use toml::Spanned;
@@ -52,7 +55,26 @@ pub(super) fn spec(campaign: &Campaign) -> Result<Option<CustomSpec>, Impossible
         return Err(impossible("consistency", "needs a `model` in `[workload]`"));
     }
     spec.check_model(consistency).map_err(|error| locate(whole, error))?;
+    if spec.is_eventual(consistency) && !spec.finals.last().is_some_and(is_read) {
+        let what = "only a final read shows what an eventually consistent set has lost; add a `[[workload.final]]` \
+                    with `f = \"read\"` as the last one";
+        return Err(refuse(whole, what));
+    }
+    let wait = FINAL_WAIT.spec().name;
+    if spec.finals.is_empty() && campaign.workload_options.0.contains_key(wait) {
+        return Err(impossible(wait, "the workload has no `[[workload.final]]` to wait for"));
+    }
     Ok(Some(spec))
+}
+
+/// Gives the final phase time for `final-wait`. By default, only an eventually consistent set waits.
+pub(super) fn complete(campaign: &Campaign, plan: &mut TrialSpec) {
+    let Some(spec) = &plan.custom_workload else { return };
+    let wait = FINAL_WAIT.spec().name;
+    if !campaign.workload_options.0.contains_key(wait) && !spec.is_eventual(plan.consistency.chosen()) {
+        plan.workload_options.remove(wait);
+    }
+    super::maelstrom::add_final_wait(plan);
 }
 
 fn refuse<T>(value: &Spanned<T>, what: impl Into<String>) -> Impossible {

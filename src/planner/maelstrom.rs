@@ -59,9 +59,7 @@ pub(super) fn complete(registry: &Registry, plan: &mut TrialSpec) -> Result<(), 
         return Err(impossible("workload", what));
     }
     (plan.converges, plan.recovery_probe) = (false, false);
-    let wait =
-        plan.workload_options.get(FINAL_WAIT.spec().name).and_then(|wait| Span::deserialize(wait).ok());
-    plan.final_limit.0 += wait.map(|wait| wait.0).unwrap_or_default();
+    add_final_wait(plan);
     if let Some(spec) = &plan.maelstrom {
         let of_kind = |kind| Vec::from_iter(spec.nemesis.iter().copied().filter(|one| one.kind() == kind));
         let kinds = plan.nemesis.iter().filter_map(|kind| kind.standard());
@@ -70,6 +68,13 @@ pub(super) fn complete(registry: &Registry, plan: &mut TrialSpec) -> Result<(), 
         plan.drawn = Some(faults);
     }
     Ok(())
+}
+
+/// Extends the final phase by `final-wait`, if the plan has it.
+pub(super) fn add_final_wait(plan: &mut TrialSpec) {
+    let wait =
+        plan.workload_options.get(FINAL_WAIT.spec().name).and_then(|wait| Span::deserialize(wait).ok());
+    plan.final_limit.0 += wait.map(|wait| wait.0).unwrap_or_default();
 }
 
 /// The faults of one kind, with Maelstrom's timing: each fault and each pause between two lasts up to twice the

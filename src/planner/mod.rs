@@ -194,6 +194,7 @@ impl TrialSpec {
             reseeded: BTreeMap::new(),
         };
         plan.set_options(options);
+        custom::complete(campaign, &mut plan);
         if workload.maelstrom.is_some() {
             maelstrom::complete(registry, &mut plan)?;
         }

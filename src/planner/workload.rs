@@ -14,7 +14,7 @@ pub(super) fn chosen(
     protocol: &Protocol,
 ) -> Result<WorkloadInfo, Impossible> {
     if custom::table(campaign).is_some() {
-        return Ok(WorkloadInfo::new(elenchus_workloads::custom::NAME, "described in the campaign"));
+        return Ok(elenchus_workloads::custom::info());
     }
     let name = campaign.workload.as_deref().unwrap_or(protocol::workload(protocol));
     registry.workload_infos().find(|workload| workload.name == name).ok_or_else(|| {
@@ -36,7 +36,7 @@ pub(super) fn consistency(campaign: &Campaign, workload: &WorkloadInfo) -> Resul
         check(level).map_err(|why| impossible("consistency", refuse(why)))?;
     }
     if !consistency.is_one_of(workload.guarantees) {
-        let what = "consistency conditions apply to `register`, and isolation levels to transactions";
+        let what = "consistency conditions apply to `register`, `eventual` to `set`, and isolation levels to transactions";
         return Err(impossible("consistency", format!("{what}; `{consistency}` does not apply to `{name}`")));
     }
     Ok(consistency.clone())

@@ -128,6 +128,7 @@ impl Registry {
         setup.consistency = plan.consistency.chosen();
         setup.durability = plan.durability && plan.converges && has_final_reads;
         setup.options = plan.options();
+        setup.has_maelstrom_nodes = plan.maelstrom.is_some();
         if let Some(spec) = &plan.custom_workload {
             return Some(erase(Custom::new(spec, &setup, plan.converges)));
         }

@@ -143,7 +143,7 @@ fn wrong_arguments_are_refused_before_anything_starts() {
     refused(&["test", "-w", "bank", "--values", "small", "--store", path], &["values", "bank"]);
     refused(&["test", "-w", "lock", "--store", path], &["workload", "bundled", "lock"]);
     refused(&["test", "-w", "set", "--fencing", "--store", path], &["fencing", "set"]);
-    refused(&["test", "--consistency", "eventual", "--store", path], &["eventual", "monotonic-reads"]);
+    refused(&["test", "--consistency", "whenever", "--store", path], &["whenever", "monotonic-reads"]);
     refused(&["test", "--time-limit", "0s", "--store", path], &["time-limit"]);
     refused(&["test", "--system", "memory", "--store", "/proc/nowhere"], &["/proc/nowhere", "--store"]);
     refused(&["tset"], &["tset", "test"]);

@@ -64,6 +64,45 @@ fn run_answering(store: &Store, workload: &str, answer: &str) -> (Option<i32>, S
 }
 
 #[test]
+fn an_eventual_set_waits_before_its_final_read() {
+    let store = Store::new("eventual");
+    let plan = |keys: &str, model: &str, finals: &str| {
+        let workload = format!(
+            "{keys}\n[workload]\nmodel = '{model}'\noperation = [{{ f = 'add' }}, {{ f = 'read' }}]\n{finals}"
+        );
+        write(&store, "c.toml", &answering(&workload, ""));
+        store.run("plan c.toml --nemesis none")
+    };
+    let read = "final = [{ f = 'read' }]";
+    for (keys, model, finals, code, words) in [
+        ("consistency = 'eventual'", "set", read, 0, r#""final-limit":"45s""#),
+        ("final-wait = '2s'", "set-full", read, 0, r#""final-limit":"37s""#),
+        ("", "set", read, 0, r#""final-limit":"35s""#),
+        ("", "set-full", "", 254, "onlyafinalread"),
+        ("final-wait = '2s'", "set", "", 254, "towaitfor"),
+    ] {
+        let (status, printed) = plan(keys, model, finals);
+        assert!(
+            status == Some(code) && printed.replace(' ', "").contains(words),
+            "{keys} {model}: {printed}"
+        );
+    }
+}
+
+#[test]
+fn a_custom_workload_does_not_inherit_a_level_that_it_cannot_check() {
+    let store = Store::new("inherited-level");
+    let campaign = |keys: &str| {
+        let rest =
+            "[workload]\noperation = [{ f = 'vote' }]\n[cluster.client]\nkind = 'exec'\ncommand = ['true']\n";
+        write(&store, "c.toml", &format!("system = 'postgres'\n{keys}\n{rest}{}", checker("votes", "true")));
+        store.run("plan c.toml").1
+    };
+    assert!(!campaign("").contains("needs a `model`"));
+    assert!(campaign("consistency = 'serializable'").contains("needs a `model`"));
+}
+
+#[test]
 fn the_example_is_valid_and_each_check_finds_its_bug() {
     if !is_here("python3") {
         return;

@@ -176,6 +176,45 @@ fn lines_that_cannot_be_routed_are_notes_and_fail_a_strict_run() {
 }
 
 #[test]
+fn replies_are_read_exactly_and_checked_as_in_maelstrom() {
+    let Some(bench) = Bench::new("replies") else { return };
+    bench.node(
+        "#!/usr/bin/env python3
+import itertools
+from node import Error, Node, mistake
+node, log, ids = Node(), {}, itertools.count(10 ** 30)
+@node.handler
+async def generate(_): return {'id': next(ids)}
+@node.handler
+async def txn(body): return {'txn': [[f, k, v if f == 'r' else str(v)] for f, k, v in body['txn']]}
+@node.handler
+async def send(body):
+    own = log.setdefault(body['key'], [])
+    own.append([len(own), body['msg']])
+    return {'offset': len(own) - 1}
+@node.handler
+async def poll(body): return {'msgs': {key: log.get(key, [])[at:] for key, at in body['offsets'].items()}}
+@node.handler
+async def commit_offsets(_):
+    if next(ids) == 10 ** 30: raise Error(11)
+@node.handler
+async def list_committed_offsets(_): return {'offsets': None if mistake('null') else {}}
+node.run()
+",
+    );
+    let test = "test --bin node --node-count 1 --time-limit 1 --rate 200 --seed 1 -w";
+    let kafka = "kafka --final-wait 0 --key-count 1";
+    bench.expect(&format!("{test} unique-ids --time-limit 0.3"), 0, &["without duplicates"]);
+    bench.expect(
+        &format!("{test} txn-rw-register --time-limit 0.3 --availability total"),
+        1,
+        &["the same steps"],
+    );
+    bench.expect(&format!("{test} {kafka}"), 0, &["note: consumers: 1 request of `commit_offsets`"]);
+    bench.expect(&format!("{test} {kafka} --strict null"), 1, &["an object with an integer for each key"]);
+}
+
+#[test]
 fn a_node_that_fails_ends_the_test_with_its_last_output() {
     let Some(bench) = Bench::new("crash") else { return };
     bench.echo_node("", "print('out of luck', file=sys.stderr, flush=True); os._exit(3)");

@@ -105,6 +105,8 @@ pub enum Guarantees {
     Conditions,
     /// An isolation level. The function says why the workload cannot check a level, if so.
     Levels(fn(&Level) -> Result<(), &'static str>),
+    /// Linearizability, or [`EVENTUAL`](crate::set::EVENTUAL) consistency of sets.
+    Sets,
 }
 
 /// The trial that a workload is made for.
@@ -127,6 +129,9 @@ pub struct WorkloadSetup<'t> {
     pub durability: bool,
     /// The values of the options; see [`WorkloadSetup::get`].
     pub options: OptionValues,
+    /// Whether the nodes are those of `maelstrom test`.
+    #[doc(hidden)]
+    pub has_maelstrom_nodes: bool,
 }
 
 impl WorkloadSetup<'_> {

@@ -7,28 +7,34 @@
 //! small sets are used instead of a large one, so that there are few conflicts and each add writes little
 //! data.
 
-use crate::WorkloadKind;
-use crate::final_reads::FinalReads;
+use crate::final_reads::{Audit, FinalReads};
 use crate::store::{read_and_set, translate};
+use crate::{Guarantees, WorkloadKind};
 use elenchus_checkers::models::set::{SetOp, SetRet, SetVocabulary};
 use elenchus_checkers::set_full::SetFull;
 use elenchus_core::LocalFuture;
 use elenchus_core::checker::Checker;
 use elenchus_core::client::{Capability, Client, Request, Response};
-use elenchus_core::generator::{Action, Context, Generator, Next};
+use elenchus_core::generator::{Action, Context, Event, Generator, Next, What};
 use elenchus_core::outcome::{Cause, Failure, Outcome};
 use elenchus_core::random::Rng;
 use elenchus_core::value::Value;
 use elenchus_core::workload::{Call, Shape, Vocabulary, Workload};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The consistency of a set whose reads may lag behind, as `--consistency` takes it.
+pub const EVENTUAL: &str = "eventual";
 
 pub(crate) static KIND: WorkloadKind<Set> = WorkloadKind::new(
     "set",
     "add elements to sets and read them; no acknowledged element may be lost or duplicated",
     |setup| {
         let appends = setup.offered.contains(&Capability::Append);
-        Set::new(setup.prefix, if appends { Adding::Append } else { Adding::Cas })
+        let set = Set::new(setup.prefix, if appends { Adding::Append } else { Adding::Cas });
+        Set { is_eventual: setup.consistency == Some(EVENTUAL), ..set }
     },
-);
+)
+.checks(Guarantees::Sets);
 
 /// How an element is added.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -48,12 +54,13 @@ const ELEMENTS: i64 = 250;
 pub struct Set {
     prefix: String,
     adding: Adding,
+    is_eventual: bool,
 }
 
 impl Set {
     /// Sets whose keys begin with this prefix.
     pub fn new(prefix: &str, adding: Adding) -> Set {
-        Set { prefix: prefix.into(), adding }
+        Set { prefix: prefix.into(), adding, is_eventual: false }
     }
 
     fn key(&self, set: &Value) -> String {
@@ -168,17 +175,45 @@ impl Workload for Set {
     }
 
     fn final_generator(&self, shape: &Shape) -> Box<dyn Generator<SetOp, SetRet>> {
-        Box::new(FinalReads::new(
+        let reads = FinalReads::new(
             shape.nodes,
             [first()],
             |op: &SetOp| vec![op.key().clone()],
             |key| SetOp::Read { key: key.clone() },
             have_equal_elements,
-        ))
+        );
+        Box::new(if self.is_eventual { reads.with_audit(Acknowledged::default()) } else { reads })
     }
 
     fn checkers(&self) -> Vec<Box<dyn Checker>> {
-        vec![Box::new(SetFull::linearizable())]
+        vec![Box::new(if self.is_eventual {
+            SetFull::eventual().of_trial()
+        } else {
+            SetFull::linearizable()
+        })]
+    }
+}
+
+/// The elements of each set that were acknowledged or read. The final reads wait for them.
+#[derive(Default)]
+struct Acknowledged(BTreeMap<Value, BTreeSet<Value>>);
+
+impl Audit<SetOp, SetRet, Value> for Acknowledged {
+    fn observe(&mut self, event: &Event<SetOp, SetRet>) {
+        let What::Done(op, Outcome::Ok(ret)) = &event.what else { return };
+        let known = self.0.entry(op.key().clone()).or_default();
+        match (op, ret) {
+            (SetOp::Add { element, .. }, _) => known.extend([element.clone()]),
+            (_, SetRet::Elements(elements)) => known.extend(elements.iter().cloned()),
+            _ => {}
+        }
+    }
+
+    fn lacks_write(&self, set: &Value, answers: &[&SetRet]) -> bool {
+        let elements =
+            answers.iter().flat_map(|ret| if let SetRet::Elements(all) = ret { &all[..] } else { &[] });
+        let read: BTreeSet<&Value> = elements.collect();
+        self.0.get(set).is_some_and(|known| known.iter().any(|element| !read.contains(element)))
     }
 }
 
@@ -232,7 +267,9 @@ impl Generator<SetOp, SetRet> for Adds {
 mod tests {
     use super::*;
     use crate::testing::{Store, block_on};
+    use elenchus_core::process::{Process, Slot};
     use elenchus_core::random::Seed;
+    use elenchus_core::time::Time;
 
     #[test]
     fn an_add_without_append_keeps_the_elements_of_others_or_is_refused() {
@@ -247,6 +284,17 @@ mod tests {
         store.meanwhile = Some((store.requests + 1, "p/set0".into(), Value::str("1 2 3 ")));
         assert_eq!(add(&mut store, 4), Outcome::Fail(Failure::Refused(None)));
         assert_eq!(store.map["p/set0"], Value::str("1 2 3 "));
+    }
+
+    #[test]
+    fn the_final_reads_of_an_eventual_set_wait_for_every_acknowledged_element() {
+        let mut audit = Acknowledged::default();
+        for (element, outcome) in [(1, Outcome::Ok(SetRet::Done)), (2, Outcome::info("timeout"))] {
+            let what = What::Done(SetOp::Add { key: first(), element: Value::Int(element) }, outcome);
+            audit.observe(&Event { time: Time::ZERO, slot: Slot(0), process: Process(0), what });
+        }
+        let lacks = |element| audit.lacks_write(&first(), &[&SetRet::Elements(vec![Value::Int(element)])]);
+        assert!(lacks(2) && !lacks(1));
     }
 
     #[test]

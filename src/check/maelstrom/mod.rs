@@ -13,7 +13,7 @@ use crate::plan::TrialSpec;
 use crate::plan::maelstrom::MaelstromSpec;
 use crate::store::network::{NetworkRecord, Problem, RECORD};
 use elenchus_core::verdict::{Validity, Verdict};
-use elenchus_workloads::maelstrom::is_stricter;
+use elenchus_workloads::maelstrom::{NOTES, is_stricter};
 use serde_json::{Value, json};
 use std::path::Path;
 
@@ -35,11 +35,12 @@ pub(super) fn complete(folder: &Path, plan: &TrialSpec, verdicts: &mut Vec<Verdi
     let mut invoked = 0;
     if let Some(stats) = verdicts.iter_mut().find(|verdict| verdict.checker == "stats") {
         invoked = total(&json!(stats.figures));
-        let operations = operations(stats, spec, is_whole);
+        let operations = operations(stats, spec.availability, is_whole);
         // The new verdict has the same reason.
         stats.validity = Validity::Valid;
         verdicts.push(operations);
     }
+    verdicts.iter_mut().filter(|verdict| is_whole && verdict.checker == "evidence").for_each(note_overload);
     match read_json::<NetworkRecord>(&folder.join(RECORD)) {
         Ok(record) => {
             verdicts.extend([network(&record, invoked), protocol(&record)]);
@@ -58,6 +59,28 @@ pub(super) fn complete(folder: &Path, plan: &TrialSpec, verdicts: &mut Vec<Verdi
     }
 }
 
+/// Adds a note if clients sent fewer requests than `--rate` asks for, by more than chance explains.
+fn note_overload(evidence: &mut Verdict) {
+    let [Some(requested), Some(sent)] =
+        ["requested", "invoked"].map(|name| evidence.figures.get(name)?.as_f64())
+    else {
+        return;
+    };
+    if requested - sent > (0.1 * requested).max(3.0 * requested.sqrt()) {
+        let note = format!(
+            "rate: only {sent} of about {requested} requested operations were sent, because every client was waiting \
+             for a reply or this machine is overloaded. Latencies and messages per operation are not those of the \
+             requested rate; raise --concurrency, or use an idle machine"
+        );
+        evidence.figures.insert(NOTES.into(), json!([note]));
+    }
+}
+
+/// The remarks of a verdict that do not count even with `--strict`.
+pub(crate) fn remarks(verdict: &Verdict) -> impl Iterator<Item = &str> {
+    verdict.figures.get(NOTES).and_then(Value::as_array).into_iter().flatten().filter_map(Value::as_str)
+}
+
 fn to_note(verdict: &mut Verdict) {
     let why = std::mem::replace(&mut verdict.why, "see the warning, which counts only with --strict".into());
     verdict.figures.insert("warnings".into(), json!([format!("{}: {why}", verdict.checker)]));
@@ -71,12 +94,12 @@ pub(crate) fn total(tally: &Value) -> u64 {
 }
 
 /// Every function must succeed at least once, and as many operations as `--availability` asks for.
-fn operations(stats: &Verdict, spec: &MaelstromSpec, is_whole: bool) -> Verdict {
+pub(super) fn operations(stats: &Verdict, availability: Option<f64>, is_whole: bool) -> Verdict {
     let figures = json!(stats.figures);
     let (all, ok) = (total(&figures), figures["ok"].as_u64().unwrap_or(0));
     let fraction = if all == 0 { 1.0 } else { ok as f64 / all as f64 };
-    let is_available = spec.availability.is_none_or(|least| fraction >= least);
-    let (class, why) = match spec.availability {
+    let is_available = availability.is_none_or(|least| fraction >= least);
+    let (class, why) = match availability {
         _ if all > 0 && stats.validity != Validity::Valid => (Some("never-succeeded"), stats.why.clone()),
         Some(least) if !is_available => {
             let required = if least == 1.0 { "all".into() } else { format!("{}%", least * 100.0) };
@@ -150,4 +173,19 @@ fn limits(spec: &MaelstromSpec, verdicts: &[Verdict], is_whole: bool) -> Option<
     let validity = validities.into_iter().max()?;
     let class = (validity == Validity::Invalid).then(|| "limit-exceeded".into());
     Some(Verdict { class, ..Verdict::new(LIMITS, validity, sentences.join("; ")) })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn requests_that_were_never_sent_get_a_note() {
+        for (requested, sent, notes) in [(2000, 1500, 1), (2000, 1900, 0), (10, 4, 0), (0, 0, 0)] {
+            let evidence = Verdict::new("evidence", Validity::Valid, "");
+            let mut evidence = evidence.with_figure("requested", requested).with_figure("invoked", sent);
+            note_overload(&mut evidence);
+            assert_eq!(remarks(&evidence).count(), notes, "{sent} of {requested}");
+        }
+    }
 }

@@ -1,4 +1,4 @@
-//! What a check that exceeds `--memory` would take.
+//! What a check that exceeds its memory limit would take.
 
 use crate::campaign::quantity::Bytes;
 use crate::check::job::{Job, Read};
@@ -26,14 +26,14 @@ pub fn exceeded(job: &Job, read: Option<&Read>) -> String {
     };
     let ran_out = format!("the memory limit ({}) was reached", Bytes(job.memory));
     match needed > job.memory {
-        true => format!("{ran_out}: {what} up to about {} in total; raise --memory", rounded(needed)),
+        true => format!("{ran_out}: {what} up to about {} in total; raise --check-memory", rounded(needed)),
         false if needed == 0 => {
             format!(
-                "{ran_out}; raise --memory: a check needs up to about {TEXT_FACTOR} times the size of the \
+                "{ran_out}; raise --check-memory: a check needs up to about {TEXT_FACTOR} times the size of the \
                  uncompressed history"
             )
         }
         // A search took the memory.
-        false => format!("{ran_out}; raise --memory"),
+        false => format!("{ran_out}; raise --check-memory"),
     }
 }

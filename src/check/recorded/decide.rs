@@ -2,22 +2,34 @@
 
 use super::input::{self, Input};
 use super::model::{self, Candidate, NoModel};
-use super::{flags, jepsen_store, maelstrom};
+use super::{flags, jepsen_store, maelstrom, unused};
 use crate::check::job::{Job, Judged, LintMessage};
 use crate::check::process::partial_results;
 use elenchus_checkers::{check_all, check_all_watched, lint};
 use elenchus_core::budget::Budget;
 use elenchus_core::event::Kind;
+use elenchus_core::history::{History, Malformed};
 use elenchus_core::verdict::{Validity, Verdict};
 
 /// The verdicts on a file. With `has_parent`, partial results are sent meanwhile.
 pub fn judged(job: &Job, input: &Input, budget: &Budget, has_parent: bool) -> Result<Judged, String> {
     let (job, note) = jepsen_store::with_logged_levels(job, input);
     let (job, workload) = maelstrom::with_workload(job, input);
-    let mut judged = verdicts(&job, input, budget, has_parent)?;
+    let misreading = unused::misreading(&job, input);
+    // A partial result would count even if its verdict is withdrawn.
+    let mut judged = verdicts(&job, input, budget, has_parent && misreading.is_none())?;
     judged.notes.extend(workload.into_iter().chain(note));
-    if input.lacks_an_operation() {
-        judged.verdicts.iter_mut().for_each(to_unknown);
+    unused::warn(input, &mut judged);
+    if let Some(why) = misreading {
+        judged.verdicts = unclear(why).verdicts;
+    }
+    judged.verdicts.extend(maelstrom::operations(&job, input));
+    for verdict in &mut judged.verdicts {
+        flags::rename_limits(verdict);
+        input.gap().into_iter().for_each(|gap| to_unknown(&gap, verdict));
+        if judged.model.as_deref() == Some("set") && is_only_stale(verdict) {
+            verdict.why += "; if reads may lag behind, as in Jepsen's set-full, use --model set-full";
+        }
     }
     let history = &input.recording.history;
     if !history
@@ -28,6 +40,10 @@ pub fn judged(job: &Job, input: &Input, budget: &Budget, has_parent: bool) -> Re
         judged.verdicts.iter_mut().for_each(|verdict| without_success(&job, verdict));
     }
     Ok(judged)
+}
+
+fn is_only_stale(verdict: &Verdict) -> bool {
+    verdict.checker == "set-full" && verdict.class.as_deref() == Some("stale")
 }
 
 /// Rewrites a pass for a history in which no operation succeeded. It is `unknown`, except where the user asks
@@ -64,7 +80,7 @@ fn verdicts(job: &Job, input: &Input, budget: &Budget, has_parent: bool) -> Resu
             }
         };
         let plain = alone && doubt.is_none();
-        let checked = if has_parent && plain && !input.lacks_an_operation() {
+        let checked = if has_parent && plain && input.gap().is_none() {
             partial_results::watched(job, |watch| check_all_watched(checkers, history, budget, watch))
         } else {
             // If the process were killed, a partial result by one of several models would count as a
@@ -104,7 +120,9 @@ fn verdicts(job: &Job, input: &Input, budget: &Budget, has_parent: bool) -> Resu
                 let place = input.whole.then(|| input::place(job, input.format, &malformed)).flatten();
                 let place = place.map(|place| format!("{place}: ")).unwrap_or_default();
                 let path = std::path::Path::new(&job.path).display();
-                first_error.get_or_insert(format!("{path}: {place}{malformed} (as {})", with_article(&name)));
+                let why = unsupported(history, &malformed)
+                    .unwrap_or_else(|| format!("{malformed} (as {})", with_article(&name)));
+                first_error.get_or_insert(format!("{path}: {place}{why}"));
             }
         }
     }
@@ -117,10 +135,21 @@ fn verdicts(job: &Job, input: &Input, budget: &Budget, has_parent: bool) -> Resu
     }
 }
 
+/// The message for an event that is well formed, but has a step of Elle's predicate workloads.
+fn unsupported(history: &History, malformed: &Malformed) -> Option<String> {
+    let index = Some(malformed.index).filter(|index| (*index as usize) < history.len())?;
+    let mut functions =
+        history.value(index).as_items()?.iter().filter_map(|step| step.as_items()?.first()?.as_text());
+    let f = functions.find(|f| ["rp", "insert", "delete"].contains(f))?;
+    Some(format!(
+        "unsupported step `{f}` at event {index}: predicate reads, inserts and deletes cannot be checked"
+    ))
+}
+
 /// Turns a violation into `unknown`, since the operation that is missing in the file may explain it.
-fn to_unknown(verdict: &mut Verdict) {
+fn to_unknown(gap: &str, verdict: &mut Verdict) {
     if verdict.validity == Validity::Invalid {
-        let why = format!("the truncated operation may explain this: {}", verdict.why);
+        let why = format!("{gap} may explain this: {}", verdict.why);
         *verdict = Verdict::new(&verdict.checker, Validity::Unknown, why);
     }
 }

@@ -5,22 +5,24 @@ use super::manifest::Row;
 use super::model::{self, LINEARIZABILITY};
 use crate::check::job::{FailedCas, Job, NilReading};
 use elenchus_checkers::models::initial_values::InitialValues;
+use elenchus_checkers::transactions::{self, Level};
 use elenchus_core::event::Kind;
 use elenchus_core::format::sessions::SessionFormat;
 use elenchus_core::format::{Format, edn};
 use elenchus_core::history::{EventRef, History};
 use elenchus_core::plain;
 use elenchus_core::value::Value;
+use elenchus_core::verdict::Verdict;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The models with compare-and-set. Each key has one value.
 const REGISTERS: [&str; 3] = ["register", "cas-register", "kv"];
 /// The models whose keys are in the steps of transactions.
-const TRANSACTIONS: [&str; 3] = ["multi-register", "list-append", "rw-register"];
+pub(super) const TRANSACTIONS: [&str; 3] = ["multi-register", "list-append", "rw-register"];
 /// The other models that can take a read of nil for a read without an answer.
-const NIL_READS: [&str; 4] = ["multi-register", "set", "grow-only-set", "append-log"];
+const NIL_READS: [&str; 5] = ["multi-register", "set", "set-full", "grow-only-set", "append-log"];
 /// The functions whose answer is a value of the object.
-const READS: [&str; 11] =
+pub(super) const READS: [&str; 11] =
     ["read", "get", "peek", "top", "dequeue", "drain", "take", "pop", "poll", "take-max", "take-min"];
 
 /// Validates the options of a job before any file is read.
@@ -46,6 +48,11 @@ pub fn validate_memory(bytes: usize) -> Result<(), String> {
     Ok(())
 }
 
+/// Checkers name the flags of a trial in their advice. Those of `check` have other names.
+pub fn rename_limits(verdict: &mut Verdict) {
+    verdict.why = verdict.why.replace("--check-timeout", "--timeout").replace("--check-memory", "--memory");
+}
+
 /// The warning about an option that changes nothing.
 pub fn no_effect(option: &str, why: &str) -> String {
     format!("warning: {option} has no effect: {why}")
@@ -53,8 +60,8 @@ pub fn no_effect(option: &str, why: &str) -> String {
 
 /// A value in EDN or JSON. Read as EDN, `{"x":1}` would have the keyword `:1`, and `null` would be a symbol.
 pub(super) fn read_value(text: &str) -> Result<Value, String> {
-    match serde_json::from_str::<serde_json::Value>(text) {
-        Ok(json) if json.is_object() || json.is_array() || json.is_null() => Ok(plain::from_json(json)),
+    match plain::parse_json(text) {
+        Ok(value @ (Value::Map(_) | Value::Vector(_) | Value::Nil)) => Ok(value),
         _ => edn::read_value(text).map_err(|error| error.to_string()),
     }
 }
@@ -82,6 +89,7 @@ pub fn warnings(job: &Job, model: &str, history: &History) -> Result<Vec<String>
         nil_reads(job, model, history)?,
         initial_map(job, model, history)?,
         initial_type(job, history)?,
+        ignored_sessions(job, history),
     ];
     Ok(all.into_iter().flatten().collect())
 }
@@ -114,6 +122,19 @@ fn nil_reads(job: &Job, model: &str, history: &History) -> Result<Option<String>
         Some(_) => Err(format!("--nil-reads nothing: {why}; record such a read as `fail` or `info`")),
         None => Ok(Some(no_effect("--nil-reads", &why))),
     }
+}
+
+/// The checkers that come with formats without times count the order within a session at every level.
+fn ignored_sessions(job: &Job, history: &History) -> Option<String> {
+    let levels: Vec<_> = job.conditions.iter().filter_map(|name| transactions::named(name)).collect();
+    let with_sessions = |level: &&Level| {
+        let stronger = transactions::named(&format!("strong-session-{}", level.name))?;
+        let is_checked = levels.iter().any(|other| other.implies(stronger));
+        (history.is_untimed() && !is_checked).then(|| {
+            format!("{} ignores the order within each session; {} checks it", level.name, stronger.name)
+        })
+    };
+    levels.iter().find_map(with_sessions)
 }
 
 /// A key of the map that the history lacks is probably misspelt.
@@ -193,4 +214,23 @@ pub fn manifest_warnings(flags: &Job, rows: &[Row]) -> impl Iterator<Item = Stri
         (overridden > 0)
             .then(|| format!("warning: the column `{name}` overrides --{name} in {overridden} of {all} rows"))
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use elenchus_core::verdict::Validity;
+
+    #[test]
+    fn advice_names_the_limits_of_check() {
+        let mut verdict = Verdict::new("x", Validity::Unknown, "(--check-timeout); raise --check-memory");
+        rename_limits(&mut verdict);
+        assert_eq!(verdict.why, "(--timeout); raise --memory");
+    }
+
+    #[test]
+    fn wide_initial_values_stay_exact() {
+        let wide = "73786976294838206465";
+        assert_eq!(read_value(&format!("[{wide}]")), Ok(Value::vector([Value::BigInt(wide.into())])));
+    }
 }

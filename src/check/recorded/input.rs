@@ -5,7 +5,7 @@ use crate::check::job::{self, Job};
 use crate::check::process::partial_results::ReportedFile;
 use crate::store::file;
 use elenchus_checkers::models::fit;
-use elenchus_core::event::{Event, Kind};
+use elenchus_core::event::{Event, Index, Kind};
 use elenchus_core::format::sessions::SessionFormat;
 use elenchus_core::format::{self, Format, Recording, edn};
 use elenchus_core::history::{History, Malformed};
@@ -24,7 +24,7 @@ const ZSTD: [u8; 4] = [0x28, 0xb5, 0x2f, 0xfd];
 const GZIP: [u8; 2] = [0x1f, 0x8b];
 
 /// How many bytes show whether a file has a [`SessionFormat`].
-const DETECTED: u64 = 1 << 10;
+const DETECTED: u64 = 16 << 10;
 
 /// The key in a header that marks the copy of a history without times, which `--report` writes.
 pub(super) const UNTIMED: &str = "untimed-format";
@@ -41,6 +41,8 @@ pub struct Input {
     pub notes: Vec<String>,
     /// Whether the positions of events are those in the file.
     pub whole: bool,
+    /// An indeterminate update without a key, in a file whose keys are in the completions.
+    keyless: Option<Index>,
 }
 
 /// Reads the file of a job. An error names the file, the position in it, and what was expected.
@@ -70,13 +72,21 @@ pub fn read(job: &Job) -> Result<Input, String> {
         return Err(format!("{}: {why}", path.display()));
     }
     let notes = recording.torn.iter().chain(&recording.complaints).cloned().collect();
-    let mut input = Input { format, sessions: None, recording, notes, whole: true };
+    let keyless = keyless_update(&recording.history);
+    let mut input = Input { format, sessions: None, recording, notes, whole: true, keyless };
     input.split_tuples(job.tuples)?;
     input.keep_keys(&job.keys)?;
     if job.nil_reads.is_none() && matches!(format, Format::Edn | Format::EdnLines) {
         input.notes.extend(input.ignored_reads());
     }
     Ok(input)
+}
+
+fn keyless_update(history: &History) -> Option<Index> {
+    let is_open = |call: Index| history.partner(call).is_none_or(|done| history.kind(done) == Kind::Info);
+    let is_update = |call: Index| !matches!(history.event(call).f, "read" | "get");
+    let mut calls = history.has_late_keys().then(|| history.invocations())?;
+    calls.find(|call| history.key_id(*call).is_none() && is_open(*call) && is_update(*call))
 }
 
 /// Reads a format that has only transactions on registers, and defines their initial values.
@@ -94,7 +104,8 @@ fn of_sessions(job: &Job, format: SessionFormat, text: &[u8]) -> Result<Input, S
         ));
     }
     let recording = format.read(text).map_err(|e| format!("{}: {e}", Path::new(&job.path).display()))?;
-    Ok(Input { format: Format::Jsonl, sessions: Some(format), recording, notes: Vec::new(), whole: false })
+    let notes = recording.complaints.clone();
+    Ok(Input { format: Format::Jsonl, sessions: Some(format), recording, notes, whole: false, keyless: None })
 }
 
 /// The position in the file of an event that the model rejects: `line 3, column 1`.
@@ -216,10 +227,14 @@ impl Input {
         ))
     }
 
-    /// Whether an operation is missing that others may have observed: then a violation proves nothing. In a
-    /// log of events only the last ones are missing, which no other operation has observed.
-    pub fn lacks_an_operation(&self) -> bool {
-        self.format == Format::PorcupineJson && self.recording.torn.is_some()
+    /// What is missing that other operations may have observed: then a violation proves nothing. In a
+    /// log of events only the last ones are truncated, which no other operation has observed.
+    pub fn gap(&self) -> Option<String> {
+        let is_torn = self.format == Format::PorcupineJson && self.recording.torn.is_some();
+        let keyless = self.keyless.map(|call| {
+            format!("the indeterminate operation at event {call}, whose key is unknown (add keys to the invocations),")
+        });
+        is_torn.then(|| "the truncated operation".into()).or(keyless)
     }
 
     /// Splits the tuples of jepsen.independent into keys and values, if the values are such tuples.
@@ -230,17 +245,18 @@ impl Input {
             return Ok(());
         }
         let split = edn::split_keys(history).map_err(|malformed| malformed.to_string())?;
-        let has_key = |index| split.key_id(index).is_some();
-        let answered = |call: &_| split.partner(*call).filter(|done| split.kind(*done) == Kind::Ok);
-        let mut without_key = split.invocations().filter(|call| !has_key(*call));
-        // The invocation decides which object an operation belongs to.
-        if let Some(call) = without_key.find(|call| answered(call).is_some_and(has_key)) {
+        let is_answered = |call: Index| split.partner(call).is_some_and(|done| split.kind(done) == Kind::Ok);
+        let is_late = |call: &Index| {
+            let is_pair = matches!(history.value(*call), Value::Vector(pair) if pair.len() == 2);
+            !is_pair && history.key_id(*call).is_none() && split.key_id(*call).is_some() && is_answered(*call)
+        };
+        // Such a pair may just as well be the result.
+        if let Some(call) = history.invocations().find(is_late) {
             let value = history.value(call);
             return Err(format!(
                 "--tuples yes: event {call} must be invoked with [key value], found {value}"
             ));
         }
-        drop(without_key);
         if asked.is_none() {
             let note = "all values are [key value] pairs, so they were read as jepsen.independent tuples \
                 (use --tuples no if they are not)";

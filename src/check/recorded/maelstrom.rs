@@ -4,6 +4,10 @@ use super::input::Input;
 use super::jepsen_store::{self, value_of};
 use super::model::{Candidate, NoModel};
 use crate::check::job::Job;
+use elenchus_checkers::Stats;
+use elenchus_core::budget::Budget;
+use elenchus_core::checker::Checker;
+use elenchus_core::verdict::{Validity, Verdict};
 use elenchus_workloads::maelstrom::{Challenge, Placement};
 use std::borrow::Cow;
 use std::path::Path;
@@ -12,26 +16,60 @@ use std::path::Path;
 pub(super) fn with_workload<'j>(job: Cow<'j, Job>, input: &Input) -> (Cow<'j, Job>, Option<String>) {
     let found = match &job.model {
         Some(name) => Challenge::named(name),
-        None => of_store(Path::new(&job.path)).or_else(|| of_functions(input)),
+        None => {
+            of_store(Path::new(&job.path)).map(|(challenge, _)| challenge).or_else(|| of_functions(input))
+        }
     };
     let Some(challenge) = found else { return (job, None) };
     let note = job.model.is_none().then(|| format!("checking Maelstrom's workload {}", challenge.name()));
     let mut job = job.into_owned();
-    let model = match challenge {
+    if matches!(challenge, Challenge::ListAppend | Challenge::RwRegister) && job.conditions.is_empty() {
+        job.conditions.push("strict-serializable".into());
+    }
+    job.model = Some(model_of(challenge).into());
+    (Cow::Owned(job), note)
+}
+
+fn model_of(challenge: Challenge) -> &'static str {
+    match challenge {
         Challenge::LinKv => "cas-register",
         Challenge::ListAppend => "list-append",
         Challenge::RwRegister => "rw-register",
         other => other.name(),
-    };
-    if matches!(challenge, Challenge::ListAppend | Challenge::RwRegister) && job.conditions.is_empty() {
-        job.conditions.push("strict-serializable".into());
     }
-    job.model = Some(model.into());
-    (Cow::Owned(job), note)
 }
 
-/// The workload of the run that has this history: from its log, or else from `store/WORKLOAD/TIME/`.
-fn of_store(history: &Path) -> Option<Challenge> {
+/// What Maelstrom requires of a run in its store, whatever the workload: every function succeeds at least once, and
+/// as many operations as its `--availability` asks for.
+pub(super) fn operations(job: &Job, input: &Input) -> Option<Verdict> {
+    let challenge = |(challenge, _): &(Challenge, String)| job.model.as_deref() == Some(model_of(*challenge));
+    let (_, log) = input.whole.then(|| of_store(Path::new(&job.path)))?.filter(challenge)?;
+    let history = &input.recording.history;
+    let mut stats = Stats::new(Vec::new(), 0).check(history, &Budget::unlimited()).ok()?;
+    // A consumer is replaced by an operation that never succeeds.
+    let by_f = stats.figures["by_f"].as_object()?.iter();
+    let never: Vec<&str> =
+        by_f.filter(|(f, tally)| *f != "crash" && tally["ok"] == 0).map(|(f, _)| &**f).collect();
+    (stats.validity, stats.why) = match &never[..] {
+        [] => (
+            Validity::Valid,
+            format!("{} of {} operations succeeded", stats.figures["ok"], history.invocations().count()),
+        ),
+        _ => (
+            Validity::Unknown,
+            format!("no {} ever succeeded, which fails a Maelstrom test", never.join(" and no ")),
+        ),
+    };
+    let availability = ["--availability", ":availability"].into_iter().find_map(|option| {
+        let value = log.match_indices(option).find_map(|(at, _)| value_of(&log[at + option.len()..]))?;
+        if value[0] == "total" { Some(1.0) } else { value[0].parse().ok() }
+    });
+    Some(crate::check::maelstrom::operations(&stats, availability, true))
+}
+
+/// The workload of the run that has this history, and the beginning of its log. The workload is named there, or else
+/// by `store/WORKLOAD/TIME/`.
+fn of_store(history: &Path) -> Option<(Challenge, String)> {
     let history = history.canonicalize().ok()?;
     let run = history.parent()?;
     let log = jepsen_store::head(&run.join(jepsen_store::LOG)).unwrap_or_default();
@@ -43,7 +81,7 @@ fn of_store(history: &Path) -> Option<Challenge> {
         let mut values = log.match_indices(option).filter_map(|(at, _)| value_of(&log[at + option.len()..]));
         values.find_map(|names| Challenge::named(names.first()?))
     });
-    logged.or_else(|| Challenge::named(run.parent()?.file_name()?.to_str()?))
+    Some((logged.or_else(|| Challenge::named(run.parent()?.file_name()?.to_str()?))?, log))
 }
 
 /// The workload whose functions no other model has.
@@ -52,7 +90,12 @@ fn of_functions(input: &Input) -> Option<Challenge> {
     match functions[..] {
         ["echo"] => Some(Challenge::Echo),
         ["generate"] => Some(Challenge::UniqueIds),
-        ["broadcast", "read"] => Some(Challenge::Broadcast),
+        ["broadcast"] | ["broadcast", "read"] => Some(Challenge::Broadcast),
+        _ if functions.contains(&"send")
+            && functions.iter().any(|f| ["poll", "assign", "subscribe"].contains(f)) =>
+        {
+            Some(Challenge::Kafka)
+        }
         _ => None,
     }
 }
@@ -65,9 +108,12 @@ pub(super) fn candidate(job: &Job, challenge: Challenge, input: &Input) -> Resul
         return refuse(format!("--consistency and --initial do not apply to the workload {name}"));
     }
     if let Some(other) = input.functions().into_iter().find(|f| !challenge.functions().contains(f)) {
-        return refuse(format!(
-            "the workload {name} has no operation `{other}`; choose another model with --model"
-        ));
+        return refuse(match (challenge, other) {
+            (Challenge::Kafka, "subscribe" | "txn") => {
+                format!("unsupported operation `{other}`: kafka cannot check consumer groups or transactions")
+            }
+            _ => format!("the workload {name} has no operation `{other}`; choose another model with --model"),
+        });
     }
     let placement = input
         .recording

@@ -9,6 +9,7 @@
 //! | `input` | reads a history from a file |
 //! | `model` | lists the models that fit |
 //! | `decide` | runs their checkers, and decides which result counts |
+//! | `unused` | reports the fields and values that no checker has looked at |
 //! | `small_file` | checks a single small file without a child process |
 //! | `page` | writes the report of a recorded history |
 
@@ -21,3 +22,6 @@ pub(crate) mod manifest;
 pub(crate) mod model;
 pub(super) mod page;
 pub(super) mod small_file;
+#[cfg(test)]
+mod tests;
+mod unused;

@@ -19,6 +19,7 @@ use elenchus_core::format::{Format, Recording};
 use elenchus_core::history::History;
 use elenchus_core::value::Value;
 use elenchus_workloads::maelstrom::Challenge;
+use elenchus_workloads::set::EVENTUAL;
 use std::collections::BTreeSet;
 use std::path::Path;
 
@@ -49,6 +50,9 @@ pub enum NoModel {
 pub fn candidates(job: &Job, input: &Input) -> Result<Vec<Candidate>, NoModel> {
     let choices = choices(job, input.format, &input.recording)?;
     let make = |entry: &Entry| candidate(job, entry, &choices);
+    if job.conditions.iter().any(|name| name == EVENTUAL) {
+        return Ok(vec![eventual_set(job, input, &choices)?]);
+    }
     if let Some(name) = &job.model {
         return match (catalogue::named(name), Challenge::named(name)) {
             (Some(entry), _) => Ok(vec![make(entry)?]),
@@ -78,6 +82,8 @@ pub fn candidates(job: &Job, input: &Input) -> Result<Vec<Candidate>, NoModel> {
         return Ok(vec![of_transactions(job, append, &choices)?]);
     }
     let mut entries: Vec<&Entry> = CATALOGUE.iter().filter(has_all).collect();
+    // Whether reads may lag behind is for the user to say.
+    entries.retain(|entry| entry.name != SET_FULL);
     // Two names of the same checker count as one.
     let mut seen = BTreeSet::new();
     entries.retain(|entry| seen.insert(entry.checker as usize));
@@ -107,6 +113,23 @@ pub fn candidates(job: &Job, input: &Input) -> Result<Vec<Candidate>, NoModel> {
         made.retain(Result::is_ok);
     }
     made.into_iter().collect()
+}
+
+/// The model of sets whose reads may lag behind.
+const SET_FULL: &str = "set-full";
+
+/// That model, if `--consistency eventual` can mean it.
+fn eventual_set(job: &Job, input: &Input, choices: &Choices) -> Result<Candidate, NoModel> {
+    let entry = catalogue::named(SET_FULL).expect("it is in the catalogue");
+    let is_set = job
+        .model
+        .as_deref()
+        .map_or(entry.has_all(input.functions()), |name| ["set", SET_FULL].contains(&name));
+    if !is_set || job.conditions.len() > 1 {
+        let why = format!("--consistency: `{EVENTUAL}` applies only to sets, and without other conditions");
+        return Err(NoModel::Wrong(why));
+    }
+    candidate(&Job { conditions: Vec::new(), ..job.clone() }, entry, choices)
 }
 
 /// Why the history's values do not fit a model that was detected by the names of functions.
@@ -251,7 +274,10 @@ pub fn validate(name: &str) -> Result<(), String> {
 
 /// Checks that a condition exists.
 pub fn validate_condition(name: &str) -> Result<(), String> {
-    if name == LINEARIZABILITY || consistency::named(name).is_some() || transactions::named(name).is_some() {
+    if [LINEARIZABILITY, EVENTUAL].contains(&name)
+        || consistency::named(name).is_some()
+        || transactions::named(name).is_some()
+    {
         return Ok(());
     }
     if UNTESTED.contains(&name) {
@@ -263,7 +289,7 @@ pub fn validate_condition(name: &str) -> Result<(), String> {
     let known: Vec<&str> = CONDITIONS.iter().map(|condition| condition.name).collect();
     let levels: Vec<&str> = LEVELS.iter().map(|level| level.name).collect();
     Err(format!(
-        "--consistency: unknown condition `{name}`; expected one of {LINEARIZABILITY}, {}, or for \
+        "--consistency: unknown condition `{name}`; expected one of {LINEARIZABILITY}, {}, for sets {EVENTUAL}, or for \
          transactions {}",
         known.join(", "),
         levels.join(", ")
@@ -278,7 +304,8 @@ fn unknown(name: &str) -> String {
 }
 
 fn names() -> String {
-    CATALOGUE.iter().map(|entry| entry.name).collect::<Vec<_>>().join(", ")
+    let workloads = Challenge::ALL.map(Challenge::name);
+    CATALOGUE.iter().map(|entry| entry.name).chain(workloads).collect::<Vec<_>>().join(", ")
 }
 
 /// How to read the history: as the user said, or as usual for its format.

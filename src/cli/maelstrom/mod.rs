@@ -12,7 +12,7 @@ use super::exit::Exit;
 use super::test::{self, Style};
 use super::{StoreArgs, broken, check, fresh_seed, serve, usage};
 use crate::check::judge::Judge;
-use crate::check::maelstrom::STRICT_FIGURE;
+use crate::check::maelstrom::{STRICT_FIGURE, remarks};
 use crate::check::verdicts::{self, Verdicts};
 use crate::plan::TrialSpec;
 use crate::plan::maelstrom::SYSTEM;
@@ -160,6 +160,10 @@ fn conclude(trial: &TrialSpec, folder: &Path, verdicts: &Verdicts) -> Exit {
     }
     if !notes.is_empty() {
         output!("\nNotes do not change the exit code, unless --strict is given.");
+    }
+    for remark in verdicts.verdicts.iter().flat_map(remarks) {
+        output!();
+        terminal::wrapped("note: ", remark);
     }
     output!("\n{}", folder.join(file::REPORT).join("index.html").display());
     if verdicts.validity != Validity::Valid {

@@ -156,8 +156,10 @@ fn required_keys(plan: &TrialSpec, out: &Path) -> Result<Vec<(String, Value)>, S
     ];
     let keys =
         keys.into_iter().filter(|(_, value)| *value != json!([])).map(|(key, value)| (key.to_owned(), value));
-    let is_set =
-        |(name, value): &(String, Value)| workloads::option(name).is_some_and(|it| it.default() != *value);
+    // A custom workload does not wait by default.
+    let is_set = |(name, value): &(String, Value)| {
+        name == "final-wait" || workloads::option(name).is_some_and(|it| it.default() != *value)
+    };
     Ok(keys.chain(plan.options().into_iter().filter(is_set)).collect())
 }
 

@@ -4,7 +4,7 @@
 use super::Node;
 use elenchus_core::client::{Request, Response};
 use elenchus_core::outcome::{Cause, Failure, Outcome};
-use elenchus_core::plain::{from_json, to_json};
+use elenchus_core::plain::{parse_json, to_json};
 use elenchus_core::process::Process;
 use elenchus_core::value::Value;
 use elenchus_core::watch::{Change, End, Seen};
@@ -80,8 +80,12 @@ pub(crate) fn custom_request(call: &Call) -> Result<Object, String> {
 
 /// Decodes the answer to such a request, which may be any JSON value.
 pub(crate) fn custom_outcome(line: &str, id: u64) -> Result<Outcome<Value>, Cause> {
-    let any = |json: &Json| Some(from_json(json.clone()));
-    decode(line, id, any, any)
+    // `serde_json` turns wide integers into floats.
+    let exact = |name: &str| {
+        let Value::Map(fields) = parse_json(line).ok()? else { return None };
+        fields.into_iter().find(|(key, _)| key.as_text() == Some(name)).map(|(_, value)| value)
+    };
+    decode(line, id, |_| exact("ok"), |_| exact("refused"))
 }
 
 /// Decodes the answer to the request with this id; an error if the line is not a valid answer.
@@ -211,6 +215,13 @@ mod tests {
         assert_eq!(read(r#"{"id":7,"info":"timeout"}"#), Ok(Outcome::info("timeout")));
         let refused = Outcome::Fail(Failure::Refused(Some(Response::Value(Value::str("a")))));
         assert_eq!(read(r#"{"id":7,"refused":"a"}"#), Ok(refused));
+    }
+
+    #[test]
+    fn wide_integers_in_custom_answers_stay_exact() {
+        let wide = "36893488147419103233";
+        let answer = custom_outcome(&format!(r#"{{"ok":[{wide}],"id":7}}"#), 7);
+        assert_eq!(answer, Ok(Outcome::Ok(Value::vector([Value::BigInt(wide.into())]))));
     }
 
     #[test]

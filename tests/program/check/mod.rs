@@ -8,6 +8,7 @@ mod meanings;
 mod registers;
 mod saved;
 mod transactions;
+mod unused;
 
 use crate::common::{Store, elenchus, expect_code, json, program, refused, required, text};
 use std::io::Write;
@@ -310,7 +311,7 @@ fn registers_can_be_judged_by_weaker_conditions() {
         elenchus(&["check", &stale, "--condition", "sequential", "--condition", "linearizability", "--json"]);
     expect_code(&both, 1);
     assert_eq!(line_of(&both)["verdicts"].as_array().map(Vec::len), Some(2));
-    refused(&["check", &stale, "--condition", "eventual"], &["eventual", "sequential", "linearizability"]);
+    refused(&["check", &stale, "--condition", "whenever"], &["whenever", "sequential", "linearizability"]);
     refused(&["check", &stale, "--condition", "sequential", "--model", "set"], &["only to register"]);
 }
 

@@ -9,7 +9,7 @@ use super::generator::by_weight;
 use super::{CustomSpec, OperationSpec};
 use crate::final_reads::FinalReads;
 use elenchus_checkers::recovery::RECOVERY_TIME_MAX;
-use elenchus_core::generator::{Action, Context, Event, Generator, Next, What};
+use elenchus_core::generator::{Action, Context, Event, Generator, Next, What, sleep};
 use elenchus_core::outcome::{Failure, Outcome};
 use elenchus_core::process::Slot;
 use elenchus_core::time::Time;
@@ -29,7 +29,7 @@ const FIRST_UNIQUE: i64 = 1_000_000_000;
 pub(super) struct FinalPhase(VecDeque<Box<dyn Generator<Call, Value>>>);
 
 impl FinalPhase {
-    pub fn new(spec: &CustomSpec, shape: &Shape, converges: bool) -> FinalPhase {
+    pub fn new(spec: &CustomSpec, shape: &Shape, converges: bool, wait: Duration) -> FinalPhase {
         let source = Source { rng: shape.seed.stream("final").rng(), next_unique: FIRST_UNIQUE };
         let source = Rc::new(RefCell::new(source));
         let mut steps: VecDeque<Box<dyn Generator<Call, Value>>> = VecDeque::new();
@@ -40,9 +40,12 @@ impl FinalPhase {
             key: Value::Int(0),
             has_succeeded: BTreeMap::new(),
             nodes: vec![Node::default(); shape.nodes.min(shape.concurrency) as usize],
-            waits_for_nodes: spec.finals.is_empty(),
+            waits_for_nodes: spec.finals.is_empty() || !wait.is_zero(),
             until: None,
         }));
+        if !wait.is_zero() {
+            steps.push_back(Box::new(sleep(wait)));
+        }
         for (number, operation) in (1..).zip(spec.finals.clone()) {
             let source = source.clone();
             let is_compared = converges && number == spec.finals.len();
@@ -99,7 +102,7 @@ struct Recovering {
     /// For each operation that the main phase invoked, whether it ever succeeded there.
     has_succeeded: BTreeMap<&'static str, bool>,
     nodes: Vec<Node>,
-    /// Whether every node must answer too, since no final operation will ask it.
+    /// Whether every node must answer too, since no final operation will ask it in time.
     waits_for_nodes: bool,
     /// When it gives up; `None` during the main phase.
     until: Option<Time>,

@@ -25,7 +25,9 @@ pub use argument::Argument;
 pub use model::{Model, ModelError};
 pub use spec::{CustomSpec, Function, OperationSpec};
 
-use crate::WorkloadSetup;
+use crate::maelstrom::FINAL_WAIT;
+use crate::set::EVENTUAL;
+use crate::{AnyOption, WorkloadInfo, WorkloadSetup};
 use elenchus_core::LocalFuture;
 use elenchus_core::checker::Checker;
 use elenchus_core::client::{Capability, Client};
@@ -36,9 +38,24 @@ use elenchus_core::workload::{Call, Shape, Vocabulary, Workload};
 use final_check::FinalCheck;
 use final_phase::FinalPhase;
 use generator::Operations;
+use std::time::Duration;
 
 /// The name of every custom workload in plans and histories.
 pub const NAME: &str = "custom";
+
+/// What the planner knows about it.
+pub fn info() -> WorkloadInfo {
+    static OPTIONS: &[&dyn AnyOption] = &[&FINAL_WAIT];
+    WorkloadInfo { options: OPTIONS, ..WorkloadInfo::new(NAME, "described in the campaign") }
+}
+
+impl CustomSpec {
+    /// Whether its model is a set whose reads may lag behind.
+    pub fn is_eventual(&self, consistency: Option<&str>) -> bool {
+        consistency == Some(EVENTUAL)
+            || matches!(&self.model, Some(Model::BuiltIn(name)) if name == "set-full")
+    }
+}
 
 /// The workload.
 pub struct Custom {
@@ -46,17 +63,21 @@ pub struct Custom {
     prefix: String,
     consistency: Option<String>,
     converges: bool,
+    final_wait: Duration,
     final_check: FinalCheck,
 }
 
 impl Custom {
-    /// With `converges`, the last final operation is repeated while the nodes disagree.
+    /// With `converges`, or for an eventually consistent set, the last final operation is repeated while the nodes
+    /// disagree.
     pub fn new(spec: &CustomSpec, setup: &WorkloadSetup<'_>, converges: bool) -> Custom {
+        let waits = setup.options.contains_key(FINAL_WAIT.spec().name);
         Custom {
             spec: spec.clone(),
             prefix: setup.prefix.into(),
             consistency: setup.consistency.map(str::to_owned),
-            converges,
+            converges: converges || spec.is_eventual(setup.consistency),
+            final_wait: if waits { setup.get(&FINAL_WAIT).0 } else { Duration::ZERO },
             final_check: FinalCheck {
                 functions: spec.finals.iter().map(|operation| operation.f.name()).collect(),
                 nodes: setup.nodes.to_vec(),
@@ -110,7 +131,7 @@ impl Workload for Custom {
     }
 
     fn final_generator(&self, shape: &Shape) -> Box<dyn Generator<Call, Value>> {
-        Box::new(FinalPhase::new(&self.spec, shape, self.converges))
+        Box::new(FinalPhase::new(&self.spec, shape, self.converges, self.final_wait))
     }
 
     fn checkers(&self) -> Vec<Box<dyn Checker>> {

@@ -2,6 +2,7 @@
 
 use super::argument::Source;
 use super::{CustomSpec, OperationSpec};
+use crate::set::EVENTUAL;
 use elenchus_checkers::consistency;
 use elenchus_checkers::linearizability::Subject;
 use elenchus_checkers::models::catalogue::{self, CATALOGUE, Choices, Entry};
@@ -116,7 +117,7 @@ impl CustomSpec {
         let unfit = || {
             ModelError::Consistency(format!(
                 "`{}` does not apply to this model: weaker conditions apply to register and cas-register, \
-                 isolation levels to list-append and rw-register",
+                 isolation levels to list-append and rw-register, and eventual to set",
                 consistency.unwrap_or_default()
             ))
         };
@@ -131,6 +132,7 @@ impl CustomSpec {
             None => return Ok(Vec::new()),
         };
         let checkers = match (entry.name, consistency) {
+            ("set" | "set-full", Some(EVENTUAL)) => self::entry("set-full")?.checkers(&choices),
             ("list-append" | "rw-register", level) => {
                 let level = transactions::named(level.unwrap_or("strict-serializable")).ok_or_else(unfit)?;
                 let objects = if entry.name == "list-append" { Objects::Lists } else { Objects::Registers };

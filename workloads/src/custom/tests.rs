@@ -79,7 +79,8 @@ impl Pretend<Call, Value> for Broken {
 
 /// The time, the process and the name of each operation of the final phase, on three nodes.
 fn final_phase(spec: &CustomSpec, broken: &'static str) -> Vec<(Time, u32, &'static str)> {
-    let mut phase = FinalPhase::new(spec, &Shape { seed: Seed(1), concurrency: 3, nodes: 3 }, false);
+    let mut phase =
+        FinalPhase::new(spec, &Shape { seed: Seed(1), concurrency: 3, nodes: 3 }, false, Duration::ZERO);
     let calls = simulate(&mut phase, &mut Broken(broken), Context::new(3), 10_000).invocations();
     calls.into_iter().map(|(time, process, call)| (time, process.0, call.f)).collect()
 }
@@ -100,4 +101,15 @@ fn a_broken_operation_gets_the_whole_recovery_time() {
     let (time, _, f) = *calls.last().expect("operations");
     assert!(f == "put" && (30..31).contains(&time.since(Time::ZERO).as_secs()), "{f} at {time}");
     assert!((0..3).all(|node| calls.iter().any(|(_, process, f)| (*process, *f) == (node, "get"))));
+}
+
+#[test]
+fn the_final_wait_begins_when_every_node_has_answered() {
+    let spec = spec(json!({"operations": [{"f": "put"}], "final": [{"f": "size"}]}));
+    let shape = Shape { seed: Seed(1), concurrency: 3, nodes: 3 };
+    let mut phase = FinalPhase::new(&spec, &shape, false, Duration::from_secs(40));
+    let calls = simulate(&mut phase, &mut Broken(""), Context::new(3), 10_000).invocations();
+    let seconds: Vec<_> =
+        calls.iter().map(|(time, _, call)| (call.f, time.since(Time::ZERO).as_secs())).collect();
+    assert_eq!(seconds, [[("put", 0); 3], [("size", 40); 3]].concat());
 }

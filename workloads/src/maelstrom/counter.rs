@@ -18,7 +18,7 @@ fn reads<'r, 'h>(recorded: &'r Recorded<'h>) -> impl Iterator<Item = (&'r Op<'h>
 }
 
 fn shown(value: Option<i64>) -> String {
-    value.map_or("no integer".into(), |value| value.to_string())
+    value.map_or("no 64-bit integer".into(), |value| value.to_string())
 }
 
 /// The closed ranges of `sum` plus any subset of `deltas`; `None` if there are too many.
@@ -68,6 +68,7 @@ pub(super) fn sum(name: &str, recorded: &Recorded<'_>) -> Verdict {
     });
     let otherwise = match finals.len() {
         0 => Err("no final read succeeded, so nothing was checked".into()),
+        _ if !recorded.has_update() => Err("no addition succeeded, so nothing was checked".into()),
         reads => Ok(format!("{} returned {expected}", count(reads, "final read"))),
     };
     verdict(name, anomalies.collect(), wrong.len(), otherwise)

@@ -27,6 +27,7 @@ pub use recorded::{Placement, final_phase};
 
 use crate::transactions::{ANY_LEVEL, KEY_COUNT, MAX_TXN_LENGTH, MAX_WRITES_PER_KEY};
 use crate::{AnyOption, KindList, WorkloadKind, WorkloadOption, WorkloadSetup};
+use elenchus_checkers::recovery::RECOVERY_TIME_MAX;
 use elenchus_checkers::transactions::{self, Anomaly, CycleKind, Isolation, Level, Objects};
 use elenchus_core::LocalFuture;
 use elenchus_core::checker::Checker;
@@ -117,7 +118,7 @@ impl Challenge {
     /// The checkers of its histories. `level` applies to transactions.
     pub fn checkers(self, placement: &Placement, level: Option<&'static Level>) -> Vec<Box<dyn Checker>> {
         let rule = |name, check: fn(&str, &Recorded<'_>) -> Verdict| -> Box<dyn Checker> {
-            Box::new(Rule { name, check, placement: placement.clone() })
+            Box::new(Rule { name, challenge: self, check, placement: placement.clone() })
         };
         let isolation = |objects| -> Box<dyn Checker> {
             let level = level.or(transactions::named("strict-serializable"));
@@ -129,7 +130,11 @@ impl Challenge {
             Broadcast | GSet => vec![rule("set", set::stability), rule(REPLICAS, set::replicas)],
             GCounter | PnCounter => vec![rule("counter", counter::sum), rule(REPLICAS, counter::replicas)],
             LinKv => lin_kv::checkers(),
-            Kafka => vec![rule("kafka", kafka::logs), rule(CONSUMERS, kafka::consumers)],
+            Kafka => vec![
+                rule("kafka", kafka::logs),
+                rule(FINAL_POLLS, kafka::completeness),
+                rule(CONSUMERS, kafka::consumers),
+            ],
             ListAppend => vec![isolation(Objects::Lists)],
             RwRegister => vec![isolation(Objects::Registers)],
         };
@@ -152,12 +157,19 @@ impl Challenge {
 const REPLICAS: &str = "replicas";
 const REPLIES: &str = "replies";
 const CONSUMERS: &str = "consumers";
+const FINAL_POLLS: &str = "final-polls";
 const REFUSALS: &str = "refusals";
+
+/// The figure with remarks for the author of a Maelstrom node, which change no verdict.
+pub const NOTES: &str = "notes";
+
+/// How long Maelstrom's final polls may take.
+const POLLING_MAX: Duration = Duration::from_secs(10);
 
 /// Whether a workload's verdict that is not valid goes beyond what Maelstrom checks.
 pub fn is_stricter(challenge: Challenge, level: Option<&Level>, verdict: &Verdict) -> bool {
     if verdict.checker != "isolation" {
-        return [REPLICAS, REPLIES, CONSUMERS, REFUSALS].contains(&verdict.checker.as_str())
+        return [REPLICAS, REPLIES, CONSUMERS, FINAL_POLLS, REFUSALS].contains(&verdict.checker.as_str())
             || verdict.checker == "counter" && is_vacuous(verdict);
     }
     let Some(level) = level else { return false };
@@ -186,7 +198,7 @@ pub static FINAL_WAIT: WorkloadOption<Span> = WorkloadOption::new(
     "final-wait",
     "DURATION",
     Span(Duration::from_secs(10)),
-    "broadcast, g-set, g-counter, pn-counter, kafka: time between healing and the final reads",
+    "broadcast, g-set, g-counter, pn-counter, kafka, custom: time between healing and the final reads",
 )
 .tuning();
 
@@ -230,9 +242,11 @@ struct Maelstrom {
 
 impl Maelstrom {
     fn new(challenge: Challenge, setup: &WorkloadSetup<'_>) -> Maelstrom {
+        let mut placement = Placement::new(setup.nodes.to_vec(), setup.concurrency);
+        placement.has_maelstrom_nodes = setup.has_maelstrom_nodes;
         Maelstrom {
             challenge,
-            placement: Placement::new(setup.nodes.to_vec(), setup.concurrency),
+            placement,
             level: setup.consistency.and_then(transactions::named),
             keys: KeyPool::new(setup.get(&KEY_COUNT), setup.get(&MAX_WRITES_PER_KEY)),
             txn_length_max: setup.get(&MAX_TXN_LENGTH),
@@ -320,7 +334,11 @@ impl Workload for Maelstrom {
                 let reads = each_slot(|_| repeat(call("read", Value::Nil)).once());
                 Box::new(sequence(vec![Box::new(sleep(self.final_wait)), Box::new(reads)]))
             }
-            Kafka => Box::new(kafka::FinalPolls::new(self.final_wait, shape)),
+            Kafka => {
+                // A real broker gets as long to recover as any other system.
+                let limit = if self.placement.has_maelstrom_nodes { POLLING_MAX } else { RECOVERY_TIME_MAX };
+                Box::new(kafka::FinalPolls::new(self.final_wait, limit, shape))
+            }
             Echo | UniqueIds | LinKv | ListAppend | RwRegister => Box::new(sequence(Vec::new())),
         }
     }

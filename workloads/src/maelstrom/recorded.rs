@@ -1,6 +1,7 @@
 //! A history as the checkers of these workloads see it, and the parts of their verdicts.
 
 use super::requests::json;
+use super::{Challenge, kafka};
 use elenchus_core::budget::Budget;
 use elenchus_core::checker::Checker;
 use elenchus_core::event::{Index, Kind};
@@ -9,6 +10,7 @@ use elenchus_core::history::{EventRef, History, Malformed};
 use elenchus_core::process::{NodeId, Process};
 use elenchus_core::value::Value;
 use elenchus_core::verdict::{Anomaly, Exhibit, Validity, Verdict};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// The number of anomalies that a verdict describes; the others are counted.
@@ -19,12 +21,14 @@ pub(super) const ANOMALIES_MAX: usize = 8;
 pub struct Placement {
     nodes: Vec<NodeId>,
     concurrency: u32,
+    /// Whether the nodes were written for Maelstrom, whose verdicts they must get.
+    pub(super) has_maelstrom_nodes: bool,
 }
 
 impl Placement {
     /// The placement of a trial: slot `i` uses node `i mod nodes`.
     pub fn new(nodes: Vec<NodeId>, concurrency: u32) -> Placement {
-        Placement { nodes, concurrency }
+        Placement { nodes, concurrency, has_maelstrom_nodes: false }
     }
 
     /// The node of a process.
@@ -91,6 +95,20 @@ impl<'h> Recorded<'h> {
     pub fn node(&self, op: &Op<'_>) -> String {
         let process = op.call.process;
         self.placement.node(process).map_or_else(|| format!("process {process}"), ToString::to_string)
+    }
+
+    /// The node that served an operation, if the history says so.
+    pub fn placed(&self, op: &Op<'_>) -> Option<&'h NodeId> {
+        self.placement.node(op.call.process)
+    }
+
+    pub fn has_maelstrom_nodes(&self) -> bool {
+        self.placement.has_maelstrom_nodes
+    }
+
+    /// Whether an operation succeeded that is no read.
+    pub fn has_update(&self) -> bool {
+        self.ops.iter().any(|op| op.call.f != "read" && op.ok().is_some())
     }
 
     /// The successful reads, with their completions.
@@ -178,9 +196,33 @@ pub(super) fn verdict(
     Verdict { class: Some(first.class.clone()), anomalies, ..Verdict::new(name, Validity::Invalid, why) }
 }
 
-/// A checker whose time is about linear in the size of the history, so that it needs no budget.
+/// Refuses an event unless its value `fits`, which means that it is `what`.
+pub(super) fn expect(event: &EventRef<'_>, fits: bool, what: &str) -> Result<(), Malformed> {
+    let what = || format!("expected {what} in `{}`, found {}", event.f, json(event.value));
+    if fits { Ok(()) } else { Err(Malformed { index: event.index, what: what() }) }
+}
+
+/// Refuses a recorded operation that the checkers would skip or misread.
+fn validate(challenge: Challenge, op: &Op<'_>) -> Result<(), Malformed> {
+    match (challenge, op.call.f, op.ok()) {
+        (Challenge::Kafka, ..) => kafka::validate(op),
+        (Challenge::GCounter | Challenge::PnCounter, "add", _) => {
+            expect(&op.call, op.call.value.as_int().is_some(), "a 64-bit integer")
+        }
+        (Challenge::Broadcast | Challenge::GSet, "read", Some(done)) => expect(
+            done,
+            matches!(done.value, Value::Nil | Value::Vector(_) | Value::List(_) | Value::Set(_)),
+            "a list",
+        ),
+        _ => Ok(()),
+    }
+}
+
+/// A checker whose time is about linear in the size of the history, so that it needs no budget. Each key is a separate
+/// object.
 pub(super) struct Rule {
     pub name: &'static str,
+    pub challenge: Challenge,
     pub check: fn(&str, &Recorded<'_>) -> Verdict,
     pub placement: Placement,
 }
@@ -197,7 +239,26 @@ impl Checker for Rule {
             done: history.partner(call).map(|done| history.event(done)),
             is_final: call >= final_phase,
         };
-        let recorded = Recorded { ops: history.invocations().map(op).collect(), placement: &self.placement };
-        Ok((self.check)(self.name, &recorded))
+        let mut objects: BTreeMap<Option<&Value>, Vec<Op<'_>>> = BTreeMap::new();
+        for op in history.invocations().map(op) {
+            validate(self.challenge, &op)?;
+            // Replies are well formed or not, whatever their keys.
+            let key = op.call.key.filter(|key| !key.is_nil() && self.name != super::REPLIES);
+            objects.entry(key).or_default().push(op);
+        }
+        let (keys, check) =
+            (objects.len(), |ops| (self.check)(self.name, &Recorded { ops, placement: &self.placement }));
+        let verdicts = objects.into_iter().map(|(key, ops)| (key, check(ops)));
+        let Some((key, mut worst)) = verdicts.rev().max_by_key(|(_, verdict)| verdict.validity) else {
+            return Ok(check(Vec::new()));
+        };
+        if let Some(key) = key {
+            worst.why = format!("key {key}: {}", worst.why);
+            worst.anomalies.iter_mut().for_each(|anomaly| _ = anomaly.key.get_or_insert(key.to_string()));
+        }
+        if keys > 1 && worst.validity == Validity::Valid {
+            worst.why = format!("all {keys} keys are valid; {}", worst.why);
+        }
+        Ok(worst)
     }
 }

@@ -11,7 +11,12 @@ use std::collections::BTreeMap;
 
 /// What a node did wrong, if the reply to this operation was malformed.
 fn wrong_reply(recorded: &Recorded<'_>, op: &Op<'_>) -> Option<String> {
-    Some(format!("{} {}", recorded.node(op), op.error()?.strip_prefix(WRONG_REPLY)?))
+    let error = op.error()?;
+    // The second wording is that of Maelstrom's own histories.
+    let of_maelstrom = error
+        .contains("Malformed RPC response")
+        .then_some("sent a reply that Maelstrom rejected as malformed");
+    Some(format!("{} {}", recorded.node(op), error.strip_prefix(WRONG_REPLY).or(of_maelstrom)?))
 }
 
 /// Every reply has the keys and types that the protocol defines.
@@ -70,5 +75,8 @@ pub(super) fn unique_ids(name: &str, recorded: &Recorded<'_>) -> Verdict {
         .with_figure("acknowledged_count", acknowledged)
         .with_figure("duplicated_count", duplicated.len())
         .with_figure("duplicated", listed.collect::<Map<_, _>>())
-        .with_figure("range", ends.map(|id| id.and_then(|id| to_json(id).ok())).to_vec())
+        .with_figure(
+            "range",
+            ends.map(|id| id.map(|id| to_json(id).unwrap_or_else(|_| json(id).into()))).to_vec(),
+        )
 }

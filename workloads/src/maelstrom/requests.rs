@@ -14,27 +14,32 @@ use std::collections::BTreeMap;
 /// The beginning of the error of an operation whose reply was malformed.
 pub(super) const WRONG_REPLY: &str = "wrong reply: ";
 
+/// The beginning of the error of a poll whose offsets were not committed.
+pub(super) const COMMIT_FAILED: &str = "commit_offsets: ";
+
 /// The type of the one field that a reply may have.
 #[derive(Clone, Copy)]
 enum Type {
     Any,
     Integer,
+    Offset,
     List,
     Offsets,
     Messages,
 }
 
 impl Type {
-    /// Go encodes an empty slice or map as null.
+    /// Go encodes a nil slice or map as null. Maelstrom's schemas allow that for lists only.
     fn accepts(self, value: &Value) -> bool {
         let is_list = |value: &Value, is_item: fn(&Value) -> bool| {
             value.is_nil() || value.as_items().is_some_and(|items| items.iter().all(is_item))
         };
-        let is_map = matches!(value, Value::Map(_) | Value::Nil);
+        let is_map = matches!(value, Value::Map(_));
         let is_message = |pair: &Value| matches!(pair.as_items(), Some([Value::Int(_), _]));
         match self {
             Type::Any => true,
-            Type::Integer => value.as_int().is_some(),
+            Type::Integer => matches!(value, Value::Int(_) | Value::BigInt(_)),
+            Type::Offset => value.as_int().is_some(),
             Type::List => is_list(value, |_| true),
             Type::Offsets => is_map && entries(value).all(|(_, offset)| offset.as_int().is_some()),
             Type::Messages => is_map && entries(value).all(|(_, pairs)| is_list(pairs, is_message)),
@@ -45,6 +50,7 @@ impl Type {
         match self {
             Type::Any => "any value",
             Type::Integer => "an integer",
+            Type::Offset => "a 64-bit integer",
             Type::List => "a list",
             Type::Offsets => "an object with an integer for each key",
             Type::Messages => "an object with a list of [offset, message] pairs for each key",
@@ -106,12 +112,14 @@ fn nth(list: &Value, at: usize) -> Value {
     list.as_items().and_then(|items| items.get(at)).cloned().unwrap_or(Value::Nil)
 }
 
-/// The steps of the request, with the values that the reads of the reply have.
+/// The steps of the request, with the values that the reads of the reply have. As in Maelstrom, the reply may leave out
+/// writes.
 async fn transaction(challenge: Challenge, client: &mut dyn Client, steps: &Value) -> Step<Value> {
     let request = call("txn", map([("txn", steps.clone())]));
     let reply = ask(client, &request, Some(("txn", Type::List))).await?;
     let is_read = |step: &&Value| nth(step, 0).as_text() == Some("r");
-    let mut reads = reply.as_items().unwrap_or_default().iter().filter(is_read);
+    let (asked, answered) = (steps.as_items().unwrap_or_default(), reply.as_items().unwrap_or_default());
+    let mut reads = answered.iter().filter(is_read);
     let complete = |step: &Value| {
         if !is_read(&step) {
             return Some(step.clone());
@@ -121,8 +129,11 @@ async fn transaction(challenge: Challenge, client: &mut dyn Client, steps: &Valu
         let fits = challenge == Challenge::RwRegister || Type::List.accepts(seen);
         (fits && *key == nth(step, 1)).then(|| read.clone())
     };
-    let completed: Option<Box<[Value]>> = steps.as_items().unwrap_or_default().iter().map(complete).collect();
-    completed.map(Value::Vector).ok_or_else(|| {
+    let completed: Option<Box<[Value]>> = asked.iter().map(complete).collect();
+    let mut writes = asked.iter().filter(|step| !is_read(step));
+    let has_own_writes =
+        answered.iter().filter(|step| !is_read(step)).all(|step| writes.any(|write| write == step));
+    completed.filter(|_| has_own_writes && reads.next().is_none()).map(Value::Vector).ok_or_else(|| {
         let seen = if challenge == Challenge::RwRegister { "the value" } else { "the list" };
         let expected = format!("the same steps in `txn`, each read with {seen} that it saw, or null");
         wrong(&request, &map([("txn", reply.clone())]), &expected)
@@ -132,7 +143,7 @@ async fn transaction(challenge: Challenge, client: &mut dyn Client, steps: &Valu
 async fn send(client: &mut dyn Client, step: &Value) -> Step<Value> {
     let (key, message) = (nth(step, 1), nth(step, 2));
     let request = call("send", map([("key", key.clone()), ("msg", message.clone())]));
-    let offset = ask(client, &request, Some(("offset", Type::Integer))).await?;
+    let offset = ask(client, &request, Some(("offset", Type::Offset))).await?;
     Ok(Value::vector([Value::vector([Value::str("send"), key, Value::vector([offset, message])])]))
 }
 
@@ -143,7 +154,11 @@ async fn poll(client: &mut dyn Client, offsets: Value) -> Step<Value> {
     let highest: BTreeMap<&str, Value> =
         super::kafka::highest_offsets(&messages).map(|(key, offset)| (key, Value::Int(offset))).collect();
     if !highest.is_empty() {
-        ask(client, &call("commit_offsets", map([("offsets", map(highest))])), None).await?;
+        let commit = ask(client, &call("commit_offsets", map([("offsets", map(highest))])), None).await;
+        commit.map_err(|outcome| match outcome {
+            Outcome::Fail(Failure::NotDone(cause)) => Outcome::not_done(format!("{COMMIT_FAILED}{cause}")),
+            other => other,
+        })?;
     }
     Ok(Value::vector([Value::vector([Value::str("poll"), messages])]))
 }
@@ -160,7 +175,7 @@ async fn ask(client: &mut dyn Client, request: &Call, expected: Option<(&str, Ty
         ("type", _) => (value.as_text() != Some(&reply_type)).then(|| format!("the type `{reply_type}`")),
         ("in_reply_to", _) => None,
         ("msg_id", _) => {
-            value.as_int().is_none().then(|| "an integer in `msg_id`, or no such key".to_owned())
+            (!Type::Integer.accepts(value)).then(|| "an integer in `msg_id`, or no such key".to_owned())
         }
         (_, Some((name, of))) if name == key => {
             (!of.accepts(value)).then(|| format!("{} in `{name}`", of.describe()))
@@ -185,7 +200,10 @@ fn wrong(request: &Call, reply: &Value, expected: &str) -> Outcome<Value> {
 /// A value as JSON, shortened for a sentence.
 pub(super) fn json(value: &Value) -> String {
     const CHARS_MAX: usize = 150;
-    let text = to_json(value).map_or_else(|_| value.to_string(), |json| json.to_string());
+    let text = match value {
+        Value::BigInt(digits) => digits.to_string(),
+        _ => to_json(value).map_or_else(|_| value.to_string(), |json| json.to_string()),
+    };
     match text.char_indices().nth(CHARS_MAX) {
         Some((end, _)) => format!("{}…", &text[..end]),
         None => text,

@@ -53,10 +53,17 @@ fn contents<'h>(read: &EventRef<'h>) -> &'h [Value] {
 }
 
 fn elements<'r, 'h>(recorded: &'r Recorded<'h>) -> Vec<Element<'r, 'h>> {
-    let adds = recorded.ops.iter().filter(|op| op.call.f != "read");
-    let mut elements: Vec<Element<'_, '_>> =
-        adds.map(|add| Element { add, known: add.ok(), absent: None, is_stable: false }).collect();
-    let positions: BTreeMap<&Value, usize> = elements.iter().map(|one| one.add.call.value).zip(0..).collect();
+    let (mut elements, mut positions) = (Vec::<Element<'_, '_>>::new(), BTreeMap::new());
+    for add in recorded.ops.iter().filter(|op| op.call.f != "read") {
+        let element = Element { add, known: add.ok(), absent: None, is_stable: false };
+        // A recorded history may add an element again.
+        let at = *positions.entry(add.call.value).or_insert(elements.len());
+        match elements.get_mut(at) {
+            None => elements.push(element),
+            Some(earlier) if earlier.known.is_none() && !add.has_failed() => *earlier = element,
+            Some(_) => {}
+        }
+    }
     // The elements that all reads so far have, and the latest of those reads that has each element.
     let (mut everywhere, mut seen_in): (Vec<usize>, _) =
         ((0..elements.len()).collect(), vec![usize::MAX; elements.len()]);
@@ -183,6 +190,7 @@ pub(super) fn replicas(name: &str, recorded: &Recorded<'_>) -> Verdict {
     });
     let otherwise = match (finals().count(), &recorded.silent_nodes()[..]) {
         (0, []) => Err("the history ends before the final reads".into()),
+        _ if !recorded.has_update() => Err("no value was acknowledged, so nothing was checked".into()),
         (reads, []) => Ok(format!("{} with every acknowledged value", count(reads, "final read"))),
         (_, silent) => Err(format!("no final read succeeded on {}", silent.join(", "))),
     };

@@ -100,10 +100,101 @@ fn each_anomaly_of_a_log_is_found_and_gaps_are_allowed() {
     ] {
         assert_eq!(results(Kafka, &format!("{sends}final\n{rest}"))[0], expected, "{rest}");
     }
+    let invented = history(&format!("{sends}final\n{all}{}", poll("[10 4]")));
     assert_eq!(
-        results(Kafka, &format!("{sends}final\n{all}{}", poll("[10 4]"))),
-        ["Valid", "unexpected-value"]
+        classes(Kafka, &Placement::default(), &invented),
+        ["Valid", "Valid", "unexpected-value", "Valid"]
     );
+}
+
+fn classes(challenge: Challenge, placement: &Placement, history: &History) -> Vec<String> {
+    let class = |checker: &dyn Checker| match checker.check(history, &Budget::unlimited()) {
+        Ok(verdict) => verdict.class.unwrap_or(format!("{:?}", verdict.validity)),
+        Err(malformed) => malformed.what,
+    };
+    challenge.checkers(placement, None).iter().map(|checker| class(&**checker)).collect()
+}
+
+const TWO_SENDS: &str = "0 send [[:send 6 :a] [:send 6 :b]] → ok [[:send 6 [0 :a]] [:send 6 [1 :b]]]\n";
+
+#[test]
+fn every_step_of_a_send_or_a_poll_counts_and_keys_may_be_integers() {
+    let polling =
+        |steps: &str| results(Kafka, &format!("{TWO_SENDS}final\n1 poll [[:poll] [:poll]] → ok {steps}"));
+    assert_eq!(polling("[[:poll {6 [[0 :a]]}] [:poll {\"6\" [[1 :b]]}]]"), ["Valid", "Valid"]);
+    assert_eq!(polling("[[:poll {6 [[0 :a]]}] [:poll {}]]")[0], "unseen");
+    assert_eq!(polling("[[:poll {6 [[0 :a]]}] [:poll {6 [[1 :c]]}]]")[0], "inconsistent-offsets");
+    for unread in [
+        "0 send [[:send 6 :a] [:poll]] → info",
+        "0 send [[:send 6 :a]] → ok",
+        "0 poll [[:poll]] → ok [[:poll {6 [0]}]]",
+    ] {
+        assert!(
+            classes(Kafka, &Placement::default(), &history(unread))[0].starts_with("expected "),
+            "{unread}"
+        );
+    }
+}
+
+#[test]
+fn the_final_polls_of_every_node_must_return_every_message_again() {
+    let poll = |process, from, end| format!("{process} poll [[:poll {{6 {from}}}]] → {end}\n");
+    let (both, first, none) =
+        ("ok [[:poll {6 [[0 :a] [1 :b]]}]]", "ok [[:poll {6 [[0 :a]]}]]", "ok [[:poll {}]]");
+    let after = |earlier: &str, polls: String| format!("{TWO_SENDS}{earlier}final\n1 seek [6] → ok\n{polls}");
+    let (polled, other_node) = (poll(0, 0, both), poll(1, 0, both) + "0 seek [6] → ok\n");
+    for (earlier, polls, expected) in [
+        (&*polled, poll(1, 0, both), ["Valid", "Valid"]),
+        (&polled, poll(1, 0, none), ["Valid", "lost-write"]),
+        (&polled, poll(1, 0, first) + &poll(1, 1, none), ["Valid", "lost-write"]),
+        (&polled, poll(1, 0, both) + "1 seek [6] → ok\n" + &poll(1, 0, none), ["Valid", "lost-write"]),
+        (&polled, other_node.clone() + &poll(0, 0, none), ["Valid", "lost-write"]),
+        (&polled, other_node + &poll(0, 0, "fail"), ["Valid", "Unknown"]),
+        (&polled, poll(1, 0, "fail"), ["Valid", "Unknown"]),
+        ("", poll(1, 0, "fail"), ["Unknown", "Unknown"]),
+        ("", poll(1, 0, none) + &poll(1, 0, "info"), ["Unknown", "Unknown"]),
+        ("", poll(1, 0, first), ["Unknown", "Unknown"]),
+        ("", poll(1, 0, "fail") + &poll(1, 0, both), ["Valid", "Valid"]),
+        ("", poll(1, 0, first) + &poll(1, 1, none), ["unseen", "lost-write"]),
+    ] {
+        assert_eq!(results(Kafka, &after(earlier, polls.clone())), expected, "{earlier}{polls}");
+    }
+    let mut of_maelstrom = Placement::default();
+    of_maelstrom.has_maelstrom_nodes = true;
+    assert_eq!(classes(Kafka, &of_maelstrom, &history(&after("", poll(1, 0, "fail"))))[0], "unseen");
+}
+
+#[test]
+fn keys_separate_objects() {
+    for (challenge, lines) in [
+        (UniqueIds, "0 generate [A nil] → ok [A 5]\n1 generate [B nil] → ok [B 5]"),
+        (
+            GSet,
+            "0 add [A 1] → ok\n0 add [B 2] → ok\nfinal\n0 read [A nil] → ok [A [1]]\n0 read [B nil] → ok [B [2]]",
+        ),
+        (
+            GCounter,
+            "0 add [A 1] → ok\n0 add [B 2] → ok\nfinal\n0 read [A nil] → ok [A 1]\n0 read [B nil] → ok [B 2]",
+        ),
+    ] {
+        let is_valid = |lines: &str| {
+            let split = edn::split_keys(&history(lines)).expect("tuples");
+            classes(challenge, &Placement::default(), &split).iter().all(|class| class == "Valid")
+        };
+        assert!(is_valid(lines) && !is_valid(&lines.replace('B', "A")), "{lines}");
+    }
+}
+
+#[test]
+fn nothing_passes_without_a_successful_update() {
+    assert_eq!(results(GCounter, "0 add 2 → info\nfinal\n1 read nil → ok 0")[0], "Unknown");
+    assert_eq!(results(GSet, "0 add 2 → info\nfinal\n1 read nil → ok [2]")[1], "Unknown");
+    assert_eq!(
+        results(GSet, "0 add 2 → info\n1 add 2 → ok\n1 add 2 → ok\nfinal\n1 read nil → ok [2]"),
+        ["Valid", "Valid"]
+    );
+    let polled = "0 send [[:send 1 1]] → info\nfinal\n1 poll [[:poll]] → ok [[:poll {1 [[0 1]]}]]";
+    assert_eq!(results(Kafka, polled)[1], "Unknown");
 }
 
 #[test]

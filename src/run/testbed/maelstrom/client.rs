@@ -1,10 +1,11 @@
 //! The clients of Maelstrom nodes. A call's function is the `type` of the request, and its value has the other fields.
 
+use super::message;
 use super::network::Network;
 use elenchus_core::LocalFuture;
 use elenchus_core::client::{Capability, Client, Connector, Request, Response};
 use elenchus_core::outcome::{Cause, Outcome};
-use elenchus_core::plain::{from_json, to_json};
+use elenchus_core::plain::{parse_json, to_json};
 use elenchus_core::process::{NodeId, Process};
 use elenchus_core::value::Value;
 use elenchus_core::workload::Call;
@@ -57,17 +58,14 @@ impl Connection {
     }
 
     /// Sends a request at once, with the fields of a JSON object. The future resolves to the body of the reply.
-    pub fn send(&self, kind: &str, fields: &Json) -> impl Future<Output = Result<Json, Cause>> + use<> {
+    pub fn send(&self, kind: &str, fields: &Json) -> impl Future<Output = Result<Box<str>, Cause>> + use<> {
         let reply = self.network.request(self.client, self.node, |id| {
             let fields = fields.as_object().into_iter().flatten();
             let fields: Vec<String> =
                 fields.map(|(key, value)| format!("{}:{value},", Json::from(&**key))).collect();
             format!(r#"{{"type":{},{}"msg_id":{id}}}"#, Json::from(kind), fields.concat())
         });
-        async move {
-            let reply = reply.await.map_err(|_| "no reply")?;
-            serde_json::from_str(&reply).map_err(|error| format!("unreadable reply: {error}").into())
-        }
+        async move { reply.await.map(Into::into).map_err(|_| "no reply".into()) }
     }
 }
 
@@ -82,23 +80,29 @@ impl Client for Connection {
                 Ok(fields) => fields,
                 Err(why) => return Outcome::not_done(why),
             };
-            match self.send(call.f, &fields).await {
-                Ok(reply) if reply["type"] == "error" => error(&reply),
+            let reply = match self.send(call.f, &fields).await {
+                Ok(reply) => reply,
+                Err(cause) => return Outcome::Info(cause),
+            };
+            let [kind, code, text] = message::fields(&reply, ["type", "code", "text"]);
+            if kind.and_then(message::string).as_deref() == Some("error") {
+                return error(code.unwrap_or("null"), text.and_then(message::string).as_deref());
+            }
+            match parse_json(&reply) {
                 // The workload checks the type, which other clients may leave out.
-                Ok(mut reply) => {
-                    reply.as_object_mut().map(|fields| fields.entry("type").or_insert(Json::Null));
-                    Outcome::Ok(from_json(reply))
-                }
-                Err(cause) => Outcome::Info(cause),
+                Ok(Value::Map(fields)) if kind.is_none() => Outcome::Ok(Value::Map(
+                    fields.into_iter().chain([(Value::str("type"), Value::Nil)]).collect(),
+                )),
+                Ok(reply) => Outcome::Ok(reply),
+                Err(why) => Outcome::info(format!("unreadable reply: {why}")),
             }
         })
     }
 }
 
-fn error(reply: &Json) -> Outcome<Value> {
-    let code = &reply["code"];
-    let text = reply["text"].as_str().map(|text| format!(": {text}")).unwrap_or_default();
-    match DEFINITE.iter().find(|(definite, _)| code.as_u64() == Some(*definite)) {
+fn error(code: &str, text: Option<&str>) -> Outcome<Value> {
+    let text = text.map(|text| format!(": {text}")).unwrap_or_default();
+    match DEFINITE.iter().find(|(definite, _)| code.parse() == Ok(*definite)) {
         Some((_, name)) => Outcome::not_done(format!("error {code} ({name}){text}")),
         None => Outcome::info(format!("error {code}{text}")),
     }

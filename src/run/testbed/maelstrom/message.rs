@@ -65,6 +65,11 @@ pub(super) fn string(json: &str) -> Option<Cow<'_, str>> {
     serde_json::from_str(json).ok().map(|Text(text)| text)
 }
 
+/// The `type` of a body.
+pub(super) fn type_of(body: &str) -> Option<Cow<'_, str>> {
+    fields(body, ["type"])[0].and_then(string)
+}
+
 pub(super) fn parse(line: &str) -> Result<Envelope<'_>, Mistake> {
     let (mut src, mut dest, mut body, mut additional) = (None, None, None, None);
     let scanned = scan(line, |key, value| match &*key {

@@ -1,6 +1,7 @@
 //! Starts, initialises, kills and pauses the nodes, and says why one has failed.
 
 use super::client::Connection;
+use super::message::type_of;
 use super::network::{Network, Presence};
 use super::process::{self, Activity, Guard};
 use crate::plan::TrialSpec;
@@ -166,7 +167,9 @@ impl Nodes {
             let expected = format!(r#"{{"type":"{kind}_ok","in_reply_to":1}}"#);
             let limit = Duration::from_secs(SETUP_SECONDS_MIN.max(self.names.len()) as u64);
             let what = match timeout(limit, reply).await {
-                Ok(Ok(reply)) if reply["type"] == format!("{kind}_ok") => return Ok(()),
+                Ok(Ok(reply)) if type_of(&reply).is_some_and(|own| own == format!("{kind}_ok")) => {
+                    return Ok(());
+                }
                 Ok(Ok(reply)) => format!("answered `{kind}` with {reply}; expected {expected}"),
                 _ => format!(
                     "did not answer `{kind}` within {limit:?}. It must print a message with the body \

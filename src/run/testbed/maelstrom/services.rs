@@ -1,6 +1,7 @@
 //! The services that nodes can send requests to.
 
 use super::message::{fields, string};
+use elenchus_core::plain::parse_json;
 use elenchus_core::random::Rng;
 use serde_json::Value;
 use std::collections::{HashMap, VecDeque};
@@ -52,7 +53,7 @@ enum Request<'b> {
 
 /// JSON in a form that is the same for equal values.
 fn canonical(json: &str) -> String {
-    serde_json::from_str::<Value>(json).map_or_else(|_| json.into(), |value| value.to_string())
+    parse_json(json).map_or_else(|_| json.into(), |value| value.to_string())
 }
 
 fn are_equal(one: &str, other: &str) -> bool {
@@ -179,6 +180,20 @@ mod tests {
         assert_eq!(cas(json!((1_u64 << 60) + 1), json!(3), false), Some(22));
         assert_eq!(ask(&mut services, "lin-tso", "n0", json!({"type": "ts"}))["ts"], 0);
         assert!(services.answer("lin-kv", "n0", r#"{"type":"delete"}"#).is_err());
+    }
+
+    #[test]
+    fn integers_of_any_size_are_distinct_keys_and_values() {
+        let mut services = Services::new(Seed(1).rng());
+        let [one, two] = [1, 2].map(|low: u128| (1 << 100) + low);
+        let mut ask =
+            |fields: String| services.answer("lin-kv", "n0", &format!("{{{fields}}}")).expect("a reply");
+        for value in [one, two] {
+            ask(format!(r#""type":"write","key":{one},"value":{{"a":{value},"b":0}}"#));
+        }
+        assert!(ask(format!(r#""type":"read","key":{two}"#)).contains(r#""code":20"#));
+        let mut cas = |from| ask(format!(r#""type":"cas","key":{one},"from":{{"b":0,"a":{from}}},"to":0"#));
+        assert!(cas(one).contains(r#""code":22"#) && cas(two).contains("cas_ok"));
     }
 
     #[test]

@@ -2,10 +2,11 @@
 //!
 //! Offsets may have gaps, so a poll skips something only if a message is known at an offset in between.
 
-use super::{arguments, by_key, keys, messages, sent};
+use super::final_polls::{Pass, passes, why_incomplete};
+use super::{Key, by_key, keys, messages, rewinds, sends, sent};
+use crate::maelstrom::NOTES;
 use crate::maelstrom::recorded::{ANOMALIES_MAX, Op, Recorded, count, verdict};
-use crate::maelstrom::requests::json;
-use crate::maelstrom::{entries, field};
+use crate::maelstrom::requests::{COMMIT_FAILED, json};
 use elenchus_core::process::Process;
 use elenchus_core::value::Value;
 use elenchus_core::verdict::{Anomaly, Verdict};
@@ -14,9 +15,9 @@ use std::ops::Bound;
 
 /// What is known about one key.
 #[derive(Default)]
-struct Log<'r, 'h> {
+pub(super) struct Log<'r, 'h> {
     /// The first message that was seen at each offset, with the operation that saw it.
-    entries: BTreeMap<i64, (&'h Value, &'r Op<'h>)>,
+    pub entries: BTreeMap<i64, (&'h Value, &'r Op<'h>)>,
     /// The first offset at which each message was seen.
     offsets: BTreeMap<&'h Value, (i64, &'r Op<'h>)>,
     /// The send of each message, whatever its outcome.
@@ -36,7 +37,7 @@ impl<'r, 'h> Log<'r, 'h> {
 }
 
 /// The anomalies so far: the number in each class, and the first examples.
-struct Findings<'r, 'h> {
+pub(super) struct Findings<'r, 'h> {
     recorded: &'r Recorded<'h>,
     counts: BTreeMap<&'static str, usize>,
     examples: Vec<Anomaly>,
@@ -45,40 +46,50 @@ struct Findings<'r, 'h> {
 impl<'r, 'h> Findings<'r, 'h> {
     const EXAMPLES_PER_CLASS: usize = 2;
 
-    fn new(recorded: &'r Recorded<'h>) -> Self {
+    pub fn new(recorded: &'r Recorded<'h>) -> Self {
         Findings { recorded, counts: BTreeMap::new(), examples: Vec::new() }
     }
 
-    fn add(&mut self, class: &'static str, key: &str, ops: &[&Op<'_>], sentence: impl FnOnce() -> String) {
+    pub fn add(
+        &mut self,
+        class: &'static str,
+        key: Key<'_>,
+        ops: &[&Op<'_>],
+        sentence: impl FnOnce() -> String,
+    ) {
         let count = self.counts.entry(class).or_default();
         *count += 1;
         if *count <= Self::EXAMPLES_PER_CLASS && self.examples.len() < ANOMALIES_MAX {
             let anomaly = self.recorded.anomaly(class, format!("in log \"{key}\", {}", sentence()), ops);
-            self.examples.push(Anomaly { key: Some(key.into()), ..anomaly });
+            self.examples.push(Anomaly { key: Some(key.to_string()), ..anomaly });
         }
     }
 
-    fn verdict(self, name: &str, otherwise: Result<String, String>) -> Verdict {
+    pub fn verdict(self, name: &str, otherwise: Result<String, String>) -> Verdict {
         verdict(name, self.examples, self.counts.values().sum(), otherwise)
     }
 }
 
 /// The keys of a successful poll, each with its messages.
-fn polled<'h>(op: &Op<'h>) -> impl Iterator<Item = (&'h str, &'h Value)> {
-    op.ok().filter(|done| done.f == "poll").map(|done| entries(by_key(done.value))).into_iter().flatten()
+pub(super) fn polled<'h>(op: &Op<'h>) -> impl Iterator<Item = (Key<'h>, &'h Value)> + use<'h> {
+    op.ok().filter(|done| done.f == "poll").map(|done| by_key(done.value)).into_iter().flatten()
 }
 
-/// The key, offset and message of a successful send.
-fn acknowledged<'h>(op: &Op<'h>) -> Option<(&'h str, i64, &'h Value)> {
-    sent(op.ok().filter(|done| done.f == "send")?.value)
+/// The keys, offsets and messages of a successful send.
+pub(super) fn acknowledged<'h>(op: &Op<'h>) -> impl Iterator<Item = (Key<'h>, i64, &'h Value)> + use<'h> {
+    op.ok().filter(|done| done.f == "send").map(|done| sent(done.value)).into_iter().flatten()
 }
 
 /// Collects what sends and polls show, and finds where they contradict each other.
-fn collect<'r, 'h>(findings: &mut Findings<'r, 'h>) -> BTreeMap<&'h str, Log<'r, 'h>> {
-    let (recorded, mut logs) = (findings.recorded, BTreeMap::<&str, Log<'_, '_>>::new());
+pub(super) fn collect<'r, 'h>(findings: &mut Findings<'r, 'h>) -> BTreeMap<Key<'h>, Log<'r, 'h>> {
+    let (recorded, mut logs) = (findings.recorded, BTreeMap::<Key<'_>, Log<'_, '_>>::new());
     for op in &recorded.ops {
-        if let ("send", [key, message]) = (op.call.f, arguments(op.call.value)) {
-            logs.entry(key.as_text().unwrap_or_default()).or_default().sends.insert(message, op);
+        for (key, message) in sends(op.call.value).filter(|_| op.call.f == "send") {
+            // A message may be sent again after a failure.
+            let send = logs.entry(key).or_default().sends.entry(message).or_insert(op);
+            if send.has_failed() {
+                *send = op;
+            }
         }
         let polled = polled(op).flat_map(|(key, pairs)| messages(pairs).map(move |(at, one)| (key, at, one)));
         for (key, offset, message) in polled.chain(acknowledged(op)) {
@@ -111,41 +122,42 @@ fn collect<'r, 'h>(findings: &mut Findings<'r, 'h>) -> BTreeMap<&'h str, Log<'r,
 }
 
 /// Finds offsets that go back, and polls that pass over a message, for each process.
-fn check_order<'r, 'h>(findings: &mut Findings<'r, 'h>, logs: &BTreeMap<&'h str, Log<'r, 'h>>) {
+fn check_order<'r, 'h>(findings: &mut Findings<'r, 'h>, logs: &BTreeMap<Key<'h>, Log<'r, 'h>>) {
     // For each process, the last offset of each key that it has sent to or polled.
-    type Positions<'r, 'h> = BTreeMap<(&'h str, &'h str), (i64, &'r Op<'h>)>;
+    type Positions<'r, 'h> = BTreeMap<(&'h str, Key<'h>), (i64, &'r Op<'h>)>;
     let mut positions: BTreeMap<Process, Positions<'r, 'h>> = BTreeMap::new();
     let recorded = findings.recorded;
     for op in &recorded.ops {
         let (last, node) = (positions.entry(op.call.process).or_default(), || recorded.node(op));
-        let rewinds =
-            op.call.f == "seek" || op.call.extra.iter().any(|(name, _)| &**name == "seek-to-beginning?");
-        if rewinds {
+        if rewinds(op) {
             last.clear();
         } else if op.call.f == "assign" && !op.has_failed() {
-            let assigned: Vec<&str> = keys(op.call.value).collect();
+            let assigned: Vec<Key<'_>> = keys(op.call.value).collect();
             last.retain(|(_, key), _| assigned.contains(key));
         }
-        if let Some((key, offset, _)) = acknowledged(op)
-            && let Some((before, earlier)) = last.insert(("send", key), (offset, op))
-            && offset <= before
-        {
-            findings.add("nonmonotonic-send", key, &[earlier, op], || {
-                format!("{} gave a send offset {offset}, after offset {before} for the same client", node())
-            });
+        for (key, offset, _) in acknowledged(op) {
+            let Some((before, earlier)) = last.insert(("send", key), (offset, op)) else { continue };
+            if offset <= before {
+                findings.add("nonmonotonic-send", key, &[earlier, op], || {
+                    format!(
+                        "{} gave a send offset {offset}, after offset {before} for the same client",
+                        node()
+                    )
+                });
+            }
         }
         for (key, pairs) in polled(op) {
-            for (nth, (offset, _)) in messages(pairs).enumerate() {
+            for (offset, _) in messages(pairs) {
                 let Some((before, earlier)) = last.insert(("poll", key), (offset, op)) else { continue };
-                let (skip, back, place) = match nth {
-                    0 => ("poll-skip", "nonmonotonic-poll", "in successive polls of a client"),
-                    _ => ("int-poll-skip", "int-nonmonotonic-poll", "in one poll"),
+                let (skip, back, place) = match std::ptr::eq(earlier, op) {
+                    false => ("poll-skip", "nonmonotonic-poll", "in successive polls of a client"),
+                    true => ("int-poll-skip", "int-nonmonotonic-poll", "in one poll"),
                 };
                 let step = || format!("{} returned offset {before} and then {offset} {place}", node());
                 if offset <= before {
                     findings.add(back, key, &[earlier, op], step);
                 } else if let Some((at, message, witness)) =
-                    logs[key].skipped(Bound::Excluded(before), offset)
+                    logs[&key].skipped(Bound::Excluded(before), offset)
                 {
                     findings.add(skip, key, &[witness, earlier, op], || {
                         format!("{}, but offset {at} has message {}", step(), json(message))
@@ -157,12 +169,17 @@ fn check_order<'r, 'h>(findings: &mut Findings<'r, 'h>, logs: &BTreeMap<&'h str,
 }
 
 /// Finds messages that were polled but must not exist, and acknowledged ones that were never polled.
-/// `has_ends`: the history shows how far each log could be polled in the end.
-fn check_delivery<'r, 'h>(findings: &mut Findings<'r, 'h>, key: &str, log: &Log<'r, 'h>, has_ends: bool) {
+fn check_delivery<'r, 'h>(
+    findings: &mut Findings<'r, 'h>,
+    key: Key<'h>,
+    log: &Log<'r, 'h>,
+    passes: &[Pass<'r, 'h>],
+) {
     let recorded = findings.recorded;
     for (message, send) in &log.sends {
         let message_text = || json(message);
-        match (log.polls.get(message), acknowledged(send)) {
+        let is_own = |(other, _, sent): &(Key<'_>, i64, &Value)| (*other, sent) == (key, message);
+        match (log.polls.get(message), acknowledged(send).find(is_own)) {
             (Some(poll), _) if send.has_failed() => findings.add("G1a", key, &[send, poll], || {
                 format!("{} returned message {}, whose send had failed", recorded.node(poll), message_text())
             }),
@@ -184,7 +201,12 @@ fn check_delivery<'r, 'h>(findings: &mut Findings<'r, 'h>, key: &str, log: &Log<
                     Some((end, poll)) => findings.add("lost-write", key, &[send, poll], || {
                         format!("{}, although one returned offset {end}", lost())
                     }),
-                    None if has_ends => findings.add("unseen", key, &[send], lost),
+                    // Maelstrom does not ask whether the final polls succeeded.
+                    None if recorded.has_maelstrom_nodes()
+                        || passes.iter().any(|pass| pass.end(key, send).is_some()) =>
+                    {
+                        findings.add("unseen", key, &[send], lost);
+                    }
                     None => {}
                 }
             }
@@ -198,22 +220,20 @@ pub(in crate::maelstrom) fn logs(name: &str, recorded: &Recorded<'_>) -> Verdict
     let mut findings = Findings::new(recorded);
     let logs = collect(&mut findings);
     check_order(&mut findings, &logs);
-    let lacks_reply =
-        |op: &Op<'_>| op.ok().is_some_and(|done| done.f == "poll" && arguments(done.value).is_empty());
-    let has_ends = !recorded.ops.iter().any(|op| op.is_final && lacks_reply(op));
-    logs.iter().for_each(|(key, log)| check_delivery(&mut findings, key, log, has_ends));
-    let acknowledged = recorded.ops.iter().filter_map(acknowledged);
+    let passes = passes(recorded);
+    logs.iter().for_each(|(key, log)| check_delivery(&mut findings, *key, log, &passes));
+    let acknowledged = recorded.ops.iter().flat_map(acknowledged);
     let unpolled = acknowledged.filter(|(key, _, message)| !logs[key].polls.contains_key(message)).count();
     let otherwise = match logs.values().map(|log| log.polls.len()).sum() {
         0 => Err("no poll returned a message, so nothing was checked".into()),
         _ if !recorded.has_final_phase() => Err("the history ends before the final polls".into()),
         _ if unpolled > 0 => Err(format!(
-            "no anomaly was found, but the final polls have no recorded replies (as in Maelstrom 0.2.3), so the \
-             delivery of {} is unknown",
+            "no anomaly was found, but {}, so the delivery of {} is unknown",
+            why_incomplete(recorded),
             count(unpolled, "message")
         )),
         all => Ok(format!(
-            "{} in {} polled in order; none was lost",
+            "{} in {} polled in order, every acknowledged one at least once",
             count(all, "message"),
             count(logs.len(), "log")
         )),
@@ -231,25 +251,41 @@ pub(in crate::maelstrom) fn consumers(name: &str, recorded: &Recorded<'_>) -> Ve
     let mut findings = Findings::new(recorded);
     for (key, log) in &logs {
         for (message, poll) in log.polls.iter().filter(|(message, _)| !log.sends.contains_key(*message)) {
-            findings.add("unexpected-value", key, &[poll], || {
+            findings.add("unexpected-value", *key, &[poll], || {
                 format!("{} returned message {}, which no client sent", recorded.node(poll), json(message))
             });
         }
     }
     for op in &recorded.ops {
+        let mut offsets: BTreeMap<Key<'_>, &Value> = BTreeMap::new();
+        by_key(op.call.value).for_each(|(key, offset)| _ = offsets.entry(key).or_insert(offset));
         for (key, pairs) in polled(op) {
-            let asked = field(by_key(op.call.value), key).and_then(Value::as_int);
+            let asked = offsets.remove(&key).and_then(Value::as_int);
             let (Some(asked), Some((first, _))) = (asked, messages(pairs).next()) else { continue };
             let start =
                 || format!("{} was polled from offset {asked} and began at {first}", recorded.node(op));
             if first < asked {
                 findings.add("wrong-start", key, &[op], start);
-            } else if let Some((at, message, witness)) = logs[key].skipped(Bound::Included(asked), first) {
+            } else if let Some((at, message, witness)) = logs[&key].skipped(Bound::Included(asked), first) {
                 findings.add("wrong-start", key, &[witness, op], || {
                     format!("{}, but offset {at} has message {}", start(), json(message))
                 });
             }
         }
     }
-    findings.verdict(name, Ok("no poll returned an unknown message or began at a wrong offset".into()))
+    let verdict =
+        findings.verdict(name, Ok("no poll returned an unknown message or began at a wrong offset".into()));
+    let is_refused =
+        |op: &&Op<'_>| op.has_failed() && op.error().is_some_and(|why| why.starts_with(COMMIT_FAILED));
+    match recorded.ops.iter().filter(is_refused).count() {
+        0 => verdict,
+        refused => {
+            let note = format!(
+                "{name}: {} of `commit_offsets` failed, and the messages were polled again. Maelstrom's client moves \
+                 on instead, and then reports `poll-skip`: retry the commit in the node",
+                count(refused, "request")
+            );
+            verdict.with_figure(NOTES, vec![note])
+        }
+    }
 }

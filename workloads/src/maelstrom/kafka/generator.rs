@@ -1,6 +1,6 @@
 //! The operations on logs, and the offsets of the consumers.
 
-use super::{by_key, highest_offsets, keys, sent};
+use super::{Key, by_key, keys, messages, sent};
 use crate::maelstrom::generators::KeyPool;
 use crate::maelstrom::{call, map};
 use elenchus_core::generator::{Action, Context, Event, Generator, Next, What};
@@ -15,10 +15,8 @@ use std::time::Duration;
 
 /// The mean time after which a consumer is replaced.
 const CONSUMER_LIFETIME: Duration = Duration::from_secs(30);
-/// The time between the final polls of a consumer.
+/// The time between a final poll that returned no message and the next one.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
-/// How long the final polls may take.
-const POLLING_MAX: Duration = Duration::from_secs(10);
 
 type Offsets = BTreeMap<String, i64>;
 
@@ -32,8 +30,8 @@ struct Progress {
     polled: Offsets,
 }
 
-fn raise(offsets: &mut Offsets, key: &str, offset: i64) {
-    let highest = offsets.entry(key.into()).or_insert(offset);
+fn raise(offsets: &mut Offsets, key: Key<'_>, offset: i64) {
+    let highest = offsets.entry(key.to_string()).or_insert(offset);
     *highest = offset.max(*highest);
 }
 
@@ -58,10 +56,11 @@ impl Progress {
         match (op.f, outcome) {
             (_, Outcome::Info(_)) => consumer.clear(),
             ("send", Outcome::Ok(value)) => {
-                sent(value).into_iter().for_each(|(key, offset, _)| raise(&mut self.known, key, offset));
+                sent(value).for_each(|(key, offset, _)| raise(&mut self.known, key, offset));
             }
             ("poll", Outcome::Ok(value)) => {
-                for (key, offset) in highest_offsets(by_key(value)) {
+                for (key, pairs) in by_key(value) {
+                    let Some(offset) = messages(pairs).map(|(offset, _)| offset).max() else { continue };
                     raise(consumer, key, offset.saturating_add(1));
                     raise(&mut self.known, key, offset);
                     raise(&mut self.polled, key, offset);
@@ -69,7 +68,7 @@ impl Progress {
             }
             (f, Outcome::Ok(value)) => {
                 let start = |key: &str| consumer.get(key).copied().filter(|_| f == "assign").unwrap_or(0);
-                *consumer = keys(value).map(|key| (key.to_owned(), start(key))).collect();
+                *consumer = keys(value).map(|key| (key.to_string(), start(&key.to_string()))).collect();
             }
             _ => {}
         }
@@ -130,6 +129,8 @@ impl Generator<Call, Value> for Traffic {
 /// After a wait, every consumer polls all keys from offset 0 until it has their highest offsets.
 pub(in crate::maelstrom) struct FinalPolls {
     wait: Duration,
+    /// How long the polls may take.
+    limit: Duration,
     progress: Progress,
     /// When the polls begin.
     start: Option<Time>,
@@ -138,9 +139,9 @@ pub(in crate::maelstrom) struct FinalPolls {
 }
 
 impl FinalPolls {
-    pub fn new(wait: Duration, shape: &Shape) -> FinalPolls {
+    pub fn new(wait: Duration, limit: Duration, shape: &Shape) -> FinalPolls {
         let due = vec![Time::ZERO; shape.concurrency as usize];
-        FinalPolls { wait, progress: Progress::new(shape), start: None, due }
+        FinalPolls { wait, limit, progress: Progress::new(shape), start: None, due }
     }
 }
 
@@ -153,14 +154,14 @@ impl Generator<Call, Value> for FinalPolls {
         if cx.now < start {
             return Next::Wait(Some(start));
         }
-        if cx.now >= start + POLLING_MAX {
+        if cx.now >= start + self.limit {
             return Next::Done;
         }
         let Progress { consumers, known, .. } = &self.progress;
         let mut waits = Vec::new();
         for ((slot, consumer), due) in (0..).map(Slot).zip(consumers).zip(&mut self.due) {
             if !cx.is_free(slot) {
-                waits.push(start + POLLING_MAX);
+                waits.push(start + self.limit);
             } else if known.iter().all(|(key, highest)| consumer.get(key) > Some(highest)) {
                 continue;
             } else if consumer.is_empty() {
@@ -176,6 +177,13 @@ impl Generator<Call, Value> for FinalPolls {
     }
 
     fn update(&mut self, _cx: &mut Context, event: &Event<Call, Value>) {
+        let slot = event.slot.0 as usize;
+        let before = self.start.map(|_| self.progress.consumers[slot].clone());
         self.progress.update(event);
+        // A broker that returns few messages at a time must get to the end of its logs.
+        let is_answer = matches!(&event.what, What::Done(op, Outcome::Ok(_)) if op.f == "poll");
+        if is_answer && before.is_some_and(|before| before != self.progress.consumers[slot]) {
+            self.due[slot] = event.time;
+        }
     }
 }
