@@ -1,8 +1,8 @@
 //! `repro.sql`: a script for a few sessions that reproduces an isolation anomaly of a SQL trial.
 //!
 //! A script is *confirmed* if three things hold. The trial's checker finds the anomaly in the results that the script
-//! lists. The database returns exactly those results. And it returns others if the transactions run one at a time, in
-//! any order. The last two need no understanding of the statements, so they also hold for a script that was edited.
+//! lists. The database returns exactly those results. And the outcome is another one if the transactions run one at a
+//! time, in any order. The last two need no understanding of the statements, so they also hold for a script that was edited.
 //! A last run shows that the difference is not due to rows that earlier runs left behind.
 //!
 //! | module | what it does |
@@ -10,15 +10,21 @@
 //! | `derive` | finds the transactions of a trial's anomalies |
 //! | `witness` | those transactions, simpler ones with the same anomaly, and their interleavings |
 //! | `render`, `script` | write and parse the file |
+//! | `words` | splits SQL into words |
+//! | `guard` | refuses a script that could change what the database already has |
 //! | `runner` | runs a script, and decides whether it is confirmed |
+//! | `outcome` | what is compared between its runs |
 //! | `search` | tries witnesses and interleavings until one is confirmed |
 
 mod derive;
+mod guard;
+mod outcome;
 mod render;
 pub(crate) mod runner;
 pub(crate) mod script;
 mod search;
 mod witness;
+mod words;
 
 #[cfg(test)]
 mod tests;

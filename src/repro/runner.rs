@@ -3,9 +3,11 @@
 //! Only some servers can be asked who waits for a lock, so a statement counts as blocked if it has no answer after a
 //! while and another session has a transaction open.
 
-use super::script::{Script, Statement, Values, serial_orders, shown};
+use super::guard::{self, Object};
+use super::outcome::{self, Outcome, Tables, completed};
+use super::script::{Script, Statement, serial_orders, shown};
 use elenchus_core::LocalFuture;
-use elenchus_systems::sql::{Console, QueryError, SqlConnector};
+use elenchus_systems::sql::{Console, QueryError, Rows, SqlConnector};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use serde::{Deserialize, Serialize};
@@ -33,6 +35,8 @@ const REPEATS_MAX: usize = 3;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Status {
     Confirmed,
+    /// The listed results are those of a serial order, but a row count or a final table is not.
+    ConfirmedBy(String),
     /// The database kept the transactions isolated.
     NotReproduced(String),
     /// The results are neither the script's nor those of a serial order.
@@ -46,6 +50,7 @@ impl Status {
     pub fn parts(&self) -> (&'static str, Option<&str>) {
         match self {
             Status::Confirmed => ("confirmed", None),
+            Status::ConfirmedBy(why) => ("confirmed", Some(why)),
             Status::NotReproduced(why) | Status::OtherResults(why) => ("not reproduced", Some(why)),
             Status::NotChecked(why) => ("not checked", Some(why)),
         }
@@ -68,7 +73,9 @@ pub(crate) struct Sent {
     pub step: usize,
     /// How many steps had been sent when its answer arrived; `None` if none did.
     answered: Option<usize>,
-    pub values: Values,
+    pub rows: Rows,
+    /// How many rows it returned or changed.
+    pub count: u64,
     pub error: Option<String>,
     is_conflict: bool,
     /// Whether the script went on without its answer.
@@ -89,8 +96,29 @@ pub(crate) struct Runner<'r> {
     /// What the server says about itself.
     pub version: String,
     patience: Duration,
-    /// The statements that remove what a setup has created.
-    cleanup: Vec<Statement>,
+    /// The objects that each node had before the first script ran on it.
+    existing: BTreeMap<usize, Vec<Object>>,
+    /// The script whose cleanup is due.
+    unclean: Option<Script>,
+    /// The first script that passed the guard. The later ones create the same tables.
+    admitted: Option<Script>,
+    /// The tables of other schemas that had the names of its own before it ran.
+    foreign: BTreeSet<String>,
+}
+
+/// The result of the search for a serial order.
+enum Serial {
+    /// Its sessions.
+    Order(String),
+    /// There is none. If one gives the listed results, this is what it does not give.
+    None(Option<String>),
+}
+
+/// A table that a script has created.
+struct Table {
+    name: String,
+    /// What is compared of its columns.
+    columns: Vec<String>,
 }
 
 impl Runner<'_> {
@@ -100,7 +128,7 @@ impl Runner<'_> {
         stop: LocalFuture<'_, ()>,
         body: impl AsyncFnOnce(&mut Runner<'_>) -> T,
     ) -> Result<T, String> {
-        let mut runner = Runner { sql, version: String::new(), patience: PATIENCE, cleanup: Vec::new() };
+        let mut runner = Runner { sql, version: String::new(), patience: PATIENCE, existing: BTreeMap::new(), unclean: None, admitted: None, foreign: BTreeSet::new() };
         let run = async {
             let mut console = runner.connect(0).await?;
             let began = Instant::now();
@@ -115,7 +143,8 @@ impl Runner<'_> {
             }
             () = stop => Err("interrupted".to_owned()),
         };
-        if let Err(why) = runner.clean_up().await {
+        let cleaned = runner.clean_up().await;
+        if let Err(why) = runner.drop_tables().await.or_else(|why| cleaned.and(Err(why))) {
             message!("elenchus: {why}; the script's table may be left in the database");
         }
         result
@@ -126,117 +155,137 @@ impl Runner<'_> {
         first_value(&mut self.connect(0).await.ok()?, query).await
     }
 
-    /// Runs the script, and then its transactions one at a time, in every order.
+    /// Runs the script, and then the transactions that the database did not abort one at a time, in every order.
     pub async fn check(&mut self, script: &Script) -> Result<(Vec<Sent>, Status), String> {
-        let run = self.run(script).await?;
-        if let Some(status) = failure(script, &run) {
-            return Ok((run, status));
-        }
-        let serial = match self.serial_order(script, &run).await {
-            Ok(None) => self.repeat(script, &run).await.map(|()| None),
+        let (run, tables) = self.run_with_tables(script, true).await?;
+        let aborted = match failure(script, &run) {
+            Some(Status::NotReproduced(why)) => Some(why),
+            Some(status) => return Ok((run, status)),
+            None => None,
+        };
+        let outcome = Outcome::of(script, &run, tables);
+        let serial = match self.serial_order(script, &run, &outcome).await {
+            Ok(serial @ Serial::None(_)) => self.repeat(script, &outcome).await.map(|()| serial),
             other => other,
         };
         let status = match (mismatch(script, &run), serial) {
-            (None, Ok(None)) => Status::Confirmed,
-            (None, Ok(Some(order))) => Status::NotReproduced(format!(
-                "the results are the script's, but the serial order {order} gives the same"
+            (_, Err(why)) => Status::NotChecked(why),
+            (mismatch, Ok(Serial::Order(order))) => Status::NotReproduced(match (aborted, mismatch) {
+                (Some(why), _) => why,
+                (None, Some(why)) => format!("{why}, as in the serial order {order}"),
+                (None, None) => format!("the results are the script's, but the serial order {order} gives the same"),
+            }),
+            (None, Ok(Serial::None(None))) => Status::Confirmed,
+            (None, Ok(Serial::None(Some(what)))) => Status::ConfirmedBy(format!(
+                "the results are the script's, and no serial order gives them together with {what}"
             )),
-            (Some(why), Ok(Some(order))) => {
-                Status::NotReproduced(format!("{why}, as in the serial order {order}"))
-            }
-            (Some(why), Ok(None)) => Status::OtherResults(format!(
+            (Some(why), Ok(Serial::None(_))) => Status::OtherResults(format!(
                 "{why}; no serial order gives these results, so they are another anomaly"
             )),
-            (_, Err(why)) => Status::NotChecked(why),
         };
         Ok((run, status))
     }
 
-    /// An error unless the script returns the results of this complete run again. If its setup does not restore the
-    /// rows, the serial runs began with other data, and their results prove nothing.
-    async fn repeat(&mut self, script: &Script, run: &[Sent]) -> Result<(), String> {
-        let results = |run: &[Sent]| -> BTreeMap<usize, Values> {
-            let compared = run.iter().filter(|sent| script.steps[sent.step].shows.is_some());
-            compared.map(|sent| (sent.step, sent.values.clone())).collect()
-        };
+    /// An error unless the script has this outcome again. If its setup does not restore the rows, the serial runs began
+    /// with other data, and their results prove nothing.
+    async fn repeat(&mut self, script: &Script, outcome: &Outcome) -> Result<(), String> {
         for _ in 0..REPEATS_MAX {
-            let again = self.run(script).await?;
-            if failure(script, &again).is_none() && results(&again) == results(run) {
+            let (again, tables) = self.run_with_tables(script, true).await?;
+            if Outcome::of(script, &again, tables) == *outcome {
                 return Ok(());
             }
         }
         Err(format!(
-            "{REPEATS_MAX} more runs did not repeat these results: the setup does not restore the rows, or the \
-             results depend on timing"
+            "{REPEATS_MAX} more runs did not repeat these results and tables: the setup does not restore the rows, \
+             or they depend on timing or chance"
         ))
     }
 
-    /// The sessions of a serial order that returns the same results as this complete run, if there is one.
-    async fn serial_order(&mut self, script: &Script, run: &[Sent]) -> Result<Option<String>, String> {
+    /// Looks for a serial order of the completed transactions of a run that has the same outcome.
+    async fn serial_order(&mut self, script: &Script, run: &[Sent], outcome: &Outcome) -> Result<Serial, String> {
         let sent: BTreeMap<usize, (usize, &Sent)> =
             run.iter().enumerate().map(|one| (one.1.step, one)).collect();
-        let span = |steps: &Vec<usize>| {
+        let span = |steps: &&Vec<usize>| {
             (sent[&steps[0]].0 + 1, sent[&steps[steps.len() - 1]].1.answered.unwrap_or(0))
         };
-        let spans: Vec<(usize, usize)> = script.transactions.iter().map(span).collect();
+        let completed = completed(script, run);
+        let spans: Vec<(usize, usize)> = completed.iter().map(span).collect();
         let orders = serial_orders(&spans, SERIAL_ORDERS_MAX + 1);
         if orders.len() > SERIAL_ORDERS_MAX {
             return Err(format!("the transactions have more than {SERIAL_ORDERS_MAX} serial orders"));
         }
+        let mut difference = None;
         for order in orders {
-            let transactions = order.iter().map(|number| &script.transactions[*number]);
-            let step = |at: &usize| {
-                let shows = script.steps[*at].shows.as_ref().map(|_| sent[at].1.values.clone());
-                Statement { session: 0, shows, ..script.steps[*at].clone() }
-            };
-            let steps = transactions.clone().flatten().map(step).collect();
-            let serial = Script { steps, nodes: BTreeMap::new(), ..script.clone() };
-            let run = self.run(&serial).await?;
+            let transactions = order.iter().map(|number| completed[*number]);
+            let positions: Vec<usize> = transactions.clone().flatten().copied().collect();
+            let steps = positions.iter().map(|at| Statement { session: 0, ..script.steps[*at].clone() }).collect();
+            let serial = Script { steps, nodes: BTreeMap::new(), transactions: Vec::new(), ..script.clone() };
+            let (mut run, tables) = self.run_with_tables(&serial, true).await?;
             if let Some(status) = failure(&serial, &run) {
                 let why = status.parts().1.unwrap_or_default();
                 return Err(format!("the transactions cannot run one at a time: {why}"));
             }
-            if mismatch(&serial, &run).is_none() {
+            run.iter_mut().for_each(|sent| sent.step = positions[sent.step]);
+            let other = Outcome::of(script, &run, tables);
+            if other == *outcome {
                 let first = transactions.map(|steps| &script.steps[steps[0]]).filter(|step| step.begins());
-                return Ok(Some(
-                    first.map(|step| format!("T{}", step.session)).collect::<Vec<_>>().join(", "),
-                ));
+                let sessions: Vec<String> = first.map(|step| format!("T{}", step.session)).collect();
+                return Ok(Serial::Order(sessions.join(", ")));
+            }
+            if other.shows_the_same(outcome) {
+                difference = difference.or(outcome.difference(&other, script));
             }
         }
-        Ok(None)
+        Ok(Serial::None(difference))
     }
 
-    /// Runs the setup, the sessions up to the first error, and the cleanup. The steps are in the order of sending.
+    /// Runs the setup, the sessions up to the first error that is no abort, and the cleanup. The steps are in the order
+    /// of sending.
     pub async fn run(&mut self, script: &Script) -> Result<Vec<Sent>, String> {
+        Ok(self.run_with_tables(script, false).await?.0)
+    }
+
+    async fn run_with_tables(&mut self, script: &Script, reads_tables: bool) -> Result<(Vec<Sent>, Tables), String> {
+        self.admit(script).await?;
         let run = async {
             self.set_up(script).await?;
-            self.play(script).await
+            let run = self.play(script).await?;
+            let has_ended = !matches!(failure(script, &run), Some(Status::NotChecked(_)));
+            let tables = if reads_tables && has_ended { self.read_tables(script).await? } else { Tables::new() };
+            Ok((run, tables))
         };
-        let run = run.await;
+        let run: Result<_, String> = run.await;
         let cleaned = self.clean_up().await;
         run.and_then(|run| cleaned.map(|()| run))
     }
 
+    /// An error if the script could change anything that one of its nodes had before.
+    async fn admit(&mut self, script: &Script) -> Result<(), String> {
+        for node in script.nodes.values().copied().chain([0]) {
+            if !self.existing.contains_key(&node) {
+                let (mut console, mut objects) = (self.connect(node).await?, Vec::new());
+                for (number, query) in guard::objects(script.protocol).iter().enumerate() {
+                    let rows = ask(&mut console, query, "list the tables of the database").await;
+                    let rows = if number == 0 { rows? } else { rows.unwrap_or_default() };
+                    objects.extend(rows.iter().filter_map(|row| Object::of(row)));
+                }
+                self.existing.insert(node, objects);
+            }
+            guard::check(script, &self.existing[&node])?;
+        }
+        if self.admitted.is_none() {
+            self.foreign = self.tables(&mut self.connect(0).await?, script).await?.into_keys().collect();
+            self.admitted = Some(script.clone());
+        }
+        Ok(())
+    }
+
     async fn set_up(&mut self, script: &Script) -> Result<(), String> {
         let mut console = self.connect(0).await?;
-        // The cleanup has its own connection, which needs the same schema and role.
-        let settings = script.setup.iter().filter(|statement| statement.is("SET") || statement.is("USE"));
-        let cleanup: Vec<Statement> = settings.chain(&script.cleanup).cloned().collect();
-        // Until each CREATE has succeeded, a table that the cleanup drops may be somebody else's.
-        let last_create = script.setup.iter().rposition(Statement::creates);
-        for (at, statement) in script.setup.iter().enumerate() {
-            if Some(at) == last_create {
-                self.cleanup.clone_from(&cleanup);
-            }
-            let answer = timeout(ANSWER_LIMIT, console.query(&statement.sql)).await;
-            if Some(at) == last_create && matches!(answer, Ok(Err(_))) {
-                self.cleanup.clear();
-            }
-            let leaves_tables = self.cleanup.is_empty() && script.setup[..at].iter().any(Statement::creates);
-            let left = if leaves_tables { "; the tables that it created before are not dropped" } else { "" };
-            succeeded("setup", statement, answer.ok()).map_err(|why| why + left)?;
+        self.unclean = Some(script.clone());
+        for statement in &script.setup {
+            execute(&mut console, "setup", statement).await?;
         }
-        self.cleanup = cleanup;
         if !script.nodes.is_empty() {
             sleep(REPLICATION_PAUSE).await;
         }
@@ -244,15 +293,62 @@ impl Runner<'_> {
     }
 
     async fn clean_up(&mut self) -> Result<(), String> {
-        if self.cleanup.is_empty() {
-            return Ok(());
+        let Some(script) = self.unclean.as_ref().filter(|script| !script.cleanup.is_empty()) else { return Ok(()) };
+        let mut console = self.connect_as(script).await?;
+        for statement in &script.cleanup {
+            execute(&mut console, "cleanup", statement).await?;
         }
-        let mut console = self.connect(0).await?;
-        for statement in &self.cleanup {
-            succeeded("cleanup", statement, timeout(ANSWER_LIMIT, console.query(&statement.sql)).await.ok())?;
-        }
-        self.cleanup.clear();
+        self.unclean = None;
         Ok(())
+    }
+
+    /// Drops the tables that the script created and its cleanup has left. The guard would refuse the next replay.
+    async fn drop_tables(&self) -> Result<(), String> {
+        let Some(script) = &self.admitted else { return Ok(()) };
+        let mut console = self.connect_as(script).await?;
+        let tables: Vec<String> = self.tables(&mut console, script).await?.into_keys().collect();
+        if !tables.is_empty() {
+            let drop = format!("DROP TABLE IF EXISTS {} CASCADE", tables.join(", "));
+            ask(&mut console, &drop, "drop the script's tables").await?;
+        }
+        Ok(())
+    }
+
+    /// The tables that the script has created, by their quoted names.
+    async fn tables(&self, console: &mut Console, script: &Script) -> Result<BTreeMap<String, Table>, String> {
+        let query = outcome::columns(script.protocol, &guard::created_tables(script));
+        let mut tables = BTreeMap::new();
+        for row in ask(console, &query, "list the script's tables").await? {
+            let Ok([Some(name), Some(quoted), Some(column)]) = <[_; 3]>::try_from(row) else { continue };
+            if !self.foreign.contains(&quoted) {
+                tables.entry(quoted).or_insert(Table { name, columns: Vec::new() }).columns.push(column);
+            }
+        }
+        Ok(tables)
+    }
+
+    async fn read_tables(&self, script: &Script) -> Result<Tables, String> {
+        if !script.nodes.is_empty() {
+            sleep(REPLICATION_PAUSE).await;
+        }
+        let (mut console, mut tables) = (self.connect_as(script).await?, Tables::new());
+        for (quoted, Table { name, columns }) in self.tables(&mut console, script).await? {
+            let query = format!("SELECT {} FROM {quoted}", columns.join(", "));
+            let rows = tables.entry(name).or_default();
+            rows.extend(ask(&mut console, &query, "read the final tables").await?);
+            rows.sort_unstable();
+        }
+        Ok(tables)
+    }
+
+    /// A connection with the schema and the role of the script's setup.
+    async fn connect_as(&self, script: &Script) -> Result<Console, String> {
+        let mut console = self.connect(0).await?;
+        for statement in script.setup.iter().filter(|statement| statement.is("SET") || statement.is("USE")) {
+            // The cleanup may have dropped that schema.
+            let _ = execute(&mut console, "setup", statement).await;
+        }
+        Ok(console)
     }
 
     /// Sends the steps in their order. Those of a blocked session wait for it, like input typed ahead in a terminal.
@@ -279,7 +375,14 @@ impl Runner<'_> {
                     open.remove(&statement.session);
                 }
                 run.push(Sent { step, ..Sent::default() });
-                pending.push(async move { (at, console.query(&statement.sql).await, console) });
+                pending.push(async move {
+                    let answer = console.execute(&statement.sql).await;
+                    if answer.as_ref().is_err_and(|error| error.is_conflict) {
+                        // If this fails, so does the session's next statement.
+                        let _ = console.query("ROLLBACK").await;
+                    }
+                    (at, answer, console)
+                });
             } else if pending.is_empty() {
                 return Ok(run);
             }
@@ -298,10 +401,14 @@ impl Runner<'_> {
                 run[at].unblocked_by =
                     run[at + 1..].iter().map(|sent| sent.step).rfind(|step| steps[*step].ends());
                 match answer {
-                    Ok(rows) => run[at].values = rows.concat(),
+                    Ok((rows, count)) => (run[at].rows, run[at].count) = (rows, count),
                     Err(QueryError { text, is_conflict, .. }) => {
                         (run[at].error, run[at].is_conflict) = (Some(text), is_conflict);
-                        return Ok(run);
+                        // The other transactions may still commit an anomaly.
+                        let own = script.transactions.iter().find(|steps| steps.contains(&run[at].step));
+                        let Some(aborted) = own.filter(|_| is_conflict) else { return Ok(run) };
+                        todo.retain(|step| !aborted.contains(step));
+                        open.remove(&steps[run[at].step].session);
                     }
                 }
                 if next.is_none() || (at == last && !steps[run[last].step].ends()) {
@@ -327,41 +434,43 @@ async fn first_value(console: &mut Console, query: &str) -> Option<String> {
     timeout(ANSWER_LIMIT, console.query(query)).await.ok()?.ok()?.concat().into_iter().next()?
 }
 
-/// An error unless a statement of the setup or the cleanup has an answer, and that is no error.
-fn succeeded<T>(
-    part: &str,
-    statement: &Statement,
-    answer: Option<Result<T, QueryError>>,
-) -> Result<(), String> {
-    let why = match answer {
-        Some(Ok(_)) => return Ok(()),
-        Some(Err(error)) => error.text,
-        None => format!("no answer within {ANSWER_LIMIT:?}"),
+/// The rows of one of our own statements, which is sent in order to do `what`.
+async fn ask(console: &mut Console, query: &str, what: &str) -> Result<Rows, String> {
+    let answer = timeout(ANSWER_LIMIT, console.query(query)).await;
+    let answer = answer.map_err(|_| format!("no answer within {ANSWER_LIMIT:?}"));
+    answer.and_then(|rows| rows.map_err(|error| error.text)).map_err(|why| format!("cannot {what}: {why}"))
+}
+
+/// Sends a statement of the setup or the cleanup.
+async fn execute(console: &mut Console, part: &str, statement: &Statement) -> Result<(), String> {
+    let why = match timeout(ANSWER_LIMIT, console.query(&statement.sql)).await {
+        Ok(Ok(_)) => return Ok(()),
+        Ok(Err(error)) => error.text,
+        Err(_) => format!("no answer within {ANSWER_LIMIT:?}"),
     };
     Err(format!("the {part} failed in line {}: {why}", statement.line))
 }
 
-/// The status of a run that did not reach the end of its script.
+/// The status of a run in which a statement did not succeed, unless the other transactions show an anomaly.
 pub(super) fn failure(script: &Script, run: &[Sent]) -> Option<Status> {
     let line = |sent: &Sent| script.steps[sent.step].line;
-    if let Some((sent, error)) = run.iter().find_map(|sent| Some((sent, sent.error.as_ref()?))) {
-        return Some(match sent.is_conflict {
-            true => Status::NotReproduced(format!(
-                "the database aborted the transaction in line {} ({error})",
-                line(sent)
-            )),
-            false => Status::NotChecked(format!("line {} failed: {error}", line(sent))),
-        });
+    let errors = || run.iter().filter_map(|sent| Some((sent, sent.error.as_ref()?)));
+    if let Some((sent, error)) = errors().find(|(sent, _)| !sent.is_conflict) {
+        return Some(Status::NotChecked(format!("line {} failed: {error}", line(sent))));
     }
-    let waiting = run.iter().find(|sent| sent.answered.is_none())?;
-    Some(Status::NotChecked(format!("line {} had no answer within {ANSWER_LIMIT:?}", line(waiting))))
+    if let Some(waiting) = run.iter().find(|sent| sent.answered.is_none()) {
+        return Some(Status::NotChecked(format!("line {} had no answer within {ANSWER_LIMIT:?}", line(waiting))));
+    }
+    let (sent, error) = errors().next()?;
+    Some(Status::NotReproduced(format!("the database aborted the transaction in line {} ({error})", line(sent))))
 }
 
-/// The first result of a run that is not the script's.
+/// The first result of a completed transaction that is not the script's.
 pub(super) fn mismatch(script: &Script, run: &[Sent]) -> Option<String> {
-    run.iter().find_map(|sent| {
-        let Statement { line, shows, .. } = &script.steps[sent.step];
-        let expected = shows.as_ref().filter(|expected| **expected != sent.values)?;
-        Some(format!("line {line} shows {} instead of {}", shown(&sent.values), shown(expected)))
+    let completed: BTreeSet<usize> = completed(script, run).into_iter().flatten().copied().collect();
+    run.iter().filter(|sent| completed.contains(&sent.step)).find_map(|sent| {
+        let step = &script.steps[sent.step];
+        let expected = step.differs(&sent.rows)?;
+        Some(format!("line {} shows {} instead of {}", step.line, shown(&sent.rows.concat()), shown(expected)))
     })
 }

@@ -1,22 +1,28 @@
 //! Parses a script, which its user may have edited.
 //!
-//! The format is that of Hermitage: a comment after a statement names its session, and may say what it shows. The
+//! The notation follows Hermitage: a comment after a statement names its session, and may say what it shows. The
 //! statements before the first session's are the setup, and those after the last one the cleanup.
 
+use super::words::{token, words};
 use elenchus_report::sql::header_field;
+use elenchus_systems::sql::Rows;
 use elenchus_systems::sql::description::Protocol;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The largest script.
 pub(crate) const BYTES_MAX: u64 = 1 << 20;
 const STEPS_MAX: usize = 1_000;
 const SESSIONS_MAX: u8 = 9;
+/// The words that a result follows.
+const RESULT_WORDS: [&str; 2] = ["shows", "returns"];
+const UNREADABLE: &str = "expected a result after `Shows`, such as '0', 1 => 10, NULL or `no rows`";
 
 /// The values of a result, row after row. `None` is NULL.
 pub(crate) type Values = Vec<Option<String>>;
 
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Script {
+    pub protocol: Protocol,
     pub setup: Vec<Statement>,
     /// The statements of the sessions, in the order in which they are sent.
     pub steps: Vec<Statement>,
@@ -36,6 +42,8 @@ pub(crate) struct Statement {
     pub session: u8,
     /// What it returns if the anomaly occurs.
     pub shows: Option<Values>,
+    /// Whether it has an `ORDER BY` for its own rows.
+    pub is_ordered: bool,
 }
 
 impl Statement {
@@ -44,9 +52,24 @@ impl Statement {
         self.words().next().is_some_and(|first| first == word)
     }
 
-    /// Whether it creates something that a cleanup drops by name. An index goes with its table.
-    pub fn creates(&self) -> bool {
-        self.is("CREATE") && !self.words().take(3).any(|word| word == "INDEX")
+    /// The result that the script lists, if these rows are another one.
+    pub fn differs(&self, rows: &Rows) -> Option<&Values> {
+        let width = rows.first().map_or(1, Vec::len).max(1);
+        let listed = self.shows.as_ref()?;
+        let expected = listed.chunks(width).map(<[_]>::to_vec).collect();
+        (self.comparable(expected) != self.comparable(rows.clone())).then_some(listed)
+    }
+
+    /// Sorts rows whose order means nothing.
+    pub fn comparable(&self, mut rows: Rows) -> Rows {
+        if !self.is_ordered {
+            rows.sort_unstable();
+        }
+        rows
+    }
+
+    pub fn rolls_back(&self) -> bool {
+        self.ends() && (self.is("ABORT") || self.is("ROLLBACK"))
     }
 
     pub fn begins(&self) -> bool {
@@ -80,8 +103,13 @@ impl Script {
             let at_line = |why| format!("line {line}: {why}");
             let session = session(comment).transpose().map_err(at_line)?.unwrap_or(0);
             let is_last_on_line = split.peek().is_none_or(|next| next.line != line);
-            let shows = shows(comment).filter(|_| session > 0 && is_last_on_line);
-            all.push(Statement { line, sql, session, shows: shows.transpose().map_err(at_line)? });
+            let (has_rows, is_ordered) = rows_of(&sql, protocol);
+            let shows = shows(comment, has_rows && session > 0).filter(|_| is_last_on_line);
+            let shows = shows.filter(|_| session > 0).transpose().map_err(at_line)?;
+            if session == 0 && begins_with_result(comment) {
+                return Err(at_line("only the results of a session are compared: write `-- T1. Shows …`".into()));
+            }
+            all.push(Statement { line, sql, session, shows, is_ordered });
         }
         let first = all.iter().position(|statement| statement.session > 0);
         let first = first.ok_or("no statement has a session: end its line with a comment such as `-- T1`")?;
@@ -104,7 +132,16 @@ impl Script {
                     .into(),
             );
         }
-        Ok(Script { setup: all, steps, cleanup, nodes, transactions })
+        Ok(Script { protocol, setup: all, steps, cleanup, nodes, transactions })
+    }
+
+    pub fn statements(&self) -> impl Iterator<Item = &Statement> {
+        self.setup.iter().chain(&self.steps).chain(&self.cleanup)
+    }
+
+    /// Every word that could be a name, in lower case.
+    pub fn names(&self) -> BTreeSet<String> {
+        self.statements().flat_map(|statement| words(&statement.sql, self.protocol)).map(|word| word.text).collect()
     }
 
     /// Replaces the level in each `ISOLATION LEVEL …` of the sessions; `false` if there is none.
@@ -146,6 +183,11 @@ pub(super) fn split(text: &str, protocol: Protocol) -> Result<Vec<Split<'_>>, St
             if !sql.is_empty() && session(comment).is_some() {
                 return Err(format!("line {line}: expected `;` before the comment that names the session"));
             }
+            let follows_statement = sql.is_empty() && all.last().is_some_and(|last| last.line == line);
+            let note = comment.split_once(['.', ':']).filter(|_| session(comment).is_some());
+            if !follows_statement && !all.is_empty() && begins_with_result(note.map_or(comment, |(_, note)| note.trim())) {
+                return Err(format!("line {line}: a result belongs on the line of its statement's `;`"));
+            }
             all.iter_mut().rev().take_while(|one| one.line == line).for_each(|one| one.comment = comment);
         } else if token == ";" {
             all.extend((!sql.is_empty()).then(|| Split { line, sql: sql.trim_end().into(), comment: "" }));
@@ -164,35 +206,6 @@ pub(super) fn split(text: &str, protocol: Protocol) -> Result<Vec<Split<'_>>, St
     }
 }
 
-/// The length of the comment, quoted text or character at the start of `text`; `None` if it never ends.
-fn token(text: &str, before: &str, protocol: Protocol) -> Option<usize> {
-    let (first, is_mysql) = (text.chars().next()?, protocol == Protocol::Mysql);
-    let closed_by = |open: usize, close: &str| Some(open + text[open..].find(close)? + close.len());
-    let is_name = |c: char| c.is_alphanumeric() || c == '_';
-    if text.starts_with("--") || (is_mysql && first == '#') {
-        Some(text.find('\n').unwrap_or(text.len()))
-    } else if text.starts_with("/*") {
-        closed_by(2, "*/")
-    } else if matches!(first, '\'' | '"' | '`') {
-        let is_escape_string = before.strip_suffix(['E', 'e']).is_some_and(|rest| !rest.ends_with(is_name));
-        let has_escapes = if is_mysql { first != '`' } else { first == '\'' && is_escape_string };
-        let mut is_escaped = false;
-        let end = text[1..].find(|c| {
-            let is_end = c == first && !is_escaped;
-            is_escaped = has_escapes && c == '\\' && !is_escaped;
-            is_end
-        });
-        Some(end? + 2)
-    } else if first == '$' && !is_mysql && !before.ends_with(is_name) {
-        match text[1..].find(|c| !is_name(c)).filter(|end| text[1 + end..].starts_with('$')) {
-            Some(end) => closed_by(end + 2, &text[..end + 2]),
-            None => Some(1),
-        }
-    } else {
-        Some(first.len_utf8())
-    }
-}
-
 /// The session that a comment begins with. Hermitage has `either` for a read after all transactions.
 fn session(comment: &str) -> Option<Result<u8, String>> {
     let word = comment.split(|c: char| !c.is_alphanumeric()).next()?;
@@ -206,29 +219,84 @@ fn session(comment: &str) -> Option<Result<u8, String>> {
     })
 }
 
-/// The values after `Shows` in a comment: `'0'`, `1 => 10, 2 => 20`, `NULL` or `no rows`. Any text may follow.
-fn shows(comment: &str) -> Option<Result<Values, String>> {
-    let mut rest = comment[comment.to_ascii_lowercase().find("shows ")? + "shows ".len()..].trim_start();
-    if rest.to_ascii_lowercase().starts_with("no rows") {
-        return Some(Ok(Vec::new()));
+/// Whether a statement returns rows, and whether it orders them.
+fn rows_of(sql: &str, protocol: Protocol) -> (bool, bool) {
+    let (mut has_rows, mut is_ordered, mut depth) = (false, false, 0);
+    let words = words(sql, protocol);
+    // The whole query may be in parentheses.
+    let outer = words.iter().take_while(|word| word.text == "(").count() as i64;
+    for (at, word) in words.iter().filter(|word| !word.is_quoted).enumerate() {
+        match word.text.as_str() {
+            "(" => depth += 1,
+            ")" => depth -= 1,
+            "select" | "with" | "table" | "values" | "show" | "fetch" if at as i64 == outer => has_rows = true,
+            "returning" => has_rows = true,
+            "order" => is_ordered |= depth == 0,
+            _ => {}
+        }
     }
-    let mut values = Vec::new();
-    while let Some((value, after)) = value(rest) {
-        values.push(value);
-        let after = after.trim_start();
-        let Some(next) = after.strip_prefix(',').or(after.strip_prefix("=>")) else { break };
-        rest = next.trim_start();
-    }
-    let expected = "expected a result after `Shows`, such as '0' or `no rows`";
-    // In lower case and without a result, the word is prose.
-    if values.is_empty() {
-        comment.contains("Shows ").then(|| Err(expected.into()))
-    } else {
-        Some(Ok(values))
+    (has_rows, is_ordered)
+}
+
+/// The text after the first `Shows` or `Returns`, with that word as it is written.
+fn after_result_word(comment: &str) -> Option<(&str, &str)> {
+    let lower = comment.to_ascii_lowercase();
+    let is_whole = |(at, word): &(usize, &str)| {
+        !lower[..*at].ends_with(char::is_alphanumeric) && !lower[at + word.len()..].starts_with(char::is_alphabetic)
+    };
+    let (at, word) = RESULT_WORDS.iter().flat_map(|word| lower.match_indices(word)).filter(is_whole).min()?;
+    let (word, rest) = comment[at..].split_at(word.len());
+    Some((word, rest.trim_start_matches([' ', '\t', ':'])))
+}
+
+fn begins_with_result(comment: &str) -> bool {
+    after_result_word(comment).is_some_and(|(word, rest)| comment.starts_with(word) && values(rest).is_some())
+}
+
+/// The result in a comment. Whatever looks like one beside a statement that `has_rows` must be readable: ignoring it
+/// could hide the anomaly.
+fn shows(comment: &str, has_rows: bool) -> Option<Result<Values, String>> {
+    let Some((word, rest)) = after_result_word(comment) else {
+        let why = "this comment seems to have a result: write it after `Shows`, or move it to its own line";
+        return (has_rows && has_value(comment)).then(|| Err(why.into()));
+    };
+    match values(rest) {
+        Some((values, after)) => {
+            let sentence = after.split(". ").next().unwrap_or(after);
+            Some(if has_value(sentence) { Err(UNREADABLE.into()) } else { Ok(values) })
+        }
+        // Elsewhere, the word may be prose.
+        None => (has_rows || word == "Shows").then(|| Err(UNREADABLE.into())),
     }
 }
 
-/// The string, integer or NULL at the start of a text, and the rest.
+/// The values at the start of a text, and the rest: `'0'`, `1 => 10, 2 => 20`, `NULL` or `no rows`.
+fn values(text: &str) -> Option<(Values, &str)> {
+    let lower = text.to_ascii_lowercase();
+    if let Some(none) = ["no rows", "nothing"].into_iter().find(|none| lower.starts_with(none)) {
+        return Some((Vec::new(), &text[none.len()..]));
+    }
+    let (first, mut rest) = value(text)?;
+    let mut values = vec![first];
+    while let Some(next) = rest.trim_start().strip_prefix(',').or(rest.trim_start().strip_prefix("=>"))
+        && let Some((value, after)) = value(next.trim_start())
+    {
+        values.push(value);
+        rest = after;
+    }
+    Some((values, rest))
+}
+
+/// Whether a text has a number, a quoted string, NULL or `no rows`.
+fn has_value(text: &str) -> bool {
+    let mut words = text.split(|c: char| !c.is_alphanumeric() && !"_'\"‘“".contains(c));
+    let is_value = |word: &str| {
+        word.starts_with(['\'', '"', '‘', '“']) || word == "NULL" || word.parse::<u128>().is_ok()
+    };
+    words.any(is_value) || text.to_ascii_lowercase().contains("no rows")
+}
+
+/// The string, number or NULL at the start of a text, and the rest.
 fn value(text: &str) -> Option<(Option<String>, &str)> {
     let (mut parts, mut rest) = (Vec::new(), text);
     while let Some(quoted) = rest.strip_prefix('\'') {
@@ -239,9 +307,9 @@ fn value(text: &str) -> Option<(Option<String>, &str)> {
     if !parts.is_empty() {
         return Some((Some(parts.join("'")), rest));
     }
-    let (word, rest) =
-        text.split_at(text.find(|c: char| !c.is_alphanumeric() && c != '-').unwrap_or(text.len()));
-    match word.parse::<i64>() {
+    let end = text.find(|c: char| !c.is_alphanumeric() && !"-.".contains(c)).unwrap_or(text.len());
+    let (word, rest) = text.split_at(text[..end].trim_end_matches('.').len());
+    match word.replacen('.', "", 1).parse::<i128>() {
         Ok(_) => Some((Some(word.into()), rest)),
         Err(_) => word.eq_ignore_ascii_case("null").then_some((None, rest)),
     }

@@ -1,6 +1,7 @@
+use super::guard;
 use super::render::{Form, Target, text};
 use super::runner::Status;
-use super::script::{Script, serial_orders};
+use super::script::{Script, serial_orders, shown};
 use super::witness::{Model, Op, Transaction, Witness};
 use elenchus_checkers::transactions::{Objects, named};
 use elenchus_systems::sql::description::Protocol;
@@ -169,4 +170,94 @@ fn mistakes_in_a_script_name_their_line() {
         let why = Script::parse(text, Protocol::Mysql).unwrap_err();
         assert!(why.starts_with(expected), "{text}: {why}");
     }
+}
+
+/// The object that the guard finds in a statement, on a database with `orders`, `v`, `archive.log` and `refund()`.
+fn guarded(statement: &str, protocol: Protocol) -> Result<(), String> {
+    let object = |schema: Option<&str>, name: &str, kind: &str| guard::Object {
+        schema: schema.map(Into::into),
+        name: name.into(),
+        kind: kind.into(),
+    };
+    let existing = [
+        object(None, "orders", "table"),
+        object(None, "v", "table"),
+        object(None, "level", "table"),
+        object(None, "order lines", "table"),
+        object(Some("archive"), "log", "table"),
+        object(None, "refund", "routine"),
+        object(None, "public", "schema"),
+    ];
+    let text = format!("{statement};\nSELECT 1; -- T1. Shows 1");
+    guard::check(&Script::parse(&text, protocol).unwrap(), &existing)
+}
+
+#[test]
+fn a_script_may_read_what_the_database_has_but_not_change_it() {
+    for statement in [
+        "DROP TABLE IF EXISTS mine, Orders",
+        "CREATE TABLE IF NOT EXISTS public.orders (k int)",
+        "CREATE TABLE mine (k int REFERENCES orders)",
+        "CREATE TABLE mine () INHERITS (orders)",
+        "CREATE VIEW mine AS SELECT * FROM orders",
+        "CREATE INDEX ON orders (k)",
+        "TRUNCATE \"order lines\"",
+        "INSERT INTO orders(k) VALUES (1)",
+        "UPDATE mine JOIN other ON mine.k = other.k, orders SET paid = 1",
+        "WITH gone AS (DELETE FROM archive.log RETURNING k) SELECT * FROM gone",
+        "EXPLAIN ANALYZE DELETE FROM orders",
+        "SELECT refund(7)",
+        "DO $x$BEGIN DELETE FROM orders; END$x$",
+        "DO $$BEGIN EXECUTE 'DROP TABLE ord' || 'ers'; END$$",
+        "DROP SCHEMA public CASCADE",
+        "DROP OWNED BY me",
+        "DROP EXTENSION hstore CASCADE",
+    ] {
+        let why = guarded(statement, Protocol::Postgres).expect_err(statement);
+        assert!(why.starts_with("nothing was run: line 1 "), "{why}");
+    }
+    for statement in ["/*!40000 DROP TABLE `orders` */", "RENAME TABLE orders TO mine", "EXECUTE prepared"] {
+        assert!(guarded(statement, Protocol::Mysql).is_err(), "{statement}");
+    }
+    for statement in [
+        "CREATE TABLE public.mine (orders int, v text DEFAULT 'orders')",
+        "CREATE TABLE log AS SELECT * FROM orders",
+        "INSERT INTO mine (v) SELECT v FROM orders ON CONFLICT (k) DO UPDATE SET v = 1",
+        "UPDATE mine SET v = v + 1 WHERE k IN (SELECT k FROM orders FOR UPDATE)",
+        "SET SESSION TRANSACTION ISOLATION LEVEL SERIALIZABLE",
+        "DROP TABLE public.mine /* not orders */",
+    ] {
+        assert_eq!(guarded(statement, Protocol::Postgres), Ok(()), "{statement}");
+    }
+}
+
+#[test]
+fn a_result_is_read_or_rejected() {
+    let parse = |end: &str| Script::parse(&format!("CREATE TABLE t (v int);\nSELECT 1; -- T1. Shows 1\nSELECT v FROM t; {end}"), Protocol::Postgres);
+    let shows = |end| parse(end).unwrap().steps[1].shows.as_deref().map(shown);
+    assert_eq!(shows("-- T2. Returns: 1.50, -3. This unblocks T1").as_deref(), Some("'1.50', '-3'"));
+    assert_eq!(shows("-- T2 still returns nothing").as_deref(), Some("no rows"));
+    assert_eq!(shows("-- T2. BLOCKS until T1's commit"), None);
+    for end in [
+        "-- T2. Gives 8",
+        "-- T2 => 'a'",
+        "-- T2. shows eight",
+        "-- T2. Shows 1 | 8",
+        "-- Shows 8",
+        "-- T2\n-- Shows 8",
+        "-- T2\n-- T2. Shows 8",
+    ] {
+        assert!(parse(end).expect_err(end).starts_with("line "), "{end}");
+    }
+}
+
+#[test]
+fn the_order_of_rows_counts_only_with_order_by() {
+    let differs = |query: &str| {
+        let text = format!("CREATE TABLE t (v int);\n{query}; -- T1. Shows 1 => 9, 2 => 8");
+        let rows = [["2", "8"], ["1", "9"]].map(|row| row.map(|value| Some(value.into())).to_vec()).to_vec();
+        Script::parse(&text, Protocol::Postgres).unwrap().steps[0].differs(&rows).is_some()
+    };
+    assert!(!differs("SELECT k, rank() OVER (ORDER BY v) FROM t WHERE v <> 'order by'"));
+    assert!(differs("SELECT k, v FROM t order\nby k"));
 }

@@ -56,7 +56,7 @@ pub(super) fn run(args: &ReplayArgs, path: &Path, registry: &Registry) -> Exit {
     let (run, status) = checked.unwrap_or_else(|why| (Vec::new(), Status::NotChecked(why)));
     print_run(&script, &run);
     let validity = match status {
-        Status::Confirmed => Validity::Invalid,
+        Status::Confirmed | Status::ConfirmedBy(_) => Validity::Invalid,
         Status::NotReproduced(_) => Validity::Valid,
         Status::OtherResults(_) | Status::NotChecked(_) => Validity::Unknown,
     };
@@ -211,14 +211,16 @@ fn print_run(script: &Script, run: &[Sent]) {
         notes.extend(unblocked.map(|other| format!("This unblocks T{}", script.steps[other.step].session)));
         if let Some(error) = &sent.error {
             notes.push(format!("Fails with {}", error.split(';').next().unwrap_or(error)));
-        } else if sent.is_answered() && (step.shows.is_some() || !sent.values.is_empty()) {
-            let differs = step.shows.as_ref().filter(|expected| **expected != sent.values);
+        } else if sent.is_answered() && (step.shows.is_some() || !sent.rows.is_empty()) {
+            let differs = step.differs(&sent.rows);
             let instead = differs.map(|expected| format!(" instead of {}", shown(expected)));
             notes.push(format!(
                 "Shows {}{}",
-                terminal::shortened(&shown(&sent.values)),
+                terminal::shortened(&shown(&sent.rows.concat())),
                 instead.unwrap_or_default()
             ));
+        } else if sent.is_answered() && sent.count != 1 && ["INSERT", "UPDATE", "DELETE"].iter().any(|word| step.is(word)) {
+            notes.push(format!("Changes {} rows", sent.count));
         }
         output!("{:width$} -- {}", sql(sent), terminal::in_line(&notes.join(". ")));
     }

@@ -43,6 +43,11 @@ impl Console {
 
     /// Sends one statement as it is, and waits for its rows without a time limit.
     pub async fn query(&mut self, sql: &str) -> Result<Rows, QueryError> {
+        Ok(self.execute(sql).await?.0)
+    }
+
+    /// As [`Console::query`], and also returns how many rows the statement returned or changed.
+    pub async fn execute(&mut self, sql: &str) -> Result<(Rows, u64), QueryError> {
         let rows = match &mut self.0 {
             Connection::Postgres(session) => session.query(sql).await,
             Connection::Mysql(session) => session.query(sql).await,

@@ -264,15 +264,16 @@ impl Mysql {
         Ok(session)
     }
 
-    /// Sends any statement.
-    pub async fn query(&mut self, sql: &str) -> Result<Rows, Error> {
+    /// Sends any statement. Returns its rows, and how many it returned or changed.
+    pub async fn query(&mut self, sql: &str) -> Result<(Rows, u64), Error> {
         let rows: Vec<Row> = self.connection.query(sql).await?;
+        let count = if rows.is_empty() { self.connection.affected_rows() } else { rows.len() as u64 };
         // The text protocol sends every other value as bytes.
         let cell = |value: Value| match value {
             Value::Bytes(bytes) => Some(String::from_utf8_lossy(&bytes).into_owned()),
             _ => None,
         };
-        Ok(rows.into_iter().map(|row| row.unwrap().into_iter().map(cell).collect()).collect())
+        Ok((rows.into_iter().map(|row| row.unwrap().into_iter().map(cell).collect()).collect(), count))
     }
 
     async fn send(&mut self, statement: &str) -> Result<(), Error> {

@@ -217,8 +217,8 @@ impl Postgres {
         })
     }
 
-    /// Sends any statement.
-    pub async fn query(&self, sql: &str) -> Result<Rows, Error> {
+    /// Sends any statement. Returns its rows, and how many it returned or changed.
+    pub async fn query(&self, sql: &str) -> Result<(Rows, u64), Error> {
         let answer = self.client.simple_query(sql).await?;
         let row = |message: &SimpleQueryMessage| match message {
             SimpleQueryMessage::Row(row) => {
@@ -226,7 +226,11 @@ impl Postgres {
             }
             _ => None,
         };
-        Ok(answer.iter().filter_map(row).collect())
+        let count = answer.iter().find_map(|message| match message {
+            SimpleQueryMessage::CommandComplete(count) => Some(*count),
+            _ => None,
+        });
+        Ok((answer.iter().filter_map(row).collect(), count.unwrap_or(0)))
     }
 
     /// Records and sends statements that return nothing of interest.
