@@ -103,6 +103,8 @@ fn examine(anomaly: &Anomaly) -> Result<(), &'static str> {
     if let Some((count, _)) = sentence.split_once("these ").and_then(|(_, rest)| number_at(rest)) {
         require(count as usize == witness.len(), "it miscounts the witness")?;
     }
+    // After a read that is blamed, the sentence goes on with the operation that it contradicts.
+    let marked = if sentence.starts_with("removing `") { named[named.len().min(2) - 1] } else { marked };
     for (at, (mention, exhibit)) in mentions.iter().zip(&named).enumerate() {
         let follows = |words: &[&str]| words.iter().any(|words| mention.after.starts_with(words));
         let is_true = if mention.before.ends_with("returned before ") {
@@ -201,7 +203,10 @@ fn a_register_can_have_held_exactly_the_values_that_are_listed() {
     for seed in seeds(0..2_000) {
         let operations = history(&model, &kinds, seed);
         let verdict = check_operations(&model, &operations, &Budget::unlimited());
-        let Some((_, listed)) = verdict.why.split_once("could only have held") else { continue };
+        // Where another read is blamed, the list is not about the marked operation.
+        let listed =
+            verdict.why.split_once("could only have held").filter(|_| !verdict.why.contains("removing `"));
+        let Some((_, listed)) = listed else { continue };
         listings += 1;
         let marked =
             verdict.anomalies[0].operations.iter().find(|shown| shown.guilty).expect("one is marked");
@@ -340,4 +345,60 @@ fn sentences_about_recorded_locks_fit_their_witness() {
     for name in ["mutex", "owned-mutex", "reentrant-mutex", "fenced-mutex", "reentrant-fenced-mutex"] {
         examine_recorded(model(name), draw, true);
     }
+}
+
+/// The anomaly of a register history such as `0>write:1 0<ok:1`: process 0 invokes a write, which then returns.
+fn anomaly_of(events: &str) -> Anomaly {
+    let mut functions = std::collections::BTreeMap::new();
+    let line = |event: &str| {
+        let (process, rest) = event.split_at(1);
+        let (word, value) = rest[1..].split_once(':').unwrap_or((&rest[1..], "nil"));
+        if rest.starts_with('>') {
+            functions.insert(process.to_owned(), word.to_owned());
+        }
+        let kind = if rest.starts_with('>') { "invoke" } else { word };
+        format!("{{:process {process} :type :{kind} :f :{} :value {value}}}\n", functions[process])
+    };
+    let text: String = events.split_whitespace().map(line).collect();
+    let history = format::read(text.as_bytes(), None).expect("it is EDN").history;
+    check_all(model("cas-register")(), &history, &Budget::unlimited()).expect("it decodes")[0].anomalies[0]
+        .clone()
+}
+
+#[test]
+fn a_value_is_newer_only_if_real_time_proves_it() {
+    let reads = "2>read 2<ok:8 3>read 3<ok:7";
+    let proven = anomaly_of(&format!("0>write:7 0<ok:7 1>write:8 {reads}"));
+    assert!(proven.sentence.contains("the newer value `8`"), "{proven:#?}");
+    let concurrent = anomaly_of(&format!("1>write:8 0>write:7 4>read 4<ok:8 0<ok:7 {reads}"));
+    assert!(
+        !concurrent.sentence.contains("newer")
+            && concurrent
+                .operations
+                .iter()
+                .any(|shown| shown.text == "write 8" || shown.text.starts_with("write 8 ")),
+        "{concurrent:#?}"
+    );
+}
+
+#[test]
+fn the_writer_of_every_value_is_shown() {
+    let chain =
+        "0>write:1 0<ok:1 0>cas:[1,2] 0<ok:[1,2] 0>cas:[2,3] 0<ok:[2,3] 0>write:4 0<ok:4 1>read 1<ok:3";
+    let shown: Vec<String> = anomaly_of(chain).operations.into_iter().map(|shown| shown.text).collect();
+    assert_eq!(shown, ["write 1", "cas 1 → 2", "cas 2 → 3", "write 4", "read 3"]);
+}
+
+#[test]
+fn the_read_whose_removal_repairs_the_history_is_blamed() {
+    let blamed = |reads: &[u32]| {
+        let reads: String = (2..)
+            .zip(reads)
+            .map(|(process, value)| format!(" {process}>read {process}<ok:{value}"))
+            .collect();
+        let anomaly = anomaly_of(&format!("0>write:5 1>write:6{reads}"));
+        anomaly.operations.iter().find(|shown| shown.guilty).expect("one is marked").process
+    };
+    assert_eq!(blamed(&[5, 5, 6, 5, 5]), 4);
+    assert_eq!(blamed(&[5, 5, 6, 6, 5]), 6);
 }

@@ -85,6 +85,14 @@ pub struct Exhibit {
 }
 
 impl Verdict {
+    /// The name of the figure that maps the calls of the operations in the anomalies to their nodes.
+    pub const NODES_FIGURE: &str = "operation_nodes";
+
+    /// The node of an operation of one of its anomalies, if that is known.
+    pub fn node_of(&self, exhibit: &Exhibit) -> Option<&str> {
+        self.figures.get(Verdict::NODES_FIGURE)?.get(exhibit.call.to_string())?.as_str()
+    }
+
     /// A verdict without evidence yet.
     pub fn new(checker: &str, validity: Validity, why: impl Into<String>) -> Verdict {
         Verdict {

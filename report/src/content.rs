@@ -13,11 +13,12 @@ use crate::statistics::{Row, rows};
 use crate::transactions::{Isolation, TRANSACTIONS_MAX, summary};
 use elenchus_checkers::anomaly_name;
 use elenchus_checkers::transactions::witness::{self, Witness};
+use elenchus_core::event::Index;
 use elenchus_core::fault_log;
 use elenchus_core::store::sql_sessions;
 use elenchus_core::time::Time;
-use elenchus_core::verdict::{Anomaly, Validity, Verdict};
-use std::collections::BTreeMap;
+use elenchus_core::verdict::{Anomaly, Exhibit, Validity, Verdict};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The content of a report.
 #[derive(Clone, Debug, PartialEq)]
@@ -90,6 +91,8 @@ pub struct ShownAnomaly {
     pub sentence: String,
     /// Its transactions and their dependencies, if it is an anomaly of transactions.
     pub witness: Option<Witness>,
+    /// The nodes of its operations by their calls, where they are known.
+    pub nodes: BTreeMap<Index, String>,
     /// Its diagram, if it has operations.
     pub scene: Option<Scene>,
     /// The statements of its transactions, if they are those of a SQL database;
@@ -133,17 +136,32 @@ impl Content {
         faults.iter_mut().for_each(|fault| fault.proof = secrets.hide(&fault.proof));
         let in_force: Vec<FaultInterval> = faults.iter().filter_map(FaultRow::interval).collect();
         let nodes = folder.slot_nodes();
-        let node = |process| node_of(process, header.concurrency, &nodes).map(str::to_owned);
         let shown = |(verdict, at): (&Verdict, usize)| {
             let (anomaly, witness) = (&verdict.anomalies[at], Witness::of(verdict, at));
-            let scene = || Scene::of(&with_names(anomaly, witness.as_ref()), &in_force, node);
+            let node = |exhibit: &Exhibit| {
+                let node =
+                    verdict.node_of(exhibit).or_else(|| node_of(exhibit.process, header.concurrency, &nodes));
+                Some((exhibit.call, node?.to_owned()))
+            };
+            let exhibits = || anomaly.operations.iter().chain(&anomaly.context);
+            let nodes: BTreeMap<Index, String> = exhibits().filter_map(node).collect();
+            // A lane has one name, although a recorded process may change its node.
+            let node = |process| {
+                let own = exhibits().filter(|exhibit| exhibit.process == process);
+                let own: BTreeSet<&str> =
+                    own.filter_map(|exhibit| Some(nodes.get(&exhibit.call)?.as_str())).collect();
+                (!own.is_empty()).then(|| Vec::from_iter(own).join(", "))
+            };
+            let scene = (!anomaly.operations.is_empty())
+                .then(|| Scene::of(&with_names(anomaly, witness.as_ref()), &in_force, node));
             ShownAnomaly {
                 checker: verdict.checker.clone(),
                 anomaly: anomaly.clone(),
                 sentence: witness
                     .as_ref()
                     .map_or_else(|| anomaly.sentence.clone(), |one| summary::sentence(anomaly, one)),
-                scene: (!anomaly.operations.is_empty()).then(scene),
+                scene,
+                nodes,
                 witness,
                 sql: Default::default(),
             }

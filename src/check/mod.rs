@@ -12,6 +12,7 @@
 //! | [`verdicts`] | chooses the checkers of a trial, and reads and writes `verdicts.json` |
 //! | `scenarios` | says which scenarios hit |
 //! | `maelstrom` | applies Maelstrom's rules to a trial of its nodes, and draws their messages |
+//! | `nodes` | notes the nodes of the operations in a counterexample |
 //! | `programs` | runs the checker programs of a campaign |
 //! | [`trace`], `growing_traces` | check consensus traces |
 //! | `log_patterns` | searches the nodes' logs |
@@ -29,6 +30,7 @@ pub(crate) mod job;
 pub(crate) mod judge;
 pub(crate) mod log_patterns;
 pub(crate) mod maelstrom;
+mod nodes;
 pub(crate) mod process;
 pub(crate) mod programs;
 pub(crate) mod recorded;

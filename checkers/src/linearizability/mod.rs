@@ -75,6 +75,7 @@ use elenchus_core::history::{History, Malformed};
 use elenchus_core::model::Model;
 use elenchus_core::operation::Operation;
 use elenchus_core::process::Process;
+use elenchus_core::value::Value;
 use elenchus_core::verdict::Verdict;
 use elenchus_core::workload::Vocabulary;
 use recorded_keys::ModelKeys;
@@ -150,6 +151,18 @@ pub trait Insight: Model {
         Self: Sized,
     {
         case.witness.clone()
+    }
+
+    /// The values that an operation found, other than initial ones. A counterexample shows who wrote them.
+    #[doc(hidden)]
+    fn values_found(&self, _operation: &Operation<Self::Op, Self::Ret>) -> Vec<Value> {
+        Vec::new()
+    }
+
+    /// Whether an operation writes a value that [`Insight::values_found`] returned.
+    #[doc(hidden)]
+    fn writes_value(&self, _operation: &Operation<Self::Op, Self::Ret>, _value: &Value) -> bool {
+        false
     }
 }
 

@@ -1,8 +1,8 @@
 //! Turns findings into a verdict: sentences, figures, and whether enough was examined.
 
 use super::judge::{Answer, Finding};
-use super::witness::{Evidence, evidence_after};
-use super::{Case, Insight, Subject, Telling};
+use super::witness::{Evidence, evidence_after, wrong_read};
+use super::{Case, Insight, Subject, Telling, WITNESS_SHOWN_MAX};
 use crate::anomaly_names::anomaly_name;
 use crate::exhibits;
 use crate::vacuity::{Coverage, observes};
@@ -23,6 +23,8 @@ pub(super) const ANOMALIES_MAX: usize = 8;
 const EXHIBITS_MAX: usize = 24;
 /// The number of neighbouring operations shown with a witness.
 const CONTEXT_MAX: usize = 6;
+/// The number of writers that are added to a witness. A chain of cas operations may be endless.
+const WRITERS_MAX: usize = 16;
 /// A model whose shortcut takes less than this explains the anomaly even after the deadline.
 const QUICK: Duration = Duration::from_millis(50);
 /// The number of operations listed from the end of the longest partial linearization.
@@ -265,12 +267,30 @@ impl<M: Insight> JudgedHistory for ModelHistory<'_, M> {
         }
         // A superset of a witness is still a proof.
         case.witness = [model.proof(&case), named, vec![blamed]].concat();
+        case.witness.extend(writers(*model, &case));
         case.witness.sort_by_key(|operation| operation.call);
         case.witness.dedup_by_key(|operation| operation.call);
         if explanation == plain && found.minimal {
             // This sentence counts the operations that are shown.
             explanation = case.plainly(model);
+        } else if found.minimal {
+            let counted = |count| format!("no order of these {count} operations");
+            explanation.sentence =
+                explanation.sentence.replacen(&counted(all), &counted(case.witness.len()), 1);
         }
+        let parts = (&finding.operations[..], &found.witness[..]);
+        let wrong = wrong_read(*model, operations, parts, blamed.call, (budget, finding.took))
+            .map(|at| &operations[at]);
+        let wrong = wrong.filter(|read| case.witness.iter().any(|shown| shown.call == read.call));
+        if let Some(Operation { op, outcome, process, .. }) = wrong {
+            explanation.sentence = format!(
+                "removing `{}`{} by process {process} resolves the contradiction; with it, {}",
+                model.describe(op, outcome),
+                case.of_key(),
+                explanation.sentence
+            );
+        }
+        let blamed = wrong.unwrap_or(blamed);
         let mut sentence = format!("{}: {}", anomaly_name(explanation.class), explanation.sentence);
         if !found.minimal {
             sentence.push_str(&not_minimal(case.witness.len(), all));
@@ -286,6 +306,26 @@ impl<M: Insight> JudgedHistory for ModelHistory<'_, M> {
         let context = context(&finding.operations, centre, &shown, &interval, &|at| exhibit(&operations[at]));
         Anomaly { class: explanation.class.to_owned(), key: case.key, sentence, operations: shown, context }
     }
+}
+
+/// The operations that wrote the values which those of the witness found, and so on. The proof does not need them, but
+/// without them a value seems to come from nowhere.
+fn writers<'h, M: Insight>(model: &M, case: &Case<'h, M>) -> Vec<&'h Operation<M::Op, M::Ret>> {
+    let (mut shown, given) = (case.witness.clone(), case.witness.len());
+    let mut next = 0;
+    while let Some(&reader) = shown.get(next).filter(|_| given + WRITERS_MAX < WITNESS_SHOWN_MAX) {
+        next += 1;
+        for value in model.values_found(reader) {
+            let is_writer = |other: &&Operation<M::Op, M::Ret>| {
+                let may_have_happened = !matches!(other.outcome, Outcome::Fail(_));
+                may_have_happened && !reader.precedes(other) && model.writes_value(other, &value)
+            };
+            if shown.len() < given + WRITERS_MAX && !shown.iter().any(is_writer) {
+                shown.extend(case.operations.iter().copied().rfind(is_writer));
+            }
+        }
+    }
+    shown.split_off(given)
 }
 
 /// The operations of a key that are shown beside its witness: those nearest to `centre`. `interval` gives the

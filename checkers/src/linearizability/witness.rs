@@ -17,12 +17,16 @@ mod refuted_key;
 use super::Insight;
 use super::time_estimate::TimeEstimate;
 use elenchus_core::budget::Budget;
+use elenchus_core::event::Index;
 use elenchus_core::operation::Operation;
 use elenchus_core::outcome::Outcome;
 use minimise::WitnessSearch;
-use refuted_key::{Limits, ModelKey, RefutedKey};
+use refuted_key::{Limits, ModelKey, Question, RefutedKey};
 use std::sync::atomic::AtomicUsize;
 use std::time::Duration;
+
+/// With more reads in a witness, none is singled out: each test checks the whole key.
+const READS_MAX: usize = 4;
 
 /// The proof that a key is not linearizable. Operations are indices into the checked list.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -91,6 +95,36 @@ fn find_evidence(
     witness.sort_by_cached_key(|at| refuted_key.interval(*at).call);
     let of = |places: Vec<usize>| places.into_iter().map(|at| part[at]).collect();
     Evidence { witness: of(witness), minimal, guilty: part[guilty], partial: of(partial) }
+}
+
+/// The read of a small witness without which all of `part` is linearizable, if that is not the `blamed` operation: the
+/// search fails at the first return that contradicts a wrong read, which may be a correct one.
+pub(super) fn wrong_read<M: Insight>(
+    model: &M,
+    operations: &[Operation<M::Op, M::Ret>],
+    (part, witness): (&[usize], &[usize]),
+    blamed: Index,
+    (budget, took): (&Budget, Duration),
+) -> Option<usize> {
+    let is_read = |at: &usize| {
+        let Operation { op, outcome, .. } = &operations[*at];
+        outcome.is_ok() && model.inert(op, outcome)
+    };
+    let (own, others): (Vec<usize>, Vec<usize>) =
+        witness.iter().copied().filter(is_read).partition(|at| operations[*at].call == blamed);
+    if others.is_empty() || others.len() > READS_MAX {
+        return None;
+    }
+    let (key, doubt) = (model.key(&operations[part[0]].op), Outcome::info("released"));
+    let (key, budget) = (ModelKey { model, key, operations, part, doubt: &doubt }, &without_reserve(budget));
+    let limits =
+        Limits { budget, estimate: TimeEstimate::new(budget, part.len(), took), memory: AtomicUsize::new(0) };
+    let repairs = |read: &usize| {
+        let held: Vec<bool> = part.iter().map(|at| at != read).collect();
+        let has_time = !budget.is_over() && limits.estimate.has_time(part.len());
+        has_time && key.refutes(&held, Question::Exact, &limits) == Some(false)
+    };
+    others.into_iter().rfind(repairs).filter(|_| !own.iter().any(repairs))
 }
 
 /// The budget without the last sixth of its time.

@@ -207,6 +207,14 @@ impl<M: Insight<Key = Value>> Insight for PerKey<M> {
         self.empty.suspects(operations, failed)
     }
 
+    fn values_found(&self, operation: &Operation<M::Op, M::Ret>) -> Vec<Value> {
+        self.empty.values_found(operation)
+    }
+
+    fn writes_value(&self, operation: &Operation<M::Op, M::Ret>, value: &Value) -> bool {
+        self.empty.writes_value(operation, value)
+    }
+
     fn key_text(&self, key: &Value) -> Option<String> {
         self.empty.key_text(key)
     }

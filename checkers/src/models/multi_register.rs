@@ -12,6 +12,7 @@ pub(super) use independent::{Independent, IndependentVocabulary};
 use super::heap;
 use super::register::NilReads;
 use elenchus_core::model::Model;
+use elenchus_core::operation::Operation;
 use elenchus_core::outcome::{Failure, Outcome};
 use elenchus_core::value::Value;
 use elenchus_core::workload::{Call, Vocabulary};
@@ -122,6 +123,24 @@ impl MultiRegisterOp {
     fn writes(&self) -> bool {
         self.0.iter().any(|step| matches!(step, Access::Write { .. }))
     }
+
+    /// What it read, as pairs of a register and a value other than nil.
+    fn found(&self, outcome: &Outcome<MultiRegisterRet>) -> Vec<Value> {
+        let Outcome::Ok(MultiRegisterRet(seen)) = outcome else { return Vec::new() };
+        let read = self.0.iter().filter_map(|step| match step {
+            Access::Read { register } => Some(register),
+            Access::Write { .. } => None,
+        });
+        let pairs = read.zip(seen).filter(|(_, value)| !value.is_nil());
+        pairs.map(|(register, value)| Value::vector([register.clone(), value.clone()])).collect()
+    }
+
+    fn writes_pair(&self, pair: &Value) -> bool {
+        let Some([of, found]) = pair.as_items() else { return false };
+        self.0
+            .iter()
+            .any(|step| matches!(step, Access::Write { register, value } if register == of && value == found))
+    }
 }
 
 impl Model for MultiRegister {
@@ -188,6 +207,14 @@ impl Model for MultiRegister {
 }
 
 impl crate::linearizability::Insight for MultiRegister {
+    fn values_found(&self, operation: &Operation<Self::Op, Self::Ret>) -> Vec<Value> {
+        operation.op.found(&operation.outcome)
+    }
+
+    fn writes_value(&self, operation: &Operation<Self::Op, Self::Ret>, value: &Value) -> bool {
+        operation.op.writes_pair(value)
+    }
+
     fn key_text(&self, (): &()) -> Option<String> {
         None
     }

@@ -17,6 +17,7 @@ use super::intervals::{ContainerOp, Decision, Effect, IntervalError, Intervals, 
 use super::{key_column, key_of};
 use crate::linearizability::{Case, Insight, Shortcut, Task, Telling};
 use elenchus_core::model::Model;
+use elenchus_core::operation::Operation;
 use elenchus_core::outcome::{Failure, Outcome};
 use elenchus_core::value::Value;
 use elenchus_core::workload::{Call, Vocabulary};
@@ -297,6 +298,18 @@ impl Insight for PriorityQueue {
                 Some(Shortcut::Refuted(conflict))
             }
         }
+    }
+
+    fn values_found(&self, operation: &Operation<Self::Op, Self::Ret>) -> Vec<Value> {
+        if let Outcome::Ok(PriorityQueueRet::First(value)) = operation.outcome {
+            vec![Value::Int(value)]
+        } else {
+            Vec::new()
+        }
+    }
+
+    fn writes_value(&self, operation: &Operation<Self::Op, Self::Ret>, value: &Value) -> bool {
+        matches!(operation.op, PriorityQueueOp::Insert { value: inserted, .. } if Value::Int(inserted) == *value)
     }
 
     fn key_text(&self, key: &Value) -> Option<String> {

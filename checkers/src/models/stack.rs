@@ -25,6 +25,7 @@ use super::intervals::{ContainerOp, Decision, Effect, IntervalError, Intervals, 
 use super::{heap, key_column, key_of};
 use crate::linearizability::{Case, Insight, Shortcut, Task, Telling};
 use elenchus_core::model::Model;
+use elenchus_core::operation::Operation;
 use elenchus_core::outcome::{Failure, Outcome};
 use elenchus_core::value::Value;
 use elenchus_core::workload::{Call, Vocabulary};
@@ -240,6 +241,18 @@ impl Insight for Stack {
                 })))
             }
         }
+    }
+
+    fn values_found(&self, operation: &Operation<Self::Op, Self::Ret>) -> Vec<Value> {
+        if let Outcome::Ok(StackRet::Top(value)) = &operation.outcome {
+            vec![value.clone()]
+        } else {
+            Vec::new()
+        }
+    }
+
+    fn writes_value(&self, operation: &Operation<Self::Op, Self::Ret>, value: &Value) -> bool {
+        matches!(&operation.op, StackOp::Push { value: pushed, .. } if pushed == value)
     }
 
     fn key_text(&self, key: &Value) -> Option<String> {

@@ -45,7 +45,7 @@ fn card(number: usize, shown: &ShownAnomaly, content: &Content) -> Markup {
             @if !context.is_empty() {
                 details {
                     summary { (counted(context.len() as u64, "operation")) " for context" }
-                    (Visible(exhibits(context, "Related operations")))
+                    (Visible(exhibits(shown, context, "Related operations")))
                 }
             }
         }
@@ -73,7 +73,7 @@ fn proof(number: usize, shown: &ShownAnomaly, content: &Content) -> Markup {
         @if let Some(proof) = &shown.witness { (witness::graph(anomaly, proof)) }
         @if let Some(scene) = &shown.scene {
             (figure(number, scene))
-            @let table = exhibits(&anomaly.operations, "Counterexample");
+            @let table = exhibits(shown, &anomaly.operations, "Counterexample");
             @if shown.witness.is_some() {
                 details { summary { "Transactions as a table" } (table) }
             } @else {
@@ -194,11 +194,11 @@ fn draw_bar(scene: &Scene, bar: &Bar) -> Markup {
 }
 
 /// The operations as a table, for readers who do not see the diagram.
-fn exhibits(exhibits: &[Exhibit], caption: &str) -> Markup {
+fn exhibits(shown: &ShownAnomaly, exhibits: &[Exhibit], caption: &str) -> Markup {
     let columns =
         [("process", false), ("operation", false), ("called", true), ("duration", true), ("events", true)];
     let timed = have_times(exhibits);
-    let rows = html! { @for exhibit in exhibits.iter().take(EXHIBITS_MAX) { (exhibit_row(exhibit, timed)) } };
+    let rows = html! { @for exhibit in exhibits.iter().take(EXHIBITS_MAX) { (exhibit_row(exhibit, shown.nodes.get(&exhibit.call), timed)) } };
     html! {
         (table(None, Some(caption), &columns, rows))
         @if exhibits.len() > EXHIBITS_MAX {
@@ -207,7 +207,7 @@ fn exhibits(exhibits: &[Exhibit], caption: &str) -> Markup {
     }
 }
 
-fn exhibit_row(exhibit: &Exhibit, timed: bool) -> Markup {
+fn exhibit_row(exhibit: &Exhibit, node: Option<&String>, timed: bool) -> Markup {
     let took = match (exhibit.done, exhibit.ended) {
         (Some(_), Some(ended)) => duration(ended.0.saturating_sub(exhibit.called.0)),
         (Some(_), None) => "–".to_owned(),
@@ -215,7 +215,7 @@ fn exhibit_row(exhibit: &Exhibit, timed: bool) -> Markup {
     };
     html! {
         tr class=[exhibit.guilty.then_some("guilty")] {
-            th scope="row" { (exhibit.process) }
+            th scope="row" { (exhibit.process) @if let Some(node) = node { " on " (shorten(node, NODE_CHARS_MAX)) } }
             td.mono.wide {
                 (shorten(&exhibit.text, TEXT_CHARS_MAX))
                 @if exhibit.guilty { " " b { "(contradiction)" } }
@@ -227,6 +227,7 @@ fn exhibit_row(exhibit: &Exhibit, timed: bool) -> Markup {
     }
 }
 
+const NODE_CHARS_MAX: usize = 40;
 const EXHIBITS_MAX: usize = 100;
 const TEXT_CHARS_MAX: usize = 400;
 const SENTENCE_CHARS_MAX: usize = 2_000;

@@ -6,6 +6,7 @@ use super::partial_results::{self, ReportedFile};
 use super::worker::{allow, budget, send};
 use crate::check::extra_models;
 use crate::check::job::{Job, Judged, Message, Read};
+use crate::check::nodes;
 use crate::check::trace::Traces;
 use crate::check::verdicts::{self, JudgeError, RecordedTrial};
 use crate::registry::Registry;
@@ -101,8 +102,10 @@ fn verdicts(
     let _ = send(&Message::Quick(observed.clone()));
     let judged =
         partial_results::watched(job, |watch| checks.finish(history, &budget, watch)).map_err(malformed)?;
+    let mut verdicts = [judged, observed].concat();
+    nodes::add(&mut verdicts, history, trial.plan.concurrency, &trial.plan.slot_nodes());
     recording.history = trial.history;
-    Ok(([judged, observed].concat(), recording))
+    Ok((verdicts, recording))
 }
 
 /// The verdicts of the observers. Each of the first four reads all events.

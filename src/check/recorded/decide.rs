@@ -31,7 +31,9 @@ pub fn judged(job: &Job, input: &Input, budget: &Budget, has_parent: bool) -> Re
             verdict.why += "; if reads may lag behind, as in Jepsen's set-full, use --model set-full";
         }
     }
-    let history = &input.recording.history;
+    let (history, header) = (&input.recording.history, &input.recording.header);
+    let (slots, nodes) = header.as_ref().map_or((0, &[][..]), |header| (header.concurrency, &header.nodes));
+    crate::check::nodes::add(&mut judged.verdicts, history, slots, nodes);
     if !history
         .invocations()
         .filter_map(|call| history.partner(call))

@@ -138,7 +138,7 @@ fn print_verdict(checked: &Checked<'_>, verdict: &Verdict) {
     for anomaly in &verdict.anomalies {
         // The reason of a verdict is often the sentence of its first anomaly.
         let sentence = Some(anomaly.sentence.as_str()).filter(|sentence| !verdict.why.contains(sentence));
-        print_anomaly(anomaly, sentence);
+        print_anomaly(verdict, anomaly, sentence);
     }
 }
 
@@ -174,7 +174,7 @@ fn object(checked: &Checked<'_>) -> Map<String, Value> {
     object
 }
 
-fn print_anomaly(anomaly: &Anomaly, sentence: Option<&str>) {
+fn print_anomaly(verdict: &Verdict, anomaly: &Anomaly, sentence: Option<&str>) {
     match sentence {
         Some(sentence) => {
             let sentence = without_name(&anomaly.class, sentence);
@@ -182,17 +182,21 @@ fn print_anomaly(anomaly: &Anomaly, sentence: Option<&str>) {
         }
         None => output!("  {}:", anomaly.class),
     }
-    print_operations(anomaly);
+    print_operations(verdict, anomaly);
 }
 
 /// Prints the operations that prove an anomaly.
-pub fn print_operations(anomaly: &Anomaly) {
+pub fn print_operations(verdict: &Verdict, anomaly: &Anomaly) {
     for exhibit in &anomaly.operations {
         let Exhibit { process, call, .. } = exhibit;
         let text = shortened(&exhibit.text);
         let mark = if exhibit.guilty { "→" } else { " " };
+        let node = verdict
+            .node_of(exhibit)
+            .map(|node| format!(" on {}", terminal::in_line(&shortened(node))))
+            .unwrap_or_default();
         let done = exhibit.done.map_or_else(|| "never".to_owned(), |done| done.to_string());
-        output!("   {mark} process {process:<4} {text:<40} [{call}, {done}]");
+        output!("   {mark} process {process:<4} {text:<40} [{call}, {done}]{node}");
     }
 }
 

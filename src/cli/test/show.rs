@@ -116,7 +116,7 @@ pub(in crate::cli) fn print_verdicts(verdicts: &[Verdict], is_terse: bool) {
         } else if !anomaly.operations.is_empty() {
             output!("counterexample ({}):", terminal::in_line(&anomaly.class));
         }
-        check::print_operations(anomaly);
+        check::print_operations(verdict, anomaly);
     }
 }
 

@@ -160,7 +160,7 @@ fn an_aborted_read_is_shown_with_the_failed_write() {
         history,
         "aborted-read",
         "reported as failed",
-        &["cas 2 → 7 refused, saw 1", "! read 7"],
+        &["write 1", "cas 2 → 7 refused, saw 1", "! read 7"],
     );
 }
 

@@ -3,6 +3,7 @@
 use super::{Bag, BagOp, BagRet, unordered};
 use crate::linearizability::{Case, Insight, Shortcut, Task, Telling};
 use crate::models::collection::{CollectionModel, Reason, Wording, explain, shortcut};
+use elenchus_core::operation::Operation;
 use elenchus_core::outcome::Outcome;
 use elenchus_core::value::Value;
 
@@ -13,6 +14,14 @@ impl Insight for Bag {
 
     fn linearization(&self, tasks: &[Task<'_, Bag>]) -> Option<Vec<u32>> {
         unordered::linearization(self, tasks)
+    }
+
+    fn values_found(&self, operation: &Operation<Self::Op, Self::Ret>) -> Vec<Value> {
+        Self::returned_value(&operation.outcome).cloned().into_iter().collect()
+    }
+
+    fn writes_value(&self, operation: &Operation<Self::Op, Self::Ret>, value: &Value) -> bool {
+        Self::added_value(&operation.op) == Some(value)
     }
 
     fn key_text(&self, key: &Value) -> Option<String> {

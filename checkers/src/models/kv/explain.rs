@@ -44,6 +44,18 @@ impl Insight for Kv {
         suspects
     }
 
+    fn values_found(&self, operation: &KvOperation) -> Vec<Value> {
+        self.saw(&operation.op, &operation.outcome)
+            .filter(|seen| **seen != self.initial)
+            .cloned()
+            .into_iter()
+            .collect()
+    }
+
+    fn writes_value(&self, operation: &KvOperation, value: &Value) -> bool {
+        writes(operation).as_ref() == Some(value)
+    }
+
     fn key_text(&self, key: &Value) -> Option<String> {
         (!key.is_nil()).then(|| key.to_string())
     }

@@ -5,6 +5,7 @@ use super::{MultiRegister, MultiRegisterOp, MultiRegisterRet, MultiRegisterVocab
 use crate::linearizability::Insight;
 use crate::models::{key_column, key_of};
 use elenchus_core::model::Model;
+use elenchus_core::operation::Operation;
 use elenchus_core::outcome::Outcome;
 use elenchus_core::value::Value;
 use elenchus_core::workload::{Call, Vocabulary};
@@ -52,6 +53,14 @@ impl Model for Independent {
 }
 
 impl Insight for Independent {
+    fn values_found(&self, operation: &Operation<Self::Op, Self::Ret>) -> Vec<Value> {
+        operation.op.1.found(&operation.outcome)
+    }
+
+    fn writes_value(&self, operation: &Operation<Self::Op, Self::Ret>, value: &Value) -> bool {
+        operation.op.1.writes_pair(value)
+    }
+
     fn key_text(&self, key: &Value) -> Option<String> {
         (!key.is_nil()).then(|| key.to_string())
     }

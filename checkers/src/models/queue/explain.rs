@@ -3,6 +3,7 @@
 use super::{Queue, QueueOp, QueueRet, fifo, repeated};
 use crate::linearizability::{Case, Insight, Shortcut, Task, Telling};
 use crate::models::collection::{CollectionModel, Reason, Wording, explain, shortcut};
+use elenchus_core::operation::Operation;
 use elenchus_core::outcome::{Failure, Outcome};
 use elenchus_core::value::Value;
 
@@ -13,6 +14,14 @@ impl Insight for Queue {
 
     fn linearization(&self, tasks: &[Task<'_, Queue>]) -> Option<Vec<u32>> {
         fifo::linearization(self, tasks)
+    }
+
+    fn values_found(&self, operation: &Operation<Self::Op, Self::Ret>) -> Vec<Value> {
+        Self::returned_value(&operation.outcome).cloned().into_iter().collect()
+    }
+
+    fn writes_value(&self, operation: &Operation<Self::Op, Self::Ret>, value: &Value) -> bool {
+        Self::added_value(&operation.op) == Some(value)
     }
 
     fn key_text(&self, key: &Value) -> Option<String> {

@@ -67,6 +67,19 @@ impl Insight for Register {
         (!key.is_nil()).then(|| key.to_string())
     }
 
+    fn values_found(&self, operation: &RegisterOperation) -> Vec<Value> {
+        let value = match (&operation.op, &operation.outcome) {
+            // If it took effect.
+            (RegisterOp::Cas { from, .. }, Outcome::Info(_)) => Some(from),
+            _ => seen(operation),
+        };
+        value.filter(|value| self.is_seen(value) && **value != self.initial).cloned().into_iter().collect()
+    }
+
+    fn writes_value(&self, operation: &RegisterOperation, value: &Value) -> bool {
+        would_set(operation) == Some(value)
+    }
+
     fn tell(&self, case: &Case<'_, Register>) -> Telling {
         let specific = seen(case.guilty).filter(|value| self.is_seen(value)).and_then(|value| {
             let observed = ObservedValue::new(self, case, value);
@@ -328,8 +341,8 @@ impl<'c, 'h> ObservedValue<'c, 'h> {
         Some(self.explanation(class, sentence, Some(later)))
     }
 
-    /// The value is set once, and an earlier read has returned one that followed it: a new-old inversion (Attiya, Bar-Noy
-    /// and Dolev 1995).
+    /// The value is set once, and an earlier read has returned another one since. If real time shows that one to be
+    /// newer, this is a new-old inversion (Attiya, Bar-Noy and Dolev 1995).
     fn after_newer_read(&self) -> Option<Telling> {
         let &[first, read, last] = self.case.witness.as_slice() else { return None };
         let is_read = matches!(read.op, RegisterOp::Read { .. });
@@ -341,12 +354,22 @@ impl<'c, 'h> ObservedValue<'c, 'h> {
             == 1;
         let are_in_order = first.precedes(read) && read.precedes(last) && last.call == self.case.guilty.call;
         (had_value && is_set_once && are_in_order).then(|| {
-            let sentence = format!(
-                "{}, although process {} had already read the newer value `{newer}`: once a read returns \
-                 a new value, no later read may return the old one",
-                what_happened(self.case),
-                read.process
-            );
+            let (happened, process, value) = (what_happened(self.case), read.process, self.value);
+            let other = ObservedValue::new(self.model, self.case, newer);
+            let is_later = |setter: &&RegisterOperation| {
+                first.precedes(setter) || self.setters.iter().all(|old| old.precedes(setter))
+            };
+            let sentence = match !other.initial && !other.setters.is_empty() && other.setters.iter().all(is_later) {
+                true => format!(
+                    "{happened}, although process {process} had already read the newer value `{newer}`: once a \
+                     read returns a new value, no later read may return the old one"
+                ),
+                false => format!(
+                    "{happened}, although process {process} had read `{newer}` after {} returned; the register \
+                     held `{value}` only once, so it cannot have held `{newer}` in between",
+                    self.name(first)
+                ),
+            };
             self.explanation("nonlinearizable", sentence, Some(read))
         })
     }

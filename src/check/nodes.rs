@@ -1,0 +1,32 @@
+//! Notes the node of each operation of a counterexample in its verdict, for the terminal and the report.
+
+use elenchus_core::history::History;
+use elenchus_core::process::NodeId;
+use elenchus_core::verdict::{Exhibit, Verdict};
+use serde_json::{Map, Value as Json};
+
+/// Adds the nodes that the history states: in the field `node` of an operation, or else by its slot. Process `p` has the
+/// slot `p mod slots`, and slot `i` uses node `i mod nodes`.
+pub(super) fn add(verdicts: &mut [Verdict], history: &History, slots: u32, nodes: &[NodeId]) {
+    let node = |exhibit: &Exhibit| {
+        let call = Some(exhibit.call).filter(|call| (*call as usize) < history.len())?;
+        let fields =
+            [Some(call), history.partner(call)].into_iter().flatten().flat_map(|at| history.event(at).extra);
+        let stated = fields
+            .filter(|(name, value)| &**name == "node" && !value.is_nil())
+            .map(|(_, value)| value)
+            .next();
+        let stated = stated.map(|node| node.as_text().map_or_else(|| node.to_string(), str::to_owned));
+        let slot = exhibit.process.checked_rem(slots).filter(|_| !history.event(call).process.is_nemesis());
+        let node = stated.or_else(|| Some(nodes[(slot? as usize).checked_rem(nodes.len())?].to_string()))?;
+        Some((call.to_string(), Json::from(node)))
+    };
+    for verdict in verdicts {
+        let shown =
+            verdict.anomalies.iter().flat_map(|anomaly| anomaly.operations.iter().chain(&anomaly.context));
+        let nodes: Map<String, Json> = shown.filter_map(node).collect();
+        if !nodes.is_empty() {
+            verdict.figures.insert(Verdict::NODES_FIGURE.into(), nodes.into());
+        }
+    }
+}
