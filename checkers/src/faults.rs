@@ -6,10 +6,12 @@
 use crate::exhibits::count;
 use elenchus_core::budget::Budget;
 use elenchus_core::checker::Checker;
+use elenchus_core::event::{Index, Kind};
 use elenchus_core::fault::{Fault, Proof};
 use elenchus_core::fault_log::{self, Span};
 use elenchus_core::fault_spec::{CONNECTIONS, FaultSpec};
 use elenchus_core::history::{History, Malformed};
+use elenchus_core::process::NodeId;
 use elenchus_core::verdict::{Validity, Verdict};
 use serde_json::{Map, Value as Json, json};
 use std::collections::BTreeMap;
@@ -22,6 +24,7 @@ pub struct Faults {
     requested: Vec<String>,
     beyond: Vec<String>,
     written: Vec<FaultSpec>,
+    serving: Vec<NodeId>,
 }
 
 const NAME: &str = "faults";
@@ -53,6 +56,43 @@ impl Faults {
     /// Names kinds of fault that exceed the assumptions of the system; the verdict then mentions them.
     pub fn beyond(self, beyond: Vec<String>) -> Faults {
         Faults { beyond, ..self }
+    }
+
+    /// Names the instances that clients connect to. The verdict then warns if killing all of them went unnoticed.
+    #[must_use]
+    pub fn with_serving(self, serving: Vec<NodeId>) -> Faults {
+        Faults { serving, ..self }
+    }
+
+    /// A warning if all instances that take clients were dead for a while, and operations only succeeded.
+    fn unnoticed_kill(&self, history: &History, spans: &[Span]) -> Option<String> {
+        let kills = spans.iter().filter(|span| span.fault == "kill" && span.hit());
+        let kills: Vec<(Index, Index, &[NodeId])> = kills
+            .filter_map(|span| {
+                Some((span.injected?.0, span.heal?.0, &span.proof_injected.as_ref()?.nodes[..]))
+            })
+            .collect();
+        let is_unnoticed = |from: &Index| {
+            // When the first of them is started again.
+            let revived = |instance: &NodeId| {
+                let own = kills.iter().filter(|(began, ended, nodes)| {
+                    (began..ended).contains(&from) && nodes.contains(instance)
+                });
+                own.map(|(_, ended, _)| *ended).max()
+            };
+            let Some(until) = self.serving.iter().map(revived).min().flatten() else { return false };
+            let mut ended = (*from..until)
+                .map(|index| history.event(index))
+                .filter(|event| event.kind != Kind::Invoke && !event.process.is_nemesis());
+            ended.clone().any(|done| history.partner(done.index).is_some_and(|call| call > *from))
+                && ended.all(|done| done.kind == Kind::Ok || done.is_refusal())
+        };
+        let from = kills.iter().map(|(from, ..)| *from).find(is_unnoticed)?;
+        Some(format!(
+            "killing every node that takes clients, at {:.2} s, disturbed no operation: the faults may not reach \
+             the processes that hold the data",
+            history.time(from).as_secs_f64()
+        ))
     }
 
     fn caveat(&self) -> String {
@@ -102,6 +142,19 @@ impl Checker for Faults {
                 format!("{hit} of {} hit while an operation was in flight", count(spans.len(), "fault"));
             Verdict::new(NAME, Validity::Valid, with_unfit(why, &spans) + &self.caveat())
         };
+        let mut verdict = verdict;
+        let failures: Vec<(&str, &str)> = spans.iter().filter_map(failed_injection).collect();
+        if let Some((fault, error)) = failures.first() {
+            verdict.why += &format!("; {} failed", count(failures.len(), "injection"));
+            if !verdict.why.contains(error) {
+                verdict.why +=
+                    &format!(" ({}{fault}: {error})", if failures.len() > 1 { "first " } else { "" });
+            }
+            verdict = verdict.with_figure("failed", failures.len());
+        }
+        if let Some(warning) = self.unnoticed_kill(history, &spans) {
+            verdict = verdict.with_figure("warnings", vec![warning]);
+        }
         let by_kind: Map<_, _> =
             kinds.iter().map(|(kind, spans)| ((*kind).to_owned(), figures(spans))).collect();
         let verdict = match spans.iter().filter(|span| span.was_unfit()).count() {
@@ -115,6 +168,11 @@ impl Checker for Faults {
             .with_figure("hit", hit)
             .with_figure("by_kind", by_kind))
     }
+}
+
+/// The kind of a fault whose injection failed, and the error.
+fn failed_injection(span: &Span) -> Option<(&str, &str)> {
+    Some((&span.fault, span.errors.iter().find_map(|error| error.strip_prefix("injected: "))?))
 }
 
 fn is_command(span: &Span) -> bool {
@@ -254,13 +312,46 @@ mod tests {
     }
 
     #[test]
+    fn failed_injections_are_counted() {
+        let failed =
+            |id| encode_injected(FaultId(id), "switch", &Err("busy".into())).into_event(Time(12_000_000));
+        let events = || kill(true).into_iter().chain(call(0, "read", 5, 15, Kind::Ok));
+        let why = check(&[], events().chain([failed(2), failed(3)]).collect()).why;
+        assert!(why.ends_with("in flight; 2 injections failed (first switch: busy)"), "{why}");
+        assert!(!check(&[], events().collect()).why.contains("failed"));
+    }
+
+    #[test]
+    fn a_kill_of_all_serving_nodes_that_no_operation_notices_is_a_warning() {
+        let warns = |serving: usize, operations: &[(u64, u64, Kind)]| {
+            let proof =
+                Ok(Proof { nodes: NodeId::numbered(2), links: vec![], hit: true, text: String::new() });
+            let entries = [
+                (10, encode_injected(FaultId(1), "kill", &proof)),
+                (20, fault_log::encode_heal(FaultId(1), "kill")),
+            ];
+            let faults = entries.into_iter().map(|(ms, entry)| entry.into_event(Time(ms * 1_000_000)));
+            let calls = (0..)
+                .zip(operations)
+                .flat_map(|(process, &(from, to, kind))| call(process, "read", from, to, kind));
+            let checker = Faults::new(vec![]).with_serving(NodeId::numbered(serving));
+            let verdict = checker.check(&history(faults.chain(calls)), &Budget::unlimited());
+            verdict.expect("a verdict").figures.contains_key("warnings")
+        };
+        assert!(warns(2, &[(12, 13, Kind::Ok)]));
+        assert!(!warns(3, &[(12, 13, Kind::Ok)]), "n3 served it");
+        assert!(!warns(2, &[(12, 13, Kind::Ok), (14, 15, Kind::Fail)]));
+        assert!(!warns(2, &[(9, 11, Kind::Ok), (12, 25, Kind::Ok)]), "it waited for the restart");
+    }
+
+    #[test]
     fn an_unsuitable_fault_is_named_with_the_reason() {
         let unfit = format!("n1: {}: process 7 waits", elenchus_core::fault::UNFIT);
         let refused = encode_injected(FaultId(2), "clock", &Err(unfit.clone().into()));
         let refused = refused.into_event(Time(12_000_000));
         let open = call(0, "read", 5, 15, Kind::Ok);
         let verdict = check(&[], kill(true).into_iter().chain([refused]).chain(open).collect());
-        assert!(verdict.why.ends_with(&format!("; clock: {unfit}")), "{}", verdict.why);
+        assert!(verdict.why.contains(&format!("; clock: {unfit};")), "{}", verdict.why);
         assert!(!verdict.figures.contains_key(UNFIT_FIGURE), "it never hit");
     }
 

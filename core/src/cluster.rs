@@ -152,6 +152,16 @@ pub trait Cluster {
         cannot("disrupt connections")
     }
 
+    /// Looks at an instance before the command fault `name` does anything to it.
+    fn before_command<'a>(
+        &'a self,
+        _id: FaultId,
+        _name: &'a str,
+        _instance: &'a NodeId,
+    ) -> LocalFuture<'a, ()> {
+        Box::pin(async {})
+    }
+
     /// Runs one phase of the command fault `name` for an instance. The proof says whether it had an effect.
     fn run_command<'a>(
         &'a self,

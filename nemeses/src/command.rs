@@ -20,6 +20,8 @@ pub(crate) async fn run(
     if phase == FaultPhase::Heal {
         // An injection that was abandoned may have left the instance down.
         states.release(cluster, instance, id).await?;
+    } else {
+        cluster.before_command(id, name, instance).await;
     }
     if !restarts {
         return cluster.run_command(id, name, instance, phase).await;

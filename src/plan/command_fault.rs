@@ -46,9 +46,9 @@ impl CommandFault {
         phases.into_iter().flatten().filter(|_| self.restart)
     }
 
-    /// How long a phase may take: its command, the proof, and a margin in which a timeout is reported with its
+    /// How long a phase may take: its command, the proof before and after it, and a margin in which a timeout is reported with its
     /// output and the instance is restarted.
     pub(crate) fn phase_timeout(&self) -> Duration {
-        self.timeout.0.saturating_mul(if self.proof.is_some() { 2 } else { 1 }).saturating_add(FAULT_TIMEOUT)
+        self.timeout.0.saturating_mul(if self.proof.is_some() { 3 } else { 1 }).saturating_add(FAULT_TIMEOUT)
     }
 }

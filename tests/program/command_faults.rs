@@ -81,6 +81,10 @@ inject = "echo no space >&2; exit 3"
 [nemesis.hangs]
 inject = "echo waiting; sleep 600"
 timeout = "2s"
+[nemesis.vacuous]
+inject = "true"
+heal = "true"
+proof = "! no-such-probe"
 [nemesis.unproved]
 inject = "true"
 proof = "echo still the leader; false"
@@ -89,12 +93,28 @@ timeout = "2s""#;
     let Some((code, said)) = run(User::Myself, &store, tables) else { return };
     assert_eq!(code, Some(2), "{said}");
     let verdicts = json(&store.latest().join("verdicts.json")).to_string();
-    for words in
-        ["exit status: 3: no space", "timed out after 2s: waiting", "exit status: 1: still the leader"]
-    {
+    for words in [
+        "exit status: 3: no space",
+        "timed out after 2s: waiting",
+        "exit status: 1: still the leader",
+        "`proof` already succeeded",
+    ] {
         assert!(verdicts.contains(words), "`{words}` is missing in: {verdicts}");
     }
-    assert_eq!(verdicts.matches("was requested but never hit").count(), 3, "{verdicts}");
+    assert_eq!(verdicts.matches("was requested but never hit").count(), 4, "{verdicts}");
+}
+
+#[test]
+fn a_proof_may_hold_already_while_the_same_fault_is_in_force_or_if_nothing_heals_it() {
+    let scheduled =
+        |(at, name)| format!("[[schedule]]\nat = '{at}'\nfor = '2500ms'\nfault.{name}.nodes = 'n1'\n");
+    let tables = "[nemesis]\nfaults = 'none'\n\
+        [nemesis.lasting]\ninject = 'touch flag'\nheal = 'rm -f flag'\nproof = 'test -e flag'\n\
+        [nemesis.instant]\ninject = 'true'\nproof = 'true'\n";
+    let schedule = [("0s", "lasting"), ("0s", "instant"), ("1s", "lasting")].map(scheduled).concat();
+    let (_turn, store) = (turn(), Store::new("command-overlap"));
+    let Some((code, said)) = run(User::Myself, &store, &format!("{tables}{schedule}")) else { return };
+    assert!(code == Some(0) && said.contains("3 of 3 faults hit"), "{said}");
 }
 
 #[test]

@@ -143,6 +143,13 @@ fn a_command_that_does_nothing_fails_or_hangs_is_no_hit() {
         assert!(!stored.contains(env!("CARGO_PKG_DESCRIPTION")), "the secret is in {file}");
     }
 
+    let control = "[cluster.control]\nkill = 'true'\nstart = 'true'\nproof.kill = '! no-such-probe'\n\
+        cut = 'true {to}'\nreconnect = 'true {to}'\nproof.cut = 'true'";
+    write(&store, outside.1, &schedule("1s", &[faults[0], faults[2]]), control);
+    let (code, said) = store.run("test campaign.toml --store .");
+    let is_named = |key| said.contains(&format!("`proof.{key}` already succeeded before `{key}` ran"));
+    assert!(code == Some(2) && is_named("kill") && is_named("cut"), "{said}");
+
     let control = "[cluster.control]\ntimeout = '100ms'\nkill = 'sleep 600'\nstart = 'false'";
     write(&store, outside.1, &schedule("500ms", &faults[..1]), control);
     let (code, said) = store.run("test campaign.toml --store .");

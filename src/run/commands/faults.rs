@@ -1,5 +1,6 @@
 //! Runs the commands of the faults that a campaign defines.
 
+use super::proof::{self, PAUSE};
 use super::{Place, Undo, UndoJournal};
 use crate::compose::NOT_RUNNING;
 use crate::hosts::accesses;
@@ -18,8 +19,6 @@ use std::rc::Rc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-/// The pause between two attempts of a proof.
-const PROOF_PAUSE: Duration = Duration::from_millis(100);
 /// How many characters of a successful command's output its proof shows.
 const SHOWN_MAX: usize = 200;
 
@@ -34,7 +33,12 @@ pub(crate) struct CommandFaults {
     prefixes: BTreeMap<NodeId, Vec<String>>,
     /// The faults whose `heal` could not run, because their container was down or paused.
     deferred: RefCell<BTreeSet<(FaultId, String, NodeId)>>,
+    /// For each lasting fault and instance that it has affected: whether its proof failed beforehand, for each injection
+    /// that is not healed yet.
+    failed_before: RefCell<BTreeMap<(String, NodeId), Injections>>,
 }
+
+type Injections = BTreeMap<FaultId, bool>;
 
 impl CommandFaults {
     /// The command faults of this plan.
@@ -65,6 +69,7 @@ impl CommandFaults {
             places,
             prefixes,
             deferred: RefCell::default(),
+            failed_before: RefCell::default(),
         })
     }
 
@@ -108,6 +113,9 @@ impl CommandFaults {
                 ran => Ok(proof(fault.proof.is_none(), ran?)),
             };
         }
+        if let Some(active) = self.failed_before.borrow_mut().get_mut(&(name.into(), instance.clone())) {
+            active.remove(&id);
+        }
         // Without an entry, `inject` never ran here or an earlier attempt has healed it.
         let Some(heal) = fault.heal.as_ref().filter(|_| self.journal.is_pending(&description)) else {
             return Ok(proof(false, "nothing to undo".into()));
@@ -134,11 +142,37 @@ impl CommandFaults {
         Ok(())
     }
 
+    /// Runs the `proof` command of a lasting fault that is about to be injected. A fault without `heal` is exempt: its
+    /// proof may still hold from the last injection, or need what `inject` leaves behind.
+    pub async fn try_proof(&self, id: FaultId, name: &str, instance: &NodeId) {
+        let Some(fault) = self.definitions.get(name).filter(|fault| fault.heal.is_some()) else { return };
+        let Some(command) = &fault.proof else { return };
+        let key = (name.to_owned(), instance.clone());
+        let earlier = self.failed_before.borrow().get(&key).map(|active| active.values().next().copied());
+        let fails = match earlier {
+            // The same fault is in force here, so its proof holds for a reason.
+            Some(Some(failed)) => failed,
+            _ => {
+                let run = async || self.command(fault, ("proof", command), instance, fault.timeout.0).await;
+                proof::fails(earlier.is_some(), run).await
+            }
+        };
+        self.failed_before.borrow_mut().entry(key).or_default().insert(id, fails);
+    }
+
     /// Runs the `proof` command of a fault that was just injected, if it has one.
-    pub async fn prove(&self, name: &str, mut proof: Proof) -> Proof {
+    pub async fn prove(&self, id: FaultId, name: &str, mut proof: Proof) -> Proof {
         let Some(fault) = self.definitions.get(name) else { return proof };
         let Some(command) = &fault.proof else { return proof };
-        let results = join_all(proof.nodes.iter().map(|instance| self.retry(fault, command, instance))).await;
+        let prove = async |instance: &NodeId| {
+            let key = (name.to_owned(), instance.clone());
+            let failed = self.failed_before.borrow().get(&key).and_then(|active| active.get(&id).copied());
+            match failed {
+                Some(false) => Err(proof::succeeded_early("proof", "inject").into()),
+                _ => self.retry(fault, command, instance).await,
+            }
+        };
+        let results = join_all(proof.nodes.iter().map(prove)).await;
         for (instance, result) in proof.nodes.iter().zip(results) {
             proof.hit |= result.is_ok();
             proof.text += &format!("; {instance}: {}", result.unwrap_or_else(|why| why.to_string()));
@@ -155,8 +189,8 @@ impl CommandFaults {
     ) -> Result<String, Cause> {
         let deadline = Instant::now() + fault.timeout.0;
         let mut result = self.command(fault, ("proof", command), instance, fault.timeout.0).await;
-        while result.is_err() && Instant::now() + PROOF_PAUSE < deadline {
-            sleep(PROOF_PAUSE).await;
+        while result.is_err() && Instant::now() + PAUSE < deadline {
+            sleep(PAUSE).await;
             let left = deadline.saturating_duration_since(Instant::now());
             let again = self.command(fault, ("proof", command), instance, left).await;
             // An attempt that the deadline cut short says less than the one before it.

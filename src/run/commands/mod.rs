@@ -3,6 +3,7 @@
 mod faults;
 mod journal;
 mod place;
+pub(crate) mod proof;
 
 pub(crate) use faults::CommandFaults;
 pub(crate) use journal::{Outstanding, Undo, UndoJournal};

@@ -431,6 +431,14 @@ impl Cluster for LiveCluster {
         })
     }
 
+    fn before_command<'a>(&'a self, id: FaultId, name: &'a str, instance: &'a NodeId) -> LocalFuture<'a, ()> {
+        Box::pin(async move {
+            if let Some(commands) = self.commands.get() {
+                commands.try_proof(id, name, instance).await;
+            }
+        })
+    }
+
     fn run_command<'a>(
         &'a self,
         id: FaultId,
@@ -459,7 +467,7 @@ impl Cluster for LiveCluster {
         Box::pin(async move {
             let proof = self.machines.confirm(id, fault, phase, proof);
             match self.commands.get().filter(|_| phase == FaultPhase::Inject) {
-                Some(commands) => commands.prove(fault.name(), proof).await,
+                Some(commands) => commands.prove(id, fault.name(), proof).await,
                 None => proof,
             }
         })

@@ -5,7 +5,7 @@
 
 use super::evidence::{Evidence, Seen};
 use super::observe::{ClockReading, Health, Observer};
-use crate::run::commands::{Place, Undo, UndoJournal};
+use crate::run::commands::{Place, Undo, UndoJournal, proof};
 use elenchus_core::LocalFuture;
 use elenchus_core::cluster::{FaultPhase, HeldBack};
 use elenchus_core::fault::{ClockFault, Fault, FaultId, Link, Proof};
@@ -38,6 +38,8 @@ pub(super) struct ExternalMachines {
     partitions: RefCell<BTreeMap<FaultId, Partition>>,
     /// The links whose `cut` has succeeded. Locked while any link changes.
     cut: Mutex<BTreeSet<Link>>,
+    /// For each link that was ever cut, whether `proof.cut` failed before its latest `cut`.
+    failed_before: RefCell<BTreeMap<Link, bool>>,
     evidence: Evidence,
 }
 
@@ -92,6 +94,7 @@ impl ExternalMachines {
             running: Semaphore::new(Control::CONCURRENCY),
             partitions: RefCell::default(),
             cut: Mutex::default(),
+            failed_before: RefCell::default(),
             evidence: Evidence::default(),
         }
     }
@@ -159,8 +162,11 @@ impl ExternalMachines {
         let (subject, proof) = (Subject::from(node), format!("proof.{key}"));
         let has_proof = self.control.commands().any(|(given, _)| given == proof);
         let answered = if has_proof { Vec::new() } else { self.observer().answered(node).await };
+        let run_proof = async || self.run(&proof, &subject).await;
+        let is_early = has_proof && !proof::fails(self.evidence.had_fault(node), run_proof).await;
         self.inject(key, undo, &subject).await?;
         let seen = match has_proof {
+            true if is_early => Seen::miss(proof::succeeded_early(&proof, key)),
             true => Seen::of_proof(self.run(&proof, &subject).await),
             false => self.observer().stopped_answering(node, &answered).await,
         };
@@ -192,6 +198,10 @@ impl ExternalMachines {
         };
         let mut cut = self.cut.lock().await;
         let new: BTreeSet<&Link> = links.iter().filter(|link| !cut.contains(link)).collect();
+        if matches!(check, LastCheck::Proof) {
+            // Before any of them is cut: a connection needs both directions.
+            join_all(new.iter().map(|link| self.try_proof(link))).await;
+        }
         let inject = async |link| self.inject("cut", "reconnect", &self.link(link)).await;
         let results = join_all(new.iter().copied().map(inject)).await;
         cut.extend(new.iter().zip(&results).filter(|(_, ran)| ran.is_ok()).map(|(link, _)| (*link).clone()));
@@ -237,9 +247,21 @@ impl ExternalMachines {
         Ok(())
     }
 
+    /// Runs the proof of a link that is about to be cut.
+    async fn try_proof(&self, link: &Link) {
+        let may_linger = self.failed_before.borrow().contains_key(link);
+        let fails = proof::fails(may_linger, async || self.run("proof.cut", &self.link(link)).await).await;
+        self.failed_before.borrow_mut().insert(link.clone(), fails);
+    }
+
     async fn prove_links(&self, links: &[Link]) -> Seen {
+        let is_provable = |link: &&Link| self.failed_before.borrow().get(*link) == Some(&true);
+        let provable: Vec<&Link> = links.iter().filter(is_provable).collect();
+        if provable.is_empty() && !links.is_empty() {
+            return Seen::miss(proof::succeeded_early("proof.cut", "cut"));
+        }
         let results =
-            join_all(links.iter().map(async |link| self.run("proof.cut", &self.link(link)).await)).await;
+            join_all(provable.iter().map(async |link| self.run("proof.cut", &self.link(link)).await)).await;
         match results.iter().filter(|ran| ran.is_ok()).count() {
             0 => Seen::of_proof(results.into_iter().next().unwrap_or(Err("there is no link".into()))),
             proven => Seen::hit(format!("the proof command succeeded for {proven} of them")),

@@ -63,6 +63,11 @@ impl Evidence {
         self.changed.borrow_mut().insert(node.clone(), Instant::now());
     }
 
+    /// Whether any fault of this node has ended.
+    pub fn had_fault(&self, node: &NodeId) -> bool {
+        self.changed.borrow().contains_key(node)
+    }
+
     /// Whether a command fault is in force on the node, or any of its faults has ended since then.
     pub fn was_affected(&self, node: &NodeId, since: Instant) -> bool {
         self.changed.borrow().get(node).is_some_and(|at| *at >= since)

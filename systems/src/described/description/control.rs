@@ -68,7 +68,7 @@ impl Control {
     /// How long all commands and probes of one injection or healing take at most.
     pub fn fault_timeout(&self, nodes: usize) -> Duration {
         // A fault may wait for another one, and each runs several commands per node or link.
-        let rounds = 12 * nodes.div_ceil(Self::CONCURRENCY) + 4 * (nodes * nodes).div_ceil(Self::CONCURRENCY);
+        let rounds = 16 * nodes.div_ceil(Self::CONCURRENCY) + 6 * (nodes * nodes).div_ceil(Self::CONCURRENCY);
         (self.timeout() + Duration::from_secs(3)).saturating_mul(rounds as u32)
     }
 

@@ -211,7 +211,7 @@ impl ClusterDescription {
     }
 
     /// Whether clients connect to the instance.
-    pub(crate) fn has_clients(&self, instance: &NodeId) -> bool {
+    pub fn has_clients(&self, instance: &NodeId) -> bool {
         if let Some(clients) = self.compose.as_ref().and_then(|compose| compose.clients.as_ref()) {
             return clients.iter().any(|name| name == instance.as_str());
         }
