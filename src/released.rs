@@ -81,7 +81,7 @@ frozen! {
             |drawn: Option<_>| drawn.map(ScheduledFault::all_of)
         ),
     }
-    added { maelstrom: None, message_faults: None, quiet: None, scenarios: None, retry_reads: None, server: None, workload_options: BTreeMap::new(), custom_workload: None, checkers: Vec::new(), command_faults: BTreeMap::new(), build: None, requires: Vec::new(), log_patterns: Vec::new(), recovery_probe: false, durability: false, progress: None }
+    added { maelstrom: None, message_faults: None, quiet: None, scenarios: None, retry_reads: None, key_prefix: None, server: None, workload_options: BTreeMap::new(), custom_workload: None, checkers: Vec::new(), command_faults: BTreeMap::new(), build: None, requires: Vec::new(), log_patterns: Vec::new(), recovery_probe: false, durability: false, progress: None }
 }
 
 fn each_into<Old: Into<New>, New>(items: Vec<Old>) -> Vec<New> {

@@ -29,6 +29,8 @@ pub use ranges::REPLICA_NOTE;
 
 /// The checker's name in verdicts.
 pub const NAME: &str = "progress";
+/// The name of the figure that is present if the trial could not have shown a stall.
+pub const UNCHECKED_FIGURE: &str = "unchecked";
 const CLASS: &str = "no-progress";
 /// The most stalls that are described; the figures list all.
 const DESCRIBED_MAX: usize = 3;
@@ -236,11 +238,23 @@ impl Checker for Progress {
                 "progress was not checked: no write was answered while {quorum} were up and connected, and too \
                  few were attempted then"
             );
-            Verdict::new(NAME, Validity::Unknown, why)
+            Verdict::new(NAME, Validity::Unknown, why).with_figure(UNCHECKED_FIGURE, true)
+        } else if longest_period < self.within {
+            let (validity, advice) = match self.is_required {
+                true => {
+                    (Validity::Unknown, "raise --time-limit, lengthen a fault or lower --progress-within")
+                }
+                false => (Validity::Valid, "--require-progress plans a longer fault"),
+            };
+            let why = format!(
+                "not checked: a stall takes {}, but no quorum was sent writes under unchanged faults for more \
+                 than {}; {advice}",
+                span(self.within),
+                span(longest_period)
+            );
+            Verdict::new(NAME, validity, why).with_figure(UNCHECKED_FIGURE, true)
         } else {
-            let (validity, limit) = if longest_period < self.within {
-                (Validity::Valid, ", but no quorum was sent writes under unchanged faults for that long")
-            } else if longest_wait > self.within {
+            let (validity, limit) = if longest_wait > self.within {
                 (
                     if self.is_required { Validity::Unknown } else { Validity::Valid },
                     ", but too few writes were overdue to call it a stall; lengthen the fault or raise --rate",
@@ -249,7 +263,7 @@ impl Checker for Progress {
                 (Validity::Valid, "")
             };
             let why = format!(
-                "with {quorum} up and connected, the longest wait for a write was {}; the bound is {}{limit}",
+                "while at least {quorum} were up and connected, the longest wait for a write was {}; the bound is {}{limit}",
                 span(longest_wait),
                 span(self.within)
             );

@@ -130,10 +130,9 @@ impl Recovery {
             Probe::Accepted { failed: None, .. } if !healing.had_faults => {
                 (Validity::Valid, "a write succeeded".into())
             }
-            Probe::Accepted { at, failed: None } => (
-                Validity::Valid,
-                format!("a write succeeded on the first attempt, {} after healing", after(*at)),
-            ),
+            Probe::Accepted { failed: None, .. } => {
+                (Validity::Valid, "a write succeeded on the first attempt".into())
+            }
             Probe::Accepted { at, failed: Some(failed) } => {
                 let (at, failed) = (after(*at), after(*failed));
                 (

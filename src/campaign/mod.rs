@@ -341,6 +341,10 @@ pub struct Campaign {
     #[serde(default)]
     pub trace: Option<TraceLevel>,
 
+    /// Text with which all keys begin [default: `elenchus/` on a running cluster]
+    #[arg(long, value_name = "PREFIX")]
+    pub(crate) key_prefix: Option<String>,
+
     /// Report `invalid` instead of `unknown` if the cluster does not recover
     ///
     /// After all faults are healed, every node must answer and a write must succeed.
@@ -349,6 +353,8 @@ pub struct Campaign {
     pub require_recovery: bool,
 
     /// Report `invalid` instead of a warning if a connected quorum answers no writes
+    ///
+    /// Also plans a fault that outlasts the bound. A trial that could not have shown a stall is `unknown`.
     #[arg(long)]
     #[serde(default)]
     pub require_progress: bool,
@@ -754,6 +760,7 @@ impl Campaign {
             bug: if over.bug.is_empty() { self.bug } else { over.bug },
             require_recovery: over.require_recovery || self.require_recovery,
             require_progress: over.require_progress || self.require_progress,
+            key_prefix: over.key_prefix.or(self.key_prefix),
             tolerates: over.tolerates.or(self.tolerates),
             progress_within: over.progress_within.or(self.progress_within),
             on_crash: over.on_crash.or(self.on_crash),

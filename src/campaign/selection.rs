@@ -40,6 +40,9 @@ pub(crate) struct Selection {
     /// Database in which SQL clients create their tables
     #[arg(long, value_name = "NAME")]
     database: Option<String>,
+    /// Whether to test a Redis that may evict other keys [default: refuse]
+    #[arg(long, value_name = "MODE", value_parser = ["refuse", "allow"])]
+    eviction: Option<String>,
 }
 
 fn host(text: &str) -> Result<String, String> {
@@ -78,6 +81,7 @@ impl Selection {
             ("--client-user", "user", &self.client_user),
             ("--password-env", "password.env", &self.password_env),
             ("--database", "database", &self.database),
+            ("--eviction", "eviction", &self.eviction),
         ];
         all.into_iter().filter_map(|(flag, key, value)| Some((flag, key, value.as_ref()?)))
     }

@@ -45,6 +45,17 @@ impl Verdicts {
     pub fn of(verdicts: Vec<Verdict>) -> Verdicts {
         Verdicts { version: 1, validity: Verdict::merge(&verdicts), verdicts }
     }
+
+    /// Whether the trial is unknown only because it could not have shown a stall. Among several trials, it is enough
+    /// that one could.
+    pub(crate) fn lacks_only_progress(&self) -> bool {
+        let mut open = self.verdicts.iter().filter(|verdict| verdict.validity != Validity::Valid);
+        let is_unchecked = |verdict: &Verdict| {
+            verdict.checker == elenchus_checkers::progress::NAME
+                && verdict.figures.contains_key(elenchus_checkers::progress::UNCHECKED_FIGURE)
+        };
+        self.validity == Validity::Unknown && open.all(is_unchecked)
+    }
 }
 
 /// A directory that cannot be checked. This says nothing about the system.
@@ -139,7 +150,10 @@ impl RecordedTrial {
             Box::new(Availability::new()),
             Box::new(Perf::new()),
             Box::new(WithScenarios {
-                faults: Faults::new(asked).with_written_specs(written).beyond(beyond),
+                faults: Faults::new(asked)
+                    .with_written_specs(written)
+                    .beyond(beyond)
+                    .with_serving(plan.client_instances()),
                 plan: plan.scenarios.clone(),
                 // In a swarm, the other faults of a trial may keep every scenario from finishing.
                 must_hit: plan.message_faults.is_none(),

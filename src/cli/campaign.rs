@@ -153,6 +153,10 @@ pub fn run(args: &CampaignArgs, registry: &Registry) -> Exit {
     // Without this, CI would show an unfinished campaign as passed.
     cases.extend(error.iter().map(|why| TestCase::unfinished(&first.name, first.seed.0, why)));
     args.ci.write_junit(&cases);
+    let lacking_progress = rows.values().filter(|row| row.lacks_progress).count();
+    if let Some(note) = results::progress_note(lacking_progress, rows.len()) {
+        message!("{note}");
+    }
     let exit = error.map_or_else(|| results::worst(rows.values()).into(), |why| broken(&why));
     if exit == Exit::Valid {
         let advice = test::untriggered(registry, first, rows.len(), &args.store.as_flag());

@@ -25,7 +25,10 @@ const TRIAL_GROUPS: Groups = &[
     ),
     ("Bundled cluster", "protocol protocol-options quorums bug trace"),
     ("Simulation", "sim vary swarm priorities"),
-    ("Running cluster", "at client-user password-env database tls tls-ca tls-cert tls-key"),
+    (
+        "Running cluster",
+        "at key-prefix eviction client-user password-env database tls tls-ca tls-cert tls-key",
+    ),
     ("SSH", "hosts username ssh-private-key strict-host-key-checking"),
     ("Output", "store verbose json junit summary fail-on"),
 ];
@@ -40,7 +43,7 @@ const CHECK_GROUPS: Groups = &[
 const CLIENT_GROUPS: Groups = &[
     ("Client program", "node ip port capabilities"),
     ("Campaign or known system", "campaign system variant binary nodes hosts"),
-    ("Running cluster", "at client-user password-env database tls tls-ca tls-cert tls-key"),
+    ("Running cluster", "at eviction client-user password-env database tls tls-ca tls-cert tls-key"),
     ("Output", "json verbose"),
 ];
 

@@ -63,6 +63,10 @@ pub fn run(args: &MergeArgs) -> Exit {
     }
     args.ci.write_summary(|| index::merged(&head, &rows));
     let mut cases: Vec<TestCase> = rows.values().map(|row| TestCase::of(&head.name, row)).collect();
+    let lacking_progress = rows.values().filter(|row| row.lacks_progress).count();
+    if let Some(note) = results::progress_note(lacking_progress, rows.len()) {
+        message!("{note}");
+    }
     let worst = Exit::from(results::worst(rows.values()));
     let mut exit = args.ci.exit(worst);
     if rows.len() < head.trials {

@@ -57,11 +57,15 @@ impl TrialSpec {
 
     /// When the drawn faults end and the scenarios begin. A trial with both gives half its time to each, because
     /// random faults would keep the steps of a scenario from hitting.
-    fn scenarios_from(&self) -> Duration {
+    pub(crate) fn scenarios_from(&self) -> Duration {
         match (self.nemesis.contains(&FaultKind::Scenarios), self.drawn_kinds().next()) {
             (false, _) => self.fault_time(),
             (true, Some(_)) => self.fault_time() / 2,
-            (true, None) => Duration::ZERO,
+            // They wait for the long fault of `require-progress`, which is listed.
+            (true, None) => {
+                let ends = self.drawn.iter().flatten().filter(|fault| self.draws(fault));
+                Duration::from_millis(ends.map(|fault| fault.at_ms + fault.lasts_ms).max().unwrap_or(0))
+            }
         }
     }
 
@@ -135,7 +139,10 @@ impl TrialSpec {
     }
 
     fn draws(&self, fault: &TimedFault) -> bool {
-        self.nemesis.iter().any(|kind| kind.as_str() == fault.fault.name())
+        let (name, is_required) =
+            (fault.fault.name(), self.progress.as_ref().is_some_and(|spec| spec.required));
+        let is_long = is_required && self.nemesis == [FaultKind::Scenarios];
+        is_long || self.nemesis.iter().any(|kind| kind.as_str() == name)
     }
 
     /// The schedule of all faults, drawn and written.

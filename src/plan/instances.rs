@@ -14,6 +14,13 @@ impl TrialSpec {
         self.cluster.as_ref().map_or_else(|| self.nodes.clone(), |cluster| cluster.client_nodes(&self.nodes))
     }
 
+    /// The instances that clients connect to.
+    pub(crate) fn client_instances(&self) -> Vec<NodeId> {
+        let has_clients =
+            |instance: &NodeId| self.cluster.as_ref().is_none_or(|cluster| cluster.has_clients(instance));
+        self.instances().into_iter().filter(has_clients).collect()
+    }
+
     /// The instances, grouped by the stage in which they start.
     pub(crate) fn stages(&self) -> Vec<Vec<NodeId>> {
         self.cluster.as_ref().map_or_else(|| vec![self.nodes.clone()], |cluster| cluster.stages(&self.nodes))

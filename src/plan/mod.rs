@@ -163,6 +163,9 @@ pub struct TrialSpec {
     /// How long reads wait at a paused or isolated node before new ones are sent. Scripts keep it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) retry_reads: Option<Span>,
+    /// What precedes the random prefix of the trial's keys.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) key_prefix: Option<String>,
     /// The drawn faults, listed. They replace those that the seed would draw.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub drawn: Option<Vec<TimedFault>>,

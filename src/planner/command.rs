@@ -71,6 +71,7 @@ pub(super) fn again(program: &str, campaign: &Campaign, seed: Seed, file: Option
     flag("silence-max", campaign.silence_max.map(|span| span.to_string()));
     flag("tolerates", campaign.tolerates.map(|tolerates| tolerates.to_string()));
     flag("progress-within", campaign.progress_within.map(|span| span.to_string()));
+    flag("key-prefix", campaign.key_prefix.clone());
     flag("priorities", campaign.priorities.map(|depth| depth.to_string()));
     flag("seed", Some(seed.0.to_string()));
     if campaign.sim {

@@ -16,6 +16,7 @@
 //! | `custom`, `checkers` | the workload that the campaign describes, and its checker programs |
 //! | `maelstrom` | where Maelstrom's workloads can run, and the faults of its nodes |
 //! | `progress` | whether progress is checked, and with which bound |
+//! | `long_fault` | the fault that outlasts that bound |
 //! | `simulation` | the simulated network |
 //! | `swarm` | the subset of the faults that a seed enables, and the sizes of a series of such trials |
 //! | `command` | the command that repeats a trial |
@@ -29,6 +30,7 @@ mod custom;
 mod fault_settings;
 mod faults;
 mod log_patterns;
+mod long_fault;
 mod maelstrom;
 mod progress;
 mod protocol;
@@ -42,7 +44,7 @@ pub(crate) use command::{flag_keys, has_flag};
 use crate::campaign::quantity::{Bytes, Concurrency, Span};
 use crate::campaign::{Campaign, Values};
 use crate::plan::{
-    CampaignPlan, TransactionShape, TrialSpec, converges, lease_ttl, ok_min, silence_max, this_build,
+    CampaignPlan, Testbed, TransactionShape, TrialSpec, converges, lease_ttl, ok_min, silence_max, this_build,
 };
 use crate::registry::{self, Registry, SystemEntry};
 use elenchus_checkers::convergence::CONVERGENCE_TIME_MAX;
@@ -186,6 +188,7 @@ impl TrialSpec {
             command_faults: BTreeMap::new(),
             scenarios: None,
             retry_reads: None,
+            key_prefix: key_prefix(campaign)?,
             drawn: None,
             script: None,
             message_faults: None,
@@ -214,6 +217,7 @@ impl TrialSpec {
         }
         protocol::check(protocol, &plan)?;
         plan.progress = progress::spec(campaign, protocol, &plan)?;
+        plan.drawn = long_fault::faults(&plan).or(plan.drawn.take());
         cluster::check_names(&plan)?;
         workload::capable(registry, &plan)?;
         plan.checkers = checkers::programs(registry, campaign, &plan)?;
@@ -355,6 +359,30 @@ fn retry_reads(campaign: &Campaign) -> Result<Option<Span>, Impossible> {
         }
         after => Ok(after),
     }
+}
+
+/// Only on a cluster that others use must the keys be under one prefix by default.
+fn key_prefix(campaign: &Campaign) -> Result<Option<String>, Impossible> {
+    let can = campaign.testbed().can();
+    let Some(prefix) = &campaign.key_prefix else {
+        return Ok((campaign.testbed() == Testbed::External).then(|| "elenchus/".into()));
+    };
+    if can.replay || campaign.maelstrom.is_some() {
+        return Err(impossible(
+            "key-prefix",
+            "the keys of a simulation or of Maelstrom nodes have no prefix",
+        ));
+    }
+    // Keys become parts of URLs and paths.
+    let is_allowed = |c: char| c.is_ascii_alphanumeric() || "-_.:/".contains(c);
+    let is_path = !prefix.starts_with('/')
+        && !prefix.contains("//")
+        && !prefix.split('/').any(|part| part == "." || part == "..");
+    if prefix.len() > 100 || !prefix.chars().all(is_allowed) || !is_path {
+        let what = "use up to 100 letters, digits and `-_.:/`, as in `team/elenchus/`, without a leading `/` or an empty, `.` or `..` part";
+        return Err(impossible("key-prefix", what));
+    }
+    Ok(Some(prefix.clone()))
 }
 
 fn port_base(campaign: &Campaign, nodes: usize) -> Result<Option<u16>, Impossible> {
@@ -539,6 +567,22 @@ mod tests {
             let why = planned.err().map(|refused| format!("{}: {}", refused.key, refused.what));
             assert_eq!(why.is_none(), can, "{trouble}: {why:?}");
             assert!(why.is_none_or(|why| why.contains("schedule") && why.contains("byte streams")));
+        }
+    }
+
+    #[test]
+    fn the_keys_of_an_external_cluster_have_a_fixed_prefix() {
+        let prefix = |text: &str| {
+            let plan =
+                CampaignPlan::of(&Registry::builtin(), &Campaign::parse(text).expect("valid"), 1, None);
+            plan.map(|mut plan| plan.trials.remove(0).key_prefix).map_err(|why| why.key)
+        };
+        let external =
+            "[cluster]\nexternal = true\naddresses = { n1 = '127.0.0.1:1' }\nclient = { kind = 'etcd' }";
+        assert_eq!((prefix(""), prefix(external)), (Ok(None), Ok(Some("elenchus/".into()))));
+        assert_eq!(prefix(&format!("key-prefix = 'qa:'\n{external}")), Ok(Some("qa:".into())));
+        for text in ["key-prefix = 'a/../'", "key-prefix = 'a b'", "key-prefix = 'a'\nsim = true"] {
+            assert_eq!(prefix(text), Err("key-prefix"), "{text}");
         }
     }
 

@@ -12,11 +12,23 @@ use std::collections::BTreeSet;
 const DML: [&str; 7] = ["select", "with", "insert", "replace", "update", "delete", "merge"];
 /// Statements that change nothing by themselves.
 const CONTROL: [&str; 13] = [
-    "begin", "start", "commit", "end", "abort", "rollback", "savepoint", "release", "set", "use", "show", "reset",
+    "begin",
+    "start",
+    "commit",
+    "end",
+    "abort",
+    "rollback",
+    "savepoint",
+    "release",
+    "set",
+    "use",
+    "show",
+    "reset",
     "values",
 ];
 /// The words after which a statement names what it changes, and those after which it only reads.
-const CHANGING: [&str; 8] = ["insert", "replace", "update", "delete", "merge", "into", "references", "inherits"];
+const CHANGING: [&str; 8] =
+    ["insert", "replace", "update", "delete", "merge", "into", "references", "inherits"];
 const READING: [&str; 5] = ["select", "set", "where", "values", "returning"];
 /// What [`objects`] lists, and so may be dropped or altered. Dropping anything else can cascade to a table.
 const LISTED: &str = "table tables temporary view materialized index sequence function procedure trigger event \
@@ -36,7 +48,11 @@ impl Object {
     /// The object in a row of one of the queries.
     pub fn of(row: &[Option<String>]) -> Option<Object> {
         let [schema, Some(name), Some(kind)] = row else { return None };
-        Some(Object { schema: schema.as_deref().map(str::to_lowercase), name: name.to_lowercase(), kind: kind.clone() })
+        Some(Object {
+            schema: schema.as_deref().map(str::to_lowercase),
+            name: name.to_lowercase(),
+            kind: kind.clone(),
+        })
     }
 }
 
@@ -45,7 +61,9 @@ impl Object {
 pub(super) fn objects(protocol: Protocol) -> Vec<String> {
     let from = |catalog: &str, schema: &str, name: &str, kind: &str, condition: &str| {
         let schema = match protocol {
-            Protocol::Postgres => format!("CASE WHEN {schema} = ANY (current_schemas(false)) THEN NULL ELSE {schema} END"),
+            Protocol::Postgres => {
+                format!("CASE WHEN {schema} = ANY (current_schemas(false)) THEN NULL ELSE {schema} END")
+            }
             Protocol::Mysql => format!("NULLIF({schema}, DATABASE())"),
         };
         format!("SELECT {schema}, {name}, {kind} FROM {catalog} WHERE {condition}")
@@ -101,7 +119,8 @@ pub(super) fn created_tables(script: &Script) -> BTreeSet<String> {
     let mut names = BTreeSet::new();
     for words in script.statements().map(|statement| words(&statement.sql, script.protocol)) {
         let word = |at: usize| words.get(at).map_or("", |word| word.text.as_str());
-        let creates = |at: &usize| word(*at) == "table" && (1..4).any(|back| word(at.wrapping_sub(back)) == "create");
+        let creates =
+            |at: &usize| word(*at) == "table" && (1..4).any(|back| word(at.wrapping_sub(back)) == "create");
         for at in (0..words.len()).filter(creates) {
             let at = at + if word(at + 1) == "if" { 4 } else { 1 };
             names.insert(word(if word(at + 1) == "." { at + 2 } else { at }).to_owned());
@@ -116,7 +135,9 @@ fn opaque(words: &[Word], protocol: Protocol) -> Option<String> {
     let is_listed = LISTED.split(' ').any(|kind| kind == word(1));
     let drops_owned = (0..words.len()).any(|at| word(at) == "drop" && word(at + 1) == "owned");
     if drops_owned || (["drop", "alter"].contains(&word(0)) && !is_listed) {
-        return Some("could change tables that it does not name; drop and alter only what the script creates".into());
+        return Some(
+            "could change tables that it does not name; drop and alter only what the script creates".into(),
+        );
     }
     let is_dynamic = |at: usize| {
         let is_code = !words[at].is_quoted || ["do", "create"].contains(&word(0));
@@ -124,7 +145,9 @@ fn opaque(words: &[Word], protocol: Protocol) -> Option<String> {
         let is_prepared = protocol == Protocol::Postgres && at == 0;
         word(at) == "execute" && is_code && !is_prepared && !["function", "procedure"].contains(&word(at + 1))
     };
-    (0..words.len()).any(is_dynamic).then(|| "executes a string, which could change any table; write the statement out".into())
+    (0..words.len())
+        .any(is_dynamic)
+        .then(|| "executes a string, which could change any table; write the statement out".into())
 }
 
 /// The first of these objects that a statement may change.

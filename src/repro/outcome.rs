@@ -32,7 +32,9 @@ impl Outcome {
             for (&at, step) in steps.iter().map(|at| (at, &script.steps[*at])) {
                 shown.extend(step.shows.as_ref().map(|_| (at, step.comparable(sent[&at].rows.clone()))));
                 // The rows of `EXPLAIN` or `pg_locks` depend on the other sessions in any case.
-                let is_dml = ["SELECT", "WITH", "INSERT", "REPLACE", "UPDATE", "DELETE", "MERGE"].iter().any(|word| step.is(word));
+                let is_dml = ["SELECT", "WITH", "INSERT", "REPLACE", "UPDATE", "DELETE", "MERGE"]
+                    .iter()
+                    .any(|word| step.is(word));
                 let words = words(&step.sql, script.protocol);
                 let is_own = words.iter().any(|word| tables.contains_key(&word.text));
                 if commits && is_dml && (is_own || !step.is("SELECT")) {
@@ -51,7 +53,8 @@ impl Outcome {
     /// The first row count or table that is another one in a serial run.
     pub fn difference(&self, serial: &Outcome, script: &Script) -> Option<String> {
         let count = self.counts.iter().find(|(at, count)| serial.counts.get(at) != Some(count));
-        let count = count.map(|(at, count)| format!("the row count of line {}, {count}", script.steps[*at].line));
+        let count =
+            count.map(|(at, count)| format!("the row count of line {}, {count}", script.steps[*at].line));
         let table = self.tables.iter().find(|(name, rows)| serial.tables.get(*name) != Some(rows));
         count.or(table.map(|(name, _)| format!("the final rows of `{name}`")))
     }
@@ -59,18 +62,22 @@ impl Outcome {
 
 /// The steps of the transactions that ran to their end.
 pub(super) fn completed<'s>(script: &'s Script, run: &[Sent]) -> Vec<&'s Vec<usize>> {
-    let succeeded = |at: &usize| run.iter().any(|sent| sent.step == *at && sent.is_answered() && sent.error.is_none());
+    let succeeded =
+        |at: &usize| run.iter().any(|sent| sent.step == *at && sent.is_answered() && sent.error.is_none());
     script.transactions.iter().filter(|steps| steps.iter().all(succeeded)).collect()
 }
 
 /// The query for the columns of the tables with these lower-case names. It returns the table's name, its quoted name
 /// with the schema, and the quoted column; or `1` for generated values and times, which differ between correct runs.
 pub(super) fn columns(protocol: Protocol, names: &BTreeSet<String>) -> String {
-    let names = names.iter().filter(|name| !name.contains(['\'', '\\', '\0']) && name.len() <= NAME_BYTES_MAX);
+    let names =
+        names.iter().filter(|name| !name.contains(['\'', '\\', '\0']) && name.len() <= NAME_BYTES_MAX);
     let names = names.map(|name| format!(", '{name}'")).collect::<String>();
     let (quoted, is_generated): (fn(&str) -> String, _) = match protocol {
         Protocol::Postgres => (|name| format!("quote_ident({name})"), "is_identity = 'YES'"),
-        Protocol::Mysql => (|name| format!("concat('`', replace({name}, '`', '``'), '`')"), "extra LIKE '%auto_increment%'"),
+        Protocol::Mysql => {
+            (|name| format!("concat('`', replace({name}, '`', '``'), '`')"), "extra LIKE '%auto_increment%'")
+        }
     };
     format!(
         "SELECT lower(table_name), concat({}, '.', {}), \

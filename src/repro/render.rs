@@ -73,8 +73,9 @@ impl Target {
         session.retain(|sql| !SECRET_WORDS.iter().any(|word| sql.to_ascii_lowercase().contains(word)));
         // Trials that share a database must not share the table.
         let prefix = read_json::<TrialRecord>(&folder.join(file::TRIAL)).map(|record| record.prefix);
+        let fixed = plan.key_prefix.as_deref().map_or(0, str::len);
         let suffix: String =
-            prefix.unwrap_or_default().chars().filter(char::is_ascii_hexdigit).take(4).collect();
+            prefix.unwrap_or_default().chars().skip(fixed).filter(char::is_ascii_hexdigit).take(4).collect();
         Ok(Target {
             protocol,
             server: server.map_or_else(|| plan.system_name().to_owned(), |server| server.version),

@@ -128,7 +128,15 @@ impl Runner<'_> {
         stop: LocalFuture<'_, ()>,
         body: impl AsyncFnOnce(&mut Runner<'_>) -> T,
     ) -> Result<T, String> {
-        let mut runner = Runner { sql, version: String::new(), patience: PATIENCE, existing: BTreeMap::new(), unclean: None, admitted: None, foreign: BTreeSet::new() };
+        let mut runner = Runner {
+            sql,
+            version: String::new(),
+            patience: PATIENCE,
+            existing: BTreeMap::new(),
+            unclean: None,
+            admitted: None,
+            foreign: BTreeSet::new(),
+        };
         let run = async {
             let mut console = runner.connect(0).await?;
             let began = Instant::now();
@@ -173,7 +181,9 @@ impl Runner<'_> {
             (mismatch, Ok(Serial::Order(order))) => Status::NotReproduced(match (aborted, mismatch) {
                 (Some(why), _) => why,
                 (None, Some(why)) => format!("{why}, as in the serial order {order}"),
-                (None, None) => format!("the results are the script's, but the serial order {order} gives the same"),
+                (None, None) => {
+                    format!("the results are the script's, but the serial order {order} gives the same")
+                }
             }),
             (None, Ok(Serial::None(None))) => Status::Confirmed,
             (None, Ok(Serial::None(Some(what)))) => Status::ConfirmedBy(format!(
@@ -202,7 +212,12 @@ impl Runner<'_> {
     }
 
     /// Looks for a serial order of the completed transactions of a run that has the same outcome.
-    async fn serial_order(&mut self, script: &Script, run: &[Sent], outcome: &Outcome) -> Result<Serial, String> {
+    async fn serial_order(
+        &mut self,
+        script: &Script,
+        run: &[Sent],
+        outcome: &Outcome,
+    ) -> Result<Serial, String> {
         let sent: BTreeMap<usize, (usize, &Sent)> =
             run.iter().enumerate().map(|one| (one.1.step, one)).collect();
         let span = |steps: &&Vec<usize>| {
@@ -218,7 +233,8 @@ impl Runner<'_> {
         for order in orders {
             let transactions = order.iter().map(|number| completed[*number]);
             let positions: Vec<usize> = transactions.clone().flatten().copied().collect();
-            let steps = positions.iter().map(|at| Statement { session: 0, ..script.steps[*at].clone() }).collect();
+            let steps =
+                positions.iter().map(|at| Statement { session: 0, ..script.steps[*at].clone() }).collect();
             let serial = Script { steps, nodes: BTreeMap::new(), transactions: Vec::new(), ..script.clone() };
             let (mut run, tables) = self.run_with_tables(&serial, true).await?;
             if let Some(status) = failure(&serial, &run) {
@@ -245,13 +261,18 @@ impl Runner<'_> {
         Ok(self.run_with_tables(script, false).await?.0)
     }
 
-    async fn run_with_tables(&mut self, script: &Script, reads_tables: bool) -> Result<(Vec<Sent>, Tables), String> {
+    async fn run_with_tables(
+        &mut self,
+        script: &Script,
+        reads_tables: bool,
+    ) -> Result<(Vec<Sent>, Tables), String> {
         self.admit(script).await?;
         let run = async {
             self.set_up(script).await?;
             let run = self.play(script).await?;
             let has_ended = !matches!(failure(script, &run), Some(Status::NotChecked(_)));
-            let tables = if reads_tables && has_ended { self.read_tables(script).await? } else { Tables::new() };
+            let tables =
+                if reads_tables && has_ended { self.read_tables(script).await? } else { Tables::new() };
             Ok((run, tables))
         };
         let run: Result<_, String> = run.await;
@@ -293,7 +314,9 @@ impl Runner<'_> {
     }
 
     async fn clean_up(&mut self) -> Result<(), String> {
-        let Some(script) = self.unclean.as_ref().filter(|script| !script.cleanup.is_empty()) else { return Ok(()) };
+        let Some(script) = self.unclean.as_ref().filter(|script| !script.cleanup.is_empty()) else {
+            return Ok(());
+        };
         let mut console = self.connect_as(script).await?;
         for statement in &script.cleanup {
             execute(&mut console, "cleanup", statement).await?;
@@ -315,7 +338,11 @@ impl Runner<'_> {
     }
 
     /// The tables that the script has created, by their quoted names.
-    async fn tables(&self, console: &mut Console, script: &Script) -> Result<BTreeMap<String, Table>, String> {
+    async fn tables(
+        &self,
+        console: &mut Console,
+        script: &Script,
+    ) -> Result<BTreeMap<String, Table>, String> {
         let query = outcome::columns(script.protocol, &guard::created_tables(script));
         let mut tables = BTreeMap::new();
         for row in ask(console, &query, "list the script's tables").await? {
@@ -459,10 +486,16 @@ pub(super) fn failure(script: &Script, run: &[Sent]) -> Option<Status> {
         return Some(Status::NotChecked(format!("line {} failed: {error}", line(sent))));
     }
     if let Some(waiting) = run.iter().find(|sent| sent.answered.is_none()) {
-        return Some(Status::NotChecked(format!("line {} had no answer within {ANSWER_LIMIT:?}", line(waiting))));
+        return Some(Status::NotChecked(format!(
+            "line {} had no answer within {ANSWER_LIMIT:?}",
+            line(waiting)
+        )));
     }
     let (sent, error) = errors().next()?;
-    Some(Status::NotReproduced(format!("the database aborted the transaction in line {} ({error})", line(sent))))
+    Some(Status::NotReproduced(format!(
+        "the database aborted the transaction in line {} ({error})",
+        line(sent)
+    )))
 }
 
 /// The first result of a completed transaction that is not the script's.
@@ -471,6 +504,11 @@ pub(super) fn mismatch(script: &Script, run: &[Sent]) -> Option<String> {
     run.iter().filter(|sent| completed.contains(&sent.step)).find_map(|sent| {
         let step = &script.steps[sent.step];
         let expected = step.differs(&sent.rows)?;
-        Some(format!("line {} shows {} instead of {}", step.line, shown(&sent.rows.concat()), shown(expected)))
+        Some(format!(
+            "line {} shows {} instead of {}",
+            step.line,
+            shown(&sent.rows.concat()),
+            shown(expected)
+        ))
     })
 }

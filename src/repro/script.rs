@@ -107,7 +107,9 @@ impl Script {
             let shows = shows(comment, has_rows && session > 0).filter(|_| is_last_on_line);
             let shows = shows.filter(|_| session > 0).transpose().map_err(at_line)?;
             if session == 0 && begins_with_result(comment) {
-                return Err(at_line("only the results of a session are compared: write `-- T1. Shows …`".into()));
+                return Err(at_line(
+                    "only the results of a session are compared: write `-- T1. Shows …`".into(),
+                ));
             }
             all.push(Statement { line, sql, session, shows, is_ordered });
         }
@@ -141,7 +143,10 @@ impl Script {
 
     /// Every word that could be a name, in lower case.
     pub fn names(&self) -> BTreeSet<String> {
-        self.statements().flat_map(|statement| words(&statement.sql, self.protocol)).map(|word| word.text).collect()
+        self.statements()
+            .flat_map(|statement| words(&statement.sql, self.protocol))
+            .map(|word| word.text)
+            .collect()
     }
 
     /// Replaces the level in each `ISOLATION LEVEL …` of the sessions; `false` if there is none.
@@ -185,7 +190,10 @@ pub(super) fn split(text: &str, protocol: Protocol) -> Result<Vec<Split<'_>>, St
             }
             let follows_statement = sql.is_empty() && all.last().is_some_and(|last| last.line == line);
             let note = comment.split_once(['.', ':']).filter(|_| session(comment).is_some());
-            if !follows_statement && !all.is_empty() && begins_with_result(note.map_or(comment, |(_, note)| note.trim())) {
+            if !follows_statement
+                && !all.is_empty()
+                && begins_with_result(note.map_or(comment, |(_, note)| note.trim()))
+            {
                 return Err(format!("line {line}: a result belongs on the line of its statement's `;`"));
             }
             all.iter_mut().rev().take_while(|one| one.line == line).for_each(|one| one.comment = comment);
@@ -229,7 +237,9 @@ fn rows_of(sql: &str, protocol: Protocol) -> (bool, bool) {
         match word.text.as_str() {
             "(" => depth += 1,
             ")" => depth -= 1,
-            "select" | "with" | "table" | "values" | "show" | "fetch" if at as i64 == outer => has_rows = true,
+            "select" | "with" | "table" | "values" | "show" | "fetch" if at as i64 == outer => {
+                has_rows = true
+            }
             "returning" => has_rows = true,
             "order" => is_ordered |= depth == 0,
             _ => {}
@@ -242,7 +252,8 @@ fn rows_of(sql: &str, protocol: Protocol) -> (bool, bool) {
 fn after_result_word(comment: &str) -> Option<(&str, &str)> {
     let lower = comment.to_ascii_lowercase();
     let is_whole = |(at, word): &(usize, &str)| {
-        !lower[..*at].ends_with(char::is_alphanumeric) && !lower[at + word.len()..].starts_with(char::is_alphabetic)
+        !lower[..*at].ends_with(char::is_alphanumeric)
+            && !lower[at + word.len()..].starts_with(char::is_alphabetic)
     };
     let (at, word) = RESULT_WORDS.iter().flat_map(|word| lower.match_indices(word)).filter(is_whole).min()?;
     let (word, rest) = comment[at..].split_at(word.len());

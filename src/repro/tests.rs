@@ -233,7 +233,12 @@ fn a_script_may_read_what_the_database_has_but_not_change_it() {
 
 #[test]
 fn a_result_is_read_or_rejected() {
-    let parse = |end: &str| Script::parse(&format!("CREATE TABLE t (v int);\nSELECT 1; -- T1. Shows 1\nSELECT v FROM t; {end}"), Protocol::Postgres);
+    let parse = |end: &str| {
+        Script::parse(
+            &format!("CREATE TABLE t (v int);\nSELECT 1; -- T1. Shows 1\nSELECT v FROM t; {end}"),
+            Protocol::Postgres,
+        )
+    };
     let shows = |end| parse(end).unwrap().steps[1].shows.as_deref().map(shown);
     assert_eq!(shows("-- T2. Returns: 1.50, -3. This unblocks T1").as_deref(), Some("'1.50', '-3'"));
     assert_eq!(shows("-- T2 still returns nothing").as_deref(), Some("no rows"));

@@ -215,6 +215,7 @@ mod tests {
             parent: None,
             hit: Vec::new(),
             terms: None,
+            lacks_progress: false,
             ms: 250,
             again: String::new(),
         }

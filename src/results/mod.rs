@@ -92,6 +92,9 @@ pub struct Row {
     pub seed: u64,
     /// The result.
     pub end: Ending,
+    /// Whether progress was required and not checked, although the trial is otherwise valid.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub lacks_progress: bool,
     /// The violations.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub found: Vec<Found>,
@@ -362,7 +365,21 @@ pub fn median(mut values: Vec<u64>) -> Option<u64> {
 
 /// The worst result of all trials; without any trial it is `unknown`.
 pub fn worst<'r>(rows: impl Iterator<Item = &'r Row>) -> Ending {
-    rows.map(|row| row.end).max().unwrap_or(Ending::Unknown)
+    let rows: Vec<&Row> = rows.collect();
+    let worst = rows.iter().map(|row| row.end).max().filter(|_| !rows.iter().all(|row| row.lacks_progress));
+    worst.unwrap_or(Ending::Unknown)
+}
+
+/// What to say if so many of all trials did not check the progress that was required.
+pub fn progress_note(lacking: usize, all: usize) -> Option<String> {
+    (lacking > 0).then(|| match lacking == all {
+        true => "unknown: progress is required, but no trial could have shown a stall; raise --time-limit, \
+                 lengthen a fault or lower --progress-within"
+            .into(),
+        false => {
+            format!("{lacking} of {all} trials did not check progress: they could not have shown a stall")
+        }
+    })
 }
 
 #[cfg(test)]
@@ -399,6 +416,7 @@ mod tests {
             parent: None,
             hit: vec!["kill".into()],
             terms: Some(3),
+            lacks_progress: false,
             ms: 3,
             again: "elenchus test".into(),
         }
@@ -489,6 +507,9 @@ mod tests {
         assert!(narrow.lines().all(|line| line.chars().count() == 80), "{narrow}");
         assert!(narrow.ends_with("…      1      0       1       0      0\n"), "{narrow}");
         assert_eq!(worst(rows.iter()), Ending::Invalid);
+        let lacking = Row { lacks_progress: true, ..row(0, Ending::Valid) };
+        assert_eq!(worst([&lacking, &lacking].into_iter()), Ending::Unknown);
+        assert_eq!(worst([&lacking, &row(1, Ending::Valid)].into_iter()), Ending::Valid);
         assert_eq!(worst([].iter()), Ending::Unknown, "no trial decides nothing");
     }
 }

@@ -67,6 +67,7 @@ pub fn examine(
         parent: None,
         hit: Vec::new(),
         terms: None,
+        lacks_progress: false,
         ms: 0,
         again: plan.again.clone(),
     };
@@ -114,7 +115,11 @@ fn verdicts(
     if let Some(why) = broken.filter(|_| verdicts.validity != Validity::Invalid) {
         return Err(why);
     }
-    if plan.testbed().can().replay && verdicts.validity != Validity::Valid && keep == Keep::Bad && !is_traced
+    if plan.testbed().can().replay
+        && verdicts.validity != Validity::Valid
+        && !verdicts.lacks_only_progress()
+        && keep == Keep::Bad
+        && !is_traced
     {
         // The same trial again, this time with its traces, which help to understand the violation.
         for name in [file::HISTORY, file::SETUP] {
@@ -143,7 +148,9 @@ fn make_room(folder: &Path) -> Result<(), String> {
 
 /// Fills in the row from the verdicts.
 fn summarize(row: &mut Row, verdicts: &Verdicts) {
+    row.lacks_progress = verdicts.lacks_only_progress();
     row.end = match verdicts.validity {
+        _ if row.lacks_progress => Ending::Valid,
         Validity::Valid => Ending::Valid,
         Validity::Unknown => Ending::Unknown,
         Validity::Invalid => Ending::Invalid,
@@ -158,8 +165,10 @@ fn summarize(row: &mut Row, verdicts: &Verdicts) {
     row.terms = number("consensus", "terms");
     row.hit = kinds_that_hit(figure("faults", "by_kind"));
     if row.end == Ending::Valid {
-        let stall = figure(progress::NAME, "warnings").and_then(|warnings| warnings[0].as_str());
-        row.why.extend(stall.map(|warning| format!("warning: {warning}")));
+        let warnings = figure(progress::NAME, "warnings").or_else(|| figure("faults", "warnings"));
+        row.why.extend(
+            warnings.and_then(|warnings| warnings[0].as_str()).map(|warning| format!("warning: {warning}")),
+        );
         return;
     }
     let decided = verdicts.verdicts.iter().filter(|v| v.validity == verdicts.validity);

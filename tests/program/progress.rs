@@ -59,7 +59,29 @@ fn a_livelock_is_a_violation_if_progress_is_required_and_shrinks_to_a_script_tha
 #[test]
 fn the_correct_protocol_makes_progress_without_its_leader() {
     let (code, said) = store("no-livelock").run("test dead.toml --seed 2 --require-progress");
-    assert!(code == Some(0) && said.contains("with 2 of 3 nodes up and connected"), "{said}");
+    assert!(code == Some(0) && said.contains("at least 2 of 3 nodes were up"), "{said}");
+}
+
+#[test]
+fn required_progress_gets_a_long_fault_or_is_unknown() {
+    let store = Store::new("progress-planned");
+    let test = "test --sim --protocol zab --nodes 3 --rate 20 --nemesis kill --seed 2";
+    let (code, said) = store.run(&format!("{test} --time-limit 30s --require-progress"));
+    assert!(code == Some(0) && said.contains("the longest wait for a write"), "{said}");
+    let (code, said) =
+        store.run(&format!("{test} --time-limit 30s --require-progress --bug zab-election-livelock"));
+    assert!(code == Some(1) && said.contains("no progress: a quorum"), "{said}");
+    for (flag, expected) in [("", 0), (" --require-progress", 2)] {
+        let (code, said) = store.run(&format!("{test} --time-limit 8s{flag}"));
+        assert!(code == Some(expected) && said.contains("not checked: a stall takes"), "{said}");
+    }
+    let campaign =
+        "campaign --sim --nodes 3 --rate 20 --nemeses kill --time-limit 4s --require-progress --count 2";
+    for command in [campaign.to_owned(), format!("{test} --time-limit 4s --require-progress --test-count 2")]
+    {
+        let (code, said) = store.run(&command);
+        assert!(code == Some(2) && said.contains("no trial could have shown a stall"), "{said}");
+    }
 }
 
 /// With two of five nodes dead, whether a range has a quorum depends on its placement.

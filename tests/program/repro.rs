@@ -95,18 +95,23 @@ fn a_running_postgresql_confirms_anomalies_and_keeps_no_table_of_the_script() {
     edited(counting, 2, "the setup does not restore the rows");
 
     let psql = |query: &str| {
-        let output = server::program("psql").args(["-h", "127.0.0.1", "-U", "postgres", "-p", &port, "-XAtc", query]).output();
+        let output = server::program("psql")
+            .args(["-h", "127.0.0.1", "-U", "postgres", "-p", &port, "-XAtc", query])
+            .output();
         text(&output.expect("psql starts").stdout)
     };
     psql("CREATE TABLE kept AS SELECT 41 AS v");
     let with = |setup: &str, steps: &str| format!("-- Client: postgres\n{setup}\n{steps}\nDROP TABLE t;");
     let read = "SELECT v FROM kept; -- T1. Shows 41";
-    for setup in ["DROP TABLE IF EXISTS kept; CREATE TABLE t (v int);", "CREATE TABLE t (v int); DELETE FROM kept;"] {
+    for setup in
+        ["DROP TABLE IF EXISTS kept; CREATE TABLE t (v int);", "CREATE TABLE t (v int); DELETE FROM kept;"]
+    {
         edited(&with(setup, read), 2, "line 2 could change the table `kept`");
     }
     edited(&with("CREATE TABLE t (v int); CREATE TABLE u (v int); SELEC;", read), 2, "the setup failed");
 
-    let table = "CREATE TABLE t (id serial, at timestamp DEFAULT now(), v int); INSERT INTO t (v) VALUES (0);";
+    let table =
+        "CREATE TABLE t (id serial, at timestamp DEFAULT now(), v int); INSERT INTO t (v) VALUES (0);";
     let both = |level: &str, steps: &str| {
         let begin = format!("BEGIN ISOLATION LEVEL {level};");
         with(table, &format!("{begin} -- T1\n{begin} -- T2\nSELECT 1; -- T1. Shows 1\n{steps}"))
@@ -124,9 +129,14 @@ fn a_running_postgresql_confirms_anomalies_and_keeps_no_table_of_the_script() {
     // T1 deletes a row that its first query did not find, and T2 is aborted afterwards.
     let late = "SELECT 1 FROM t; -- T2\nSELECT 1 FROM t WHERE v = 5; -- T1\nUPDATE t SET v = 5; -- T3\n\
         DELETE FROM t WHERE v = 5; -- T1\nCOMMIT; -- T1\nUPDATE t SET v = 6; -- T2\nCOMMIT; -- T2";
-    edited(&both("REPEATABLE READ", late).replacen("REPEATABLE READ", "READ COMMITTED", 1), 1, "the row count of line");
+    edited(
+        &both("REPEATABLE READ", late).replacen("REPEATABLE READ", "READ COMMITTED", 1),
+        1,
+        "the row count of line",
+    );
 
-    let query = "SELECT string_agg(tablename, ' ' ORDER BY tablename) FROM pg_tables WHERE schemaname = 'public'";
+    let query =
+        "SELECT string_agg(tablename, ' ' ORDER BY tablename) FROM pg_tables WHERE schemaname = 'public'";
     assert_eq!(psql(query) + &psql("TABLE kept"), "elenchus_0 elenchus_1 elenchus_2 kept\n41\n");
 
     drop(server);

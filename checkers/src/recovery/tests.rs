@@ -104,7 +104,7 @@ fn one_accepted_write_is_enough() {
     };
     let (validity, why) = with(&[("node", "n2"), ("ok-ns", "9100000000")]);
     assert_eq!(validity, [Valid; 2]);
-    assert!(why.ends_with("; a write succeeded on the first attempt, 8.10 s after healing"), "{why}");
+    assert!(why.ends_with("; a write succeeded on the first attempt"), "{why}");
     let (_, why) = with(&[("node", "n2"), ("ok-ns", "13000000000"), ("failed-ns", "12500000000")]);
     assert!(
         why.ends_with("; a write succeeded 12.00 s after healing (last failed attempt at 11.50 s)"),

@@ -193,5 +193,7 @@ async fn examine(args: &CheckArgs, registry: &Registry, plan: &TrialSpec, client
     };
     let described = plan.cluster.as_ref().and_then(|description| description.client.program());
     let start_timeout = described.map_or(START_LIMIT, |program| program.start_timeout);
-    args.subject(tried, offered, (plan.timeout.0.max(super::TIMEOUT), start_timeout)).run().await
+    let mut subject = args.subject(tried, offered, (plan.timeout.0.max(super::TIMEOUT), start_timeout));
+    subject.prefix.insert_str(0, plan.key_prefix.as_deref().unwrap_or_default());
+    subject.run().await
 }

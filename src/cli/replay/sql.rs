@@ -219,7 +219,10 @@ fn print_run(script: &Script, run: &[Sent]) {
                 terminal::shortened(&shown(&sent.rows.concat())),
                 instead.unwrap_or_default()
             ));
-        } else if sent.is_answered() && sent.count != 1 && ["INSERT", "UPDATE", "DELETE"].iter().any(|word| step.is(word)) {
+        } else if sent.is_answered()
+            && sent.count != 1
+            && ["INSERT", "UPDATE", "DELETE"].iter().any(|word| step.is(word))
+        {
             notes.push(format!("Changes {} rows", sent.count));
         }
         output!("{:width$} -- {}", sql(sent), terminal::in_line(&notes.join(". ")));

@@ -102,6 +102,7 @@ pub fn run(args: &TestArgs, registry: &Registry) -> Exit {
         .map_or_else(Vec::new, |(_, last)| untriggered(registry, last, total, &args.store.as_flag()));
     let mut time = utc::basic(SystemTime::now());
     let (mut worst, mut cases, mut ran) = (Exit::Valid, Vec::new(), Vec::new());
+    let mut lacking_progress = 0;
     for (done, (plan, trial)) in trials.into_iter().enumerate() {
         if is_retrying && done > 0 {
             output!("\nThe bug was not triggered in trial {done} of at most {total}; trying another seed.\n");
@@ -115,6 +116,12 @@ pub fn run(args: &TestArgs, registry: &Registry) -> Exit {
         let style = if args.json { Style::Json } else { Style::Text { is_terse, if_valid } };
         let began = std::time::Instant::now();
         let (exit, error) = one(registry, trial, &folder, &args.store, style);
+        let verdicts = || verdicts::read_json::<Verdicts>(&folder.join(file::VERDICTS));
+        let lacks_progress =
+            exit == Exit::Unknown && verdicts().is_ok_and(|verdicts| verdicts.lacks_only_progress());
+        lacking_progress += usize::from(lacks_progress);
+        // Another trial may check progress, or has done so.
+        let exit = if lacks_progress && lacking_progress < total { Exit::Valid } else { exit };
         let secrets = crate::report::secrets::Secrets::of_trial(&folder);
         cases.push(TestCase {
             name: format!("{}.{}", trial.name, trial.workload),
@@ -133,7 +140,11 @@ pub fn run(args: &TestArgs, registry: &Registry) -> Exit {
     if args.json && worst == Exit::Valid {
         advice.iter().for_each(|line| message!("{line}"));
     } else if !args.json && total > 1 && !is_retrying {
-        let last = if worst == Exit::Valid { "all valid" } else { "the last one was not valid" };
+        let last = match crate::results::progress_note(lacking_progress, cases.len()) {
+            Some(note) if worst == Exit::Valid || lacking_progress == total => note,
+            _ if worst == Exit::Valid => "all valid".into(),
+            _ => "the last one was not valid".into(),
+        };
         output!("\nran {} of {total} trials: {last}", cases.len());
     }
     args.ci.write_junit(&cases);

@@ -52,7 +52,11 @@ pub(crate) fn carry_out_traced(
 
 fn carry_out_here(registry: &Registry, trial: &TrialSpec, folder: &Path, traced: bool) -> Result<(), String> {
     // A simulation has no data of earlier trials, and must not differ from one run to the next.
-    let prefix = if trial.testbed().can().replay { String::new() } else { fresh_prefix() };
+    let prefix = if trial.testbed().can().replay {
+        String::new()
+    } else {
+        trial.key_prefix.clone().unwrap_or_default() + &fresh_prefix()
+    };
     let erased = registry
         .workload_of(trial, &prefix)
         .ok_or_else(|| format!("unknown workload `{}`", trial.workload))?;

@@ -55,6 +55,15 @@ pub fn external(
     )
 }
 
+/// Refuses an external cluster that could delete other data to make room for the trial's.
+pub(in crate::run) async fn spare_other_data(
+    system: &DescribedSystem,
+    plan: &TrialSpec,
+) -> Result<(), Failed> {
+    let prefix = plan.key_prefix.as_deref().unwrap_or_default();
+    system.spares_other_data(prefix).await.map_err(|why| Failed::Setup(why.to_string()))
+}
+
 /// Logs in to a SQL database and creates its tables, before any client starts.
 pub(in crate::run) async fn set_up_sql(
     sql: Option<&SqlConnector>,

@@ -20,7 +20,7 @@ use std::time::Duration;
 
 /// Campaign keys that are written only if their default gives another plan, with their places in a plan. The
 /// planner refuses many of them where they have no effect.
-const OPTIONAL: [(&str, &str); 17] = [
+const OPTIONAL: [(&str, &str); 18] = [
     ("protocol-options", "/protocol-options"),
     ("bug", "/bugs"),
     ("trace", "/trace"),
@@ -28,6 +28,7 @@ const OPTIONAL: [(&str, &str); 17] = [
     ("port-base", "/port-base"),
     ("transaction-isolation", "/transactions/isolation"),
     ("retry-reads", "/retry-reads"),
+    ("key-prefix", "/key-prefix"),
     ("requires", "/requires"),
     ("require-recovery", "/require-recovery"),
     ("require-progress", "/progress/required"),

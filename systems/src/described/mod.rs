@@ -115,6 +115,14 @@ impl DescribedSystem {
         (self.connector.clone() as Rc<dyn Any>).downcast().ok()
     }
 
+    /// An error if writing keys that begin with `prefix` could make the servers delete other data.
+    pub async fn spares_other_data(&self, prefix: &str) -> Result<(), Cause> {
+        match (self.connector.clone() as Rc<dyn Any>).downcast::<crate::redis::RedisConnector>() {
+            Ok(redis) => redis.spares_other_keys(prefix).await,
+            Err(_) => Ok(()),
+        }
+    }
+
     /// The client program of this node, with other addresses; `None` if the client is not a program.
     pub fn program(&self, node: &NodeId, info: &exec::Node) -> Option<Program> {
         let command = self.description.client.program()?.command;

@@ -58,6 +58,14 @@ impl Connection {
         !self.driver.is_finished() && self.expires.is_none_or(|expires| Instant::now() < expires)
     }
 
+    /// Sends a command. An error of the server is an error too.
+    pub async fn send(&mut self, command: &Cmd) -> Result<Reply, Cause> {
+        match self.commands.send_packed_command(command).await.map_err(|error| error.to_string())? {
+            Reply::ServerError(error) => Err(describe(&error).into()),
+            reply => Ok(reply),
+        }
+    }
+
     /// Sends a command, and returns its reply and whether the server was still a primary after it.
     /// `REPLICAOF` and `FAILOVER` leave the connections of clients open.
     pub async fn send_with_role(&mut self, command: Cmd) -> Result<(Reply, bool), Cause> {

@@ -8,9 +8,11 @@
 //! | `options` | the keys in a campaign file |
 //! | `connection` | the login, and the server's role |
 //! | `commands` | the command for each request, and what its reply means |
+//! | `eviction` | whether writing could evict keys that belong to others |
 
 mod commands;
 mod connection;
+mod eviction;
 pub(crate) mod options;
 #[cfg(test)]
 mod tests;
@@ -36,9 +38,11 @@ const RECONNECT_MAX: Duration = Duration::from_secs(1);
 const REDIRECT_MAX: Duration = Duration::from_secs(1);
 
 #[derive(Clone)]
-struct RedisConnector {
+pub(crate) struct RedisConnector {
     nodes: Rc<[(NodeId, Endpoint)]>,
     login: Option<Rc<Login>>,
+    /// Whether the user accepts that other keys may be evicted.
+    may_evict: bool,
 }
 
 impl RedisConnector {

@@ -21,6 +21,23 @@ struct RedisOptions {
     user: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     password: Option<Secret>,
+    #[serde(default, skip_serializing_if = "Eviction::is_refused")]
+    eviction: Eviction,
+}
+
+/// Whether a running server may be tested although it could evict other keys.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+enum Eviction {
+    #[default]
+    Refuse,
+    Allow,
+}
+
+impl Eviction {
+    fn is_refused(&self) -> bool {
+        *self == Eviction::Refuse
+    }
 }
 
 impl ClientOptions for RedisOptions {
@@ -38,7 +55,8 @@ impl ClientOptions for RedisOptions {
             let user = self.user.as_deref().map(|user| nodes.fill(0, user));
             Rc::new(Login { user, password: nodes.secret(0, password) })
         });
-        Ok(Rc::new(RedisConnector { nodes: nodes.endpoints(&self.address)?.into(), login }))
+        let may_evict = !self.eviction.is_refused();
+        Ok(Rc::new(RedisConnector { nodes: nodes.endpoints(&self.address)?.into(), login, may_evict }))
     }
 
     fn check(&self) -> Result<(), InvalidDescription> {

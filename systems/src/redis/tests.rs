@@ -58,10 +58,34 @@ fn with_redis(test: impl Future<Output = ()>) {
     LocalSet::new().block_on(&runtime, limited).expect("the test hangs");
 }
 
+#[test]
+fn a_server_that_could_evict_other_keys_is_refused() {
+    with_redis(async {
+        let server = Server::start(&["--maxmemory", "64mb", "--maxmemory-policy", "allkeys-lfu"]).await;
+        let spares = async |may_evict| {
+            let nodes = [(NodeId::new("n1"), Endpoint::direct(server.address.clone()))].into();
+            RedisConnector { nodes, login: None, may_evict }.spares_other_keys("qa/").await
+        };
+        server.run("SET qa/earlier 1").await;
+        assert_eq!(spares(false).await, Ok(()));
+        server.run("SET basket 1").await;
+        assert!(spares(false).await.is_err_and(|why| why.0.contains("allkeys-lfu")));
+        assert_eq!(spares(true).await, Ok(()));
+        server.run("CONFIG SET maxmemory-policy noeviction").await;
+        assert_eq!(spares(false).await, Ok(()));
+        server.run("ACL SETUSER default -info").await;
+        assert!(spares(false).await.is_err_and(|why| why.0.contains("may evict")));
+    });
+}
+
 /// A client of the first of these nodes.
 async fn connect(addresses: &[&str], login: Option<Login>) -> Result<Box<dyn Client>, Cause> {
     let node = |address: &&str| (NodeId::new(address), Endpoint::direct(address.to_string()));
-    let connector = RedisConnector { nodes: addresses.iter().map(node).collect(), login: login.map(Rc::new) };
+    let connector = RedisConnector {
+        nodes: addresses.iter().map(node).collect(),
+        login: login.map(Rc::new),
+        may_evict: false,
+    };
     connector.connect(&NodeId::new(addresses[0]), Process(0)).await
 }
 

@@ -56,7 +56,7 @@ impl<W: Workload + ?Sized> RunningTestbed<W> for External<W> {
             CommandFaults::new(&trial.plan, system.clone(), trial.undo.clone()).map_err(Failed::Setup)?;
         let machines =
             ExternalMachines::new(description, system.clone(), &trial.plan.nodes, trial.undo.clone());
-        let system: Rc<dyn System> = system;
+        let (described, system): (_, Rc<dyn System>) = (system.clone(), system);
         let logs = self.logs.insert(Collector::new(system.clone(), &trial.plan.nodes, trial.folder));
         trial.record.assumptions = system.assumptions().lines;
         trial.keep_record()?;
@@ -69,6 +69,7 @@ impl<W: Workload + ?Sized> RunningTestbed<W> for External<W> {
         let (world, _) = self.started.insert((world, listening));
         let ready = within_limit(plan, setup, async |setup| {
             await_nodes(&system, plan, setup).await?;
+            described::spare_other_data(&described, plan).await?;
             described::set_up_sql(sql.as_deref(), setup).await?;
             setup.line(PREPARING);
             prepare(&**workload, &*connector, plan, tokio::time::sleep).await
