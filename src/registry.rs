@@ -16,11 +16,12 @@ pub use crate::run::workload::{ErasedWorkload, erase};
 pub use elenchus_workloads::{Guarantees, WorkloadKind, WorkloadOption, WorkloadSetup};
 pub use workloads::WorkloadEntry;
 
-use crate::plan::TrialSpec;
 #[allow(deprecated)]
 use crate::plan::support::TestbedKind;
+use crate::plan::{Testbed, TrialSpec};
 use crate::settings::{self, Campaign, Impossible};
 use elenchus_core::client::Capability;
+use elenchus_core::coordination::Extension;
 use elenchus_reference::protocols::{self, Protocol};
 use elenchus_systems::catalogue::{ENTRIES, Entry};
 use elenchus_systems::described::client::{self, ClientKind};
@@ -212,6 +213,15 @@ impl Registry {
             offered.push(Capability::Decide);
         }
         offered
+    }
+}
+
+/// What the clients of a planned trial offer beside [`Registry::capabilities`].
+pub(crate) fn extensions(plan: &TrialSpec) -> Vec<Extension> {
+    match &plan.cluster {
+        Some(cluster) => cluster.client.extensions(),
+        None if plan.testbed() == Testbed::Memory => Extension::ALL.to_vec(),
+        None => Vec::new(),
     }
 }
 

@@ -46,6 +46,8 @@ pub mod exercised;
 pub mod faults;
 pub mod guarded_set;
 pub mod guide;
+#[doc(hidden)]
+pub mod leases;
 pub mod linearizability;
 pub mod lint;
 pub mod message_faults;
@@ -55,6 +57,8 @@ pub mod power_failures;
 pub mod progress;
 pub mod recorder;
 pub mod recovery;
+#[doc(hidden)]
+pub mod revisions;
 pub mod set_full;
 pub mod states;
 pub mod stats;

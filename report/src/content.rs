@@ -13,6 +13,7 @@ use crate::series::Series;
 use crate::statistics::{Row, rows};
 use crate::transactions::{Isolation, TRANSACTIONS_MAX, summary};
 use elenchus_checkers::anomaly_name;
+use elenchus_checkers::revisions::Chart;
 use elenchus_checkers::transactions::witness::{self, Witness};
 use elenchus_core::event::Index;
 use elenchus_core::fault_log;
@@ -95,6 +96,8 @@ pub struct ShownAnomaly {
     pub sentence: String,
     /// Its transactions and their dependencies, if it is an anomaly of transactions.
     pub witness: Option<Witness>,
+    /// The revisions around it, if the store has any.
+    pub revisions: Option<crate::transactions::graph::Graph>,
     /// The nodes of its operations by their calls, where they are known.
     pub nodes: BTreeMap<Index, String>,
     /// Its diagram, if it has operations.
@@ -165,6 +168,7 @@ impl Content {
                     .as_ref()
                     .map_or_else(|| anomaly.sentence.clone(), |one| summary::sentence(anomaly, one)),
                 scene,
+                revisions: Chart::of(verdict, at).as_ref().map(crate::revisions::layout),
                 nodes,
                 witness,
                 sql: Default::default(),

@@ -28,6 +28,7 @@ pub mod log_lines;
 pub mod operations;
 pub mod page;
 pub mod pictures;
+mod revisions;
 pub mod scale;
 pub mod scene;
 pub mod secrets;

@@ -193,7 +193,14 @@ fn summarize(row: &mut Row, verdicts: &Verdicts) {
         let class = verdict.class.clone().unwrap_or_else(|| UNNAMED.into());
         row.has_node_down |= verdict.figures.contains_key(down_nodes::FIGURE);
         let first_ns = first_seen(verdict);
-        row.found.push(Found { checker: verdict.checker.clone(), class, first_ns });
+        let found = |class, why| Found { checker: verdict.checker.clone(), class, first_ns, why };
+        if verdict.checker == elenchus_checkers::revisions::NAME && verdict.anomalies.len() > 1 {
+            row.found.extend(
+                verdict.anomalies.iter().map(|it| found(it.class.clone(), Some(it.sentence.clone()))),
+            );
+        } else {
+            row.found.push(found(class, None));
+        }
         row.first_ns = [row.first_ns, first_ns].into_iter().flatten().min();
     }
 }

@@ -161,11 +161,13 @@ fn print_space(space: &Space<'_>) {
 
 /// In text, only the first trial of each signature is shown.
 fn print_row(row: &Row, rows: &Rows, json: bool) {
-    let is_same = |other: &Row| other.trial != row.trial && other.signature() == row.signature();
     if json {
         output!("{}", serde_json::to_string(row).expect("a row is plain data"));
-    } else if row.end != Ending::Valid && !rows.values().any(is_same) {
-        summary::print_row(row, &row.why);
+    } else if row.end != Ending::Valid {
+        let groups = findings::grouped(rows, row.end);
+        let is_new =
+            |signature: &String| groups.get(signature).into_iter().flatten().all(|it| it.trial == row.trial);
+        row.findings().iter().filter(|(it, _)| is_new(it)).for_each(|(_, why)| summary::print_row(row, why));
     }
 }
 

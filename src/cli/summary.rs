@@ -44,7 +44,7 @@ pub(super) fn print_hunt(rows: &Rows, shards: &[PathBuf]) {
                 ["", &signature, " "],
                 &format!("in {} of {} trials", group.len(), rows.len()),
             );
-            terminal::wrapped("  ", &row.why);
+            terminal::wrapped("  ", row.findings()[&signature]);
             directory(row).inspect(|it| output!("  campaign: {}", it.join(SETTINGS).display()));
             output!("  {}\n", row.again);
         }

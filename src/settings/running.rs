@@ -32,7 +32,7 @@ pub(super) fn strip(base: &mut Table, has_control: bool) -> Stripped {
     layers::remove(base, "cluster.client.address");
     layers::set(base, "cluster.ready.tcp", string("{ip}:{port.client}"));
     strip_machine(base);
-    for key in ["vary.cluster", "vary.nodes", "vary.nemesis", "log-events"] {
+    for key in ["vary.cluster", "vary.nodes", "vary.nemesis", "fault", "log-events"] {
         layers::remove(base, key);
     }
     let is_quiet = base.get("nemesis").is_some_and(|nemesis| match nemesis.get_ref() {

@@ -11,12 +11,15 @@
 //! | `codec` | requests and answers of single keys |
 //! | `txn` | transactions |
 //! | `locks` | leases and locks |
-//! | `watch` | watches |
+//! | `watch` | bounded watches |
+//! | `coordination`, `streams` | the requests of the `revisions` and `lease` workloads |
 
 mod codec;
+mod coordination;
 mod gateway;
 mod locks;
 pub(crate) mod options;
+mod streams;
 mod txn;
 mod watch;
 
@@ -24,8 +27,11 @@ use crate::http::Connection;
 use crate::proxy::Endpoint;
 use elenchus_core::LocalFuture;
 use elenchus_core::client::{Capability, Client, Connector, Request, Response};
+use elenchus_core::coordination::serve;
 use elenchus_core::outcome::{Cause, Failure, Outcome};
 use elenchus_core::process::{NodeId, Process};
+use elenchus_core::value::Value;
+use elenchus_core::workload::Call;
 use gateway::{CallError, Gateway, Login};
 use locks::Locks;
 use std::sync::Arc;
@@ -83,7 +89,8 @@ impl Connector for EtcdConnector {
             let connection = gateway.open().await?;
             let (gateway, serializable) = (gateway.clone(), self.serializable);
             let locks = Locks::new(gateway.clone());
-            Ok(Box::new(EtcdClient { gateway, connection, serializable, locks }) as Box<dyn Client>)
+            Ok(Box::new(EtcdClient { gateway, connection, serializable, locks, streams: Default::default() })
+                as Box<dyn Client>)
         })
     }
 }
@@ -93,6 +100,7 @@ struct EtcdClient {
     connection: Connection,
     serializable: bool,
     locks: Locks,
+    streams: streams::Streams,
 }
 
 impl Client for EtcdClient {
@@ -108,22 +116,27 @@ impl Client for EtcdClient {
             }
         })
     }
+
+    fn call_custom<'a>(&'a mut self, call: &'a Call) -> LocalFuture<'a, Outcome<Value>> {
+        Box::pin(serve(call, async |prefix, op| self.coordinate(prefix, op).await))
+    }
 }
 
 impl EtcdClient {
+    async fn post(&mut self, path: &str, body: &serde_json::Value) -> Result<serde_json::Value, CallError> {
+        // The connection ends with the node; this request was not sent yet, so it can use a new connection.
+        if self.connection.is_closed() {
+            self.connection = self.gateway.connect().await?;
+        }
+        self.gateway.post(&mut self.connection, path, body).await
+    }
+
     async fn call_on_keys(&mut self, request: &Request) -> Outcome<Response> {
         let call = match codec::call(request, self.serializable) {
             Ok(call) => call,
             Err(why) => return Outcome::not_done(why),
         };
-        // The connection ends with the node; this request was not sent yet, so it can use a new connection.
-        if self.connection.is_closed() {
-            match self.gateway.connect().await {
-                Ok(connection) => self.connection = connection,
-                Err(error) => return Outcome::not_done(error.to_string()),
-            }
-        }
-        match self.gateway.post(&mut self.connection, call.path, &call.body).await {
+        match self.post(call.path, &call.body).await {
             Ok(body) => codec::answered(request, &body),
             Err(CallError::Unsent(why)) => Outcome::not_done(why),
             Err(CallError::Doubt(why)) => Outcome::info(why),
@@ -156,7 +169,7 @@ fn changes_nothing(request: &Request) -> bool {
 /// An error that can also follow a proposal is absent, because the entry may be committed and applied: a
 /// timeout, `leader changed`, and `mvcc: database space exceeded`, which `quotaApplierV3` returns for a write
 /// that it has just applied.
-const CERTAIN: [&str; 8] = [
+const CERTAIN: [&str; 9] = [
     // `processInternalRaftRequestOnce`, before `Propose`: too many committed entries are not applied yet.
     "etcdserver: too many requests",
     // The same function, before `Propose`: the encoded request exceeds `--max-request-bytes`.
@@ -174,6 +187,8 @@ const CERTAIN: [&str; 8] = [
     "etcdserver: permission denied",
     // The same check, for a request without a login.
     "etcdserver: user name is empty",
+    // `applierV3backend.Txn` checks the revisions of all ranges before it applies any part.
+    "etcdserver: mvcc: required revision",
 ];
 
 /// Whether a write has certainly failed after this error.

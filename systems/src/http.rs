@@ -1,5 +1,7 @@
 //! An HTTP/1.1 connection that sends each request once: no pool, no redirect, no silent retry.
 
+pub(crate) mod duplex;
+
 use crate::proxy::Endpoint;
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::{Bytes, Incoming};

@@ -1,5 +1,9 @@
-//! A lease (in Consul: a session) that is renewed in the background.
+//! A lease (in Consul: a session) that is renewed in the background, and the keys of a lease.
 
+use elenchus_core::client::{Client, Request, Response};
+use elenchus_core::coordination::{Key, Reply, key_name};
+use elenchus_core::outcome::Outcome;
+use elenchus_core::value::Value;
 use std::time::Duration;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, MissedTickBehavior, interval_at, timeout};
@@ -36,4 +40,14 @@ impl Drop for Lease {
     fn drop(&mut self) {
         self.keeper.abort();
     }
+}
+
+/// Serves `read-lease` by a transaction of gets.
+pub(crate) async fn existing_keys(client: &mut dyn Client, prefix: &str, keys: &[Key]) -> Outcome<Reply> {
+    let gets = keys.iter().map(|key| Request::Get { key: key_name(prefix, *key) });
+    client.call(&Request::Txn(gets.collect())).await.map(|response| {
+        let Response::Txn(values) = response else { unreachable!("built-in clients answer in kind") };
+        let found = keys.iter().zip(values).filter(|(_, value)| *value != Response::Value(Value::Nil));
+        Reply::Keys(found.map(|(key, _)| *key).collect())
+    })
 }

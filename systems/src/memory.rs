@@ -1,8 +1,10 @@
-//! A linearizable map in memory, which never fails.
+//! A linearizable map in memory, which never fails, and beside it a store with revisions and leases.
 //!
 //! It replaces a cluster in tests and benchmarks. Requests are executed at once on the thread of the event
 //! loop, so every history is linearizable.
 
+#[doc(hidden)]
+pub mod coordination;
 mod locks;
 mod transactions;
 mod watch;
@@ -11,13 +13,17 @@ pub use transactions::TransactionIsolation;
 
 use elenchus_core::LocalFuture;
 use elenchus_core::client::{Capability, Client, Connector, Request, Response};
+use elenchus_core::coordination::serve;
 use elenchus_core::outcome::{Cause, Failure, Outcome};
 use elenchus_core::process::{NodeId, Process};
+use elenchus_core::random::Seed;
 use elenchus_core::value::Value;
+use elenchus_core::workload::Call;
 use locks::Locks;
 use std::cell::RefCell;
 use std::collections::HashMap;
 use std::rc::Rc;
+use std::time::Instant;
 
 /// The data that all clients share.
 type Map = HashMap<String, Value>;
@@ -40,6 +46,7 @@ pub struct MemoryConnector {
     transactions: Rc<transactions::Transactions>,
     locks: Rc<Locks>,
     published: watch::Published,
+    revisions: Rc<RefCell<Option<(Instant, coordination::Store)>>>,
 }
 
 struct MemoryClient {
@@ -72,7 +79,7 @@ impl Connector for MemoryConnector {
 impl Client for MemoryClient {
     fn call<'a>(&'a mut self, request: &'a Request) -> LocalFuture<'a, Outcome<Response>> {
         Box::pin(async move {
-            let MemoryConnector { map, isolation, transactions, locks, published } = &self.store;
+            let MemoryConnector { map, isolation, transactions, locks, published, .. } = &self.store;
             match request {
                 Request::Lock { key, wait, .. } => match locks.acquire(key, self.id, *wait).await {
                     Some(token) => Outcome::Ok(Response::Granted(Some(token))),
@@ -98,11 +105,21 @@ impl Client for MemoryClient {
             }
         })
     }
+
+    fn call_custom<'a>(&'a mut self, call: &'a Call) -> LocalFuture<'a, Outcome<Value>> {
+        Box::pin(serve(call, async |_, op| {
+            let mut store = self.store.revisions.borrow_mut();
+            let (began, store) =
+                store.get_or_insert_with(|| (Instant::now(), coordination::Store::new(Seed(0))));
+            store.execute(began.elapsed().into(), self.id, &op)
+        }))
+    }
 }
 
 impl Drop for MemoryClient {
     fn drop(&mut self) {
         self.store.locks.release_all(self.id);
+        self.store.revisions.borrow_mut().iter_mut().for_each(|(_, store)| store.disconnect(self.id));
     }
 }
 

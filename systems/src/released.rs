@@ -236,6 +236,7 @@ impl From<ClientSpec> for Client {
             database: None,
             ..
         }) = new.options().cloned()
+            && let Some(capabilities) = capabilities.iter().map(|it| it.standard()).collect()
         {
             Client::Exec { command, capabilities, start_timeout }
         } else if let Some(EtcdOptions { address, serializable, user: None, password: None }) =

@@ -12,8 +12,10 @@
 //! | `session` | opening a session, paths, and which errors are definite |
 //! | `keys` | reads, writes and transactions |
 //! | `locks` | the lock recipe |
+//! | `coordination` | the requests of the `revisions` and `lease` workloads |
 
 mod connection;
+mod coordination;
 mod keys;
 mod locks;
 pub(crate) mod options;
@@ -22,8 +24,11 @@ mod wire;
 
 use elenchus_core::LocalFuture;
 use elenchus_core::client::{Capability, Client, Connector, Request, Response};
+use elenchus_core::coordination::serve;
 use elenchus_core::outcome::{Cause, Outcome};
 use elenchus_core::process::{NodeId, Process};
+use elenchus_core::value::Value;
+use elenchus_core::workload::Call;
 use locks::Locks;
 use options::Reads;
 use session::{CONNECT_MAX, Server, Session};
@@ -40,6 +45,7 @@ const SESSION_TIMEOUT: Duration = Duration::from_secs(30);
 struct ZooKeeperConnector {
     servers: Vec<(NodeId, Server)>,
     reads: Reads,
+    leases: coordination::Leases,
 }
 
 impl Connector for ZooKeeperConnector {
@@ -64,6 +70,7 @@ impl Connector for ZooKeeperConnector {
                 server: server.clone(),
                 session,
                 reads: self.reads,
+                leases: self.leases.clone(),
                 locks: Locks::default(),
             };
             Ok(Box::new(client) as Box<dyn Client>)
@@ -75,6 +82,7 @@ struct ZooKeeperClient {
     server: Server,
     session: Session,
     reads: Reads,
+    leases: coordination::Leases,
     locks: Locks,
 }
 
@@ -88,15 +96,24 @@ impl Client for ZooKeeperClient {
             }
         })
     }
+
+    fn call_custom<'a>(&'a mut self, call: &'a Call) -> LocalFuture<'a, Outcome<Value>> {
+        Box::pin(serve(call, async |prefix, op| self.coordinate(prefix, op).await))
+    }
 }
 
 impl ZooKeeperClient {
-    async fn call_on_keys(&mut self, request: &Request) -> Outcome<Response> {
+    async fn reconnect(&mut self) -> Result<(), String> {
         if !self.session.connection.is_connected() {
-            match self.server.open(SESSION_TIMEOUT).await {
-                Ok(session) => self.session = session,
-                Err(why) => return Outcome::not_done(format!("no connection: {why}")),
-            }
+            self.session =
+                self.server.open(SESSION_TIMEOUT).await.map_err(|why| format!("no connection: {why}"))?;
+        }
+        Ok(())
+    }
+
+    async fn call_on_keys(&mut self, request: &Request) -> Outcome<Response> {
+        if let Err(why) = self.reconnect().await {
+            return Outcome::not_done(why);
         }
         let session = &self.session;
         let reads = if matches!(request, Request::Peek { .. }) { Reads::Plain } else { self.reads };

@@ -17,6 +17,7 @@ mod common;
 #[cfg(target_os = "linux")]
 mod compose;
 mod connections;
+mod coordination;
 mod custom;
 mod databases;
 mod described;

@@ -155,3 +155,23 @@ fn mistakes_are_rejected_with_their_line() {
     let said = test(&store, SMALL, "--scenarios dead-leader --nemesis kill", 254);
     assert!(said.contains("would be ignored"), "{said}");
 }
+
+#[test]
+#[ignore = "slow: the full suite runs it"]
+fn full_only_the_further_scenarios_pass_a_correct_cluster_and_fail_a_broken_one() {
+    let (store, _turn) = (Store::new("scenarios-further"), turn());
+    for (scenario, bug) in [
+        ("fading-leader --sim", "stale-read"),
+        ("lagging-follower --sim", "vote-ignores-log"),
+        ("stutter --sim", "double-apply"),
+        ("long-pause --sim", "follower-read"),
+        ("stalled-sync --sim", "ack-before-sync"),
+        ("blackout --sim", "vote-ignores-log"),
+        ("outlived-follower --sim", "forget-log-tail"),
+        ("crash-in-recovery", "forget-log-tail"),
+    ] {
+        let flags = format!("--nodes 3 --rate 100 --time-limit 45s --scenarios {scenario}");
+        test(&store, "name = 'further'", &flags, 0);
+        test(&store, "name = 'further'", &format!("{flags} --bug {bug}"), 1);
+    }
+}

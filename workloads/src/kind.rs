@@ -5,6 +5,7 @@ use crate::option::{AnyOption, OptionValues, WorkloadOption};
 use crate::transactions::KEY_COUNT;
 use elenchus_checkers::transactions::Level;
 use elenchus_core::client::Capability;
+use elenchus_core::coordination::Extension;
 use elenchus_core::process::NodeId;
 use elenchus_core::workload::Workload;
 use serde::de::DeserializeOwned;
@@ -57,6 +58,11 @@ impl<W: Workload> WorkloadKind<W> {
         self
     }
 
+    pub(crate) const fn needing(mut self, extension: Extension) -> Self {
+        self.info.extension = Some(extension);
+        self
+    }
+
     pub(crate) const fn of_maelstrom(mut self, challenge: Challenge) -> Self {
         self.info.maelstrom = Some(challenge);
         (self.info.has_own_ending, self.info.has_key_prefix) = (true, false);
@@ -99,6 +105,9 @@ pub struct WorkloadInfo {
     /// The nodes that understand its requests, if no built-in client can send them.
     #[doc(hidden)]
     pub needs: Option<&'static str>,
+    /// What its clients must offer beside [`Workload::needs`].
+    #[doc(hidden)]
+    pub extension: Option<Extension>,
     pub(crate) key_count: Option<u32>,
 }
 
@@ -114,6 +123,7 @@ impl WorkloadInfo {
             has_own_ending: false,
             has_key_prefix: true,
             needs: None,
+            extension: None,
             key_count: None,
         }
     }
@@ -168,6 +178,12 @@ pub struct WorkloadSetup<'t> {
     /// Whether the nodes are those of `maelstrom test`.
     #[doc(hidden)]
     pub has_maelstrom_nodes: bool,
+    /// What the clients offer beside `offered`.
+    #[doc(hidden)]
+    pub extensions: Vec<Extension>,
+    /// Whether the store may hold data that is not ours.
+    #[doc(hidden)]
+    pub is_shared: bool,
     pub(crate) is_released: bool,
 }
 

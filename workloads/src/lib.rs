@@ -16,9 +16,12 @@
 //! | [`transactions`] | append to lists or write registers, several in one transaction | isolation, durability |
 //! | [`counter`] | add to counters, and read them | linearizability |
 //! | [`lock`] | add elements to a set under a lock, and read it | mutual exclusion, fencing tokens, set |
+//! | `revisions` | transactions, ranges, compactions and lasting watches | revisions |
+//! | `lease` | grant, renew and revoke leases, and read their keys | lease |
 //! | `maelstrom` | the ten workloads of Maelstrom, sent as its messages | those of Maelstrom, and stricter ones |
 
 pub mod bank;
+mod coordination;
 pub mod counter;
 #[doc(hidden)]
 pub mod custom;
@@ -67,5 +70,7 @@ pub fn builtin(list: &mut impl KindList) {
     list.add(&counter::KIND);
     list.add(&lock::KIND);
     list.add(&watch::KIND);
+    list.add(&coordination::REVISIONS);
+    list.add(&coordination::LEASE);
     maelstrom::add_all(list);
 }

@@ -40,11 +40,11 @@ pub(crate) static KIND: WorkloadKind<Lock> = WorkloadKind::new(
 )
 .options(&[&LEASE_TTL, &FENCING]);
 
-static LEASE_TTL: WorkloadOption<Span> = WorkloadOption::new(
+pub(crate) static LEASE_TTL: WorkloadOption<Span> = WorkloadOption::new(
     "lease-ttl",
     "DURATION",
     Span(Duration::from_secs(2)),
-    "lock: how long a lock is held without a keep-alive",
+    "lock, lease: how long a lease lasts without a renewal",
 )
 .checked(|ttl| match ttl.0 < Duration::from_millis(100) {
     true => Err("the lock lease must be at least 100ms"),

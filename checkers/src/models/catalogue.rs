@@ -24,9 +24,12 @@ use super::set_checker::SetChecker;
 use super::stack::{Stack, StackVocabulary};
 use super::table::Table;
 use super::total_queue::TotalQueue;
+use super::versioned_kv::VersionedKv;
 use crate::bank::RecordedBank;
 use crate::guarded_set::{FencingTokens, Guarded, MutualExclusion};
+use crate::leases::Leases;
 use crate::linearizability::{Insight, Linearizability, Reading, Subject};
+use crate::revisions::Revisions;
 use crate::set_full::SetFull;
 use crate::transactions::{Isolation, LongFork, Objects};
 use crate::watch::WatchChecker;
@@ -337,6 +340,30 @@ pub const CATALOGUE: &[Entry] = &[
         checker: watch,
         beside: &[],
     },
+    Entry {
+        name: "versioned-kv",
+        about: "get a value with its version, put if the version matches, as in MIT 6.5840",
+        functions: &["get-versioned", "put-versioned"],
+        needs: &[],
+        checker: versioned_kv,
+        beside: &[],
+    },
+    Entry {
+        name: "revisions",
+        about: "transactions, ranges and watches of a store whose revisions order all writes",
+        functions: &["commit", "read-range", "compact", "open-stream", "poll-stream"],
+        needs: &[],
+        checker: |choices| starting_empty(Box::new(Revisions::new(Vec::new(), 0)), choices),
+        beside: &[],
+    },
+    Entry {
+        name: "lease",
+        about: "grant, renew and revoke leases: their keys last for the TTL, then vanish together",
+        functions: &["grant", "renew", "revoke", "read-lease"],
+        needs: &[],
+        checker: |choices| starting_empty(Box::new(Leases), choices),
+        beside: &[],
+    },
 ];
 
 /// The functions of a lock and of the set that the lock guards.
@@ -591,8 +618,16 @@ fn long_fork(choices: &Choices) -> Result<Box<dyn Checker>, String> {
 }
 
 fn watch(choices: &Choices) -> Result<Box<dyn Checker>, String> {
+    starting_empty(Box::new(WatchChecker), choices)
+}
+
+fn versioned_kv(choices: &Choices) -> Result<Box<dyn Checker>, String> {
+    starting_empty(Box::new(Linearizability::new(VersionedKv, VersionedKv).of(choices.subject)), choices)
+}
+
+fn starting_empty(checker: Box<dyn Checker>, choices: &Choices) -> Result<Box<dyn Checker>, String> {
     refuse_initial_value("no key has a value", choices)?;
-    Ok(Box::new(WatchChecker))
+    Ok(checker)
 }
 
 /// Refuses an initial value for a model that has none.

@@ -58,6 +58,7 @@ mod set_checker;
 pub mod stack;
 pub mod table;
 pub mod total_queue;
+mod versioned_kv;
 pub mod watch;
 
 #[cfg(test)]

@@ -187,6 +187,7 @@ fn decode_input(input: Value, names: &mut Names) -> Result<Input, String> {
     const EXPECTED: &str = "expected an input such as {\"f\":\"write\",\"key\":\"x\",\"value\":1}";
     let Value::Map(fields) = input else { return Err(format!("{EXPECTED}, found {input}")) };
     let (mut f, mut key, mut value, mut from, mut to) = (None, None, None, None, None);
+    let mut version = None;
     for (name, mut content) in fields {
         let name = name.as_text().unwrap_or_default();
         let field = match name.to_ascii_lowercase().as_str() {
@@ -199,9 +200,10 @@ fn decode_input(input: Value, names: &mut Names) -> Result<Input, String> {
             "value" => &mut value,
             "from" => &mut from,
             "to" => &mut to,
+            "version" => &mut version,
             _ => {
                 return Err(format!(
-                    "unknown input key \"{name}\": expected f (or op), key, value, from or to"
+                    "unknown input key \"{name}\": expected f (or op), key, value, version, from or to"
                 ));
             }
         };
@@ -214,6 +216,14 @@ fn decode_input(input: Value, names: &mut Names) -> Result<Input, String> {
         Some(other) => return Err(format!("expected a function name, found {other}")),
         None => return Err(format!("{EXPECTED}, but this one has no \"f\"")),
     };
+    if let Some(version) = version {
+        let (f, value) = match &*f {
+            "get" => (GET_VERSIONED, Value::Nil),
+            "put" => (PUT_VERSIONED, Value::vector([value.unwrap_or(Value::Nil), version])),
+            _ => return Err(format!("expected get or put in an input with a version, found {f}")),
+        };
+        return Ok(Input { f: names.get(f), key, value });
+    }
     let value = match (from, to) {
         // Go prints all fields of a struct, so other operations may have these too.
         (Some(from), Some(to)) if &*f == "cas" => Value::vector([from, to]),
@@ -222,8 +232,43 @@ fn decode_input(input: Value, names: &mut Names) -> Result<Input, String> {
     Ok(Input { f, key, value })
 }
 
+const GET_VERSIONED: &str = "get-versioned";
+const PUT_VERSIONED: &str = "put-versioned";
+
+/// Decodes an output of the versioned store of MIT 6.5840 (`KvOutput` in its `models1/kv.go`).
+fn decode_versioned(at: i64, input: &Input, output: &Value) -> Result<End, String> {
+    let expected = || format!("expected an output with Value, Version and Err, found {output}");
+    let Value::Map(fields) = output else { return Err(expected()) };
+    let field = |name: &str| {
+        let found =
+            fields.iter().find(|(key, _)| key.as_text().is_some_and(|key| key.eq_ignore_ascii_case(name)));
+        found.map(|(_, value)| value.clone()).filter(|_| fields.len() <= 3).ok_or_else(expected)
+    };
+    let (error, absent) = (field("err")?, Value::vector([Value::Nil, Value::Int(0)]));
+    let refused = |saw: Option<Value>| Some(Value::vector([Value::str("refused")].into_iter().chain(saw)));
+    let (kind, output, error) = match (&*input.f, error.as_text().unwrap_or_default()) {
+        (GET_VERSIONED, "OK") => (Kind::Ok, Value::vector([field("value")?, field("version")?]), None),
+        (GET_VERSIONED, "ErrNoKey") => (Kind::Ok, absent, None),
+        (_, "OK") => (Kind::Ok, input.value.clone(), None),
+        (_, "ErrNoKey") => (Kind::Fail, input.value.clone(), refused(Some(absent))),
+        (PUT_VERSIONED, "ErrVersion") => (Kind::Fail, input.value.clone(), refused(None)),
+        (_, "ErrMaybe" | "ErrWrongLeader" | "ErrWrongGroup") => {
+            (Kind::Info, input.value.clone(), Some(error))
+        }
+        _ => {
+            return Err(format!(
+                "expected OK, ErrNoKey, ErrVersion (of a put), ErrMaybe, ErrWrongLeader or ErrWrongGroup, found {error}"
+            ));
+        }
+    };
+    Ok(End { at, kind, output, error })
+}
+
 /// Decodes an output: a value, or an object with further fields.
 fn decode_output(at: i64, input: &Input, output: Value) -> Result<End, String> {
+    if [GET_VERSIONED, PUT_VERSIONED].contains(&&*input.f) {
+        return decode_versioned(at, input, &output);
+    }
     let mut end = End { at, kind: Kind::Ok, output: Value::Nil, error: None };
     let fields = match output {
         Value::Map(fields) => fields,

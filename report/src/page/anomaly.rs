@@ -71,6 +71,14 @@ fn proof(number: usize, shown: &ShownAnomaly, content: &Content) -> Markup {
             }
         }
         @if let Some(proof) = &shown.witness { (witness::graph(anomaly, proof)) }
+        @if let Some(grid) = &shown.revisions {
+            figure.graph {
+                div.scroll tabindex="0" role="group" aria-label="Revisions of the anomaly" {
+                    (witness::svg("tall", "Revisions by node and watch", grid))
+                }
+                figcaption { "What each node and each watch reported for a revision. The red cell is the violation." }
+            }
+        }
         @if let Some(scene) = &shown.scene {
             (figure(number, scene))
             @let table = exhibits(shown, &anomaly.operations, "Counterexample");

@@ -101,7 +101,7 @@ fn meaning(kind: DependencyKind) -> &'static str {
     }
 }
 
-fn svg(layout: &str, label: &str, graph: &Graph) -> Markup {
+pub(super) fn svg(layout: &str, label: &str, graph: &Graph) -> Markup {
     let (width, height) = (format!("{:.0}", graph.width), format!("{:.0}", graph.height));
     html! {
         svg class=(layout) width=(width) height=(height) viewBox={ "0 0 " (width) " " (height) }

@@ -177,7 +177,7 @@ fn rate(directory: &Path) -> Option<String> {
         let rows = rows.values().filter(counts);
         format!(
             "{} of {}",
-            rows.clone().filter(|row| row.signature() == own.signature()).count(),
+            rows.clone().filter(|row| row.findings().contains_key(&own.signature())).count(),
             rows.count()
         )
     };

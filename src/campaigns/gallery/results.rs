@@ -193,6 +193,7 @@ mod tests {
         let found: Vec<Found> = found
             .iter()
             .map(|(checker, ns)| Found {
+                why: None,
                 checker: (*checker).into(),
                 class: format!("{checker}-class"),
                 first_ns: Some(*ns),

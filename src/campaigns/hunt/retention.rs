@@ -38,7 +38,8 @@ impl Retention<'_> {
         }
         let path = |row: &Row| self.folder.join(row.directory());
         let kept = Vec::from_iter(earlier.values().filter(|it| it.end != Ending::Valid && path(it).is_dir()));
-        let examples = kept.iter().filter(|it| it.signature() == row.signature()).count();
+        let examples = |signature| kept.iter().filter(|it| it.findings().contains_key(&signature)).count();
+        let examples = row.findings().into_keys().map(examples).min().unwrap_or(0);
         let is_first_finding = row.end == Ending::Invalid && examples == 0;
         let bytes = || kept.iter().chain([&row]).map(|it| disk_usage(&path(it))).sum::<u64>();
         if !is_first_finding && (examples >= EXAMPLES_MAX || bytes() > self.bytes_max) {

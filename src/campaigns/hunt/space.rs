@@ -97,6 +97,12 @@ impl<'a> Space<'a> {
             ("concurrency", true, json!([null, doubled])),
             ("key-count", true, json!([null, 2, 3, 20])),
             ("max-writes-per-key", true, json!([null, 4, 16])),
+            // A frequent bug in one of these would hide all others.
+            (
+                "without",
+                true,
+                json!([null, "compaction", "compaction,progress", "txn-reads", "txn-reads,progress"]),
+            ),
             ("value-size", stores_text, json!([null, null, null, "128", "1KiB"])),
             ("nemesis", is_bundled && campaign.nemesis.is_none(), json!(self.all_faults())),
         ];

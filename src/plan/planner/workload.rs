@@ -2,7 +2,7 @@
 
 use super::{Impossible, custom, impossible, protocol};
 use crate::plan::TrialSpec;
-use crate::registry::Registry;
+use crate::registry::{Registry, extensions};
 use crate::settings::quantity::Span;
 use crate::settings::{Campaign, Consistency};
 use elenchus_reference::protocols::Protocol;
@@ -114,12 +114,14 @@ pub(super) fn options(
 pub(super) fn capable(registry: &Registry, plan: &TrialSpec) -> Result<(), Impossible> {
     let offered = registry.capabilities(plan);
     let needed = registry.workload_of(plan, "").map_or(&[][..], |trial| trial.needs());
-    let lacking: Vec<&str> =
-        needed.iter().filter(|need| !offered.contains(need)).map(|need| need.name()).collect();
+    let mut offered: Vec<&str> = offered.iter().map(|one| one.name()).collect();
+    offered.extend(extensions(plan).iter().map(|one| one.name()));
+    let extension = registry.workload_info(&plan.workload).and_then(|workload| workload.extension);
+    let needed = needed.iter().map(|need| need.name()).chain(extension.map(|need| need.name()));
+    let lacking: Vec<&str> = needed.filter(|need| !offered.contains(need)).collect();
     if lacking.is_empty() {
         return Ok(());
     }
-    let offered: Vec<&str> = offered.iter().map(|one| one.name()).collect();
     let (kind, name) =
         if plan.has_default_protocol() { ("system", &plan.system) } else { ("protocol", &plan.protocol) };
     let what = format!(

@@ -1,5 +1,7 @@
 //! Merges the layers of a campaign: a known system, a variant, a file and flags, each above the one before.
 
+mod command_faults;
+
 use super::about::Variant;
 use super::layers::{self, Table};
 use super::running::{self, Stripped};
@@ -33,6 +35,8 @@ impl Source {
         let keys = keys.unwrap_or_default();
         let is_single_server = self.is_single_server(&keys);
         let (mut table, stripped, vary) = self.merge_files(name, keys, selection)?;
+        let flags = &command_faults::rename_clashing(&mut table, flags);
+        command_faults::define_used(&mut table, flags);
         selection.set_nodes(&mut table);
         fill_binary(&mut table, binary.or(selection.binary.as_deref()));
         // A mistake in a file is reported even if a flag replaces it.
@@ -151,6 +155,14 @@ impl Source {
                 table.remove("nodes");
                 keys.remove("nodes");
             }
+        }
+
+        // A hunt must not compact a store that was there before.
+        if layers::paths(&overlay)
+            .iter()
+            .any(|(path, _)| path[0] == "cluster" && path.ends_with(&["unit".into()]))
+        {
+            table.remove("fault");
         }
 
         let mut vary = Vary::default();

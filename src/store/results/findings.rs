@@ -19,13 +19,22 @@ impl Row {
             Some(found) => format!("{}/{}", found.checker, found.class),
         }
     }
+
+    /// The signature and the reason of each separate violation. Most trials have one.
+    pub(crate) fn findings(&self) -> BTreeMap<String, &str> {
+        let separate = self
+            .found
+            .iter()
+            .filter_map(|it| Some((format!("{}/{}", it.checker, it.class), it.why.as_deref()?)));
+        [(self.signature(), &*self.why)].into_iter().chain(separate).collect()
+    }
 }
 
 /// The trials with this result, by signature.
 pub(crate) fn grouped(rows: &Rows, end: Ending) -> BTreeMap<String, Vec<&Row>> {
     let mut groups: BTreeMap<String, Vec<&Row>> = BTreeMap::new();
     for row in rows.values().filter(|row| row.end == end) {
-        groups.entry(row.signature()).or_default().push(row);
+        row.findings().into_keys().for_each(|signature| groups.entry(signature).or_default().push(row));
     }
     groups
 }

@@ -219,6 +219,7 @@ impl Row {
             checker: checker.into(),
             class: class.into(),
             first_ns: None,
+            why: None,
         });
         let text = r#"{"trial": 0, "workload": "set", "nemesis": "none", "seed": 1, "end": "valid",
             "operations": 1, "ok": 1, "ms": 1, "again": ""}"#;
@@ -247,6 +248,9 @@ pub struct Found {
     /// The time from the beginning of the trial until it was visible, if it is known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub first_ns: Option<u64>,
+    /// Its sentence, if its checker found several with separate causes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub why: Option<String>,
 }
 
 /// Results that cannot be read, or that belong to another campaign.

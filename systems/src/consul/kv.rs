@@ -28,7 +28,7 @@ pub(super) enum ReadMode {
 }
 
 impl ReadMode {
-    fn query(self) -> &'static str {
+    pub fn query(self) -> &'static str {
         match self {
             ReadMode::Consistent => "?consistent",
             ReadMode::Default => "",

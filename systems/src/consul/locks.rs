@@ -88,10 +88,11 @@ fn is_taken(why: &str) -> bool {
     why.contains("lock is already held") || why.contains("lock delay")
 }
 
-async fn create_session(agent: &mut Agent, ttl: Duration) -> Result<Lease, String> {
+/// Returns the ID of a new session. `behavior` says what its end does to its keys.
+pub(super) async fn new_session(agent: &mut Agent, ttl_ms: u128, behavior: &str) -> Result<String, String> {
     let settings = json!({
-        // Consul invalidates a session after twice its TTL.
-        "TTL": format!("{}ms", ttl.as_millis().div_ceil(2)),
+        "TTL": format!("{ttl_ms}ms"),
+        "Behavior": behavior,
         // By default a lock is unavailable for 15 s after its session has ended.
         "LockDelay": "1ms",
         // By default a session also ends when gossip suspects its node.
@@ -100,7 +101,12 @@ async fn create_session(agent: &mut Agent, ttl: Duration) -> Result<Lease, Strin
     });
     let created: Json =
         agent.call("PUT", "/v1/session/create", settings.to_string()).await.map_err(explain)?;
-    let id = created["ID"].as_str().ok_or("the answer has no ID")?;
+    Ok(created["ID"].as_str().ok_or("the answer has no ID")?.into())
+}
+
+async fn create_session(agent: &mut Agent, ttl: Duration) -> Result<Lease, String> {
+    // Consul invalidates a session after twice its TTL.
+    let id = &new_session(agent, ttl.as_millis().div_ceil(2), "release").await?;
     let (mut agent, path) = (agent.unconnected(), format!("/v1/session/renew/{id}"));
     Ok(Lease::keep_alive(id, ttl, async move || {
         !matches!(agent.call::<IgnoredAny>("PUT", &path, String::new()).await, Err(CallError::NotFound(_)))

@@ -8,8 +8,10 @@
 //! | `api` | HTTP calls, and the errors after which a write has certainly failed |
 //! | `kv` | reads, writes and transactions |
 //! | `locks` | sessions and locks |
+//! | `coordination` | the requests of the `revisions` and `lease` workloads |
 
 mod api;
+mod coordination;
 mod kv;
 mod locks;
 #[cfg(test)]
@@ -20,8 +22,12 @@ use crate::described::description::Secret;
 use api::Agent;
 use elenchus_core::LocalFuture;
 use elenchus_core::client::{Capability, Client, Connector, Request, Response};
+use elenchus_core::coordination::Extension;
+use elenchus_core::coordination::serve;
 use elenchus_core::outcome::{Cause, Outcome};
 use elenchus_core::process::{NodeId, Process};
+use elenchus_core::value::Value;
+use elenchus_core::workload::Call;
 use kv::ReadMode;
 use locks::Locks;
 use serde::{Deserialize, Serialize};
@@ -55,6 +61,10 @@ struct ConsulOptions {
 impl ClientOptions for ConsulOptions {
     fn capabilities(&self) -> Vec<Capability> {
         CAPABILITIES.to_vec()
+    }
+
+    fn extensions(&self) -> Vec<Extension> {
+        vec![Extension::Revisions, Extension::Lease]
     }
 
     fn templates(&self) -> Vec<(&str, &str)> {
@@ -122,5 +132,9 @@ impl Client for ConsulClient {
                 request => kv::execute(agent, request, reads).await,
             }
         })
+    }
+
+    fn call_custom<'a>(&'a mut self, call: &'a Call) -> LocalFuture<'a, Outcome<Value>> {
+        Box::pin(serve(call, async |prefix, op| self.coordinate(prefix, op).await))
     }
 }

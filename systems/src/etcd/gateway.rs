@@ -4,6 +4,7 @@
 //! node. The call that finds this out is not repeated: it returns its error, and the next one logs
 //! in first.
 
+use crate::http::duplex::Duplex;
 use crate::http::{Answer, Connection, JSON, Lines, Message, RequestError};
 use crate::proxy::Endpoint;
 use elenchus_core::outcome::Cause;
@@ -107,6 +108,13 @@ impl Gateway {
         let token = self.token(connection).await?;
         let lines = connection.listen(message(path, &headers(token.as_deref()), body)).await?;
         Ok((lines, token))
+    }
+
+    /// The same over its own connection, on which further requests can follow.
+    pub async fn stream(&self, path: &str, first: String) -> Result<(Duplex, Option<String>), CallError> {
+        let token = if self.has_login() { self.token(&mut self.connect().await?).await? } else { None };
+        let opened = Duplex::open(&self.endpoint, path, &headers(token.as_deref()), first).await;
+        Ok((opened.map_err(|error| CallError::Doubt(error.to_string()))?, token))
     }
 
     /// Discards a token that was refused, unless another client has replaced it or is doing so.

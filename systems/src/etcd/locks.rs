@@ -130,7 +130,7 @@ fn is_alive(renewed: &Json) -> bool {
 }
 
 /// Parses a 64-bit number, which is a string in the gateway's answers.
-fn number(json: &Json) -> Option<i64> {
+pub(super) fn number(json: &Json) -> Option<i64> {
     json.as_str()?.parse().ok()
 }
 

@@ -7,6 +7,7 @@ use crate::described::client::{
 use crate::described::description::{InvalidDescription, Secret};
 use crate::tls::Tls;
 use elenchus_core::client::Capability;
+use elenchus_core::coordination::Extension;
 use elenchus_core::outcome::Cause;
 use elenchus_core::quantity::Span;
 use serde::{Deserialize, Serialize};
@@ -23,8 +24,8 @@ pub(crate) const KIND: ClientKind =
 pub(crate) struct ExecOptions {
     /// The program and its arguments.
     pub command: Vec<String>,
-    #[serde(default = "default_capabilities")]
-    pub capabilities: Vec<Offered>,
+    #[serde(default = "default_declared")]
+    pub capabilities: Vec<Declared>,
     /// How long it may take from its start until it has opened its connection.
     #[serde(default = "default_start_timeout")]
     pub start_timeout: Span,
@@ -45,7 +46,7 @@ impl ExecOptions {
         let self_test = Vec::new();
         ExecOptions {
             command,
-            capabilities,
+            capabilities: capabilities.into_iter().map(Declared::Standard).collect(),
             start_timeout,
             self_test,
             user: None,
@@ -80,7 +81,14 @@ pub(crate) fn login_arguments(client: &ClientSpec) -> Vec<String> {
 
 impl ClientOptions for ExecOptions {
     fn capabilities(&self) -> Vec<Capability> {
-        self.capabilities.iter().map(|offered| offered.capability()).collect()
+        self.capabilities.iter().filter_map(Declared::standard).map(Offered::capability).collect()
+    }
+
+    fn extensions(&self) -> Vec<Extension> {
+        Extension::ALL
+            .into_iter()
+            .filter(|it| self.capabilities.contains(&Declared::Extension(*it)))
+            .collect()
     }
 
     fn templates(&self) -> Vec<(&str, &str)> {
@@ -174,6 +182,47 @@ impl Offered {
             Offered::Fencing => Capability::Fencing,
         }
     }
+}
+
+/// A word of `capabilities`. [`Offered`] is frozen.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(try_from = "String", into = "String")]
+pub(crate) enum Declared {
+    Standard(Offered),
+    Extension(Extension),
+}
+
+impl Declared {
+    pub fn standard(&self) -> Option<Offered> {
+        if let Declared::Standard(offered) = self { Some(*offered) } else { None }
+    }
+}
+
+impl TryFrom<String> for Declared {
+    type Error = String;
+
+    fn try_from(name: String) -> Result<Declared, String> {
+        let all = || {
+            Offered::ALL.map(Declared::Standard).into_iter().chain(Extension::ALL.map(Declared::Extension))
+        };
+        all().find(|known| String::from(*known) == name).ok_or_else(|| {
+            let known = Vec::from_iter(all().map(String::from)).join("`, `");
+            format!("unknown variant `{name}`, expected one of `{known}`")
+        })
+    }
+}
+
+impl From<Declared> for String {
+    fn from(declared: Declared) -> String {
+        match declared {
+            Declared::Standard(offered) => offered.capability().name().into(),
+            Declared::Extension(extension) => extension.name().into(),
+        }
+    }
+}
+
+fn default_declared() -> Vec<Declared> {
+    vec![Declared::Standard(Offered::Kv)]
 }
 
 pub(crate) fn default_capabilities() -> Vec<Offered> {

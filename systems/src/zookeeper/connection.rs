@@ -23,12 +23,16 @@ const RECONNECT_PAUSE: Duration = Duration::from_millis(100);
 type Answer = oneshot::Sender<Result<Reply, Error>>;
 type Requests = mpsc::UnboundedReceiver<(Vec<u8>, Answer)>;
 
+/// The ID and the password of a session. The default asks for a new one.
+pub(super) type Credentials = (i64, [u8; 16]);
+
 /// A session. Dropping it closes it, which deletes its ephemeral znodes.
 pub(super) struct Connection {
     requests: mpsc::UnboundedSender<(Vec<u8>, Answer)>,
     shared: Arc<Shared>,
     /// The session timeout that the server granted.
     pub timeout: Duration,
+    pub credentials: Credentials,
 }
 
 #[derive(Default)]
@@ -38,27 +42,29 @@ struct Shared {
 }
 
 impl Connection {
-    /// Makes one attempt to open a session.
+    /// Makes one attempt to open a session. That of a `lease` is neither reconnected nor closed, but left to expire.
     pub(super) async fn open(
         address: String,
         login: Option<String>,
         timeout: Duration,
+        lease: Option<Credentials>,
     ) -> Result<Self, Error> {
         let (shared, heard) = (Arc::<Shared>::default(), Instant::now());
         let mut task = Task {
             address,
             login,
             timeout,
-            id: 0,
-            password: vec![0; 16],
+            credentials: lease.unwrap_or_default(),
+            is_lease: lease.is_some(),
             zxid: 0,
             heard,
             shared: shared.clone(),
         };
         let stream = task.connect().await?;
-        let ((requests, receiver), timeout) = (mpsc::unbounded_channel(), task.timeout);
+        let ((requests, receiver), timeout, credentials) =
+            (mpsc::unbounded_channel(), task.timeout, task.credentials);
         tokio::spawn(task.run(stream, receiver));
-        Ok(Connection { requests, shared, timeout })
+        Ok(Connection { requests, shared, timeout, credentials })
     }
 
     pub(super) fn is_connected(&self) -> bool {
@@ -82,8 +88,8 @@ struct Task {
     address: String,
     login: Option<String>,
     timeout: Duration,
-    id: i64,
-    password: Vec<u8>,
+    credentials: Credentials,
+    is_lease: bool,
     /// The latest transaction seen. A server that is behind it refuses the session.
     zxid: i64,
     /// When the server last sent something.
@@ -109,7 +115,7 @@ impl Task {
             self.shared.changed.notify_one();
             let Err(error) = ended else { return };
             open.into_iter().for_each(|(_, answer)| _ = answer.send(Err(error.clone())));
-            if matches!(error, Error::SessionExpired | Error::AuthFailed) {
+            if self.is_lease || matches!(error, Error::SessionExpired | Error::AuthFailed) {
                 return;
             }
             // A server that cannot be reached cannot report the expiry (ZOOKEEPER-4508).
@@ -134,8 +140,8 @@ impl Task {
     async fn connect(&mut self) -> Result<TcpStream, Error> {
         let millis = i32::try_from(self.timeout.as_millis()).unwrap_or(i32::MAX);
         // The protocol's version comes first, and the flag refuses a read-only server.
-        let hello = Writer::default().int(0).long(self.zxid).int(millis).long(self.id);
-        let hello = Writer::default().bytes(&hello.bytes(&self.password).flag(false).0);
+        let hello = Writer::default().int(0).long(self.zxid).int(millis).long(self.credentials.0);
+        let hello = Writer::default().bytes(&hello.bytes(&self.credentials.1).flag(false).0);
         let handshake = async {
             let (mut stream, mut received) = (TcpStream::connect(&self.address).await?, Vec::new());
             stream.set_nodelay(true)?;
@@ -153,7 +159,7 @@ impl Task {
         if id == 0 || granted <= 0 {
             return Err(Error::SessionExpired);
         }
-        (self.id, self.password) = (id, reply.bytes()?);
+        self.credentials = (id, reply.bytes()?.try_into().map_err(|_| Error::Malformed)?);
         (self.timeout, self.heard) = (Duration::from_millis(granted as u64), Instant::now());
         self.shared.is_connected.store(true, Relaxed);
         Ok(stream)
@@ -190,6 +196,9 @@ impl Task {
                 }
                 request = requests.recv(), if !is_closing => {
                     is_closing = request.is_none();
+                    if is_closing && self.is_lease {
+                        break;
+                    }
                     let (op, answer) = request.unwrap_or_else(|| (Op::Close.encode(), oneshot::channel().0));
                     xid = xid % i32::MAX + 1;
                     unsent.extend(frame(xid, &op));

@@ -7,7 +7,7 @@
 
 use super::options::Reads;
 use super::session::{Session, failed_write};
-use super::wire::{ANY_VERSION, Error, Op, Reply, status};
+use super::wire::{ANY_VERSION, Error, Mode, Op, Reply, status};
 use crate::stored_text;
 use elenchus_core::client::{Request, Response};
 use elenchus_core::outcome::{Cause, Failure, Outcome};
@@ -15,18 +15,19 @@ use elenchus_core::value::Value;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The data of an absent key. It is not UTF-8, so no text has it.
-const ABSENT: &[u8] = &[0xFF];
+pub(super) const ABSENT: &[u8] = &[0xFF];
 
 /// The keys of a transaction.
-type Snapshot<'r> = BTreeMap<&'r str, Entry>;
+pub(super) type Snapshot<'r> = BTreeMap<&'r str, Entry>;
 
 #[derive(Debug)]
-struct Entry {
-    value: Value,
+pub(super) struct Entry {
+    pub value: Value,
     /// `None` if the key has no znode.
-    version: Option<i32>,
+    pub version: Option<i32>,
+    pub mzxid: i64,
     /// The data that the transaction writes.
-    written: Option<Vec<u8>>,
+    pub written: Option<Vec<u8>>,
 }
 
 fn encode(value: &Value) -> Result<Vec<u8>, Cause> {
@@ -48,7 +49,7 @@ pub(super) async fn put(session: &Session, key: &str, value: &Value) -> Outcome<
     let set = Op::Set { path: &path, data: &data, version: ANY_VERSION };
     let mut result = call(set).await;
     if result == Err(Error::NoNode) {
-        result = call(session.create(&path, &data, false)).await;
+        result = call(session.create(&path, &data, Mode::Persistent)).await;
     }
     if result == Err(Error::NodeExists) {
         result = call(set).await;
@@ -69,7 +70,7 @@ pub(super) async fn transact(session: &Session, requests: &[Request], reads: Rea
         return Outcome::Ok(Response::Txn(answers));
     }
     match commit(session, &snapshot).await {
-        Ok(()) => Outcome::Ok(Response::Txn(answers)),
+        Ok(_) => Outcome::Ok(Response::Txn(answers)),
         // A new version does not prove another value, so only a second read can justify a refusal.
         Err(Error::BadVersion | Error::NodeExists) => match prepare(session, requests, reads).await {
             Err(refused @ Failure::Refused(_)) => Outcome::Fail(refused),
@@ -119,7 +120,11 @@ fn execute(request: &Request, snapshot: &mut Snapshot<'_>) -> Result<Response, F
     Ok(Response::Done)
 }
 
-async fn read<'r>(session: &Session, keys: &BTreeSet<&'r str>, reads: Reads) -> Result<Snapshot<'r>, Error> {
+pub(super) async fn read<'r>(
+    session: &Session,
+    keys: &BTreeSet<&'r str>,
+    reads: Reads,
+) -> Result<Snapshot<'r>, Error> {
     match reads {
         Reads::Plain => {}
         Reads::Sync => _ = session.connection.call(Op::Sync).await?,
@@ -146,23 +151,24 @@ async fn read<'r>(session: &Session, keys: &BTreeSet<&'r str>, reads: Reads) -> 
 }
 
 fn entry(reply: Result<&mut Reply, Error>) -> Result<Entry, Error> {
-    let (value, version) = match reply {
-        Ok(reply) => (decode(&reply.bytes()?), Some(reply.stat()?.version)),
+    let (value, stat) = match reply {
+        Ok(reply) => (decode(&reply.bytes()?), Some(reply.stat()?)),
         Err(Error::NoNode) => (Value::Nil, None),
         Err(error) => return Err(error),
     };
-    Ok(Entry { value, version, written: None })
+    let (version, mzxid) = stat.map_or((None, 0), |stat| (Some(stat.version), stat.mzxid));
+    Ok(Entry { value, version, mzxid, written: None })
 }
 
 /// Writes the snapshot in one `multi`, if none of its keys has changed.
-async fn commit(session: &Session, snapshot: &Snapshot<'_>) -> Result<(), Error> {
+pub(super) async fn commit(session: &Session, snapshot: &Snapshot<'_>) -> Result<Reply, Error> {
     let paths: Vec<String> = snapshot.keys().map(|key| session.path("key", key)).collect();
     let ops = paths.iter().zip(snapshot.values()).map(|(path, entry)| {
         match (entry.version, entry.written.as_deref()) {
             (Some(version), Some(data)) => Op::Set { path, data, version },
             (Some(version), None) => Op::Check { path, version },
             // Creating a znode is the only way to check that it does not exist.
-            (None, data) => session.create(path, data.unwrap_or(ABSENT), false),
+            (None, data) => session.create(path, data.unwrap_or(ABSENT), Mode::Persistent),
         }
     });
     session.multi(&ops.collect::<Vec<_>>()).await

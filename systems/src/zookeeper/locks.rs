@@ -4,7 +4,7 @@
 //! Each acquire has its own session, whose timeout is the lease.
 
 use super::session::{Server, Session, failed_write};
-use super::wire::{Error, Op};
+use super::wire::{Error, Mode, Op};
 use elenchus_core::client::Response;
 use elenchus_core::outcome::{Cause, Outcome};
 use std::collections::BTreeMap;
@@ -47,7 +47,8 @@ impl Locks {
         };
         let prefix = format!("{queue}/n");
         let create = async {
-            let mut reply = session.connection.call(session.create(&prefix, &[], true)).await?;
+            let mut reply =
+                session.connection.call(session.create(&prefix, &[], Mode::EphemeralSequential)).await?;
             let name = reply.text()?.rsplit('/').next().unwrap_or_default().to_owned();
             Ok((name, reply.stat()?))
         };

@@ -5,6 +5,7 @@ use super::{CAPABILITIES, ZooKeeperConnector};
 use crate::described::client::{AnyConnector, ClientKind, ClientNodes, ClientOptions, default_address};
 use crate::described::description::{InvalidDescription, Secret};
 use elenchus_core::client::Capability;
+use elenchus_core::coordination::Extension;
 use elenchus_core::outcome::Cause;
 use serde::{Deserialize, Serialize};
 use std::rc::Rc;
@@ -63,6 +64,10 @@ impl ClientOptions for ZooKeeperOptions {
         CAPABILITIES.to_vec()
     }
 
+    fn extensions(&self) -> Vec<Extension> {
+        vec![Extension::Revisions, Extension::Lease]
+    }
+
     fn templates(&self) -> Vec<(&str, &str)> {
         let user = self.user.as_deref().map(|user| ("user", user));
         user.into_iter().chain([("address", self.address.as_str())]).collect()
@@ -74,7 +79,7 @@ impl ClientOptions for ZooKeeperOptions {
         let server = |endpoint| Server { endpoint, root: self.root.clone(), login: login.clone() };
         let endpoints = nodes.endpoints(&self.address)?;
         let servers = endpoints.into_iter().map(|(node, endpoint)| (node, server(endpoint))).collect();
-        Ok(Rc::new(ZooKeeperConnector { servers, reads: self.reads }))
+        Ok(Rc::new(ZooKeeperConnector { servers, reads: self.reads, leases: Rc::default() }))
     }
 
     fn routes_itself(&self) -> bool {

@@ -1,7 +1,7 @@
 //! Sessions with one server, and what their errors mean.
 
-use super::connection::Connection;
-use super::wire::{ANY_VERSION, Error, Op, status};
+use super::connection::{Connection, Credentials};
+use super::wire::{ANY_VERSION, Error, Mode, Op, Reply, status};
 use crate::http_client::percent;
 use crate::proxy::Endpoint;
 use elenchus_core::outcome::{Cause, Outcome};
@@ -33,7 +33,7 @@ impl Server {
     /// which may need several sessions.
     pub(super) async fn open(&self, timeout: Duration) -> Result<Session, Cause> {
         let open = async {
-            let session = self.connect(timeout).await?;
+            let session = self.connect(timeout, None).await?;
             let caught_up = match session.barrier().await {
                 Err(Error::NoNode) => session.mkdir(&self.root).await,
                 other => other,
@@ -45,13 +45,19 @@ impl Server {
         opened.unwrap_or_else(|_| Err(format!("no session within {CONNECT_MAX:?}").into()))
     }
 
-    async fn connect(&self, timeout: Duration) -> Result<Session, Cause> {
+    /// Connects to a new session, or to the one of a `lease`; see [`Connection::open`].
+    pub(super) async fn connect(
+        &self,
+        timeout: Duration,
+        lease: Option<Credentials>,
+    ) -> Result<Session, Cause> {
         let proxy = self.endpoint.dial().await?;
         let address = proxy.map_or_else(|| self.endpoint.address.clone(), |proxy| proxy.to_string());
-        match Connection::open(address, self.login.clone(), timeout).await {
+        match Connection::open(address, self.login.clone(), timeout, lease).await {
             Ok(connection) => {
                 Ok(Session { connection, root: self.root.clone(), has_login: self.login.is_some() })
             }
+            Err(error @ Error::SessionExpired) => Err(error.to_string().into()),
             Err(_) => {
                 Err(format!("{} is down, or gives no session (no quorum?)", self.endpoint.address).into())
             }
@@ -66,8 +72,8 @@ impl Session {
     }
 
     /// The request that creates a znode. After a login, only that user can access it.
-    pub(super) fn create<'a>(&self, path: &'a str, data: &'a [u8], queued: bool) -> Op<'a> {
-        Op::Create { path, data, private: self.has_login, queued }
+    pub(super) fn create<'a>(&self, path: &'a str, data: &'a [u8], mode: Mode) -> Op<'a> {
+        Op::Create { path, data, private: self.has_login, mode }
     }
 
     /// Creates a znode and its ancestors, unless they exist.
@@ -76,7 +82,7 @@ impl Session {
         let mut missing = vec![path];
         while let Some(&path) = missing.last() {
             let parent = path.rsplit_once('/').map_or("", |(parent, _)| parent);
-            match self.connection.call(self.create(path, &[], false)).await {
+            match self.connection.call(self.create(path, &[], Mode::Persistent)).await {
                 Ok(_) | Err(Error::NodeExists) => _ = missing.pop(),
                 Err(Error::NoNode) if !parent.is_empty() => missing.push(parent),
                 Err(error) => return Err(error),
@@ -85,11 +91,11 @@ impl Session {
         Ok(())
     }
 
-    /// Executes all writes or none.
-    pub(super) async fn multi(&self, ops: &[Op<'_>]) -> Result<(), Error> {
+    /// Executes all writes or none. The reply continues with the fields of the first result.
+    pub(super) async fn multi(&self, ops: &[Op<'_>]) -> Result<Reply, Error> {
         let mut reply = self.connection.call(Op::Multi(ops)).await?;
         // If one fails, all results are errors, and those before it have the code 0.
-        let Some(mut code) = reply.next_result()? else { return Ok(()) };
+        let Some(mut code) = reply.next_result()? else { return Ok(reply) };
         loop {
             status(code)?;
             code = reply.next_result()?.ok_or(Error::Malformed)?;
@@ -99,7 +105,7 @@ impl Session {
     /// A write that changes nothing. A quorum commits it like any `multi`, and the server answers once
     /// it has applied all earlier writes. `sync` involves no quorum (ZOOKEEPER-1675).
     pub(super) async fn barrier(&self) -> Result<(), Error> {
-        self.multi(&[Op::Check { path: &self.root, version: ANY_VERSION }]).await
+        self.multi(&[Op::Check { path: &self.root, version: ANY_VERSION }]).await.map(drop)
     }
 }
 

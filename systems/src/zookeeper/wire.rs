@@ -58,15 +58,23 @@ pub(super) fn status(code: i32) -> Result<(), Error> {
 /// Matches every version of a znode.
 pub(super) const ANY_VERSION: i32 = -1;
 
+/// `CreateMode`.
+#[derive(Clone, Copy)]
+pub(super) enum Mode {
+    Persistent = 0,
+    Ephemeral = 1,
+    EphemeralSequential = 3,
+}
+
 /// A request.
 #[derive(Clone, Copy)]
 pub(super) enum Op<'a> {
-    /// A `private` znode is only open to this login. A `queued` one is ephemeral and sequential.
+    /// A `private` znode is only open to this login.
     Create {
         path: &'a str,
         data: &'a [u8],
         private: bool,
-        queued: bool,
+        mode: Mode,
     },
     Delete {
         path: &'a str,
@@ -100,11 +108,11 @@ impl Op<'_> {
     pub(super) fn encode(self) -> Vec<u8> {
         let code = |code| Writer::default().int(code);
         let request = match self {
-            Op::Create { path, data, private, queued } => {
+            Op::Create { path, data, private, mode } => {
                 let (scheme, id) = if private { ("auth", "") } else { ("world", "anyone") };
                 // One ACL entry, with all five permissions.
                 let acl = code(15).text(path).bytes(data).int(1).int(0b11111).text(scheme).text(id);
-                acl.int(if queued { 3 } else { 0 })
+                acl.int(mode as i32)
             }
             Op::Delete { path } => code(2).text(path).int(ANY_VERSION),
             Op::Get { path, watch } => code(4).text(path).flag(watch),
@@ -165,6 +173,8 @@ impl Writer {
 pub(super) struct Stat {
     /// The transaction that created the znode.
     pub czxid: i64,
+    /// The transaction that last changed it.
+    pub mzxid: i64,
     pub version: i32,
 }
 
@@ -205,11 +215,11 @@ impl Reply {
     }
 
     pub(super) fn stat(&mut self) -> Result<Stat, Error> {
-        let czxid = self.long()?;
-        self.take(24)?;
+        let (czxid, mzxid) = (self.long()?, self.long()?);
+        self.take(16)?;
         let version = self.int()?;
         self.take(32)?;
-        Ok(Stat { czxid, version })
+        Ok(Stat { czxid, mzxid, version })
     }
 
     /// Reads the header of the next result of a `multi`. Returns the code of an error result, or

@@ -24,7 +24,8 @@ use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
 /// The models whose operations depend on earlier ones in a way that a list cannot express.
-const UNSUPPORTED: [&str; 4] = ["long-fork", "guarded-set", "fenced-guarded-set", "watch"];
+const UNSUPPORTED: [&str; 7] =
+    ["long-fork", "guarded-set", "fenced-guarded-set", "watch", "versioned-kv", "revisions", "lease"];
 /// The operations of built-in models whose answers need not say anything about the state.
 const BLIND: [&str; 14] = [
     "write",

@@ -3,10 +3,12 @@
 //! A new workload adds its rows to [`ROWS`]. A new defect is a line in `defects.tsv` and an arm in `store.rs`.
 //! `UPDATE=1` writes the table in `docs/reference/defects.md`.
 
+mod coordination;
 mod store;
 mod trial;
 
 use elenchus_core::client::Capability;
+use elenchus_core::coordination::Extension;
 use elenchus_core::process::NodeId;
 use elenchus_core::random::Seed;
 use elenchus_core::verdict::{Validity, Verdict};
@@ -23,7 +25,7 @@ const ADDRESSES: [u32; 2] = [1, 3];
 
 /// A defect, its form, and the workloads that must catch it, each with a flag if it needs one.
 const ROWS: &[(&str, Form, &str)] = &[
-    ("blind-cas", Constant, "register, decide, counter, bank"),
+    ("blind-cas", Constant, "register, decide, counter, bank, revisions"),
     ("blind-cas", Rare, "register, decide"),
     ("blind-cas", AfterFault, "register"),
     ("split-cas", Constant, "register, counter"),
@@ -36,19 +38,19 @@ const ROWS: &[(&str, Form, &str)] = &[
     (
         "amnesia",
         Constant,
-        "register, set, decide, counter, bank, append, wr, long-fork, write-skew, lock, watch",
+        "register, set, decide, counter, bank, append, wr, long-fork, write-skew, lock, watch, revisions, lease",
     ),
     ("late-sync", Constant, "register, bank, wr, watch"),
     ("ack-before-sync", Constant, "register, set, decide, counter, bank, append, wr"),
     ("new-keys-unsynced", Constant, "register, bank"),
     ("dropped-write", Rare, "register, set, counter, append, wr"),
     ("dropped-write", AfterFault, "register, set"),
-    ("ignored-delete", Constant, "register"),
+    ("ignored-delete", Constant, "register, lease"),
     ("resurrection", Constant, "register"),
     ("tombstone-wins", Constant, "register"),
     ("cas-sees-deleted", Constant, "register"),
-    ("lagging-reads", Constant, "register, set, counter, append"),
-    ("previous-version", Rare, "register, counter, bank, append"),
+    ("lagging-reads", Constant, "register, set, counter, append, revisions"),
+    ("previous-version", Rare, "register, counter, bank, append, revisions"),
     ("previous-version", AfterFault, "register, wr"),
     ("cached-absence", Constant, "register, decide"),
     ("ack-before-apply", Constant, "register"),
@@ -65,7 +67,7 @@ const ROWS: &[(&str, Form, &str)] = &[
     ("colliding-keys", Constant, "register, append"),
     ("split-append", Constant, "set, append"),
     ("no-isolation", Constant, "bank, append, wr, write-skew"),
-    ("partial-commit", Constant, "bank, append"),
+    ("partial-commit", Constant, "bank, append, revisions"),
     ("partial-commit", Rare, "bank, append"),
     ("no-rollback", Constant, "bank"),
     ("lost-update", Constant, "append, wr"),
@@ -75,8 +77,20 @@ const ROWS: &[(&str, Form, &str)] = &[
     ("double-grant", Constant, "lock"),
     ("token-reset", Constant, "lock --fencing"),
     ("skipped-event", Constant, "watch"),
-    ("skipped-event", AfterFault, "watch"),
-    ("repeated-event", Constant, "watch"),
+    ("skipped-event", AfterFault, "watch, revisions"),
+    ("repeated-event", Constant, "watch, revisions"),
+    ("skipped-event", Rare, "revisions"),
+    ("unpinned-page", Constant, "revisions"),
+    ("unchecked-txn-read", Constant, "revisions"),
+    ("silent-compaction", Constant, "revisions"),
+    ("compacted-tombstone", Constant, "revisions"),
+    ("future-watch", Constant, "revisions"),
+    ("split-revision", Constant, "revisions"),
+    ("early-progress", Constant, "revisions"),
+    ("short-ttl", Constant, "lease"),
+    ("ignored-renewal", Constant, "lease"),
+    ("revived-lease", Constant, "lease"),
+    ("orphaned-key", Rare, "lease"),
 ];
 
 /// A trial that runs when the list of workloads comes to its own.
@@ -98,6 +112,7 @@ impl KindList for Job<'_> {
         let mut setup = WorkloadSetup::default();
         setup.offered = &[Capability::Kv, Capability::Append, Capability::Txn];
         (setup.prefix, setup.nodes, setup.concurrency) = ("p", &nodes, self.shape.concurrency);
+        setup.extensions = Extension::ALL.to_vec();
         (setup.timeout, setup.durability) = (Duration::from_secs(3), true);
         setup.options =
             info.options.iter().map(|option| (option.spec().name.into(), info.default_of(*option))).collect();
@@ -210,7 +225,8 @@ fn full_only_every_row_is_caught_in_enough_of_20_seeds() {
 #[test]
 fn the_correct_store_is_always_valid() {
     let seeds = std::env::var("ELENCHUS_SEEDS").map_or(5, |seeds| seeds.parse().expect("a number"));
-    for workload in workloads() {
+    let only = std::env::var("ELENCHUS_WORKLOAD").ok();
+    for workload in only.as_deref().map_or(workloads(), |name| [name].into()) {
         by_addresses(|nodes| {
             for seed in 1..=seeds {
                 let verdicts = verdicts(workload, nodes, seed, None);

@@ -3,15 +3,17 @@
 //! All addresses share one state. A request takes 0.1 to 0.5 ms each way, and one step of a defect
 //! that is not atomic as long again.
 
+use crate::coordination::Coordinator;
 use elenchus_core::LocalFuture;
 use elenchus_core::client::{Client, Request, Response};
+use elenchus_core::coordination::serve;
 use elenchus_core::outcome::{Failure, Outcome};
 use elenchus_core::process::{Process, Slot};
 use elenchus_core::random::Rng;
 use elenchus_core::time::Time;
 use elenchus_core::value::Value;
 use elenchus_core::watch::{Change, End, Seen};
-use elenchus_core::workload::Shape;
+use elenchus_core::workload::{Call, Shape};
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::task::Poll;
@@ -65,13 +67,22 @@ pub struct Store {
     rng: RefCell<Rng>,
     defect: Cell<Option<Defect>>,
     state: RefCell<State>,
+    coordinator: RefCell<Coordinator>,
 }
 
 impl Store {
     pub fn new(shape: &Shape) -> Store {
         let (now, defect, state) = (Cell::new(Time::ZERO), Cell::new(None), RefCell::default());
         let wakes = vec![now.clone(); shape.concurrency as usize];
-        Store { nodes: shape.nodes, now, wakes, rng: shape.seed.stream("store").rng().into(), defect, state }
+        Store {
+            nodes: shape.nodes,
+            now,
+            wakes,
+            rng: shape.seed.stream("store").rng().into(),
+            defect,
+            state,
+            coordinator: Coordinator::new(shape.seed).into(),
+        }
     }
 
     pub fn switch_on(&self, defect: Option<Defect>) {
@@ -102,6 +113,7 @@ impl Store {
         let Some(node) = node else { return state.restarted = Some(now) };
         *state.kills.entry(node).or_default() += 1;
         let name = self.defect.get().map_or("", |defect| defect.name);
+        self.coordinator.borrow_mut().crash(name);
         let lost_after = match name {
             "amnesia" => Time::ZERO,
             "late-sync" => now - 1000 * MS,
@@ -400,35 +412,50 @@ impl<'s> Connection<'s> {
 
 impl Client for Connection<'_> {
     fn call<'a>(&'a mut self, request: &'a Request) -> LocalFuture<'a, Outcome<Response>> {
-        Box::pin(async move {
-            let (store, node) = (self.store, self.node());
-            let kills = || store.state.borrow().kills.get(&node).copied();
-            let (is_down, before) = (store.state.borrow().down == Some(node), kills());
-            self.hop().await;
-            if is_down {
-                // The session of a client that cannot unlock ends, and so does its lock.
-                let is_unlock = matches!(request, Request::Unlock { .. });
-                return if is_unlock {
-                    Outcome::info("connection lost")
-                } else {
-                    Outcome::not_done("connection refused")
-                };
-            }
-            let strikes = |defect: &Defect| match defect.form {
-                Form::Constant => true,
-                Form::Rare => store.rng.borrow_mut().chance(1, 100),
-                Form::AfterFault => {
-                    store.state.borrow().restarted.is_some_and(|at| store.now() < at + 200 * MS)
-                }
+        let is_unlock = matches!(request, Request::Unlock { .. });
+        Box::pin(self.exchange(is_unlock, async |this| match this.execute(request).await {
+            Ok(_) if this.defect == "failure-writes" => Outcome::not_done("aborted"),
+            answer => answer.map_or_else(Outcome::Fail, Outcome::Ok),
+        }))
+    }
+
+    fn call_custom<'a>(&'a mut self, call: &'a Call) -> LocalFuture<'a, Outcome<Value>> {
+        Box::pin(self.exchange(false, async |this| {
+            let (store, client) = (this.store, this.process.0.into());
+            serve(call, async |_, op| {
+                store.coordinator.borrow_mut().execute(this.defect, store.now(), client, op)
+            })
+            .await
+        }))
+    }
+}
+
+impl Connection<'_> {
+    async fn exchange<R>(
+        &mut self,
+        is_unlock: bool,
+        execute: impl AsyncFnOnce(&mut Self) -> Outcome<R>,
+    ) -> Outcome<R> {
+        let (store, node) = (self.store, self.node());
+        let kills = || store.state.borrow().kills.get(&node).copied();
+        let (is_down, before) = (store.state.borrow().down == Some(node), kills());
+        self.hop().await;
+        if is_down {
+            // The session of a client that cannot unlock ends, and so does its lock.
+            return if is_unlock {
+                Outcome::info("connection lost")
+            } else {
+                Outcome::not_done("connection refused")
             };
-            self.defect = store.defect.get().filter(strikes).map_or("", |defect| defect.name);
-            let answer = if kills() == before { Some(self.execute(request).await) } else { None };
-            self.hop().await;
-            match answer.filter(|_| kills() == before) {
-                None => Outcome::info("connection reset"),
-                Some(Ok(_)) if self.defect == "failure-writes" => Outcome::not_done("aborted"),
-                Some(answer) => answer.map_or_else(Outcome::Fail, Outcome::Ok),
-            }
-        })
+        }
+        let strikes = |defect: &Defect| match defect.form {
+            Form::Constant => true,
+            Form::Rare => store.rng.borrow_mut().chance(1, 100),
+            Form::AfterFault => store.state.borrow().restarted.is_some_and(|at| store.now() < at + 200 * MS),
+        };
+        self.defect = store.defect.get().filter(strikes).map_or("", |defect| defect.name);
+        let answer = if kills() == before { Some(execute(self).await) } else { None };
+        self.hop().await;
+        answer.filter(|_| kills() == before).unwrap_or_else(|| Outcome::info("connection reset"))
     }
 }

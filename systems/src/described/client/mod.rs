@@ -52,6 +52,7 @@ pub use spec::{MissingKind, check_stored};
 use super::description::{InvalidDescription, Secret};
 use crate::sql::description::{Protocol, SqlDescription};
 use elenchus_core::client::{Capability, Connector};
+use elenchus_core::coordination::Extension;
 use elenchus_core::outcome::Cause;
 use std::any::Any;
 use std::fmt::Debug;
@@ -68,6 +69,12 @@ use std::time::Duration;
 pub trait ClientOptions: Any + Debug + Send + Sync {
     /// The capabilities that its clients offer. A workload that needs others is refused.
     fn capabilities(&self) -> Vec<Capability>;
+
+    /// What they offer beside those.
+    #[doc(hidden)]
+    fn extensions(&self) -> Vec<Extension> {
+        Vec::new()
+    }
 
     /// The texts with placeholders that [`connector`](Self::connector) fills, each after its key.
     /// They declare the ports that the client needs: a campaign that lacks one is refused.

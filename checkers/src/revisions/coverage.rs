@@ -1,0 +1,121 @@
+//! The verdict of a history without a violation: `valid` only if everything that was tried also worked.
+
+use super::log::{Log, reported};
+use super::watches::Watch;
+use super::{NAME, Operation, applied_at, commit, messages};
+use crate::exhibits::count;
+use elenchus_core::coordination::{Commit, Message, Op, Range, Revision};
+use elenchus_core::outcome::{Failure, Outcome};
+use elenchus_core::verdict::{Validity, Verdict};
+
+/// Whether an operation is an attempt at something, and how many of it the operation achieved.
+type Measure = fn(&Operation) -> (bool, usize);
+
+const MEASURES: [(&str, Measure); 10] = [
+    ("put", |it| write(it, |commit| !commit.is_delete())),
+    ("delete", |it| write(it, Commit::is_delete)),
+    ("conditional write", |it| write(it, |commit| commit.if_revision.is_some())),
+    ("multi-key write", |it| write(it, |commit| commit.writes.len() > 1)),
+    ("transactional read", |it| write(it, |commit| commit.read.is_some())),
+    ("range read", |it| read(it, |range| range.revision.is_none())),
+    ("historical read", |it| read(it, |range| range.revision.is_some())),
+    ("compaction", |it| answered(it, matches!(it.op, Op::Compact(_)))),
+    ("watch event", |it| {
+        (matches!(it.op, Op::OpenStream(_)), messages(it).iter().map(|it| it.changes().len()).sum())
+    }),
+    ("progress notification", |it| {
+        let received = messages(it).iter().filter(|message| matches!(message, Message::Progress(_)));
+        (matches!(&it.op, Op::PollStream(poll) if poll.progress), received.count())
+    }),
+];
+
+fn answered(operation: &Operation, is_attempt: bool) -> (bool, usize) {
+    (is_attempt, usize::from(is_attempt && operation.outcome.is_ok()))
+}
+
+fn write(operation: &Operation, is_meant: fn(&Commit) -> bool) -> (bool, usize) {
+    // A refusal is checked too.
+    answered(operation, commit(operation).is_some_and(is_meant))
+}
+
+fn read(operation: &Operation, is_meant: fn(&Range) -> bool) -> (bool, usize) {
+    answered(operation, matches!(&operation.op, Op::ReadRange(range) if is_meant(range)))
+}
+
+pub(super) fn verdict(log: &Log<'_>, watches: &[Watch<'_>], has_final_phase: bool) -> Verdict {
+    let mut verdict = Verdict::new(NAME, Validity::Unknown, "").with_figure("revisions", log.entries.len());
+    let (mut checked, mut untried, mut missing) = (Vec::new(), Vec::new(), Vec::new());
+    let mut tallies = [(None, 0); MEASURES.len()];
+    for operation in log.operations {
+        for ((_, measure), (last, total)) in MEASURES.iter().zip(&mut tallies) {
+            let (is_attempt, achieved) = measure(operation);
+            (*last, *total) = (is_attempt.then_some(operation).or(*last), *total + achieved);
+        }
+    }
+    for ((name, _), (last, total)) in MEASURES.into_iter().zip(tallies) {
+        verdict = verdict.with_figure(&format!("{}s", name.replace([' ', '-'], "_")), total);
+        match last.map(|last| &last.outcome) {
+            _ if total > 0 => checked.push(count(total, name)),
+            None => untried.push(format!("{name}s")),
+            Some(Outcome::Info(why) | Outcome::Fail(Failure::NotDone(why))) => {
+                missing.push(format!(
+                    "no {name} could be checked (last error: {})",
+                    crate::trial::quoted(&why.0)
+                ));
+            }
+            Some(_) => missing.push(format!("no {name} arrived")),
+        }
+    }
+    // A trial ends with a write that every node must show. A recorded history may end anywhere.
+    let mut written = log.answers.iter().filter_map(|answer| applied_at(answer));
+    match if has_final_phase { written.max() } else { written.next() } {
+        Some(revision) => missing.extend(unseen(log, watches, revision)),
+        None => missing.insert(0, crate::vacuity::no_update("write")),
+    }
+    missing.extend(evaded(log, watches));
+    if !missing.is_empty() {
+        return Verdict { why: missing.join("; "), ..verdict };
+    }
+    let untried =
+        if untried.is_empty() { String::new() } else { format!("; not tested: {}", untried.join(", ")) };
+    let why = format!(
+        "one order of {} explains {}{untried}",
+        count(log.entries.len(), "revision"),
+        checked.join(", ")
+    );
+    Verdict { validity: Validity::Valid, why, ..verdict }
+}
+
+/// Names a node whose reads or watches never reached this revision.
+fn unseen(log: &Log<'_>, watches: &[Watch<'_>], revision: Revision) -> Option<String> {
+    let placement = &log.checker.0;
+    (0..placement.reachable().max(1)).find_map(|node| {
+        let is_here = |it: &Operation| placement.node_of(it.process).is_none_or(|own| own == node);
+        let place = placement.nodes.get(node).map(|name| format!(" on {name}")).unwrap_or_default();
+        let mut reads = log.answers.iter().rev().filter(|it| read(it, |range| range.revision.is_none()).0);
+        if !reads.any(|it| is_here(it) && reported(it) >= Some(revision)) {
+            return Some(format!("no range was read{place} after the write of revision {revision}"));
+        }
+        let has_arrived =
+            watches.is_empty() || watches.iter().any(|it| is_here(it.open) && it.delivered >= revision);
+        (!has_arrived)
+            .then(|| format!("no watch{place} reached revision {revision}: its events are late or lost"))
+    })
+}
+
+/// A server may end any watch, so it could avoid the events that it gets wrong.
+fn evaded(log: &Log<'_>, watches: &[Watch<'_>]) -> Option<String> {
+    watches.iter().find_map(|watch| match watch.messages.last()?.1 {
+        Message::Compacted { revision, .. } if *revision <= watch.start => Some(format!(
+            "the watch on {} from revision {} was ended for a compaction at {revision}, which does not affect it",
+            log.checker.who(watch.open),
+            watch.start
+        )),
+        _ => None,
+    }).or_else(|| {
+        let first = watches.iter().map(|watch| watch.start).min()?;
+        let has_delete = log.entries.range(first..).any(|(_, entry)| entry.writes()[0].1.is_none());
+        let has_event = watches.iter().flat_map(Watch::events).any(|(_, change)| change.value.is_none());
+        (has_delete && !has_event).then(|| "no watch delivered a delete".into())
+    })
+}

@@ -1,0 +1,221 @@
+//! The write of each revision. An indeterminate put has its revision as soon as anybody returns one of its values.
+
+use super::words::{self, describe};
+use super::{Operation, Revisions, Violation, applied_at, changes, commit, snapshot};
+use elenchus_core::coordination::{Change, Key, Op, Revision};
+use elenchus_core::event::Index;
+use elenchus_core::history::Malformed;
+use elenchus_core::sorting::OrderBy;
+use rustc_hash::FxHashMap;
+use std::collections::BTreeMap;
+
+/// What happened at one revision.
+#[derive(Clone, Copy)]
+pub(super) struct Entry<'h> {
+    /// `None` for a delete that only watches have reported.
+    pub write: Option<&'h Operation>,
+    /// One of its writes.
+    first: (Key, Option<i64>),
+    /// The first operation that reported it.
+    pub witness: &'h Operation,
+}
+
+impl<'h> Entry<'h> {
+    pub fn of(write: &'h Operation, witness: &'h Operation) -> Entry<'h> {
+        Entry { write: Some(write), first: commit(write).expect("it is a write").writes[0], witness }
+    }
+
+    pub fn writes(&self) -> &[(Key, Option<i64>)] {
+        self.write.and_then(commit).map_or(std::slice::from_ref(&self.first), |commit| &commit.writes)
+    }
+
+    /// The operations that prove it.
+    pub fn proof(&self) -> impl Iterator<Item = &'h Operation> + use<'h> {
+        let is_acknowledged = self.write.and_then(applied_at).is_some();
+        self.write.into_iter().chain((!is_acknowledged).then_some(self.witness))
+    }
+}
+
+pub(super) struct Log<'h> {
+    pub checker: &'h Revisions,
+    pub operations: &'h [Operation],
+    /// The successful operations, in the order of their completions.
+    pub answers: Vec<&'h Operation>,
+    pub entries: BTreeMap<Revision, Entry<'h>>,
+    /// The revision of each write that has one, by its call.
+    pub placed: FxHashMap<Index, Revision>,
+    writers: FxHashMap<(Key, i64), &'h Operation>,
+    /// The completions that reported a higher revision than any before them.
+    records: Vec<(Index, Revision, &'h Operation)>,
+}
+
+/// The highest revision that an answer shows to exist.
+pub(super) fn reported(operation: &Operation) -> Option<Revision> {
+    snapshot(operation).map(|reply| reply.revision).or_else(|| changes(operation).map(|it| it.revision).max())
+}
+
+impl<'h> Log<'h> {
+    /// A log without entries.
+    pub fn new(checker: &'h Revisions, operations: &'h [Operation]) -> Result<Log<'h>, Malformed> {
+        let mut writers = FxHashMap::default();
+        for operation in operations {
+            let malformed = |what| Err(Malformed { index: operation.call, what });
+            if matches!(operation.op, Op::Grant(_) | Op::Renew(_) | Op::Revoke(_) | Op::ReadLease(_)) {
+                return malformed("expected no leases: they have the model `lease`".into());
+            }
+            for &(key, value) in commit(operation).iter().flat_map(|commit| &commit.writes) {
+                if let Some(value) = value.filter(|value| writers.insert((key, *value), operation).is_some())
+                {
+                    return malformed(format!("expected unique values, but key {key} gets {value} twice"));
+                }
+            }
+        }
+        let mut answers = Vec::from_iter(operations.iter().filter(|operation| operation.outcome.is_ok()));
+        answers.order_by_key(|answer| answer.done);
+        let mut records: Vec<(Index, Revision, &Operation)> = Vec::new();
+        for answer in &answers {
+            let revision =
+                reported(answer).filter(|revision| records.last().is_none_or(|last| last.1 < *revision));
+            records.extend(revision.map(|revision| (answer.done, revision, *answer)));
+        }
+        let (entries, placed) = Default::default();
+        Ok(Log { checker, operations, answers, entries, placed, writers, records })
+    }
+
+    /// The highest revision that was reported before this operation began, and by which one.
+    pub fn floor(&self, operation: &Operation) -> Option<(Revision, &'h Operation)> {
+        let earlier = self.records.partition_point(|(done, ..)| *done < operation.call);
+        self.records[..earlier].last().map(|(_, revision, witness)| (*revision, *witness))
+    }
+
+    /// Enters all revisions that clients were told of.
+    pub fn fill(&mut self) -> Result<(), Violation<'h>> {
+        let filled = (0..self.answers.len()).try_for_each(|at| self.enter_answer(self.answers[at]));
+        // A failed write that some replicas applied shifts their revisions, which is often noticed first.
+        filled.map_err(|first| {
+            let all =
+                self.answers.iter().flat_map(|answer| changes(answer).map(move |change| (*answer, change)));
+            let mut aborted = all.filter_map(|(answer, change)| self.writer(answer, change).err());
+            aborted.find(|it| it.proof.iter().any(|write| write.call < first.guilty.done)).unwrap_or(first)
+        })
+    }
+
+    fn enter_answer(&mut self, answer: &'h Operation) -> Result<(), Violation<'h>> {
+        match (applied_at(answer), snapshot(answer)) {
+            (Some(revision), _) => self.enter(revision, Entry::of(answer, answer))?,
+            (None, Some(reply)) => self.check_read(answer, reply.revision)?,
+            (None, None) => {}
+        }
+        for change in changes(answer) {
+            let first = (change.key, change.value);
+            if self.entries.get(&change.revision).is_none_or(|known| !known.writes().contains(&first)) {
+                self.enter(
+                    change.revision,
+                    Entry { write: self.writer(answer, change)?, first, witness: answer },
+                )?;
+            }
+        }
+        Ok(())
+    }
+
+    /// The write of a value; `None` for a delete.
+    fn writer(&self, answer: &'h Operation, change: &Change) -> Result<Option<&'h Operation>, Violation<'h>> {
+        let Change { key, value: Some(value), revision } = *change else { return Ok(None) };
+        let violation = |class, why: &str| {
+            let who = self.checker.who(answer);
+            Violation::new(
+                class,
+                answer,
+                revision,
+                format!("{who} has k{key}={value} at revision {revision}, {why}"),
+            )
+        };
+        match self.writers.get(&(key, value)).copied() {
+            None => Err(violation("unwritten-value", "which no client wrote")),
+            Some(write) if write.outcome.is_info() || applied_at(write).is_some() => Ok(Some(write)),
+            Some(write) => {
+                let why =
+                    format!("although {} rejected that write: {}", self.checker.who(write), describe(write));
+                Err(violation("rejected-write-applied", &why).given([write]))
+            }
+        }
+    }
+
+    fn check_read(&self, read: &'h Operation, revision: Revision) -> Result<(), Violation<'h>> {
+        let Some(floor) = self.floor(read).filter(|(floor, _)| revision < *floor) else { return Ok(()) };
+        let who = self.checker.who(read);
+        // A node that is merely behind has never reported more.
+        let earlier = self.answers.iter().take_while(|answer| answer.done < read.call);
+        let mut higher =
+            earlier.filter_map(|answer| Some((reported(answer).filter(|it| *it > revision)?, *answer)));
+        let own = higher.find(|(_, answer)| self.checker.who(answer) == who);
+        let (class, (floor, witness)) = own.map_or(("stale-read", floor), |own| ("revision-decreased", own));
+        let other = self.checker.who(witness);
+        let sentence =
+            format!("{who} answered at revision {revision} after {other} had reported revision {floor}");
+        Err(Violation::new(class, read, revision, sentence).given([witness]))
+    }
+
+    fn enter(&mut self, revision: Revision, new: Entry<'h>) -> Result<(), Violation<'h>> {
+        let checker = self.checker;
+        let claim = |entry: &Entry<'_>, revision| {
+            format!(
+                "{} has {} at revision {revision}",
+                checker.who(entry.witness),
+                words::writes(entry.writes())
+            )
+        };
+        let violation = |class, rest: String| {
+            Violation::new(class, new.witness, revision, format!("{}, but {rest}", claim(&new, revision)))
+                .given(new.write)
+        };
+        let conflict = |old: &Entry<'h>, at| {
+            Err(violation("revision-conflict", claim(old, at)).given(old.proof()).given([old.witness]))
+        };
+        if revision <= 0 {
+            return Err(violation("revision-decreased", "revisions start at 1".into()));
+        }
+        if let Some(write) = new.write {
+            if let Some(other) = self.placed.insert(write.call, revision).filter(|other| *other != revision) {
+                return conflict(&self.entries[&other], other);
+            }
+            if let Some((floor, witness)) = self.floor(write).filter(|(floor, _)| revision <= *floor) {
+                let rest =
+                    format!("{} had reported revision {floor} before that write began", checker.who(witness));
+                return Err(violation("revision-decreased", rest).given([witness]));
+            }
+        }
+        let old = self.entries.entry(revision).or_insert(new);
+        if old.writes() != new.writes()
+            || old.write.zip(new.write).is_some_and(|(old, new)| old.call != new.call)
+        {
+            return conflict(old, revision);
+        }
+        old.write = old.write.or(new.write);
+        Ok(())
+    }
+
+    /// The indeterminate writes without a revision, in the order of their calls.
+    pub fn unplaced(&self) -> impl Iterator<Item = &'h Operation> {
+        let is_open = |it: &&Operation| it.outcome.is_info() && commit(it).is_some();
+        self.operations.iter().filter(is_open).filter(|write| !self.placed.contains_key(&write.call))
+    }
+
+    /// A violation on this key, unless an unseen put could explain it. That takes a condition on a revision that
+    /// no client was told of, which the workload never sends.
+    pub fn unless_guessed(&self, key: Key, violation: Violation<'h>) -> super::Stop<'h> {
+        let effective = self.operations.iter().filter(|it| it.outcome.is_info() || applied_at(it).is_some());
+        let mut conditions =
+            effective.filter_map(commit).filter(|it| it.key() == key).filter_map(|it| it.if_revision);
+        let mut unseen = self.unplaced().filter_map(commit).flat_map(|commit| &commit.writes);
+        match conditions.find(|revision| *revision > 0 && !self.entries.contains_key(revision)) {
+            Some(revision) if unseen.any(|write| write.0 == key && write.1.is_some()) => {
+                super::Stop::Unknown(format!(
+                    "a condition on k{key} names revision {revision}, which no operation returned: record the read \
+                 that it came from"
+                ))
+            }
+            _ => super::Stop::Invalid(violation),
+        }
+    }
+}

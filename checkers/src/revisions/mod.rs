@@ -1,0 +1,168 @@
+//! Checks a store whose revisions order all writes, and its watches, against
+//! [etcd's guarantees](https://etcd.io/docs/v3.5/learning/api_guarantees/).
+//!
+//! Revisions give the order, so nothing is searched but the places of indeterminate deletes. They need not be
+//! consecutive: other clients may write other keys.
+//!
+//! | module | step |
+//! |---|---|
+//! | `log` | finds the write of each revision, and compares the order with real time |
+//! | `snapshots` | compares ranges and conditions with that log |
+//! | `deletes` | explains the remaining absences by indeterminate deletes |
+//! | `watches` | compares each watch with the completed log |
+//! | `coverage` | decides whether a pass means anything |
+//! | `words`, `chart` | describe a violation |
+
+mod chart;
+mod coverage;
+mod deletes;
+mod log;
+mod snapshots;
+#[cfg(test)]
+mod tests;
+mod watches;
+mod words;
+
+pub use chart::Chart;
+
+use crate::anomaly_names::name_anomalies;
+use crate::trial::{Placement, final_phase};
+use elenchus_core::budget::Budget;
+use elenchus_core::checker::Checker;
+use elenchus_core::coordination::{Change, Commit, Coordination, Message, Op, Reply, Revision, Snapshot};
+use elenchus_core::history::{History, Malformed};
+use elenchus_core::outcome::Outcome;
+use elenchus_core::process::NodeId;
+use elenchus_core::sorting::OrderBy;
+use elenchus_core::verdict::{Anomaly, Exhibit, Validity, Verdict};
+use log::Log;
+use watches::Watch;
+
+/// The checker's name in verdicts. Each of its anomalies has its own class, and probably its own cause.
+pub const NAME: &str = "revisions";
+
+pub(crate) type Operation = elenchus_core::operation::Operation<Op, Reply>;
+
+pub struct Revisions(Placement);
+
+struct Violation<'h> {
+    class: &'static str,
+    sentence: String,
+    /// The middle of its chart.
+    revision: Revision,
+    guilty: &'h Operation,
+    proof: Vec<&'h Operation>,
+    /// Its position among all watches, if a watch is at fault.
+    watch: Option<usize>,
+}
+
+impl<'h> Violation<'h> {
+    fn new(class: &'static str, guilty: &'h Operation, revision: Revision, sentence: String) -> Self {
+        Violation { class, sentence, revision, guilty, proof: Vec::new(), watch: None }
+    }
+
+    fn given(mut self, proof: impl IntoIterator<Item = &'h Operation>) -> Self {
+        self.proof.extend(proof);
+        self
+    }
+}
+
+/// Why the log cannot be completed.
+enum Stop<'h> {
+    Invalid(Violation<'h>),
+    Unknown(String),
+}
+
+impl Revisions {
+    /// A checker for a trial on `nodes` with `concurrency` slots. A recorded history has neither.
+    pub fn new(nodes: Vec<NodeId>, concurrency: u32) -> Revisions {
+        Revisions(Placement { nodes, concurrency })
+    }
+
+    /// The node of an operation, or else its process.
+    fn who(&self, operation: &Operation) -> String {
+        let node = self.0.node_of(operation.process).map(|node| self.0.nodes[node].to_string());
+        node.unwrap_or_else(|| format!("process {}", operation.process.0))
+    }
+}
+
+impl Checker for Revisions {
+    fn name(&self) -> &str {
+        NAME
+    }
+
+    fn check(&self, history: &History, budget: &Budget) -> Result<Verdict, Malformed> {
+        let operations = history.operations(&Coordination)?;
+        let watches = watches::collect(&operations)?;
+        let mut log = Log::new(self, &operations)?;
+        // Once replicas disagree, most later answers are wrong, so only the first violation is of interest.
+        let violations = match complete(&mut log, &watches, budget) {
+            Ok(()) => watches::check(&log, &watches),
+            Err(Stop::Invalid(violation)) => vec![violation],
+            Err(Stop::Unknown(why)) => return Ok(Verdict::new(NAME, Validity::Unknown, why)),
+        };
+        let charts = Vec::from_iter(violations.iter().map(|violation| Chart::new(&log, &watches, violation)));
+        let anomalies = violations.into_iter().map(|it| {
+            let mut anomaly = anomaly(it.class, it.sentence, it.guilty, it.proof);
+            it.watch.into_iter().for_each(|at| watches[at].focus(&mut anomaly.operations));
+            anomaly
+        });
+        Ok(match invalid(NAME, anomalies.collect()) {
+            Some(verdict) => verdict.with_figure(chart::FIGURE, serde_json::json!(charts)),
+            None => coverage::verdict(&log, &watches, final_phase(history).is_some()),
+        })
+    }
+}
+
+fn complete<'h>(log: &mut Log<'h>, watches: &[Watch<'h>], budget: &Budget) -> Result<(), Stop<'h>> {
+    log.fill().map_err(Stop::Invalid)?;
+    let absences = snapshots::check(log)?;
+    deletes::place(log, &absences, watches, budget)
+}
+
+pub(crate) fn anomaly<'h>(
+    class: &str,
+    sentence: String,
+    guilty: &'h Operation,
+    mut proof: Vec<&'h Operation>,
+) -> Anomaly {
+    proof.push(guilty);
+    proof.order_by_key(|operation| operation.call);
+    proof.dedup_by_key(|operation| operation.call);
+    let exhibit =
+        |it: &Operation| Exhibit { guilty: it.call == guilty.call, ..Exhibit::of(it, words::describe(it)) };
+    let operations = proof.into_iter().map(exhibit).collect();
+    Anomaly { class: class.into(), key: None, sentence, operations, context: Vec::new() }
+}
+
+/// The verdict with these anomalies, if there are any.
+pub(crate) fn invalid(checker: &str, anomalies: Vec<Anomaly>) -> Option<Verdict> {
+    let (first, others) = anomalies.split_first()?;
+    let others = Vec::from_iter(others.iter().map(|other| crate::anomaly_name(&other.class))).join(", ");
+    let also = if others.is_empty() { others } else { format!("; also: {others}") };
+    let verdict = Verdict::new(checker, Validity::Invalid, format!("{}{also}", first.sentence));
+    Some(name_anomalies(Verdict { class: Some(first.class.clone()), anomalies, ..verdict }))
+}
+
+fn commit(operation: &Operation) -> Option<&Commit> {
+    if let Op::Commit(commit) = &operation.op { Some(commit) } else { None }
+}
+
+fn snapshot(operation: &Operation) -> Option<&Snapshot> {
+    if let Outcome::Ok(Reply::Snapshot(snapshot)) = &operation.outcome { Some(snapshot) } else { None }
+}
+
+/// The revision of an acknowledged write.
+fn applied_at(operation: &Operation) -> Option<Revision> {
+    commit(operation).and(snapshot(operation)).filter(|reply| reply.applied).map(|reply| reply.revision)
+}
+
+fn messages(operation: &Operation) -> &[Message] {
+    if let Outcome::Ok(Reply::Messages(messages)) = &operation.outcome { messages } else { &[] }
+}
+
+/// The entries or events that an operation returned.
+fn changes(operation: &Operation) -> impl Iterator<Item = &Change> {
+    let entries = snapshot(operation).map_or(&[][..], |reply| &reply.entries);
+    entries.iter().chain(messages(operation).iter().flat_map(Message::changes))
+}

@@ -1,0 +1,190 @@
+//! A watch must deliver the log from its start, one or more whole revisions per message.
+
+use super::log::{Entry, Log};
+use super::{Operation, Violation, messages, words};
+use crate::exhibits::count;
+use elenchus_core::coordination::{Change, Message, Op, Revision};
+use elenchus_core::history::Malformed;
+use elenchus_core::sorting::OrderBy;
+use elenchus_core::verdict::Exhibit;
+use rustc_hash::FxHashMap;
+
+/// The classes of violations, the worst first.
+const CLASSES: [&str; 7] = [
+    "missed-event",
+    "missed-first-event",
+    "reordered-event",
+    "duplicate-event",
+    "split-revision",
+    "event-before-start",
+    "early-progress",
+];
+
+/// A watch that the server has created.
+pub(super) struct Watch<'h> {
+    pub open: &'h Operation,
+    pub start: Revision,
+    /// Its events and progress notifications until it ended, each with its poll.
+    pub messages: Vec<(&'h Operation, &'h Message)>,
+    /// The highest revisions of its events and of its progress notifications.
+    pub delivered: Revision,
+    pub promised: Revision,
+    pub is_compacted: bool,
+}
+
+impl<'h> Watch<'h> {
+    /// Its events, each with its poll.
+    pub fn events(&self) -> impl Iterator<Item = (&'h Operation, &'h Change)> {
+        self.messages.iter().flat_map(|&(poll, message)| message.changes().iter().map(move |it| (poll, it)))
+    }
+
+    /// Leaves the other watches of its stream out of these exhibits.
+    pub fn focus(&self, exhibits: &mut [Exhibit]) {
+        for exhibit in exhibits {
+            let own = self.messages.iter().filter(|(poll, _)| poll.call == exhibit.call);
+            match words::messages(own.map(|(_, message)| *message)) {
+                _ if exhibit.call == self.open.call => exhibit.text = format!("watch from {}", self.start),
+                text if !text.is_empty() => exhibit.text = format!("poll → {text}"),
+                _ => {}
+            }
+        }
+    }
+
+    fn receive(&mut self, poll: &'h Operation, message: &'h Message) {
+        match message {
+            _ if self.is_compacted => return,
+            Message::Compacted { .. } => self.is_compacted = true,
+            Message::Progress(revision) => self.promised = self.promised.max(*revision),
+            _ => {
+                self.delivered = message.changes().iter().map(|it| it.revision).fold(self.delivered, i64::max)
+            }
+        }
+        self.messages.push((poll, message));
+    }
+}
+
+/// Sorts the messages of all streams by watch.
+pub(super) fn collect(operations: &[Operation]) -> Result<Vec<Watch<'_>>, Malformed> {
+    let (mut all, mut streams) = (Vec::<Watch<'_>>::new(), FxHashMap::default());
+    for operation in operations {
+        if let (Op::OpenStream(open), true) = (&operation.op, operation.outcome.is_ok()) {
+            streams.insert(
+                (operation.process, open.stream),
+                (operation, &open.watches, vec![None; open.watches.len()]),
+            );
+        }
+        let Op::PollStream(poll) = &operation.op else { continue };
+        let malformed = |what: &str| Malformed { index: operation.done, what: format!("expected {what}") };
+        for message in messages(operation).iter().filter(|message| !matches!(message, Message::Closed(_))) {
+            let stream = streams.get_mut(&(operation.process, poll.stream));
+            let (open, starts, created) =
+                stream.ok_or_else(|| malformed("a stream that this process has opened"))?;
+            match *message {
+                Message::Created { watch, revision } => {
+                    let place = created.get_mut(watch).filter(|place| place.is_none());
+                    *place.ok_or_else(|| malformed("one `created` for each watch, numbered from 0"))? =
+                        Some(all.len());
+                    let start = if starts[watch] > 0 { starts[watch] } else { revision + 1 };
+                    all.push(Watch {
+                        open,
+                        start,
+                        messages: Vec::new(),
+                        delivered: 0,
+                        promised: 0,
+                        is_compacted: false,
+                    });
+                }
+                Message::Events { watch, .. } | Message::Compacted { watch, .. } => {
+                    let at = created.get(watch).copied().flatten();
+                    all[at.ok_or_else(|| malformed("`created` as the first message of a watch"))?]
+                        .receive(operation, message);
+                }
+                _ => created.iter().flatten().for_each(|at| all[*at].receive(operation, message)),
+            }
+        }
+    }
+    Ok(all)
+}
+
+/// The first violation of each class.
+pub(super) fn check<'h>(log: &Log<'h>, watches: &[Watch<'h>]) -> Vec<Violation<'h>> {
+    let mut all = Vec::new();
+    for (at, watch) in watches.iter().enumerate() {
+        // Early progress loses no event, so the watch is checked beyond it.
+        let mut early = None;
+        let last = follow(log, watch, &mut early).err();
+        for violation in last.into_iter().chain(early) {
+            let (who, start) = (log.checker.who(watch.open), watch.start);
+            let sentence = format!("the watch on {who} from revision {start} {}", violation.sentence);
+            all.push(Violation { sentence, watch: Some(at), ..violation }.given([watch.open]));
+        }
+    }
+    all.order_by_key(|violation| CLASSES.iter().take_while(|class| **class != violation.class).count());
+    all.dedup_by_key(|violation| violation.class);
+    all
+}
+
+fn follow<'h>(
+    log: &Log<'h>,
+    watch: &Watch<'h>,
+    early: &mut Option<Violation<'h>>,
+) -> Result<(), Violation<'h>> {
+    let mut due = log.entries.range(watch.start..).peekable();
+    for &(poll, message) in &watch.messages {
+        if let (Message::Progress(promised), Some(&(&next, entry)), None) = (message, due.peek(), &early)
+            && next <= *promised
+        {
+            let sentence =
+                format!("reported progress up to {promised} before it had delivered {}", event(next, entry));
+            *early = Some(Violation::new("early-progress", poll, next, sentence).given(entry.proof()));
+        }
+        for changes in message.changes().chunk_by(|one, next| one.revision == next.revision) {
+            let revision = changes[0].revision;
+            let wrong = |class, before: &str, after: &str| {
+                let entry = &log.entries[&revision];
+                let sentence = format!("delivered {before}{}{after}", event(revision, entry));
+                let first = watch.events().find(|(_, it)| it.revision == revision).map(|(poll, _)| poll);
+                Err(Violation::new(class, poll, revision, sentence).given(entry.proof()).given(first))
+            };
+            let is_whole = |entry: &Entry<'_>| {
+                entry.writes().iter().all(|(key, _)| changes.iter().any(|it| it.key == *key))
+            };
+            match due.next_if(|(next, _)| **next <= revision) {
+                None if revision < watch.start => return wrong("event-before-start", "", ""),
+                Some((&next, _)) if next < revision => return Err(gap(log, watch, poll, next..revision)),
+                Some((_, entry)) if !is_whole(entry) => {
+                    return wrong("split-revision", "only a part of ", " in one message");
+                }
+                Some((_, entry)) if entry.writes().len() == changes.len() => {}
+                _ => return wrong("duplicate-event", "", " twice"),
+            }
+        }
+    }
+    Ok(())
+}
+
+fn gap<'h>(
+    log: &Log<'h>,
+    watch: &Watch<'h>,
+    poll: &'h Operation,
+    skipped: std::ops::Range<Revision>,
+) -> Violation<'h> {
+    let (first, next, entry) = (skipped.start, skipped.end, &log.entries[&skipped.start]);
+    let late = watch.events().find(|(_, change)| change.revision == first).map(|(poll, _)| poll);
+    let (what, more) = (event(first, entry), log.entries.range(skipped).count() - 1);
+    let others = if more == 0 { String::new() } else { format!(" or the next {}", count(more, "revision")) };
+    let never = format!("never delivered {what}{others}; it went on at {next} and reported no compaction");
+    let (class, sentence) = match late {
+        Some(_) => ("reordered-event", format!("delivered {what} after revision {next}")),
+        None if first == watch.start && more == 0 => ("missed-first-event", never),
+        None => ("missed-event", never),
+    };
+    // It is no part of the proof, but the likely cause.
+    let is_cause = |it: &&Operation| it.call < poll.done && matches!(it.op, Op::Compact(at) if at >= first);
+    let compaction = log.operations.iter().find(is_cause).filter(|_| late.is_none());
+    Violation::new(class, poll, first, sentence).given(entry.proof()).given(late).given(compaction)
+}
+
+fn event(revision: Revision, entry: &Entry<'_>) -> String {
+    format!("{} at {revision}", words::writes(entry.writes()))
+}

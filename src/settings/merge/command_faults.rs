@@ -1,0 +1,80 @@
+//! Settles which command faults a merged document defines.
+
+use crate::settings::layers::{self, Table};
+use crate::settings::{Campaign, Faults};
+use elenchus_nemeses::FaultKind;
+use serde_json::{Value, json};
+use toml::Spanned;
+use toml::de::DeValue;
+
+/// The keys whose values name faults.
+const USES: [&str; 3] = ["nemesis", "schedule", "scenario"];
+
+/// Turns each `[fault.NAME]` that is used into a `[nemesis.NAME]`, and drops the others.
+pub(super) fn define_used(table: &mut Table, flags: &Campaign) {
+    let Some(library) = layers::table_mut(table, "fault").map(std::mem::take) else { return };
+    table.remove("fault");
+    let keys = Value::from(layers::to_json(table));
+    let listed = match &keys["nemesis"] {
+        Value::Object(tables) => {
+            tables.get("faults").cloned().unwrap_or_else(|| json!(Vec::from_iter(tables.keys())))
+        }
+        Value::Null => json!(if keys["scenario"].is_null() { "none" } else { "scenarios" }),
+        list => list.clone(),
+    };
+    // A mistake in the list is reported when the campaign is read.
+    let Ok(faults) = serde_json::from_value::<Faults>(listed) else { return };
+    let uses = json!(USES.map(|key| &keys[key])).to_string();
+    for (name, definition) in library {
+        let mut named = flags.nemesis.iter().chain([&faults]).flat_map(Faults::named);
+        let is_used =
+            named.any(|kind| kind.as_str() == name.get_ref()) || uses.contains(&format!("\"{name}\":{{"));
+        if is_used && keys["nemesis"][&**name.get_ref()]["inject"].is_null() {
+            let mut tables = Table::from_iter([(name, definition)]);
+            layers::set(&mut tables, "faults", layers::string(faults.to_string()));
+            layers::merge(
+                &mut tables,
+                layers::table_mut(table, "nemesis").map(std::mem::take).unwrap_or_default(),
+            );
+            layers::set(table, "nemesis", DeValue::Table(tables));
+        }
+    }
+}
+
+/// Renames a command fault to `own-NAME` if a fault of its name was built in later, so that its campaign still runs.
+/// Returns the flags with the same change.
+pub(super) fn rename_clashing(table: &mut Table, flags: &Campaign) -> Campaign {
+    let mut flags = flags.clone();
+    for name in FaultKind::builtin().filter(|kind| matches!(kind, FaultKind::Other { .. })).map(String::from)
+    {
+        if layers::get(table, &format!("nemesis.{name}.inject")).is_some() {
+            let word = |word: &str| if word.trim() == name { format!("own-{name}") } else { word.into() };
+            let list = |text: &str| Vec::from_iter(text.split(',').map(word)).join(",");
+            for key in USES {
+                table
+                    .get_mut(key)
+                    .into_iter()
+                    .for_each(|value| rename(value.get_mut(), &list, key == "nemesis"));
+            }
+            flags.nemesis = flags.nemesis.map(|faults| list(&faults.to_string()).parse().unwrap_or(faults));
+        }
+    }
+    flags
+}
+
+/// The tables of `nemesis` are left as they are, because they hold commands.
+fn rename(value: &mut DeValue<'static>, new: &dyn Fn(&str) -> String, is_nemesis: bool) {
+    match value {
+        DeValue::String(text) => *text = new(text).into(),
+        DeValue::Array(items) => items.iter_mut().for_each(|item| rename(item.get_mut(), new, false)),
+        DeValue::Table(table) => {
+            for (key, mut inner) in std::mem::take(table) {
+                if !(is_nemesis && inner.get_ref().is_table()) {
+                    rename(inner.get_mut(), new, false);
+                }
+                table.insert(Spanned::new(key.span(), new(key.get_ref()).into()), inner);
+            }
+        }
+        _ => {}
+    }
+}
