@@ -2,7 +2,7 @@
 """Measures how often, and how soon, `elenchus hunt` finds the bugs in published_bugs.toml.
 
     benches/hunts.py run target/release/elenchus etcd-3.4.23 postgres-12.3=/path/to/postgres
-    benches/hunts.py table    # rewrites the table in docs/guides/hunting.md
+    benches/hunts.py table    # rewrites these servers' rows in docs/guides/hunting.md
 
 Run it on an idle machine. A hunt ends early once it has found every bug of its server. The same command resumes.
 """
@@ -77,9 +77,12 @@ def run_hunt(program: str, server: str, seed: int, args: argparse.Namespace) -> 
 def table_row(bug: dict, store: Path) -> str:
     times = [minutes_to_find(bug, done.parent) for done in (store / server_of(bug)).glob("*/done")]
     found = [time for time in times if time is not None]
-    share = f"{len(found)} of {len(times)}" if times else "not run"
+    start = f"| {bug['system']} {bug['version']} | {bug['name']} |"
+    if not times:
+        earlier = (line for line in PAGE.read_text().splitlines(keepends=True) if line.startswith(start))
+        return next(earlier, f"{start} not run | - |\n")
     median = f"{statistics.median(found):.1f} min" if found else "-"
-    return f"| {bug['system']} {bug['version']} | {bug['name']} | {share} | {median} |\n"
+    return f"{start} {len(found)} of {len(times)} | {median} |\n"
 
 
 def main() -> None:

@@ -7,7 +7,7 @@ use crate::plan::TrialSpec;
 use crate::settings::quantity::Span;
 use crate::store::results::{Drawn, Row, Rows};
 use elenchus_core::random::{Rng, Seed};
-use elenchus_nemeses::{FaultKind, FaultName, Selection};
+use elenchus_nemeses::{FaultKind, FaultName, Selection, target::Reach};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -23,13 +23,20 @@ const LENGTH_MAX: Duration = Duration::from_secs(60);
 /// About one in this many operations is a successful write while a node is down.
 const OPERATIONS_PER_WRITE: f64 = 5.0;
 
+/// A single node gets no packets from others, and a command for leaders alone usually hands over to another node.
+fn can_hit(plan: &TrialSpec) -> bool {
+    let needs_peers = |kind: &FaultKind| {
+        let targets = plan.nemesis_options.as_ref().and_then(|options| options.of(kind).targets.as_deref());
+        let is_command = FaultKind::builtin().all(|builtin| builtin != *kind);
+        *kind == FaultName::Packets || is_command && targets == Some(&[Reach::Primaries])
+    };
+    plan.nodes.len() > 1 || !plan.nemesis.iter().any(needs_peers)
+}
+
 /// A trial and what was drawn for it. Each value is kept only if the trial can still be planned.
 pub(super) fn trial(space: &Space<'_>, seed: Seed, rows: &Rows) -> Result<(TrialSpec, Drawn), String> {
     let mut picker = Picker::new(seed, rows);
     let (mut choice, mut plan) = (Choice::default(), space.plan(&Choice::default(), seed)?);
-    // A single node gets no packets from others.
-    let can_hit =
-        |plan: &TrialSpec| plan.nodes.len() > 1 || !plan.nemesis.contains(&FaultName::Packets.into());
     let mut accept =
         |next: &Choice<'_>| space.plan(next, seed).ok().filter(can_hit).map(|next| plan = next).is_some();
     for varied in &space.settings {

@@ -60,6 +60,15 @@ fn trials_stay_within_the_guarantee_and_the_faults_of_their_campaign() {
 }
 
 #[test]
+fn a_single_node_gets_no_fault_that_needs_peers() {
+    let text = "system = 'etcd'\nvary = { nodes = [1, 3], nemesis = ['move-leader'] }";
+    let mut trials = drawn(text, "", 10, &Rows::new());
+    assert_eq!(distinct(&trials, |it| it.nodes.len()), [1, 3]);
+    trials.retain(|it| !it.nemesis.is_empty());
+    assert_eq!(distinct(&trials, |it| it.nodes.len()), [3]);
+}
+
+#[test]
 fn a_server_setting_reaches_the_plan_and_the_command() {
     let trials = drawn(&format!("{CLUSTER}vary.cluster.command = [['...', '-v']]"), "", 8, &Rows::new());
     let seen = |it: &TrialSpec| {

@@ -7,6 +7,7 @@ use elenchus_checkers::guarded_set::vocabulary::GuardedVocabulary;
 use elenchus_checkers::models::catalogue::CATALOGUE;
 use elenchus_checkers::models::watch::WatchVocabulary;
 use elenchus_core::budget::Budget;
+use elenchus_core::coordination::Coordination;
 use elenchus_core::format::sessions::SessionFormat;
 use elenchus_core::format::{Format, edn};
 use elenchus_core::random::{Rng, Seed};
@@ -55,6 +56,17 @@ const SAMPLES: &[(&str, &str)] = &[
         "watch",
         r#"write $1 → [$1 1]; watch {"from" 1} → {"from" 1, "next" 2, "end" "complete", "changes" [[1 nil $1]]}"#,
     ),
+    ("versioned-kv", "put-versioned [$1 0]; get-versioned nil → [$1 1]"),
+    (
+        "revisions",
+        r#"commit {"writes" [[1 5]], "if_revision" 0} → {"revision" 2, "applied" true};
+           read-range {"start" 0, "end" 4} → {"revision" 2, "entries" [[1 5 2]]}"#,
+    ),
+    (
+        "lease",
+        r#"grant {"keys" [1], "ttl_ms" 9} → {"id" "a", "ttl_ms" 9}; renew {"keys" [1], "ttl_ms" 9} → 9;
+           read-lease {"keys" [1], "ttl_ms" 9} → [1]; read-lease {"keys" [1], "ttl_ms" 9} → []"#,
+    ),
     ("echo", r#"echo $1 → {"echo" $1}"#),
     ("unique-ids", "generate nil → $1; generate nil → $2"),
     ("broadcast", "broadcast $1; broadcast $2; !read nil → [$1 $2]"),
@@ -87,12 +99,19 @@ fn operations(sample: &str, rng: &mut Rng) -> Vec<Operation> {
     let fill = |text: String, n| {
         text.replace(&format!("${n}"), &format!("{prefix}{n}{}", if prefix == "\"v" { "\"" } else { "" }))
     };
+    let mut clock = (0..).step_by(10_000_000).map(|time| ("time", Value::Int(time)));
     let operation = |line: &str| {
         let (f, values) = line.trim().split_once(' ').expect("a function");
         let (argument, result) = values.split_once('→').unwrap_or((values, values));
         let mark = f.starts_with('!').then_some(("final?", Value::Bool(true)));
-        let fields =
-            |text| [("value", edn::read_value(text).expect(text))].into_iter().chain(mark.clone()).collect();
+        let fields = |text| {
+            let time = clock.next().filter(|_| sample.contains("ttl_ms"));
+            [("value", edn::read_value(text).expect(text))]
+                .into_iter()
+                .chain(mark.clone())
+                .chain(time)
+                .collect()
+        };
         Operation { f: f.trim_start_matches('!').into(), events: [argument, result].map(fields) }
     };
     (1..=4).fold(sample.to_owned(), fill).split(';').map(operation).collect()
@@ -190,6 +209,8 @@ fn file(operations: &[Operation], format: Format) -> Option<String> {
     for (time, Operation { f, events }) in (0..).step_by(2).zip(operations) {
         if format == Format::PorcupineJson {
             let ([argument, result], end) = (events.each_ref().map(|fields| &fields[0]), time + 1);
+            // The versioned store has outputs of its own shape.
+            (!f.ends_with("-versioned")).then_some(())?;
             (argument.0 == result.0 && events[0][1..] == events[1][1..]).then_some(())?;
             let (input, extra): (Vec<_>, Vec<_>) =
                 events[0].iter().partition(|(name, _)| ["key", "value"].contains(name));
@@ -240,6 +261,7 @@ fn check(path: &Path, text: &str, format: &str, model: &str) -> (Option<Validity
         let history = &input.recording.history;
         let steps = match model {
             "watch" => format!("{:?}", history.operations(&WatchVocabulary)),
+            "revisions" | "lease" => format!("{:?}", history.operations(&Coordination)),
             _ if model.contains("fenced") || model == "guarded-set" => {
                 format!("{:?}", history.operations(&GuardedVocabulary))
             }
