@@ -145,3 +145,16 @@ fn full_only_real_servers_pass_with_linearizable_reads_and_fail_without() {
         }
     }
 }
+
+#[test]
+#[ignore = "slow: the full suite runs it"]
+fn full_only_consul_sessions_outlast_the_server_that_created_them() {
+    if !is_here("consul") {
+        return;
+    }
+    let (_turn, store) = (turn(), Store::new("consul-autopilot"));
+    let campaign = "system = 'consul'\nworkload = 'lease'\nlease-ttl = '4s'\nnemesis = 'none'\n\
+        schedule = [{ at = '6s', for = '16s', fault = { kill = { nodes = 'n2' } } }]";
+    fs::write(store.0.join("campaign.toml"), campaign).unwrap();
+    expect(&store, "test campaign.toml --store . --seed 1", 0, "lasted as promised");
+}

@@ -13,6 +13,9 @@ use elenchus_core::coordination::{Change, Commit, Granted, Lease, Op, Range, Rep
 use elenchus_core::outcome::Outcome;
 use serde_json::{Value as Json, json};
 
+/// The catalog node that owns the sessions. Those of a server would end when Autopilot deregisters it after a fault.
+const NODE: &str = "elenchus-leases";
+
 impl ConsulClient {
     pub(super) async fn coordinate(&mut self, prefix: &str, op: Op) -> Outcome<Reply> {
         let result = match &op {
@@ -74,8 +77,13 @@ impl ConsulClient {
     }
 
     async fn grant(&mut self, prefix: &str, lease: &Lease) -> Result<Granted, CallError> {
-        let id =
-            new_session(&mut self.agent, lease.ttl_ms.into(), "delete").await.map_err(CallError::NotDone)?;
+        let node = json!({ "Node": NODE, "Address": "127.0.0.1", "SkipNodeUpdate": true });
+        let registered = self.agent.call::<Json>("PUT", "/v1/catalog/register", node.to_string()).await;
+        registered
+            .map_err(|error| CallError::NotDone(format!("cannot register the node {NODE}: {error}")))?;
+        let id = new_session(&mut self.agent, lease.ttl_ms.into(), "delete", Some(NODE))
+            .await
+            .map_err(CallError::NotDone)?;
         let locks = lease
             .keys
             .iter()

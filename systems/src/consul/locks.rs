@@ -89,8 +89,14 @@ fn is_taken(why: &str) -> bool {
 }
 
 /// Returns the ID of a new session. `behavior` says what its end does to its keys.
-pub(super) async fn new_session(agent: &mut Agent, ttl_ms: u128, behavior: &str) -> Result<String, String> {
-    let settings = json!({
+/// The session belongs to `node`, or else to the agent's node.
+pub(super) async fn new_session(
+    agent: &mut Agent,
+    ttl_ms: u128,
+    behavior: &str,
+    node: Option<&str>,
+) -> Result<String, String> {
+    let mut settings = json!({
         "TTL": format!("{ttl_ms}ms"),
         "Behavior": behavior,
         // By default a lock is unavailable for 15 s after its session has ended.
@@ -99,6 +105,7 @@ pub(super) async fn new_session(agent: &mut Agent, ttl_ms: u128, behavior: &str)
         "Checks": [],
         "NodeChecks": [],
     });
+    node.into_iter().for_each(|node| settings["Node"] = node.into());
     let created: Json =
         agent.call("PUT", "/v1/session/create", settings.to_string()).await.map_err(explain)?;
     Ok(created["ID"].as_str().ok_or("the answer has no ID")?.into())
@@ -106,7 +113,7 @@ pub(super) async fn new_session(agent: &mut Agent, ttl_ms: u128, behavior: &str)
 
 async fn create_session(agent: &mut Agent, ttl: Duration) -> Result<Lease, String> {
     // Consul invalidates a session after twice its TTL.
-    let id = &new_session(agent, ttl.as_millis().div_ceil(2), "release").await?;
+    let id = &new_session(agent, ttl.as_millis().div_ceil(2), "release", None).await?;
     let (mut agent, path) = (agent.unconnected(), format!("/v1/session/renew/{id}"));
     Ok(Lease::keep_alive(id, ttl, async move || {
         !matches!(agent.call::<IgnoredAny>("PUT", &path, String::new()).await, Err(CallError::NotFound(_)))
