@@ -90,7 +90,8 @@ impl Vocabulary for VersionedKv {
 
     fn decode_op(&self, f: &str, key: Option<&Value>, value: &Value) -> Result<Op, String> {
         let put = match f {
-            "get-versioned" => None,
+            "get-versioned" if value.is_nil() => None,
+            "get-versioned" => return Err(format!("expected a get without a value, found {value}")),
             "put-versioned" => Some(versioned(value)?),
             _ => return Err(format!("expected get-versioned or put-versioned, found `{f}`")),
         };
@@ -99,6 +100,10 @@ impl Vocabulary for VersionedKv {
 
     fn decode_ret(&self, _op: &Op, value: &Value) -> Result<Versioned, String> {
         versioned(value)
+    }
+
+    fn decode_ok(&self, op: &Op, value: &Value) -> Result<Versioned, String> {
+        op.put.clone().map_or_else(|| versioned(value), Ok)
     }
 }
 

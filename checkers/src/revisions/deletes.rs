@@ -47,8 +47,11 @@ pub(super) fn place<'h>(
     for end in ends {
         let watched = watches.iter().map(|watch| (watch.start, end(watch)));
         problem.watched = joined(watched.filter(|(start, end)| start <= end).collect());
-        let limit =
-            || Stop::Unknown("too many ways to order the indeterminate deletes; shorten the history".into());
+        let limit = || {
+            let cause =
+                if budget.is_over() { "the time limit was reached" } else { "too many choices remain" };
+            Stop::Unknown(format!("{cause} in ordering the indeterminate deletes; shorten the history"))
+        };
         match problem.search(budget).ok_or_else(limit)? {
             Err(absence) => failed = absence,
             Ok(schedule) => {

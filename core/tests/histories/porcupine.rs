@@ -129,7 +129,7 @@ fn unknown_fields_are_an_error_with_line_and_column() {
         r#"{"Input":{"f":"read","revision":4},"Call":1}"#,
         1,
         10,
-        "unknown input key \"revision\": expected f (or op), key, value, from or to",
+        "unknown input key \"revision\": expected f (or op), key, value, version, from or to",
     );
     refuses(
         r#"{"Input":{"f":"read"},"Call":5,"Return":1}"#,

@@ -50,7 +50,8 @@ const ROWS: &[(&str, Form, &str)] = &[
     ("tombstone-wins", Constant, "register"),
     ("cas-sees-deleted", Constant, "register"),
     ("lagging-reads", Constant, "register, set, counter, append, revisions"),
-    ("previous-version", Rare, "register, counter, bank, append, revisions"),
+    ("previous-version", Rare, "register, counter, bank, append"),
+    ("previous-version", Constant, "revisions"),
     ("previous-version", AfterFault, "register, wr"),
     ("cached-absence", Constant, "register, decide"),
     ("ack-before-apply", Constant, "register"),
@@ -76,10 +77,9 @@ const ROWS: &[(&str, Form, &str)] = &[
     ("torn-value", Rare, "register --value-size"),
     ("double-grant", Constant, "lock"),
     ("token-reset", Constant, "lock --fencing"),
-    ("skipped-event", Constant, "watch"),
+    ("skipped-event", Constant, "watch, revisions"),
     ("skipped-event", AfterFault, "watch, revisions"),
     ("repeated-event", Constant, "watch, revisions"),
-    ("skipped-event", Rare, "revisions"),
     ("unpinned-page", Constant, "revisions"),
     ("unchecked-txn-read", Constant, "revisions"),
     ("silent-compaction", Constant, "revisions"),
@@ -90,7 +90,7 @@ const ROWS: &[(&str, Form, &str)] = &[
     ("short-ttl", Constant, "lease"),
     ("ignored-renewal", Constant, "lease"),
     ("revived-lease", Constant, "lease"),
-    ("orphaned-key", Rare, "lease"),
+    ("orphaned-key", Constant, "lease"),
 ];
 
 /// A trial that runs when the list of workloads comes to its own.

@@ -50,7 +50,10 @@ pub struct Padding {
 }
 
 pub fn all() -> Vec<Case> {
-    [values(), collections(), locks(), conditions(), others()].into_iter().flatten().collect()
+    [values(), collections(), locks(), conditions(), others(), super::coordination::cases()]
+        .into_iter()
+        .flatten()
+        .collect()
 }
 
 fn choices(initial: &str) -> Choices {
@@ -58,7 +61,7 @@ fn choices(initial: &str) -> Choices {
 }
 
 /// A model of the catalogue with this initial value.
-fn model(name: &'static str, initial: &str, small: Source, padding: Padding) -> Case {
+pub fn model(name: &'static str, initial: &str, small: Source, padding: Padding) -> Case {
     let (entry, choices) = (catalogue::named(name).expect("a model"), choices(initial));
     Case { name, checkers: Box::new(move || entry.checkers(&choices).expect("checkers")), small, padding }
 }

@@ -5,6 +5,7 @@
 //! kind of history inside a large one. `ELENCHUS_SEEDS=0..10000` runs more seeds.
 
 mod cases;
+mod coordination;
 mod pad;
 mod script;
 mod small;
@@ -93,6 +94,11 @@ fn padding_keeps_the_verdicts_of_weaker_conditions() {
 #[test]
 fn padding_keeps_the_verdicts_of_other_checkers() {
     keep_their_verdicts(cases::others());
+}
+
+#[test]
+fn padding_keeps_the_verdicts_of_revisions_and_leases() {
+    keep_their_verdicts(coordination::cases());
 }
 
 #[test]
