@@ -240,7 +240,9 @@ impl Checker for Isolation {
                 "dependencies": witness.dependencies.iter().map(dependency).collect::<Vec<_>>(),
             })
         };
-        for evidence in evidence::select(&all, &examined, &self.levels) {
+        let violated =
+            Vec::from_iter(self.levels.iter().copied().filter(|level| examined.is_ruled_out(level)));
+        for evidence in evidence::select(&all, &examined, &violated) {
             let (anomaly, witness) = match evidence {
                 Evidence::Steps(finding) => {
                     (explainer.finding(finding), Witness::of_finding(&explainer, finding))
@@ -269,11 +271,10 @@ impl Checker for Isolation {
         if let Some(step) = examined.shown.repeated.first() {
             let step = &all.steps[*step as usize];
             let repeated = format!(
-                "{} could not be checked, because a written value repeats an earlier write or the initial \
-                 value (such as {} to {}); every write needs a unique value",
+                "{} could not be checked, because an appended value repeats an earlier write (such as {} to {}); \
+                 every append needs a unique value",
                 count(examined.shown.repeated.len(), "key"),
-                // Plume's 0 is read as nil.
-                if step.value.is_nil() && !all.is_timed { &Value::Int(0) } else { step.value },
+                step.value,
                 key_name(history, all.keys[step.key as usize])
             );
             // What was not examined is not valid.

@@ -42,6 +42,8 @@ pub(super) struct Examined {
     pub violated: Vec<&'static Level>,
     /// The proofs of that, for requested levels.
     pub refutations: Vec<Refutation>,
+    /// Whether the anomalies rest on the assumption that a read was not dirty.
+    assumes_committed_reads: bool,
 }
 
 /// Finds the anomalies of a history, from what its lists or registers show.
@@ -96,6 +98,7 @@ impl Examined {
             has_read,
             violated: Vec::new(),
             refutations: Vec::new(),
+            assumes_committed_reads: false,
         }
     }
 
@@ -204,7 +207,17 @@ impl Examined {
         cycles.chain(self.shown.findings.0.iter().map(|(anomaly, all)| (*anomaly, all.len()))).collect_map()
     }
 
+    /// A repeated value is attributed to a committed write, so anomalies do not refute levels that allow dirty reads.
+    pub fn excuse_dirty_reads(&mut self) {
+        self.assumes_committed_reads = self.shown.findings.of(Anomaly::GarbageRead).is_empty();
+        let why = "it is violated unless a read of a repeated value was dirty; write unique values";
+        self.gaps.push((Anomaly::Cycle(CycleKind::Writes, Order::None), why.to_owned()));
+    }
+
     pub fn is_ruled_out(&self, level: &Level) -> bool {
+        if self.assumes_committed_reads && !level.excludes(Anomaly::AbortedRead) {
+            return false;
+        }
         self.violated.iter().any(|violated| level.implies(violated)) || self.is_explained(level)
     }
 

@@ -15,7 +15,7 @@ pub(super) struct Shown {
     pub nodes: u32,
     /// Anomalies that a few reads prove by themselves.
     pub findings: Findings,
-    /// For each key that is not examined because a value was written to it twice, the second write.
+    /// For each list that is not examined because a value was appended to it twice, the second write.
     pub repeated: Vec<u32>,
     /// A key whose reads fit no order of its committed writes, if there is one.
     pub without_order: Option<u32>,

@@ -109,7 +109,7 @@ fn what_a_level_overlooks_is_said() {
     let plume = "w(5,0,0,0)\nw(5,1,1,1)\nr(5,0,1,2)\n";
     expect(&store, plume, "--consistency serializable", 0, "strong-session-serializable checks it");
     expect(&store, plume, "--consistency strong-session-serializable", 1, "read as the initial state");
-    expect(&store, "w(5,1,0,0)\nw(5,0,1,1)\nr(5,0,1,2)\n", "", 2, "such as 0 to key 5");
+    expect(&store, "w(5,1,0,0)\nw(5,0,1,1)\nr(5,0,1,2)\n", "", 0, "in 3 transactions");
     let overwritten = "txn | 'value':[['w',1,6],['r',1,null]] | ok 'value':[['w',1,6],['r',1,5]]";
     let history = events(&["txn | 'value':[['w',1,5]] | ok 'value':[['w',1,5]]", overwritten]);
     expect(&store, &history, "--consistency read-uncommitted", 0, "may have interleaved");

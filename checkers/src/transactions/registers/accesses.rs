@@ -2,13 +2,12 @@
 //!
 //! This is all that the isolation levels depend on, once the anomalies of single reads are known.
 
+use super::sources::IGNORED;
 use crate::transactions::finding::Anomaly;
 use crate::transactions::graph::{Edge, WR};
 use crate::transactions::shown::Shown;
 use crate::transactions::steps::{End, Step, Transaction, Transactions};
-use elenchus_core::value::Value;
-use rustc_hash::{FxBuildHasher, FxHashMap, FxHashSet};
-use std::hash::BuildHasher;
+use rustc_hash::{FxHashMap, FxHashSet};
 use std::ops::Range;
 
 /// The version that a register starts with. Other versions are positions in [`Accesses::writes`].
@@ -41,13 +40,17 @@ pub(super) struct Accesses {
 }
 
 impl Accesses {
-    /// `initial` has the initial value of each key. The second result has the anomalies of single reads, and no edges.
-    pub fn of(all: &Transactions<'_>, initial: &[&Value]) -> (Accesses, Shown) {
+    /// `seen` has the [source](super::sources::of) of each read. The second result has the anomalies of single reads,
+    /// and no edges.
+    pub fn of(all: &Transactions<'_>, owners: &[u32], mut seen: Vec<u32>) -> (Accesses, Shown) {
         let mut shown = Shown::of(all);
-        let mut owners = Vec::with_capacity(all.steps.len());
-        (0..all.all.len() as u32).for_each(|own| owners.resize(all.range(own).end, own));
-        let (mut seen, is_skipped) = writers(all, initial, &owners, &mut shown);
-        let steps = |own: u32| all.range(own).filter(|step| !is_skipped[all.steps[*step].key as usize]);
+        for (read, &write) in (0u32..).zip(&seen).filter(|(_, write)| **write < IGNORED) {
+            let writer = owners[write as usize] as usize;
+            match all.all[writer].end {
+                End::Aborted => shown.findings.add(Anomaly::AbortedRead, vec![read, write]),
+                _ => shown.has_happened[writer] = true,
+            }
+        }
         let count = all.steps.iter().filter(|step| step.is_write).count();
         let mut found = Accesses {
             transactions: all.all.clone(),
@@ -60,7 +63,7 @@ impl Accesses {
         let mut written = Vec::new();
         for transaction in 0..all.all.len() as u32 {
             if shown.has_happened[transaction as usize] {
-                let writes = steps(transaction).filter(|step| all.steps[*step].is_write);
+                let writes = all.range(transaction).filter(|step| all.steps[*step].is_write);
                 written.extend(writes.map(|step| (all.steps[step].key, step as u32)));
             } else {
                 found.transactions[transaction as usize].end = End::Aborted;
@@ -78,7 +81,9 @@ impl Accesses {
         // For each key the last transaction that used it, with its last write and its last read.
         let mut latest = vec![(u32::MAX, None::<u32>, None::<u32>); all.keys.len()];
         for transaction in 0..all.all.len() as u32 {
-            for step in steps(transaction).filter(|_| all.is_committed(transaction)) {
+            for step in
+                all.range(transaction).filter(|step| all.is_committed(transaction) && seen[*step] != IGNORED)
+            {
                 let (Step { key, is_write, .. }, source, step) = (all.steps[step], seen[step], step as u32);
                 let (user, own_write, own_read) = &mut latest[key as usize];
                 if *user != transaction {
@@ -90,6 +95,9 @@ impl Accesses {
                     }
                     *own_write = Some(step);
                     continue;
+                }
+                if source == UNKNOWN {
+                    shown.findings.add(Anomaly::GarbageRead, vec![step]);
                 }
                 if let Some(&writer) = owners.get(source as usize) {
                     if writer == transaction && source > step {
@@ -233,104 +241,6 @@ impl Accesses {
     /// The positions of these accesses, by key.
     pub fn by_key(&self, accesses: &[Access]) -> Groups {
         Groups::new(self.keys, accesses.iter().zip(0..).map(|(access, at)| (access.key, at)))
-    }
-}
-
-/// For each read of a committed transaction the step that wrote its value, [`INITIAL`] or [`UNKNOWN`]; and for each key
-/// whether its values fail to identify their writes.
-fn writers(
-    all: &Transactions<'_>,
-    initial: &[&Value],
-    owners: &[u32],
-    shown: &mut Shown,
-) -> (Vec<u32>, Vec<bool>) {
-    let steps = || (0u32..).zip(&all.steps);
-    let reads = || steps().filter(|(at, step)| !step.is_write && all.is_committed(owners[*at as usize]));
-    let mut table = WriteTable::new(all);
-    let (mut is_skipped, mut rewrites_initial) = (vec![false; all.keys.len()], false);
-    let mut skip = |write: u32| {
-        if !std::mem::replace(&mut is_skipped[all.steps[write as usize].key as usize], true) {
-            shown.repeated.push(write);
-        }
-    };
-    for (at, step) in steps().filter(|(_, step)| step.is_write) {
-        if table.insert(at, step) != UNKNOWN {
-            skip(at);
-        }
-        rewrites_initial |= step.value == initial[step.key as usize];
-    }
-    if rewrites_initial {
-        let of_initial = reads().filter(|(_, step)| step.value == initial[step.key as usize]);
-        of_initial.map(|(_, step)| table.get(step)).filter(|write| *write != UNKNOWN).for_each(skip);
-    }
-    let mut seen = vec![UNKNOWN; all.steps.len()];
-    // Most reads return the latest write to their key, which saves a cache miss in the table.
-    let mut latest: Vec<Option<(u32, &Value)>> = vec![None; all.keys.len()];
-    for (at, step) in steps() {
-        if step.is_write {
-            latest[step.key as usize] = Some((at, step.value));
-        }
-        if step.is_write || !all.is_committed(owners[at as usize]) {
-            continue;
-        }
-        if step.value == initial[step.key as usize] {
-            seen[at as usize] = INITIAL;
-            continue;
-        }
-        let write = match latest[step.key as usize] {
-            Some((write, value)) if value == step.value => write,
-            _ => table.get(step),
-        };
-        seen[at as usize] = write;
-        match owners.get(write as usize).map(|writer| (*writer as usize, all.all[*writer as usize].end)) {
-            None => shown.findings.add(Anomaly::GarbageRead, vec![at]),
-            Some(_) if is_skipped[step.key as usize] => {}
-            Some((_, End::Aborted)) => shown.findings.add(Anomaly::AbortedRead, vec![at, write]),
-            Some((writer, _)) => shown.has_happened[writer] = true,
-        }
-    }
-    (seen, is_skipped)
-}
-
-/// A hash table of writes, by their keys and values. A map that holds those takes three times the memory.
-struct WriteTable<'t, 'h> {
-    steps: &'t [Step<'h>],
-    /// A step or [`UNKNOWN`], and a part of its hash.
-    slots: Vec<(u32, u32)>,
-}
-
-impl<'t, 'h> WriteTable<'t, 'h> {
-    fn new(all: &'t Transactions<'h>) -> WriteTable<'t, 'h> {
-        let count = all.steps.iter().filter(|step| step.is_write).count();
-        WriteTable {
-            steps: &all.steps,
-            slots: vec![(UNKNOWN, 0); (count + count / 2 + 1).next_power_of_two()],
-        }
-    }
-
-    /// The slot for a step's key and value, and their part of the hash.
-    #[inline]
-    fn find(&self, step: &Step<'_>) -> (usize, u32) {
-        let (hash, mask) = (FxBuildHasher.hash_one((step.key, step.value)), self.slots.len() - 1);
-        let (mut slot, tag) = (hash as usize & mask, (hash >> 32) as u32);
-        let is_same = |other: &Step<'_>| other.key == step.key && other.value == step.value;
-        while let (write @ ..UNKNOWN, other) = self.slots[slot]
-            && !(other == tag && is_same(&self.steps[write as usize]))
-        {
-            slot = (slot + 1) & mask;
-        }
-        (slot, tag)
-    }
-
-    /// The write of a step's value to its key, or [`UNKNOWN`].
-    fn get(&self, step: &Step<'_>) -> u32 {
-        self.slots[self.find(step).0].0
-    }
-
-    /// Adds a write, and returns the one that it repeats or [`UNKNOWN`].
-    fn insert(&mut self, write: u32, step: &Step<'_>) -> u32 {
-        let (slot, tag) = self.find(step);
-        std::mem::replace(&mut self.slots[slot], (write, tag)).0
     }
 }
 

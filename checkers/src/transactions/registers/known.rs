@@ -73,6 +73,14 @@ pub(super) fn connect(all: &Transactions<'_>, accesses: &Accesses, shown: &mut S
             }
         }
     }
+    // A transaction's earlier writes to a key belong to the version of its last one.
+    for own in 0..accesses.count() {
+        for step in all.range(own).filter(|step| all.steps[*step].is_write) {
+            if let Some(version) = accesses.version(own, all.steps[step].key) {
+                shown.versions[step] = shown.versions[accesses.writes[version as usize].step as usize];
+            }
+        }
+    }
     is_complete
 }
 
@@ -166,17 +174,6 @@ fn cyclic(versions: &[Version]) -> Option<(&Version, &Version)> {
 }
 
 impl Register {
-    /// The writes of a version's transaction to this key.
-    fn steps_of<'t>(
-        &self,
-        all: &'t Transactions<'_>,
-        version: &Version,
-    ) -> impl Iterator<Item = usize> + use<'t, '_> {
-        let key = all.steps[version.step as usize].key;
-        all.range(version.transaction)
-            .filter(move |step| all.steps[*step].is_write && all.steps[*step].key == key)
-    }
-
     /// Adds what follows from a complete order of the versions.
     fn settle(&self, order: &[u32], all: &Transactions<'_>, shown: &mut Shown) {
         let Register { versions, reads } = self;
@@ -184,7 +181,7 @@ impl Register {
         let mut position = vec![0; versions.len()];
         for (at, version) in (0..).zip(order) {
             position[*version as usize] = at;
-            self.steps_of(all, &versions[*version as usize]).for_each(|step| shown.versions[step] = at);
+            shown.versions[versions[*version as usize].step as usize] = at;
         }
         shown.order_writers(all, order.iter().map(|version| transaction(*version)), std::iter::empty());
         for (at, version) in order.iter().map(|version| &versions[*version as usize]).enumerate() {

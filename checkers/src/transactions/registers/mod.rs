@@ -5,6 +5,7 @@
 //!
 //! | module | contents |
 //! |---|---|
+//! | `sources`, `ambiguous` | the write that each read returned; the search for it if values repeat |
 //! | `accesses` | the version that each read saw; parts of a history |
 //! | `known` | the edges that hold in every order, for the search for cycles that lists use too |
 //! | `saturation` | the levels up to causal consistency, in polynomial time |
@@ -14,12 +15,14 @@
 //! | `work` | limits |
 
 mod accesses;
+mod ambiguous;
 mod cases;
 mod dag;
 mod known;
 mod polygraph;
 mod saturation;
 mod solver;
+mod sources;
 mod verify;
 mod work;
 
@@ -32,13 +35,17 @@ use accesses::Accesses;
 use elenchus_core::sorting::OrderBy;
 use elenchus_core::value::Value;
 use rustc_hash::FxHashMap;
+use sources::Repeats;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::Duration;
+use verify::Schedule;
 use work::Work;
 
 /// In a history with more steps, a request for weak levels does not pay for a look at the others.
 pub(super) const SURVEYED_STEPS_MAX: usize = 50_000;
+/// So many passes of the check for causal consistency cost about as much as an easy search.
+const CAUSAL_PASSES_MAX: usize = 16;
 /// The work for levels that were not requested: what the requested ones took, and this much.
 const OTHER_LEVELS_WORK: usize = 20_000_000;
 /// The work for making a counterexample smaller, and the same for explaining it.
@@ -54,20 +61,24 @@ pub(super) fn examine(
 ) -> Examined {
     let initial: Vec<&Value> =
         all.keys.iter().map(|(_, key)| initial.get(key).unwrap_or(&Value::Nil)).collect();
-    let (accesses, mut shown) = Accesses::of(all, &initial);
-    let mut initial: Vec<Option<&Value>> = initial.into_iter().map(Some).collect();
-    shown.repeated.iter().for_each(|step| initial[all.steps[*step as usize].key as usize] = None);
+    let owners = sources::owners(all);
+    let (sources, repeats) = sources::of(all, &initial, &owners);
+    let (accesses, mut shown) = Accesses::of(all, &owners, sources);
+    drop(owners);
     let is_surveyed = all.steps.len() <= effort.surveyed_steps_max
         || effort.levels.iter().any(|level| level.needs_search());
-    let examined = if is_surveyed {
+    let mut examined = if is_surveyed {
         let is_complete = known::connect(all, &accesses, &mut shown);
         let mut examined = examined::examine(all, shown, effort);
-        examined.holds.retain(|_| is_complete);
+        examined.holds.retain(|_| is_complete && repeats.reads.is_empty());
         examined
     } else {
         Examined::of(all, shown, accesses.read_from().next().is_some())
     };
-    let mut decider = Decider { all, accesses, initial, effort, examined, cores: Vec::new(), spent: 0 };
+    examined.has_read |= !repeats.reads.is_empty();
+    let (cores, ambiguous_cores) = Default::default();
+    let mut decider =
+        Decider { all, accesses, repeats, initial, effort, examined, cores, ambiguous_cores, spent: 0 };
     effort.levels.iter().for_each(|level| decider.decide_requested(level));
     if is_surveyed && !effort.budget.evidence_max.is_zero() {
         decider.decide_others();
@@ -77,16 +88,28 @@ pub(super) fn examine(
             decider.explain(level);
         }
     }
+    if decider.repeats.is_any_read {
+        decider.examined.excuse_dirty_reads();
+    }
     decider.examined
 }
 
 /// Transactions that violate a level by themselves, or `None` if it holds.
 fn violation(accesses: &Accesses, level: &Level, work: &Work) -> Result<Option<Vec<u32>>, Exhausted> {
-    let core = match level.needs_search() {
-        true => solver::solve(accesses, level, work)?.err(),
-        false => saturation::violation(accesses, level, work)?,
+    Ok(solve(accesses, level, work)?.err())
+}
+
+/// The same, with the schedule of a level that needs a search.
+fn solve(
+    accesses: &Accesses,
+    level: &Level,
+    work: &Work,
+) -> Result<Result<Option<Schedule>, Vec<u32>>, Exhausted> {
+    let solution = match level.needs_search() {
+        true => solver::solve(accesses, level, work)?.map(Some),
+        false => saturation::violation(accesses, level, work)?.map_or(Ok(None), Err),
     };
-    Ok(core.map(|core| completed(accesses, core)))
+    Ok(solution.map_err(|core| completed(accesses, core)))
 }
 
 /// Sorts transactions, and adds a reader for each indeterminate one, which shows that it committed.
@@ -107,12 +130,16 @@ fn completed(accesses: &Accesses, mut core: Vec<u32>) -> Vec<u32> {
 
 struct Decider<'d, 'h> {
     all: &'d Transactions<'h>,
+    /// Without the ambiguous reads.
     accesses: Accesses,
-    initial: Vec<Option<&'d Value>>,
+    repeats: Repeats,
+    initial: Vec<&'d Value>,
     effort: &'d Effort<'d>,
     examined: Examined,
     /// Levels that are violated, each with transactions that show it.
     cores: Vec<(&'static Level, Vec<u32>)>,
+    /// The same where it takes ambiguous reads to show it.
+    ambiguous_cores: Vec<(&'static Level, Vec<u32>)>,
     /// The work for the requested levels.
     spent: usize,
 }
@@ -124,6 +151,9 @@ impl Decider<'_, '_> {
     }
 
     fn decide_requested(&mut self, level: &'static Level) {
+        if level.cycles == Excluded::Uncausal {
+            self.try_stronger_than_causal(level);
+        }
         // Most systems respect real time or sessions even if they do not promise it, and that leaves far fewer choices.
         let is_guess = |other: &&Level| {
             let is_alike = [level.cycles, level.cycles.max(Excluded::Nonadjacent)].contains(&other.cycles);
@@ -137,12 +167,27 @@ impl Decider<'_, '_> {
             let work =
                 Work::new(&share.into_iter().fold(budget, |budget, time| budget.within(time)), usize::MAX);
             if self.is_open(level) && self.decide(other, &work).is_err() && other == level {
-                let why = "the search for an order of the writes reached the time limit (--check-timeout)";
-                self.examined
-                    .gaps
-                    .insert(0, (Anomaly::Cycle(CycleKind::Writes, Order::None), why.to_owned()));
+                let mut why =
+                    "the search for an order of the writes reached the time limit (--check-timeout)"
+                        .to_owned();
+                if !self.repeats.reads.is_empty() {
+                    why += "; it is much faster if no value is written twice to a key";
+                }
+                self.examined.gaps.insert(0, (Anomaly::Cycle(CycleKind::Writes, Order::None), why));
             }
             self.spent += work.spent();
+        }
+    }
+
+    /// Causal consistency takes a pass for every few processes, and each timeout adds a process. A level with real
+    /// time needs no such passes, so it gets as much work as they would take.
+    fn try_stronger_than_causal(&mut self, causal: &Level) {
+        let passes = if self.all.is_timed { saturation::passes(&self.accesses) } else { 0 };
+        let work = Work::new(self.effort.budget, passes.saturating_mul(8 * self.accesses.size()));
+        for other in LEVELS.iter().rev().chain(GUESSES).filter(|other| other.order == Order::RealTime) {
+            if passes > CAUSAL_PASSES_MAX && other.implies(causal) && self.is_open(causal) {
+                let _ = self.decide(other, &work);
+            }
         }
     }
 
@@ -161,20 +206,9 @@ impl Decider<'_, '_> {
         if !self.is_open(level) {
             return Ok(());
         }
-        let core = match level.needs_search() {
-            false => saturation::violation(&self.accesses, level, work)?,
-            true => match solver::solve(&self.accesses, level, work)? {
-                Ok(schedule) if verify::accepts(self.all, &self.initial, level, &schedule) => None,
-                Ok(_) => {
-                    self.report_bug("the order that the solver found is wrong");
-                    return Ok(());
-                }
-                Err(core) => Some(core),
-            },
-        };
-        let Some(core) = core.map(|core| completed(&self.accesses, core)) else {
-            self.examined.holds.extend(LEVELS.iter().chain([level]).filter(|other| level.implies(other)));
-            return Ok(());
+        let core = match solve(&self.accesses, level, work)? {
+            Ok(schedule) => return self.confirm(level, schedule, work),
+            Err(core) => core,
         };
         self.rule_out(level, &core);
         // The same transactions may violate weaker levels.
@@ -182,6 +216,34 @@ impl Decider<'_, '_> {
         for other in LEVELS {
             if self.is_open(other) && matches!(violation(&part, other, &work), Ok(Some(_))) {
                 self.rule_out(other, &core);
+            }
+        }
+        Ok(())
+    }
+
+    /// Decides a level that holds without the ambiguous reads.
+    fn confirm(
+        &mut self,
+        level: &'static Level,
+        schedule: Option<Schedule>,
+        work: &Work,
+    ) -> Result<(), Exhausted> {
+        let solution = match self.repeats.reads.is_empty() {
+            true => Ok((Vec::new(), schedule)),
+            false => ambiguous::solve(self.all, &self.repeats, level, work)?,
+        };
+        match solution {
+            Ok((sources, Some(schedule)))
+                if !verify::accepts(self.all, &self.initial, &sources, level, &schedule) =>
+            {
+                self.report_bug("the order that the solver found is wrong");
+            }
+            Ok(_) => {
+                self.examined.holds.extend(LEVELS.iter().chain([level]).filter(|other| level.implies(other)))
+            }
+            Err(core) => {
+                self.examined.violated.push(level);
+                self.ambiguous_cores.push((level, core));
             }
         }
         Ok(())
@@ -201,8 +263,13 @@ impl Decider<'_, '_> {
     /// Adds the explanation of a violated level.
     fn explain(&mut self, requested: &'static Level) {
         let proofs = self.cores.iter().filter(|(level, _)| requested.implies(level));
-        let (mut level, mut core) =
-            proofs.min_by_key(|(_, core)| core.len()).expect("it is violated").clone();
+        let Some((mut level, mut core)) = proofs.min_by_key(|(_, core)| core.len()).cloned() else {
+            let proofs = self.ambiguous_cores.iter().filter(|(level, _)| requested.implies(level));
+            let (level, core) =
+                proofs.min_by_key(|(level, _)| (level.order, level.cycles)).expect("it is violated").clone();
+            let refutation = Refutation::new(level, name(requested, level, &[]), core, Vec::new());
+            return self.examined.refutations.push(refutation);
+        };
         let budget =
             self.effort.budget.clone().within(self.effort.budget.evidence_max.max(EVIDENCE_TIME_MIN));
         let work = Work::new(&budget, EVIDENCE_WORK);

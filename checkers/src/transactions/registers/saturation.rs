@@ -186,6 +186,11 @@ fn happened_before(accesses: &Accesses, graph: &Graph, work: &Work) -> Result<Ve
     Ok(visible)
 }
 
+/// How many passes causal consistency takes.
+pub(super) fn passes(accesses: &Accesses) -> usize {
+    writers_by_process(accesses).len().div_ceil(LANES)
+}
+
 /// For each process its transactions that wrote, in order.
 fn writers_by_process(accesses: &Accesses) -> Vec<Vec<u32>> {
     let (mut processes, mut numbers) = (Vec::<Vec<u32>>::new(), FxHashMap::default());

@@ -71,7 +71,7 @@ impl Callbacks for &Work {
     }
 }
 
-fn sat(work: &Work) -> batsat::Solver<&Work> {
+pub(super) fn sat(work: &Work) -> batsat::Solver<&Work> {
     batsat::Solver::new(SolverOpts { min_learnts_lim: 10_000, ..SolverOpts::default() }, work)
 }
 
@@ -416,7 +416,10 @@ impl Solver<'_> {
     }
 }
 
-fn is_satisfiable(sat: &mut batsat::Solver<&Work>, assumptions: &[Lit]) -> Result<bool, Exhausted> {
+pub(super) fn is_satisfiable(
+    sat: &mut batsat::Solver<&Work>,
+    assumptions: &[Lit],
+) -> Result<bool, Exhausted> {
     let result = sat.solve_limited(assumptions);
     if result == lbool::UNDEF { Err(Exhausted) } else { Ok(result == lbool::TRUE) }
 }

@@ -12,11 +12,12 @@ use rustc_hash::FxHashMap;
 /// For each transaction that takes effect, when it starts and when it commits. Without snapshots both are the same.
 pub(super) type Schedule = Vec<Option<[u32; 2]>>;
 
-/// Whether a schedule satisfies a level that needs a search. `initial` has the initial value of each key, or `None`
-/// if the key is not checked.
+/// Whether a schedule satisfies a level that needs a search. `initial` has the initial value of each key. If
+/// values are ambiguous, `sources` has the write that each read is to return.
 pub(super) fn accepts(
     all: &Transactions<'_>,
-    initial: &[Option<&Value>],
+    initial: &[&Value],
+    sources: &[u32],
     level: &Level,
     schedule: &Schedule,
 ) -> bool {
@@ -29,7 +30,7 @@ pub(super) fn accepts(
     };
     all.all.iter().zip(schedule).all(is_possible)
         && respects_time(all, level.order, schedule)
-        && explains_reads(all, initial, level, schedule)
+        && explains_reads(all, initial, sources, level, schedule)
 }
 
 fn respects_time(all: &Transactions<'_>, order: Order, schedule: &Schedule) -> bool {
@@ -57,7 +58,8 @@ type Version<'h> = (&'h Value, Option<(u32, u32)>);
 
 fn explains_reads(
     all: &Transactions<'_>,
-    initial: &[Option<&Value>],
+    initial: &[&Value],
+    sources: &[u32],
     level: &Level,
     schedule: &Schedule,
 ) -> bool {
@@ -66,15 +68,12 @@ fn explains_reads(
         .filter_map(|(own, times)| times.map(|[start, commit]| (commit, start, own)))
         .collect();
     order.sort_unstable();
-    let mut versions: Vec<Vec<Version<'_>>> =
-        initial.iter().map(|value| Vec::from_iter(value.map(|value| (value, None)))).collect();
+    let mut versions: Vec<Vec<Version<'_>>> = initial.iter().map(|value| vec![(*value, None)]).collect();
     let (mut edges, mut reads) = (Vec::new(), Vec::new());
     for (commit, start, own) in order {
         let (mut written, mut read) = (FxHashMap::default(), FxHashMap::default());
         let is_visible = |(_, writer): &Version<'_>| writer.is_none_or(|(_, commit)| commit < start);
-        for &Step { key, is_write, value } in
-            all.steps_of(own).iter().filter(|step| initial[step.key as usize].is_some())
-        {
+        for (step, &Step { key, is_write, value }) in all.range(own).zip(all.steps_of(own)) {
             let versions = &versions[key as usize];
             if is_write {
                 written.insert(key, value);
@@ -82,7 +81,12 @@ fn explains_reads(
                 continue;
             } else {
                 let visible = &versions[..versions.partition_point(is_visible)];
-                let seen = visible.iter().rposition(|(other, _)| *other == value);
+                let is_source = |(writer, _): (u32, u32)| {
+                    sources.get(step).is_none_or(|source| all.range(writer).contains(&(*source as usize)))
+                };
+                let seen = visible
+                    .iter()
+                    .rposition(|(other, writer)| *other == value && writer.is_none_or(is_source));
                 let is_allowed =
                     |seen: &usize| level.cycles < Excluded::Nonadjacent || seen + 1 == visible.len();
                 let Some(seen) = seen.filter(|seen| is_allowed(seen) && !written.contains_key(&key)) else {

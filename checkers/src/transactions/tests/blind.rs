@@ -9,7 +9,7 @@ use crate::transactions::witness::Witness;
 use std::time::Duration;
 
 /// Transactions that first read and then write, each key at most once. Most reads return a recent version.
-fn blind(rng: &mut Rng, count: usize) -> Vec<Small> {
+pub(super) fn blind(rng: &mut Rng, count: usize) -> Vec<Small> {
     let (keys, staleness, spread) = (rng.between(2, 5) as usize, rng.between(1, 5), rng.between(1, 16));
     let mut versions: Vec<Vec<Vec<i64>>> = vec![vec![vec![]]; keys];
     let mut all: Vec<Small> = Vec::new();
@@ -122,7 +122,7 @@ impl Oracle<'_> {
     }
 }
 
-fn satisfies(all: &[Small], level: &Level) -> bool {
+pub(super) fn satisfies(all: &[Small], level: &Level) -> bool {
     Oracle { all, level, order: Vec::new() }.can_finish()
 }
 

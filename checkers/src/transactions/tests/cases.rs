@@ -198,13 +198,6 @@ fn nothing_is_concluded_from_a_key_with_a_repeated_value() {
 }
 
 #[test]
-fn a_value_that_nobody_wrote_is_found_on_a_register_with_a_repeated_value() {
-    let history = |read: &str| ["0 ok [[:w :a 1]]", "1 fail [[:w :a 1]]", read].map(str::to_owned);
-    expect(&check(&history("2 ok [[:r :a 1]]"), "causal"), Validity::Unknown, "repeats an earlier write");
-    expect(&check(&history("2 ok [[:r :a 7]]"), "causal"), Validity::Invalid, "no transaction wrote `7`");
-}
-
-#[test]
 fn an_append_that_was_never_read_is_ordered_by_a_read_without_it() {
     let history = [
         "0 ok [[:append :a 1] [:append :b 1]]",
@@ -239,7 +232,7 @@ fn registers_start_with_their_initial_values() {
     expect(&with("nil", &history), Validity::Invalid, "--initial");
     expect(&with("5", &[history[0], "1 ok [[:r :a 5]]"]), Validity::Invalid, "missed `6`");
     expect(&with("5", &["0 ok [[:r :a nil]]"]), Validity::Invalid, "no transaction wrote `nil`");
-    expect(&with("5", &["0 ok [[:r :a 5]]", "0 ok [[:w :a 5]]"]), Validity::Unknown, "or the initial value");
+    expect(&with("5", &["0 ok [[:r :a 5]]", "0 ok [[:w :a 5]]"]), Validity::Valid, "");
     let lists = |initial| {
         Isolation::unnamed(Objects::Lists).starting_as(Some(&edn::read_value(initial).expect("EDN")))
     };

@@ -5,6 +5,7 @@ mod cases;
 mod graph;
 mod limits;
 mod padding;
+mod repeats;
 mod simplest;
 mod small;
 mod witnesses;
