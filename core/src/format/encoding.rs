@@ -9,6 +9,7 @@
 
 use super::text::{ParseError, ReadError};
 use std::borrow::Cow;
+use std::io;
 
 const UTF8_MARK: &[u8] = b"\xef\xbb\xbf";
 
@@ -85,28 +86,81 @@ fn without_mark(bytes: Cow<'_, [u8]>) -> Cow<'_, [u8]> {
     }
 }
 
-/// The first line end determines how the file ends its lines: if it is a line feed, nothing changes.
 fn with_line_feeds(mut text: Cow<'_, [u8]>) -> Cow<'_, [u8]> {
-    let first = text.iter().find(|byte| matches!(byte, b'\r' | b'\n'));
-    if first == Some(&b'\r') {
-        let text = text.to_mut();
-        let (mut kept, mut returned) = (0, false);
-        for at in 0..text.len() {
-            let byte = text[at];
-            if !(returned && byte == b'\n') {
-                text[kept] = if byte == b'\r' { b'\n' } else { byte };
-                kept += 1;
-            }
-            returned = byte == b'\r';
-        }
-        text.truncate(kept);
+    if has_returns(&text) {
+        let kept = replace_returns(text.to_mut(), &mut false);
+        text.to_mut().truncate(kept);
     }
     text
+}
+
+/// The first line end determines how the file ends its lines: if it is a line feed, nothing changes.
+fn has_returns(text: &[u8]) -> bool {
+    memchr::memchr2(b'\r', b'\n', text).is_some_and(|at| text[at] == b'\r')
+}
+
+/// Ends each line with only a line feed, and returns the new length. `returned` is whether the last byte so far
+/// was a carriage return.
+fn replace_returns(text: &mut [u8], returned: &mut bool) -> usize {
+    let (mut kept, mut at) = (0, 0);
+    while at < text.len() {
+        at += usize::from(*returned && text[at] == b'\n');
+        let found = memchr::memchr(b'\r', &text[at..]).inspect(|length| text[at + length] = b'\n');
+        let end = found.map_or(text.len(), |length| at + length + 1);
+        text.copy_within(at..end, kept);
+        (kept, at, *returned) = (kept + end - at, end, found.is_some());
+    }
+    kept
+}
+
+/// Decodes the rest of a long file in UTF-8 while it is read. UTF-16 passes through unchanged.
+pub(crate) struct Decoding<R> {
+    source: R,
+    /// As in [`replace_returns`]; `None` if lines end with line feeds.
+    returned: Option<bool>,
+}
+
+impl<R> Decoding<R> {
+    /// Also decodes the beginning that was read from the source.
+    pub fn after(beginning: &mut Vec<u8>, source: R) -> Decoding<R> {
+        *beginning = without_mark(std::mem::take(beginning).into()).into_owned();
+        let mut returned = (utf16_unit(beginning).is_none() && has_returns(beginning)).then_some(false);
+        if let Some(returned) = &mut returned {
+            let kept = replace_returns(beginning, returned);
+            beginning.truncate(kept);
+        }
+        Decoding { source, returned }
+    }
+}
+
+impl<R: io::Read> io::Read for Decoding<R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        loop {
+            let count = self.source.read(buffer)?;
+            let kept = self.returned.as_mut().map_or(count, |it| replace_returns(&mut buffer[..count], it));
+            if kept > 0 || count == 0 {
+                return Ok(kept);
+            }
+        }
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_line_end_may_be_split_between_two_reads() {
+        use std::io::Read;
+        let bytes = b"\xef\xbb\xbfa\r\n\r\nb\r\rc\n\r\nd";
+        for at in 5..bytes.len() {
+            let mut text = bytes[..at].to_vec();
+            Decoding::after(&mut text, bytes[at..=at].chain(&bytes[at + 1..]))
+                .read_to_end(&mut text)
+                .unwrap();
+            assert_eq!(text, b"a\n\nb\n\nc\n\nd", "{at}");
+        }
+    }
 
     const TEXT: &str = "one ä\ntwo 😀\n\nlast";
 

@@ -50,11 +50,12 @@ fn read_into(
 ) -> Result<(Format, Recording), HistoryError> {
     let mut text = Vec::new();
     let is_long = read_block(source, &mut text)?;
+    let source = &mut encoding::Decoding::after(&mut text, source);
     if is_long && format.is_none_or(|format| format == Format::Jsonl) && Stream::can_read(&text) {
         return Ok((Format::Jsonl, GrowingLog { stream: Stream::new(builder), text }.finish(source)?));
     }
     if is_long && format.is_none_or(|format| format == Format::Edn) && edn::Stream::can_read(&text) {
-        let mut stream = edn::Stream::new(builder);
+        let mut stream = edn::Stream::new(builder, &mut text);
         let rest = in_blocks(source, text, edn::Stream::parse, |block| {
             stream.add(block);
             Ok(())

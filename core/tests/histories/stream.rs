@@ -88,8 +88,11 @@ fn long_damaged_edn_is_read_as_the_whole_text_is() {
         format!("{{:type :invoke, :f :w, :process 7, :value \"{}\"}}\n", "x".repeat((256 << 10) - 200));
     let (read, refused) = (Cell::new(0), Cell::new(0));
     let damage = (0..4, 0..EDN.len(), select(b"{}[],:\"\\ \r\n0159.e-xN;#_\0\xff"));
-    for_all(2_000, damage, |(kind, at, byte)| {
-        let (mut text, at) = ([padding.as_bytes(), EDN.as_bytes()].concat(), padding.len() + at);
+    let frames = [("", ""), ("; a comment\n\n ", ""), ("[", "]"), (";\n(\n", ")\n"), ("\u{feff}", "\r\n")];
+    for_all(2_000, (damage, 0..2 * frames.len()), |((kind, at, byte), frame)| {
+        let ((head, tail), line_end) = (frames[frame / 2], ["\n", "\r\n"][frame % 2]);
+        let text = [head, &padding, EDN, tail].concat().replace('\n', line_end);
+        let (mut text, at) = (text.into_bytes(), padding.len() + at);
         match kind {
             0 => text[at] = byte,
             1 => text.insert(at, byte),

@@ -143,7 +143,7 @@ fn push_value(out: &mut Vec<u8>, value: &Value) {
 }
 
 /// Stores in `next` where the next event begins.
-fn read_events(
+pub(super) fn read_events(
     reader: &mut Reader<'_>,
     builder: &mut HistoryBuilder,
     next: &mut usize,

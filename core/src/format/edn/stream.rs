@@ -4,7 +4,7 @@
 //! general reader. The result, and every error, is that of [`super::read`] on the whole text.
 
 use super::Reader;
-use super::history::{read_line, read_sequence};
+use super::history::{read_events, read_line, read_sequence};
 use super::name::is_token;
 use crate::format::Recording;
 use crate::format::jsonl::Block;
@@ -18,20 +18,24 @@ const RECORD: &[u8] = b"#jepsen.history.Op";
 /// A history of which some blocks were read.
 pub(crate) struct Stream {
     builder: HistoryBuilder,
+    /// What precedes the first event: comments, and perhaps the bracket of a vector.
+    head: Vec<u8>,
+    is_vector: bool,
     lines: usize,
     /// The text for the general reader. The lines that were read are empty in it.
     rest: Option<Vec<u8>>,
 }
 
 impl Stream {
-    pub fn new(builder: HistoryBuilder) -> Stream {
-        Stream { builder, lines: 0, rest: None }
+    /// Takes what precedes the first event from a beginning that [can be read](Stream::can_read).
+    pub fn new(builder: HistoryBuilder, beginning: &mut Vec<u8>) -> Stream {
+        let (length, is_vector) = head(beginning).unwrap_or_default();
+        Stream { builder, head: beginning.drain(..length).collect(), is_vector, lines: 0, rest: None }
     }
 
-    /// Whether a file with this beginning can be read in blocks: it has UTF-8, line feeds, and no vector around its events.
+    /// Whether a file with this beginning can be read in blocks.
     pub fn can_read(beginning: &[u8]) -> bool {
-        let (first, rest) = beginning.split_at(line_end(beginning, 0));
-        (first.starts_with(b"{:") || first.starts_with(RECORD)) && !first.contains(&b'\r') && !rest.is_empty()
+        head(beginning).is_some()
     }
 
     /// Takes the complete lines from `text` into a block, and parses them.
@@ -65,17 +69,31 @@ impl Stream {
 
     /// Ends the history with what follows its last line feed.
     pub fn finish(mut self, rest: &[u8]) -> Result<Recording, ReadError> {
-        let mut text = self.rest.unwrap_or_else(|| vec![b'\n'; if rest.is_empty() { 0 } else { self.lines }]);
+        let lines = if rest.is_empty() && !self.is_vector { 0 } else { self.lines };
+        let mut text = self.rest.unwrap_or_else(|| vec![b'\n'; lines]);
         text.extend_from_slice(rest);
-        let mut next = 0;
-        let read = read_sequence(&mut Reader::new(&text), &mut self.builder, &mut next);
+        text.splice(..0, self.head);
+        let (read, mut next) = (if self.is_vector { read_events } else { read_sequence }, 0);
+        let read = read(&mut Reader::new(&text), &mut self.builder, &mut next);
         let torn = ended(&text, next, read)?;
         Ok(Recording { header: None, history: self.builder.seal(), torn, complaints: Vec::new() })
     }
 }
 
+/// Where the first event begins, and whether it is within a vector; `None` unless the text has UTF-8 and line feeds.
+fn head(text: &[u8]) -> Option<(usize, bool)> {
+    let mut reader = Reader::new(text);
+    reader.skip(0).ok()?;
+    let is_vector = reader.eat(b"[") || reader.eat(b"(");
+    reader.skip(0).ok()?;
+    let (first, end) = (reader.rest(), line_end(text, reader.at));
+    let has_lines = end < text.len() && !text[..end].contains(&b'\r');
+    (has_lines && (first.starts_with(b"{:") || first.starts_with(RECORD))).then_some((reader.at, is_vector))
+}
+
 /// Sets the fields of an event to those of the reader's line; `None` if that is no [`PlainEvent`].
 fn plain_event(reader: &mut Reader<'_>, event: &mut PlainEvent, steps: &mut Vec<ParsedStep>) -> Option<()> {
+    while reader.eat(b" ") {}
     reader.eat(RECORD);
     reader.eat(b"{").then_some(())?;
     // The fields are mostly in about this order, and then a round or two read them all.
@@ -94,7 +112,7 @@ fn plain_event(reader: &mut Reader<'_>, event: &mut PlainEvent, steps: &mut Vec<
         field(reader, b":key ", &mut event.key, |reader| reader.plain_value(0))?;
         field(reader, b":value ", &mut event.value, |reader| reader.event_value(steps, &mut event.steps))?;
         field(reader, b":error ", &mut event.error, |reader| reader.plain_value(0))?;
-        if reader.rest() == b"}" {
+        if matches!(reader.rest(), b"}" | b"}," | b"} ") {
             return Some(());
         }
         (reader.at > before).then_some(())?;
