@@ -45,6 +45,11 @@ impl<'c> Checks<'c> {
         }
     }
 
+    /// See [`Incremental::suspects_violation`].
+    pub fn suspects_violation(&self) -> bool {
+        self.0.iter().flat_map(|(_, check)| check).any(|check| check.suspects_violation())
+    }
+
     /// As [`check_all_watched`].
     pub fn finish(
         self,

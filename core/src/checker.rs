@@ -38,6 +38,11 @@ pub trait Incremental {
     /// Does some work ahead. It has no effect on the validity.
     fn advance(&mut self, history: &History, budget: &Budget);
 
+    /// Whether that work has met a violation, so that a full check need not wait for its turn.
+    fn suspects_violation(&self) -> bool {
+        false
+    }
+
     /// As [`Checker::check_watched`], for the complete history.
     fn finish(
         self: Box<Self>,

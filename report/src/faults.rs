@@ -112,6 +112,7 @@ fn words(note: &Noted) -> String {
     match (note.f.as_str(), field("node"), term(note), field("phase")) {
         ("leader", Some(node), Some(term), _) => format!("{node} is leader in term {term}"),
         ("leader", Some(node), None, _) => format!("{node} is leader"),
+        ("violation", ..) => "the checker reported a violation".into(),
         ("phase", _, _, Some(phase)) => format!("the {phase} phase begins"),
         ("probe", Some(node), _, _) => match field("error").filter(|_| field("ok-ns").is_none()) {
             Some(error) => format!("{node} did not accept a write: {}", shorten(error, 200)),

@@ -316,7 +316,8 @@ pub fn cut_short(folder: &Path) -> Option<Verdict> {
     let record: TrialRecord = read_json(&folder.join(file::TRIAL)).ok()?;
     let why = record.why.unwrap_or_default();
     let why = match record.end {
-        TrialEnd::Completed => return None,
+        TrialEnd::Completed if why.is_empty() => return None,
+        TrialEnd::Completed => why,
         TrialEnd::Interrupted => format!("the trial was interrupted: {why}"),
         TrialEnd::Broken => format!("the trial failed: {why}"),
         TrialEnd::Running => "the controller was killed during the trial".into(),

@@ -247,6 +247,9 @@ pub(crate) fn read_limited(path: &Path, bytes_max: u64) -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
+/// The file in which the checker process tells the controller of a violation. It exists only while the trial runs.
+pub(crate) const EARLY_VIOLATION: &str = ".early-violation";
+
 /// Replaces a file in one step: readers see the old content or the new one, never a part.
 pub fn write_whole(path: &Path, bytes: &[u8]) -> io::Result<()> {
     let mut name = path.file_name().unwrap_or_default().to_owned();

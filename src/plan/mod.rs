@@ -237,6 +237,9 @@ pub struct TrialSpec {
     /// The functions that the workload declares as writes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) writes: Option<Vec<String>>,
+    /// Whether a violation ends the main phase.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) fail_fast: bool,
     /// Whether it is a violation if a node does not answer after healing.
     pub require_recovery: bool,
     /// The settings of the progress check, if the system states a tolerance. Absent in plans of earlier versions.

@@ -65,6 +65,8 @@ pub(crate) struct Abilities {
     pub key_prefix: Result<(), &'static str>,
     /// `[[log-pattern]]`; the nodes have logs.
     pub logs: Result<(), &'static str>,
+    /// `--fail-fast`; the history is checked while it grows.
+    pub fail_fast: Result<(), &'static str>,
     /// `--jobs`; each trial has its own nodes and network.
     pub parallel: Result<(), &'static str>,
     /// Refuses a campaign for a reason that no other ability expresses.
@@ -97,6 +99,7 @@ const USUAL: Abilities = Abilities {
     client_check: Ok(()),
     key_prefix: Ok(()),
     logs: Ok(()),
+    fail_fast: Ok(()),
     parallel: Ok(()),
     admit: |_| Ok(()),
     complete: |_, _| (),
@@ -136,6 +139,7 @@ impl Testbed {
                 leave_running: Err("a simulated cluster ends with its trial"),
                 trace: Err("simulated nodes always write a full trace: remove this option"),
                 key_prefix: Err(NO_PREFIX),
+                fail_fast: Err("a simulation is checked only at its end: remove this option"),
                 logs: Err("simulated nodes have no logs to search: remove the table"),
                 ..USUAL
             },

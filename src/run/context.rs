@@ -13,6 +13,7 @@ use elenchus_systems::described::DescribedSystem;
 use elenchus_systems::described::description::ClusterDescription;
 use elenchus_systems::proxy::ConnectionProxy;
 use elenchus_systems::sql::SqlConnector;
+use std::cell::Cell;
 use std::fs::File;
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -33,6 +34,8 @@ pub(super) struct Trial<'t> {
     pub proxy: Option<Rc<ConnectionProxy>>,
     /// The commands that undo the faults in force.
     pub undo: Rc<UndoJournal>,
+    /// Whether `--fail-fast` has ended the main phase.
+    pub has_failed_fast: Cell<bool>,
 }
 
 /// How the nodes are isolated from each other, and why so.
@@ -55,7 +58,17 @@ impl<'t> Trial<'t> {
         let (setup, undo) = (SetupLog::new(folder), Rc::new(UndoJournal::new(folder)));
         let proxy = plan.disrupts_connections().then(|| ConnectionProxy::start(plan.stream("connections")));
         let proxy = proxy.transpose().map_err(Failed::Runtime)?.map(Rc::new);
-        let trial = Trial { workload, plan: plan.clone(), folder, record, setup, sql: None, proxy, undo };
+        let trial = Trial {
+            workload,
+            plan: plan.clone(),
+            folder,
+            record,
+            setup,
+            sql: None,
+            proxy,
+            undo,
+            has_failed_fast: Cell::new(false),
+        };
         trial.keep_record()?;
         Ok(trial)
     }
@@ -101,6 +114,9 @@ impl<'t> Trial<'t> {
     pub fn finish(mut self, end: Result<End, Failed>) -> Result<(), Failed> {
         self.record.ended = Some(utc::extended(SystemTime::now()));
         (self.record.end, self.record.why) = match &end {
+            Ok(End::Completed) if self.has_failed_fast.get() => {
+                (TrialEnd::Completed, Some("--fail-fast ended the trial at its first violation".into()))
+            }
             Ok(End::Completed) => (TrialEnd::Completed, None),
             Ok(End::Interrupted) => (TrialEnd::Interrupted, Some("the user interrupted the trial".into())),
             Err(failed) => (TrialEnd::Broken, Some(failed.to_string())),

@@ -3,7 +3,7 @@
 
 use super::any_workload::{AnyWorkload, Opaque};
 use super::context::{Trial, header};
-use super::event_loop::{End, Limits, Log, ReadRetries, Runner, Silent};
+use super::event_loop::{Alarm, End, Limits, Log, ReadRetries, Runner, Silent};
 use super::progress::Progress;
 use super::script_generator::ScriptGenerator;
 use super::{Failed, probe};
@@ -42,6 +42,7 @@ fn drive_drawn(trial: &Trial<'_>, log: Log, world: &mut dyn World<Opaque, Opaque
         .seeded(plan.stream("slots"))
         .with_writes(plan.writes.clone())
         .with_read_retries(read_retries(plan))
+        .with_alarm(Alarm::new(trial.folder, plan, &trial.has_failed_fast))
         .with_faults(plan.fault_schedule(trial.record.isolation == IsolationMode::Proxy.to_string()));
     let optional = workload.optional_requests();
     if plan.testbed().can().virtual_time {

@@ -124,6 +124,9 @@ keys! {
         pub consistency: Option<Consistency>, value("CONDITION"), usually("linearizable"), effect(Effect::Subject),
             see("conditions.md");
 
+        /// End a live trial as soon as a violation is found, instead of at its time limit
+        pub fail_fast: bool, see("verdicts.md#while-a-trial-runs");
+
         /// Report `invalid` instead of `unknown` if the cluster does not recover
         ///
         /// After all faults are healed, every node must answer and a write must succeed.

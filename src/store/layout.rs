@@ -20,7 +20,8 @@ const CHECKED: &str = "plan.json trial.json history.jsonl verdicts.json report r
 /// The other files of a trial. `**` is anything below a directory, where nodes choose the names.
 const RUN: &str = "campaign.toml settings.toml setup.log journal.jsonl undo.jsonl hosts.json logs.json \
     consensus.json states.json sql-servers.json sql.jsonl repro.sql shrunk.json story.svg story.txt \
-    log-sizes.jsonl trace trace/*.jsonl system system/* compose compose/* logs logs/*/** data data/*/**";
+    log-sizes.jsonl trace trace/*.jsonl system system/* compose compose/* logs logs/*/** data data/*/** \
+    .early-violation";
 
 /// Whether Elenchus created this directory for a trial. Users have files named `plan.json` too.
 pub(crate) fn has_own_plan(directory: &Path) -> bool {

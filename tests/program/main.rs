@@ -24,6 +24,7 @@ mod described;
 mod docs;
 mod exercised;
 mod external;
+mod fail_fast;
 mod gallery;
 #[cfg(target_os = "linux")]
 mod hosts;

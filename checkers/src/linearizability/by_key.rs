@@ -34,6 +34,7 @@ pub(super) struct ByKey<'c> {
     changed: Vec<usize>,
     /// The first event that no key has yet.
     next: Index,
+    has_refuted_key: bool,
 }
 
 #[derive(Default)]
@@ -57,7 +58,7 @@ impl Key {
 
 impl<'c> ByKey<'c> {
     pub fn new(recorded: Box<dyn RecordedKeys + 'c>, subject: Subject) -> ByKey<'c> {
-        ByKey { recorded, subject, keys: Vec::new(), changed: Vec::new(), next: 0 }
+        ByKey { recorded, subject, keys: Vec::new(), changed: Vec::new(), next: 0, has_refuted_key: false }
     }
 
     /// Adds the new events to their keys.
@@ -179,12 +180,18 @@ impl Incremental for ByKey<'_> {
             }
             let examined = self.recorded.examine(history, *number, &key.calls, None, &limits);
             let examined = examined.ok().map(|(examined, _)| (Box::new(examined), key.calls.len()));
+            self.has_refuted_key |=
+                examined.iter().any(|(it, _)| matches!(it.result.answer, Answer::Refuted { .. }));
             key.valid = examined.filter(|(examined, _)| examined.result.answer == Answer::Linearizable);
             key.has_final_state = key.valid.is_some()
                 && key.calls.iter().all(|call| history.partner(*call).is_some())
                 && self.recorded.keep_final_state(history, *number, &key.calls);
             false
         });
+    }
+
+    fn suspects_violation(&self) -> bool {
+        self.has_refuted_key
     }
 
     fn finish(

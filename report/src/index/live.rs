@@ -74,6 +74,9 @@ pub(super) fn section(live: &Live) -> Markup {
         }
     };
     html! {
+        @if let Some(why) = notes.iter().find(|note| note.f == "violation").and_then(|note| note.field("why")) {
+            p #violation { span.word.invalid { "Violation found" } " " (shorten(why, WHY_CHARS_MAX)) }
+        }
         @if live.is_behind { p.word.unknown { "Still reading the history; this is not yet its end." } }
         dl.facts.figures {
             div { dt { "elapsed" } dd { (count(second)) " s" } }

@@ -58,6 +58,9 @@ pub(super) fn trial(space: &Space<'_>, seed: Seed, rows: &Rows) -> Result<(Trial
             !choice.faults.contains(kind) && choice.change(&mut accept, |next| next.faults.push(kind.clone()))
         });
     }
+    // A trial of `revisions` reports several anomalies, and the frequent ones come first.
+    choice.fails_fast = plan.testbed().can().fail_fast.is_ok() && plan.workload != "revisions";
+    plan = space.plan(&choice, seed)?;
     // A node may refuse to start with damaged files.
     let mut beyond =
         FaultKind::builtin().filter(|it| it.definition().selection == Selection::BeyondAssumptions);

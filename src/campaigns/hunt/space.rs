@@ -40,6 +40,7 @@ pub(super) struct Choice<'s> {
     pub faults: Vec<FaultKind>,
     pub scenarios: Vec<String>,
     pub requires_recovery: bool,
+    pub fails_fast: bool,
     pub time_limit: Option<Span>,
 }
 
@@ -223,6 +224,7 @@ impl<'a> Space<'a> {
         // In the order that the flag gives them.
         flags.nemesis = Some(Faults::Named(choice.faults.clone()).to_string().parse()?);
         flags.time_limit = choice.time_limit.or(flags.time_limit);
+        flags.fail_fast |= choice.fails_fast && !self.setup.campaign().sets("fail-fast");
         flags.require_recovery |= choice.requires_recovery;
         let mut plan = self.setup.replan(&flags, &selection)?;
         if plan.consistency != self.base.consistency {

@@ -52,7 +52,7 @@ fn trials_stay_within_the_guarantee_and_the_faults_of_their_campaign() {
     assert!(with_scenario.again.contains("long-pause") && with_scenario.time_limit.0.as_secs() == 60);
     assert!(drawn(&text, "time-limit = '20s'", 8, &Rows::new()).iter().all(|it| it.scenarios.is_none()));
     assert_eq!(distinct(&trials, |it| it.rate as u64), [100, 200, 400, 800]);
-    assert!(trials.iter().all(|it| it.require_recovery));
+    assert!(trials.iter().all(|it| it.require_recovery && it.fail_fast));
     for lenient in ["require-recovery = false", "nemesis = 'damage'"] {
         let trials = drawn(&format!("{CLUSTER}{lenient}"), "", 4, &Rows::new());
         assert!(trials.iter().all(|it| it.nemesis.is_empty() || !it.require_recovery), "{lenient}");

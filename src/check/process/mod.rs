@@ -10,6 +10,7 @@
 //! | `limits` | both | sets the resource limits of the child, and measures its memory |
 
 pub(crate) mod child;
+mod early;
 mod limits;
 mod memory;
 pub(super) mod partial_results;

@@ -1,6 +1,7 @@
 //! Checks a trial in the child process. The history of a running trial is read and checked while it grows, so
 //! that little is left to do at its end.
 
+use super::early::EarlyCheck;
 use super::limits;
 use super::partial_results::{self, ReportedFile};
 use super::worker::{allow, budget, send};
@@ -88,7 +89,11 @@ fn verdicts(
     };
     let traces: Vec<_> = Traces::of(folder, &plan).into_iter().map(|traces| Box::new(traces) as _).collect();
     let (mut checks, mut traces) = (Checks::new(&checkers), Checks::new(&traces));
-    let recording = if job.is_running { follow(job, [&mut checks, &mut traces], end) } else { read(job) };
+    let recording = if job.is_running {
+        follow(job, [&mut checks, &mut traces], EarlyCheck::new(folder, &plan, &checkers), end)
+    } else {
+        read(job)
+    };
     let mut recording = recording.map_err(|error| verdicts::unreadable(folder, error))?;
     let trial = RecordedTrial::of(folder, plan, recording.history);
     let _ = send(&Message::Read(Read { format: Format::Jsonl.name().into(), ..Read::default() }));
@@ -126,7 +131,12 @@ fn read(job: &Job) -> Result<Recording, HistoryError> {
 }
 
 /// Reads and checks the history until `end` is closed. Returns all of it.
-fn follow(job: &Job, mut all: [&mut Checks<'_>; 2], end: &Receiver<()>) -> Result<Recording, HistoryError> {
+fn follow(
+    job: &Job,
+    mut all: [&mut Checks<'_>; 2],
+    mut early: EarlyCheck<'_>,
+    end: &Receiver<()>,
+) -> Result<Recording, HistoryError> {
     let runs_after = |pause| end.recv_timeout(pause) == Err(RecvTimeoutError::Timeout);
     // The file exists once the cluster is ready.
     while !job.history().exists() && runs_after(PAUSE) {}
@@ -137,6 +147,9 @@ fn follow(job: &Job, mut all: [&mut Checks<'_>; 2], end: &Receiver<()>) -> Resul
         allow(job, log.history(), 0);
         for checks in &mut all {
             checks.advance(log.history(), &Budget::new(AHEAD_MAX, job.memory).with_threads(1));
+        }
+        if runs_after(Duration::ZERO) {
+            early.look(log.history(), all[0].suspects_violation());
         }
     }
     limits::lift();

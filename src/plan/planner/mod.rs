@@ -113,6 +113,9 @@ impl TrialSpec {
         let protocol = protocol::chosen(registry, campaign)?;
         let workload = workload::chosen(registry, campaign, protocol)?;
         (campaign.testbed().can().admit)(campaign)?;
+        if campaign.fail_fast {
+            campaign.testbed().can().fail_fast.map_err(|why| impossible("fail-fast", why))?;
+        }
         workload::check(campaign, &workload)?;
         let nodes = cluster::nodes(campaign, protocol)?;
         let (nemesis, nemesis_named) = faults::kinds(campaign, system, protocol, nodes.len())?;
@@ -165,6 +168,7 @@ impl TrialSpec {
             durability: true,
             exercised: true,
             writes: None,
+            fail_fast: campaign.fail_fast,
             require_recovery: campaign.require_recovery,
             progress: None,
             on_crash: campaign.on_crash(),

@@ -12,9 +12,11 @@
 //!
 //! The loop knows nothing of clusters, sockets or tasks: those belong to the [`World`].
 
+mod alarm;
 mod log;
 mod retries;
 
+pub(super) use alarm::Alarm;
 pub(super) use log::stored_error;
 pub use log::{Log, Pages};
 pub(super) use retries::ReadRetries;
@@ -99,6 +101,8 @@ pub struct Runner<'t, V: Vocabulary + ?Sized> {
     deadlines: BTreeSet<(Time, Slot)>,
     /// The faults of the current phase, until it has none left.
     schedule: Option<FaultSchedule>,
+    /// Only in the first phase.
+    alarm: Option<Alarm<'t>>,
     retries: Option<ReadRetries>,
     /// The functions that the workload declares as writes.
     writes: Option<Vec<String>>,
@@ -164,6 +168,7 @@ impl<'t, V: Vocabulary + ?Sized> Runner<'t, V> {
             open: (0..concurrency).map(|_| None).collect(),
             deadlines: BTreeSet::new(),
             schedule: None,
+            alarm: None,
             retries: None,
             writes: None,
             faults: BTreeMap::new(),
@@ -193,6 +198,11 @@ impl<'t, V: Vocabulary + ?Sized> Runner<'t, V> {
         Runner { retries, ..self }
     }
 
+    /// The same runner, which announces a violation in its first phase, and may end that early.
+    pub(super) fn with_alarm(self, alarm: Option<Alarm<'t>>) -> Self {
+        Runner { alarm, ..self }
+    }
+
     /// The same runner, which knows the functions that the workload declares as writes.
     pub(super) fn with_writes(self, writes: Option<Vec<String>>) -> Self {
         Runner { writes, ..self }
@@ -207,6 +217,7 @@ impl<'t, V: Vocabulary + ?Sized> Runner<'t, V> {
     pub fn run(&mut self, generator: &mut dyn Generator<V::Op, V::Ret>) -> Result<End, EventLoopError> {
         let end = self.turns(generator);
         self.schedule.take_if(|_| self.records);
+        self.alarm.take_if(|_| self.records);
         // A failed write must not be repeated: a part of it may be in the file.
         if !matches!(end, Err(EventLoopError::Log(_))) {
             self.log.flush().map_err(EventLoopError::Log)?;
@@ -244,7 +255,12 @@ impl<'t, V: Vocabulary + ?Sized> Runner<'t, V> {
                 }
             }
             self.expire(generator);
-            let asked = match (self.ask_schedule(generator), self.ask(generator)?) {
+            let asked = if self.fails_fast() {
+                (None, None)
+            } else {
+                (self.ask_schedule(generator), self.ask(generator)?)
+            };
+            let asked = match asked {
                 (Some(Some(fault)), Some(Some(operation))) => Some(Some(fault.min(operation))),
                 (Some(fault), Some(operation)) => Some(fault.or(operation)),
                 (fault, operation) => fault.or(operation),
@@ -265,6 +281,16 @@ impl<'t, V: Vocabulary + ?Sized> Runner<'t, V> {
                 return Ok(End::Interrupted);
             }
         }
+    }
+
+    /// Records a violation that was just found. The result is whether nothing more may begin.
+    fn fails_fast(&mut self) -> bool {
+        let Some(alarm) = &mut self.alarm else { return false };
+        let now = self.world.now();
+        if let Some(note) = alarm.poll(now) {
+            self.log.entry(now, &fault_log::encode_note(&note));
+        }
+        alarm.has_failed_fast.get()
     }
 
     /// Heals all faults that are in force, and waits until each is healed or has timed out. What could not be healed is tried
