@@ -15,15 +15,13 @@ fn main() {
         assert_eq!(status, 0, "{arguments}");
         (seconds, memory >> 10)
     };
-    println!("| Operations | File (MB) | CPU time (s) | Memory (MB) |\n|---|---|---|---|");
-    for seconds in [5, 50] {
-        run(&format!(
-            "test --system memory -w revisions --rate 20000 --time-limit {seconds}s --seed 1 --store ."
-        ));
+    println!("| Trial | Operations | File (MB) | CPU time (s) | Memory (MB) |\n|---|---|---|---|---|");
+    for flags in ["--time-limit 70s --without watches", "--time-limit 50s"] {
+        run(&format!("test --system memory -w revisions --rate 20000 --seed 1 --store . {flags}"));
         let path = store.path().join("history.jsonl");
         std::fs::rename(store.path().join("latest/history.jsonl"), &path).expect("the trial has a history");
         let (seconds, memory) = run("check history.jsonl");
         let text = std::fs::read_to_string(path).expect("it was just checked");
-        println!("| {} | {} | {seconds:.1} | {memory} |", text.lines().count() / 2, text.len() >> 20);
+        println!("| `{flags}` | {} | {} | {seconds:.1} | {memory} |", text.lines().count() / 2, text.len() >> 20);
     }
 }
