@@ -36,11 +36,13 @@ def rows(hunt: Path) -> list[dict]:
 def minutes_to_find(bug: dict, hunt: Path) -> float | None:
     def shows_it(row: dict) -> bool:
         logs = hunt.glob(f"*/hunt-*/{row['trial']:05}-*/logs/*/output.log")
+        why = re.search(bug.get("why", ""), row.get("why", ""))
+        log = bug.get("log", "").format(*why.groups()) if why else ""
         return (
             row["end"] == "invalid"
             and any(re.search(bug["signature"], f"{it['checker']}/{it['class']}") for it in row["found"])
             and all(re.search(bug.get(key, ""), row[key]) for key in ["why", "again"])
-            and ("log" not in bug or any(re.search(bug["log"], it.read_text(errors="replace")) for it in logs))
+            and (not log or any(re.search(log, it.read_text(errors="replace")) for it in logs))
         )
 
     return min((row["spent-ms"] / 60_000 for row in rows(hunt) if shows_it(row)), default=None)
