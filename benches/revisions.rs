@@ -22,6 +22,10 @@ fn main() {
         std::fs::rename(store.path().join("latest/history.jsonl"), &path).expect("the trial has a history");
         let (seconds, memory) = run("check history.jsonl");
         let text = std::fs::read_to_string(path).expect("it was just checked");
-        println!("| `{flags}` | {} | {} | {seconds:.1} | {memory} |", text.lines().count() / 2, text.len() >> 20);
+        println!(
+            "| `{flags}` | {} | {} | {seconds:.1} | {memory} |",
+            text.lines().count() / 2,
+            text.len() >> 20
+        );
     }
 }
