@@ -19,6 +19,12 @@ use crate::wire::{Answer, Command, Datum};
 /// The version of [`Kv::encode`]'s bytes.
 const VERSION: u8 = 1;
 
+/// The entries between two snapshots or digests of the state, if `every` is configured and `applied` were applied. The
+/// state grows with the log, so at a fixed distance their total cost would be quadratic (Ongaro 2014, section 5.1.2).
+pub(crate) fn spacing(every: u64, applied: u64) -> u64 {
+    every.max(if applied < 1 << 14 { 1 } else { 1 << (applied.ilog2() - 6) })
+}
+
 /// The store.
 #[derive(Clone, Debug)]
 pub struct Kv {

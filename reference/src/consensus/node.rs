@@ -7,6 +7,7 @@ use crate::bug::Bugs;
 use crate::journal::Journal;
 use crate::kv::Kv;
 use crate::kv::request::Request;
+use crate::kv::spacing;
 use crate::protocol::{Connection, Output, Peer, Status, SyncId, Tick, Timer, emit};
 use crate::replica::Trace;
 use crate::replica::envelope::MessageId;
@@ -39,6 +40,8 @@ pub struct Node<C: Core> {
     journal: Journal,
     /// Records since the last snapshot.
     stored: u64,
+    /// The size of the last rewritten file. Cores without a log keep their whole state in records.
+    image_bytes: u64,
     /// What the core is started with, once the number of starts is durable.
     recovered: Vec<C::Record>,
     kv: Kv,
@@ -217,7 +220,7 @@ impl<C: Core> Node<C> {
         self.delivered += 1;
         let answer = self.kv.apply(self.delivered, &command.request);
         if self.settings.trace == Trace::All
-            && self.delivered.is_multiple_of(self.settings.state_every.max(1))
+            && self.delivered.is_multiple_of(spacing(self.settings.state_every, self.delivered))
         {
             let digest = Some(digest(&self.kv.encode()));
             let line = Line { index: Some(self.delivered), digest, ..self.line(name::STATE) };
@@ -330,6 +333,7 @@ impl<C: Core> Node<C> {
             timer_at: None,
             journal: Journal::create(&FORMAT, settings.seed.nth(u64::from(settings.me.0)).0),
             stored: 0,
+            image_bytes: 0,
             recovered: Vec::new(),
             kv: Kv::new(Bugs::NONE),
             delivered: 0,
@@ -546,7 +550,8 @@ impl<C: Core> Node<C> {
     }
 
     fn flush(&mut self, core: &mut C) {
-        if self.stored >= self.settings.snapshot_every.max(1) && self.phase == Phase::Running {
+        let due = spacing(self.settings.snapshot_every, self.delivered.max(self.image_bytes / 8));
+        if self.stored >= due && self.phase == Phase::Running {
             self.journal.rewrite();
         }
         let (boot, delivered, kv, stored) = (self.boot, self.delivered, &self.kv, &mut self.stored);
@@ -555,7 +560,7 @@ impl<C: Core> Node<C> {
             Item::<C::Record>::Boot(boot).encode(&mut bytes);
             Item::<C::Record>::Snapshot { delivered, state: kv.encode() }.encode(&mut bytes);
             core.records().into_iter().for_each(|record| Item::Record(record).encode(&mut bytes));
-            *stored = 0;
+            (*stored, self.image_bytes) = (0, bytes.len() as u64);
             bytes
         };
         if self.journal.flush(image, &mut self.out) {

@@ -4,6 +4,7 @@ use elenchus_core::trace::{Line, name};
 
 use crate::bug::Bug;
 use crate::kv::request::Request;
+use crate::kv::spacing;
 use crate::protocol::{Output, Peer, emit};
 use crate::raft::Effects;
 use crate::raft::entry::Index;
@@ -237,7 +238,9 @@ impl RaftReplica {
                     self.answer(origin, answer, out);
                 }
             }
-            if self.config.trace == Trace::All && index.0.is_multiple_of(self.config.state_every.max(1)) {
+            if self.config.trace == Trace::All
+                && index.0.is_multiple_of(spacing(self.config.state_every, index.0))
+            {
                 self.trace_state(out);
             }
         }
@@ -274,7 +277,7 @@ impl RaftReplica {
     /// Takes a snapshot when one is due.
     fn compact(&mut self) {
         let covered = self.raft.snapshot().map_or(0, |snapshot| snapshot.last.index.0);
-        if self.applied.0 - covered < self.config.snapshot_every.max(1) {
+        if self.applied.0 - covered < spacing(self.config.snapshot_every, covered) {
             return;
         }
         let is_late = self.config.bugs.has(Bug::RestartAppliesTwice);
