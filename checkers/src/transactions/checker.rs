@@ -97,7 +97,13 @@ impl Isolation {
         let Isolation { edges_max, surveyed_steps_max, .. } = *self;
         let effort = Effort { levels: &self.levels, budget, edges_max, surveyed_steps_max };
         match self.objects {
-            Objects::Lists => examined::examine(all, lists::examine(all), &effort),
+            Objects::Lists => {
+                let mut examined = examined::examine(all, lists::examine(all), &effort);
+                if examined.shown.has_read_retry {
+                    examined.excuse_dirty_reads();
+                }
+                examined
+            }
             Objects::Registers => {
                 let given = (!self.initial.is_nil()).then(|| InitialValues::of_steps(&self.initial, history));
                 let initial = given.map(|values| values.by_key).unwrap_or_default();

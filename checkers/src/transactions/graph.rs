@@ -142,13 +142,13 @@ impl Graph {
         const COMPLETE: u32 = u32::MAX - 1;
         let mut low = vec![NEW; self.nodes() as usize];
         let (mut path, mut open, mut found) = (Vec::<(u32, u32)>::new(), Vec::new(), Vec::new());
-        let mut next = 0;
+        let (mut next, mut numbers) = (0, Vec::new());
         for root in 0..self.nodes() {
             if low[root as usize] != NEW {
                 continue;
             }
             // Each entry is a node and the position of its next edge; `numbers` has the order in which nodes were entered.
-            let mut numbers = vec![next];
+            numbers.push(next);
             path.push((root, self.offsets[root as usize]));
             low[root as usize] = next;
             open.push(root);

@@ -60,17 +60,19 @@ impl<'h> Examiner<'_, 'h> {
         appends: &mut Vec<(u32, u32)>,
     ) -> Option<(u32, Range<usize>)> {
         let all = self.all;
-        elements.clear();
-        for (at, (step, _)) in (0..).zip(steps) {
-            if self.is_write(*step) && elements.insert(all.steps[*step as usize].value, at).is_some() {
-                self.shown.repeated.push(*step);
-                return None;
-            }
-        }
-        let append_of = |element: &Value| elements.get(element).map(|at| steps[at as usize]);
         let reads =
             steps.iter().filter(|(step, own)| !all.steps[*step as usize].is_write && all.is_committed(*own));
         let reads = reads.map(|(step, _)| *step);
+        let repeats = elements.fill(all, steps);
+        let seen = reads.clone().take_while(|_| !repeats.is_empty()).flat_map(|read| all.list(read));
+        for ambiguous in seen.filter_map(|element| repeats.get(element)) {
+            if let Some(append) = ambiguous {
+                self.shown.repeated.push(*append);
+                return None;
+            }
+            self.shown.has_read_retry = true;
+        }
+        let append_of = |element: &Value| elements.get(element).map(|at| steps[at as usize]);
         let longest_read = reads.clone().max_by_key(|read| all.list(*read).len());
         let longest = longest_read.map_or(&[][..], |read| all.list(read));
         let begin = appends.len();
@@ -205,9 +207,24 @@ impl<'h> Elements<'h> {
     /// Other elements go into the map.
     const NEAR_MAX: i64 = 1 << 16;
 
-    fn clear(&mut self) {
+    /// Starts over with the appends among these steps, preferring those that did not abort. Returns the elements that
+    /// repeat, each with a second append that may have committed, if there is one.
+    fn fill(&mut self, all: &Transactions<'h>, steps: &[(u32, u32)]) -> FxHashMap<&'h Value, Option<u32>> {
         self.near.clear();
         self.others.clear();
+        let is_aborted = |at: u32| all.all[steps[at as usize].1 as usize].end == End::Aborted;
+        let mut repeats = FxHashMap::default();
+        for (at, (step, _)) in (0..).zip(steps).filter(|(_, (step, _))| all.steps[*step as usize].is_write) {
+            let element = all.steps[*step as usize].value;
+            let Some(earlier) = self.insert(element, at) else { continue };
+            let second = repeats.entry(element).or_insert(None);
+            if is_aborted(at) {
+                self.insert(element, earlier);
+            } else if !is_aborted(earlier) {
+                second.get_or_insert(*step);
+            }
+        }
+        repeats
     }
 
     /// Adds an element; returns the number that it had.

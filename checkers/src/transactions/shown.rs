@@ -15,8 +15,10 @@ pub(super) struct Shown {
     pub nodes: u32,
     /// Anomalies that a few reads prove by themselves.
     pub findings: Findings,
-    /// For each list that is not examined because a value was appended to it twice, the second write.
+    /// For each list that is not examined because a value that was read may have been appended twice, the second write.
     pub repeated: Vec<u32>,
+    /// Whether an element was read that an aborted transaction and another one appended.
+    pub has_read_retry: bool,
     /// A key whose reads fit no order of its committed writes, if there is one.
     pub without_order: Option<u32>,
     /// For each key with several transactions that appended what was never read: these transactions.

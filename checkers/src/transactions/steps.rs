@@ -79,6 +79,17 @@ impl<'h> Transactions<'h> {
             (function, _) => has_lists == (function == StepFunction::Append),
         };
         let mut numbers = KeyNumbers::default();
+        // Usually all steps are packed and on one object, and then their keys have numbers already.
+        let is_packed = |call: Index| {
+            let done = history.partner(call).filter(|done| history.kind(*done) == Kind::Ok);
+            history.packed_steps(done.unwrap_or(call)).is_some()
+        };
+        let is_numbered = history.keys().is_empty()
+            && history.invocations().all(is_packed)
+            && packed.steps().iter().all(fits);
+        if is_numbered {
+            found.keys.extend(packed.keys().iter().map(|key| (None, key)));
+        }
         for call in history.invocations() {
             let completion = history.partner(call);
             let kind = completion.map_or(Kind::Info, |done| history.kind(done));
@@ -90,23 +101,27 @@ impl<'h> Transactions<'h> {
             let (first, object) = (found.steps.len() as u32, history.key_id(call));
             // Only the completion of a committed transaction has answers; others often have an error there.
             let event = completion.filter(|_| end == End::Committed).unwrap_or(call);
-            let mut add = |is_write: bool, key: &'h Value, (value, length): (&'h Value, Option<u32>)| {
-                found.steps.push(Step { key: numbers.of(object, key, &mut found.keys), is_write, value });
+            let mut number = |key: &'h Value| numbers.of(object, key, &mut found.keys);
+            let mut add = |is_write: bool, key: u32, (value, length): (&'h Value, Option<u32>)| {
+                found.steps.push(Step { key, is_write, value });
                 if has_lists {
                     found.lengths.push(length.unwrap_or(value.as_items().unwrap_or_default().len() as u32));
                 }
             };
-            if let Some(steps) = history.packed_steps(event).filter(|steps| steps.iter().all(fits)) {
+            if let Some(steps) =
+                history.packed_steps(event).filter(|steps| is_numbered || steps.iter().all(fits))
+            {
                 for step in steps {
                     let is_write = step.function != StepFunction::Read;
                     let value =
                         if is_write || end == End::Committed { packed.value(step) } else { (NIL, None) };
-                    add(is_write, &packed.keys()[step.key as usize], value);
+                    let key = if is_numbered { step.key } else { number(&packed.keys()[step.key as usize]) };
+                    add(is_write, key, value);
                 }
             } else {
                 let asked = (end == End::Committed).then(|| history.value(call));
                 decode(history.value(event), asked, write, |is_write, key, value| {
-                    add(is_write, key, (value, None))
+                    add(is_write, number(key), (value, None))
                 })
                 .map_err(|what| Malformed { index: event, what })?;
             }

@@ -4,7 +4,7 @@
 //! counterexample become a clause, and a SAT solver revises one of them. A value may have thousands of writes, so a
 //! read gets another candidate only when the clauses cannot be satisfied without one.
 
-use super::accesses::{Accesses, INITIAL};
+use super::accesses::Accesses;
 use super::solver::{is_satisfiable, sat};
 use super::sources::{self, Repeats};
 use super::verify::Schedule;
@@ -31,6 +31,12 @@ struct Search<'s, 'h> {
     all: &'s Transactions<'h>,
     repeats: &'s Repeats,
     owners: Vec<u32>,
+    /// When each transaction probably started and committed.
+    times: Vec<[u32; 2]>,
+    /// [`Repeats::groups`] in the order of those commits.
+    groups: Vec<Vec<u32>>,
+    /// Those commits for each key, in ascending order.
+    commits: Vec<Vec<u32>>,
     sources: Vec<u32>,
     /// By position in [`Repeats::reads`].
     choices: BTreeMap<usize, Choice>,
@@ -39,21 +45,58 @@ struct Search<'s, 'h> {
     sat: batsat::Solver<&'s Work>,
 }
 
+/// `schedule` satisfies the level without the ambiguous reads.
 pub(super) fn solve(
     all: &Transactions<'_>,
     repeats: &Repeats,
     level: &Level,
+    schedule: Option<Schedule>,
+    work: &Work,
+) -> Result<Solution, Exhausted> {
+    // The keys with few candidates come first: their reads make the schedule a better guide for the others.
+    let (mut schedule, mut solved) = (schedule, 0);
+    for part in (1..).map(|power| repeats.up_to(all, 1 << power)) {
+        if schedule.is_none() || part.reads.len() == repeats.reads.len() {
+            break;
+        }
+        if std::mem::replace(&mut solved, part.reads.len()) < part.reads.len() {
+            match search(all, &part, level, schedule, work)? {
+                Ok((_, better)) => schedule = better,
+                violation => return Ok(violation),
+            }
+        }
+    }
+    search(all, repeats, level, schedule, work)
+}
+
+fn search(
+    all: &Transactions<'_>,
+    repeats: &Repeats,
+    level: &Level,
+    schedule: Option<Schedule>,
     work: &Work,
 ) -> Result<Solution, Exhausted> {
     let mut search = Search {
         all,
         repeats,
         owners: sources::owners(all),
+        times: times(all, schedule),
+        groups: Vec::new(),
+        commits: vec![Vec::new(); all.keys.len()],
         sources: repeats.sources.clone(),
         choices: BTreeMap::new(),
         conflicts: Vec::new(),
         sat: sat(work),
     };
+    let mut groups = repeats.groups.clone();
+    groups.iter_mut().for_each(|group| group.sort_by_key(|write| search.commit(*write)));
+    search.groups = groups;
+    for (step, own) in
+        all.steps.iter().zip(&search.owners).filter(|(step, own)| step.is_write && all.is_committed(**own))
+    {
+        search.commits[step.key as usize].push(search.times[*own as usize][1]);
+    }
+    search.commits.iter_mut().for_each(|commits| commits.sort_unstable());
     for (number, (read, _)) in repeats.reads.iter().enumerate() {
         search.sources[*read as usize] = search.candidate(number, 0).expect("it has two");
     }
@@ -76,6 +119,18 @@ pub(super) fn solve(
     }
 }
 
+fn times(all: &Transactions<'_>, schedule: Option<Schedule>) -> Vec<[u32; 2]> {
+    let Some(schedule) = schedule else {
+        return super::guess::ranks(&all.all).into_iter().map(|rank| [rank; 2]).collect();
+    };
+    // An indeterminate transaction that only ambiguous reads saw is not part of it.
+    let or_previous = |last: &mut [u32; 2], own: Option<[u32; 2]>| {
+        *last = own.unwrap_or(*last);
+        Some(*last)
+    };
+    schedule.into_iter().scan([0; 2], or_previous).collect()
+}
+
 fn sorted(mut transactions: Vec<u32>) -> Vec<u32> {
     transactions.sort_unstable();
     transactions.dedup();
@@ -83,15 +138,31 @@ fn sorted(mut transactions: Vec<u32>) -> Vec<u32> {
 }
 
 impl Search<'_, '_> {
-    /// The nearest writes come first, in turn an earlier and a later one.
+    fn commit(&self, write: u32) -> Option<u32> {
+        self.owners.get(write as usize).map(|own| self.times[*own as usize][1])
+    }
+
+    /// When the next write of its key probably committed.
+    fn overwritten(&self, write: u32, key: u32) -> u32 {
+        let commits = &self.commits[key as usize];
+        *commits.get(commits.partition_point(|other| Some(*other) <= self.commit(write))).unwrap_or(&u32::MAX)
+    }
+
+    /// The writes whose values were current nearest to the read come first.
     fn candidate(&self, number: usize, rank: usize) -> Option<u32> {
         let (read, group) = self.repeats.reads[number];
-        let (group, own) = (&self.repeats.groups[group], self.all.range(self.owners[read as usize]));
-        let split =
-            |step: usize| group.partition_point(|write| *write == INITIAL || (*write as usize) < step);
-        let (mut earlier, mut later) =
-            (group[..split(own.start)].iter().rev(), group[split(own.end)..].iter());
-        (0..=rank).flat_map(|_| [earlier.next(), later.next()]).flatten().nth(rank).copied()
+        let (group, reader, key) =
+            (&self.groups[group], self.owners[read as usize], self.all.steps[read as usize].key);
+        let start = self.times[reader as usize][0];
+        let (earlier, later) =
+            group.split_at(group.partition_point(|write| self.commit(*write) < Some(start)));
+        let earlier =
+            earlier.iter().rev().map(|write| (start.saturating_sub(self.overwritten(*write, key)), *write));
+        let later = later.iter().map(|write| (self.commit(*write).unwrap_or(start) - start, *write));
+        let mut near = Vec::from_iter(earlier.take(rank + 2).chain(later.take(rank + 2)));
+        near.retain(|(_, write)| self.owners.get(*write as usize) != Some(&reader));
+        near.sort_by_key(|(distance, _)| *distance);
+        near.get(rank).map(|(_, write)| *write)
     }
 
     /// The transactions of these steps, and those that they read from.

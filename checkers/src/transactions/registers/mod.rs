@@ -9,7 +9,7 @@
 //! | `accesses` | the version that each read saw; parts of a history |
 //! | `known` | the edges that hold in every order, for the search for cycles that lists use too |
 //! | `saturation` | the levels up to causal consistency, in polynomial time |
-//! | `polygraph`, `solver`, `dag` | prefix consistency and the levels that forbid lost updates |
+//! | `guess`, `polygraph`, `solver`, `dag` | prefix consistency and the levels that forbid lost updates |
 //! | `verify` | the check of the solver's order |
 //! | `cases` | the explanation of a violation |
 //! | `work` | limits |
@@ -18,6 +18,7 @@ mod accesses;
 mod ambiguous;
 mod cases;
 mod dag;
+mod guess;
 mod known;
 mod polygraph;
 mod saturation;
@@ -42,7 +43,8 @@ use std::time::Duration;
 use verify::Schedule;
 use work::Work;
 
-/// In a history with more steps, a request for weak levels does not pay for a look at the others.
+/// In a history with more steps, a request for weak levels does not pay for a look at the others. If they hold, that is
+/// so from a tenth of this on.
 pub(super) const SURVEYED_STEPS_MAX: usize = 50_000;
 /// So many passes of the check for causal consistency cost about as much as an easy search.
 const CAUSAL_PASSES_MAX: usize = 16;
@@ -59,14 +61,30 @@ pub(super) fn examine(
     initial: &BTreeMap<Value, Value>,
     effort: &Effort<'_>,
 ) -> Examined {
+    let steps = all.steps.len();
+    if steps > effort.surveyed_steps_max / 10 && !effort.levels.iter().any(|level| level.needs_search()) {
+        let examined = decide(all, initial, effort, false);
+        if steps > effort.surveyed_steps_max
+            || !effort.levels.iter().any(|level| examined.is_ruled_out(level))
+        {
+            return examined;
+        }
+    }
+    decide(all, initial, effort, true)
+}
+
+fn decide(
+    all: &Transactions<'_>,
+    initial: &BTreeMap<Value, Value>,
+    effort: &Effort<'_>,
+    is_surveyed: bool,
+) -> Examined {
     let initial: Vec<&Value> =
         all.keys.iter().map(|(_, key)| initial.get(key).unwrap_or(&Value::Nil)).collect();
     let owners = sources::owners(all);
     let (sources, repeats) = sources::of(all, &initial, &owners);
     let (accesses, mut shown) = Accesses::of(all, &owners, sources);
     drop(owners);
-    let is_surveyed = all.steps.len() <= effort.surveyed_steps_max
-        || effort.levels.iter().any(|level| level.needs_search());
     let mut examined = if is_surveyed {
         let is_complete = known::connect(all, &accesses, &mut shown);
         let mut examined = examined::examine(all, shown, effort);
@@ -230,7 +248,7 @@ impl Decider<'_, '_> {
     ) -> Result<(), Exhausted> {
         let solution = match self.repeats.reads.is_empty() {
             true => Ok((Vec::new(), schedule)),
-            false => ambiguous::solve(self.all, &self.repeats, level, work)?,
+            false => ambiguous::solve(self.all, &self.repeats, level, schedule, work)?,
         };
         match solution {
             Ok((sources, Some(schedule)))

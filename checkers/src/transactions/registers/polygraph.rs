@@ -6,10 +6,13 @@
 //! writers to overlap and lose updates, so each version is a segment, and only their commits are ordered.
 
 use super::accesses::{Access, Accesses, Groups, UNKNOWN};
+use super::guess::{self, Strategy};
+use crate::transactions::cycles::Order;
 use crate::transactions::graph::Edge;
 use crate::transactions::levels::{Excluded, Level};
 use crate::transactions::steps::End;
 use crate::transactions::time;
+use elenchus_core::sorting::OrderBy;
 use std::ops::Range;
 
 /// What an edge follows from, besides the transactions at its ends.
@@ -59,7 +62,7 @@ pub(super) struct Polygraph<'a> {
     pub accesses: &'a Accesses,
     /// The distance between the start node of a transaction, which has its number, and its commit node.
     pub commits: u32,
-    /// For each node its place in the log, which is the first guess of the order.
+    /// For each node its place in the first guess of the order.
     pub ranks: Vec<u32>,
     /// The edges that hold whatever is chosen.
     pub edges: Vec<(u32, u32, Cause)>,
@@ -76,7 +79,11 @@ pub(super) struct Polygraph<'a> {
 
 impl<'a> Polygraph<'a> {
     /// The error has the transactions of a lost update.
-    pub fn of(accesses: &'a Accesses, level: &'a Level) -> Result<Polygraph<'a>, Vec<u32>> {
+    pub fn of(
+        accesses: &'a Accesses,
+        level: &'a Level,
+        strategy: Strategy,
+    ) -> Result<Polygraph<'a>, Vec<u32>> {
         let mut updates = vec![UNKNOWN; accesses.writes.len() + accesses.keys];
         let is_update = |(_, write): &(u32, &Access)| level.keeps_updates && write.seen != UNKNOWN;
         for (version, write) in (0..).zip(&accesses.writes).filter(is_update) {
@@ -90,10 +97,14 @@ impl<'a> Polygraph<'a> {
         }
         let count = accesses.count();
         let commits = if level.cycles == Excluded::Nonadjacent { count } else { 0 };
-        let rank = |node: u32| match accesses.transactions[(node % count) as usize] {
-            one if one.end == End::Committed => one.done,
-            one => one.call,
-        };
+        let (mut ranks, mut timed) = (guess::ranks(&accesses.transactions), accesses.transactions.clone());
+        for own in (0..count).filter(|own| level.order == Order::None && accesses.writes_of(*own).is_empty())
+        {
+            // Nothing depends on it, so it is best placed right after the writes that it read.
+            (ranks[own as usize], timed[own as usize].end) = (0, End::Aborted);
+        }
+        let order = if strategy == Strategy::WritersInOrder { Order::Process } else { level.order };
+        let rank = |node: u32| ranks[(node % count) as usize];
         let mut graph = Polygraph {
             accesses,
             commits,
@@ -107,10 +118,7 @@ impl<'a> Polygraph<'a> {
             level,
         };
         let mut times = Vec::new();
-        graph.ranks.resize(
-            time::connect(&accesses.transactions, level.order, count + commits, &mut times) as usize,
-            0,
-        );
+        graph.ranks.resize(time::connect(&timed, order, count + commits, &mut times) as usize, 0);
         let edge =
             |Edge { from, to, .. }, cause| (if from < count { from + commits } else { from }, to, cause);
         graph.edges.extend(times.into_iter().map(|time| edge(time, Cause::Time)));
@@ -184,6 +192,23 @@ impl<'a> Polygraph<'a> {
                 Some(node)
             }
         }
+    }
+
+    /// The place of a segment in the first guess.
+    pub fn rank(&self, segment: u32) -> u32 {
+        self.ranks[self.segments[segment as usize].commit as usize]
+    }
+
+    /// The segments that follow each other in the first guess, the earliest first.
+    pub fn logged_neighbours(&self) -> Vec<[u32; 2]> {
+        let mut pairs = Vec::new();
+        for key in &self.blind {
+            let mut segments = Vec::from_iter(key.clone());
+            segments.order_by_key(|segment| self.rank(*segment));
+            pairs.extend(segments.windows(2).map(|pair| [pair[0], pair[1]]));
+        }
+        pairs.order_by_key(|[_, second]| self.rank(*second));
+        pairs
     }
 
     pub fn update(&self, slot: u32) -> Option<u32> {

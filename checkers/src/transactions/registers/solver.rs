@@ -8,6 +8,7 @@
 
 use super::accesses::Accesses;
 use super::dag::{Dag, Link, Reachability};
+use super::guess::Strategy;
 use super::polygraph::{Cause, Polygraph, Segment};
 use super::verify::Schedule;
 use super::work::Work;
@@ -28,13 +29,43 @@ const PRUNINGS_MAX: usize = 16;
 
 /// The work of one decision of the SAT solver.
 const DECISION_WORK: usize = 16;
+/// The work of the first attempt with each strategy, for each access. Most histories need less.
+const FIRST_ATTEMPT_WORK: usize = 600;
 
 /// A schedule that satisfies a level, or else transactions that violate it by themselves.
 pub(super) type Solution = Result<Schedule, Vec<u32>>;
 
+/// Tries the strategies in turn, each time with more work.
 pub(super) fn solve(accesses: &Accesses, level: &Level, work: &Work) -> Result<Solution, Exhausted> {
+    let (mut strategies, mut limit) =
+        (Strategy::under(level.order), FIRST_ATTEMPT_WORK * accesses.size().max(1 << 12));
+    if cfg!(test) {
+        // The histories that brute force can decide never need a second attempt.
+        let first = accesses.size() % strategies.len();
+        strategies.rotate_left(first);
+    }
+    while strategies.len() > 1 {
+        for strategy in std::mem::take(&mut strategies) {
+            work.spend(0)?;
+            match work.share(limit, |work| attempt(accesses, level, strategy, work)) {
+                Ok(Err(_)) if strategy == Strategy::WritersInOrder => {}
+                Ok(solution) => return Ok(solution),
+                Err(Exhausted) => strategies.push(strategy),
+            }
+        }
+        limit = limit.saturating_mul(4);
+    }
+    attempt(accesses, level, Strategy::Nearest, work)
+}
+
+fn attempt(
+    accesses: &Accesses,
+    level: &Level,
+    strategy: Strategy,
+    work: &Work,
+) -> Result<Solution, Exhausted> {
     work.spend(16 * accesses.size())?;
-    let mut graph = match Polygraph::of(accesses, level) {
+    let mut graph = match Polygraph::of(accesses, level, strategy) {
         Ok(graph) => graph,
         Err(lost_update) => return Ok(Err(lost_update)),
     };
@@ -48,6 +79,7 @@ pub(super) fn solve(accesses: &Accesses, level: &Level, work: &Work) -> Result<S
         sorted: (0..graph.segments.len() as u32).collect(),
         graph,
         dag,
+        strategy,
         work,
         choices: Vec::new(),
         numbers: FxHashMap::default(),
@@ -96,6 +128,7 @@ struct Clause {
 struct Solver<'s> {
     graph: Polygraph<'s>,
     dag: Dag<Cause>,
+    strategy: Strategy,
     work: &'s Work,
     /// The segments, those of each key in the order of their commits when they were last sorted.
     sorted: Vec<u32>,
@@ -118,6 +151,9 @@ impl Solver<'_> {
             if words == 0 || !self.clauses.is_empty() || self.overlaps().is_empty() || !self.prune(words)? {
                 break;
             }
+        }
+        if self.strategy == Strategy::Logged && self.clauses.is_empty() {
+            self.graph.logged_neighbours().into_iter().try_for_each(|pair| self.choose(pair))?;
         }
         let mut satisfied = 0;
         loop {
@@ -228,11 +264,19 @@ impl Solver<'_> {
         number
     }
 
-    /// Chooses an order for two segments if they still overlap: if possible the one that moves less.
+    /// Chooses an order for two segments if they still overlap.
     fn separate(&mut self, pair @ [one, other]: [u32; 2]) -> Result<(), Exhausted> {
-        let (distance, pair) =
+        let (distance, mut pair) =
             [pair, [other, one]].map(|pair| (self.distance(pair), pair)).into_iter().min().expect("two");
-        if distance >= 0 && self.choice(pair).is_none() {
+        if self.strategy == Strategy::Logged && self.graph.rank(pair[0]) > self.graph.rank(pair[1]) {
+            pair.reverse();
+        }
+        if distance >= 0 { self.choose(pair) } else { self.work.spend(1) }
+    }
+
+    /// Puts two segments into this order if possible, unless they have one.
+    fn choose(&mut self, pair: [u32; 2]) -> Result<(), Exhausted> {
+        if self.choice(pair).is_none() {
             let choice = self.add_choice(pair, false);
             if self.try_insert(choice).is_err() {
                 self.flip(choice);
@@ -310,10 +354,29 @@ impl Solver<'_> {
         self.clauses.push(Clause { literals, cycle });
     }
 
+    /// For each variable the literal that follows the first guess. Those of near segments come last, because swapping
+    /// them disturbs the fewest others.
+    fn logged_orders(&self) -> Vec<Lit> {
+        let order = |choice: &u32| {
+            let Choice { segments, literal, .. } = self.choices[*choice as usize];
+            let [one, other] = segments.map(|segment| self.graph.rank(segment));
+            literal.map(|literal| (one.abs_diff(other), if one < other { literal } else { !literal }))
+        };
+        let mut orders = Vec::from_iter(self.variables.iter().filter_map(order));
+        orders.sort_by_key(|(distance, _)| *distance);
+        orders.into_iter().rev().map(|(_, literal)| literal).collect()
+    }
+
     /// Changes the choices so that they satisfy the clauses so far. The result is false if that is impossible.
     fn revise(&mut self) -> Result<bool, Exhausted> {
-        if !is_satisfiable(&mut self.sat, &[])? {
-            return Ok(false);
+        let mut wishes = if self.strategy == Strategy::Logged { self.logged_orders() } else { Vec::new() };
+        while !is_satisfiable(&mut self.sat, &wishes)? {
+            let Some(weakest) = wishes.iter().rposition(|wish| self.sat.unsat_core_contains_var(wish.var()))
+            else {
+                return Ok(false);
+            };
+            wishes.remove(weakest);
+            self.work.spend(wishes.len())?;
         }
         let variables = self.variables.clone();
         for &choice in &variables {

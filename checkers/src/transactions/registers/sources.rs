@@ -18,6 +18,8 @@ pub(super) struct Repeats {
     pub groups: Vec<Vec<u32>>,
     /// The source of each read, with any candidate for the ambiguous ones. Empty if there are none.
     pub sources: Vec<u32>,
+    /// The same with those reads left out.
+    certain: Vec<u32>,
     /// Whether a repeated value was read. Such reads are assumed not to be dirty.
     pub is_any_read: bool,
 }
@@ -117,6 +119,23 @@ impl Repeats {
                 sources[at] = IGNORED;
             }
         }
+        self.certain = sources.to_vec();
+    }
+
+    /// The same without the ambiguous reads of the keys on which some read has more candidates than this.
+    pub fn up_to(&self, all: &Transactions<'_>, candidates: usize) -> Repeats {
+        let key = |step: usize| all.steps[step].key as usize;
+        let mut is_kept = vec![true; all.keys.len()];
+        self.reads.iter().for_each(|(read, group)| {
+            is_kept[key(*read as usize)] &= self.groups[*group].len() <= candidates
+        });
+        let source = |step: usize| if is_kept[key(step)] { self.sources[step] } else { self.certain[step] };
+        Repeats {
+            reads: self.reads.iter().copied().filter(|(read, _)| is_kept[key(*read as usize)]).collect(),
+            groups: self.groups.clone(),
+            sources: (0..all.steps.len()).map(source).collect(),
+            ..Repeats::default()
+        }
     }
 }
 
@@ -137,7 +156,7 @@ impl<'t, 'h> WriteTable<'t, 'h> {
     }
 
     /// The slot for a step's key and value, and their part of the hash.
-    #[inline]
+    #[inline(always)]
     fn find(&self, step: &Step<'_>) -> (usize, u32) {
         let (hash, mask) = (FxBuildHasher.hash_one((step.key, step.value)), self.slots.len() - 1);
         let (mut slot, tag) = (hash as usize & mask, (hash >> 32) as u32);

@@ -20,6 +20,14 @@ impl Work {
         Work { budget: budget.clone(), limit, spent: Cell::new(0), is_late: Cell::new(false) }
     }
 
+    /// Runs a search that may do only so much of this work.
+    pub fn share<T>(&self, limit: usize, search: impl FnOnce(&Work) -> T) -> T {
+        let share = Work::new(&self.budget, limit.min(self.limit.saturating_sub(self.spent())));
+        let result = search(&share);
+        self.add(share.spent());
+        result
+    }
+
     pub fn spent(&self) -> usize {
         self.spent.get()
     }

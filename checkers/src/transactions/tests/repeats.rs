@@ -1,4 +1,4 @@
-//! Registers with repeated values. A level holds if it does for some choice of the write that each read returned.
+//! Repeated values. A level holds if it does for some choice of the write that each read returned.
 
 use super::cases::{check, expect};
 use super::*;
@@ -102,4 +102,45 @@ fn a_stale_read_is_found_among_many_writes_of_its_value() {
         expect(&check(&lines, "strict-serializable"), validity, "");
         expect(&check(&lines, "serializable"), Validity::Valid, "");
     }
+}
+
+#[test]
+fn brute_force_agrees_on_lists_whose_repeats_aborted_or_were_not_read() {
+    let mut results = [0; 2];
+    for seed in seeds(2_000) {
+        let rng = &mut Seed(seed).rng();
+        let (unique, asked) = (plausible(rng, Objects::Lists), rng.pick(LEVELS));
+        let steps = || unique.iter().flat_map(|one| &one.steps);
+        let is_read =
+            |value: i64| steps().any(|step| matches!(step, Step::Read(_, seen) if seen.contains(&value)));
+        let mut all = unique.clone();
+        for one in &mut all {
+            for step in &mut one.steps {
+                let Step::Append(key, value) = step else { continue };
+                let retried = steps().find_map(|step| match step {
+                    Step::Append(other, value) if other == key && is_read(*value) => Some(*value),
+                    _ => None,
+                });
+                if !is_read(*value) {
+                    *value = retried.filter(|_| one.end == End::Fail).unwrap_or(-7);
+                }
+            }
+        }
+        let checker = Isolation::new(Objects::Lists, vec![asked]);
+        let verdict =
+            checker.check(&small::history(&all, Objects::Lists), &Budget::unlimited()).expect("a verdict");
+        let is_excused = asked.cycles == Excluded::Writes || verdict.why.contains("nothing was checked");
+        if decided(&verdict).is_some() || !is_excused {
+            let holds = small::satisfies(&unique, Objects::Lists, asked);
+            assert_eq!(
+                decided(&verdict),
+                Some(holds),
+                "seed {seed}, {}: {}\n{all:?}",
+                asked.name,
+                verdict.why
+            );
+            results[usize::from(holds)] += 1;
+        }
+    }
+    assert!(results[0] > results[1] / 10, "{results:?}");
 }
