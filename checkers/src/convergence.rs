@@ -11,7 +11,7 @@ use crate::exhibits::count;
 use crate::trial::{Call, Placement, calls_after, final_phase};
 use elenchus_core::budget::Budget;
 use elenchus_core::checker::Checker;
-use elenchus_core::event::Kind;
+use elenchus_core::event::{Index, Kind};
 use elenchus_core::history::{History, Malformed};
 use elenchus_core::process::NodeId;
 use elenchus_core::sorting::OrderBy;
@@ -65,12 +65,12 @@ impl Convergence {
     }
 
     /// The key and the result of a successful read.
-    fn read<'h>(&self, call: &Call<'h>) -> Option<(Value, &'h Value)> {
-        let done = call.completion.filter(|done| done.kind == Kind::Ok)?;
-        match (call.invocation.f, done.value.as_items()) {
-            ("read", _) => Some((call.invocation.key.cloned().unwrap_or(Value::Nil), done.value)),
+    fn read(&self, history: &History, call: &Call<'_>) -> Option<(Value, Value)> {
+        let result = history.uncached_value(call.completion.filter(|done| done.kind == Kind::Ok)?.index);
+        match (call.invocation.f, result.as_items()) {
+            ("read", _) => Some((call.invocation.key.cloned().unwrap_or(Value::Nil), comparable(&result))),
             ("txn", Some([step])) if self.reads_transactions => match step.as_items()? {
-                [f, key, value] if f.as_text() == Some("r") => Some((key.clone(), value)),
+                [f, key, value] if f.as_text() == Some("r") => Some((key.clone(), comparable(value))),
                 _ => None,
             },
             _ => None,
@@ -82,13 +82,30 @@ impl Convergence {
         !self.diverged(history).is_empty()
     }
 
+    /// The keys whose final reads differ. A long trial has too many other answers to keep them all.
+    fn disputed(&self, history: &History, phase: Index) -> BTreeSet<Value> {
+        let (mut first, mut disputed) = (BTreeMap::new(), BTreeSet::new());
+        for read in calls_after(history, phase) {
+            let Some(answer) = self.read(history, &read) else { continue };
+            let first = Call::at(history, *first.entry(answer.0.clone()).or_insert(read.invocation.index));
+            if self.read(history, &first).as_ref() != Some(&answer) {
+                disputed.insert(answer.0);
+            }
+        }
+        disputed
+    }
+
     fn diverged<'h>(&'h self, history: &'h History) -> Vec<Diverged<'h>> {
         let Some((phase, healed)) = final_phase(history) else { return Vec::new() };
         let mut keys: BTreeMap<Value, BTreeMap<usize, Answers<'h>>> = BTreeMap::new();
-        for read in calls_after(history, phase) {
+        let disputed = self.disputed(history, phase);
+        for read in calls_after(history, phase).take_while(|_| !disputed.is_empty()) {
             let Some(node) = self.placement.node_of(read.invocation.process) else { continue };
-            let Some((key, value)) = self.read(&read) else { continue };
-            let (nodes, value) = (keys.entry(key).or_default(), comparable(value));
+            let Some((key, value)) = self.read(history, &read).filter(|(key, _)| disputed.contains(key))
+            else {
+                continue;
+            };
+            let nodes = keys.entry(key).or_default();
             match nodes.get_mut(&node) {
                 Some(answers) if answers.value == value => answers.last = read,
                 _ => drop(nodes.insert(node, Answers { value, first: read, last: read })),

@@ -13,7 +13,7 @@
 
 use crate::exhibits::span;
 use crate::message_faults;
-use crate::trial::{final_phase, joined};
+use crate::trial::{client_events, final_phase, joined};
 use elenchus_core::budget::Budget;
 use elenchus_core::checker::Checker;
 use elenchus_core::event::{Index, Kind};
@@ -139,7 +139,7 @@ impl Measurements {
         let mut measured =
             Measurements { answered_after_faults: last_fault.map(|_| 0), ..Measurements::default() };
         let (mut waiting, mut longest_ns) = (Waiting::default(), 0);
-        for event in history.events().filter(|event| !event.process.is_nemesis()) {
+        for event in client_events(history) {
             let in_main_phase = main_phase_end.is_none_or(|end| event.index < end);
             let is_answer = is_answer(&event);
             if in_main_phase {

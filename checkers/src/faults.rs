@@ -83,7 +83,7 @@ impl Faults {
             };
             let Some(until) = self.serving.iter().map(revived).min().flatten() else { return false };
             let mut ended = (*from..until)
-                .map(|index| history.event(index))
+                .map(|index| history.event_without_value(index))
                 .filter(|event| event.kind != Kind::Invoke && !event.process.is_nemesis());
             ended.clone().any(|done| history.partner(done.index).is_some_and(|call| call > *from))
                 && ended.all(|done| done.kind == Kind::Ok || done.is_refusal())

@@ -124,13 +124,12 @@ fn written<'h>(history: &'h History, exhibit: &Exhibit) -> Option<&'h Value> {
 fn was_seen_after(history: &History, write: &Exhibit, time: Time) -> bool {
     let Some(value) = written(history, write) else { return true };
     let key = history.event(write.call).key;
-    let observes = |event: &EventRef<'_>| match (event.f, event.value) {
+    let observes = |event: &EventRef<'_>| match (event.f, &*history.uncached_value(event.index)) {
         ("read" | "get", read) => read == value,
         ("cas", Value::Vector(pair)) => pair.first() == Some(value),
         _ => false,
     };
-    history
-        .events()
+    crate::trial::client_events(history)
         .any(|event| event.time > time && event.kind == Kind::Ok && event.key == key && observes(&event))
 }
 

@@ -166,7 +166,7 @@ impl Recovery {
     fn operations(&self, history: &History, healing: &Healing) -> Finding {
         let phase = healing.final_phase.0;
         let worked = working_calls(history).filter(|call| ended(history, *call) == Kind::Ok);
-        let mut missing: BTreeSet<&str> = worked.map(|call| history.event(call).f).collect();
+        let mut missing: BTreeSet<&str> = worked.map(|call| history.event_without_value(call).f).collect();
         let completions = || calls_after(history, phase).filter_map(|call| call.completion);
         for answer in completions().filter(|done| done.kind == Kind::Ok || done.is_refusal()) {
             missing.remove(answer.f);

@@ -76,20 +76,6 @@ impl SetFull {
         self.verdict(initial, operations, 0, budget)
     }
 
-    pub(crate) fn check_from(
-        &self,
-        initial: &BTreeSet<Value>,
-        history: &History,
-        budget: &Budget,
-    ) -> Result<Verdict, Malformed> {
-        let settled = match self.is_trial && !self.linearizable {
-            true => final_phase(history).map_or(Index::MAX, |(index, _)| index),
-            false => 0,
-        };
-        Ok(self.verdict(initial, &history.operations(&SetVocabulary)?, settled, budget))
-    }
-
-    /// Reads that begin before the position `settled` may lag behind.
     fn verdict(
         &self,
         initial: &BTreeSet<Value>,
@@ -102,12 +88,43 @@ impl SetFull {
             by_key.entry(operation.op.key()).or_default().push(operation);
         }
         let mut report = Report { linearizable: self.linearizable, settled, ..Report::default() };
-        let adds = operations.iter().filter(|operation| matches!(operation.op, SetOp::Add { .. }));
-        report.lacks_update = lacks_update(adds.map(|add| add.outcome.is_ok()), !initial.is_empty());
-        for (key, own) in &by_key {
-            report.examine(key, initial, own, budget);
+        by_key.iter().for_each(|(key, own)| report.examine(key, initial, own, budget));
+        report.verdict(by_key.len(), initial)
+    }
+
+    pub(crate) fn check_from(
+        &self,
+        initial: &BTreeSet<Value>,
+        history: &History,
+        budget: &Budget,
+    ) -> Result<Verdict, Malformed> {
+        self.check_with(initial, history, &|call| history.operation(&SetVocabulary, call).map(Some), budget)
+    }
+
+    /// Decodes one set at a time: decoded reads take many times the memory that they take in the history.
+    pub(crate) fn check_with(
+        &self,
+        initial: &BTreeSet<Value>,
+        history: &History,
+        decode: &dyn Fn(Index) -> Result<Option<SetOperation>, Malformed>,
+        budget: &Budget,
+    ) -> Result<Verdict, Malformed> {
+        let settled = match self.is_trial && !self.linearizable {
+            true => final_phase(history).map_or(Index::MAX, |(index, _)| index),
+            false => 0,
+        };
+        let mut by_key: BTreeMap<Value, Vec<Index>> = BTreeMap::new();
+        for call in history.invocations() {
+            if let Some(operation) = decode(call)? {
+                by_key.entry(operation.op.key().clone()).or_default().push(call);
+            }
         }
-        report.verdict(by_key.len())
+        let mut report = Report { linearizable: self.linearizable, settled, ..Report::default() };
+        for (key, calls) in &by_key {
+            let own = calls.iter().filter_map(|call| decode(*call).transpose());
+            report.examine(key, initial, &Vec::from_iter(&own.collect::<Result<Vec<_>, _>>()?), budget);
+        }
+        Ok(report.verdict(by_key.len(), initial))
     }
 }
 
@@ -125,10 +142,12 @@ impl Checker for SetFull {
 #[derive(Default)]
 struct Report {
     linearizable: bool,
+    /// Reads that begin before this position may lag behind.
     settled: Index,
     /// The number of elements that are missing from the last read, which began too early to show a loss.
     unsettled: usize,
-    lacks_update: bool,
+    /// Whether an add succeeded, if there was any.
+    has_added: Option<bool>,
     coverage: Coverage,
     reads: usize,
     /// For each set that was not examined, the limit that was reached.
@@ -148,6 +167,9 @@ impl Report {
     ) {
         for operation in operations {
             self.coverage.count(&operation.outcome);
+            if matches!(operation.op, SetOp::Add { .. }) {
+                self.has_added = self.has_added.max(Some(operation.outcome.is_ok()));
+            }
         }
         let reads = match Reads::new(initial, operations, budget) {
             Ok(reads) => reads,
@@ -176,7 +198,7 @@ impl Report {
         }
     }
 
-    fn verdict(mut self, keys: usize) -> Verdict {
+    fn verdict(mut self, keys: usize, initial: &BTreeSet<Value>) -> Verdict {
         self.anomalies.order_by_key(|(status, _)| *status);
         let of = |status: Status| self.statuses.get(status.name()).map_or(0, |(number, _)| *number);
         let verdict = if let Some((_, first)) = self.anomalies.first() {
@@ -201,7 +223,7 @@ impl Report {
                 Validity::Unknown,
                 format!("no final read succeeded, so {missing} may only be late"),
             )
-        } else if self.lacks_update {
+        } else if lacks_update(self.has_added.into_iter(), !initial.is_empty()) {
             Verdict::new(NAME, Validity::Unknown, no_update("add"))
         } else if let Some(why) = self.coverage.vacuous() {
             Verdict::new(NAME, Validity::Unknown, why)

@@ -8,7 +8,7 @@ use elenchus_core::sorting::CollectMap;
 use elenchus_core::value::Value;
 use serde_json::{Map, Value as Json, json};
 
-/// A client operation, not decoded by a vocabulary.
+/// A client operation, without its values.
 #[derive(Clone, Copy)]
 pub(crate) struct Call<'h> {
     pub invocation: EventRef<'h>,
@@ -16,12 +16,18 @@ pub(crate) struct Call<'h> {
 }
 
 impl Call<'_> {
-    fn at(history: &History, index: Index) -> Call<'_> {
+    pub(crate) fn at(history: &History, index: Index) -> Call<'_> {
         Call {
-            invocation: history.event(index),
-            completion: history.partner(index).map(|done| history.event(done)),
+            invocation: history.event_without_value(index),
+            completion: history.partner(index).map(|done| history.event_without_value(done)),
         }
     }
+}
+
+/// The events of the clients, without their values.
+pub(crate) fn client_events(history: &History) -> impl Iterator<Item = EventRef<'_>> {
+    let events = (0..history.len() as Index).map(|index| history.event_without_value(index));
+    events.filter(|event| !event.process.is_nemesis())
 }
 
 /// The client operations that are called after this position.

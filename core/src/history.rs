@@ -9,6 +9,7 @@
 //! order of events is their position.
 
 mod builder;
+mod integer_lists;
 mod packed;
 mod sessions;
 
@@ -26,6 +27,7 @@ use crate::process::Process;
 use crate::time::Time;
 use crate::value::Value;
 use crate::vocabulary::Vocabulary;
+use std::borrow::Cow;
 use std::fmt;
 use std::sync::Arc;
 
@@ -44,20 +46,21 @@ pub struct Malformed {
 pub struct History {
     times: Vec<Time>,
     processes: Vec<Process>,
-    /// The kind in the low two bits, [`PACKED`], [`NEMESIS`] and [`RARE`].
+    /// The kind in the low two bits, [`LIST`], [`PACKED`], [`NEMESIS`] and [`RARE`].
     marks: Vec<u8>,
     functions: Vec<u16>,
     /// Positions in `distinct_keys`, or [`NONE`].
     keys: Vec<u32>,
-    /// Positions in `distinct_values`, the first of which is nil; or the numbers of packed transactions.
+    /// Positions in `distinct_values`, the first of which is nil; or the numbers of packed transactions and lists.
     values: Vec<u32>,
     /// The position of the completion of an invocation and vice versa, or [`NONE`].
     partners: Vec<Index>,
     names: Vec<Arc<str>>,
     distinct_keys: Vec<Value>,
     distinct_values: Vec<Value>,
-    /// By ascending index.
-    rare: Vec<Rare>,
+    /// Events in ascending order, each with a position in `distinct_rare`.
+    rare: Vec<(Index, u32)>,
+    distinct_rare: Vec<Rare>,
     /// For each block of [`BLOCK`] events, the number of entries in `rare` before it.
     rare_before: Vec<u32>,
     /// The positions of the nemesis's events.
@@ -70,9 +73,8 @@ pub struct History {
 }
 
 /// Fields that few events have.
-#[derive(Clone)]
+#[derive(Clone, PartialEq, Hash)]
 struct Rare {
-    index: Index,
     error: Option<Value>,
     extra: Box<[(Arc<str>, Value)]>,
 }
@@ -89,6 +91,8 @@ const RARE: u8 = 0x80;
 const NEMESIS: u8 = 0x40;
 /// The bit of a mark for an event whose value is a packed transaction.
 const PACKED: u8 = 0x20;
+/// The bit of a mark for a completion whose value is a packed list of integers.
+const LIST: u8 = 0x10;
 /// The number of events whose rare fields are searched one by one.
 const BLOCK: usize = 16;
 
@@ -186,6 +190,13 @@ impl History {
     /// When there is none.
     #[inline(always)] // Most callers use a few fields, and the others are then not loaded.
     pub fn event(&self, index: Index) -> EventRef<'_> {
+        EventRef { value: self.value(index), ..self.event_without_value(index) }
+    }
+
+    /// The same with nil as its value, so that a pass over all events does not [unpack](History::packed) them.
+    #[doc(hidden)]
+    #[inline(always)]
+    pub fn event_without_value(&self, index: Index) -> EventRef<'_> {
         let rare = self.rare(index);
         EventRef {
             index,
@@ -194,7 +205,7 @@ impl History {
             kind: self.kind(index),
             f: self.name(index),
             key: self.key(index),
-            value: self.value(index),
+            value: &Value::Nil,
             error: rare.and_then(|rare| rare.error.as_ref()),
             extra: rare.map_or(&[], |rare| &rare.extra),
         }
@@ -252,9 +263,39 @@ impl History {
     /// The value of the event.
     #[inline]
     pub fn value(&self, index: Index) -> &Value {
+        match self.is_packed(index) {
+            false => &self.distinct_values[self.values[index as usize] as usize],
+            true => self.cached_value(index),
+        }
+    }
+
+    /// The same, but the history does not keep a value that it had to unpack.
+    #[doc(hidden)]
+    #[inline]
+    pub fn uncached_value(&self, index: Index) -> Cow<'_, Value> {
+        if self.is_packed(index) { Cow::Owned(self.unpack(index)) } else { Cow::Borrowed(self.value(index)) }
+    }
+
+    #[inline]
+    fn is_packed(&self, index: Index) -> bool {
+        self.marks[index as usize] & (PACKED | LIST) != 0
+    }
+
+    #[cold]
+    fn cached_value(&self, index: Index) -> &Value {
+        let cache = match self.transaction(index) {
+            Some(number) => {
+                &self.packed.values[number as usize][usize::from(self.kind(index) != Kind::Invoke)]
+            }
+            None => self.packed.integer_lists.cache(self.values[index as usize]),
+        };
+        cache.get_or_init(|| Box::new(self.unpack(index)))
+    }
+
+    fn unpack(&self, index: Index) -> Value {
         match self.transaction(index) {
-            None => &self.distinct_values[self.values[index as usize] as usize],
-            Some(number) => self.packed.event_value(number, self.kind(index) != Kind::Invoke),
+            Some(number) => self.packed.unpack(number, self.kind(index) != Kind::Invoke),
+            None => self.packed.integer_lists.unpack(self.values[index as usize]),
         }
     }
 
@@ -271,21 +312,21 @@ impl History {
     /// The values of all events, and nil. Some occur more than once.
     #[inline]
     pub fn values(&self) -> &[Value] {
-        if self.packed.steps.is_empty() {
+        if self.packed.is_empty() {
             return &self.distinct_values;
         }
-        let packed = (0..self.len() as Index).filter(|index| self.transaction(*index).is_some());
+        let packed = (0..self.len() as Index).filter(|index| self.is_packed(*index));
         let all = self.distinct_values.iter().chain(packed.map(|index| self.value(index)));
         self.packed.all_values.get_or_init(|| all.cloned().collect())
     }
 
-    /// The same without those of packed transactions.
+    /// The same without the packed ones.
     #[doc(hidden)]
     pub fn unpacked_values(&self) -> &[Value] {
         &self.distinct_values
     }
 
-    /// The transactions that are stored in a compact form. Asking for the value of such an event creates it, and keeps it.
+    /// The transactions and lists in a compact form. Asking for the value of such an event creates it, and keeps it.
     #[doc(hidden)]
     pub fn packed(&self) -> &Packed {
         &self.packed
@@ -310,10 +351,13 @@ impl History {
         self.has_late_keys
     }
 
-    /// The clients' events that have an error or extra fields.
+    /// The clients' events that have an error or extra fields, without their values.
     #[doc(hidden)]
     pub fn annotated_events(&self) -> impl Iterator<Item = EventRef<'_>> {
-        self.rare.iter().map(|rare| self.event(rare.index)).filter(|event| !event.process.is_nemesis())
+        self.rare
+            .iter()
+            .map(|(index, _)| self.event_without_value(*index))
+            .filter(|event| !event.process.is_nemesis())
     }
 
     /// The functions that clients invoke.
@@ -339,7 +383,9 @@ impl History {
 
     /// The errors of all events, each with its position.
     pub fn errors(&self) -> impl Iterator<Item = (Index, &Value)> {
-        self.rare.iter().filter_map(|rare| Some((rare.index, rare.error.as_ref()?)))
+        self.rare
+            .iter()
+            .filter_map(|(index, at)| Some((*index, self.distinct_rare[*at as usize].error.as_ref()?)))
     }
 
     /// The events of the nemesis, in order.
@@ -380,11 +426,11 @@ impl History {
         vocabulary: &V,
         call: Index,
     ) -> Result<Operation<V::Op, V::Ret>, Malformed> {
-        let invocation = self.event(call);
+        let invocation = self.event_without_value(call);
         let op = vocabulary
-            .decode_op(invocation.f, invocation.key, invocation.value)
+            .decode_op(invocation.f, invocation.key, &self.uncached_value(call))
             .map_err(|what| Malformed { index: call, what })?;
-        let completion = self.partner(call).map(|done| self.event(done));
+        let completion = self.partner(call).map(|done| self.event_without_value(done));
         let outcome = match &completion {
             None => Outcome::info("no completion in the log"),
             Some(completion) => self.outcome(vocabulary, &op, completion)?,
@@ -411,7 +457,9 @@ impl History {
         let malformed = |what| Malformed { index: completion.index, what };
         let decode = |value| vocabulary.decode_ret(op, value).map_err(malformed);
         Ok(match completion.kind {
-            Kind::Ok => Outcome::Ok(vocabulary.decode_ok(op, completion.value).map_err(malformed)?),
+            Kind::Ok => Outcome::Ok(
+                vocabulary.decode_ok(op, &self.uncached_value(completion.index)).map_err(malformed)?,
+            ),
             Kind::Fail => Outcome::Fail(match refusal(completion.error) {
                 Some(saw) => Failure::Refused(saw.map(decode).transpose()?),
                 None => Failure::NotDone(cause(completion)),
@@ -441,7 +489,8 @@ impl History {
         if self.marks[index as usize] & RARE == 0 {
             return None;
         }
-        self.rare[self.rare_before[index as usize / BLOCK] as usize..].iter().find(|rare| rare.index == index)
+        let block = &self.rare[self.rare_before[index as usize / BLOCK] as usize..];
+        block.iter().find(|(own, _)| *own == index).map(|(_, at)| &self.distinct_rare[*at as usize])
     }
 }
 

@@ -97,8 +97,8 @@ impl Folder {
     pub fn read(path: &Path) -> Result<Folder, ReportError> {
         let file = path.join(file::HISTORY);
         let mut source = File::open(&file).map_err(|e| ReportError::at(&file, e))?;
-        let (_, recording) =
-            history_file::read(&mut source, Some(Format::Jsonl)).map_err(|e| ReportError::at(&file, e))?;
+        let (_, recording) = history_file::read_packed(&mut source, Some(Format::Jsonl))
+            .map_err(|e| ReportError::at(&file, e))?;
         Folder::with_history(path, recording)
     }
 

@@ -52,12 +52,10 @@ pub enum Role {
 pub struct Op {
     /// Position of its invocation in the log.
     pub call: Index,
-    /// Position of its completion of any kind, if the log holds one.
-    pub done: Option<Index>,
     /// When it was invoked, in nanoseconds of the trial.
     pub called: u64,
-    /// When its completion was logged, if it was.
-    pub ended: Option<u64>,
+    /// When its completion was logged, unless it is open. A long trial has too many operations for an `Option` here.
+    pub(crate) until: u64,
     /// The process that performed it.
     pub process: u32,
     /// Its row in a timeline.
@@ -73,9 +71,14 @@ pub struct Op {
 }
 
 impl Op {
+    /// When its completion was logged, if it was.
+    pub fn ended(&self) -> Option<u64> {
+        (self.outcome != Outcome::Open).then_some(self.until)
+    }
+
     /// The time from the call to the completion in nanoseconds, if there is a completion.
     pub fn took(&self) -> Option<u64> {
-        self.ended.map(|ended| ended.saturating_sub(self.called))
+        self.ended().map(|ended| ended.saturating_sub(self.called))
     }
 }
 
@@ -106,9 +109,8 @@ impl Operations {
             });
             operations.all.push(Op {
                 call,
-                done,
                 called: history.time(call).0,
-                ended: done.map(|done| history.time(done).0),
+                until: done.map_or(0, |done| history.time(done).0),
                 process: history.process(call).0,
                 lane: 0,
                 f,
@@ -120,7 +122,7 @@ impl Operations {
         operations.keys = keys;
         operations.lanes = match concurrency {
             Some(slots) if slots > 0 => assign_slots(&mut operations.all, slots),
-            _ => share_lanes(&mut operations.all),
+            _ => share_lanes(history, &mut operations.all),
         };
         operations
     }
@@ -162,10 +164,10 @@ fn assign_slots(all: &mut [Op], slots: u32) -> u32 {
 }
 
 /// Gives each process the lowest lane whose last process had ended before it began.
-fn share_lanes(all: &mut [Op]) -> u32 {
+fn share_lanes(history: &History, all: &mut [Op]) -> u32 {
     let mut lifetimes: BTreeMap<u32, (Index, Index)> = BTreeMap::new();
     for op in all.iter() {
-        let end = op.done.unwrap_or(Index::MAX);
+        let end = history.partner(op.call).unwrap_or(Index::MAX);
         let entry = lifetimes.entry(op.process).or_insert((op.call, end));
         entry.1 = entry.1.max(end);
     }
@@ -199,16 +201,17 @@ fn outcome_of(done: Option<Kind>) -> Outcome {
 /// The arguments and the result of an operation in at most `chars_max` characters: `1`, `→ 3`, `[1 2] ·
 /// refused, saw 5`. The function, the key and the outcome are shown beside it.
 pub fn text_of(history: &History, op: &Op, chars_max: usize, secrets: &Secrets) -> String {
-    let asked = history.event(op.call).value;
-    let done = op.done.map(|index| history.event(index));
+    let asked = &*history.uncached_value(op.call);
+    let done = history.partner(op.call).map(|index| history.event_without_value(index));
     let mut text = String::new();
     if !asked.is_nil() {
         text.push_str(&value_text(asked, chars_max));
     }
     let Some(done) = done else { return text };
+    let result = &*history.uncached_value(done.index);
     let part = match (done.kind, done.error) {
-        (Kind::Ok, _) if done.value == asked && !asked.is_nil() => String::new(),
-        (Kind::Ok, _) => format!("→ {}", value_text(done.value, chars_max)),
+        (Kind::Ok, _) if result == asked && !asked.is_nil() => String::new(),
+        (Kind::Ok, _) => format!("→ {}", value_text(result, chars_max)),
         (_, Some(error)) => format!("· {}", error_text(error, chars_max, secrets)),
         (_, None) => String::new(),
     };

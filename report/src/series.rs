@@ -44,7 +44,7 @@ impl Series {
         let at = |time: u64| ((time / step) as usize).min(steps - 1);
         let mut took: Vec<Vec<u64>> = vec![Vec::new(); steps];
         for op in operations {
-            let Some(ended) = op.ended else { continue };
+            let Some(ended) = op.ended() else { continue };
             if op.outcome != Outcome::Open {
                 series.ended[at(ended)][op.outcome as usize] += 1;
             }
@@ -62,7 +62,7 @@ impl Series {
     fn count_open(&mut self, operations: &[Op], at: impl Fn(u64) -> usize) {
         // Calls are in order already, unless a clock ran backwards.
         let mut calls: Vec<u64> = operations.iter().map(|op| op.called).collect();
-        let mut ends: Vec<u64> = operations.iter().filter_map(|op| op.ended).collect();
+        let mut ends: Vec<u64> = operations.iter().filter_map(Op::ended).collect();
         calls.sort_unstable();
         ends.sort_unstable();
         let (mut called, mut ended) = (0, 0);
@@ -121,8 +121,17 @@ mod tests {
     use crate::operations::Role;
 
     fn op(called: u64, ended: Option<u64>, outcome: Outcome) -> Op {
-        let done = ended.map(|_| 1);
-        Op { call: 0, done, called, ended, process: 0, lane: 0, f: 0, key: None, outcome, role: Role::None }
+        Op {
+            call: 0,
+            called,
+            until: ended.unwrap_or(0),
+            process: 0,
+            lane: 0,
+            f: 0,
+            key: None,
+            outcome,
+            role: Role::None,
+        }
     }
 
     #[test]

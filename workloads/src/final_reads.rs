@@ -16,6 +16,7 @@ use elenchus_core::quantity::Span;
 use elenchus_core::sorting::CollectMap;
 use elenchus_core::time::Time;
 use std::collections::{BTreeMap, VecDeque};
+use std::rc::Rc;
 use std::time::Duration;
 
 /// How long the nodes have to converge.
@@ -54,8 +55,8 @@ pub(crate) struct FinalReads<O, R, K> {
     lists: Option<Vec<List<K>>>,
     /// The open reads.
     open: BTreeMap<Slot, K>,
-    /// The last answer of each node that answered.
-    answers: BTreeMap<K, BTreeMap<u32, R>>,
+    /// The last answer of each node that answered, for the objects that may be read again.
+    answers: BTreeMap<K, BTreeMap<u32, Rc<R>>>,
     /// When the first reads began, and when the current ones did.
     began: Option<(Time, Time)>,
     audit: Option<Box<dyn Audit<O, R, K>>>,
@@ -102,9 +103,26 @@ impl<O, R, K: Ord + Clone> FinalReads<O, R, K> {
 }
 
 impl<O, R: Clone, K: Ord + Clone> FinalReads<O, R, K> {
+    /// Records an answer, and forgets an object that the first round has settled.
+    fn keep(&mut self, object: K, node: u32, answer: &R, slots: u32) {
+        let answers = self.answers.entry(object.clone()).or_default();
+        // A slow node leaves many objects unsettled. Only an audit can tell answers that agree apart.
+        let same = answers.values().find(|other| self.audit.is_none() && (self.agree)(answer, other));
+        answers.insert(node, same.cloned().unwrap_or_else(|| Rc::new(answer.clone())));
+        if answers.len() == self.nodes.min(slots) as usize
+            && self.began.is_some_and(|(first, last)| first == last)
+            && answers.values().all(|other| (self.agree)(answer, other))
+            && !self.audit.as_ref().is_some_and(|audit| {
+                audit.lacks_write(&object, &Vec::from_iter(answers.values().map(Rc::as_ref)))
+            })
+        {
+            self.answers.remove(&object);
+        }
+    }
+
     /// The objects for which the nodes gave different answers.
     fn disputed(&self) -> Vec<K> {
-        let differ = |answers: &BTreeMap<u32, R>| {
+        let differ = |answers: &BTreeMap<u32, Rc<R>>| {
             let mut answers = answers.values();
             answers.next().is_some_and(|first| answers.any(|other| !(self.agree)(first, other)))
         };
@@ -116,8 +134,8 @@ impl<O, R: Clone, K: Ord + Clone> FinalReads<O, R, K> {
     /// and while writes are still appearing, otherwise a sample.
     fn suspects(&mut self, is_last_round: bool) -> Vec<K> {
         let Some(audit) = &self.audit else { return Vec::new() };
-        let lacks_write = |(object, answers): &(&K, &BTreeMap<u32, R>)| {
-            audit.lacks_write(object, &answers.values().collect::<Vec<_>>())
+        let lacks_write = |(object, answers): &(&K, &BTreeMap<u32, Rc<R>>)| {
+            audit.lacks_write(object, &answers.values().map(Rc::as_ref).collect::<Vec<_>>())
         };
         let mut suspects: Vec<K> = self.answers.iter().filter(lacks_write).map(|(k, _)| k.clone()).collect();
         let before = std::mem::replace(&mut self.lacking, suspects.len());
@@ -190,7 +208,7 @@ impl<O, R: Clone, K: Ord + Clone> Generator<O, R> for FinalReads<O, R, K> {
                 let Some(object) = self.open.remove(&event.slot) else { return };
                 let node = event.slot.0 % self.nodes;
                 if let Outcome::Ok(answer) = outcome {
-                    self.answers.entry(object).or_default().insert(node, answer.clone());
+                    self.keep(object, node, answer, cx.concurrency());
                 } else {
                     let list = &mut self.lists(cx.concurrency())[node as usize];
                     list.left.push_back(object);

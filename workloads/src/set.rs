@@ -51,7 +51,7 @@ pub enum Adding {
 }
 
 /// The most adds to a set before it is replaced, so that reading or rewriting it stays cheap.
-const ELEMENTS_MAX: u32 = 250;
+pub(crate) const ELEMENTS_MAX: u32 = 250;
 
 /// The workload.
 pub struct Set {

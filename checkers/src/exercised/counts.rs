@@ -22,10 +22,10 @@ pub(super) struct Counts {
 }
 
 /// The hash of a key or value. A collision can only change a count by one.
-type Id = u64;
+type Id = u32;
 
 fn id(value: &Value) -> Id {
-    FxBuildHasher.hash_one(value)
+    FxBuildHasher.hash_one(value) as Id
 }
 
 impl Counts {
@@ -41,23 +41,23 @@ impl Counts {
         let mut racing = FxHashSet::default();
         // By key and value, where each write that has not been read back was acknowledged.
         let mut unread: FxHashMap<Id, FxHashMap<Id, _>> = FxHashMap::default();
-        for event in history.events().filter(|event| !event.process.is_nemesis()) {
-            let call = match history.partner(event.index) {
-                Some(call) if event.kind != Kind::Invoke => history.event(call),
-                _ => event,
-            };
+        for event in crate::trial::client_events(history) {
+            let call = history.partner(event.index).map_or(event.index, |other| other.min(event.index));
+            let call = EventRef { value: &history.uncached_value(call), ..history.event_without_value(call) };
             let is_write = Access::of(call.f, call.value, rules.writes.as_deref()) == Access::Write;
             let keys = if is_write { keys(&call, rules.has_pairs) } else { Vec::new() };
             if event.kind == Kind::Invoke {
                 counts.has_cas |= call.f == "cas";
-                if keys.iter().any(|key| open.get(key).is_some_and(|writes| *writes > 0)) {
+                if keys.iter().any(|key| open.contains_key(key)) {
                     racing.insert(call.index);
                 }
                 keys.into_iter().for_each(|key| *open.entry(key).or_default() += 1);
                 continue;
             }
             for key in keys {
-                open.entry(key).and_modify(|writes| *writes -= 1);
+                if let Some(writes @ 2..) = open.remove(&key) {
+                    open.insert(key, writes - 1);
+                }
             }
             let is_answered = event.kind == Kind::Ok || event.is_refusal();
             counts.racing += usize::from(racing.remove(&call.index) && is_answered);
@@ -66,9 +66,13 @@ impl Counts {
                 continue;
             }
             counts.deletes += usize::from(call.f == "delete" || call.f == "write" && call.value.is_nil());
+            if !counts.has_faults {
+                continue;
+            }
+            let event = EventRef { value: &history.uncached_value(event.index), ..event };
             let ended = faults.partition_point(|(end, _)| *end < call.index);
             let began = faults[..ended].last().map_or(0, |(_, began)| *began);
-            for (is_written, key, value) in effects(&call, &event, is_write).filter(|_| counts.has_faults) {
+            for (is_written, key, value) in effects(&call, &event, is_write) {
                 let writes = unread.entry(id(key)).or_default();
                 if is_written {
                     writes.insert(id(value), event.index);

@@ -10,7 +10,7 @@
 //!
 //! The result is checked as a mutex whose tokens increase with each hold ([`FencedMutex`]).
 
-use super::vocabulary::{GuardedOp, GuardedRet, GuardedVocabulary};
+use super::vocabulary::{GuardedOp, GuardedRet, without_answered_reads};
 use crate::linearizability::check_operations;
 use crate::models::fenced_mutex::FencedMutex;
 use crate::models::lock::{Action, LockOp, LockRet};
@@ -36,7 +36,7 @@ impl Checker for MutualExclusion {
     }
 
     fn check(&self, history: &History, budget: &Budget) -> Result<Verdict, Malformed> {
-        let operations = history.operations(&GuardedVocabulary)?;
+        let operations = without_answered_reads(history)?;
         let holds = holds(history, &operations);
         let mut verdict = check_operations(&FencedMutex::default(), &holds, budget);
         verdict.checker = NAME.into();

@@ -20,7 +20,7 @@ use elenchus_core::budget::Budget;
 use elenchus_core::checker::Checker;
 use elenchus_core::history::{History, Malformed};
 use elenchus_core::verdict::Verdict;
-use vocabulary::{GuardedOp, GuardedVocabulary, of_sets};
+use vocabulary::{GuardedOp, GuardedVocabulary, of_sets, without_answered_reads};
 
 /// Checks that the guarded set contains all added elements.
 #[derive(Clone, Copy, Debug, Default)]
@@ -32,8 +32,8 @@ impl Checker for GuardedSet {
     }
 
     fn check(&self, history: &History, budget: &Budget) -> Result<Verdict, Malformed> {
-        let operations = history.operations(&GuardedVocabulary)?;
-        Ok(SetFull::linearizable().judge(&of_sets(&operations), budget))
+        let decode = |call| Ok(of_sets(&[history.operation(&GuardedVocabulary, call)?]).pop());
+        SetFull::linearizable().check_with(&Default::default(), history, &decode, budget)
     }
 }
 
@@ -51,7 +51,7 @@ impl Checker for Guarded {
     }
 
     fn check(&self, history: &History, budget: &Budget) -> Result<Verdict, Malformed> {
-        let operations = history.operations(&GuardedVocabulary)?;
+        let operations = without_answered_reads(history)?;
         let is_foreign = |op: &GuardedOp| match op {
             GuardedOp::Lock(_) => false,
             GuardedOp::AddUnder { .. } => !self.fencing,

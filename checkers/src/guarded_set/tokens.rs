@@ -5,7 +5,7 @@
 //! acquire, and no two grants have the same token. Nothing else is required: if a lock is held twice, the
 //! tokens must still show which grant came later.
 
-use super::vocabulary::{GuardedOp, GuardedRet, GuardedVocabulary};
+use super::vocabulary::{GuardedOp, GuardedRet, without_answered_reads};
 use crate::models::lock::{Action, LockRet};
 use elenchus_core::budget::Budget;
 use elenchus_core::checker::Checker;
@@ -32,7 +32,7 @@ impl Checker for FencingTokens {
     }
 
     fn check(&self, history: &History, _budget: &Budget) -> Result<Verdict, Malformed> {
-        let operations = history.operations(&GuardedVocabulary)?;
+        let operations = without_answered_reads(history)?;
         let mut by_lock: BTreeMap<&Value, Vec<(i64, &Guarded)>> = BTreeMap::new();
         let mut without_token = 0_usize;
         for operation in operations.iter().filter(|operation| is_grant(operation)) {

@@ -5,6 +5,7 @@
 
 use crate::models::lock::{LockOp, LockRet, LockVocabulary};
 use crate::models::set::{SetOp, SetRet, SetVocabulary};
+use elenchus_core::history::{History, Malformed, Operations};
 use elenchus_core::operation::Operation;
 use elenchus_core::value::Value;
 use elenchus_core::workload::{Call, Vocabulary};
@@ -121,6 +122,12 @@ impl Vocabulary for GuardedVocabulary {
             GuardedOp::AddUnder { .. } => Ok(GuardedRet::Set(SetRet::Done)),
         }
     }
+}
+
+/// The operations that can concern the lock. The others take most of the memory.
+pub(super) fn without_answered_reads(history: &History) -> Result<Operations<GuardedVocabulary>, Malformed> {
+    let all = history.invocations().map(|call| history.operation(&GuardedVocabulary, call));
+    all.filter(|it| !matches!(it, Ok(Operation { op: GuardedOp::Set(SetOp::Read { .. }), outcome, .. }) if outcome.is_ok())).collect()
 }
 
 /// Only the operations of the set.

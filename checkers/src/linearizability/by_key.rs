@@ -6,6 +6,7 @@
 use super::Subject;
 use super::judge::{Answer, Finding, Limits, run_jobs};
 use super::recorded_keys::{Examined, RecordedKeys};
+use super::unexamined::Unexamined;
 use super::verdict::{ANOMALIES_MAX, overall_verdict};
 use crate::lint;
 use crate::vacuity::Coverage;
@@ -17,10 +18,12 @@ use elenchus_core::sorting::OrderBy;
 use elenchus_core::verdict::Verdict;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use std::sync::Mutex;
 
 /// A key with more operations is checked only at the end: it is in use for long, and would be checked again
 /// and again.
 const AHEAD_MAX: usize = 4_096;
+const SHORT_MAX: usize = 16;
 /// A history with fewer events is decoded before any search, so that a malformed one is refused at once.
 const DECODED_FIRST_MAX: usize = 1 << 18;
 
@@ -53,6 +56,24 @@ impl Key {
     fn still_valid(&self, recorded: &dyn RecordedKeys, history: &History) -> Option<Examined> {
         let (valid, count) = self.valid.as_ref()?;
         recorded.extended(history, valid, &self.calls[*count..])
+    }
+}
+
+/// What the verdict needs of the keys.
+#[derive(Default)]
+struct Results {
+    findings: Vec<Finding<usize>>,
+    excerpts: BTreeMap<usize, Vec<Index>>,
+    coverage: Coverage,
+    unexamined: Unexamined,
+}
+
+impl Results {
+    fn add(&mut self, examined: Examined) {
+        self.unexamined.merge(examined.unexamined);
+        self.coverage.merge(&examined.coverage);
+        self.excerpts.extend(examined.excerpt.map(|calls| (examined.key, calls)));
+        self.findings.push(examined.result.finding(examined.key, Vec::new()));
     }
 }
 
@@ -89,27 +110,38 @@ impl<'c> ByKey<'c> {
         Ok(())
     }
 
-    /// The result of each key. The longest keys are checked first.
+    /// The result of each key. The longest keys are checked first, and short ones in the order of the log, which keeps
+    /// their events in the cache.
     fn examine_all(
         &self,
         history: &History,
         budget: &Budget,
         watch: &dyn Watch,
-    ) -> Result<Vec<Examined>, Malformed> {
+    ) -> Result<Results, Malformed> {
         let parts = self.keys.len();
         let mut numbers: Vec<usize> = (0..parts).collect();
-        numbers.order_by_key(|number| Reverse(self.keys[*number].calls.len()));
+        numbers.order_by_key(|number| Reverse(self.keys[*number].calls.len().max(SHORT_MAX)));
+        let results = Mutex::new(Results { findings: Vec::with_capacity(parts), ..Results::default() });
         let limits = Limits::new(budget, parts);
-        let results = run_jobs(parts, budget.threads_max, &|part| {
+        // Threads would spend more time on sharing such keys than on checking them.
+        let are_tiny = parts > AHEAD_MAX
+            && self.keys[numbers[0]].calls.len() <= 4 * SHORT_MAX
+            && history.len() < SHORT_MAX * parts;
+        let errors = run_jobs(parts, if are_tiny { 1 } else { budget.threads_max }, &|part| {
             let (key, known) = (&self.keys[numbers[part]], watch.begins(part));
             let (examined, anomaly) = match key.still_valid(&*self.recorded, history) {
                 Some(valid) => (valid, None),
-                None => self.recorded.examine(history, numbers[part], &key.calls, known, &limits)?,
+                None => self
+                    .recorded
+                    .examine(history, numbers[part], &key.calls, known, &limits)
+                    .map_err(Box::new)?,
             };
             watch.decided(Decided { part, parts, validity: examined.result.validity(), anomaly });
-            Ok(examined)
+            results.lock().expect("adding does not panic").add(examined);
+            Ok(())
         });
-        results.into_iter().collect()
+        errors.into_iter().collect::<Result<(), Box<Malformed>>>().map_err(|error| *error)?;
+        Ok(results.into_inner().expect("adding does not panic"))
     }
 
     /// Gives the findings that fail first their operations, as indices into the returned calls.
@@ -141,15 +173,11 @@ impl<'c> ByKey<'c> {
         budget: &Budget,
         watch: &dyn Watch,
     ) -> Result<Verdict, Malformed> {
-        let (mut unexamined, mut coverage) = (self.recorded.prepare(history)?, Coverage::default());
+        let prepared = self.recorded.prepare(history)?;
         self.assign(history)?;
-        let (mut findings, mut excerpts) = (Vec::with_capacity(self.keys.len()), BTreeMap::new());
-        for examined in self.examine_all(history, budget, watch)? {
-            unexamined.merge(examined.unexamined);
-            coverage.merge(&examined.coverage);
-            excerpts.extend(examined.excerpt.map(|calls| (examined.key, calls)));
-            findings.push(examined.result.finding(examined.key, Vec::new()));
-        }
+        let Results { mut findings, excerpts, coverage, mut unexamined } =
+            self.examine_all(history, budget, watch)?;
+        unexamined.merge(prepared);
         let ranks = self.recorded.ranks();
         findings.order_by_key(|finding| ranks[finding.key]);
         let calls = self.calls_for_evidence(&mut findings, &excerpts);

@@ -19,6 +19,8 @@ use std::collections::BTreeMap;
 /// Unless the model accepts them all or finds the part that fails, the key is checked as usual.
 const HELD_MAX: usize = if cfg!(test) { 0 } else { 1 << 14 };
 
+const GUESSED_ARGUMENTS: usize = 4_093;
+
 /// The result of a key, and what the verdict counts of it.
 #[derive(Clone)]
 pub(super) struct Examined {
@@ -77,7 +79,8 @@ pub(super) struct ModelKeys<'c, M: Insight, V: Vocabulary> {
     checker: &'c Linearizability<M, V>,
     keys: Vec<M::Key>,
     numbers: BTreeMap<M::Key, usize>,
-    /// For each key of the log, the model's key that it had last. It is nearly always the same.
+    /// For each key of the log, the model's key that it had last. It is nearly always the same. Without a
+    /// key, the argument stands in for it, as an element of a set does.
     guesses: Vec<usize>,
     final_states: Vec<Option<M::State>>,
     /// All operations, if the checker has a preparation.
@@ -181,8 +184,9 @@ impl<V: Vocabulary, M: Insight<Op = V::Op, Ret = V::Ret>> RecordedKeys for Model
         } else {
             self.decode(history, call)?.op
         };
+        let argument = || history.value(call).as_int().map_or(0, |n| n as usize % GUESSED_ARGUMENTS);
         let (key, logged) =
-            (self.checker.model.key(&op), history.key_id(call).map_or(0, |id| id as usize + 1));
+            (self.checker.model.key(&op), history.key_id(call).map_or_else(argument, |id| id as usize));
         if self.guesses.len() <= logged {
             self.guesses.resize(logged + 1, 0);
         }
@@ -210,7 +214,7 @@ impl<V: Vocabulary, M: Insight<Op = V::Op, Ret = V::Ret>> RecordedKeys for Model
         known: Option<Known>,
         limits: &Limits<'_>,
     ) -> Result<(Examined, Option<Anomaly>), Malformed> {
-        let (model, observed_at) = (&self.checker.model, self.last_observation(history, calls));
+        let model = &self.checker.model;
         let of = |result| Examined {
             key,
             result,
@@ -223,6 +227,7 @@ impl<V: Vocabulary, M: Insight<Op = V::Op, Ret = V::Ret>> RecordedKeys for Model
             judge_part(model, key, operations, &(0..operations.len()).collect::<Vec<_>>(), limits)
         };
         if known.is_none() && calls.get(HELD_MAX).is_some() && !limits.budget.is_over() {
+            let observed_at = self.last_observation(history, calls);
             // The first run of the stream counts the operations.
             let (mut examined, mut is_whole) = (of(KeyResult::of(Known::Valid)), None);
             let scan = model.scan(calls.len(), &mut |take| {
@@ -249,6 +254,8 @@ impl<V: Vocabulary, M: Insight<Op = V::Op, Ret = V::Ret>> RecordedKeys for Model
             }
         }
         let operations = self.decode_all(history, calls)?;
+        let observed = operations.iter().rposition(|operation| observes(model, operation));
+        let observed_at = observed.map(|at| calls[at]);
         let mut examined = of(known.map_or_else(|| judge(&operations), KeyResult::of));
         operations.iter().for_each(|operation| self.count(history, operation, observed_at, &mut examined));
         let anomaly = examined.result.anomaly(model, key, &operations);

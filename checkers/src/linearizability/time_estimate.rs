@@ -12,6 +12,9 @@ use elenchus_core::budget::Budget;
 use std::cell::Cell;
 use std::time::{Duration, Instant};
 
+/// For a key with so few operations, reading the clock takes longer than the shortcut.
+const UNTIMED_MAX: usize = 8;
+
 /// The answer would come after the deadline.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct OutOfTime;
@@ -47,6 +50,9 @@ impl<'b> TimeEstimate<'b> {
         model: &M,
         tasks: &[Task<'_, M>],
     ) -> Result<Option<Shortcut>, OutOfTime> {
+        if self.operations <= UNTIMED_MAX {
+            return Ok(model.shortcut(tasks));
+        }
         if !self.has_time(tasks.len()) {
             return Err(OutOfTime);
         }

@@ -123,7 +123,7 @@ fn compound_argument(history: &History) -> Option<Index> {
 }
 
 fn has_collections(history: &History) -> bool {
-    !history.packed().steps().is_empty() || history.values().iter().any(is_compound)
+    !history.packed().is_empty() || history.values().iter().any(is_compound)
 }
 
 fn is_compound(value: &Value) -> bool {

@@ -93,7 +93,7 @@ impl Ranges {
         let has_route = |node: &&NodeId| {
             let Some(&(_, booted)) = placement.boots.get(node.as_str()) else { return false };
             let since = created.max(booted);
-            (since..side.from.0).rev().map(|index| history.event(index)).any(|event| {
+            (since..side.from.0).rev().map(|index| history.event_without_value(index)).any(|event| {
                 silence::node_of(&event, slot_nodes) == Some(*node)
                     && silence::is_answer(&event)
                     && history.partner(event.index).is_some_and(|call| call > since)

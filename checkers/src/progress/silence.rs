@@ -38,10 +38,12 @@ pub(super) fn of(history: &History, period: &Period, rules: &Progress) -> (Vec<I
         }
         writes.clear();
     };
-    for event in (period.from.0..period.until.0).map(|index| history.event(index)) {
+    for event in (period.from.0..period.until.0).map(|index| history.event_without_value(index)) {
         let is_of_quorum =
             node_of(&event, &rules.slot_nodes).is_some_and(|node| period.clients.contains(node));
-        let is_write = || Access::of(event.f, event.value, rules.writes.as_deref()) == Access::Write;
+        let call = history.partner(event.index).map_or(event.index, |other| other.min(event.index));
+        let is_write =
+            || Access::of(event.f, &history.uncached_value(call), rules.writes.as_deref()) == Access::Write;
         if !is_of_quorum || !is_write() || !is_of_range(&event) {
             continue;
         }

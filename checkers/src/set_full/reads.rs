@@ -8,7 +8,8 @@ use elenchus_core::budget::Budget;
 use elenchus_core::event::Index;
 use elenchus_core::outcome::Outcome;
 use elenchus_core::value::Value;
-use std::collections::{BTreeSet, HashMap};
+use rustc_hash::FxHashMap;
+use std::collections::BTreeSet;
 
 /// A read that succeeded, with the numbers of its elements in ascending order.
 struct Read<'h> {
@@ -20,7 +21,7 @@ struct Read<'h> {
 /// The reads of one set that succeeded, in the order of their calls.
 pub(super) struct Reads<'h> {
     reads: Vec<Read<'h>>,
-    numbers: HashMap<&'h Value, u32>,
+    numbers: FxHashMap<&'h Value, u32>,
     /// The elements by number, in the order of first occurrence.
     values: Vec<&'h Value>,
     /// The number of initial elements; these come first.
@@ -35,8 +36,12 @@ impl<'h> Reads<'h> {
         budget: &Budget,
     ) -> Result<Reads<'h>, Spent> {
         let mut bytes = 0;
-        let mut all =
-            Reads { reads: Vec::new(), numbers: HashMap::new(), values: Vec::new(), initial: initial.len() };
+        let mut all = Reads {
+            reads: Vec::new(),
+            numbers: FxHashMap::default(),
+            values: Vec::new(),
+            initial: initial.len(),
+        };
         for element in initial {
             all.intern(element);
         }

@@ -161,7 +161,7 @@ pub(super) trait PlainReader {
 
 /// The number that a text begins with, and its length. It has at most 19 digits, and no leading zero.
 #[inline(always)]
-fn leading_number(rest: &[u8]) -> Option<(u64, usize)> {
+pub(super) fn leading_number(rest: &[u8]) -> Option<(u64, usize)> {
     let (mut number, mut digits) = (0u64, 0);
     // Eight digits at once, without a branch for each.
     const BYTES: u64 = u64::MAX / 0xff;

@@ -1,12 +1,14 @@
 //! Builds a history, one event at a time, and refuses the first event that cannot be part of one.
 
 use super::packed::{Packer, ParsedStep};
-use super::{BLOCK, History, Malformed, NEMESIS, NONE, PACKED, RARE, Rare};
+use super::{BLOCK, History, LIST, Malformed, NEMESIS, NONE, PACKED, RARE, Rare};
 use crate::event::{Event, Index, Kind};
 use crate::process::Process;
 use crate::time::Time;
 use crate::value::Value;
+use rustc_hash::{FxBuildHasher, FxHashMap};
 use std::collections::{HashMap, HashSet};
+use std::hash::BuildHasher;
 use std::sync::Arc;
 
 /// Builds a history. Each event is stored in columns at once, so the caller need not keep it.
@@ -17,6 +19,8 @@ pub struct HistoryBuilder {
     key_ids: HashMap<Value, u32>,
     recent_keys: RecentIntegers,
     recent_values: RecentIntegers,
+    /// Positions in `distinct_rare`, by a part of the hash. Errors and the names of nodes repeat.
+    recent_rare: FxHashMap<u16, u32>,
     extra_names: HashSet<Arc<str>>,
     /// Processes that the file names by a text, in the order of their first events.
     named_processes: HashMap<Box<str>, u32>,
@@ -55,6 +59,7 @@ impl HistoryBuilder {
                 distinct_keys: Vec::new(),
                 distinct_values: vec![Value::Nil],
                 rare: Vec::new(),
+                distinct_rare: Vec::new(),
                 rare_before: Vec::new(),
                 of_nemesis: Vec::new(),
                 span: (Time::MAX, Time::ZERO),
@@ -67,6 +72,7 @@ impl HistoryBuilder {
             key_ids: HashMap::new(),
             recent_keys: RecentIntegers::default(),
             recent_values: RecentIntegers::default(),
+            recent_rare: FxHashMap::default(),
             extra_names: HashSet::new(),
             named_processes: HashMap::new(),
             refused: None,
@@ -74,7 +80,7 @@ impl HistoryBuilder {
         }
     }
 
-    /// A builder that packs transactions. Their values are missing from its history until that is sealed.
+    /// A builder that packs transactions and lists.
     pub(crate) fn packing() -> HistoryBuilder {
         HistoryBuilder { packer: Some(Packer::default()), ..HistoryBuilder::new() }
     }
@@ -106,6 +112,11 @@ impl HistoryBuilder {
         &self.history
     }
 
+    /// Drops the result of [`History::values`], which further events make incomplete.
+    pub(crate) fn expect_more(&mut self) {
+        self.history.packed.all_values.take();
+    }
+
     /// The finished history.
     pub fn seal(self) -> History {
         let mut history = self.history;
@@ -119,7 +130,7 @@ impl HistoryBuilder {
         history.distinct_keys.shrink_to_fit();
         history.distinct_values.shrink_to_fit();
         history.rare.shrink_to_fit();
-        *history.packed = self.packer.unwrap_or_default().packed;
+        history.packed.all_values.take();
         history.packed.steps.shrink_to_fit();
         history
     }
@@ -154,8 +165,7 @@ impl HistoryBuilder {
         }
         if draft.error.is_some() || !draft.extra.is_empty() {
             mark |= RARE;
-            let rare = Rare { index, error: draft.error, extra: draft.extra.into() };
-            self.history.rare.push(rare);
+            self.push_rare(index, Rare { error: draft.error, extra: draft.extra.into() });
         }
         let key = self.key(draft.key, partner);
         let value = match draft.steps.is_empty() && !matches!(draft.value, Value::Vector(_)) {
@@ -172,6 +182,17 @@ impl HistoryBuilder {
         history.values.push(value);
         history.partners.push(partner.unwrap_or(NONE));
         Ok(())
+    }
+
+    #[inline(never)]
+    fn push_rare(&mut self, index: Index, rare: Rare) {
+        let all = &mut self.history.distinct_rare;
+        let position = self.recent_rare.entry(FxBuildHasher.hash_one(&rare) as u16).or_insert(NONE);
+        if all.get(*position as usize) != Some(&rare) {
+            *position = all.len() as u32;
+            all.push(rare);
+        }
+        self.history.rare.push((index, *position));
     }
 
     /// The process with this name, for files that number none. Its number is above those that files usually have.
@@ -278,7 +299,7 @@ impl HistoryBuilder {
         id
     }
 
-    /// Stores a vector or the steps of a transaction. If they are packed, the result is the number of the transaction.
+    /// Stores a vector or the steps of a transaction. If they are packed, the result is their number.
     #[inline(never)]
     fn vector(
         &mut self,
@@ -292,11 +313,21 @@ impl HistoryBuilder {
             let steps = if steps.is_empty() { &mut split[..] } else { &mut *steps };
             let number = match partner {
                 _ if steps.is_empty() => None,
-                None => packer.invoke(steps),
-                Some(call) => self.history.transaction(call).filter(|number| packer.complete(*number, steps)),
+                None => packer.invoke(&mut self.history.packed, steps),
+                Some(call) => self
+                    .history
+                    .transaction(call)
+                    .filter(|number| packer.complete(&mut self.history.packed, *number, steps)),
             };
             if let Some(number) = number {
                 *mark |= PACKED;
+                return number;
+            }
+            let History { packed, keys, processes, .. } = &mut self.history;
+            if let Some(call) = partner.map(|call| call as usize)
+                && let Some(number) = packed.integer_lists.push(&value, keys[call], processes[call].0)
+            {
+                *mark |= LIST;
                 return number;
             }
         }
@@ -334,7 +365,7 @@ fn push(value: Value, values: &mut Vec<Value>) -> u32 {
     (values.len() - 1) as u32
 }
 
-/// The positions of recent integers in a list, by their low bits. A read mostly returns a value that was just written.
+/// The positions of recent integers and booleans in a list, by their low bits. A read mostly returns a value that was just written.
 #[derive(Default)]
 struct RecentIntegers(Vec<u32>);
 
@@ -350,14 +381,16 @@ impl RecentIntegers {
         values: &mut Vec<Value>,
         otherwise: impl FnOnce(Value, &mut Vec<Value>) -> u32,
     ) -> u32 {
-        let Some(number) = value.as_int().filter(|_| events >= Self::SIZE) else {
-            return otherwise(value, values);
+        let slot = match value {
+            Value::Int(number) if events >= Self::SIZE => number as usize % Self::SIZE,
+            Value::Bool(truth) if events >= Self::SIZE => usize::from(truth),
+            _ => return otherwise(value, values),
         };
         if self.0.is_empty() {
             self.0 = vec![NONE; Self::SIZE];
         }
-        let position = &mut self.0[number as usize % Self::SIZE];
-        if values.get(*position as usize).and_then(Value::as_int) != Some(number) {
+        let position = &mut self.0[slot];
+        if values.get(*position as usize) != Some(&value) {
             *position = otherwise(value, values);
         }
         *position

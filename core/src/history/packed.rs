@@ -4,6 +4,7 @@
 //! read of a list repeats the earlier ones. The isolation checker reads this form. The value of an event is only
 //! created if something asks for it.
 
+use super::integer_lists::IntegerLists;
 use crate::value::Value;
 use rustc_hash::FxHashMap;
 use std::ops::Range;
@@ -90,7 +91,7 @@ pub(crate) enum StepValue {
     },
 }
 
-/// The transactions of a history.
+/// The transactions of a history, and its other reads of lists.
 #[derive(Clone, Debug, Default)]
 pub struct Packed {
     keys: Vec<Value>,
@@ -99,12 +100,18 @@ pub struct Packed {
     ends: Vec<u32>,
     lists: Vec<Value>,
     /// The value of each transaction's invocation, and that of its completion.
-    values: Vec<[OnceLock<Box<Value>>; 2]>,
+    pub(super) values: Vec<[OnceLock<Box<Value>>; 2]>,
+    pub(super) integer_lists: IntegerLists,
     /// The result of [`super::History::values`].
     pub(super) all_values: OnceLock<Vec<Value>>,
 }
 
 impl Packed {
+    /// Whether no event is packed.
+    pub fn is_empty(&self) -> bool {
+        self.steps.is_empty() && self.integer_lists.is_empty()
+    }
+
     /// The keys of the steps, each once.
     pub fn keys(&self) -> &[Value] {
         &self.keys
@@ -136,8 +143,7 @@ impl Packed {
         self.ends.len() as u32 - 1
     }
 
-    #[cold]
-    pub(super) fn event_value(&self, transaction: u32, is_completion: bool) -> &Value {
+    pub(super) fn unpack(&self, transaction: u32, is_completion: bool) -> Value {
         let unpack = |step: &PackedStep| {
             let value = match self.value(step) {
                 _ if step.function == StepFunction::Read && !is_completion => Value::Nil,
@@ -149,44 +155,47 @@ impl Packed {
             let key = self.keys[step.key as usize].clone();
             ParsedStep { function: step.function, is_keyword: step.is_keyword, key, value }
         };
-        self.values[transaction as usize][usize::from(is_completion)].get_or_init(|| {
-            Box::new(ParsedStep::join(self.steps[self.range(transaction)].iter().map(unpack)))
-        })
+        ParsedStep::join(self.steps[self.range(transaction)].iter().map(unpack))
     }
 }
 
 /// Builds a [`Packed`].
 #[derive(Default)]
 pub(crate) struct Packer {
-    pub packed: Packed,
-    numbers: FxHashMap<Value, u32>,
+    /// The numbers of the keys. Most are integers, whose entries take 12 bytes instead of 32, and so stay in the cache.
+    integers: FxHashMap<(u32, u32), u32>,
+    others: FxHashMap<Value, u32>,
     /// For each key the list that its latest read used.
     latest_lists: Vec<Option<u32>>,
 }
 
 impl Packer {
-    #[inline]
-    pub fn push(&mut self, ParsedStep { function, is_keyword, key, value }: ParsedStep) {
-        let keys = &mut self.packed.keys;
-        let key = *self.numbers.entry(key).or_insert_with_key(|key| {
-            keys.push(key.clone());
-            self.latest_lists.push(None);
-            keys.len() as u32 - 1
-        });
-        self.packed.steps.push(PackedStep { key, function, is_keyword, value: StepValue::Own(value) });
+    #[inline(always)]
+    pub fn push(&mut self, packed: &mut Packed, ParsedStep { function, is_keyword, key, value }: ParsedStep) {
+        let mut add = |key: Value| {
+            packed.keys.push(key);
+            packed.keys.len() as u32 - 1
+        };
+        let key = match key {
+            Value::Int(n) => {
+                *self.integers.entry((n as u32, (n >> 32) as u32)).or_insert_with(|| add(Value::Int(n)))
+            }
+            key => *self.others.entry(key).or_insert_with_key(|key| add(key.clone())),
+        };
+        packed.steps.push(PackedStep { key, function, is_keyword, value: StepValue::Own(value) });
     }
 
     /// Takes the steps of an invocation, unless a read has a result. Returns the number of the transaction.
-    pub fn invoke(&mut self, steps: &mut [ParsedStep]) -> Option<u32> {
-        let end = u32::try_from(self.packed.steps.len() + steps.len()).ok()?;
+    pub fn invoke(&mut self, packed: &mut Packed, steps: &mut [ParsedStep]) -> Option<u32> {
+        let end = u32::try_from(packed.steps.len() + steps.len()).ok()?;
         steps.iter().all(|step| step.function != StepFunction::Read || step.value.is_nil()).then_some(())?;
-        steps.iter_mut().for_each(|step| self.push(step.take()));
-        Some(self.packed.end_transaction(end))
+        steps.iter_mut().for_each(|step| self.push(packed, step.take()));
+        Some(packed.end_transaction(end))
     }
 
     /// Takes the results of a transaction's reads, unless the completion differs in anything else.
-    pub fn complete(&mut self, transaction: u32, steps: &mut [ParsedStep]) -> bool {
-        let (packed, range) = (&self.packed, self.packed.range(transaction));
+    pub fn complete(&mut self, packed: &mut Packed, transaction: u32, steps: &mut [ParsedStep]) -> bool {
+        let range = packed.range(transaction);
         let is_same = |(asked, step): (&PackedStep, &ParsedStep)| {
             (asked.function, asked.is_keyword) == (step.function, step.is_keyword)
                 && packed.keys[asked.key as usize] == step.key
@@ -196,21 +205,22 @@ impl Packer {
             return false;
         }
         for (at, step) in range.zip(steps).filter(|(_, step)| step.function == StepFunction::Read) {
-            self.packed.steps[at].value = self.share(self.packed.steps[at].key, &mut step.value);
+            packed.steps[at].value = self.share(packed, packed.steps[at].key, &mut step.value);
         }
         true
     }
 
     /// Leaves a list that is not needed in `read`, so that the thread that allocated it also frees it. Otherwise the two
     /// threads would wait for the allocator's lock.
-    fn share(&mut self, key: u32, read: &mut Value) -> StepValue {
+    fn share(&mut self, packed: &mut Packed, key: u32, read: &mut Value) -> StepValue {
         let (items, length) = match &*read {
             Value::Vector(items) if (1..=u32::MAX as usize).contains(&items.len()) => {
                 (items, items.len() as u32)
             }
             _ => return StepValue::Own(std::mem::replace(read, Value::Nil)),
         };
-        let (lists, latest) = (&mut self.packed.lists, &mut self.latest_lists[key as usize]);
+        self.latest_lists.resize(packed.keys.len(), None);
+        let (lists, latest) = (&mut packed.lists, &mut self.latest_lists[key as usize]);
         if let Some(list) = *latest {
             let known = lists[list as usize].as_items().unwrap_or_default();
             if known.iter().zip(items).all(|(one, other)| one == other) {

@@ -3,7 +3,7 @@
 //! Each transaction becomes an invocation directly followed by its completion. Only the order within each process is
 //! meaningful.
 
-use super::packed::{Packer, ParsedStep, StepFunction, StepValue};
+use super::packed::{Packed, Packer, ParsedStep, StepFunction, StepValue};
 use super::{Draft, History, HistoryBuilder, Malformed, PACKED};
 use crate::event::Kind;
 use crate::process::Process;
@@ -14,7 +14,8 @@ use std::ops::Range;
 /// Collects the steps of transactions on registers, which may be interleaved.
 #[derive(Default)]
 pub(crate) struct SessionsBuilder {
-    pub packer: Packer,
+    pub packed: Packed,
+    packer: Packer,
     /// Each transaction's process, and whether it committed.
     pub transactions: Vec<(Process, bool)>,
     /// Consecutive steps of one transaction.
@@ -25,10 +26,11 @@ pub(crate) struct SessionsBuilder {
 
 impl SessionsBuilder {
     /// Adds a step to a transaction of `transactions`.
+    #[inline(always)]
     pub fn push(&mut self, transaction: u32, is_write: bool, key: Value, value: Value) {
-        let at = self.packer.packed.steps.len() as u32;
+        let at = self.packed.steps.len() as u32;
         let function = if is_write { StepFunction::Write } else { StepFunction::Read };
-        self.packer.push(ParsedStep { function, is_keyword: true, key, value });
+        self.packer.push(&mut self.packed, ParsedStep { function, is_keyword: true, key, value });
         match self.runs.last_mut() {
             Some((last, run)) if *last == transaction => run.end += 1,
             _ => self.runs.push((transaction, at..at + 1)),
@@ -40,7 +42,7 @@ impl SessionsBuilder {
     pub fn remove_setup(&mut self) -> bool {
         let Some(&(first, _)) = self.transactions.first() else { return false };
         let is_setup = |(transaction, run): &&(u32, Range<u32>)| {
-            let mut steps = self.packer.packed.steps[run.start as usize..run.end as usize].iter();
+            let mut steps = self.packed.steps[run.start as usize..run.end as usize].iter();
             self.transactions[*transaction as usize] == (first, true)
                 && steps.all(|step| {
                     step.function == StepFunction::Write && step.value == StepValue::Own(Value::Nil)
@@ -58,7 +60,7 @@ impl SessionsBuilder {
 
     /// The history with the transactions in the order of their ranks, and without those that have no steps.
     pub fn seal(mut self, rank: impl Fn(u32) -> u64) -> Result<History, Malformed> {
-        let mut packed = self.packer.packed;
+        let mut packed = self.packed;
         let place = |(transaction, _): &(u32, Range<u32>)| (rank(*transaction), *transaction);
         if self.has_gaps || !self.runs.is_sorted_by_key(place) {
             self.runs.sort_by_key(place);

@@ -80,6 +80,12 @@ pub struct GrowingLog {
 }
 
 impl GrowingLog {
+    /// An empty log that is stored as by [`read_packed`].
+    #[doc(hidden)]
+    pub fn packed() -> GrowingLog {
+        GrowingLog { stream: Stream::new(HistoryBuilder::packing()), text: Vec::new() }
+    }
+
     /// Reads one more block, or as much as there is. Returns whether there may be more.
     pub fn read_on(&mut self, source: &mut dyn Read) -> Result<bool, HistoryError> {
         let (has_more, mut block) = (read_block(source, &mut self.text)?, Block::default());

@@ -9,6 +9,7 @@ use std::cmp::Ordering;
 use std::hash::{Hash, Hasher};
 
 impl Value {
+    #[inline]
     fn rank(&self) -> u8 {
         match self {
             Value::Nil => 0,
@@ -82,7 +83,15 @@ impl PartialEq for Value {
 impl Eq for Value {}
 
 impl Hash for Value {
+    #[inline]
     fn hash<H: Hasher>(&self, state: &mut H) {
+        if let Value::Int(n) = self { (self.rank(), n).hash(state) } else { self.hash_any(state) }
+    }
+}
+
+impl Value {
+    #[inline(never)]
+    fn hash_any<H: Hasher>(&self, state: &mut H) {
         state.write_u8(self.rank());
         match self {
             Value::Nil => {}

@@ -44,7 +44,7 @@ fn marks(brush: &mut Brush<'_>, content: &Content, area: Area, pitch: f64) -> Re
     for op in &content.operations.all {
         let column = |time: u64| (place(content, time) * columns as f64) as usize;
         let from = column(op.called).min(columns - 1);
-        let until = column(op.ended.unwrap_or(content.end)).clamp(from, columns - 1);
+        let until = column(op.ended().unwrap_or(content.end)).clamp(from, columns - 1);
         for cell in &mut counts[op.lane as usize * columns..][from..=until] {
             cell[op.outcome as usize] += 1;
         }

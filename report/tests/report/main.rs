@@ -188,7 +188,7 @@ fn the_report_of_an_interrupted_trial_has_open_operations_and_faults() {
     let content = content_of(&folder);
     assert_eq!(content.validity, Validity::Unknown);
     assert_eq!(content.why, "linearizability: The trial was interrupted.");
-    assert!(content.operations.all.iter().any(|op| op.outcome == Outcome::Open && op.ended.is_none()));
+    assert!(content.operations.all.iter().any(|op| op.outcome == Outcome::Open && op.ended().is_none()));
     assert!(!content.faults[0].healed);
     assert_eq!(content.faults[0].until, content.end);
     assert_eq!(content.remarks, ["The trial did not complete: it was interrupted: Ctrl-C."]);

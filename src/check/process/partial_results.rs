@@ -115,7 +115,10 @@ impl Watch for Reporter {
             state.news.anomalies.extend(part.anomaly.map(|anomaly| (part.part, anomaly)));
         }
         let was_stale = std::mem::replace(&mut state.stale, true);
-        if urgent || self.known.is_some() || state.said.is_none_or(|said| said.elapsed() >= INTERVAL) {
+        if urgent
+            || self.known.is_some()
+            || !was_stale && state.said.is_none_or(|said| said.elapsed() >= INTERVAL)
+        {
             state.say();
         } else if !was_stale {
             self.news.notify_one();

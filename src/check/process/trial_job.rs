@@ -127,7 +127,7 @@ fn observe(trial: &RecordedTrial, registry: &Registry, budget: &Budget) -> Resul
 }
 
 fn read(job: &Job) -> Result<Recording, HistoryError> {
-    Ok(history_file::read(&mut ReportedFile::open(&job.history())?, Some(Format::Jsonl))?.1)
+    Ok(history_file::read_packed(&mut ReportedFile::open(&job.history())?, Some(Format::Jsonl))?.1)
 }
 
 /// Reads and checks the history until `end` is closed. Returns all of it.
@@ -140,7 +140,7 @@ fn follow(
     let runs_after = |pause| end.recv_timeout(pause) == Err(RecvTimeoutError::Timeout);
     // The file exists once the cluster is ready.
     while !job.history().exists() && runs_after(PAUSE) {}
-    let (mut file, mut log) = (File::open(job.history())?, GrowingLog::default());
+    let (mut file, mut log) = (File::open(job.history())?, GrowingLog::packed());
     while runs_after(PAUSE) {
         limits::lift();
         while log.read_on(&mut file)? && runs_after(Duration::ZERO) {}

@@ -99,7 +99,7 @@ fn misnamed_key(history: &History, fields: &BTreeSet<&str>) -> Option<String> {
 
 /// Operations whose arguments or results were all taken as nil.
 fn missing_value(history: &History, fields: &BTreeSet<&str>, is_built_in: bool) -> Option<String> {
-    let has_values = history.unpacked_values().len() > 1 || !history.packed().steps().is_empty();
+    let has_values = history.unpacked_values().len() > 1 || !history.packed().is_empty();
     if fields.is_empty() && has_values {
         return None;
     }

@@ -5,6 +5,7 @@
 //! has a new process, which does not hold the lock. After a release the client does not hold the lock either,
 //! whatever the outcome.
 
+use crate::set::ELEMENTS_MAX;
 use elenchus_checkers::guarded_set::vocabulary::{GuardedOp, GuardedRet};
 use elenchus_checkers::models::lock::{self, Holder, LockOp, LockRet};
 use elenchus_checkers::models::set::SetOp;
@@ -35,6 +36,8 @@ struct ProcessState {
     process: Process,
     /// How many acquires it has called.
     acquires: u32,
+    /// The lock that it used last.
+    key: i64,
     stage: Stage,
 }
 
@@ -55,10 +58,10 @@ impl LockOperations {
     }
 
     fn state(&mut self, slot: Slot, process: Process) -> &mut ProcessState {
-        let new = ProcessState { process, acquires: 0, stage: Stage::Free };
+        let new = ProcessState { process, acquires: 0, key: 0, stage: Stage::Free };
         let state = self.states.entry(slot).or_insert(new);
         if state.process != process {
-            *state = ProcessState { process, acquires: 0, stage: Stage::Free };
+            *state = ProcessState { process, acquires: 0, key: 0, stage: Stage::Free };
         }
         state
     }
@@ -76,10 +79,17 @@ impl LockOperations {
 impl Generator<GuardedOp, GuardedRet> for LockOperations {
     fn next(&mut self, cx: &mut Context) -> Next<GuardedOp> {
         let Some(slot) = cx.pick() else { return Next::Wait(None) };
-        let (process, key) = (cx.process(slot), Value::Int(i64::from(slot.0 / self.group)));
+        let (process, groups) = (cx.process(slot), i64::from(cx.concurrency().div_ceil(self.group)));
+        // Every add rewrites its set, so full sets are replaced, with their locks.
+        let current =
+            self.next / (i64::from(ELEMENTS_MAX) * groups) * groups + i64::from(slot.0 / self.group);
         let reads = self.rng.chance(1, READ_EVERY);
         let fencing = self.fencing;
         let state = self.state(slot, process);
+        if state.stage == Stage::Free {
+            state.key = current;
+        }
+        let key = Value::Int(state.key);
         let holder = |hold| Holder { owner: Value::Int(i64::from(process.0)), hold };
         let op = match state.stage {
             Stage::Free if reads => GuardedOp::Set(SetOp::Read { key }),

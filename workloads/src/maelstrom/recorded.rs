@@ -63,6 +63,7 @@ pub fn final_phase(history: &History) -> Option<Index> {
 /// An operation of a client.
 pub(super) struct Op<'h> {
     pub call: EventRef<'h>,
+    /// Without its value in the workloads with sets: see [`Recorded::contents`].
     pub done: Option<EventRef<'h>>,
     /// Whether it was invoked after the nodes had time to converge.
     pub is_final: bool,
@@ -88,10 +89,19 @@ impl<'h> Op<'h> {
 /// The operations of a history, in the order of their invocations.
 pub(super) struct Recorded<'h> {
     pub ops: Vec<Op<'h>>,
+    history: &'h History,
     placement: &'h Placement,
 }
 
 impl<'h> Recorded<'h> {
+    /// The elements that a read of a set returned. All reads together may not fit into memory.
+    pub fn contents(&self, done: &EventRef<'_>) -> Vec<Value> {
+        match self.history.uncached_value(done.index).into_owned() {
+            Value::Vector(items) | Value::List(items) | Value::Set(items) => items.into(),
+            _ => Vec::new(),
+        }
+    }
+
     /// The node that served an operation, or else its process.
     pub fn node(&self, op: &Op<'_>) -> String {
         let process = op.call.process;
@@ -148,7 +158,7 @@ impl<'h> Recorded<'h> {
         if let Some(node) = self.placement.node(call.process) {
             text += &format!(" on {node}");
         }
-        match op.ok() {
+        match op.ok().map(|done| self.history.event(done.index)) {
             Some(done) if done.value == call.value => {}
             Some(done) => text += &format!(" → {}", json(done.value)),
             None => text += if op.has_failed() { " failed" } else { " (indeterminate)" },
@@ -204,17 +214,20 @@ pub(super) fn expect(event: &EventRef<'_>, fits: bool, what: &str) -> Result<(),
 }
 
 /// Refuses a recorded operation that the checkers would skip or misread.
-fn validate(challenge: Challenge, op: &Op<'_>) -> Result<(), Malformed> {
+fn validate(history: &History, challenge: Challenge, op: &Op<'_>) -> Result<(), Malformed> {
     match (challenge, op.call.f, op.ok()) {
         (Challenge::Kafka, ..) => kafka::validate(op),
         (Challenge::GCounter | Challenge::PnCounter, "add", _) => {
             expect(&op.call, op.call.value.as_int().is_some(), "a 64-bit integer")
         }
-        (Challenge::Broadcast | Challenge::GSet, "read", Some(done)) => expect(
-            done,
-            matches!(done.value, Value::Nil | Value::Vector(_) | Value::List(_) | Value::Set(_)),
-            "a list",
-        ),
+        (Challenge::Broadcast | Challenge::GSet, "read", Some(done)) => {
+            let done = EventRef { value: &history.uncached_value(done.index), ..*done };
+            expect(
+                &done,
+                matches!(done.value, Value::Nil | Value::Vector(_) | Value::List(_) | Value::Set(_)),
+                "a list",
+            )
+        }
         _ => Ok(()),
     }
 }
@@ -235,20 +248,23 @@ impl Checker for Rule {
 
     fn check(&self, history: &History, _budget: &Budget) -> Result<Verdict, Malformed> {
         let final_phase = final_phase(history).unwrap_or(Index::MAX);
+        let has_sets = matches!(self.challenge, Challenge::Broadcast | Challenge::GSet);
+        let completion = if has_sets { History::event_without_value } else { History::event };
         let op = |call| Op {
             call: history.event(call),
-            done: history.partner(call).map(|done| history.event(done)),
+            done: history.partner(call).map(|done| completion(history, done)),
             is_final: call >= final_phase,
         };
         let mut objects: BTreeMap<Option<&Value>, Vec<Op<'_>>> = BTreeMap::new();
         for op in history.invocations().map(op) {
-            validate(self.challenge, &op)?;
+            validate(history, self.challenge, &op)?;
             // Replies are well formed or not, whatever their keys.
             let key = op.call.key.filter(|key| !key.is_nil() && self.name != super::REPLIES);
             objects.entry(key).or_default().push(op);
         }
-        let (keys, check) =
-            (objects.len(), |ops| (self.check)(self.name, &Recorded { ops, placement: &self.placement }));
+        let (keys, check) = (objects.len(), |ops| {
+            (self.check)(self.name, &Recorded { ops, history, placement: &self.placement })
+        });
         let verdicts = objects.into_iter().map(|(key, ops)| (key, check(ops)));
         let Some((key, mut worst)) = verdicts.rev().max_by_key(|(_, verdict)| verdict.validity) else {
             return Ok(check(Vec::new()));

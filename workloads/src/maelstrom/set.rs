@@ -11,6 +11,7 @@ use elenchus_core::plain::to_json;
 use elenchus_core::sorting::{CollectMap, OrderBy};
 use elenchus_core::value::Value;
 use elenchus_core::verdict::{Anomaly, Verdict};
+use rustc_hash::{FxHashMap, FxHashSet};
 use serde_json::{Map, Value as Json};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -46,15 +47,8 @@ impl Element<'_, '_> {
     }
 }
 
-fn contents<'h>(read: &EventRef<'h>) -> &'h [Value] {
-    match read.value {
-        Value::Vector(items) | Value::List(items) | Value::Set(items) => items,
-        _ => &[],
-    }
-}
-
 fn elements<'r, 'h>(recorded: &'r Recorded<'h>) -> Vec<Element<'r, 'h>> {
-    let (mut elements, mut positions) = (Vec::<Element<'_, '_>>::new(), BTreeMap::new());
+    let (mut elements, mut positions) = (Vec::<Element<'_, '_>>::new(), FxHashMap::default());
     for add in recorded.ops.iter().filter(|op| op.call.f != "read") {
         let element = Element { add, known: add.ok(), absent: None, is_stable: false };
         // A recorded history may add an element again.
@@ -69,7 +63,7 @@ fn elements<'r, 'h>(recorded: &'r Recorded<'h>) -> Vec<Element<'r, 'h>> {
     let (mut everywhere, mut seen_in): (Vec<usize>, _) =
         ((0..elements.len()).collect(), vec![usize::MAX; elements.len()]);
     for (nth, (read, done)) in recorded.reads().rev().enumerate() {
-        for at in contents(done).iter().filter_map(|value| positions.get(value).copied()) {
+        for at in recorded.contents(done).iter().filter_map(|value| positions.get(value).copied()) {
             let element = &mut elements[at];
             seen_in[at] = nth;
             element.is_stable |= nth == 0;
@@ -90,7 +84,8 @@ fn lost(recorded: &Recorded<'_>, element: &Element<'_, '_>, class: &str, read: &
     let last: BTreeMap<String, _> =
         later.map(|(read, done)| (recorded.node(read), (read, done))).collect_map();
     let nodes = |has: bool| {
-        let nodes = last.iter().filter(|(_, (_, done))| contents(done).contains(element.value()) == has);
+        let nodes =
+            last.iter().filter(|(_, (_, done))| recorded.contents(done).contains(element.value()) == has);
         distinct(nodes.map(|(node, _)| node.clone()))
     };
     let (having, lacking) = (nodes(true), nodes(false));
@@ -169,7 +164,7 @@ pub(super) fn replicas(name: &str, recorded: &Recorded<'_>) -> Verdict {
     let finals = || recorded.reads().filter(|(read, _)| read.is_final);
     let mut missing = BTreeMap::new();
     for (read, done) in finals() {
-        let contents: BTreeSet<&Value> = contents(done).iter().collect();
+        let contents: BTreeSet<Value> = recorded.contents(done).into_iter().collect();
         let is_missing = |element: &Element<'_, '_>| {
             element.known.is_some_and(|known| known.index < read.call.index)
                 && !contents.contains(element.value())
@@ -178,11 +173,15 @@ pub(super) fn replicas(name: &str, recorded: &Recorded<'_>) -> Verdict {
             .extend(elements.iter().enumerate().filter(|(_, one)| is_missing(one)).map(|(at, _)| (at, read)));
     }
     let possible = elements.iter().filter(|element| !element.add.has_failed());
-    let possible: BTreeSet<&Value> = possible.map(Element::value).collect();
+    let possible: FxHashSet<&Value> = possible.map(Element::value).collect();
     let mut invented = BTreeMap::new();
     for (read, done) in recorded.reads().rev() {
         invented.extend(
-            contents(done).iter().filter(|value| !possible.contains(value)).map(|value| (value, read)),
+            recorded
+                .contents(done)
+                .into_iter()
+                .filter(|value| !possible.contains(value))
+                .map(|value| (value, read)),
         );
     }
     let unconverged = missing.iter().map(|(at, read)| lost(recorded, &elements[*at], "no-convergence", read));

@@ -89,6 +89,7 @@ impl Stream {
 
     /// Adds the next block. After an error the stream lacks lines, and must not be used.
     pub fn add(&mut self, block: &mut Block) -> Result<(), ReadError> {
+        self.content.builder.expect_more();
         let (text, mut start) = (std::str::from_utf8(&block.text), 0);
         for (end, event) in block.lines.drain(..) {
             self.lines += 1;

@@ -59,7 +59,7 @@ pub(super) fn read(text: &[u8]) -> Parsed<History> {
     }
     reader.end("the end of the input after the sessions")?;
     // As in dbcop, version 0 is the initial one unless it is written.
-    let (steps, zero) = (&mut builder.packer.packed.steps, StepValue::Own(Value::Int(0)));
+    let (steps, zero) = (&mut builder.packed.steps, StepValue::Own(Value::Int(0)));
     let zeros = steps.iter().filter(|step| step.function == StepFunction::Write && step.value == zero);
     let written: FxHashSet<u32> = zeros.map(|step| step.key).collect();
     for step in steps.iter_mut().filter(|step| step.value == zero && !written.contains(&step.key)) {

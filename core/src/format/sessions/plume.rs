@@ -3,6 +3,7 @@
 //! Every key starts as 0, which becomes nil. The transaction -1 stands for all that aborted. A `#` begins a
 //! comment.
 
+use crate::format::plain_event::leading_number;
 use crate::format::text::{ParseError, line_end};
 use crate::history::{History, SessionsBuilder};
 use crate::process::Process;
@@ -13,7 +14,7 @@ const ABORTED: i128 = -1;
 
 pub(super) fn read(text: &[u8], notes: &mut Vec<String>) -> Result<History, Box<ParseError>> {
     let (mut builder, mut numbers) = (SessionsBuilder::default(), FxHashMap::default());
-    builder.packer.packed.steps.reserve(memchr::memchr_iter(b'(', text).count());
+    builder.packed.steps.reserve(memchr::memchr_iter(b'(', text).count());
     let (mut at, mut last) = (0, None);
     loop {
         at = skip_space(text, at);
@@ -37,11 +38,8 @@ pub(super) fn read(text: &[u8], notes: &mut Vec<String>) -> Result<History, Box<
         };
         let start = at;
         at += 1;
-        let mut field = |before: u8| {
-            expect(text, &mut at, before)?;
-            integer(text, &mut at)
-        };
-        let [key, value, session, transaction] = [field(b'(')?, field(b',')?, field(b',')?, field(b',')?];
+        let [key, value] = [field(text, &mut at, b'(')?, field(text, &mut at, b',')?];
+        let [session, transaction] = [field(text, &mut at, b',')?, field(text, &mut at, b',')?];
         expect(text, &mut at, b')')?;
         let process = u32::try_from(session).ok().map(Process).filter(|process| !process.is_nemesis());
         let process = process.ok_or_else(|| {
@@ -76,6 +74,7 @@ pub(super) fn detect(text: &[u8]) -> bool {
     matches!(&text[at..], [b'r' | b'w', rest @ ..] if rest.trim_ascii_start().starts_with(b"("))
 }
 
+#[inline(always)]
 fn number_value(number: i128) -> Value {
     i64::try_from(number).map_or_else(|_| Value::BigInt(number.to_string().into()), Value::Int)
 }
@@ -93,8 +92,16 @@ fn expect(text: &[u8], at: &mut usize, byte: u8) -> Result<(), Box<ParseError>> 
     Ok(())
 }
 
-/// An integer with up to 64 bits and a sign.
 #[inline(always)]
+fn field(text: &[u8], at: &mut usize, before: u8) -> Result<i128, Box<ParseError>> {
+    expect(text, at, before)?;
+    let Some((number, digits)) = leading_number(&text[*at..]) else { return integer(text, at) };
+    *at += digits;
+    Ok(number.into())
+}
+
+/// An integer with up to 64 bits and a sign.
+#[inline(never)]
 fn integer(text: &[u8], at: &mut usize) -> Result<i128, Box<ParseError>> {
     *at += usize::from(text.get(*at) == Some(&b' '));
     let is_negative = text.get(*at) == Some(&b'-');
