@@ -4,27 +4,39 @@ use super::job::Job;
 use super::process::watchdog::{Answer, Outcome, Watchdog};
 use super::verdicts::{self, Verdicts};
 use crate::check::report::{self, ReportError};
-use crate::files::file;
+use crate::files::{file, traces};
 use crate::plan::TrialSpec;
-use std::path::Path;
+use elenchus_core::process::NodeId;
+use std::path::{Path, PathBuf};
 
 /// Checks the directories of trials, one after the other, in the same child process.
 #[derive(Default)]
-pub struct Judge(Watchdog);
+pub struct Judge {
+    watchdog: Watchdog,
+    /// The traces to compress once the running trial is checked.
+    uncompressed: Vec<(PathBuf, NodeId)>,
+}
 
 impl Judge {
     /// Begins to check a live trial that is about to run in this directory.
     pub fn begin(&mut self, folder: &Path, plan: &TrialSpec) {
         // A simulation keeps a processor busy, and may write its history twice.
         if !plan.testbed().can().replay {
-            self.0.begin(&job_of(folder, plan));
+            self.watchdog.begin(&job_of(folder, plan));
+            let nodes = plan.nodes.iter().filter(|_| plan.compresses_traces());
+            self.uncompressed = nodes.map(|node| (folder.into(), node.clone())).collect();
         }
     }
 
     /// Checks a trial's directory, and writes the verdicts into it. The programs in its plan are run only
     /// with `run_checkers`, which needs a plan that the user trusts.
     pub fn trial(&mut self, folder: &Path, run_checkers: bool) -> Result<Verdicts, String> {
-        match judge_trial(&mut self.0, folder, &Job { run_checkers, ..Job::default() }).answer {
+        let outcome = judge_trial(&mut self.watchdog, folder, &Job { run_checkers, ..Job::default() });
+        for (folder, node) in self.uncompressed.drain(..) {
+            // A trace that cannot be compressed stays as it is.
+            let _ = traces::compress(&folder, &node);
+        }
+        match outcome.answer {
             Answer::Verdicts(verdicts) => Ok(Verdicts::of(verdicts)),
             Answer::Refused(why) | Answer::Broken(why) => Err(why),
         }
@@ -32,7 +44,7 @@ impl Judge {
 
     /// Builds the report of a checked trial: in the child process, if that still has the history.
     pub fn report(&mut self, folder: &Path) -> Result<(), ReportError> {
-        let is_built = self.0.report().is_some_and(|page| page.starts_with(folder));
+        let is_built = self.watchdog.report().is_some_and(|page| page.starts_with(folder));
         if is_built { Ok(()) } else { report::build(folder).map(drop) }
     }
 }

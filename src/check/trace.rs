@@ -5,7 +5,7 @@
 //! line is an error that names the line, because a trace that is misread could hide a violation.
 
 use super::growing_traces::GrowingTraces;
-use crate::files::{file, text_file};
+use crate::files::{file, text_file, traces};
 use crate::plan::TrialSpec;
 use crate::settings::TraceLevel;
 use elenchus_checkers::consensus::{Consensus, Findings, NAME, Source};
@@ -80,8 +80,10 @@ pub fn files(paths: &[PathBuf]) -> Result<Vec<PathBuf>, TraceError> {
         let mut inside = Vec::new();
         for entry in fs::read_dir(&folder).map_err(read)? {
             let path = entry.map_err(read)?.path();
-            let lines = path.extension().is_some_and(|ext| ext == "jsonl" || ext == "ndjson");
-            if lines && path.is_file() {
+            let plain = traces::uncompressed(&path);
+            let lines = plain.extension().is_some_and(|ext| ext == "jsonl" || ext == "ndjson");
+            // Beside the plain file, the compressed one is a copy, and perhaps incomplete.
+            if lines && path.is_file() && (plain == path || !plain.exists()) {
                 inside.push(path);
             }
         }
@@ -107,7 +109,7 @@ pub fn judge(files: &[PathBuf], mut judge: Consensus, budget: &Budget) -> Result
         let mut file = TraceFile::new(path, &mut judge);
         let input: Box<dyn Read> = match path.as_os_str() == "-" {
             true => Box::new(io::stdin()),
-            false => Box::new(fs::File::open(path).map_err(error)?),
+            false => traces::open(path).map_err(error)?,
         };
         let mut lines = text_file::lines(BufReader::with_capacity(1 << 18, input)).map_err(error)?;
         cut_short |= !file.read_on(&mut lines, &mut judge, budget)?;
@@ -132,7 +134,8 @@ pub(super) struct TraceFile {
 
 impl TraceFile {
     pub fn new(path: &Path, judge: &mut Consensus) -> TraceFile {
-        let source = judge.source(&path.file_name().unwrap_or(path.as_os_str()).to_string_lossy());
+        let source = judge
+            .source(&traces::uncompressed(path).file_name().unwrap_or(path.as_os_str()).to_string_lossy());
         TraceFile {
             path: path.into(),
             source,

@@ -131,9 +131,14 @@ impl RecordedTrial {
             observers.extend(script_checker(plan));
             return observers;
         }
+        let record = read_json::<TrialRecord>(&self.folder.join(file::TRIAL)).ok();
+        // Such a trial is never valid, and did not request the rest of its operations.
+        let has_ended_early =
+            record.as_ref().is_some_and(|it| it.end == TrialEnd::Completed && it.why.is_some());
+        let requested = plan.requested().filter(|_| !has_ended_early);
         let mut observers: Vec<Box<dyn Checker>> = vec![
             Box::new(Stats::new(nodes, plan.concurrency)),
-            Box::new(Evidence::new(plan.requested()).with_limits(plan.ok_min.0, plan.silence_max.0)),
+            Box::new(Evidence::new(requested).with_limits(plan.ok_min.0, plan.silence_max.0)),
             Box::new(Availability::new()),
             Box::new(Perf::new()),
             Box::new(WithScenarios {
@@ -160,9 +165,9 @@ impl RecordedTrial {
         }
         // A check that nobody asked for must not make a trial `unknown`.
         let is_required = plan.progress.as_ref().is_some_and(|spec| spec.required);
-        let prefix = read_json::<TrialRecord>(&self.folder.join(file::TRIAL)).map(|record| record.prefix);
+        let prefix = record.map(|record| record.prefix);
         if let Some(progress) =
-            progress(plan, prefix.ok()).filter(|check| is_required || check.applies_to(&self.history))
+            progress(plan, prefix).filter(|check| is_required || check.applies_to(&self.history))
         {
             observers.push(Box::new(progress));
         }

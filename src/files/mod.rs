@@ -9,6 +9,7 @@ pub(crate) mod logs;
 pub(crate) mod output;
 pub(crate) mod programs;
 pub(crate) mod text_file;
+pub(crate) mod traces;
 pub mod utc;
 
 pub use elenchus_core::store::file;
@@ -20,7 +21,7 @@ use nix::fcntl::OFlag;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::fs;
-use std::io::{self, Read};
+use std::io::{self, Read, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
@@ -219,7 +220,7 @@ pub fn is_trial(folder: &Path) -> bool {
 
 /// Reads the `history.jsonl` of a trial.
 pub(crate) fn read_history(path: &Path) -> Result<Recording, HistoryError> {
-    Ok(history_file::read(&mut fs::File::open(path)?, Some(Format::Jsonl))?.1)
+    Ok(history_file::read_packed(&mut fs::File::open(path)?, Some(Format::Jsonl))?.1)
 }
 
 /// Opening a FIFO would wait for a writer, and a link may lead out of the store.
@@ -252,12 +253,22 @@ pub(crate) const EARLY_VIOLATION: &str = ".early-violation";
 
 /// Replaces a file in one step: readers see the old content or the new one, never a part.
 pub fn write_whole(path: &Path, bytes: &[u8]) -> io::Result<()> {
+    write_whole_with(path, &mut |file| file.write_all(bytes))
+}
+
+/// The same for content that need not fit into memory.
+pub(crate) fn write_whole_with(
+    path: &Path,
+    write: &mut dyn FnMut(&mut dyn Write) -> io::Result<()>,
+) -> io::Result<()> {
     let mut name = path.file_name().unwrap_or_default().to_owned();
     name.push(format!(".{}.new", std::process::id()));
     let fresh = path.with_file_name(name);
     // In a downloaded store, this name may be a link to any other file.
     let _ = fs::remove_file(&fresh);
-    fs::write(&fresh, bytes)?;
+    let mut file = io::BufWriter::new(fs::File::create(&fresh)?);
+    write(&mut file)?;
+    file.flush()?;
     fs::rename(&fresh, path)
 }
 

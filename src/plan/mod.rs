@@ -240,6 +240,9 @@ pub struct TrialSpec {
     /// Whether a violation ends the main phase.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) fail_fast: bool,
+    /// See [`TrialSpec::compresses_traces`].
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) compress_traces: bool,
     /// Whether it is a violation if a node does not answer after healing.
     pub require_recovery: bool,
     /// The settings of the progress check, if the system states a tolerance. Absent in plans of earlier versions.
@@ -287,6 +290,16 @@ impl TrialSpec {
     /// How many operations are requested; `None` if the rate does not determine it.
     pub fn requested(&self) -> Option<u64> {
         (!self.waits && self.rate > 0.0).then_some((self.rate * self.time_limit.0.as_secs_f64()) as u64)
+    }
+
+    /// Whether its traces are stored with gzip. Those of a script are short, and meant to be read.
+    pub(crate) fn compresses_traces(&self) -> bool {
+        self.compress_traces && self.script.is_none()
+    }
+
+    /// Whether its traces may be compressed without being asked: no checker program or running node needs them.
+    pub(crate) fn has_idle_traces(&self) -> bool {
+        self.testbed().can().protocols && self.checkers.is_empty() && !self.leave_running
     }
 
     /// The protocol of the bundled cluster; an error if this program does not have it.

@@ -139,7 +139,6 @@ impl Testbed {
                 leave_running: Err("a simulated cluster ends with its trial"),
                 trace: Err("simulated nodes always write a full trace: remove this option"),
                 key_prefix: Err(NO_PREFIX),
-                fail_fast: Err("a simulation is checked only at its end: remove this option"),
                 logs: Err("simulated nodes have no logs to search: remove the table"),
                 ..USUAL
             },

@@ -2,13 +2,14 @@
 
 use crate::check::judge::Judge;
 use crate::check::verdicts::Verdicts;
-use crate::files::{self, file};
+use crate::files::{self, file, traces};
 use crate::plan::{TrialSpec, this_build};
 use crate::registry::Registry;
 use crate::reproduce::shrink::ScriptedRun;
 use crate::run::launch::carry_out;
 use elenchus_core::verdict::{Validity, Verdict};
 use std::fs;
+use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
 use tempfile::TempDir;
 
@@ -102,36 +103,34 @@ pub fn run_script(registry: &Registry, plan: &TrialSpec) -> Result<Vec<Verdict>,
 /// Compares two runs, and returns their number of lines. An error names the first line that differs.
 fn compare(first: &Path, second: &Path, plan: &TrialSpec) -> Result<usize, String> {
     let mut files = vec![PathBuf::from(file::HISTORY)];
-    files.extend(plan.nodes.iter().map(|node| Path::new(file::TRACE).join(format!("{node}.jsonl"))));
-    let mut lines = 0;
-    for name in files {
-        let read = |folder: &Path| {
-            let path = folder.join(&name);
-            fs::read(&path).map_err(|e| format!("{}: {e}", path.display()))
+    files.extend(plan.nodes.iter().map(|node| traces::path(Path::new(""), node, plan.compresses_traces())));
+    let lines = |name: &PathBuf| {
+        let open = |folder: &Path| {
+            let path = folder.join(name);
+            let file = traces::open(&traces::uncompressed(&path)).or_else(|_| traces::open(&path));
+            file.map(BufReader::new).map_err(|e| format!("{}: {e}", path.display()))
         };
-        let (one, other) = (read(first)?, read(second)?);
-        if one != other {
-            return Err(difference(&name, &one, &other));
-        }
-        lines += one.iter().filter(|&&byte| byte == b'\n').count();
-    }
-    Ok(lines)
+        equal_lines([open(first)?, open(second)?]).map_err(|what| format!("{}: {what}", name.display()))
+    };
+    files.iter().map(lines).sum()
 }
 
-fn difference(name: &Path, one: &[u8], other: &[u8]) -> String {
-    let line = |bytes: &[u8], at: usize| {
-        let line = bytes.split(|&byte| byte == b'\n').nth(at).unwrap_or_default();
-        String::from_utf8_lossy(line).chars().take(300).collect::<String>()
-    };
-    let lines = one.split(|&byte| byte == b'\n').zip(other.split(|&byte| byte == b'\n'));
-    let at = lines.take_while(|(one, other)| one == other).count();
-    format!(
-        "{}: line {} differs\n  then: {}\n  now:  {}",
-        name.display(),
-        at + 1,
-        line(one, at),
-        line(other, at)
-    )
+fn equal_lines(mut files: [impl BufRead; 2]) -> Result<usize, String> {
+    let (mut lines, mut count) = ([Vec::new(), Vec::new()], 0);
+    loop {
+        for (file, line) in files.iter_mut().zip(&mut lines) {
+            line.clear();
+            file.read_until(b'\n', line).map_err(|e| e.to_string())?;
+        }
+        if lines[0] != lines[1] {
+            let [then, now] = lines.map(|line| String::from_utf8_lossy(line.trim_ascii_end()).into_owned());
+            return Err(format!("line {} differs\n  then: {then:.300}\n  now:  {now:.300}", count + 1));
+        }
+        if lines[0].is_empty() {
+            return Ok(count);
+        }
+        count += 1;
+    }
 }
 
 #[cfg(test)]
@@ -140,8 +139,8 @@ mod tests {
 
     #[test]
     fn the_first_line_that_differs_is_named() {
-        let said = difference(Path::new("history.jsonl"), b"a\nb\nc\n", b"a\nb\nd\n");
+        let said = equal_lines(["a\nb\nc\n", "a\nb\nd\n"].map(str::as_bytes)).unwrap_err();
         assert!(said.contains("line 3 differs") && said.contains("then: c") && said.contains("now:  d"));
-        assert!(difference(Path::new("h"), b"a\n", b"a\nb\n").contains("line 2"));
+        assert!(equal_lines(["a\n", "a\nb\n"].map(str::as_bytes)).unwrap_err().contains("line 2"));
     }
 }

@@ -13,7 +13,7 @@ use elenchus_systems::described::DescribedSystem;
 use elenchus_systems::described::description::ClusterDescription;
 use elenchus_systems::proxy::ConnectionProxy;
 use elenchus_systems::sql::SqlConnector;
-use std::cell::Cell;
+use std::cell::OnceCell;
 use std::fs::File;
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -34,8 +34,8 @@ pub(super) struct Trial<'t> {
     pub proxy: Option<Rc<ConnectionProxy>>,
     /// The commands that undo the faults in force.
     pub undo: Rc<UndoJournal>,
-    /// Whether `--fail-fast` has ended the main phase.
-    pub has_failed_fast: Cell<bool>,
+    /// Why the main phase ended before its time limit.
+    pub early_end: OnceCell<String>,
 }
 
 /// How the nodes are isolated from each other, and why so.
@@ -67,7 +67,7 @@ impl<'t> Trial<'t> {
             sql: None,
             proxy,
             undo,
-            has_failed_fast: Cell::new(false),
+            early_end: OnceCell::new(),
         };
         trial.keep_record()?;
         Ok(trial)
@@ -114,10 +114,7 @@ impl<'t> Trial<'t> {
     pub fn finish(mut self, end: Result<End, Failed>) -> Result<(), Failed> {
         self.record.ended = Some(utc::extended(SystemTime::now()));
         (self.record.end, self.record.why) = match &end {
-            Ok(End::Completed) if self.has_failed_fast.get() => {
-                (TrialEnd::Completed, Some("--fail-fast ended the trial at its first violation".into()))
-            }
-            Ok(End::Completed) => (TrialEnd::Completed, None),
+            Ok(End::Completed) => (TrialEnd::Completed, self.early_end.take()),
             Ok(End::Interrupted) => (TrialEnd::Interrupted, Some("the user interrupted the trial".into())),
             Err(failed) => (TrialEnd::Broken, Some(failed.to_string())),
         };

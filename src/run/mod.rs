@@ -9,6 +9,7 @@
 //! | `launch` | runs a trial in this process or a new one, on its testbed |
 //! | [`testbed`] | where the nodes run: memory, this machine, SSH hosts, containers, an external cluster, the simulator |
 //! | `phases`, [`script_generator`] | what clients and nemesis do, drawn or written out |
+//! | `early`, `headroom` | find reasons to end early: a violation, too little disk space or memory |
 //! | `log_lines` | finds the log lines that scenarios wait for |
 //! | `probe` | tries a write after the final reads |
 //! | [`event_loop`] | invokes operations and faults and records all events |
@@ -31,7 +32,9 @@ mod context;
 pub(crate) mod database;
 pub mod doctor;
 mod earlier_logs;
+pub(crate) mod early;
 pub mod event_loop;
+mod headroom;
 mod interrupt;
 pub(crate) mod launch;
 pub mod live;

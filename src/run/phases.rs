@@ -42,7 +42,7 @@ fn drive_drawn(trial: &Trial<'_>, log: Log, world: &mut dyn World<Opaque, Opaque
         .seeded(plan.stream("slots"))
         .with_writes(plan.writes.clone())
         .with_read_retries(read_retries(plan))
-        .with_alarm(Alarm::new(trial.folder, plan, &trial.has_failed_fast))
+        .with_alarm(Alarm::new(trial))
         .with_faults(plan.fault_schedule(trial.record.isolation == IsolationMode::Proxy.to_string()));
     let optional = workload.optional_requests();
     if plan.testbed().can().virtual_time {
@@ -82,11 +82,17 @@ fn drive_to_end(
     Ok(probe::run(&mut runner, workload.probe_write(), nodes, prefix, began)?)
 }
 
-/// How long the final reads may continue after their limit, as long as they succeed. The durability check needs
+/// How long the final reads may continue after their limit, as long as they succeed. These workloads read
 /// every written key from every node, and a long trial writes more keys than can be read within a fixed time.
 fn overtime(workload: &AnyWorkload, plan: &TrialSpec) -> Duration {
     let checks_durability = workload.checkers().iter().any(|checker| checker.name() == durability::NAME);
-    plan.time_limit.0.saturating_mul(if checks_durability { plan.client_nodes().len() as u32 } else { 0 })
+    let retires_keys = plan.custom_workload.is_none()
+        && ["register", "set", "counter", "decide"].contains(&plan.workload.as_str());
+    plan.time_limit.0.saturating_mul(if checks_durability || retires_keys {
+        plan.client_nodes().len() as u32
+    } else {
+        0
+    })
 }
 
 /// Each operation and each fault happens at the time that the script gives. A trial that is interrupted ends at once.

@@ -124,8 +124,8 @@ keys! {
         pub consistency: Option<Consistency>, value("CONDITION"), usually("linearizable"), effect(Effect::Subject),
             see("conditions.md");
 
-        /// End a live trial as soon as a violation is found, instead of at its time limit
-        pub fail_fast: bool, see("verdicts.md#while-a-trial-runs");
+        /// End the trial as soon as a violation is found, instead of at its time limit
+        pub fail_fast: bool, see("../guides/long-trials.md");
 
         /// Report `invalid` instead of `unknown` if the cluster does not recover
         ///
@@ -161,9 +161,13 @@ keys! {
         pub silence_max: Option<Span> = "10s", value("DURATION");
 
         /// Time limit for the checkers
+        ///
+        /// Long trials get more by default: a tenth of their length, or 100 s per million operations.
         pub check_timeout: Option<Span> = "60s", value("DURATION"), effect(Effect::None);
 
         /// Memory limit for the checkers
+        ///
+        /// Long trials get more by default: 1 KiB per operation.
         pub check_memory: Option<Bytes> = "2GiB", value("BYTES"), effect(Effect::None);
     }
     "Bundled cluster" {
@@ -189,6 +193,9 @@ keys! {
 
         /// What the bundled nodes record for the consensus checker
         pub trace: Option<TraceLevel> = "all", value("LEVEL"), effect(Effect::None);
+
+        /// Store the traces with gzip; on by default in hunts and in trials longer than 5 minutes
+        pub compress_traces: Option<bool> = false, value("BOOL"), effect(Effect::None);
     }
     "Simulation" {
         /// Simulate the bundled cluster in virtual time

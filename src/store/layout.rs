@@ -21,7 +21,7 @@ const CHECKED: &str = "plan.json trial.json history.jsonl verdicts.json report r
 const RUN: &str = "campaign.toml settings.toml setup.log journal.jsonl undo.jsonl hosts.json logs.json \
     consensus.json states.json sql-servers.json sql.jsonl repro.sql shrunk.json story.svg story.txt \
     log-sizes.jsonl trace trace/*.jsonl system system/* compose compose/* logs logs/*/** data data/*/** \
-    .early-violation";
+    trace/*.jsonl.gz .early-violation";
 
 /// Whether Elenchus created this directory for a trial. Users have files named `plan.json` too.
 pub(crate) fn has_own_plan(directory: &Path) -> bool {
@@ -60,7 +60,9 @@ pub(crate) fn has(path: &Path, is_directory: bool, has_plan: bool) -> bool {
 fn is_of_other_trials(path: &Path, plan: &serde_json::Value, directory: &Path) -> bool {
     let text = path.to_string_lossy();
     let name = finished_name(&text);
-    match name.strip_prefix("trace/").and_then(|trace| trace.strip_suffix(".jsonl")) {
+    let trace = name.strip_prefix("trace/").map(|trace| trace.strip_suffix(".gz").unwrap_or(trace));
+    match trace.and_then(|trace| trace.strip_suffix(".jsonl")) {
+        Some(_) if name.ends_with(".gz") && plan["compress-traces"] != true => true,
         Some(node) => plan["nodes"].as_array().is_some_and(|nodes| nodes.iter().all(|own| own != node)),
         None if name == "repro.sql" => !directory.join(file::SQL_SERVERS).exists(),
         None if ["shrunk.json", "story.svg", "story.txt"].contains(&name) => plan["script"].is_null(),
@@ -106,7 +108,14 @@ mod tests {
 
     #[test]
     fn a_name_that_only_other_trials_have_is_foreign() {
-        for name in ["trace/n1.jsonl", "trace/n1-annotated.jsonl", "history.edn", "repro.sql", "story.txt"] {
+        for name in [
+            "trace/n1.jsonl",
+            "trace/n1-annotated.jsonl",
+            "trace/n1.jsonl.gz",
+            "history.edn",
+            "repro.sql",
+            "story.txt",
+        ] {
             let directory = tempfile::tempdir().unwrap();
             fs::create_dir(directory.path().join("trace")).unwrap();
             fs::write(directory.path().join(file::PLAN), r#"{"nodes": ["n1"]}"#).unwrap();

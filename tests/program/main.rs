@@ -24,7 +24,6 @@ mod described;
 mod docs;
 mod exercised;
 mod external;
-mod fail_fast;
 mod gallery;
 #[cfg(target_os = "linux")]
 mod hosts;
@@ -32,6 +31,7 @@ mod hunt;
 mod install;
 mod live;
 mod log_patterns;
+mod long_trials;
 mod maelstrom;
 mod old_keys;
 mod output;

@@ -59,7 +59,9 @@ pub(super) fn trial(space: &Space<'_>, seed: Seed, rows: &Rows) -> Result<(Trial
         });
     }
     // A trial of `revisions` reports several anomalies, and the frequent ones come first.
-    choice.fails_fast = plan.testbed().can().fail_fast.is_ok() && plan.workload != "revisions";
+    choice.fails_fast = plan.testbed().can().fail_fast.is_ok()
+        && !plan.testbed().can().virtual_time
+        && plan.workload != "revisions";
     plan = space.plan(&choice, seed)?;
     // A node may refuse to start with damaged files.
     let mut beyond =

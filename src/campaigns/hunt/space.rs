@@ -227,6 +227,7 @@ impl<'a> Space<'a> {
         flags.fail_fast |= choice.fails_fast && !self.setup.campaign().sets("fail-fast");
         flags.require_recovery |= choice.requires_recovery;
         let mut plan = self.setup.replan(&flags, &selection)?;
+        plan.compress_traces |= plan.has_idle_traces() && !self.setup.campaign().sets("compress-traces");
         if plan.consistency != self.base.consistency {
             return Err(format!("`{}` cannot check {}", plan.workload, self.base.consistency));
         }

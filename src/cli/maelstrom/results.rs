@@ -12,7 +12,6 @@ use elenchus_core::value::Value;
 use elenchus_core::verdict::{Validity, Verdict};
 use elenchus_workloads::maelstrom::final_phase;
 use serde_json::{Value as Json, json};
-use std::fmt::Write;
 use std::path::Path;
 use std::{fs, io};
 
@@ -174,19 +173,26 @@ fn recorded_value(event: &EventRef<'_>) -> Value {
     }
 }
 
-/// The texts of `history.edn` and `history.txt`.
-fn histories(history: &History) -> (Vec<u8>, String) {
-    let (mut in_edn, mut in_columns) = (Vec::new(), String::new());
+/// Writes `history.edn` and `history.txt`.
+fn write_histories(
+    history: &History,
+    in_edn: &mut dyn io::Write,
+    in_columns: &mut dyn io::Write,
+) -> io::Result<()> {
+    let mut line = Vec::new();
     let (final_phase, mark) = (final_phase(history), [("final?".into(), Value::Bool(true))]);
-    for event in history.events() {
+    for index in 0..history.len() as u32 {
+        let event = EventRef { value: &history.uncached_value(index), ..history.event_without_value(index) };
         let is_final = !event.process.is_nemesis() && final_phase.is_some_and(|start| event.index >= start);
         let (value, extra) = (recorded_value(&event), if is_final { &mark[..] } else { &[] });
-        edn::write_event(&mut in_edn, &EventRef { key: None, value: &value, extra, ..event });
+        line.clear();
+        edn::write_event(&mut line, &EventRef { key: None, value: &value, extra, ..event });
+        in_edn.write_all(&line)?;
         let process = if event.process.is_nemesis() { ":nemesis".into() } else { event.process.to_string() };
         let error = event.error.map(|error| format!("\t{error}")).unwrap_or_default();
-        let _ = writeln!(in_columns, "{process}\t:{}\t:{}\t{value}{error}", event.kind.name(), event.f);
+        writeln!(in_columns, "{process}\t:{}\t:{}\t{value}{error}", event.kind.name(), event.f)?;
     }
-    (in_edn, in_columns)
+    Ok(())
 }
 
 /// Writes the files. `results` is the text of [`render`].
@@ -198,9 +204,11 @@ pub(super) fn write(trial: &TrialSpec, folder: &Path, results: &str, last_line: 
     files::write_whole(&folder.join("results.edn"), results.as_bytes())?;
     files::write_whole(&folder.join("jepsen.log"), log.as_bytes())?;
     let recording = files::read_history(&folder.join(file::HISTORY)).map_err(io::Error::other)?;
-    let (in_edn, in_columns) = histories(&recording.history);
-    files::write_whole(&folder.join("history.edn"), &in_edn)?;
-    files::write_whole(&folder.join("history.txt"), in_columns.as_bytes())?;
+    files::write_whole_with(&folder.join("history.edn"), &mut |in_edn| {
+        files::write_whole_with(&folder.join("history.txt"), &mut |in_columns| {
+            write_histories(&recording.history, in_edn, in_columns)
+        })
+    })?;
     for name in PICTURES {
         // A trial without operations has none, and they exist already after `analyze`.
         let _ = fs::hard_link(folder.join(file::REPORT).join(name), folder.join(name));

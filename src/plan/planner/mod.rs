@@ -16,6 +16,7 @@
 //! | `custom`, `checkers` | the workload that the campaign describes, and its checker programs |
 //! | `progress` | whether progress is checked, and with which bound |
 //! | `long_fault` | the fault that outlasts that bound |
+//! | `long_trial` | the defaults that grow with the time limit |
 //! | `simulation` | the simulated network |
 //! | `swarm` | the subset of the faults that a seed enables, and the sizes of a series of such trials |
 
@@ -28,6 +29,7 @@ mod fault_settings;
 mod faults;
 mod log_patterns;
 mod long_fault;
+mod long_trial;
 mod progress;
 mod protocol;
 mod scenarios;
@@ -169,6 +171,7 @@ impl TrialSpec {
             exercised: true,
             writes: None,
             fail_fast: campaign.fail_fast,
+            compress_traces: campaign.compress_traces(),
             require_recovery: campaign.require_recovery,
             progress: None,
             on_crash: campaign.on_crash(),
@@ -233,6 +236,7 @@ impl TrialSpec {
             plan.waits = workload.waits();
             plan.writes = workload.writes().map(|writes| writes.into_iter().map(str::to_owned).collect());
         }
+        long_trial::scale(campaign, &mut plan);
         Ok(plan)
     }
 }
@@ -248,6 +252,7 @@ fn contradictions(campaign: &Campaign) -> Result<(), Impossible> {
         ("leave-running", campaign.leave_running, can.leave_running),
         ("transaction-isolation", campaign.transaction_isolation.is_some(), can.transaction_isolation),
         ("trace", campaign.trace.is_some(), can.trace),
+        ("compress-traces", campaign.compress_traces.is_some() && !can.protocols, can.trace),
     ] {
         if is_given {
             possible.map_err(|why| impossible(key, why))?;

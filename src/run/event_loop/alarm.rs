@@ -1,13 +1,15 @@
-//! Announces a violation that the checker process finds during the main phase.
+//! Announces a violation during the main phase, and decides whether that phase ends early.
 
-use crate::files::EARLY_VIOLATION;
-use crate::plan::TrialSpec;
+use super::Log;
+use crate::files::{self, EARLY_VIOLATION, file};
+use crate::run::context::Trial;
+use crate::run::early;
+use crate::run::headroom::Headroom;
 use crate::terminal;
+use elenchus_core::fault_log::encode_note;
 use elenchus_core::time::Time;
 use elenchus_core::world::Note;
-use std::cell::Cell;
-use std::io::IsTerminal;
-use std::path::{Path, PathBuf};
+use std::io::{self, IsTerminal};
 use std::time::Duration;
 
 const LOOK_EVERY: Duration = Duration::from_millis(200);
@@ -15,34 +17,61 @@ const LOOK_EVERY: Duration = Duration::from_millis(200);
 const LOGGED_FROM: Duration = Duration::from_secs(60);
 
 pub(in crate::run) struct Alarm<'t> {
-    path: PathBuf,
+    trial: &'t Trial<'t>,
+    headroom: Headroom<'t>,
     due: Time,
-    plan: &'t TrialSpec,
-    /// Set once the main phase is to end early.
-    pub(super) has_failed_fast: &'t Cell<bool>,
+    /// When to look for a violation again.
+    check_due: Time,
 }
 
 impl<'t> Alarm<'t> {
-    pub fn new(folder: &Path, plan: &'t TrialSpec, has_failed_fast: &'t Cell<bool>) -> Option<Alarm<'t>> {
-        let alarm = Alarm { path: folder.join(EARLY_VIOLATION), due: Time::ZERO, plan, has_failed_fast };
-        plan.testbed().can().fail_fast.is_ok().then_some(alarm)
+    pub fn new(trial: &'t Trial<'t>) -> Alarm<'t> {
+        let is_checked = trial.plan.fail_fast || !trial.plan.testbed().can().virtual_time;
+        let check_due = if is_checked { Time::ZERO } else { Time::MAX };
+        Alarm { trial, headroom: Headroom::new(trial.folder, &trial.plan), due: Time::ZERO, check_due }
     }
 
-    /// The note for the history, once.
-    pub(super) fn poll(&mut self, now: Time) -> Option<Note> {
-        if now < self.due {
-            return None;
+    /// Records a violation that was just found. The result is whether nothing more may begin.
+    pub(super) fn poll(&mut self, now: Time, log: &mut Log) -> io::Result<bool> {
+        let Trial { plan, early_end, .. } = self.trial;
+        if now < self.due || early_end.get().is_some() {
+            return Ok(early_end.get().is_some());
         }
         self.due = now + LOOK_EVERY;
-        let why = std::fs::read_to_string(&self.path).ok()?;
-        self.due = Time::MAX;
-        self.has_failed_fast.set(self.plan.fail_fast);
-        if !terminal::is_shared() && (std::io::stderr().is_terminal() || self.plan.time_limit.0 > LOGGED_FROM)
+        let seconds = now.as_secs_f64();
+        if now >= self.check_due
+            && let Some(why) = self.violation(now, log)?
         {
-            let next =
-                if self.plan.fail_fast { "ending the trial" } else { "Ctrl-C ends the trial and reports it" };
-            message!("elenchus: violation found after {:.1} s ({next}): {why}", now.as_secs_f64());
+            self.check_due = Time::MAX;
+            if plan.fail_fast {
+                early_end.get_or_init(|| "--fail-fast ended the trial at its first violation".into());
+            }
+            if !terminal::is_shared() && (io::stderr().is_terminal() || plan.time_limit.0 > LOGGED_FROM) {
+                let next =
+                    if plan.fail_fast { "ending the trial" } else { "Ctrl-C ends the trial and reports it" };
+                message!("elenchus: violation found after {seconds:.1} s ({next}): {why}");
+            }
+            // How far a counterexample is minimised depends on real time, and a simulated history must not.
+            if !plan.testbed().can().virtual_time {
+                log.entry(now, &encode_note(&Note { f: "violation", fields: vec![("why", why)] }));
+            }
         }
-        Some(Note { f: "violation", fields: vec![("why", why)] })
+        if let Some(why) = self.headroom.shortage(log.events()) {
+            early_end.get_or_init(|| format!("the trial stopped after {seconds:.0} s, because {why}"));
+        }
+        Ok(early_end.get().is_some())
+    }
+
+    /// The checker process follows a live trial. A simulation is checked here instead, at fixed virtual times, so that a
+    /// seed always ends at the same event.
+    fn violation(&mut self, now: Time, log: &mut Log) -> io::Result<Option<String>> {
+        let Trial { plan, folder, workload, .. } = self.trial;
+        if !plan.testbed().can().virtual_time {
+            return Ok(std::fs::read_to_string(folder.join(EARLY_VIOLATION)).ok());
+        }
+        self.check_due = now + (now.since(Time::ZERO) / 2).max(Duration::from_secs(2));
+        log.flush()?;
+        let history = files::read_history(&folder.join(file::HISTORY)).map_err(io::Error::other)?.history;
+        Ok(early::violation(plan, &workload.checkers(), &history, plan.check_timeout.0))
     }
 }

@@ -83,6 +83,11 @@ impl Log {
         Log { unwritten_max: 1 << 16, ..self }
     }
 
+    /// The number of events so far.
+    pub(super) fn events(&self) -> u64 {
+        self.index.into()
+    }
+
     /// A client starts an operation.
     pub(super) fn invocation(&mut self, time: Time, process: Process, call: &Call) {
         self.line(time, process, Kind::Invoke, call, &call.value, None);

@@ -199,8 +199,8 @@ impl<'t, V: Vocabulary + ?Sized> Runner<'t, V> {
     }
 
     /// The same runner, which announces a violation in its first phase, and may end that early.
-    pub(super) fn with_alarm(self, alarm: Option<Alarm<'t>>) -> Self {
-        Runner { alarm, ..self }
+    pub(super) fn with_alarm(self, alarm: Alarm<'t>) -> Self {
+        Runner { alarm: Some(alarm), ..self }
     }
 
     /// The same runner, which knows the functions that the workload declares as writes.
@@ -255,7 +255,7 @@ impl<'t, V: Vocabulary + ?Sized> Runner<'t, V> {
                 }
             }
             self.expire(generator);
-            let asked = if self.fails_fast() {
+            let asked = if self.ends_early()? {
                 (None, None)
             } else {
                 (self.ask_schedule(generator), self.ask(generator)?)
@@ -283,14 +283,9 @@ impl<'t, V: Vocabulary + ?Sized> Runner<'t, V> {
         }
     }
 
-    /// Records a violation that was just found. The result is whether nothing more may begin.
-    fn fails_fast(&mut self) -> bool {
-        let Some(alarm) = &mut self.alarm else { return false };
-        let now = self.world.now();
-        if let Some(note) = alarm.poll(now) {
-            self.log.entry(now, &fault_log::encode_note(&note));
-        }
-        alarm.has_failed_fast.get()
+    fn ends_early(&mut self) -> Result<bool, EventLoopError> {
+        let Some(alarm) = self.alarm.as_mut().filter(|_| self.records) else { return Ok(false) };
+        alarm.poll(self.world.now(), &mut self.log).map_err(EventLoopError::Log)
     }
 
     /// Heals all faults that are in force, and waits until each is healed or has timed out. What could not be healed is tried

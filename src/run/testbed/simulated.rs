@@ -1,7 +1,7 @@
 //! Simulated nodes, network and time, all in this thread.
 
 use super::RunningTestbed;
-use crate::files::{self, Coverage, file};
+use crate::files::{self, Coverage, file, traces};
 use crate::plan::TrialSpec;
 use crate::run::Failed;
 use crate::run::any_workload::{AnyWorkload, Opaque};
@@ -29,7 +29,6 @@ use elenchus_reference::sim::MakeReplica;
 use elenchus_systems::simulated::SimulatedConnector;
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
-use std::fs::File;
 use std::io::{BufWriter, Write};
 use std::path::Path;
 use std::rc::Rc;
@@ -222,7 +221,7 @@ struct TraceObserver {
     /// When the first invariant was broken.
     broken_at: Option<Time>,
     /// The files of the nodes, if any are wanted.
-    files: BTreeMap<NodeId, BufWriter<File>>,
+    files: BTreeMap<NodeId, BufWriter<Box<dyn Write>>>,
     /// The line that was written last.
     text: Vec<u8>,
     /// The lines, if they are wanted.
@@ -248,10 +247,9 @@ impl TraceObserver {
     }
 
     fn keep_files(&mut self, plan: &TrialSpec, folder: &Path) -> Result<(), Failed> {
-        let folder = folder.join(file::TRACE);
         for node in &plan.nodes {
-            let path = folder.join(format!("{node}.jsonl"));
-            let file = std::fs::create_dir_all(&folder).and_then(|()| File::create(&path));
+            let path = traces::path(folder, node, plan.compresses_traces());
+            let file = std::fs::create_dir_all(folder.join(file::TRACE)).and_then(|()| traces::create(&path));
             let file = file.map_err(|error| Failed::Folder { path, error })?;
             self.files.insert(node.clone(), BufWriter::with_capacity(1 << 16, file));
         }

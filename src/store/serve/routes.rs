@@ -188,6 +188,7 @@ impl Site {
 
     fn file(&self, path: &Path) -> io::Result<Response> {
         let kind = match path.extension().and_then(|extension| extension.to_str()) {
+            Some("gz") => Kind::ARCHIVE,
             _ if self.tree.is_from_node(path) => Kind::TEXT,
             Some("html") if path.ends_with(Path::new(file::REPORT).join(INDEX)) => Kind::REPORT,
             Some("html") if path.ends_with(INDEX) => Kind::INDEX,
