@@ -68,6 +68,10 @@ pub(super) fn select<'e>(
     examined: &'e Examined,
     levels: &[&Level],
 ) -> Vec<Evidence<'e>> {
+    // A refutation stays on record even if a dirty read of a repeated value excuses it.
+    if levels.is_empty() {
+        return Vec::new();
+    }
     let is_excluded = |anomaly: Anomaly| levels.iter().any(|level| level.excludes(anomaly));
     let cycles = examined.cycles.iter().filter(|(anomaly, _)| is_excluded(*anomaly));
     let mut candidates: Vec<Evidence<'_>> =

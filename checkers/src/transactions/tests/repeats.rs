@@ -44,7 +44,8 @@ fn unfolded(all: &[Small], values: i64) -> Option<Vec<Vec<Small>>> {
 #[test]
 fn brute_force_agrees_on_repeated_values() {
     let (mut results, mut by_search) = ([0; 2], 0);
-    for seed in seeds(3_000) {
+    // In the last one, only a dirty read explains a cycle of writes.
+    for seed in seeds(3_000).chain([29_591]) {
         let (rng, is_blind) = (&mut Seed(seed).rng(), seed % 2 == 0);
         let all = if is_blind { blind::blind(rng, 5) } else { plausible(rng, Objects::Registers) };
         let (values, asked) = (rng.between(2, 3) as i64, rng.pick(LEVELS));
