@@ -6,7 +6,9 @@ use super::verdicts::{self, Verdicts};
 use crate::check::report::{self, ReportError};
 use crate::files::{file, traces};
 use crate::plan::TrialSpec;
+use elenchus_checkers::consensus;
 use elenchus_core::process::NodeId;
+use elenchus_core::verdict::{Validity, Verdict};
 use std::path::{Path, PathBuf};
 
 /// Checks the directories of trials, one after the other, in the same child process.
@@ -76,6 +78,13 @@ pub(super) fn judge_trial(watchdog: &mut Watchdog, folder: &Path, asked: &Job) -
     let mut outcome = watchdog.judge(&job);
     if let Answer::Verdicts(verdicts) = &mut outcome.answer {
         match verdicts::consensus(folder) {
+            Ok(None) if plan.testbed().can().replay => {
+                let why = format!(
+                    "{} is missing, so the invariants were not checked; run `elenchus replay`",
+                    file::CONSENSUS
+                );
+                verdicts.push(Verdict::new(consensus::NAME, Validity::Unknown, why));
+            }
             Ok(verdict) => verdicts.extend(verdict),
             Err(e) => outcome.answer = Answer::Refused(e.to_string()),
         }

@@ -7,7 +7,9 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 const LOOK_EVERY: Duration = Duration::from_millis(50);
-/// A quarter of the space that was free at first is kept for the final reads, the logs and the report, up to this much.
+/// A quarter of the space that was free at first is kept for the final reads, the logs and the report, within these
+/// bounds if the disk allows it.
+const DISK_RESERVE_MIN: u64 = 32 << 20;
 const DISK_RESERVE_MAX: u64 = 2 << 30;
 /// The memory that the report of any trial takes.
 const REPORT_BYTES: u64 = 48 << 20;
@@ -35,7 +37,8 @@ impl<'t> Headroom<'t> {
         };
         // The history of a live trial is in the checker's memory already.
         let event_bytes = if plan.testbed().can().virtual_time { 3 * check } else { check };
-        let disk_reserve = (free_disk(folder).unwrap_or(0) / 4).min(DISK_RESERVE_MAX);
+        let quarter = free_disk(folder).unwrap_or(0) / 4;
+        let disk_reserve = quarter.clamp(DISK_RESERVE_MIN, DISK_RESERVE_MAX).min(3 * quarter);
         Headroom { folder, disk_reserve, event_bytes, due: Instant::now() + LOOK_EVERY }
     }
 

@@ -63,6 +63,7 @@ fn is_of_other_trials(path: &Path, plan: &serde_json::Value, directory: &Path) -
     let trace = name.strip_prefix("trace/").map(|trace| trace.strip_suffix(".gz").unwrap_or(trace));
     match trace.and_then(|trace| trace.strip_suffix(".jsonl")) {
         Some(_) if name.ends_with(".gz") && plan["compress-traces"] != true => true,
+        Some(_) if directory.join(format!("{name}.gz")).exists() => true,
         Some(node) => plan["nodes"].as_array().is_some_and(|nodes| nodes.iter().all(|own| own != node)),
         None if name == "repro.sql" => !directory.join(file::SQL_SERVERS).exists(),
         None if ["shrunk.json", "story.svg", "story.txt"].contains(&name) => plan["script"].is_null(),

@@ -21,7 +21,7 @@ fn a_trial_ends_at_its_first_violation() {
     assert!(!store.latest().join(".early-violation").exists());
     assert!(!store.latest().join("trace/n1.jsonl").exists());
     let (_, said) = store.run("check latest");
-    assert!(said.contains("valid  consensus"), "{said}");
+    assert!(said.contains(" valid: consensus"), "{said}");
 }
 
 #[test]
@@ -32,6 +32,9 @@ fn a_correct_system_runs_to_its_end() {
     assert_eq!(code, Some(0), "{said}");
     let (code, said) = store.run("test --store . --sim --seed 1 -w append --fail-fast");
     assert_eq!(code, Some(0), "{said}");
+    fs::remove_file(store.latest().join("consensus.json")).unwrap();
+    let (code, said) = store.run("check latest");
+    assert!(code == Some(2) && said.contains("consensus.json is missing"), "{said}");
 }
 
 #[test]

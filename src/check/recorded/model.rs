@@ -18,7 +18,7 @@ use elenchus_checkers::stored_values::StoredValues;
 use elenchus_checkers::transactions::{self, Isolation, LEVELS, Level, Objects, UNTESTED};
 use elenchus_core::checker::Checker;
 use elenchus_core::format::{Format, Recording};
-use elenchus_core::history::History;
+use elenchus_core::history::{History, StepFunction};
 use elenchus_core::value::Value;
 use elenchus_workloads::maelstrom::Challenge;
 use elenchus_workloads::set::EVENTUAL;
@@ -89,7 +89,8 @@ fn fitting(job: &Job, input: &Input) -> Result<Vec<Candidate>, NoModel> {
     }
     let history = &input.recording.history;
     if let Some(found) = fit::transactions(history) {
-        return Ok(vec![of_transactions(job, found.append, &choices)?]);
+        let append = found.append || job.initial.is_none() && only_reads_lists(history);
+        return Ok(vec![of_transactions(job, append, &choices)?]);
     }
     // Without a transaction that can be decoded, the message must say what is wrong with the first one.
     if functions.iter().all(|f| *f == "txn") {
@@ -152,6 +153,14 @@ fn doubt(job: &Job, entry: &Entry, history: &History) -> Option<String> {
     // With `--tuples no`, a list is not a key with its value.
     let misfit = fit::misfit(entry, history, job.tuples == Some(false))?;
     Some(format!("the model is ambiguous: {}", misfit.sentence(entry, history)))
+}
+
+/// Whether no step writes, and one returned a list. As a register's value, an empty list would be a garbage read.
+fn only_reads_lists(history: &History) -> bool {
+    let (packed, steps) = (history.packed(), history.packed().steps());
+    steps.iter().all(|step| step.function == StepFunction::Read)
+        && steps.iter().any(|step| packed.value(step).0.as_items().is_some())
+        && history.invocations().all(|call| history.packed_steps(call).is_some())
 }
 
 /// Transactions are checked by isolation levels.

@@ -527,6 +527,15 @@ fn recorded_transactions_have_their_known_anomalies() {
 }
 
 #[test]
+fn reads_of_empty_lists_are_not_taken_for_registers() {
+    let store = crate::common::Store::new("empty-lists");
+    let history = "{:type :invoke :f :txn :process 0 :value [[:r 1 nil]]}\n{:type :ok :f :txn :process 0 :value [[:r 1 []]]}\n";
+    std::fs::write(store.0.join("h.edn"), history).unwrap();
+    let (code, said) = store.run("check h.edn --consistency read-committed");
+    assert!(code == Some(0) && said.contains("list-append"), "{said}");
+}
+
+#[test]
 fn recorded_histories_get_their_known_verdicts() {
     let Some(manifest) = recorded_histories("manifest.tsv") else { return };
     let output = elenchus(&["check", "--manifest", manifest.to_str().expect("text"), "--json"]);
