@@ -23,6 +23,7 @@ use std::sync::Mutex;
 /// A key with more operations is checked only at the end: it is in use for long, and would be checked again
 /// and again.
 const AHEAD_MAX: usize = 4_096;
+/// A key with at most so many operations is short. That affects only the order of the checks, and their threads.
 const SHORT_MAX: usize = 16;
 /// A history with fewer events is decoded before any search, so that a malformed one is refused at once.
 const DECODED_FIRST_MAX: usize = 1 << 18;
