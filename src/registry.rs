@@ -220,7 +220,7 @@ impl Registry {
 pub(crate) fn extensions(plan: &TrialSpec) -> Vec<Extension> {
     match &plan.cluster {
         Some(cluster) => cluster.client.extensions(),
-        None if plan.testbed() == Testbed::Memory => Extension::ALL.to_vec(),
+        None if plan.testbed() == Testbed::Memory => Extension::COORDINATION.to_vec(),
         None => Vec::new(),
     }
 }

@@ -102,7 +102,7 @@ fn node(anomaly: &Anomaly, witness: &Witness, at: usize) -> String {
     let soft = |words: &str| format!(r#"<font color="gray40">{}</font>"#, text(words));
     let row = |row: Row<'_>| match row.operation {
         Some(one) => {
-            let words = format!("{} key {}: {}", one.f, one.key, one.value);
+            let words = format!("{} {}: {}", one.f, one.subject(), one.value);
             let content = if one.marked { text(&words) } else { soft(&words) };
             cell(&format!(r#"port="op{}""#, one.position), &content)
         }

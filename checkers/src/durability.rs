@@ -6,13 +6,16 @@
 //! [`CONVERGENCE_TIME_MAX`] after healing. [`WriteLog`] decides whether an answer lacks a write or
 //! may have replaced it.
 
+mod rows;
 mod write_log;
 
+#[doc(hidden)]
+pub use rows::as_registers;
 pub use write_log::WriteLog;
 
 use crate::convergence::CONVERGENCE_TIME_MAX;
 use crate::exhibits::{count, span};
-use crate::transactions::{Objects, Step, TransactionVocabulary};
+use crate::transactions::{Answers, Objects, Step, TransactionVocabulary};
 use crate::trial::{Placement, final_phase};
 use elenchus_core::budget::Budget;
 use elenchus_core::checker::Checker;
@@ -72,8 +75,11 @@ impl Durability {
         Durability { empty, placement: Placement { nodes, concurrency } }
     }
 
-    fn vocabulary(&self) -> TransactionVocabulary {
-        TransactionVocabulary(self.empty.objects)
+    fn operation(&self, history: &History, call: Index) -> Result<Operation<Vec<Step>, Answers>, Malformed> {
+        match self.empty.has_rows {
+            true => rows::operation(history, call),
+            false => history.operation(&TransactionVocabulary(self.empty.objects), call),
+        }
     }
 
     /// The writes before the final phase and the reads in it; `None` if the time ran out.
@@ -92,7 +98,7 @@ impl Durability {
             if history.names()[usize::from(history.name_id(call))].as_ref() != "txn" {
                 continue;
             }
-            let Operation { op, outcome, done, process, .. } = history.operation(&self.vocabulary(), call)?;
+            let Operation { op, outcome, done, process, .. } = self.operation(history, call)?;
             if call < phase {
                 writes.record(&op, &outcome, call, done);
             } else if let (Outcome::Ok(answers), Some(node)) = (outcome, self.placement.node_of(process)) {
@@ -160,7 +166,8 @@ impl Durability {
         reads: &KeyReads,
     ) -> Result<Anomaly, Malformed> {
         let value = write.value.expect("an acknowledged write has a value");
-        let writer = history.operation(&self.vocabulary(), write.call)?;
+        let value = if self.empty.is_delete(value) { "nil".to_owned() } else { value.to_string() };
+        let writer = self.operation(history, write.call)?;
         // Pictures cut long texts, so each begins with what matters.
         let text = match (self.empty.objects, write.read.last()) {
             (Objects::Lists, _) => format!("append {value} to {key}"),
@@ -174,7 +181,7 @@ impl Durability {
                 Objects::Lists => format!("read from {key}, without {value}: {shown}"),
                 Objects::Registers => format!("read {shown} from {key}"),
             };
-            let read = history.operation(&self.vocabulary(), *call)?;
+            let read = self.operation(history, *call)?;
             operations.push(Exhibit { guilty: true, ..Exhibit::of(&read, text) });
             versions.push(format!("`{shown}`"));
         }

@@ -22,7 +22,9 @@ impl Access {
     /// Classifies an operation by its function and value. `writes` are the functions that
     /// [`Workload::writes`](crate::workload::Workload::writes) declares.
     pub fn of(f: &str, value: &Value, writes: Option<&[String]>) -> Access {
-        let is_read = |step: &Value| step.as_items().and_then(|step| step.first()?.as_text()) == Some("r");
+        let is_read = |step: &Value| {
+            matches!(step.as_items().and_then(|step| step.first()?.as_text()), Some("r" | "rp"))
+        };
         let steps = value.as_items().filter(|_| f == "txn");
         match writes {
             _ if steps.is_some_and(|steps| steps.iter().all(is_read)) => Access::Read,

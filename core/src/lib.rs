@@ -56,6 +56,8 @@ pub mod registered;
 #[doc(hidden)]
 pub mod released;
 #[doc(hidden)]
+pub mod rows;
+#[doc(hidden)]
 pub mod sorting;
 #[doc(hidden)]
 pub mod store;

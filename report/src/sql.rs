@@ -8,7 +8,7 @@ use elenchus_core::event::Kind;
 use elenchus_core::format::encoding;
 use elenchus_core::history::History;
 use elenchus_core::verdict::Exhibit;
-use log::Sent;
+use log::{Requests, Sent};
 use maud::{Markup, html};
 use std::path::Path;
 
@@ -64,21 +64,23 @@ pub(crate) fn add(content: &mut Content, folder: &Path, history: &History) {
     });
     let exhibits: Vec<Vec<Exhibit>> = exhibits.collect();
     let calls: Vec<_> = exhibits.iter().flatten().map(|exhibit| exhibit.call).collect();
-    let (mut sent, mut repro) = (log::read(folder, history, &calls).into_iter(), Repro::read(folder));
+    let (mut sent, mut repro) = (log::requests(folder, history, &calls).into_iter(), Repro::read(folder));
     for (shown, exhibits) in content.anomalies.iter_mut().zip(&exhibits) {
-        let operations = exhibits.iter().zip(&mut sent).filter(|(_, sent)| !sent.is_empty());
+        let operations = exhibits.iter().zip(&mut sent).filter(|(_, sent)| !sent.all.is_empty());
         let operations = operations.map(|(exhibit, sent)| lines(history, exhibit, &sent)).collect();
         shown.sql = Sql { operations, repro: repro.take() };
     }
 }
 
 /// The statements of an operation, each with what it returned.
-fn lines(history: &History, exhibit: &Exhibit, sent: &[Sent]) -> Vec<String> {
-    let mut lines = vec![format!("-- process {}: {}", exhibit.process, exhibit.text)];
+fn lines(history: &History, exhibit: &Exhibit, requests: &Requests) -> Vec<String> {
+    let (sent, node) = (requests.all.concat(), requests.node.as_ref().map(|node| format!(" on {node}")));
+    let mut lines =
+        vec![format!("-- process {}{}: {}", exhibit.process, node.unwrap_or_default(), exhibit.text)];
     for Sent { sql, rows, .. } in sent.iter().take(STATEMENTS_MAX) {
-        let shows = rows.as_ref().map(|rows| match rows.first() {
-            Some(value) => format!(" -- '{}'", value.replace('\'', "''")),
-            None => " -- no rows".to_owned(),
+        let shows = rows.as_ref().map(|rows| match &rows[..] {
+            [] => " -- no rows".to_owned(),
+            rows => format!(" -- '{}'", rows.join(", ").replace('\'', "''")),
         });
         lines.extend(format!("{sql};").lines().map(str::to_owned));
         if let Some((last, shows)) = lines.last_mut().zip(shows) {

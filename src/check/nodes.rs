@@ -5,6 +5,7 @@ use elenchus_core::process::NodeId;
 use elenchus_core::sorting::CollectMap;
 use elenchus_core::verdict::{Exhibit, Verdict};
 use serde_json::{Map, Value as Json};
+use std::path::Path;
 
 /// Adds the nodes that the history states: in the field `node` of an operation, or else by its slot. Process `p` has the
 /// slot `p mod slots`, and slot `i` uses node `i mod nodes`.
@@ -28,6 +29,20 @@ pub(super) fn add(verdicts: &mut [Verdict], history: &History, slots: u32, nodes
         let nodes: Map<String, Json> = shown.filter_map(node).collect_map();
         if !nodes.is_empty() {
             verdict.figures.insert(Verdict::NODES_FIGURE.into(), nodes.into());
+        }
+    }
+}
+
+/// Replaces them with the servers that the SQL clients of the trial in `folder` chose.
+pub(super) fn add_routed(verdicts: &mut [Verdict], history: &History, folder: &Path) {
+    for nodes in
+        verdicts.iter_mut().filter_map(|it| it.figures.get_mut(Verdict::NODES_FIGURE)?.as_object_mut())
+    {
+        let calls: Vec<_> = nodes.keys().flat_map(|call| call.parse()).collect();
+        for (node, sent) in
+            nodes.values_mut().zip(elenchus_report::sql::log::requests(folder, history, &calls))
+        {
+            *node = sent.node.as_deref().unwrap_or("an unknown node").into();
         }
     }
 }

@@ -4,11 +4,12 @@
 use crate::files::{SqlServers, file, read_json};
 use crate::plan::TrialSpec;
 use crate::settings::workloads;
-use elenchus_checkers::transactions::{Level, named};
+use elenchus_checkers::transactions::{CycleKind, Level, Order, named};
 use elenchus_core::store::sql_sessions::{CHECKER, WARNING};
 use elenchus_core::verdict::{Validity, Verdict};
 use elenchus_systems::sql::ServerInfo;
 use elenchus_systems::sql::description::Protocol;
+use elenchus_systems::sql::usage::{Route, Usage};
 use serde_json::json;
 use std::path::Path;
 
@@ -36,8 +37,11 @@ fn of(servers: &[ServerInfo], plan: &TrialSpec) -> Option<Verdict> {
     let (protocol, client) = plan.cluster.as_ref()?.client.database().filter(|_| !servers.is_empty())?;
     let asked = json!(client.isolation);
     let asked = asked.as_str().filter(|asked| SQL_LEVELS.contains(asked));
-    let mut warnings = Vec::new();
-    for server in servers {
+    let usage = plan.cluster.as_ref()?.client.sql_usage();
+    let reads_replicas = usage.route == Route::ReplicaReads;
+    let mut warnings = Vec::from_iter(beyond_replicas(plan).filter(|_| reads_replicas));
+    // Replicas are meant to run at, and be checked for, less than the sessions ask for.
+    for server in servers.iter().filter(|_| !reads_replicas) {
         let differs = asked.filter(|asked| *asked != server.isolation).map(|asked| {
             let (asked, ran) = (in_sql(asked), in_sql(&server.isolation));
             format!(
@@ -51,9 +55,45 @@ fn of(servers: &[ServerInfo], plan: &TrialSpec) -> Option<Verdict> {
             }
         }
     }
-    let why = warnings.iter().fold(summary(servers), |why, warning| why + WARNING + warning);
+    let why =
+        warnings.iter().fold(summary(servers) + &notes(&usage, protocol, servers, plan), |why, warning| {
+            why + WARNING + warning
+        });
     let verdict = Verdict::new(CHECKER, Validity::Valid, why).with_figure("servers", json!(servers));
     Some(verdict.with_figure("warnings", warnings))
+}
+
+/// What the routing and the isolation level have left untested.
+fn notes(usage: &Usage, protocol: Protocol, servers: &[ServerInfo], plan: &TrialSpec) -> String {
+    let mut notes = String::from(match usage.route {
+        Route::Node => "",
+        Route::Primary => "; the clients of every node followed the primary, so no replica was read",
+        Route::ReplicaReads => "; writes went to the primary, and reads to every node",
+    });
+    let unused = usage
+        .statements
+        .iter()
+        .filter(|form| !servers.iter().any(|it| form.is_safe(protocol, &it.isolation)));
+    let unused: Vec<String> = unused.map(|form| json!(form).as_str().unwrap_or_default().into()).collect();
+    if !unused.is_empty() && plan.workload != "predicate" {
+        notes += &format!("; not sent, because this level does not cover them: {}", unused.join(", "));
+    }
+    notes
+}
+
+/// A warning if the trial checks more than asynchronous replicas give.
+fn beyond_replicas(plan: &TrialSpec) -> Option<String> {
+    let is_given =
+        |level: &Level| level.order == Order::None && !level.cycles.excludes(CycleKind::Nonadjacent);
+    let is_given =
+        plan.consistency.level().is_some_and(is_given) || plan.consistency.chosen() == Some("eventual");
+    (!is_given).then(|| {
+        format!(
+            "replicas may lag and reorder commits, so a violation of {} may not be a bug; they give \
+             `--consistency consistent-view`, or `eventual` for `set`",
+            plan.consistency
+        )
+    })
 }
 
 /// Each version and level, with its nodes unless all agree.

@@ -21,7 +21,7 @@ const TRIAL_GROUPS: Groups = &[
     ("Checks", ""),
     ("Bundled cluster", ""),
     ("Simulation", ""),
-    ("Running cluster", "at eviction client-user password-env database tls tls-ca tls-cert tls-key"),
+    ("Running cluster", "at route eviction client-user password-env database tls tls-ca tls-cert tls-key"),
     ("SSH", "hosts"),
     ("Output", "store explain verbose json junit summary fail-on"),
 ];
@@ -36,7 +36,7 @@ const CHECK_GROUPS: Groups = &[
 const CLIENT_GROUPS: Groups = &[
     ("Client program", "node ip port capabilities"),
     ("Campaign or known system", "campaign system variant binary set nodes hosts"),
-    ("Running cluster", "at eviction client-user password-env database tls tls-ca tls-cert tls-key"),
+    ("Running cluster", "at route eviction client-user password-env database tls tls-ca tls-cert tls-key"),
     ("Output", "json verbose"),
 ];
 

@@ -1,6 +1,7 @@
 //! `elenchus replay`: runs a simulated trial again, and compares its output byte for byte. `sql` runs the
 //! script of a SQL trial.
 
+mod page;
 mod sql;
 
 use super::Ended;
@@ -16,7 +17,7 @@ use clap::Args;
 use elenchus_core::verdict::{Validity, Verdict};
 use std::path::{Path, PathBuf};
 
-const PATH_HELP: &str = "Trial directory, script (shrunk.json, repro.sql), plan or campaign";
+const PATH_HELP: &str = "Trial directory, script (shrunk.json, repro.sql), Hermitage page, plan or campaign";
 
 /// Arguments of `replay`.
 #[derive(Debug, Args)]

@@ -32,7 +32,7 @@ pub(super) fn apply(base: &mut Table, mut layer: Table, written: &Table) -> Resu
     if let Some(workload) = text(&layer, "workload").or(custom) {
         // A custom workload can check what the built-in one with its model can.
         let like = match text(&layer, "workload.model") {
-            Some("list-append" | "rw-register") => "append",
+            Some("list-append" | "rw-register" | "predicate") => "append",
             Some("register" | "cas-register") => "register",
             Some("set" | "set-full") => "set",
             _ => workload,

@@ -14,7 +14,7 @@ pub(crate) struct Selection {
     /// Server executable to use instead of the installed one
     #[arg(long, value_name = "PATH", conflicts_with = "at")]
     pub binary: Option<String>,
-    /// Change the servers' command, environment or files; repeatable
+    /// Change the servers' command, environment or files, or the SQL statements; repeatable
     ///
     /// The value is TOML, as in 'cluster.env.LOG="debug"'. A command that begins with "..." extends the campaign's.
     #[arg(long, value_name = "KEY=VALUE", conflicts_with = "at")]
@@ -46,6 +46,9 @@ pub(crate) struct Selection {
     /// Database in which SQL clients create their tables
     #[arg(long, value_name = "NAME")]
     database: Option<String>,
+    /// Where SQL clients send their requests [default: node]
+    #[arg(long, value_name = "ROUTE", value_parser = ["node", "primary", "replica-reads"])]
+    route: Option<String>,
     /// Whether to test a Redis that may evict other keys [default: refuse]
     #[arg(long, value_name = "MODE", value_parser = ["refuse", "allow"])]
     eviction: Option<String>,
@@ -78,7 +81,7 @@ impl Selection {
     }
 
     /// The flags of the client, each with its key in `[cluster.client]` and its value.
-    fn client_flags(&self) -> [(&'static str, &'static str, &Option<String>); 8] {
+    fn client_flags(&self) -> [(&'static str, &'static str, &Option<String>); 9] {
         [
             ("--tls", "tls", &self.tls),
             ("--tls-ca", "tls-ca", &self.tls_ca),
@@ -87,6 +90,7 @@ impl Selection {
             ("--client-user", "user", &self.client_user),
             ("--password-env", "password.env", &self.password_env),
             ("--database", "database", &self.database),
+            ("--route", "route", &self.route),
             ("--eviction", "eviction", &self.eviction),
         ]
     }
@@ -104,7 +108,9 @@ impl Selection {
         match key.split_once('.') {
             Some(("cluster", "hosts")) => "--hosts".into(),
             Some(("cluster", rest))
-                if ["command", "env", "files", "role"].iter().any(|it| rest.starts_with(it)) =>
+                if ["command", "env", "files", "role", "client.statements"]
+                    .iter()
+                    .any(|it| rest.starts_with(it)) =>
             {
                 "--set".into()
             }

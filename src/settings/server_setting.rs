@@ -9,7 +9,7 @@ use std::str::FromStr;
 use toml::de::{DeTable, DeValue};
 
 /// The keys that can be set, for messages.
-pub(super) const KEYS: &str = "`command`, `env.NAME` or `files.\"NAME\"` of `cluster` or `cluster.role.NAME`";
+pub(super) const KEYS: &str = "`command`, `env.NAME` or `files.\"NAME\"` of `cluster` or `cluster.role.NAME`, or `cluster.client.statements`";
 /// As the first word of a command, it stands for the campaign's command.
 const INHERITED: &str = "...";
 
@@ -21,9 +21,10 @@ pub(crate) struct ServerSetting {
 }
 
 impl ServerSetting {
-    /// Whether a key configures the servers. The others say what is tested, or where.
+    /// Whether a key configures the servers, or chooses among equivalent statements. The others say what is tested, or where.
     pub(super) fn has_key(path: &[String]) -> bool {
         match &Vec::from_iter(path.iter().map(String::as_str))[..] {
+            ["cluster", "client", "statements"] => true,
             ["cluster", "role", _, rest @ ..] | ["cluster", rest @ ..] => {
                 matches!(rest, ["command"] | ["env" | "files", _])
             }
@@ -68,6 +69,9 @@ pub(super) fn check(path: &[String], value: &Value) -> Result<(), &'static str> 
     // The keys of `env` and `files` have one more part.
     let is_command = matches!(path.len(), 2 | 4);
     match value.as_array().filter(|words| words.iter().all(Value::is_string)) {
+        words if path[1] == "client" => {
+            words.map(drop).ok_or(r#"expected a list of forms, such as ["upsert"]"#)
+        }
         _ if !is_command => value.as_str().map(drop).ok_or("expected a string: put numbers in quotes"),
         None => Err(r#"each command is a list of strings, such as ["...", "-v"]"#),
         Some(words) if words.iter().skip(1).any(|word| word == INHERITED) => {

@@ -217,15 +217,17 @@ impl From<Client> for ClientSpec {
             Client::Http(http) => {
                 ClientSpec::built_in(http_client::description::KIND, HttpOptions::from(*http))
             }
-            Client::Postgres(keys) => ClientSpec::built_in(sql::options::POSTGRES, SqlOptions::<true>(*keys)),
-            Client::Mysql(keys) => ClientSpec::built_in(sql::options::MYSQL, SqlOptions::<false>(*keys)),
+            Client::Postgres(keys) => {
+                ClientSpec::built_in(sql::options::POSTGRES, PostgresOptions::from(*keys))
+            }
+            Client::Mysql(keys) => ClientSpec::built_in(sql::options::MYSQL, MysqlOptions::from(*keys)),
         }
     }
 }
 
 impl From<ClientSpec> for Client {
     fn from(new: ClientSpec) -> Client {
-        if new.has_tls_keys() {
+        if new.has_tls_keys() || new.sql_usage() != Default::default() {
             Client::inexpressible(&new)
         } else if let Some(ExecOptions {
             command,
@@ -245,9 +247,9 @@ impl From<ClientSpec> for Client {
             Client::Etcd { address, serializable }
         } else if let Some(http) = new.options::<HttpOptions>().cloned() {
             Client::Http(Box::new(http.into()))
-        } else if let Some(SqlOptions(keys)) = new.options::<PostgresOptions>().cloned() {
+        } else if let Some(SqlOptions { keys, .. }) = new.options::<PostgresOptions>().cloned() {
             Client::Postgres(Box::new(keys))
-        } else if let Some(SqlOptions(keys)) = new.options::<MysqlOptions>().cloned() {
+        } else if let Some(SqlOptions { keys, .. }) = new.options::<MysqlOptions>().cloned() {
             Client::Mysql(Box::new(keys))
         } else {
             Client::inexpressible(&new)

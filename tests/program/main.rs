@@ -49,5 +49,6 @@ mod runs;
 mod scenarios;
 mod shrink_live;
 mod sim;
+mod sql;
 mod startup;
 mod systems;

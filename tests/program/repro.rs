@@ -2,7 +2,7 @@
 
 #[allow(dead_code, reason = "it is shared with the tests of the clients")]
 #[path = "../../systems/tests/clients/postgres/server.rs"]
-mod server;
+pub mod server;
 
 use crate::common::live::{nothing_left, turn};
 use crate::common::{Store, skip, text};
@@ -11,10 +11,10 @@ use crate::systems::binary;
 use std::fs;
 
 /// As many transactions as possible, so that some overlap.
-const BUSY: &str = "--nemesis none --rate 0 --time-limit 1s --concurrency 10";
+pub const BUSY: &str = "--nemesis none --rate 0 --time-limit 1s --concurrency 10";
 
 #[track_caller]
-fn run(store: &Store, words: &str, code: i32, expected: &str) -> String {
+pub fn run(store: &Store, words: &str, code: i32, expected: &str) -> String {
     let (exit, said) = store.run(words);
     assert!(exit == Some(code) && said.contains(expected), "{words}: {exit:?}\n{said}");
     said
@@ -92,7 +92,7 @@ fn a_running_postgresql_confirms_anomalies_and_keeps_no_table_of_the_script() {
 
     // The serial runs return other results, but only because they begin with other rows.
     let counting = "-- Client: postgres\nCREATE TABLE IF NOT EXISTS mine AS SELECT 0 AS v;\n\
-        SELECT v FROM mine; -- T1. Shows 0\nUPDATE mine SET v = v + 1; -- T1\n";
+        SELECT v FROM mine; -- T1. Shows 0\nUPDATE mine SET v = v + 1; -- T1\nSELECT 1;";
     edited(counting, 2, "the setup does not restore the rows");
 
     let psql = |query: &str| {
@@ -148,6 +148,24 @@ fn a_running_postgresql_confirms_anomalies_and_keeps_no_table_of_the_script() {
     let query =
         "SELECT string_agg(tablename, ' ' ORDER BY tablename) FROM pg_tables WHERE schemaname = 'public'";
     assert_eq!(psql(query) + &psql("TABLE kept"), "elenchus_0 elenchus_1 elenchus_2 kept\n41\n");
+
+    run(&store, &format!("{test} repeatable-read -w predicate"), 1, "with a phantom (G2): confirmed");
+    assert!(confirmed(&store).contains(" BETWEEN ") && report(&store).contains("rw, phantom "));
+    run(&store, "replay store/latest --session-isolation serializable", 0, "(40001: ");
+
+    // In Hermitage's style: no setup, no cleanup, and results in prose or in part.
+    let phantom = "begin isolation level read committed; -- T1\nselect * from test; -- T1. Shows 2 => 20\n\
+        insert into test values (7, 70); -- T2\nselect * from test where id > 2; -- T1. Returns it\ncommit; -- T1\n";
+    edited(&format!("-- Client: postgres\n{phantom}"), 1, "\nconfirmed: ");
+    let case = format!("It does not prevent phantoms:\n\n```sql\n{phantom}```\n\n");
+    let page = case.clone() + &case.replace("read committed", "repeatable read");
+    fs::write(store.0.join("postgres.md"), page).expect("our own directory");
+    run(
+        &store,
+        &format!("replay postgres.md --at 127.0.0.1:{port}"),
+        1,
+        "the same results]\n\n1 of 2 scripts",
+    );
 
     drop(server);
     run(&store, "replay store/latest", 255, "not checked: cannot connect");

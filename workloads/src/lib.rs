@@ -14,6 +14,7 @@
 //! | [`watch`] | write keys, and watch all their changes on every node | watch |
 //! | [`bank`] | move money between accounts, and read them all | bank, durability |
 //! | [`transactions`] | append to lists or write registers, several in one transaction | isolation, durability |
+//! | `predicate` | insert, update and delete rows, and read them by ranges and conditions | isolation, durability |
 //! | [`counter`] | add to counters, and read them | linearizability |
 //! | [`lock`] | add elements to a set under a lock, and read it | mutual exclusion, fencing tokens, set |
 //! | `revisions` | transactions, ranges, compactions and lasting watches | revisions |
@@ -32,6 +33,7 @@ pub mod lock;
 #[doc(hidden)]
 pub mod maelstrom;
 mod option;
+mod predicate;
 pub mod register;
 pub mod set;
 mod store;
@@ -67,6 +69,7 @@ pub fn builtin(list: &mut impl KindList) {
     list.add(&transactions::WR);
     list.add(&transactions::LONG_FORK);
     list.add(&transactions::WRITE_SKEW);
+    list.add(&predicate::KIND);
     list.add(&counter::KIND);
     list.add(&lock::KIND);
     list.add(&watch::KIND);

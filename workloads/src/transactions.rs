@@ -261,7 +261,7 @@ impl Workload for Transactions {
             |one, other| one == other,
         );
         Box::new(match self.durability {
-            Some(_) => reads.with_audit(Writes { log: self.write_log(), events: 0, calls: BTreeMap::new() }),
+            Some(_) => reads.with_audit(Writes::new(self.write_log())),
             None => reads,
         })
     }
@@ -282,7 +282,7 @@ impl Workload for Transactions {
 }
 
 /// The writes of a running trial.
-struct Writes {
+pub(crate) struct Writes {
     log: WriteLog,
     /// The number of events so far, which orders them as the history does.
     events: Index,
@@ -290,15 +290,29 @@ struct Writes {
     calls: BTreeMap<Slot, Index>,
 }
 
+impl Writes {
+    pub fn new(log: WriteLog) -> Writes {
+        Writes { log, events: 0, calls: BTreeMap::new() }
+    }
+
+    pub fn invoked(&mut self, slot: Slot) {
+        self.events += 1;
+        self.calls.insert(slot, self.events);
+    }
+
+    pub fn completed(&mut self, slot: Slot, steps: &[Step], outcome: &Outcome<Answers>) {
+        self.events += 1;
+        if let Some(call) = self.calls.remove(&slot) {
+            self.log.record(steps, outcome, call, self.events);
+        }
+    }
+}
+
 impl Audit<Vec<Step>, Answers, i64> for Writes {
     fn observe(&mut self, event: &Event<Vec<Step>, Answers>) {
-        self.events += 1;
         match &event.what {
-            What::Invoked(_) => drop(self.calls.insert(event.slot, self.events)),
-            What::Done(steps, outcome) => {
-                let Some(call) = self.calls.remove(&event.slot) else { return };
-                self.log.record(steps, outcome, call, self.events);
-            }
+            What::Invoked(_) => self.invoked(event.slot),
+            What::Done(steps, outcome) => self.completed(event.slot, steps, outcome),
             _ => {}
         }
     }

@@ -13,6 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 #[derive(Clone, Debug)]
 pub struct WriteLog {
     pub(super) objects: Objects,
+    pub(super) has_rows: bool,
     level: &'static Level,
     rewrites_read_keys: bool,
     keys: BTreeMap<i64, Vec<Write>>,
@@ -42,7 +43,17 @@ impl Write {
 impl WriteLog {
     /// An empty log for transactions on `objects` that run at `level`.
     pub fn new(objects: Objects, level: &'static Level) -> WriteLog {
-        WriteLog { objects, level, rewrites_read_keys: false, keys: BTreeMap::new() }
+        WriteLog { objects, has_rows: false, level, rewrites_read_keys: false, keys: BTreeMap::new() }
+    }
+
+    /// An empty log for transactions on rows, [as registers](super::as_registers).
+    #[doc(hidden)]
+    pub fn of_rows(level: &'static Level) -> WriteLog {
+        WriteLog { has_rows: true, ..WriteLog::new(Objects::Registers, level) }
+    }
+
+    pub(super) fn is_delete(&self, value: i64) -> bool {
+        self.has_rows && value == super::rows::DELETED
     }
 
     /// Declares that a transaction that appends also writes back every list that it only reads.
@@ -95,6 +106,11 @@ impl WriteLog {
     /// can have replaced.
     pub(super) fn missing(&self, key: i64, answers: &[&[i64]]) -> Vec<&Write> {
         let writes = self.keys.get(&key).map_or(&[][..], Vec::as_slice);
+        let may_be_deleted =
+            writes.iter().any(|write| write.value.is_some_and(|value| self.is_delete(value)));
+        if may_be_deleted && answers.iter().any(|answer| answer.is_empty()) {
+            return Vec::new();
+        }
         let seen: BTreeSet<i64> = answers.iter().copied().flatten().copied().collect();
         let is_unseen = |write: &&Write| write.value.is_some_and(|value| !seen.contains(&value));
         let mut missing: Vec<&Write> =

@@ -66,6 +66,11 @@ impl Counts {
                 continue;
             }
             counts.deletes += usize::from(call.f == "delete" || call.f == "write" && call.value.is_nil());
+            let steps = call.value.as_items().filter(|_| call.f == "txn").unwrap_or_default().iter();
+            counts.deletes += steps
+                .filter_map(|step| step.as_items()?.first()?.as_text())
+                .filter(|f| *f == "delete")
+                .count();
             if !counts.has_faults {
                 continue;
             }
@@ -118,6 +123,8 @@ fn effects<'h>(
         _ => field(done.value, "changes").and_then(Value::as_items),
     };
     let part = |part: &'h Value| match part.as_items()? {
+        [f, ..] if matches!(f.as_text(), Some("rp" | "delete")) => None,
+        [f, key, pair] if f.as_text() == Some("update") => Some((true, key, pair.as_items()?.last()?)),
         [f, key, value] => Some((f.as_text().is_some_and(|f| f != "r"), key, value)),
         _ => None,
     };

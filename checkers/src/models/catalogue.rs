@@ -173,6 +173,18 @@ pub const CATALOGUE: &[Entry] = &[
         beside: &[],
     },
     Entry {
+        name: "predicate",
+        about: "transactions that change rows and read them by predicates; checked against an isolation level",
+        functions: &["txn", "init"],
+        needs: &["txn"],
+        checker: |choices| {
+            Ok(Box::new(
+                Isolation::unnamed(Objects::Registers).of_rows().starting_as(choices.initial.as_ref())?,
+            ))
+        },
+        beside: &[],
+    },
+    Entry {
         name: "long-fork",
         about: "write each key once, read groups of keys atomically: all reads agree on one write order",
         functions: &["txn", "read", "write"],

@@ -1,13 +1,14 @@
 //! The checker of isolation levels, and its verdict.
 
-use super::cycles::{Cycle, Order};
-use super::evidence::{self, Evidence};
+use super::cycles::Order;
 use super::examined::{self, EDGES_MAX, Effort, Examined};
+use super::examples::Examples;
 use super::explain::Explainer;
 use super::finding::Anomaly;
 use super::levels::{LEVELS, Level, named};
+use super::rows::{self, Statements};
 use super::steps::{APPEND, End, Transactions, WRITE, key_name};
-use super::witness::{self, Dependency, Witness};
+use super::witness;
 use super::{lists, registers};
 use crate::anomaly_names::anomaly_name;
 use crate::exhibits::count;
@@ -19,7 +20,6 @@ use elenchus_core::sorting::CollectMap;
 use elenchus_core::value::Value;
 use elenchus_core::verdict::{self, Validity, Verdict};
 use serde_json::{Map, json};
-use std::collections::BTreeMap;
 
 /// What transactions read and write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,6 +34,8 @@ pub enum Objects {
 #[derive(Clone, Debug)]
 pub struct Isolation {
     objects: Objects,
+    /// Whether the registers are rows, which predicates read.
+    has_rows: bool,
     levels: Vec<&'static Level>,
     /// Whether the levels are promised. Otherwise an anomaly that some level allows accuses no system.
     is_promised: bool,
@@ -55,6 +57,7 @@ impl Isolation {
         Isolation {
             objects,
             levels,
+            has_rows: false,
             is_promised: true,
             is_trial: false,
             initial: Value::Nil,
@@ -75,10 +78,19 @@ impl Isolation {
         Isolation { is_trial: true, surveyed_steps_max: usize::MAX, ..self }
     }
 
+    /// The same for rows that are inserted, updated, deleted and read by predicates.
+    #[doc(hidden)]
+    pub fn of_rows(self) -> Isolation {
+        Isolation { objects: Objects::Registers, has_rows: true, ..self }
+    }
+
     /// The same for registers that start with a value: one for all keys, or a map from keys to their values, in which
     /// a missing key means nil. Lists must start empty. An error says what was expected.
     pub fn starting_as(self, initial: Option<&Value>) -> Result<Isolation, String> {
         let initial = initial.cloned().unwrap_or(Value::Nil);
+        if self.has_rows && !initial.is_nil() {
+            return Err("rows start absent; begin the history with an `init` operation that has them".into());
+        }
         let is_empty = |list: &Value| list.is_nil() || list.as_items().is_some_and(<[Value]>::is_empty);
         let are_empty = match &initial {
             Value::Map(pairs) => pairs.iter().all(|(_, list)| is_empty(list)),
@@ -93,9 +105,18 @@ impl Isolation {
         Ok(Isolation { initial, ..self })
     }
 
-    fn examine(&self, history: &History, all: &Transactions<'_>, budget: &Budget) -> Examined {
+    fn examine(
+        &self,
+        history: &History,
+        all: &Transactions<'_>,
+        rows: Option<&Statements>,
+        budget: &Budget,
+    ) -> Examined {
         let Isolation { edges_max, surveyed_steps_max, .. } = *self;
         let effort = Effort { levels: &self.levels, budget, edges_max, surveyed_steps_max };
+        if let Some(statements) = rows {
+            return rows::examine(all, statements, &effort);
+        }
         match self.objects {
             Objects::Lists => {
                 let mut examined = examined::examine(all, lists::examine(all), &effort);
@@ -141,7 +162,8 @@ impl Isolation {
         if anomaly.class == Anomaly::IncompatibleOrder.name() && self.levels.iter().all(allows_lost_updates) {
             why.push_str("; if the system merges concurrent appends by design, test it with registers");
         }
-        let may_be_initial = self.objects == Objects::Registers && !self.is_trial && self.initial.is_nil();
+        let may_be_initial =
+            self.objects == Objects::Registers && !self.has_rows && !self.is_trial && self.initial.is_nil();
         // The formats without times define the initial value.
         if may_be_initial && all.is_timed && anomaly.class == Anomaly::GarbageRead.name() {
             why.push_str("; if the registers start with a value, pass it with --initial");
@@ -175,8 +197,12 @@ impl Isolation {
                 format!("{counts}: {} is undecided, because {}", level.name, examined.why_undecided(level));
             return (Validity::Unknown, why);
         }
+        let (unread, sought) = match self.has_rows {
+            true => ("no predicate read returned another transaction's write", "forbidden item or predicate"),
+            false => ("no transaction read another's write", "item-level"),
+        };
         if self.is_trial && !examined.has_read {
-            let why = format!("{counts}: no transaction read another's write, so nothing was checked");
+            let why = format!("{counts}: {unread}, so nothing was checked");
             return (Validity::Unknown, why);
         }
         let beyond = match examined.weakest_ruled_out() {
@@ -184,15 +210,18 @@ impl Isolation {
             out => format!("; ruled out: {} and all stronger levels", out.join(", ")),
         };
         let names = self.levels.iter().map(|level| level.name).collect::<Vec<_>>().join(", ");
-        let read = if examined.has_read { "" } else { ", but no transaction read another's write" };
-        let interleaved = match examined.counts().contains_key(&Anomaly::MissedOwnWrite) {
+        let read = if examined.has_read { String::new() } else { format!(", but {unread}") };
+        let mut graphs = examined.graphs(&[]).into_iter();
+        let interleaved = match graphs
+            .any(|(_, it)| it.shown.findings.0.contains_key(&Anomaly::MissedOwnWrite))
+        {
             true => {
                 "; warning: a transaction did not read its own write, so concurrent writes may have interleaved \
                  (P0), which only read-committed and stronger levels report"
             }
             false => "",
         };
-        (Validity::Valid, format!("{names}: no item-level anomalies in {counts}{read}{beyond}{interleaved}"))
+        (Validity::Valid, format!("{names}: no {sought} anomalies in {counts}{read}{beyond}{interleaved}"))
     }
 }
 
@@ -232,42 +261,24 @@ impl Checker for Isolation {
             return Isolation { levels, ..self.clone() }.check(history, budget);
         }
         let write = if self.objects == Objects::Lists { APPEND } else { WRITE };
-        let all = Transactions::of(history, write)?;
-        let (transactions, keys) = examined_counts(&all);
-        let examined = self.examine(history, &all, budget);
-        let explainer =
-            Explainer { history, all: &all, versions: &examined.shown.versions, objects: self.objects };
-        let (mut anomalies, mut witnesses, mut cycles) = (Vec::new(), Vec::new(), Vec::new());
-        let figure = |anomaly: Anomaly, cycle: &Cycle, witness: &Witness| {
-            let dependency = |one: &Dependency| json!({ "kind": one.kind, "key": one.key });
-            json!({
-                "class": anomaly.name(),
-                "links": explainer.links(cycle),
-                "dependencies": witness.dependencies.iter().map(dependency).collect::<Vec<_>>(),
-            })
+        let (all, rows) = match self.has_rows {
+            true => Statements::of(history).map(|(all, statements)| (all, Some(statements)))?,
+            false => (Transactions::of(history, write)?, None),
         };
-        let violated =
-            Vec::from_iter(self.levels.iter().copied().filter(|level| examined.is_ruled_out(level)));
-        for evidence in evidence::select(&all, &examined, &violated) {
-            let (anomaly, witness) = match evidence {
-                Evidence::Steps(finding) => {
-                    (explainer.finding(finding), Witness::of_finding(&explainer, finding))
-                }
-                Evidence::Cycle(anomaly, proof) => {
-                    let witness = Witness::of_cycle(&explainer, proof);
-                    cycles.push(figure(anomaly, &proof.cycle, &witness));
-                    (explainer.cycle(anomaly, proof, &witness), witness)
-                }
-                Evidence::Cases(refutation) => {
-                    let witness = Witness::of_cases(&explainer, refutation);
-                    let first = refutation.cases.first();
-                    cycles.extend(first.map(|case| figure(refutation.anomaly, &case.cycle(), &witness)));
-                    (explainer.cases(refutation, &witness), witness)
-                }
+        let (transactions, keys) = examined_counts(&all);
+        let examined = self.examine(history, &all, rows.as_ref(), budget);
+        let mut examples = Examples::default();
+        for (violated, graph) in examined.graphs(&self.levels) {
+            let explainer = Explainer {
+                history,
+                all: &all,
+                shown: &graph.shown,
+                rows: rows.as_ref(),
+                objects: self.objects,
             };
-            anomalies.push(anomaly);
-            witnesses.push((witness.transactions.len() <= witness::TRANSACTIONS_MAX).then_some(witness));
+            examples.add(&explainer, graph, &violated);
         }
+        let Examples { anomalies, witnesses, cycles, class_counts, cycle_counts } = examples;
         let counts = [count(transactions, "transaction"), count(keys, "key")].join(" on ");
         let (mut validity, mut why) = match (anomalies.first(), vacuous(&all)) {
             (Some(anomaly), _) => self.violation(&all, &examined, anomaly),
@@ -290,22 +301,20 @@ impl Checker for Isolation {
             };
             validity = validity.max(Validity::Unknown);
         }
-        let counted = |counts: &BTreeMap<Anomaly, usize>| -> Map<_, _> {
-            counts.iter().map(|(anomaly, count)| (anomaly.name().to_owned(), json!(count))).collect_map()
-        };
         let requested = self.levels.iter().filter(|_| self.is_promised).map(|level| level.name);
         let possible = if vacuous(&all).is_some() { Vec::new() } else { examined.strongest_holding() };
         let mut verdict = Verdict::new(NAME, validity, why)
             .with_figure("cycles", cycles)
             .with_figure("transactions", transactions)
             .with_figure("keys", keys)
-            .with_figure("anomalies", counted(&examined.counts()))
-            .with_figure("cycle_counts", counted(&examined.cycle_counts))
+            .with_figure("anomalies", json!(class_counts))
+            .with_figure("cycle_counts", json!(cycle_counts))
             .with_figure("ruled_out", examined.weakest_ruled_out())
             .with_figure("possible", possible)
             .with_figure("requested", requested.collect::<Vec<_>>())
             .with_figure("levels", self.statuses(&all, &examined))
             .with_figure(witness::FIGURE, json!(witnesses));
+        verdict.figures.extend(self.has_rows.then(|| ("predicates".into(), true.into())));
         verdict.class = anomalies.first().map(|anomaly| anomaly.class.clone());
         verdict.anomalies = anomalies;
         Ok(verdict)

@@ -35,7 +35,7 @@ impl Evidence<'_> {
     }
 
     /// Its transactions, in ascending order.
-    fn transactions(&self, all: &Transactions<'_>) -> Vec<u32> {
+    pub fn transactions(&self, all: &Transactions<'_>) -> Vec<u32> {
         match self {
             Evidence::Steps(finding) => finding.transactions(all),
             Evidence::Cycle(_, proof) => proof.cycle.transactions(),

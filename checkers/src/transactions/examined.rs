@@ -9,7 +9,6 @@ use super::steps::Transactions;
 use super::tangles::{self, Search, Tangle};
 use super::{prefix, simplest, time, visibility};
 use elenchus_core::budget::Budget;
-use elenchus_core::sorting::CollectMap;
 use std::collections::BTreeMap;
 
 /// How many edges the searches that are not linear may follow, for each order. A level that depends on a search that ran
@@ -42,6 +41,8 @@ pub(super) struct Examined {
     pub violated: Vec<&'static Level>,
     /// The proofs of that, for requested levels.
     pub refutations: Vec<Refutation>,
+    /// With rows, the anomalies come from several graphs, each with the levels that it rules out.
+    pub parts: Vec<(Vec<&'static Level>, Examined)>,
     /// Whether the anomalies rest on the assumption that a read was not dirty.
     assumes_committed_reads: bool,
 }
@@ -98,6 +99,7 @@ impl Examined {
             has_read,
             violated: Vec::new(),
             refutations: Vec::new(),
+            parts: Vec::new(),
             assumes_committed_reads: false,
         }
     }
@@ -200,11 +202,12 @@ impl Examined {
         self.cycles.push((Anomaly::Cycle(proof.kind, proof.order), proof));
     }
 
-    /// How often each anomaly was found. Of each kind of cycle only one is looked for.
-    pub fn counts(&self) -> BTreeMap<Anomaly, usize> {
-        let cycles = self.cycles.iter().map(|(anomaly, proof)| (name(*anomaly, proof), 1));
-        let cycles = cycles.chain(self.refutations.iter().map(|one| (one.anomaly, 1)));
-        cycles.chain(self.shown.findings.0.iter().map(|(anomaly, all)| (*anomaly, all.len()))).collect_map()
+    /// Itself and its parts, each with those of these levels that it rules out.
+    pub fn graphs(&self, levels: &[&'static Level]) -> Vec<(Vec<&'static Level>, &Examined)> {
+        let among =
+            |is_out: &dyn Fn(&Level) -> bool| levels.iter().copied().filter(|level| is_out(level)).collect();
+        let parts = self.parts.iter().map(|(out, part)| (among(&|level| out.contains(&level)), part));
+        [(among(&|level| self.is_ruled_out(level)), self)].into_iter().chain(parts).collect()
     }
 
     /// A repeated value is attributed to a committed write, so anomalies do not refute levels that allow dirty reads.
@@ -218,7 +221,9 @@ impl Examined {
         if self.assumes_committed_reads && !level.excludes(Anomaly::AbortedRead) {
             return false;
         }
-        self.violated.iter().any(|violated| level.implies(violated)) || self.is_explained(level)
+        self.violated.iter().any(|violated| level.implies(violated))
+            || self.is_explained(level)
+            || self.parts.iter().any(|(levels, _)| levels.contains(&level))
     }
 
     /// Whether there is an example of an anomaly that a level excludes.
@@ -235,10 +240,17 @@ impl Examined {
         &gap.expect("a level without a gap is decided").1
     }
 
+    /// Whether a level implies another in this history. With phantoms, repeatable read does not prevent read skew.
+    fn implies(&self, level: &Level, other: &Level) -> bool {
+        let is_exempt =
+            !self.parts.is_empty() && level.allows_phantoms() && other.cycles.excludes(CycleKind::Single);
+        level.implies(other) && !is_exempt
+    }
+
     /// The weakest levels that the history rules out.
     pub fn weakest_ruled_out(&self) -> Vec<&'static str> {
         let out = || LEVELS.iter().filter(|level| self.is_ruled_out(level));
-        let is_weakest = |level: &&Level| !out().any(|other| other != *level && level.implies(other));
+        let is_weakest = |level: &&Level| !out().any(|other| other != *level && self.implies(level, other));
         out().filter(is_weakest).map(|level| level.name).collect()
     }
 
@@ -250,7 +262,8 @@ impl Examined {
     /// The strongest levels that were checked on all keys, and hold.
     pub fn strongest_holding(&self) -> Vec<&'static str> {
         let holding = || LEVELS.iter().filter(|level| self.is_holding(level));
-        let is_strongest = |level: &&Level| !holding().any(|other| other != *level && other.implies(level));
+        let is_strongest =
+            |level: &&Level| !holding().any(|other| other != *level && self.implies(other, level));
         holding().filter(is_strongest).map(|level| level.name).collect()
     }
 }

@@ -4,9 +4,10 @@ use super::Objects;
 use super::cycles::{Cycle, Proof};
 use super::finding::{Anomaly, Finding, Link, Refutation};
 use super::graph::{EITHER, Kind, NEXT, PROCESS, REALTIME, RW, WR, WW};
-use super::shown::UNPLACED;
+use super::rows::Statements;
+use super::shown::{Shown, UNPLACED};
 use super::steps::{End, Step, Transactions, key_name};
-use super::witness::{Dependency, Witness, name};
+use super::witness::{Dependency, Operation, Witness, name};
 use elenchus_core::history::History;
 use elenchus_core::sorting::OrderBy;
 use elenchus_core::time::Time;
@@ -17,8 +18,9 @@ use elenchus_core::verdict::{self, Exhibit};
 pub(super) struct Explainer<'t, 'h> {
     pub history: &'h History,
     pub all: &'t Transactions<'h>,
-    /// The versions of steps, as in [`super::shown::Shown`].
-    pub versions: &'t [u32],
+    pub shown: &'t Shown,
+    /// If the history is one of rows.
+    pub rows: Option<&'t Statements>,
     pub objects: Objects,
 }
 
@@ -32,17 +34,51 @@ const CASES_MAX: usize = 4;
 const STEPS_MAX: usize = 12;
 
 impl Explainer<'_, '_> {
+    pub fn class_of_finding(&self, Finding { anomaly, steps }: &Finding) -> String {
+        anomaly.class(self.rows.is_some_and(|rows| {
+            *anomaly == Anomaly::IncompatibleOrder
+                || steps.iter().any(|step| rows.is_omission(self.all, *step))
+        }))
+    }
+
+    pub fn class_of_cycle(&self, anomaly: Anomaly, cycle: &Cycle) -> String {
+        anomaly.class(self.rows.is_some_and(|rows| rows.has_phantom(self, cycle)))
+    }
+
+    pub fn class_of_cases(&self, Refutation { anomaly, cases, .. }: &Refutation) -> String {
+        cases
+            .first()
+            .map_or_else(|| anomaly.class(false), |case| self.class_of_cycle(*anomaly, &case.cycle()))
+    }
+
+    /// The position of a step among the operations of its transaction.
+    pub fn position(&self, step: u32) -> usize {
+        match self.rows {
+            Some(rows) => rows.origins[step as usize].position as usize,
+            None => step as usize - self.all.range(self.all.transaction_of(step)).start,
+        }
+    }
+
+    /// The positions of a transaction's operations that are part of a finding.
+    pub fn marked(&self, number: u32, finding: Option<&Finding>) -> Vec<usize> {
+        let steps = finding.into_iter().flat_map(|finding| &finding.steps);
+        steps
+            .filter(|step| self.all.transaction_of(**step) == number)
+            .map(|step| self.position(*step))
+            .collect()
+    }
+
     /// The anomaly that a few steps prove.
     pub fn finding(&self, finding: &Finding) -> verdict::Anomaly {
-        let Finding { anomaly, steps } = finding;
+        let steps = &finding.steps;
         let guilty = self.all.transaction_of(steps[0]);
         let (object, key) = self.all.keys[self.all.steps[steps[0] as usize].key as usize];
         let key = object.map_or(key, |object| &self.history.keys()[object as usize]);
         let exhibit = |number: u32| self.exhibit(number, number == guilty, None, Some(finding));
         verdict::Anomaly {
-            class: anomaly.name().into(),
+            class: self.class_of_finding(finding),
             key: Some(key.to_string()),
-            sentence: self.sentence(finding),
+            sentence: self.rows.map_or_else(|| self.sentence(finding), |rows| rows.sentence(self, finding)),
             operations: finding.transactions(self.all).into_iter().map(exhibit).collect(),
             context: vec![],
         }
@@ -51,7 +87,7 @@ impl Explainer<'_, '_> {
     /// The anomaly of a cycle. Its transactions are called T1, T2… in the order of the cycle.
     pub fn cycle(&self, anomaly: Anomaly, proof: &Proof, witness: &Witness) -> verdict::Anomaly {
         let numbers: Vec<u32> = proof.cycle.links.iter().map(|(number, _)| *number).collect();
-        self.named(anomaly, &numbers, cycle_sentence(witness))
+        self.named(self.class_of_cycle(anomaly, &proof.cycle), &numbers, cycle_sentence(witness))
     }
 
     /// The anomaly of transactions that no order of their writes explains.
@@ -71,17 +107,17 @@ impl Explainer<'_, '_> {
         } else if cases.is_empty() && witness.is_cycle() {
             sentence = cycle_sentence(witness);
         }
-        self.named(refutation.anomaly, &refutation.transactions, sentence)
+        self.named(self.class_of_cases(refutation), &refutation.transactions, sentence)
     }
 
     /// An anomaly whose transactions are called T1, T2… in this order.
-    fn named(&self, anomaly: Anomaly, numbers: &[u32], sentence: String) -> verdict::Anomaly {
+    fn named(&self, class: String, numbers: &[u32], sentence: String) -> verdict::Anomaly {
         let exhibit = |(at, number): (usize, &u32)| self.exhibit(*number, true, Some(&name(at)), None);
         let mut operations: Vec<Exhibit> = numbers.iter().enumerate().map(exhibit).collect();
         operations.order_by_key(|exhibit| exhibit.call);
         let object = self.all.all[numbers[0] as usize].object;
         verdict::Anomaly {
-            class: anomaly.name().into(),
+            class,
             key: object.map(|object| self.history.keys()[object as usize].to_string()),
             sentence,
             operations,
@@ -111,15 +147,19 @@ impl Explainer<'_, '_> {
 
     fn exhibit(&self, number: u32, guilty: bool, name: Option<&str>, finding: Option<&Finding>) -> Exhibit {
         let transaction = &self.all.all[number as usize];
-        // A long transaction would bury the steps that matter.
-        let range = self.all.range(number);
-        let is_shown = |step: &u32| {
-            range.len() <= STEPS_MAX || finding.is_none_or(|finding| finding.steps.contains(step))
+        let statement = |one: &Operation| match one.value.as_str() {
+            "" => format!("{} {}", one.f, one.subject()),
+            value => format!("{} {}: {value}", one.f, one.subject()),
         };
-        let steps = range.clone().map(|step| step as u32);
-        let mut steps: Vec<String> = steps
-            .map(|step| if is_shown(&step) { self.describe(step, finding) } else { "…".to_owned() })
-            .collect();
+        let mut steps: Vec<String> = match self.rows {
+            Some(rows) => rows.operations(self, number).iter().map(statement).collect(),
+            None => self.all.range(number).map(|step| self.describe(step as u32, finding)).collect(),
+        };
+        // A long transaction would bury the steps that matter.
+        if steps.len() > STEPS_MAX && finding.is_some() {
+            let marked = self.marked(number, finding);
+            (0..steps.len()).filter(|at| !marked.contains(at)).for_each(|at| steps[at] = "…".to_owned());
+        }
         steps.dedup_by(|one, other| one == "…" && other == "…");
         let ended = match transaction.end {
             End::Committed => "",
@@ -173,7 +213,7 @@ impl Explainer<'_, '_> {
         shortened(&self.all.value(step), &focus)
     }
 
-    fn key(&self, step: u32) -> String {
+    pub fn key(&self, step: u32) -> String {
         key_name(self.history, self.all.keys[self.all.steps[step as usize].key as usize])
     }
 
@@ -267,7 +307,10 @@ impl Explainer<'_, '_> {
 
     /// The steps of two transactions on one key that best show an edge of this kind.
     pub fn cause(&self, a: u32, b: u32, kind: Kind) -> Option<(u32, u32)> {
-        let (steps, version) = (&self.all.steps, |step: usize| self.versions[step]);
+        if let Some(rows) = self.rows {
+            return rows.cause(self, a, b, kind);
+        }
+        let (steps, version) = (&self.all.steps, |step: usize| self.shown.versions[step]);
         let has_read = |transaction: u32, other: usize| {
             let Step { key, value, .. } = steps[other];
             let is_same = |step: &Step<'_>| !step.is_write && step.key == key && step.value == value;
@@ -313,8 +356,11 @@ impl Explainer<'_, '_> {
             _ => {}
         }
         let Some((one, other)) = cause else { return "of what they read and wrote".into() };
+        if let Some(rows) = self.rows {
+            return rows.reason(self, [first, second], kind, [one, other]);
+        }
         let (key, (wrote, written)) = (self.key(one), self.verbs());
-        let is_unread = self.objects == Objects::Lists && self.versions[other as usize] == UNPLACED;
+        let is_unread = self.objects == Objects::Lists && self.shown.versions[other as usize] == UNPLACED;
         let proof =
             (kind == WW && is_unread).then(|| self.read_between(one, other)).flatten().unwrap_or_default();
         let [one, other] = [one, other].map(|step| format!("`{}`", self.value(step, None)));
@@ -395,7 +441,7 @@ pub(super) fn shown_links(cycle: &Cycle) -> Vec<(u32, Kind)> {
 }
 
 /// A value as text. A long list keeps its ends, and the elements at and beside the positions of `focus`.
-fn shortened(value: &Value, focus: &[usize]) -> String {
+pub(super) fn shortened(value: &Value, focus: &[usize]) -> String {
     let text = value.to_string();
     let Some((end, _)) = text.char_indices().nth(VALUE_MAX) else { return text };
     let Some(items) = value.as_items() else { return format!("{}…", &text[..end]) };

@@ -43,9 +43,30 @@ pub enum Anomaly {
 impl Anomaly {
     /// The anomaly with this [name](Anomaly::name).
     pub fn named(name: &str) -> Option<Anomaly> {
+        Anomaly::all().find(|anomaly| anomaly.name() == name)
+    }
+
+    /// The anomaly whose form with a predicate has this name, if that is a name of its own.
+    #[doc(hidden)]
+    pub fn of_predicate(name: &str) -> Option<Anomaly> {
+        Anomaly::all().find(|anomaly| anomaly.class(true) == name && anomaly.name() != name)
+    }
+
+    /// Its name, with or without a predicate. Those forms are no variants, because this type cannot grow.
+    pub(super) fn class(self, has_predicate: bool) -> String {
+        match self {
+            _ if !has_predicate => self.name().into(),
+            Anomaly::Internal => "PMP".into(),
+            Anomaly::AbortedRead => "predicate-read-miss".into(),
+            Anomaly::IncompatibleOrder => "duplicate-row".into(),
+            _ => self.name().replace("-item", ""),
+        }
+    }
+
+    fn all() -> impl Iterator<Item = Anomaly> {
         use Anomaly::*;
         let orders = [Order::None, Order::Process, Order::RealTime];
-        let cycles = CycleKind::ALL.into_iter().flat_map(|kind| orders.map(|order| Cycle(kind, order)));
+        let cycles = CycleKind::ALL.into_iter().flat_map(move |kind| orders.map(|order| Cycle(kind, order)));
         let others = [
             GarbageRead,
             DuplicateElements,
@@ -61,7 +82,7 @@ impl Anomaly {
             FracturedRead,
             CausalViolation,
         ];
-        cycles.chain(others).find(|anomaly| anomaly.name() == name)
+        cycles.chain(others)
     }
 
     /// The name in `--json`: `G1a`, `G-single-item-realtime`.

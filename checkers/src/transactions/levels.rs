@@ -174,6 +174,12 @@ impl Level {
         self.cycles == Excluded::Nonadjacent && !self.keeps_updates
     }
 
+    /// Whether it forbids cycles between items only. With predicates, it then does not imply consistent view.
+    #[doc(hidden)]
+    pub fn allows_phantoms(&self) -> bool {
+        self.cycles == Excluded::Any && !self.is_internal
+    }
+
     /// Whether deciding it is NP-complete for registers.
     pub(super) fn needs_search(&self) -> bool {
         self.keeps_updates || self.is_prefix()

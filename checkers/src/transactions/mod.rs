@@ -2,18 +2,18 @@
 //!
 //! Each transaction is a node of a graph, and an edge leads to a transaction that must come later: because it read or
 //! overwrote what the other had written, or overwrote what the other had read. The kinds of cycles tell the levels apart
-//! (Adya 1999; Kingsbury & Alvaro 2020). Predicates are not part of such histories, so that the anomalies are those between
-//! items.
+//! (Adya 1999; Kingsbury & Alvaro 2020).
 //!
 //! | module | contents |
 //! |---|---|
-//! | `checker`, `evidence` | the checker and its verdict; which anomalies it shows |
+//! | `checker`, `evidence`, `examples` | the checker and its verdict; which anomalies it shows; their figures |
 //! | `examined` | the anomalies of a history, and the levels that hold |
 //! | `levels` | the levels, and what each excludes |
 //! | `steps`, `shown` | transactions as the algorithms use them; the edges that their steps prove |
 //! | `lists`, `dirty_lists` | versions of lists, whose order their reads show |
 //! | `unread` | a search for an order of the appends that no read shows |
 //! | `registers` | versions of registers, whose order blind writes leave open |
+//! | `rows` | versions of rows, and what predicate reads show of them |
 //! | `time` | the order of processes and of real time |
 //! | `graph`, `cycles`, `tangles` | the graph, its cycles, and the worst kind of them |
 //! | `visibility` | transactions that were seen in part, and causality |
@@ -29,6 +29,7 @@ mod cycles;
 mod dirty_lists;
 mod evidence;
 mod examined;
+mod examples;
 mod explain;
 mod finding;
 mod graph;
@@ -37,6 +38,7 @@ mod lists;
 mod long_fork;
 mod prefix;
 mod registers;
+mod rows;
 mod shown;
 mod simplest;
 pub mod simulation;

@@ -1,14 +1,19 @@
 //! What the reads and writes of a history show about the order of its transactions.
 
 use super::finding::Findings;
-use super::graph::{Edge, FAN, NEXT, RW, WW};
+use super::graph::{Edge, FAN, Kind, NEXT, RW, WW};
 use super::steps::{End, Transactions};
+
+/// The two steps that cause an edge, and its kind.
+pub(super) type Cause = (u32, u32, Kind);
 
 /// What the lists or registers of a history show.
 #[derive(Clone, Default)]
 pub(super) struct Shown {
     /// The order that they prove between transactions.
     pub edges: Vec<Edge>,
+    /// With rows, the cause of each edge.
+    pub causes: Vec<Cause>,
     /// The overwritten reads of lost updates that [`NEXT`] edges only imply if updates are kept.
     pub missed: Vec<Edge>,
     /// The number of nodes of these edges: the transactions, then the auxiliary nodes.

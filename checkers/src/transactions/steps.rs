@@ -61,16 +61,46 @@ pub(super) struct Transactions<'h> {
 /// An independent object, as a position in [`History::keys`], and a key within it.
 pub(super) type Key<'h> = (Option<u32>, &'h Value);
 
+impl End {
+    /// How the transaction with this invocation ended, and the event that has its steps. Only the completion of a
+    /// committed one has answers; others often have an error there.
+    pub fn of(history: &History, call: Index) -> (End, Index) {
+        match history.partner(call).map(|done| (history.kind(done), done)) {
+            Some((Kind::Ok, done)) => (End::Committed, done),
+            Some((Kind::Fail, _)) => (End::Aborted, call),
+            _ => (End::InDoubt, call),
+        }
+    }
+}
+
 impl<'h> Transactions<'h> {
-    /// Decodes the transactions of a history whose writes have this name: `append` or `w`.
-    pub fn of(history: &'h History, write: &str) -> Result<Transactions<'h>, Malformed> {
-        let mut found = Transactions {
+    /// None yet, with room for those of a history.
+    pub fn empty(history: &History) -> Transactions<'h> {
+        Transactions {
             all: Vec::with_capacity(history.len() / 2),
             steps: Vec::with_capacity(history.packed().steps().len()),
             keys: Vec::new(),
             lengths: Vec::new(),
             is_timed: !history.is_untimed(),
-        };
+        }
+    }
+
+    /// Adds a transaction, whose steps are those after the previous one's.
+    pub fn push(&mut self, history: &History, call: Index, end: End) {
+        self.all.push(Transaction {
+            call,
+            done: history.partner(call).filter(|_| end != End::InDoubt).unwrap_or(NEVER),
+            process: history.process(call).0,
+            object: history.key_id(call),
+            end,
+            first: self.all.last().map_or(0, |last| last.end_of_steps),
+            end_of_steps: self.steps.len() as u32,
+        });
+    }
+
+    /// Decodes the transactions of a history whose writes have this name: `append` or `w`.
+    pub fn of(history: &'h History, write: &str) -> Result<Transactions<'h>, Malformed> {
+        let mut found = Transactions::empty(history);
         let (packed, has_lists) = (history.packed(), write == APPEND);
         // The others take the general path, which explains what is wrong with them.
         let fits = |step: &PackedStep| match (step.function, packed.value(step)) {
@@ -91,16 +121,7 @@ impl<'h> Transactions<'h> {
             found.keys.extend(packed.keys().iter().map(|key| (None, key)));
         }
         for call in history.invocations() {
-            let completion = history.partner(call);
-            let kind = completion.map_or(Kind::Info, |done| history.kind(done));
-            let end = match kind {
-                Kind::Ok => End::Committed,
-                Kind::Fail => End::Aborted,
-                Kind::Invoke | Kind::Info => End::InDoubt,
-            };
-            let (first, object) = (found.steps.len() as u32, history.key_id(call));
-            // Only the completion of a committed transaction has answers; others often have an error there.
-            let event = completion.filter(|_| end == End::Committed).unwrap_or(call);
+            let ((end, event), object) = (End::of(history, call), history.key_id(call));
             let mut number = |key: &'h Value| numbers.of(object, key, &mut found.keys);
             let mut add = |is_write: bool, key: u32, (value, length): (&'h Value, Option<u32>)| {
                 found.steps.push(Step { key, is_write, value });
@@ -125,15 +146,7 @@ impl<'h> Transactions<'h> {
                 })
                 .map_err(|what| Malformed { index: event, what })?;
             }
-            found.all.push(Transaction {
-                call,
-                done: completion.filter(|_| end != End::InDoubt).unwrap_or(NEVER),
-                process: history.process(call).0,
-                object,
-                end,
-                first,
-                end_of_steps: found.steps.len() as u32,
-            });
+            found.push(history, call, end);
         }
         Ok(found)
     }
@@ -231,7 +244,7 @@ pub(super) const APPEND: &str = "append";
 /// The function of a step that writes a register.
 pub(super) const WRITE: &str = "w";
 
-const NIL: &Value = &Value::Nil;
+pub(super) const NIL: &Value = &Value::Nil;
 
 /// Calls `add` with the parts of each step of an event. `asked` is the value of the invocation, if the event has answers.
 fn decode<'h>(
@@ -277,10 +290,10 @@ fn step<'h>(item: &'h Value, write: &str) -> Result<(bool, &'h Value, &'h Value)
 }
 
 /// Whether these are the steps of the invocation, in which only reads may have another value.
-fn answers(asked: &[Value], answered: &[Value]) -> bool {
+pub(super) fn answers(asked: &[Value], answered: &[Value]) -> bool {
     let is_same = |(asked, answered): (&Value, &Value)| match (asked.as_items(), answered.as_items()) {
         (Some([f, key, value @ ..]), Some([g, other, answer @ ..])) => {
-            let is_read = matches!(f.as_text(), Some("r" | "read")) && value.len() <= 1;
+            let is_read = matches!(f.as_text(), Some("r" | "read" | "rp")) && value.len() <= 1;
             f == g && key == other && (value == answer || is_read)
         }
         // The error of such a step is that of its reader.
@@ -289,19 +302,19 @@ fn answers(asked: &[Value], answered: &[Value]) -> bool {
     asked.len() == answered.len() && asked.iter().zip(answered).all(is_same)
 }
 
-fn not_steps(value: &Value) -> String {
+pub(super) fn not_steps(value: &Value) -> String {
     format!("expected the steps of a transaction, such as [[:r x nil]], found {value}")
 }
 
 /// The numbers of keys. Small integers, as most histories have them, need no hash.
 #[derive(Default)]
-struct KeyNumbers<'h> {
+pub(super) struct KeyNumbers<'h> {
     small: Vec<u32>,
     others: FxHashMap<Key<'h>, u32>,
 }
 
 impl<'h> KeyNumbers<'h> {
-    fn of(&mut self, object: Option<u32>, key: &'h Value, keys: &mut Vec<Key<'h>>) -> u32 {
+    pub fn of(&mut self, object: Option<u32>, key: &'h Value, keys: &mut Vec<Key<'h>>) -> u32 {
         /// Other keys go into the map.
         const SMALL_MAX: usize = 1 << 22;
         const NEW: u32 = u32::MAX;

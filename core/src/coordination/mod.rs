@@ -28,14 +28,18 @@ pub enum Extension {
     Streams,
     /// `grant`, `renew`, `revoke` and `read-lease`.
     Lease,
+    /// Transactions on [rows](crate::rows).
+    Predicates,
 }
 
 impl Extension {
-    pub const ALL: [Extension; 5] =
+    pub const ALL: [Extension; 6] =
+        [Self::Revisions, Self::OldRevisions, Self::Compaction, Self::Streams, Self::Lease, Self::Predicates];
+    pub const COORDINATION: [Extension; 5] =
         [Self::Revisions, Self::OldRevisions, Self::Compaction, Self::Streams, Self::Lease];
 
     pub fn name(self) -> &'static str {
-        ["revisions", "old-revisions", "compaction", "streams", "lease"][self as usize]
+        ["revisions", "old-revisions", "compaction", "streams", "lease", "predicates"][self as usize]
     }
 }
 

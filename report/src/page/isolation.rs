@@ -89,7 +89,7 @@ fn diagram(levels: &Levels) -> Markup {
             }
             figcaption {
                 "An arrow points from a level to a weaker one that it implies. A level holds if this history \
-                 has no anomaly that it forbids; predicate reads (phantoms) are not tested."
+                 has no anomaly that it forbids. Only the predicate workload tests for phantoms, which repeatable-read allows."
                 @if !levels.is_recorded {
                     " An earlier version stored this verdict without the levels that it checked. Run "
                     code { "elenchus check" } " on the trial to check them."

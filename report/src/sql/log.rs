@@ -27,12 +27,31 @@ struct Line {
     time: u64,
     sql: Option<String>,
     rows: Option<Vec<String>>,
+    node: Option<String>,
+    #[serde(default)]
+    continues: bool,
+}
+
+/// What a client sent for one operation.
+#[doc(hidden)]
+#[derive(Clone, Debug, Default)]
+pub struct Requests {
+    /// The server, if the client chose it.
+    pub node: Option<String>,
+    /// The statements of each request. The beginning and the end of a transaction count as requests.
+    pub all: Vec<Vec<Sent>>,
 }
 
 /// The statements of the operations with these invocations. An operation has none if the log is missing or ends
 /// before it; damaged lines are skipped.
 pub fn read(folder: &Path, history: &History, calls: &[Index]) -> Vec<Vec<Sent>> {
-    let mut all = vec![Vec::<Sent>::new(); calls.len()];
+    requests(folder, history, calls).into_iter().map(|requests| requests.all.concat()).collect()
+}
+
+/// The same, grouped by request.
+#[doc(hidden)]
+pub fn requests(folder: &Path, history: &History, calls: &[Index]) -> Vec<Requests> {
+    let mut all = vec![Requests::default(); calls.len()];
     let Ok(file) = File::open(folder.join(FILE)) else { return all };
     // The verdicts may be those of a longer history.
     let span = |&call: &Index| {
@@ -51,8 +70,11 @@ pub fn read(folder: &Path, history: &History, calls: &[Index]) -> Vec<Vec<Sent>>
                 continue;
             }
             if let Some(sql) = &line.sql {
-                sent.push(Sent { time: line.time, sql: sql.clone(), rows: None });
-            } else if let Some(last) = sent.last_mut() {
+                let mut request = sent.all.pop_if(|_| line.continues).unwrap_or_default();
+                request.push(Sent { time: line.time, sql: sql.clone(), rows: None });
+                sent.all.push(request);
+                sent.node.clone_from(&line.node);
+            } else if let Some(last) = sent.all.iter_mut().flatten().next_back() {
                 last.rows.clone_from(&line.rows);
             }
         }

@@ -31,8 +31,12 @@ pub fn of(verdict: &Verdict, levels: &Levels) -> Vec<Class> {
     let mut counts: BTreeMap<String, u64> = figure(verdict, "anomalies");
     counts.extend(figure::<BTreeMap<String, u64>>(verdict, "cycle_counts"));
     let class = |(name, count): (String, u64)| {
-        let anomaly = Anomaly::named(&name);
-        let excludes = |level: &Level| anomaly.is_some_and(|anomaly| level.excludes(anomaly));
+        let of_predicate = Anomaly::of_predicate(&name);
+        let anomaly = Anomaly::named(&name).or(of_predicate);
+        let is_exempt =
+            |level: &Level| level.allows_phantoms() && matches!(of_predicate, Some(Anomaly::Cycle(..)));
+        let excludes =
+            |level: &Level| anomaly.is_some_and(|anomaly| level.excludes(anomaly)) && !is_exempt(level);
         let is_of_prefix = verdict.anomalies.iter().any(|shown| shown.class == name)
             && !requested.iter().any(|level| excludes(level));
         let forbids = |level: &Level| excludes(level) || (is_of_prefix && prefixes.contains(&level));
@@ -43,7 +47,7 @@ pub fn of(verdict: &Verdict, levels: &Levels) -> Vec<Class> {
         Class {
             name,
             count,
-            meaning: anomaly.map(meaning).unwrap_or_default(),
+            meaning: of_predicate.map(meaning_with_predicate).or(anomaly.map(meaning)).unwrap_or_default(),
             rules_out: weakest.map(|level| level.name).collect(),
             is_allowed: anomaly.is_some()
                 && prefixes.is_empty()
@@ -54,6 +58,15 @@ pub fn of(verdict: &Verdict, levels: &Levels) -> Vec<Class> {
     let mut classes: Vec<Class> = counts.into_iter().map(class).collect();
     classes.order_by_key(|class| (class.is_allowed, Anomaly::named(&class.name)));
     classes
+}
+
+fn meaning_with_predicate(anomaly: Anomaly) -> String {
+    match anomaly {
+        Anomaly::Internal => "A row entered or left a predicate between two reads of one transaction.".into(),
+        Anomaly::AbortedRead => "A predicate read missed an initial row that always matched.".into(),
+        Anomaly::IncompatibleOrder => "A predicate read returned a row twice.".into(),
+        cycle => meaning(cycle) + " A predicate read missed a row.",
+    }
 }
 
 fn meaning(anomaly: Anomaly) -> String {

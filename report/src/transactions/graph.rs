@@ -301,7 +301,7 @@ impl Columns {
 
 /// The lines of an operation's function, key and value.
 fn cells(operation: &Operation) -> [Vec<String>; 3] {
-    let key = format!("key {}", operation.key);
+    let key = operation.subject();
     [vec![shorten(&operation.f, 6)], wrap(&key, KEY_COLUMNS_MAX), wrap(&operation.value, VALUE_COLUMNS_MAX)]
 }
 

@@ -37,6 +37,11 @@ pub fn sentence(anomaly: &Anomaly, witness: &Witness) -> String {
         _ if anomaly.class == Class::LostUpdate.name() => {
             format!("{first} read a key and updated it without seeing {second}'s write to it.")
         }
+        (Rw, Rw) if one.phantom && other.phantom => {
+            "T1 and T2 each wrote a row that the other's query should have found, so neither can come first."
+                .to_owned()
+        }
+        _ if anomaly.class == "PMP" => format!("{second}'s row appeared between two reads of {first}."),
         (Rw, Rw) => "T1 and T2 each missed a write of the other, so neither can come first.".to_owned(),
         (Rw, Wr) => format!("{first} saw one of {second}'s writes, but missed another."),
         (Rw, Ww) => format!("{first} wrote after {second}, but missed one of {second}'s writes."),

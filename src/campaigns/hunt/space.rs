@@ -14,7 +14,8 @@ use serde_json::{Map, Value, json};
 
 /// Workloads that test the same guarantee with the same requests. A campaign's workload stands for those after it.
 /// `long-fork` is not among them, because it forbids long forks at any isolation level.
-const RELATED: [&[&str]; 2] = [&["register", "counter", "decide"], &["append", "wr", "write-skew"]];
+const RELATED: [&[&str]; 2] =
+    [&["register", "counter", "decide"], &["append", "wr", "write-skew", "predicate"]];
 /// A campaign with more operations per second already keeps a core busy, so its rate is only lowered.
 const RATE_HIGH: f64 = 500.0;
 

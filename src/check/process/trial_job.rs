@@ -108,6 +108,9 @@ fn verdicts(
         partial_results::watched(job, |watch| checks.finish(history, &budget, watch)).map_err(malformed)?;
     let mut verdicts = [judged, observed].concat();
     nodes::add(&mut verdicts, history, trial.plan.concurrency, &trial.plan.slot_nodes());
+    if trial.plan.cluster.as_ref().is_some_and(|cluster| !cluster.client.sql_usage().route.is_node()) {
+        nodes::add_routed(&mut verdicts, history, Path::new(&job.path));
+    }
     recording.history = trial.history;
     Ok((verdicts, recording))
 }

@@ -8,7 +8,6 @@ use crate::check::process::partial_results;
 use elenchus_checkers::{check_all, check_all_watched, lint};
 use elenchus_core::budget::Budget;
 use elenchus_core::event::Kind;
-use elenchus_core::history::{History, Malformed};
 use elenchus_core::verdict::{Validity, Verdict};
 
 /// The verdicts on a file. With `has_parent`, partial results are sent meanwhile.
@@ -122,8 +121,7 @@ fn verdicts(job: &Job, input: &Input, budget: &Budget, has_parent: bool) -> Resu
                 let place = input.whole.then(|| input::place(job, input.format, &malformed)).flatten();
                 let place = place.map(|place| format!("{place}: ")).unwrap_or_default();
                 let path = std::path::Path::new(&job.path).display();
-                let why = unsupported(history, &malformed)
-                    .unwrap_or_else(|| format!("{malformed} (as {})", with_article(&name)));
+                let why = format!("{malformed} (as {})", with_article(&name));
                 first_error.get_or_insert(format!("{path}: {place}{why}"));
             }
         }
@@ -135,17 +133,6 @@ fn verdicts(job: &Job, input: &Input, budget: &Budget, has_parent: bool) -> Resu
         }
         None => Err(refusal.or(first_error).expect("there is a candidate, and none decodes the history")),
     }
-}
-
-/// The message for an event that is well formed, but has a step of Elle's predicate workloads.
-fn unsupported(history: &History, malformed: &Malformed) -> Option<String> {
-    let index = Some(malformed.index).filter(|index| (*index as usize) < history.len())?;
-    let mut functions =
-        history.value(index).as_items()?.iter().filter_map(|step| step.as_items()?.first()?.as_text());
-    let f = functions.find(|f| ["rp", "insert", "delete"].contains(f))?;
-    Some(format!(
-        "unsupported step `{f}` at event {index}: predicate reads, inserts and deletes cannot be checked"
-    ))
 }
 
 /// Turns a violation into `unknown`, since the operation that is missing in the file may explain it.

@@ -19,7 +19,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The models with compare-and-set. Each key has one value.
 const REGISTERS: [&str; 3] = ["register", "cas-register", "kv"];
 /// The models whose keys are in the steps of transactions.
-pub(super) const TRANSACTIONS: [&str; 3] = ["multi-register", "list-append", "rw-register"];
+pub(super) const TRANSACTIONS: [&str; 4] = ["multi-register", "list-append", "rw-register", "predicate"];
 /// The other models that can take a read of nil for a read without an answer.
 const NIL_READS: [&str; 5] = ["multi-register", "set", "set-full", "grow-only-set", "append-log"];
 /// The functions whose answer is a value of the object.

@@ -51,10 +51,9 @@ pub(super) fn with_logged_levels<'j>(job: &'j Job, input: &Input) -> (Cow<'j, Jo
     let path = Path::new(&job.path);
     let log = path.with_file_name(LOG);
     let is_of_run = input.sessions.is_none() && HISTORIES.iter().any(|name| path.ends_with(name));
-    let has_levels = job
-        .model
-        .as_deref()
-        .is_none_or(|model| ["list-append", "rw-register"].contains(&model.trim_start_matches("txn-")));
+    let has_levels = job.model.as_deref().is_none_or(|model| {
+        ["list-append", "rw-register", "predicate"].contains(&model.trim_start_matches("txn-"))
+    });
     let applies = is_of_run && has_levels && fit::transactions(&input.recording.history).is_some();
     let Some(levels) = applies.then(|| head(&log)).flatten().and_then(|head| logged_levels(&head)) else {
         return (Cow::Borrowed(job), None);

@@ -88,6 +88,11 @@ fn fitting(job: &Job, input: &Input) -> Result<Vec<Candidate>, NoModel> {
         return Ok(vec![make(entry)?]);
     }
     let history = &input.recording.history;
+    if let Some(entry) =
+        catalogue::named(PREDICATE).filter(|entry| has_all(entry) && has_rows(history, &functions))
+    {
+        return Ok(vec![make(entry)?]);
+    }
     if let Some(found) = fit::transactions(history) {
         let append = found.append || job.initial.is_none() && only_reads_lists(history);
         return Ok(vec![of_transactions(job, append, &choices)?]);
@@ -129,6 +134,16 @@ fn fitting(job: &Job, input: &Input) -> Result<Vec<Candidate>, NoModel> {
         made.retain(Result::is_ok);
     }
     made.into_iter().collect()
+}
+
+/// The model of transactions on rows.
+const PREDICATE: &str = "predicate";
+
+/// Whether the history has an operation or a step that only that model has.
+fn has_rows(history: &History, functions: &BTreeSet<&str>) -> bool {
+    let steps = history.unpacked_values().iter().filter_map(Value::as_items).flatten();
+    let mut verbs = steps.filter_map(|step| step.as_items()?.first()?.as_text());
+    functions.contains("init") || verbs.any(|f| ["rp", "insert", "update", "delete"].contains(&f))
 }
 
 /// The model of sets whose reads may lag behind.
@@ -192,6 +207,7 @@ fn candidate(job: &Job, entry: &Entry, choices: &Choices) -> Result<Candidate, N
     if let Some(objects) = objects.filter(|_| !job.conditions.is_empty()) {
         let levels = job.conditions.iter().map(|name| level(name)).collect::<Result<_, _>>();
         let checker = Isolation::new(objects, levels.map_err(NoModel::Wrong)?);
+        let checker = if entry.name == PREDICATE { checker.of_rows() } else { checker };
         let checker = Box::new(checker.starting_as(choices.initial.as_ref()).map_err(wrong)?);
         let name = entry.name.to_owned();
         return Ok(Candidate { name, checkers: vec![checker], is_lenient: false, doubt: None });
@@ -221,7 +237,7 @@ fn candidate(job: &Job, entry: &Entry, choices: &Choices) -> Result<Candidate, N
 fn objects(entry: &Entry) -> Option<Objects> {
     match entry.name {
         "list-append" => Some(Objects::Lists),
-        "rw-register" => Some(Objects::Registers),
+        "rw-register" | PREDICATE => Some(Objects::Registers),
         _ => None,
     }
 }

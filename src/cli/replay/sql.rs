@@ -10,7 +10,7 @@ use crate::plan::TrialSpec;
 use crate::registry::Registry;
 use crate::reproduce::sql::runner::{Runner, Sent, Status};
 use crate::reproduce::sql::script::{self, Script, client_name, shown};
-use crate::reproduce::sql::{self, Draft, REPRO, Repro, database};
+use crate::reproduce::sql::{self, Draft, REPRO, Repro, database, hermitage};
 use crate::run::setup::{Reach, Setup};
 use crate::settings::Campaign;
 use crate::terminal;
@@ -23,8 +23,15 @@ use std::path::Path;
 pub(super) fn applies(path: &Path) -> bool {
     match path.is_dir() {
         true => path.join(REPRO).is_file() || verdicts::plan(path).is_ok_and(|plan| sql::applies(&plan)),
-        false => path.extension().is_some_and(|extension| extension.eq_ignore_ascii_case("sql")),
+        false => {
+            path.extension().is_some_and(|extension| extension.eq_ignore_ascii_case("sql")) || is_page(path)
+        }
     }
+}
+
+/// Whether the path is a page of Hermitage.
+fn is_page(path: &Path) -> bool {
+    !path.is_dir() && path.extension().is_some_and(|extension| extension.eq_ignore_ascii_case("md"))
 }
 
 /// Runs the script.
@@ -33,7 +40,21 @@ pub(super) fn run(args: &ReplayArgs, path: &Path, registry: &Registry) -> Ended 
     if path.is_dir() {
         derive(registry, path, is_elsewhere)?;
     }
-    let (text, plan, script) = prepare(args, path, is_elsewhere, registry).map_err(usage)?;
+    let file = if path.is_dir() { path.join(REPRO) } else { path.to_owned() };
+    let (text, plan, protocol) = prepare(args, &file, is_elsewhere, registry).map_err(usage)?;
+    let refuse = |why: &str| usage(format!("{}: {why}", file.display()));
+    if is_page(path) {
+        return match hermitage::cases(&text, protocol) {
+            cases if cases.is_empty() => {
+                Err(refuse("no code block has a statement with a session, such as `-- T1`"))
+            }
+            _ if args.plan.campaign.session_isolation.is_some() => {
+                Err(refuse("--session-isolation: a page sets its own levels"))
+            }
+            cases => super::page::run(registry, &plan, &cases),
+        };
+    }
+    let script = script(args, &text, &plan, protocol).map_err(|why| refuse(&why))?;
     if plan.testbed().can().starts_nodes {
         message!("starting {} × {}", plan.nodes.len(), plan.system_name());
     }
@@ -58,24 +79,22 @@ pub(super) fn run(args: &ReplayArgs, path: &Path, registry: &Registry) -> Ended 
     Ok(validity.into())
 }
 
-/// The text of the script, the plan of its database, and its statements.
+/// The text of the script, the plan of its database, and its protocol.
 fn prepare(
     args: &ReplayArgs,
-    path: &Path,
+    file: &Path,
     is_elsewhere: bool,
     registry: &Registry,
-) -> Result<(String, TrialSpec, Script), String> {
-    let (folder, file) = match path.is_dir() {
-        true => (path, path.join(REPRO)),
-        false => (path.parent().unwrap_or(Path::new("")), path.to_owned()),
-    };
+) -> Result<(String, TrialSpec, Protocol), String> {
+    let folder = file.parent().unwrap_or(Path::new(""));
     let at = |why: &dyn std::fmt::Display| format!("{}: {why}", file.display());
-    let metadata = std::fs::metadata(&file).map_err(|error| at(&error))?;
+    let metadata = std::fs::metadata(file).map_err(|error| at(&error))?;
     if !metadata.is_file() || metadata.len() > script::BYTES_MAX {
         return Err(at(&"expected a file of at most 1 MiB"));
     }
-    let text = text_file::read(&file).map_err(|error| at(&error))?;
-    let client = header_field(&text, "Client");
+    let text = text_file::read(file).map_err(|error| at(&error))?;
+    let client = header_field(&text, "Client")
+        .or(file.file_stem().and_then(|stem| stem.to_str()).filter(|_| is_page(file)));
     let named =
         [Protocol::Postgres, Protocol::Mysql].into_iter().map(client_name).find(|name| client == Some(name));
     let plan = match !is_elsewhere && folder.join(file::PLAN).is_file() {
@@ -96,25 +115,27 @@ fn prepare(
             client_name(protocol)
         )));
     }
-    let mut script = Script::parse(&text, protocol).map_err(|why| at(&why))?;
+    Ok((text, plan, protocol))
+}
+
+/// The statements of a script, at the level that the flags ask for.
+fn script(args: &ReplayArgs, text: &str, plan: &TrialSpec, protocol: Protocol) -> Result<Script, String> {
+    let mut script = Script::parse(text, protocol)?;
     if let Some(isolation) = args.plan.campaign.session_isolation {
         let level =
             isolation.sql().ok_or("--session-isolation: name a level, or remove it from the script")?;
         if !script.set_isolation(level) {
-            return Err(at(
-                &"--session-isolation: no session sets an ISOLATION LEVEL that could be replaced",
-            ));
+            return Err(
+                "--session-isolation: no session sets an ISOLATION LEVEL that could be replaced".into()
+            );
         }
     }
     let nodes = plan.client_nodes().len();
     if let Some((session, node)) = script.nodes.iter().find(|(_, node)| **node >= nodes) {
         let advice = "pass more addresses with --at, or change the line `-- Nodes:`";
-        return Err(at(&format!(
-            "T{session} runs on node {}, but the cluster has {nodes}; {advice}",
-            node + 1
-        )));
+        return Err(format!("T{session} runs on node {}, but the cluster has {nodes}; {advice}", node + 1));
     }
-    Ok((text, plan, script))
+    Ok(script)
 }
 
 /// Whether the flags name a database other than the trial's. An error if one of them would have no effect.

@@ -6,6 +6,7 @@ use crate::registry::{Registry, extensions};
 use crate::settings::quantity::Span;
 use crate::settings::{Campaign, Consistency};
 use elenchus_reference::protocols::Protocol;
+use elenchus_systems::sql::usage::Route;
 use elenchus_workloads::{AnyOption, FINAL_WAIT, Guarantees, OptionValues, WorkloadInfo};
 use serde::Deserialize;
 
@@ -65,7 +66,7 @@ pub(super) fn complete(
 
 /// The guarantee to check, if the workload can check it.
 pub(super) fn consistency(campaign: &Campaign, workload: &WorkloadInfo) -> Result<Consistency, Impossible> {
-    let Some(consistency) = &campaign.consistency else { return Ok(Consistency::default()) };
+    let Some(consistency) = &campaign.consistency else { return default_consistency(campaign, workload) };
     if custom::table(campaign).is_some() {
         // It depends on the model, so `custom::spec` checks it.
         return Ok(consistency.clone());
@@ -80,6 +81,23 @@ pub(super) fn consistency(campaign: &Campaign, workload: &WorkloadInfo) -> Resul
         return Err(impossible("consistency", format!("{what}; `{consistency}` does not apply to `{name}`")));
     }
     Ok(consistency.clone())
+}
+
+/// Linearizability, or what replicas give if the clients read from them: they lag, and PostgreSQL's may apply commits
+/// in another order than the primary shows them.
+fn default_consistency(campaign: &Campaign, workload: &WorkloadInfo) -> Result<Consistency, Impossible> {
+    let client = campaign.cluster.as_ref().map(|cluster| &cluster.client);
+    if client.is_none_or(|client| client.sql_usage().route != Route::ReplicaReads) {
+        return Ok(Consistency::default());
+    }
+    let mut weaker = ["consistent-view", "eventual"].into_iter().flat_map(str::parse::<Consistency>);
+    weaker.find(|it| it.is_one_of(workload.guarantees) && workload.name != "long-fork").ok_or_else(|| {
+        let what = format!(
+            "`{}` would report a replica that lags; with `route = \"replica-reads\"`, use `append`, `predicate` or `set`",
+            workload.name
+        );
+        impossible("workload", what)
+    })
 }
 
 /// The values of all options of the workload. Those of other workloads are refused, since they would have no effect.

@@ -1,5 +1,6 @@
-//! From the anomalies in a trial's verdicts to witnesses.
+//! From the anomalies in a trial's verdicts to witnesses and transcripts.
 
+use super::transcript::Transcript;
 use super::witness::{Action, Model, Op, Transaction, Witness};
 use crate::check::verdicts::Verdicts;
 use crate::files::{self, file, read_json};
@@ -13,11 +14,11 @@ use elenchus_core::outcome::Outcome;
 use elenchus_core::sorting::{CollectMap, OrderBy};
 use elenchus_core::verdict::{Anomaly, Validity};
 use elenchus_report::sql::log::{self, Sent};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::Path;
 
 /// The largest witness.
-const TRANSACTIONS_MAX: usize = 6;
+pub(super) const TRANSACTIONS_MAX: usize = 6;
 const OPS_MAX: usize = 64;
 /// How many witnesses are tried.
 const WITNESSES_MAX: usize = 3;
@@ -26,8 +27,13 @@ const WRITERS_MAX: usize = 12;
 /// Among how many transfers before a wrong total its cause is sought.
 const TRANSFERS_MAX: usize = 200;
 
-/// The model of the plan's workload, if that has transactions.
-pub(super) fn model(plan: &TrialSpec) -> Option<Model> {
+/// Whether the plan's workload has transactions.
+pub(super) fn has_transactions(plan: &TrialSpec) -> bool {
+    plan.workload == "predicate" || model(plan).is_some()
+}
+
+/// The model of its witnesses. Predicates have only transcripts.
+fn model(plan: &TrialSpec) -> Option<Model> {
     match plan.workload.as_str() {
         "append" => Some(Model::Isolation(Objects::Lists, plan.consistency.level()?)),
         "wr" | "write-skew" | "long-fork" => {
@@ -46,13 +52,13 @@ pub(super) fn anomalies(verdicts: &Verdicts) -> impl Iterator<Item = &Anomaly> {
         .flat_map(|verdict| &verdict.anomalies)
 }
 
-/// At least one witness for the trial in `folder`, the most useful first.
-pub(super) fn witnesses(plan: &TrialSpec, folder: &Path) -> Result<Vec<Witness>, String> {
+/// At least one witness or transcript for the trial in `folder`, the most useful first.
+pub(super) fn witnesses(plan: &TrialSpec, folder: &Path) -> Result<(Vec<Witness>, Vec<Transcript>), String> {
     let verdicts: Verdicts = read_json(&folder.join(file::VERDICTS)).map_err(|error| error.to_string())?;
     let mut anomalies: Vec<&Anomaly> = anomalies(&verdicts).collect();
-    let Some(model) = model(plan).filter(|_| !anomalies.is_empty()) else {
+    if anomalies.is_empty() || !has_transactions(plan) {
         return Err("the trial has no isolation anomaly".into());
-    };
+    }
     // The verdict has the worst first. But beside a lost update, an internal anomaly is the less telling symptom.
     let first = |class: &str| anomalies.iter().position(|anomaly| anomaly.class == class);
     if let Some((internal, lost)) =
@@ -63,14 +69,19 @@ pub(super) fn witnesses(plan: &TrialSpec, folder: &Path) -> Result<Vec<Witness>,
     let path = folder.join(file::HISTORY);
     let unreadable = |why: &dyn std::fmt::Display| format!("{}: {why}", path.display());
     let history = files::read_history(&path).map_err(|error| unreadable(&error))?.history;
-    let trial = Trial { plan, folder, history: &history, model };
+    let (trial, model) = (Trial { plan, folder, history: &history }, model(plan));
+    let objects = if let Some(Model::Isolation(objects, _)) = model { Some(objects) } else { None };
+    let transcripts = anomalies.iter().filter(|_| model != Some(Model::Bank));
+    let transcripts = transcripts.filter_map(|anomaly| Transcript::of(&trial, objects, anomaly));
+    let transcripts: Vec<Transcript> = transcripts.take(WITNESSES_MAX).collect();
     let mut witnesses: Vec<Witness> = match model {
-        Model::Isolation(objects, _) => {
+        None => Vec::new(),
+        Some(Model::Isolation(objects, _)) => {
             let all =
                 history.operations(&TransactionVocabulary(objects)).map_err(|error| unreadable(&error))?;
             anomalies.iter().filter_map(|anomaly| trial.of_transactions(&all, anomaly)).collect()
         }
-        Model::Bank => {
+        Some(Model::Bank) => {
             let all = bank::operations(&history).map_err(|error| unreadable(&error))?;
             anomalies.iter().find_map(|anomaly| trial.of_bank(&all, anomaly)).unwrap_or_default()
         }
@@ -78,25 +89,42 @@ pub(super) fn witnesses(plan: &TrialSpec, folder: &Path) -> Result<Vec<Witness>,
     // A script is meant for two or three sessions.
     witnesses.order_by_key(|witness| witness.transactions.len() > 3);
     witnesses.truncate(WITNESSES_MAX);
-    match (witnesses.is_empty(), model) {
-        (false, _) => Ok(witnesses),
-        (true, Model::Bank) => Err(format!("no two transactions in {} explain the wrong read", log::FILE)),
+    match (witnesses.is_empty() && transcripts.is_empty(), model) {
+        (false, _) => Ok((witnesses, transcripts)),
+        (true, Some(Model::Bank)) => {
+            Err(format!("no two transactions in {} explain the wrong read", log::FILE))
+        }
         (true, _) => Err(format!(
             "no set of at most {TRANSACTIONS_MAX} transactions and {OPS_MAX} statements shows the anomaly on its own"
         )),
     }
 }
 
-struct Trial<'t> {
-    plan: &'t TrialSpec,
-    folder: &'t Path,
-    history: &'t History,
-    model: Model,
+pub(super) struct Trial<'t> {
+    pub plan: &'t TrialSpec,
+    pub folder: &'t Path,
+    pub history: &'t History,
 }
 
 type Recorded = Operation<Vec<Step>, Answers>;
 
 impl Trial<'_> {
+    /// The position of a process's node. For clients that follow the primary, 0 stands for that.
+    pub fn node(&self, process: u32) -> usize {
+        let is_fixed =
+            self.plan.cluster.as_ref().is_none_or(|cluster| cluster.client.sql_usage().route.is_node());
+        let nodes = if is_fixed { self.plan.client_nodes().len() } else { 1 };
+        (process % self.plan.concurrency.max(1)) as usize % nodes.max(1)
+    }
+
+    /// For each of these operations, the first statement of each request.
+    fn sent(&self, calls: &[Index]) -> Vec<Vec<Sent>> {
+        let requests = log::requests(self.folder, self.history, calls).into_iter();
+        requests
+            .map(|it| it.all.into_iter().filter_map(|request| request.into_iter().next()).collect())
+            .collect()
+    }
+
     /// The transactions of the counterexample. Some counterexamples have only the readers, such as that of a
     /// non-repeatable read; they get as few writers as possible.
     fn of_transactions(&self, all: &[Recorded], anomaly: &Anomaly) -> Option<Witness> {
@@ -110,7 +138,7 @@ impl Trial<'_> {
         let writers = all.iter().rev().filter(is_writer).take(WRITERS_MAX);
         let recorded: Vec<&Recorded> = shown.iter().copied().chain(writers).collect();
         let calls: Vec<Index> = recorded.iter().map(|one| one.call).collect();
-        let sent = log::read(self.folder, self.history, &calls);
+        let sent = self.sent(&calls);
         let transactions =
             recorded.iter().zip(&sent).map(|(one, sent)| self.transaction(one, ops(one), sent));
         let transactions: Vec<Transaction> = transactions.collect();
@@ -124,10 +152,8 @@ impl Trial<'_> {
             if transactions.len() > TRANSACTIONS_MAX || ops().count() > OPS_MAX {
                 return None;
             }
-            let absent =
-                ops().filter(|op| op.saw().is_some_and(<[i64]>::is_empty)).map(|op| op.key).collect();
             let final_reads = final_reads(all, &transactions);
-            Some(Witness { final_reads, absent, ..self.witness(anomaly, transactions) }.projected())
+            Some(Witness { final_reads, ..self.witness(anomaly, transactions) }.projected())
                 .filter(Witness::shows_anomaly)
         })
     }
@@ -141,7 +167,7 @@ impl Trial<'_> {
         let before = all.iter().rev().filter(|one| one.call < read.done && one.outcome.is_ok());
         let before: Vec<_> = before.filter(|one| one.op != BankOp::Read).take(TRANSFERS_MAX).collect();
         let calls: Vec<Index> = before.iter().map(|one| one.call).chain([read.call]).collect();
-        let sent = log::read(self.folder, self.history, &calls);
+        let sent = self.sent(&calls);
         let transfers = before.iter().zip(&sent).filter_map(|(&one, sent)| {
             let BankOp::Transfer { from, to, amount } = one.op else { return None };
             let balance =
@@ -182,7 +208,7 @@ impl Trial<'_> {
                 {
                     // If other transfers have changed the account too, only the times tell.
                     let is_after = seen[key] == after || (seen[key] != balances[key] && *time > transfer.end);
-                    if let Action::Read { saw, .. } = action {
+                    if let Action::Read(saw) = action {
                         saw.extend(is_after.then_some(after));
                     }
                 }
@@ -204,11 +230,10 @@ impl Trial<'_> {
     fn witness(&self, anomaly: &Anomaly, transactions: Vec<Transaction>) -> Witness {
         Witness {
             class: anomaly.class.clone(),
-            model: self.model,
+            model: model(self.plan).expect("its transactions were decoded"),
             transactions,
             final_reads: Vec::new(),
             balances: BTreeMap::new(),
-            absent: BTreeSet::new(),
         }
     }
 
@@ -221,14 +246,10 @@ impl Trial<'_> {
         let time = |at: usize| sent.get(at).map_or(called + step * (at as u64 + 1), |sent| sent.time);
         for (at, op) in ops.iter_mut().enumerate() {
             op.time = time(at);
-            if let Action::Read { by_index, .. } = &mut op.action {
-                *by_index = sent.get(at).is_some_and(|sent| sent.sql.contains(" WHERE i = "));
-            }
         }
         // The history has the results of committed transactions only.
         ops.retain(|op| recorded.outcome.is_ok() || op.written().is_some());
-        let (process, nodes) = (recorded.process.0, self.plan.client_nodes().len());
-        let node = (process % self.plan.concurrency.max(1)) as usize % nodes.max(1);
+        let (process, node) = (recorded.process.0, self.node(recorded.process.0));
         Transaction {
             process,
             node,

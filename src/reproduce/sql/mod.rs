@@ -9,7 +9,10 @@
 //! |---|---|
 //! | `derive` | finds the transactions of a trial's anomalies |
 //! | `witness` | those transactions, simpler ones with the same anomaly, and their interleavings |
+//! | `plain` | their plainest statements |
+//! | `transcript` | the statements as they were sent, with those of nearby transactions |
 //! | `render`, `script` | write and parse the file |
+//! | `hermitage` | reads a page of Hermitage, and compares runs with it |
 //! | `words` | splits SQL into words |
 //! | `guard` | refuses a script that could change what the database already has |
 //! | `runner` | runs a script, and decides whether it is confirmed |
@@ -19,11 +22,14 @@
 pub(crate) mod database;
 mod derive;
 mod guard;
+pub(crate) mod hermitage;
 mod outcome;
+mod plain;
 mod render;
 pub(crate) mod runner;
 pub(crate) mod script;
 mod search;
+mod transcript;
 mod witness;
 mod words;
 
@@ -39,16 +45,17 @@ use crate::registry::Registry;
 use crate::terminal;
 use elenchus_core::verdict::Validity;
 use elenchus_report::sql::log;
-use render::{Form, Target};
+use render::Target;
 use runner::{Runner, Status};
 use std::io::IsTerminal;
 use std::path::Path;
+use transcript::Transcript;
 use witness::Witness;
 
 /// Whether the trials of this plan can have a script.
 pub(crate) fn applies(plan: &TrialSpec) -> bool {
     let is_sql = plan.cluster.as_ref().is_some_and(|cluster| cluster.client.database().is_some());
-    is_sql && derive::model(plan).is_some()
+    is_sql && derive::has_transactions(plan)
 }
 
 /// Writes the script of a trial that has just been checked, if it has an isolation anomaly. Nothing that happens here
@@ -86,19 +93,24 @@ pub(crate) fn write(registry: &Registry, plan: &TrialSpec, folder: &Path) -> Res
 /// The script of a trial before it has run.
 pub(crate) struct Draft {
     target: Target,
-    /// The most useful first; never empty.
+    /// The most useful first; one of the two is not empty.
     witnesses: Vec<Witness>,
+    transcripts: Vec<Transcript>,
 }
 
 impl Draft {
     /// Derives it from the trial in `folder`.
     pub fn of(plan: &TrialSpec, folder: &Path) -> Result<Draft, String> {
-        Ok(Draft { witnesses: derive::witnesses(plan, folder)?, target: Target::of(plan, folder)? })
+        let (witnesses, transcripts) = derive::witnesses(plan, folder)?;
+        Ok(Draft { witnesses, transcripts, target: Target::of(plan, folder)? })
     }
 
     /// The simplest witness in the trial's own order.
     fn text(&self, status: &Status) -> String {
-        render::text(&self.target, &self.witnesses[0].minimal(), Form::Plain, status, &[])
+        match self.witnesses.first() {
+            Some(witness) => plain::text(&self.target, &witness.minimal(), status, &[]),
+            None => self.transcripts[0].core().page(&self.target).text(&self.target, status, &[]),
+        }
     }
 
     /// Writes it into `folder`, with the reason why it has not run.
@@ -121,8 +133,7 @@ impl Draft {
             terminal::status(format_args!("confirming {REPRO}"));
         }
         let found = database::with(registry, plan, async |sql, stop| {
-            Runner::with(sql, stop, async |runner| search::run(runner, &self.target, &self.witnesses).await)
-                .await
+            Runner::with(sql, stop, async |runner| search::run(runner, self).await).await
         });
         terminal::clear_status();
         let found = found.and_then(|found| found).unwrap_or_else(|why| Err(Status::NotChecked(why)));

@@ -31,7 +31,8 @@ impl Outcome {
             // A database owes no serial order to a transaction that rolls back.
             let commits = !steps.iter().any(|at| script.steps[*at].rolls_back());
             for (&at, step) in steps.iter().map(|at| (at, &script.steps[*at])) {
-                shown.extend(step.shows.as_ref().map(|_| (at, step.comparable(sent[&at].rows.clone()))));
+                let is_compared = step.shows.is_some() || commits && step.is_always_compared;
+                shown.extend(is_compared.then(|| (at, step.comparable(sent[&at].rows.clone()))));
                 // The rows of `EXPLAIN` or `pg_locks` depend on the other sessions in any case.
                 let is_dml = ["SELECT", "WITH", "INSERT", "REPLACE", "UPDATE", "DELETE", "MERGE"]
                     .iter()

@@ -47,6 +47,10 @@ pub(crate) enum Status {
 }
 
 impl Status {
+    pub fn is_confirmed(&self) -> bool {
+        matches!(self, Status::Confirmed | Status::ConfirmedBy(_))
+    }
+
     /// The status in a word or two, and the reason.
     pub fn parts(&self) -> (&'static str, Option<&str>) {
         match self {
@@ -101,7 +105,7 @@ pub(crate) struct Runner<'r> {
     existing: BTreeMap<usize, Vec<Object>>,
     /// The script whose cleanup is due.
     unclean: Option<Script>,
-    /// The first script that passed the guard. The later ones create the same tables.
+    /// The last script that passed the guard.
     admitted: Option<Script>,
     /// The tables of other schemas that had the names of its own before it ran.
     foreign: BTreeSet<String>,
@@ -238,6 +242,11 @@ impl Runner<'_> {
                 positions.iter().map(|at| Statement { session: 0, ..script.steps[*at].clone() }).collect();
             let serial = Script { steps, nodes: BTreeMap::new(), transactions: Vec::new(), ..script.clone() };
             let (mut run, tables) = self.run_with_tables(&serial, true).await?;
+            // In this order a key is taken, or another constraint is violated, so its outcome is another one.
+            let mut codes = run.iter().filter_map(|sent| sent.error.as_ref()?.split(':').next());
+            if codes.any(|code| code.len() == 5 && code.starts_with("23") || code == "1062") {
+                continue;
+            }
             if let Some(status) = failure(&serial, &run) {
                 let why = status.parts().1.unwrap_or_default();
                 return Err(format!("the transactions cannot run one at a time: {why}"));
@@ -301,7 +310,7 @@ impl Runner<'_> {
             }
             guard::check(script, &self.existing[&node])?;
         }
-        if self.admitted.is_none() {
+        if self.admitted.as_ref().map(guard::created_tables) != Some(guard::created_tables(script)) {
             self.foreign = self.tables(&mut self.connect(0).await?, script).await?.into_keys().collect();
             self.admitted = Some(script.clone());
         }
@@ -321,9 +330,10 @@ impl Runner<'_> {
     }
 
     async fn clean_up(&mut self) -> Result<(), String> {
-        let Some(script) = self.unclean.as_ref().filter(|script| !script.cleanup.is_empty()) else {
-            return Ok(());
-        };
+        let Some(script) = &self.unclean else { return Ok(()) };
+        if script.cleanup.is_empty() {
+            return self.drop_tables().await;
+        }
         let mut console = self.connect_as(script).await?;
         for statement in &script.cleanup {
             execute(&mut console, "cleanup", statement).await?;

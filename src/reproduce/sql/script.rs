@@ -15,6 +15,12 @@ const STEPS_MAX: usize = 1_000;
 const SESSIONS_MAX: u8 = 9;
 /// The words that a result follows.
 const RESULT_WORDS: [&str; 2] = ["shows", "returns"];
+/// With one of these words in a script, rows may differ between correct runs.
+const UNSTABLE: &str = "serial smallserial bigserial identity auto_increment nextval default timestamp timestamptz \
+    datetime time uuid now random rand trigger function limit fetch skip tablesample";
+/// Hermitage's scripts share this table, and do not create it.
+const HERMITAGE_SETUP: [&str; 2] =
+    ["CREATE TABLE test (id INT PRIMARY KEY, value INT)", "INSERT INTO test VALUES (1, 10), (2, 20)"];
 const UNREADABLE: &str = "expected a result after `Shows`, such as '0', 1 => 10, NULL or `no rows`";
 
 /// The values of a result, row after row. `None` is NULL.
@@ -33,7 +39,7 @@ pub(crate) struct Script {
     pub transactions: Vec<Vec<usize>>,
 }
 
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Statement {
     /// The line of its semicolon.
     pub line: usize,
@@ -42,6 +48,9 @@ pub(crate) struct Statement {
     pub session: u8,
     /// What it returns if the anomaly occurs.
     pub shows: Option<Values>,
+    /// Whether it selects whole rows that are the same in all correct runs, so that it need not list them.
+    pub is_always_compared: bool,
+    pub comment: String,
     /// Whether it has an `ORDER BY` for its own rows.
     pub is_ordered: bool,
 }
@@ -56,8 +65,13 @@ impl Statement {
     pub fn differs(&self, rows: &Rows) -> Option<&Values> {
         let width = rows.first().map_or(1, Vec::len).max(1);
         let listed = self.shows.as_ref()?;
-        let expected = listed.chunks(width).map(<[_]>::to_vec).collect();
-        (self.comparable(expected) != self.comparable(rows.clone())).then_some(listed)
+        let (expected, mut rows): (Rows, Rows) =
+            (listed.chunks(width).map(<[_]>::to_vec).collect(), rows.clone());
+        // Hermitage lists only the rows that matter.
+        if self.is_always_compared && self.comment.contains("=>") && !expected.is_empty() {
+            rows.retain(|row| expected.iter().any(|listed| listed.first() == row.first()));
+        }
+        (self.comparable(expected) != self.comparable(rows)).then_some(listed)
     }
 
     /// Sorts rows whose order means nothing.
@@ -98,20 +112,43 @@ impl Script {
     /// An error begins with the line, if one is to blame.
     pub fn parse(text: &str, protocol: Protocol) -> Result<Script, String> {
         let mut all = Vec::new();
-        let mut split = split(text, protocol)?.into_iter().peekable();
+        let split = split(text, protocol)?;
+        let all_words: Vec<String> =
+            split.iter().flat_map(|one| words(&one.sql, protocol)).map(|it| it.text).collect();
+        let is_stable = !all_words.iter().any(|word| UNSTABLE.split(' ').any(|unstable| unstable == word));
+        let is_own =
+            |table: &str| table == "test" || all_words.windows(3).any(|it| it == ["create", "table", table]);
+        let mut split = split.into_iter().peekable();
         while let Some(Split { line, sql, comment }) = split.next() {
             let at_line = |why| format!("line {line}: {why}");
             let session = session(comment).transpose().map_err(at_line)?.unwrap_or(0);
             let is_last_on_line = split.peek().is_none_or(|next| next.line != line);
             let (has_rows, is_ordered) = rows_of(&sql, protocol);
-            let shows = shows(comment, has_rows && session > 0).filter(|_| is_last_on_line);
+            let start = words(&sql, protocol);
+            let start: Vec<&str> = start.iter().take(5).map(|word| word.text.as_str()).collect();
+            let is_always_compared = is_stable
+                && matches!(start[..], ["select", "*", "from", table] | ["select", "*", "from", table, "where" | "order" | "for"] if is_own(table));
+            // Prose can then hide no anomaly.
+            let shows = match is_always_compared {
+                true => after_result_word(comment).and_then(|(_, rest)| Some(Ok(values(rest)?.0))),
+                false => shows(comment, has_rows && session > 0),
+            };
+            let shows = shows.filter(|_| is_last_on_line);
             let shows = shows.filter(|_| session > 0).transpose().map_err(at_line)?;
             if session == 0 && begins_with_result(comment) {
                 return Err(at_line(
                     "only the results of a session are compared: write `-- T1. Shows …`".into(),
                 ));
             }
-            all.push(Statement { line, sql, session, shows, is_ordered });
+            all.push(Statement {
+                line,
+                sql,
+                session,
+                shows,
+                is_always_compared,
+                comment: comment.into(),
+                is_ordered,
+            });
         }
         let first = all.iter().position(|statement| statement.session > 0);
         let first = first.ok_or("no statement has a session: end its line with a comment such as `-- T1`")?;
@@ -123,11 +160,19 @@ impl Script {
         if steps.len() > STEPS_MAX {
             return Err(format!("the sessions have {} statements; the limit is {STEPS_MAX}", steps.len()));
         }
-        if steps.iter().all(|step| step.shows.is_none()) {
+        if steps.iter().all(|step| step.shows.is_none() && !step.is_always_compared)
+            && steps.iter().any(|step| rows_of(&step.sql, protocol).0)
+        {
             return Err("no statement has a result to compare: add one, as in `-- T1. Shows '0'`".into());
         }
         let (transactions, nodes) = (transactions(&steps)?, nodes(text)?);
-        if all.is_empty() {
+        if all.is_empty() && all_words.iter().any(|word| word == "test") {
+            all.extend(HERMITAGE_SETUP.map(|sql| Statement {
+                line: 1,
+                sql: sql.into(),
+                ..Statement::default()
+            }));
+        } else if all.is_empty() {
             return Err(
                 "the script has no setup: it runs several times, so begin it with statements without a \
                         session that create its table and rows"

@@ -1,38 +1,56 @@
 //! Looks for the simplest script that the database confirms.
 
-use super::render::{self, Form, Target};
-use super::runner::{Runner, Status, failure, mismatch};
+use super::render::Target;
+use super::runner::{Runner, Sent, Status, failure, mismatch};
 use super::script::Script;
+use super::transcript::Transcript;
 use super::witness::Witness;
+use super::{Draft, plain};
+use elenchus_core::random::Seed;
 use elenchus_systems::sql::description::Protocol;
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-/// No attempt begins after this time, except the confirmation of one that succeeded.
-const SEARCH_LIMIT: Duration = Duration::from_secs(20);
+/// For how long attempts begin: with plain statements, with those that were sent, and to simplify those.
+const PLAIN_LIMIT: Duration = Duration::from_secs(15);
+const SENT_LIMIT: Duration = Duration::from_secs(25);
+const SIMPLIFY_LIMIT: Duration = Duration::from_secs(15);
 /// How many interleavings of one witness are tried in each form.
 const INTERLEAVINGS_MAX: usize = 12;
+/// How many variants of the transcripts are drawn, and how many of one before the next has its turn.
+const DRAWS_MAX: usize = 600;
+const TURN: usize = 50;
 
 /// The storage engine of the trial's tables.
 const ENGINE: &str = "SELECT ENGINE FROM information_schema.TABLES \
     WHERE TABLE_SCHEMA = DATABASE() AND TABLE_NAME = 'elenchus_0'";
 
 /// The text of a confirmed script, or why there is none.
-pub(super) async fn run(
-    runner: &mut Runner<'_>,
-    target: &Target,
-    witnesses: &[Witness],
-) -> Result<String, Status> {
-    let mut target = target.clone();
+pub(super) async fn run(runner: &mut Runner<'_>, draft: &Draft) -> Result<String, Status> {
+    let mut target = draft.target.clone();
     if target.protocol == Protocol::Mysql {
         let is_name = |engine: &String| engine.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
         target.engine = runner.ask(ENGINE).await.filter(is_name).unwrap_or(target.engine);
     }
-    let mut search = Search { runner, target, until: Instant::now() + SEARCH_LIMIT, runs: 0, error: None };
-    for (witness, form) in witnesses.iter().flat_map(forms) {
+    let until = Instant::now() + PLAIN_LIMIT;
+    let mut search = Search { runner, target: &target, until, failed: BTreeSet::new(), runs: 0, error: None };
+    for witness in draft.witnesses.iter().flat_map(forms) {
         for witness in witness.interleavings().take(INTERLEAVINGS_MAX) {
-            if let Some(text) = search.confirmed(witness, form).await.map_err(Status::NotChecked)? {
+            if let Some(text) = search.plain(witness).await.map_err(Status::NotChecked)? {
                 return Ok(text);
             }
+        }
+    }
+    search.until = Instant::now() + SENT_LIMIT;
+    let turns = draft.transcripts.iter().cycle().flat_map(|transcript| [transcript; TURN]);
+    for (draw, transcript) in turns.take(DRAWS_MAX).enumerate() {
+        let drawn = if draw % TURN == 0 {
+            transcript.core()
+        } else {
+            transcript.drawn(&mut Seed(0).nth(draw as u64).rng())
+        };
+        if let Some(text) = search.as_sent(drawn).await.map_err(Status::NotChecked)? {
+            return Ok(text);
         }
     }
     Err(match (search.runs, search.error) {
@@ -43,22 +61,17 @@ pub(super) async fn run(
 }
 
 /// From the easiest to read to the most faithful.
-fn forms(witness: &Witness) -> Vec<(Witness, Form)> {
+fn forms(witness: &Witness) -> [Witness; 3] {
     let minimal = witness.minimal();
-    let mut forms = Vec::new();
-    for plain in [minimal.on_one_node(), witness.on_one_node(), minimal] {
-        if forms.iter().all(|(known, _)| *known != plain) {
-            forms.push((plain, Form::Plain));
-        }
-    }
-    forms.push((witness.clone(), Form::AsSent));
-    forms
+    [minimal.on_one_node(), witness.on_one_node(), minimal]
 }
 
 struct Search<'s, 'r> {
     runner: &'s mut Runner<'r>,
-    target: Target,
+    target: &'s Target,
     until: Instant,
+    /// The scripts that did not show their anomaly.
+    failed: BTreeSet<String>,
     /// How many attempts gave an answer.
     runs: usize,
     /// Why the last of the others did not.
@@ -67,48 +80,79 @@ struct Search<'s, 'r> {
 
 impl Search<'_, '_> {
     /// The text for this witness without the statements that the database does not need, if it is confirmed.
-    async fn confirmed(&mut self, mut witness: Witness, form: Form) -> Result<Option<String>, String> {
-        if !self.returns_its_results(&witness, form).await? {
-            return Ok(None);
-        }
-        'simplify: loop {
-            for simpler in witness.simpler() {
-                if self.returns_its_results(&simpler, form).await? {
-                    witness = simpler;
-                    continue 'simplify;
-                }
+    async fn plain(&mut self, witness: Witness) -> Result<Option<String>, String> {
+        let (target, mut candidates, mut best) = (self.target, vec![witness].into_iter(), None);
+        while let Some(witness) = candidates.next() {
+            let text = plain::text(target, &witness, &Status::Confirmed, &[]);
+            if self
+                .attempt(text, |script, run| mismatch(script, run).is_none().then_some(()))
+                .await?
+                .is_some()
+            {
+                candidates = best.insert(witness).simpler().into_iter();
             }
-            break;
         }
-        let (run, status) = self.runner.check(&self.script(&witness, form)?).await?;
-        if let Status::NotChecked(why) = status {
-            return Err(why);
-        }
-        let blocked = run.iter().filter_map(|sent| Some((sent.step, sent.unblocked_by?)));
-        let text = render::text(&self.target, &witness, form, &status, &blocked.collect::<Vec<_>>());
-        Ok((status == Status::Confirmed && run.is_sorted_by_key(|sent| sent.step)).then_some(text))
+        let Some(best) = best else { return Ok(None) };
+        self.confirmed(|blocked| plain::text(target, &best, &Status::Confirmed, blocked)).await
     }
 
-    /// Whether the statements can be sent in the witness's order, and return its results.
-    async fn returns_its_results(&mut self, witness: &Witness, form: Form) -> Result<bool, String> {
-        if Instant::now() > self.until {
-            return Ok(false);
+    /// The same for a transcript.
+    async fn as_sent(&mut self, transcript: Transcript) -> Result<Option<String>, String> {
+        let (target, until) = (self.target, self.until);
+        let text = |it: &Transcript, blocked: &[(usize, usize)]| {
+            it.page(target).text(target, &Status::Confirmed, blocked)
+        };
+        let (mut candidates, mut best) = (vec![transcript].into_iter(), None);
+        while let Some(transcript) = candidates.next() {
+            if let Some(found) =
+                self.attempt(text(&transcript, &[]), |_, run| transcript.with_results(run)).await?
+            {
+                self.until = until + SIMPLIFY_LIMIT;
+                candidates = best.insert(found).simpler().into_iter();
+            }
         }
-        let script = self.script(witness, form)?;
+        self.until = until;
+        let Some(best) = best else { return Ok(None) };
+        self.confirmed(|blocked| text(&best, blocked)).await
+    }
+
+    /// Runs a script as `replay` reads it. If all statements succeed in its order, `accept` gets their results.
+    async fn attempt<T>(
+        &mut self,
+        text: String,
+        accept: impl FnOnce(&Script, &[Sent]) -> Option<T>,
+    ) -> Result<Option<T>, String> {
+        if Instant::now() > self.until || self.failed.contains(&text) {
+            return Ok(None);
+        }
+        // Simplifying may have removed the last read.
+        let Ok(script) = Script::parse(&text, self.target.protocol).map_err(|why| self.error = Some(why))
+        else {
+            return Ok(None);
+        };
         let run = self.runner.run(&script).await?;
         let failure = failure(&script, &run);
         match &failure {
             Some(Status::NotChecked(why)) => self.error = Some(why.clone()),
             _ => self.runs += 1,
         }
-        Ok(failure.is_none() && mismatch(&script, &run).is_none() && run.is_sorted_by_key(|sent| sent.step))
+        let accepted = (failure.is_none() && run.is_sorted_by_key(|sent| sent.step))
+            .then(|| accept(&script, &run))
+            .flatten();
+        self.failed.extend(accepted.is_none().then_some(text));
+        Ok(accepted)
     }
 
-    /// What runs is the file itself, as `replay` reads it.
-    fn script(&self, witness: &Witness, form: Form) -> Result<Script, String> {
-        Script::parse(
-            &render::text(&self.target, witness, form, &Status::Confirmed, &[]),
-            self.target.protocol,
-        )
+    /// The script with the steps that block, if no serial order gives its results.
+    async fn confirmed(
+        &mut self,
+        text: impl Fn(&[(usize, usize)]) -> String,
+    ) -> Result<Option<String>, String> {
+        let (run, status) = self.runner.check(&Script::parse(&text(&[]), self.target.protocol)?).await?;
+        if let Status::NotChecked(why) = status {
+            return Err(why);
+        }
+        let blocked: Vec<_> = run.iter().filter_map(|sent| Some((sent.step, sent.unblocked_by?))).collect();
+        Ok((status.is_confirmed() && run.is_sorted_by_key(|sent| sent.step)).then(|| text(&blocked)))
     }
 }

@@ -1,5 +1,6 @@
 use super::guard;
-use super::render::{Form, Target, text};
+use super::plain::text;
+use super::render::Target;
 use super::runner::Status;
 use super::script::{Script, serial_orders, shown};
 use super::witness::{Model, Op, Transaction, Witness};
@@ -49,7 +50,6 @@ fn witness(class: &str, objects: Objects, statements: &str) -> Witness {
         final_reads: all.remove(0).ops,
         transactions: all,
         balances: Default::default(),
-        absent: Default::default(),
     }
     .projected()
 }
@@ -92,27 +92,21 @@ COMMIT;                                -- T2
 DROP TABLE t;
 ";
     let minimal = write_skew().minimal();
-    assert_eq!(text(&target(Protocol::Postgres), &minimal, Form::Plain, &Status::Confirmed, &[]), expected);
+    assert_eq!(text(&target(Protocol::Postgres), &minimal, &Status::Confirmed, &[]), expected);
 }
 
 #[test]
-fn every_form_can_be_read_back() {
+fn a_script_can_be_read_back() {
     let mut lost_update = witness("lost-update", Objects::Lists, "1r7=3 2w7=4 1w7=5 2c 1c 0r7=3,4,5");
     lost_update.transactions[1].node = 2;
-    lost_update.absent.insert(7);
     assert!(lost_update.shows_anomaly());
     assert_eq!(lost_update.minimal(), lost_update, "the final read shows the order of the appends");
     for protocol in [Protocol::Postgres, Protocol::Mysql] {
-        for (form, shown) in [(Form::Plain, "0,1,2"), (Form::AsSent, ",1,2")] {
-            let text = text(&target(protocol), &lost_update, form, &Status::Confirmed, &[(4, 5)]);
-            let script = Script::parse(&text, protocol).unwrap();
-            assert_eq!(script.steps.last().unwrap().shows, Some(vec![Some(shown.into())]), "{text}");
-            assert_eq!(
-                (script.nodes.into_iter().collect::<Vec<_>>(), script.cleanup.len()),
-                (vec![(2, 2)], 1)
-            );
-            assert!(text.contains(". BLOCKS") && text.contains(". This unblocks T"), "{text}");
-        }
+        let text = text(&target(protocol), &lost_update, &Status::Confirmed, &[(4, 5)]);
+        let script = Script::parse(&text, protocol).unwrap();
+        assert_eq!(script.steps.last().unwrap().shows, Some(vec![Some("0,1,2".into())]), "{text}");
+        assert_eq!((script.nodes.into_iter().collect::<Vec<_>>(), script.cleanup.len()), (vec![(2, 2)], 1));
+        assert!(text.contains(". BLOCKS") && text.contains(". This unblocks T"), "{text}");
     }
 }
 

@@ -37,8 +37,6 @@ pub(super) struct Witness {
     pub final_reads: Vec<Op>,
     /// The initial balances of a bank.
     pub balances: BTreeMap<i64, i64>,
-    /// The keys that had no row in the trial.
-    pub absent: BTreeSet<i64>,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -63,14 +61,25 @@ pub(super) struct Op {
 
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Action {
-    Read { saw: Vec<i64>, by_index: bool },
+    Read(Vec<i64>),
     Write(i64),
 }
 
+/// Whether a checker finds an anomaly of this class in the events: a process, a kind, a function and a value each.
+pub(super) fn finds(checker: &dyn Checker, events: Vec<(u32, Kind, &str, Value)>, class: &str) -> bool {
+    let events = (1..).zip(events).map(|(time, (process, kind, f, value))| {
+        let (time, process) = (Time(time), Process(process));
+        Event { time, process, kind, f: f.into(), key: None, value, error: None, extra: Vec::new() }
+    });
+    let verdict = History::seal(events.collect::<Vec<_>>())
+        .and_then(|history| checker.check(&history, &Budget::unlimited()));
+    verdict.is_ok_and(|verdict| verdict.anomalies.iter().any(|anomaly| anomaly.class == class))
+}
+
 impl Op {
-    /// A read by the primary key, at no particular time.
+    /// A read at no particular time.
     pub fn read(key: i64, saw: Vec<i64>) -> Op {
-        Op { key, action: Action::Read { saw, by_index: false }, time: 0 }
+        Op { key, action: Action::Read(saw), time: 0 }
     }
 
     pub fn write(key: i64, value: i64) -> Op {
@@ -80,7 +89,7 @@ impl Op {
     /// The result, if it is a read.
     pub fn saw(&self) -> Option<&[i64]> {
         match &self.action {
-            Action::Read { saw, .. } => Some(saw),
+            Action::Read(saw) => Some(saw),
             Action::Write(_) => None,
         }
     }
@@ -88,7 +97,7 @@ impl Op {
     /// The key and the value, if it is a write.
     pub fn written(&self) -> Option<(i64, i64)> {
         match self.action {
-            Action::Read { .. } => None,
+            Action::Read(_) => None,
             Action::Write(value) => Some((self.key, value)),
         }
     }
@@ -141,7 +150,7 @@ impl Witness {
         }
         let ops = self.transactions.iter_mut().flat_map(|transaction| &mut transaction.ops);
         for Op { key, action, .. } in ops.chain(&mut self.final_reads) {
-            if let Action::Read { saw, .. } = action {
+            if let Action::Read(saw) = action {
                 saw.retain(|value| written.contains(&(*key, *value)));
             }
         }
@@ -153,16 +162,7 @@ impl Witness {
         let mut events = Vec::new();
         let mut record = |process: u32, ops: &[Op], kind: Kind| {
             let (call, answer) = self.encoded(ops);
-            events.push(Event {
-                time: Time(events.len() as u64 + 1),
-                process: Process(process),
-                kind,
-                f: call.f.into(),
-                key: None,
-                value: if kind == Kind::Ok { answer } else { call.value },
-                error: None,
-                extra: Vec::new(),
-            });
+            events.push((process, kind, call.f, if kind == Kind::Ok { answer } else { call.value }));
         };
         for (number, at) in self.statements(&self.order()) {
             let Transaction { process, ops, commits, .. } = &self.transactions[number];
@@ -182,8 +182,7 @@ impl Witness {
             Model::Isolation(objects, level) => Box::new(Isolation::new(objects, vec![level])),
             Model::Bank => Box::new(BankChecker::new(self.balances.clone())),
         };
-        let verdict = History::seal(events).and_then(|history| checker.check(&history, &Budget::unlimited()));
-        verdict.is_ok_and(|verdict| verdict.anomalies.iter().any(|anomaly| anomaly.class == self.class))
+        finds(&*checker, events, &self.class)
     }
 
     /// A transaction as a history has it: its invocation, and its result.

@@ -33,7 +33,7 @@ impl ClientOptions for EtcdOptions {
     }
 
     fn extensions(&self) -> Vec<Extension> {
-        Extension::ALL.to_vec()
+        Extension::COORDINATION.to_vec()
     }
 
     fn templates(&self) -> Vec<(&str, &str)> {

@@ -3,7 +3,7 @@
 use super::description::Protocol;
 use super::mysql::Mysql;
 use super::postgres::Postgres;
-use super::session::Settings;
+use super::session::{Session, Settings};
 use elenchus_core::outcome::Cause;
 use std::rc::Rc;
 
@@ -39,6 +39,14 @@ impl Console {
             Protocol::Postgres => Connection::Postgres(Box::new(Postgres::log_in(settings).await?)),
             Protocol::Mysql => Connection::Mysql(Box::new(Mysql::console(settings).await?)),
         }))
+    }
+
+    pub(super) async fn is_primary(&mut self) -> bool {
+        let answer = match &mut self.0 {
+            Connection::Postgres(session) => session.is_primary().await,
+            Connection::Mysql(session) => session.is_primary().await,
+        };
+        answer == Ok(true)
     }
 
     /// Sends one statement as it is, and waits for its rows without a time limit.

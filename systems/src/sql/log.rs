@@ -2,7 +2,8 @@
 //!
 //! After a first line with the version, each line of the file is a JSON object with a `process`, a `time` in nanoseconds
 //! on the history's clock, and either the `sql` that was sent or the `rows` that the last `SELECT` returned. A statement
-//! is recorded before it is sent, because its answer may never come.
+//! is recorded before it is sent, because its answer may never come. It `continues` if it belongs to the same request
+//! as the one before, and has a `node` if the client chooses its server.
 
 use serde::Serialize;
 use std::cell::RefCell;
@@ -45,6 +46,8 @@ impl Log {
 pub(super) struct Recorder {
     pub log: Rc<Log>,
     pub process: u32,
+    pub node: Option<String>,
+    pub continues: bool,
 }
 
 #[derive(Serialize)]
@@ -55,6 +58,10 @@ struct Line<'l> {
     sql: Option<&'l str>,
     #[serde(skip_serializing_if = "Option::is_none")]
     rows: Option<&'l [String]>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    node: Option<&'l str>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    continues: bool,
 }
 
 impl Recorder {
@@ -71,10 +78,17 @@ impl Recorder {
         self.write(None, Some(value.map(cut).as_slice()));
     }
 
-    fn write(&self, sql: Option<&str>, rows: Option<&[String]>) {
+    pub fn write(&self, sql: Option<&str>, rows: Option<&[String]>) {
         let mut log = self.log.0.borrow_mut();
         let Some(sink) = &mut *log else { return };
-        let line = Line { process: self.process, time: sink.began.elapsed().as_nanos(), sql, rows };
+        let line = Line {
+            process: self.process,
+            time: sink.began.elapsed().as_nanos(),
+            sql,
+            rows,
+            node: self.node.as_deref(),
+            continues: self.continues,
+        };
         let mut line = serde_json::to_vec(&line).expect("a line is plain data");
         line.push(b'\n');
         sink.bytes += line.len();

@@ -10,16 +10,18 @@
 //!
 //! | module | purpose |
 //! |---|---|
-//! | [`description`] | the keys in a campaign file |
+//! | [`description`], `usage` | the keys in a campaign file |
 //! | `options` | registers them as the client kinds `postgres` and `mysql` |
 //! | `nodes` | opens connections, creates the tables, and records what the servers report |
-//! | `requests` | the statements of each request |
+//! | `client`, `route` | transactions and their outcomes; the server that gets each one |
+//! | `requests`, `rows` | the statements of each request; those of the `predicate` workload |
 //! | `session` | what the clients need of a connection |
 //! | `log` | records the statements that are sent |
 //! | `console` | a connection for any statements, which runs `repro.sql` |
 //! | `tls` | encrypted connections |
 //! | `postgres`, `mysql` | the two protocols and their dialects, and which errors are certain failures |
 
+mod client;
 mod console;
 pub mod description;
 mod log;
@@ -28,26 +30,34 @@ mod nodes;
 pub(crate) mod options;
 mod postgres;
 mod requests;
+mod route;
+#[doc(hidden)]
+pub mod rows;
 mod session;
 mod tls;
+#[doc(hidden)]
+pub mod usage;
 
 use crate::proxy::Endpoint;
 use crate::tls::TlsOptions;
+use client::SqlClient;
 pub use console::{Console, QueryError, Rows};
 use description::{Protocol, SqlDescription};
 use elenchus_core::LocalFuture;
-use elenchus_core::client::{Capability, Client, Connector, Interactive, Request, Response};
-use elenchus_core::outcome::{Cause, Failure, Outcome};
+use elenchus_core::client::{Capability, Client, Connector, Request};
+use elenchus_core::outcome::Cause;
 use elenchus_core::process::{NodeId, Process};
 use log::{Log, Recorder};
 use nodes::Node;
 pub use nodes::ServerInfo;
-use requests::{Answer, Failed, Requests};
-use session::{Scope, Session, Settings};
+use requests::Forms;
+use route::Router;
+use session::{Session, Settings};
 use std::cell::OnceCell;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 use tls::Encryption;
+use usage::{Route, Usage};
 
 /// The capabilities of its clients.
 pub const CAPABILITIES: &[Capability] = &[Capability::Kv, Capability::Append, Capability::Txn];
@@ -57,6 +67,8 @@ pub struct SqlConnector {
     protocol: Protocol,
     nodes: Vec<(NodeId, Result<Rc<Node>, Cause>)>,
     log: Rc<Log>,
+    route: Route,
+    forms: Rc<Forms>,
 }
 
 impl SqlConnector {
@@ -68,12 +80,20 @@ impl SqlConnector {
         nodes: impl IntoIterator<Item = (NodeId, String)>,
     ) -> SqlConnector {
         let nodes = nodes.into_iter().map(|(node, address)| (node, Endpoint::direct(address)));
-        SqlConnector::to(protocol, description, password, &description.tls_options(), nodes.collect())
+        SqlConnector::to(
+            protocol,
+            description,
+            &Usage::default(),
+            password,
+            &description.tls_options(),
+            nodes.collect(),
+        )
     }
 
     fn to(
         protocol: Protocol,
         description: &SqlDescription,
+        usage: &Usage,
         password: Option<String>,
         tls: &TlsOptions,
         nodes: Vec<(NodeId, Endpoint)>,
@@ -93,7 +113,13 @@ impl SqlConnector {
             let node = settings(endpoint).map(|settings| Node::new(name.clone(), settings, &creating));
             (name, node.map(Rc::new))
         });
-        SqlConnector { protocol, nodes: nodes.collect(), log: Rc::default() }
+        SqlConnector {
+            protocol,
+            nodes: nodes.collect(),
+            log: Rc::default(),
+            route: usage.route,
+            forms: Forms::new(&usage.statements).into(),
+        }
     }
 
     /// Logs in to each node and creates the missing tables, so that no client has to within its
@@ -106,8 +132,8 @@ impl SqlConnector {
         };
         let nodes = self.nodes.iter().map(node).collect::<Result<Vec<_>, Cause>>()?;
         match self.protocol {
-            Protocol::Postgres => nodes::set_up::<postgres::Postgres>(&nodes).await,
-            Protocol::Mysql => nodes::set_up::<mysql::Mysql>(&nodes).await,
+            Protocol::Postgres => nodes::set_up::<postgres::Postgres>(&nodes, self.route).await,
+            Protocol::Mysql => nodes::set_up::<mysql::Mysql>(&nodes, self.route).await,
         }
     }
 
@@ -121,8 +147,18 @@ impl SqlConnector {
         self.log.stop();
     }
 
-    /// Logs in to the node at this position, counted from 0. Nothing is created.
+    /// Logs in to the node at this position, counted from 0. If the clients follow the primary, 0 stands for that.
+    /// Nothing is created.
     pub async fn console(&self, node: usize) -> Result<Console, Cause> {
+        for candidate in self.usable().filter(|_| node == 0 && !self.route.is_node()) {
+            let opened =
+                tokio::time::timeout(self.connect_limit(), Console::open(self.protocol, &candidate.settings));
+            if let Ok(Ok(mut console)) = opened.await
+                && console.is_primary().await
+            {
+                return Ok(console);
+            }
+        }
         let missing = || format!("there is no node {}: the cluster has {}", node + 1, self.nodes.len());
         let (_, node) = self.nodes.get(node).ok_or_else(|| Cause::from(missing()))?;
         Console::open(self.protocol, &node.clone()?.settings).await
@@ -130,7 +166,19 @@ impl SqlConnector {
 
     /// What the servers have reported to the connections so far. A node has several entries if its answer changed.
     pub fn servers(&self) -> Vec<ServerInfo> {
-        self.nodes.iter().flat_map(|(_, node)| node).flat_map(|node| node.servers()).collect()
+        self.usable().flat_map(|node| node.servers()).collect()
+    }
+
+    /// The nodes whose addresses are valid.
+    fn usable(&self) -> impl Iterator<Item = &Rc<Node>> {
+        self.nodes.iter().flat_map(|(_, node)| node)
+    }
+
+    async fn open<S: Session>(&self, node: Rc<Node>, process: Process) -> Result<Box<dyn Client>, Cause> {
+        let recorder = Recorder { log: self.log.clone(), process: process.0, ..Recorder::default() };
+        let mut router = Router::<S>::new(node, self.usable().cloned().collect(), self.route, recorder);
+        router.choose(true).await?;
+        Ok(Box::new(SqlClient { router, forms: self.forms.clone(), reads: 0 }))
     }
 }
 
@@ -152,168 +200,16 @@ impl Connector for SqlConnector {
         Box::pin(async move {
             let known = self.nodes.iter().find(|(name, _)| name == node);
             let (_, node) = known.ok_or_else(|| format!("{node} is not a node of this cluster"))?;
-            let (node, recorder) = (node.clone()?, Recorder { log: self.log.clone(), process: process.0 });
             match self.protocol {
-                Protocol::Postgres => SqlClient::<postgres::Postgres>::open(node, recorder).await,
-                Protocol::Mysql => SqlClient::<mysql::Mysql>::open(node, recorder).await,
+                Protocol::Postgres => self.open::<postgres::Postgres>(node.clone()?, process).await,
+                Protocol::Mysql => self.open::<mysql::Mysql>(node.clone()?, process).await,
             }
         })
     }
 }
 
-struct SqlClient<S> {
-    node: Rc<Node>,
-    session: S,
-    reads: usize,
-}
-
-impl<S: Session + 'static> SqlClient<S> {
-    async fn open(node: Rc<Node>, recorder: Recorder) -> Result<Box<dyn Client>, Cause> {
-        let mut session: S = node.open().await?;
-        *session.recorder() = recorder;
-        Ok(Box::new(SqlClient { node, session, reads: 0 }))
-    }
-}
-
-impl<S: Session> Client for SqlClient<S> {
-    fn call<'a>(&'a mut self, request: &'a Request) -> LocalFuture<'a, Outcome<Response>> {
-        Box::pin(async move {
-            if let Err(why) = self.reconnect().await {
-                return Outcome::not_done(why);
-            }
-            match request {
-                Request::Txn(requests) => self.transaction(requests).await,
-                // The value that a refusal reports is read by a second statement of the same transaction.
-                Request::Cas { .. } => {
-                    self.transaction(std::slice::from_ref(request)).await.map(|response| match response {
-                        Response::Txn(_) => Response::Done,
-                        saw => saw,
-                    })
-                }
-                request => self.statement(request).await,
-            }
-        })
-    }
-
-    fn interactive(&mut self) -> Option<&mut dyn Interactive> {
-        Some(self)
-    }
-}
-
-impl<S: Session> Interactive for SqlClient<S> {
-    fn begin(&mut self) -> LocalFuture<'_, Result<(), Cause>> {
-        Box::pin(async move {
-            self.reconnect().await?;
-            self.session.begin().await.map_err(|error| error.text.into())
-        })
-    }
-
-    fn execute<'a>(&'a mut self, request: &'a Request) -> LocalFuture<'a, Result<Response, Cause>> {
-        Box::pin(async move {
-            match self.step(request).await? {
-                Answer::Done(response) => Ok(response),
-                Answer::Refused(_) => {
-                    self.session.roll_back().await;
-                    Err("the key has a different value".into())
-                }
-            }
-        })
-    }
-
-    fn commit(&mut self) -> LocalFuture<'_, Outcome<()>> {
-        Box::pin(self.end(false))
-    }
-
-    fn roll_back(&mut self) -> LocalFuture<'_, ()> {
-        Box::pin(self.session.roll_back())
-    }
-}
-
-impl<S: Session> SqlClient<S> {
-    /// Opens a new connection if the last one has ended with its server. Nothing was sent yet.
-    async fn reconnect(&mut self) -> Result<(), Cause> {
-        if self.session.is_closed() {
-            let (opened, recorder) = (self.node.open().await, self.session.recorder().clone());
-            self.session = opened.map_err(|why| Cause::from(format!("no connection: {}", why.text)))?;
-            *self.session.recorder() = recorder;
-        }
-        Ok(())
-    }
-
-    fn requests(&mut self, scope: Scope) -> Requests<'_, S> {
-        let tables = self.node.settings.description.tables;
-        Requests { session: &mut self.session, scope, tables, reads: &mut self.reads }
-    }
-
-    /// Executes one statement, which is a transaction of its own.
-    async fn statement(&mut self, request: &Request) -> Outcome<Response> {
-        match self.requests(Scope::Alone).execute(request).await {
-            Ok(Answer::Done(response)) => Outcome::Ok(response),
-            Ok(Answer::Refused(saw)) => Outcome::Fail(Failure::Refused(saw.map(Response::Value))),
-            Err(Failed::Database(error)) if !only_reads(request) && !error.is_certain => {
-                Outcome::info(error.text)
-            }
-            Err(failed) => Outcome::not_done(failed.text()),
-        }
-    }
-
-    /// Executes the requests as one transaction.
-    async fn transaction(&mut self, requests: &[Request]) -> Outcome<Response> {
-        if let Err(error) = self.session.begin().await {
-            return Outcome::not_done(error.text);
-        }
-        let mut responses = Vec::with_capacity(requests.len());
-        for request in requests {
-            match self.step(request).await {
-                Ok(Answer::Done(response)) => responses.push(response),
-                Ok(Answer::Refused(saw)) => {
-                    let refused = Outcome::Fail(Failure::Refused(saw.map(Response::Value)));
-                    // Where nothing else was done, the refusal is a read that the database has to vouch for.
-                    if requests.len() == 1 {
-                        return match self.end(true).await {
-                            Outcome::Ok(()) => refused,
-                            Outcome::Fail(Failure::NotDone(why)) | Outcome::Info(why) => {
-                                Outcome::not_done(why)
-                            }
-                            Outcome::Fail(Failure::Refused(_)) => refused,
-                        };
-                    }
-                    self.session.roll_back().await;
-                    return refused;
-                }
-                Err(why) => return Outcome::not_done(why),
-            }
-        }
-        self.end(requests.iter().all(only_reads)).await.map(|()| Response::Txn(responses))
-    }
-
-    /// Executes a request of a transaction. After an error the transaction has ended: without a COMMIT the server
-    /// never commits, also if the connection was lost.
-    async fn step(&mut self, request: &Request) -> Result<Answer, Cause> {
-        match self.requests(Scope::Transaction).execute(request).await {
-            Ok(answer) => Ok(answer),
-            Err(failed) => {
-                // Some errors take back one statement only, and the transaction is still open.
-                self.session.roll_back().await;
-                Err(failed.text())
-            }
-        }
-    }
-
-    /// Commits a transaction.
-    async fn end(&mut self, has_only_read: bool) -> Outcome<()> {
-        let Err(error) = self.session.commit().await else { return Outcome::Ok(()) };
-        self.session.roll_back().await;
-        if has_only_read || error.is_certain {
-            Outcome::not_done(error.text)
-        } else {
-            Outcome::info(error.text)
-        }
-    }
-}
-
-/// The statements of a transaction with these requests, as a reader would type them. The clients send the same,
-/// but find rows by `i` instead of `k` in every other read.
+/// The statements of a transaction with these requests, as a reader would type them. By default the clients send the
+/// same, but find rows by `i` instead of `k` in every other read.
 pub fn script(protocol: Protocol, tables: u32, requests: &[Request]) -> Vec<String> {
     let table = |key: &str| requests::table_of(key, tables);
     requests.iter().filter_map(|request| statement(protocol, table, request, false)).collect()
@@ -339,10 +235,6 @@ pub fn create_table(protocol: Protocol, table: &str) -> Vec<String> {
         Protocol::Postgres => postgres::Postgres::create_table(table),
         Protocol::Mysql => mysql::Mysql::create_table(table),
     }
-}
-
-fn only_reads(request: &Request) -> bool {
-    matches!(request, Request::Get { .. })
 }
 
 #[cfg(test)]

@@ -7,7 +7,8 @@ use super::console::Rows;
 use super::description::Protocol;
 use super::log::Recorder;
 use super::session::{
-    Effect, Error, Inspection, OpenError, Scope, Session, Settings, Sql, Statement, table_names,
+    Effect, Error, Inspection, OpenError, REPLICA_ADVICE, Scope, Session, Settings, Sql, Statement,
+    table_names,
 };
 use crate::tls;
 use mysql_async::prelude::Queryable;
@@ -94,6 +95,8 @@ struct Galera {
 }
 
 impl Session for Mysql {
+    const PROTOCOL: Protocol = Protocol::Mysql;
+
     async fn open(settings: &Rc<Settings>) -> Result<Mysql, OpenError> {
         let (mut session, description) = (Mysql::log_in(settings, true).await?, &settings.description);
         let level = description.isolation.sql();
@@ -138,13 +141,25 @@ impl Session for Mysql {
         })
     }
 
-    async fn create_tables(&mut self) -> Result<(), Error> {
+    async fn query(&mut self, sql: &str) -> Result<(Rows, u64), Error> {
+        let answer = self.connection.query(sql).await;
+        let rows: Vec<Row> = self.checked(answer)?;
+        let count = if rows.is_empty() { self.connection.affected_rows() } else { rows.len() as u64 };
+        // The text protocol sends every other value as bytes.
+        let cell = |value: Value| match value {
+            Value::Bytes(bytes) => Some(String::from_utf8_lossy(&bytes).into_owned()),
+            _ => None,
+        };
+        Ok((rows.into_iter().map(|row| row.unwrap().into_iter().map(cell).collect()).collect(), count))
+    }
+
+    async fn create(&mut self, statements: Vec<String>) -> Result<(), Error> {
         // The default engine may be the one to test (MyRocks, NDB), or one that cannot roll back (MyISAM).
         let transactional = "SELECT 1 FROM information_schema.ENGINES \
                              WHERE ENGINE = @@default_storage_engine AND TRANSACTIONS = 'YES'";
         let transactional: Option<i64> = self.connection.query_first(transactional).await?;
         let engine = if transactional.is_some() { "" } else { " ENGINE = InnoDB" };
-        for create in table_names(self.tables).flat_map(|table| Mysql::create_table(&table)) {
+        for create in statements {
             self.send(&(create + engine)).await?;
         }
         Ok(())
@@ -168,7 +183,22 @@ impl Session for Mysql {
 
     fn sql<'s>(table: &str, statement: Statement<'s>) -> Sql<'s> {
         let put = format!("INSERT INTO {table} (k, i, v) VALUES (?, ?, ?) ON DUPLICATE KEY UPDATE");
+        let update =
+            |appends| format!("UPDATE {table} SET v = {}", if appends { "CONCAT(v, ?)" } else { "?" });
         let (text, parameters) = match statement {
+            Statement::SelectForUpdate { key } => {
+                (format!("SELECT v FROM {table} WHERE k = ? FOR UPDATE"), vec![key])
+            }
+            Statement::SelectMoved { places } => {
+                (format!("SELECT v FROM {table} WHERE i IN (?, ?, ?)"), places.into())
+            }
+            Statement::Create { key, value } => {
+                (format!("INSERT INTO {table} (k, i, v) VALUES (?, ?, ?)"), vec![key, key, value])
+            }
+            Statement::Modify { key, value, appends } => (update(appends) + " WHERE k = ?", vec![value, key]),
+            Statement::Move { places, to, value, appends } => {
+                (update(appends) + ", i = ? WHERE i IN (?, ?, ?)", [&[value, to], &places[..]].concat())
+            }
             Statement::Select { column, key } => {
                 (format!("SELECT v FROM {table} WHERE {column} = ?"), vec![key])
             }
@@ -205,9 +235,9 @@ impl Session for Mysql {
         self.recorder.sent(&sql.typed());
         let Sql { text, parameters } = sql;
         let parameters = Params::Positional(parameters.into_iter().map(Value::from).collect());
-        if let Statement::Select { .. } = statement {
-            let value = self.connection.exec_first(text, parameters).await;
-            return Ok(Effect { value: self.checked(value)?, has_changed: false });
+        if text.starts_with("SELECT") {
+            let values = self.connection.exec(text, parameters).await;
+            return Ok(Effect::of(self.checked(values)?));
         }
         let executed = self.connection.exec_drop(text, parameters).await;
         match self.checked(executed) {
@@ -262,18 +292,6 @@ impl Mysql {
         let mut session = Mysql::log_in(settings, false).await?;
         session.send(REQUIRED).await?;
         Ok(session)
-    }
-
-    /// Sends any statement. Returns its rows, and how many it returned or changed.
-    pub async fn query(&mut self, sql: &str) -> Result<(Rows, u64), Error> {
-        let rows: Vec<Row> = self.connection.query(sql).await?;
-        let count = if rows.is_empty() { self.connection.affected_rows() } else { rows.len() as u64 };
-        // The text protocol sends every other value as bytes.
-        let cell = |value: Value| match value {
-            Value::Bytes(bytes) => Some(String::from_utf8_lossy(&bytes).into_owned()),
-            _ => None,
-        };
-        Ok((rows.into_iter().map(|row| row.unwrap().into_iter().map(cell).collect()).collect(), count))
     }
 
     async fn send(&mut self, statement: &str) -> Result<(), Error> {
@@ -364,7 +382,11 @@ impl From<mysql_async::Error> for Error {
     fn from(error: mysql_async::Error) -> Error {
         match error {
             mysql_async::Error::Server(said) => {
-                Error { text: format!("{}: {}", said.code, said.message), is_certain: is_certain(said.code) }
+                let advice = if [1290, 1792, 1836].contains(&said.code) { REPLICA_ADVICE } else { "" };
+                Error {
+                    text: format!("{}: {}{advice}", said.code, said.message),
+                    is_certain: is_certain(said.code),
+                }
             }
             // The library repeats the kind of the error before its text.
             other => {

@@ -1,6 +1,7 @@
 //! Opens connections to the nodes, creates the tables, and records what the servers report.
 
-use super::session::{Error, OpenError, Session, Settings};
+use super::session::{Error, OpenError, Session, Settings, table_names};
+use super::usage::Route;
 use elenchus_core::outcome::Cause;
 use elenchus_core::process::NodeId;
 use serde::{Deserialize, Serialize};
@@ -36,7 +37,7 @@ pub struct ServerInfo {
 
 /// A node of the database.
 pub(super) struct Node {
-    name: NodeId,
+    pub name: NodeId,
     pub settings: Rc<Settings>,
     /// Shared by all nodes, and locked while tables are created: some databases cannot run DDL concurrently.
     creating: Rc<Mutex<()>>,
@@ -53,79 +54,81 @@ impl Node {
         self.servers.borrow().clone()
     }
 
-    /// Opens a session that is ready for requests.
-    pub async fn open<S: Session>(&self) -> Result<S, OpenError> {
-        let mut session = S::open(&self.settings).await?;
-        self.prepare(&mut session).await?;
-        Ok(session)
-    }
-
-    /// Records what the server reports, and creates the tables if they are missing. After the setup that happens only
-    /// on a node that has lost them, whose reads then show the loss.
-    async fn prepare(&self, session: &mut impl Session) -> Result<(), OpenError> {
-        if self.inspect(session).await? {
-            return Ok(());
+    /// Records what the server reports, and returns the session's isolation level. Missing tables are created if it
+    /// `may_write`. After the setup that happens only on a node that has lost them, whose reads then show the loss.
+    pub async fn prepare<S: Session>(&self, session: &mut S, may_write: bool) -> Result<String, OpenError> {
+        if let Some(level) = self.inspect(session).await? {
+            return Ok(level);
         }
         let mut why = Error::indeterminate("they are still missing");
         for _ in 0..LOOKS_MAX {
             let turn = self.creating.lock().await;
-            if self.inspect(session).await? {
-                return Ok(());
+            if let Some(level) = self.inspect(session).await? {
+                return Ok(level);
             }
-            if let Err(error) = session.create_tables().await {
+            let statements =
+                table_names(self.settings.description.tables).flat_map(|it| S::create_table(&it));
+            if may_write {
+                let Err(error) = session.create(statements.collect()).await else { continue };
                 why = error;
-                drop(turn);
-                sleep(LOOK_PAUSE).await;
             }
+            drop(turn);
+            sleep(LOOK_PAUSE).await;
         }
         Err(OpenError::during("the tables could not be created", why))
     }
 
-    /// Records what the server reports, and returns whether it has the tables.
-    async fn inspect(&self, session: &mut impl Session) -> Result<bool, Error> {
+    /// Records what the server reports. Returns the isolation level, if it has the tables.
+    async fn inspect(&self, session: &mut impl Session) -> Result<Option<String>, Error> {
         let found = session.inspect().await?;
         let isolation = found.isolation.to_ascii_lowercase().replace(' ', "-");
         let server = ServerInfo { node: self.name.to_string(), version: found.version, isolation };
         let mut servers = self.servers.borrow_mut();
         if !servers.contains(&server) {
-            servers.push(server);
+            servers.push(server.clone());
         }
-        Ok(found.has_tables)
+        Ok(found.has_tables.then_some(server.isolation))
     }
 
-    /// Like [`Node::open`], with the time limits of the setup.
-    async fn set_up<S: Session>(&self) -> Result<(), OpenError> {
+    /// Logs in and prepares the node, with the time limits of the setup. The result is false for a replica.
+    async fn set_up<S: Session>(&self, route: Route) -> Result<bool, OpenError> {
         let late = |what: &str, limit| Error::indeterminate(format!("{what} within {limit:?}"));
         let session = timeout(LOGIN_LIMIT, S::open(&self.settings)).await;
         let mut session = session.map_err(|_| late("the login timed out", LOGIN_LIMIT))??;
-        let prepared = timeout(CREATE_LIMIT, self.prepare(&mut session)).await;
+        let prepare = async {
+            let is_replica = !route.is_node() && !session.is_primary().await?;
+            if is_replica { Ok(false) } else { self.prepare(&mut session, true).await.map(|_| true) }
+        };
+        let prepared = timeout(CREATE_LIMIT, prepare).await;
         prepared.map_err(|_| late("the tables were not created", CREATE_LIMIT))?
     }
 }
 
 /// Prepares the nodes one after the other. A node that is down does not prevent a trial, as long as another one works.
-pub(super) async fn set_up<S: Session>(nodes: &[Rc<Node>]) -> Result<Vec<String>, Cause> {
+pub(super) async fn set_up<S: Session>(nodes: &[Rc<Node>], route: Route) -> Result<Vec<String>, Cause> {
+    let is_ready = |result: &Result<bool, OpenError>| matches!(result, Ok(true));
     let began = Instant::now();
     let mut results = Vec::with_capacity(nodes.len());
     for node in nodes {
-        results.push(node.set_up::<S>().await);
+        results.push(node.set_up::<S>(route).await);
     }
     for _ in 1..ROUNDS_MAX {
         // More attempts could lock the account. If another node accepts it, it may still be on its way here.
         let is_refused = results.iter().all(|result| result.as_ref().is_err_and(|why| why.is_refused));
-        let has_waited = results.iter().any(Result::is_ok) && began.elapsed() > ROUND_PAUSE * ROUNDS_MAX;
-        if is_refused || has_waited || results.iter().all(Result::is_ok) {
+        let has_waited = results.iter().all(Result::is_ok) || began.elapsed() > ROUND_PAUSE * ROUNDS_MAX;
+        if is_refused || has_waited && results.iter().any(is_ready) {
             break;
         }
         sleep(ROUND_PAUSE).await;
-        for (node, result) in nodes.iter().zip(&mut results).filter(|(_, result)| result.is_err()) {
-            *result = node.set_up::<S>().await;
+        for (node, result) in nodes.iter().zip(&mut results).filter(|(_, result)| !is_ready(result)) {
+            *result = node.set_up::<S>(route).await;
         }
     }
     let lines = nodes.iter().zip(&results).map(|(node, result)| match result {
-        Ok(()) => format!("{} accepts the login and has the tables", node.name),
+        Ok(false) => format!("{} is a replica, and accepts no writes", node.name),
+        Ok(true) => format!("{} accepts the login and has the tables", node.name),
         Err(why) => format!("{}: {}", node.name, why.text),
     });
     let lines: Vec<String> = lines.collect();
-    if results.iter().any(Result::is_ok) { Ok(lines) } else { Err(lines.join("; ").into()) }
+    if results.iter().any(is_ready) { Ok(lines) } else { Err(lines.join("; ").into()) }
 }

@@ -1,12 +1,15 @@
 //! The client kinds `postgres` and `mysql`, which have the same keys.
 
 use super::description::{Protocol, SqlDescription};
+use super::usage::Usage;
 use super::{CAPABILITIES, SqlConnector};
 use crate::described::client::{AnyConnector, ClientKind, ClientNodes, ClientOptions};
 use crate::described::description::{InvalidDescription, Secret};
 use elenchus_core::client::Capability;
+use elenchus_core::coordination::Extension;
 use elenchus_core::outcome::Cause;
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 use std::path::Path;
 use std::rc::Rc;
 
@@ -24,8 +27,34 @@ pub(crate) type MysqlOptions = SqlOptions<false>;
 
 /// The protocol is part of the type, because it is not a key.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(transparent)]
-pub(crate) struct SqlOptions<const IS_POSTGRES: bool>(pub SqlDescription);
+#[serde(try_from = "Value")]
+pub(crate) struct SqlOptions<const IS_POSTGRES: bool> {
+    #[serde(flatten)]
+    pub keys: SqlDescription,
+    #[serde(flatten)]
+    pub usage: Usage,
+}
+
+impl<const IS_POSTGRES: bool> From<SqlDescription> for SqlOptions<IS_POSTGRES> {
+    fn from(keys: SqlDescription) -> Self {
+        SqlOptions { keys, usage: Usage::default() }
+    }
+}
+
+/// Flattened fields would accept unknown keys.
+impl<const IS_POSTGRES: bool> TryFrom<Value> for SqlOptions<IS_POSTGRES> {
+    type Error = String;
+
+    fn try_from(mut keys: Value) -> Result<Self, String> {
+        let usage = ["route", "statements"].iter().filter_map(|key| keys.as_object_mut()?.remove_entry(*key));
+        let usage = serde_json::from_value(usage.collect()).map_err(|error| error.to_string())?;
+        let keys = serde_json::from_value(keys).map_err(|error| match error.to_string() {
+            text if text.ends_with("`tls-ca`") => text + ", `route`, `statements`",
+            text => text,
+        })?;
+        Ok(SqlOptions { keys, usage })
+    }
+}
 
 impl<const IS_POSTGRES: bool> SqlOptions<IS_POSTGRES> {
     const PROTOCOL: Protocol = if IS_POSTGRES { Protocol::Postgres } else { Protocol::Mysql };
@@ -36,21 +65,29 @@ impl<const IS_POSTGRES: bool> ClientOptions for SqlOptions<IS_POSTGRES> {
         CAPABILITIES.to_vec()
     }
 
+    fn extensions(&self) -> Vec<Extension> {
+        vec![Extension::Predicates]
+    }
+
+    fn sql_usage(&self) -> Usage {
+        self.usage.clone()
+    }
+
     fn templates(&self) -> Vec<(&str, &str)> {
-        let given = [("user", &self.0.user), ("database", &self.0.database)];
+        let given = [("user", &self.keys.user), ("database", &self.keys.database)];
         let given = given.into_iter().filter_map(|(key, text)| Some((key, text.as_deref()?)));
-        given.chain([("address", self.0.address.as_str())]).collect()
+        given.chain([("address", self.keys.address.as_str())]).collect()
     }
 
     fn connector(&self, nodes: &ClientNodes<'_>) -> Result<Rc<dyn AnyConnector>, Cause> {
-        let keys = &self.0;
+        let keys = &self.keys;
         // User, password and database are the same on all nodes.
         let password = keys.password.as_ref().map(|password| nodes.secret(0, password));
         let fill = |text: &Option<String>| text.as_deref().map(|text| nodes.fill(0, text));
         let filled =
             SqlDescription { user: fill(&keys.user), database: fill(&keys.database), ..keys.clone() };
         let endpoints = nodes.endpoints(&keys.address)?;
-        Ok(Rc::new(SqlConnector::to(Self::PROTOCOL, &filled, password, &nodes.tls(), endpoints)))
+        Ok(Rc::new(SqlConnector::to(Self::PROTOCOL, &filled, &self.usage, password, &nodes.tls(), endpoints)))
     }
 
     fn routes_itself(&self) -> bool {
@@ -58,23 +95,23 @@ impl<const IS_POSTGRES: bool> ClientOptions for SqlOptions<IS_POSTGRES> {
     }
 
     fn check(&self) -> Result<(), InvalidDescription> {
-        self.0.check()
+        self.keys.check()
     }
 
     fn resolve(&mut self, directory: &Path) -> Result<(), InvalidDescription> {
-        self.0.tls_ca = self.0.tls_ca.take().map(|file| directory.join(file));
+        self.keys.tls_ca = self.keys.tls_ca.take().map(|file| directory.join(file));
         Ok(())
     }
 
     fn secrets(&self) -> Vec<(String, &Secret)> {
-        self.0.secrets()
+        self.keys.secrets()
     }
 
     fn database(&self) -> Option<(Protocol, &SqlDescription)> {
-        Some((Self::PROTOCOL, &self.0))
+        Some((Self::PROTOCOL, &self.keys))
     }
 
     fn database_mut(&mut self) -> Option<&mut SqlDescription> {
-        Some(&mut self.0)
+        Some(&mut self.keys)
     }
 }

@@ -4,10 +4,10 @@
 //! transaction: each one sets what it needs in the message that begins it, and no statement is prepared by name.
 
 use super::console::Rows;
-use super::description::Protocol;
+use super::description::{Isolation, Protocol};
 use super::log::Recorder;
 use super::session::{
-    Effect, Error, Inspection, OpenError, Scope, Session, Settings, Sql, Statement, table_names,
+    Effect, Error, Inspection, OpenError, REPLICA_ADVICE, Scope, Session, Settings, Sql, Statement,
 };
 use crate::tls;
 use postgres_native_tls::MakeTlsConnector;
@@ -36,6 +36,7 @@ pub(super) struct Postgres {
     settings: Rc<Settings>,
     /// The statements that begin each transaction.
     begin: String,
+    isolation: Isolation,
     is_cockroach: bool,
     driver: JoinHandle<()>,
     /// Whether the server has warned that a commit is on no standby.
@@ -51,6 +52,8 @@ impl Drop for Postgres {
 }
 
 impl Session for Postgres {
+    const PROTOCOL: Protocol = Protocol::Postgres;
+
     async fn open(settings: &Rc<Settings>) -> Result<Postgres, OpenError> {
         let session = Postgres::log_in(settings).await?;
         for statement in &settings.description.session {
@@ -85,13 +88,34 @@ impl Session for Postgres {
             isolation: isolation.to_owned(),
             has_tables: row.try_get(3)? == Some("1"),
         };
-        self.begin = begin(&self.settings, description.isolation.sql(), self.is_cockroach);
+        self.begin = begin(&self.settings, self.isolation.sql(), self.is_cockroach);
         Ok(inspection)
     }
 
-    async fn create_tables(&mut self) -> Result<(), Error> {
-        let tables = table_names(self.settings.description.tables);
-        let create = tables.flat_map(|table| Postgres::create_table(&table)).collect::<Vec<_>>().join("; ");
+    fn adapt_to_replica(&mut self) {
+        if self.isolation == Isolation::Serializable {
+            self.isolation = Isolation::RepeatableRead;
+            self.begin = begin(&self.settings, self.isolation.sql(), self.is_cockroach);
+        }
+    }
+
+    async fn query(&mut self, sql: &str) -> Result<(Rows, u64), Error> {
+        let answer = self.client.simple_query(sql).await?;
+        let row = |message: &SimpleQueryMessage| match message {
+            SimpleQueryMessage::Row(row) => {
+                Some((0..row.len()).map(|at| row.try_get(at).ok().flatten().map(str::to_owned)).collect())
+            }
+            _ => None,
+        };
+        let count = answer.iter().find_map(|message| match message {
+            SimpleQueryMessage::CommandComplete(count) => Some(*count),
+            _ => None,
+        });
+        Ok((answer.iter().filter_map(row).collect(), count.unwrap_or(0)))
+    }
+
+    async fn create(&mut self, statements: Vec<String>) -> Result<(), Error> {
+        let create = statements.join("; ");
         let transaction = format!("{}; {create}; COMMIT", begin(&self.settings, None, self.is_cockroach));
         let created = self.client.simple_query(&transaction).await;
         self.roll_back_on_error(created).await?;
@@ -119,7 +143,24 @@ impl Session for Postgres {
 
     fn sql<'s>(table: &str, statement: Statement<'s>) -> Sql<'s> {
         let put = format!("INSERT INTO {table} AS old (k, i, v) VALUES ($1, $1, $2) ON CONFLICT (k) DO");
+        let update = |appends| format!("UPDATE {table} SET v = {}$1", if appends { "v || " } else { "" });
         let (text, parameters) = match statement {
+            Statement::SelectForUpdate { key } => {
+                (format!("SELECT v FROM {table} WHERE k = $1 FOR UPDATE"), vec![key])
+            }
+            Statement::SelectMoved { places } => {
+                (format!("SELECT v FROM {table} WHERE i IN ($1, $2, $3)"), places.into())
+            }
+            Statement::Create { key, value } => {
+                (format!("INSERT INTO {table} (k, i, v) VALUES ($1, $1, $2)"), vec![key, value])
+            }
+            Statement::Modify { key, value, appends } => {
+                (update(appends) + " WHERE k = $2 RETURNING k", vec![value, key])
+            }
+            Statement::Move { places, to, value, appends } => (
+                update(appends) + ", i = $2 WHERE i IN ($3, $4, $5) RETURNING k",
+                [&[value, to], &places[..]].concat(),
+            ),
             Statement::Select { column, key } => {
                 (format!("SELECT v FROM {table} WHERE {column} = $1"), vec![key])
             }
@@ -155,17 +196,15 @@ impl Session for Postgres {
             let answer = self.client.simple_query(&transaction).await;
             let answer = self.roll_back_on_error(answer).await?;
             self.check_replication()?;
-            let row = rows(&answer).last();
-            let value = row.map(|row| row.try_get(0)).transpose()?.flatten().map(str::to_owned);
-            return Ok(Effect { value, has_changed: row.is_some() });
+            let values = rows(&answer).map(|row| Ok(row.try_get(0)?.unwrap_or_default().to_owned()));
+            return Ok(Effect::of(values.collect::<Result<_, Error>>()?));
         }
         let typed: Vec<(&(dyn ToSql + Sync), Type)> =
             sql.parameters.iter().map(|text| (text as &(dyn ToSql + Sync), Type::TEXT)).collect();
         self.recorder.sent(&sql.typed());
         // Without a statement that is prepared first, this is one exchange of messages.
         let rows = self.client.query_typed(&sql.text, &typed).await?;
-        let value = rows.first().map(|row| row.try_get(0)).transpose()?;
-        Ok(Effect { value, has_changed: !rows.is_empty() })
+        Ok(Effect::of(rows.iter().map(|row| row.try_get(0)).collect::<Result<_, _>>()?))
     }
 
     async fn begin(&mut self) -> Result<(), Error> {
@@ -217,22 +256,6 @@ impl Postgres {
         })
     }
 
-    /// Sends any statement. Returns its rows, and how many it returned or changed.
-    pub async fn query(&self, sql: &str) -> Result<(Rows, u64), Error> {
-        let answer = self.client.simple_query(sql).await?;
-        let row = |message: &SimpleQueryMessage| match message {
-            SimpleQueryMessage::Row(row) => {
-                Some((0..row.len()).map(|at| row.try_get(at).ok().flatten().map(str::to_owned)).collect())
-            }
-            _ => None,
-        };
-        let count = answer.iter().find_map(|message| match message {
-            SimpleQueryMessage::CommandComplete(count) => Some(*count),
-            _ => None,
-        });
-        Ok((answer.iter().filter_map(row).collect(), count.unwrap_or(0)))
-    }
-
     /// Records and sends statements that return nothing of interest.
     async fn send(&self, statements: &str) -> Result<(), tokio_postgres::Error> {
         self.recorder.sent(statements);
@@ -258,9 +281,10 @@ impl Postgres {
                 }
             }
         });
-        let begin = begin(settings, settings.description.isolation.sql(), is_cockroach);
+        let isolation = settings.description.isolation;
+        let begin = begin(settings, isolation.sql(), is_cockroach);
         let (settings, recorder) = (settings.clone(), Recorder::default());
-        Postgres { client, settings, begin, is_cockroach, driver, is_unreplicated, recorder }
+        Postgres { client, settings, begin, isolation, is_cockroach, driver, is_unreplicated, recorder }
     }
 
     /// Ends the failed transaction that an error in a message with `BEGIN` leaves open.
@@ -364,6 +388,9 @@ impl From<tokio_postgres::Error> for Error {
         for (label, more) in [("DETAIL", said.detail()), ("HINT", said.hint())] {
             text.extend(more.map(|more| format!("; {label}: {more}")));
         }
+        text.extend(
+            (code == "25006" || code == "0A000" && message.contains("standby")).then_some(REPLICA_ADVICE),
+        );
         Error { text, is_certain: !ends_session && is_certain(code, message, said.detail()) }
     }
 }

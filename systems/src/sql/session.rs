@@ -1,6 +1,7 @@
 //! What the clients need of a connection, whatever its protocol.
 
-use super::description::SqlDescription;
+use super::console::Rows;
+use super::description::{Protocol, SqlDescription};
 use super::log::Recorder;
 use super::tls::Encryption;
 use crate::proxy::Endpoint;
@@ -8,6 +9,10 @@ use elenchus_core::outcome::Cause;
 use std::cell::OnceCell;
 use std::net::SocketAddr;
 use std::rc::Rc;
+
+/// Follows the error of a server that is read-only.
+pub(super) const REPLICA_ADVICE: &str =
+    "; if this node is a replica, pass `--route primary` or set `route = \"primary\"` in [cluster.client]";
 
 /// Where and as what clients connect.
 pub(super) struct Settings {
@@ -103,6 +108,16 @@ impl Error {
 pub(super) enum Statement<'s> {
     /// The value, found by one of the columns with the key.
     Select { column: &'s str, key: &'s str },
+    /// The value, with a lock on its row.
+    SelectForUpdate { key: &'s str },
+    /// The value, found by any of the texts that its indexed column can have. The first is the key.
+    SelectMoved { places: [&'s str; 3] },
+    /// Adds the row, and fails if it exists.
+    Create { key: &'s str, value: &'s str },
+    /// Sets the value of a row that exists, or adds to its end.
+    Modify { key: &'s str, value: &'s str, appends: bool },
+    /// The same through the indexed column, which it changes too.
+    Move { places: [&'s str; 3], to: &'s str, value: &'s str, appends: bool },
     /// Sets the value.
     Put { key: &'s str, value: &'s str },
     /// Adds to the end of the value.
@@ -121,6 +136,11 @@ impl<'s> Statement<'s> {
     pub fn key(&self) -> &'s str {
         match self {
             Statement::Select { key, .. }
+            | Statement::SelectForUpdate { key }
+            | Statement::SelectMoved { places: [key, ..] }
+            | Statement::Create { key, .. }
+            | Statement::Modify { key, .. }
+            | Statement::Move { places: [key, ..], .. }
             | Statement::Put { key, .. }
             | Statement::Append { key, .. }
             | Statement::Insert { key, .. }
@@ -168,22 +188,53 @@ impl Sql<'_> {
 /// What a statement did.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Effect {
-    /// The value that was selected.
+    /// The value that was selected. If a key has several rows, their values are joined, so that checkers notice.
     pub value: Option<String>,
     /// Whether a row was changed, where the statement has a condition.
     pub has_changed: bool,
 }
 
+impl Effect {
+    /// That of a statement that returned these values.
+    pub fn of(values: Vec<String>) -> Effect {
+        Effect { has_changed: !values.is_empty(), value: values.into_iter().reduce(|all, next| all + &next) }
+    }
+}
+
 /// An open connection. It is closed when dropped, and the server then rolls back what is not committed.
-pub(super) trait Session: Sized {
+pub(super) trait Session: Sized + 'static {
+    const PROTOCOL: Protocol;
+
     /// Logs in and applies the settings that the client needs, and those of the user.
     async fn open(settings: &Rc<Settings>) -> Result<Self, OpenError>;
 
     /// Asks the server about the session, inside a transaction that begins like all others.
     async fn inspect(&mut self) -> Result<Inspection, Error>;
 
-    /// Creates the tables that are missing.
-    async fn create_tables(&mut self) -> Result<(), Error>;
+    /// Lowers the isolation level to one that a replica has.
+    fn adapt_to_replica(&mut self) {}
+
+    /// Sends statements that create tables and indexes.
+    async fn create(&mut self, statements: Vec<String>) -> Result<(), Error>;
+
+    /// Sends any statement without recording it. Returns its rows, and how many it returned or changed.
+    async fn query(&mut self, sql: &str) -> Result<(Rows, u64), Error>;
+
+    /// Whether the server accepts writes.
+    async fn is_primary(&mut self) -> Result<bool, Error> {
+        let query = match Self::PROTOCOL {
+            Protocol::Postgres => "SHOW transaction_read_only",
+            Protocol::Mysql => "SELECT @@read_only, @@innodb_read_only",
+        };
+        Ok(self
+            .query(query)
+            .await?
+            .0
+            .iter()
+            .flatten()
+            .flatten()
+            .all(|it| it == "0" || it.eq_ignore_ascii_case("off")))
+    }
 
     /// The statements that create one table, without a choice of storage engine.
     fn create_table(table: &str) -> Vec<String>;

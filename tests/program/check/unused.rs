@@ -100,7 +100,7 @@ fn logs_are_detected_and_unsupported_operations_are_called_so() {
         "unsupported operation `subscribe`",
     );
     let predicate = "txn | 'value':[['rp','odd',null]] | ok 'value':[['rp','odd',{}]]";
-    expect(&store, &events(&[predicate]), "", 254, "unsupported step `rp`");
+    expect(&store, &events(&[predicate]), "", 254, "expected a predicate on integers");
 }
 
 #[test]

@@ -134,10 +134,11 @@ impl CustomSpec {
         };
         let checkers = match (entry.name, consistency) {
             ("set" | "set-full", Some(EVENTUAL)) => self::entry("set-full")?.checkers(&choices),
-            ("list-append" | "rw-register", level) => {
+            ("list-append" | "rw-register" | "predicate", level) => {
                 let level = transactions::named(level.unwrap_or("strict-serializable")).ok_or_else(unfit)?;
                 let objects = if entry.name == "list-append" { Objects::Lists } else { Objects::Registers };
                 let checker = Isolation::new(objects, vec![level]).of_trial();
+                let checker = if entry.name == "predicate" { checker.of_rows() } else { checker };
                 checker.starting_as(choices.initial.as_ref()).map(|checker| vec![Box::new(checker) as _])
             }
             (_, None) => entry.checkers(&choices),

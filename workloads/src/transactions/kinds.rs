@@ -47,7 +47,7 @@ static SHAPE: &[&dyn AnyOption] =
     &[&MAX_TXN_LENGTH, &MAX_WRITES_PER_KEY, &KEY_COUNT, &BLIND_WRITES, &VALUE_SIZE];
 
 pub(crate) static MAX_TXN_LENGTH: WorkloadOption<u32> =
-    count("max-txn-length", 4, "append, wr, txn-*: maximum reads and writes per transaction");
+    count("max-txn-length", 4, "append, wr, predicate, txn-*: maximum reads and writes per transaction");
 
 pub(crate) static MAX_WRITES_PER_KEY: WorkloadOption<u32> = count(
     "max-writes-per-key",

@@ -4,6 +4,7 @@
 //! `UPDATE=1` writes the table in `docs/reference/defects.md`.
 
 mod coordination;
+mod rows;
 mod store;
 mod trial;
 
@@ -38,14 +39,14 @@ const ROWS: &[(&str, Form, &str)] = &[
     (
         "amnesia",
         Constant,
-        "register, set, decide, counter, bank, append, wr, long-fork, write-skew, lock, watch, revisions, lease",
+        "register, set, decide, counter, bank, append, wr, long-fork, write-skew, predicate, lock, watch, revisions, lease",
     ),
     ("late-sync", Constant, "register, bank, wr, watch"),
     ("ack-before-sync", Constant, "register, set, decide, counter, bank, append, wr"),
     ("new-keys-unsynced", Constant, "register, bank"),
     ("dropped-write", Rare, "register, set, counter, append, wr"),
     ("dropped-write", AfterFault, "register, set"),
-    ("ignored-delete", Constant, "register, lease"),
+    ("ignored-delete", Constant, "register, predicate, lease"),
     ("resurrection", Constant, "register"),
     ("tombstone-wins", Constant, "register"),
     ("cas-sees-deleted", Constant, "register"),
@@ -74,6 +75,9 @@ const ROWS: &[(&str, Form, &str)] = &[
     ("lost-update", Constant, "append, wr"),
     ("write-skew", Constant, "append, wr, write-skew"),
     ("skew-on-new-keys", Constant, "append, wr, write-skew"),
+    ("phantom-skew", Constant, "predicate"),
+    ("no-gap-locks", Constant, "predicate"),
+    ("stale-index", Constant, "predicate"),
     ("torn-value", Rare, "register --value-size"),
     ("double-grant", Constant, "lock"),
     ("token-reset", Constant, "lock --fencing"),
@@ -122,7 +126,8 @@ impl KindList for Job<'_> {
             _ => drop(setup.options.insert(flag.into(), json!(true))),
         }
         // Strict serializability would let any stale read stand in for the anomaly that a row is about.
-        setup.consistency = matches!(name, "long-fork" | "write-skew").then_some("serializable");
+        setup.consistency =
+            matches!(name, "long-fork" | "write-skew" | "predicate").then_some("serializable");
         self.verdicts = trial::run(&kind.make(&setup), &self.shape, self.defect);
     }
 }

@@ -4,6 +4,7 @@
 //! that is not atomic as long again.
 
 use crate::coordination::Coordinator;
+use crate::rows;
 use elenchus_core::LocalFuture;
 use elenchus_core::client::{Client, Request, Response};
 use elenchus_core::coordination::serve;
@@ -68,6 +69,7 @@ pub struct Store {
     defect: Cell<Option<Defect>>,
     state: RefCell<State>,
     coordinator: RefCell<Coordinator>,
+    rows: RefCell<rows::Rows>,
 }
 
 impl Store {
@@ -81,6 +83,7 @@ impl Store {
             rng: shape.seed.stream("store").rng().into(),
             defect,
             state,
+            rows: RefCell::default(),
             coordinator: Coordinator::new(shape.seed).into(),
         }
     }
@@ -114,6 +117,7 @@ impl Store {
         *state.kills.entry(node).or_default() += 1;
         let name = self.defect.get().map_or("", |defect| defect.name);
         self.coordinator.borrow_mut().crash(name);
+        self.rows.borrow_mut().retain(|_, _| name != "amnesia");
         let lost_after = match name {
             "amnesia" => Time::ZERO,
             "late-sync" => now - 1000 * MS,
@@ -422,6 +426,13 @@ impl Client for Connection<'_> {
     fn call_custom<'a>(&'a mut self, call: &'a Call) -> LocalFuture<'a, Outcome<Value>> {
         Box::pin(self.exchange(false, async |this| {
             let (store, client) = (this.store, this.process.0.into());
+            if call.f == "rows" {
+                let pause = async || this.hop().await;
+                return elenchus_core::rows::serve(call, async |_, steps| {
+                    rows::transaction(&store.rows, steps, this.defect, pause).await
+                })
+                .await;
+            }
             serve(call, async |_, op| {
                 store.coordinator.borrow_mut().execute(this.defect, store.now(), client, op)
             })

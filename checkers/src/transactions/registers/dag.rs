@@ -5,9 +5,9 @@ use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
 /// The other end of an edge, and the edge's label.
-pub(super) type Link<L> = (u32, L);
+pub(in crate::transactions) type Link<L> = (u32, L);
 
-pub(super) struct Dag<L> {
+pub(in crate::transactions) struct Dag<L> {
     /// The successors and the predecessors of each node.
     links: [Vec<Vec<Link<L>>>; 2],
     /// The nodes in an order that respects all edges.

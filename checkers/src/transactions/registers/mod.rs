@@ -17,7 +17,7 @@
 mod accesses;
 mod ambiguous;
 mod cases;
-mod dag;
+pub(super) mod dag;
 mod guess;
 mod known;
 mod polygraph;
@@ -25,7 +25,7 @@ mod saturation;
 mod solver;
 mod sources;
 mod verify;
-mod work;
+pub(super) mod work;
 
 use super::cycles::{CycleKind, Exhausted, Order};
 use super::examined::{self, Effort, Examined};

@@ -8,7 +8,7 @@ use std::cell::Cell;
 const CLOCK_INTERVAL: usize = 1 << 16;
 
 /// Counts work, roughly in edges that are followed. Unlike a time limit, a limit on it gives the same result in each run.
-pub(super) struct Work {
+pub(in crate::transactions) struct Work {
     pub budget: Budget,
     limit: usize,
     spent: Cell<usize>,

@@ -28,7 +28,7 @@ impl Witness {
         Witness::new(
             links.iter().map(transaction).collect(),
             links.iter().enumerate().map(dependency).collect(),
-            caveat(proof).map(str::to_owned),
+            caveat(proof, explainer.rows.is_some()).map(str::to_owned),
         )
     }
 
@@ -80,8 +80,12 @@ impl Witness {
 }
 
 /// What a cycle assumes beyond what the history shows.
-fn caveat(proof: &Proof) -> Option<&'static str> {
-    if proof.is_one_case {
+fn caveat(proof: &Proof, has_rows: bool) -> Option<&'static str> {
+    if proof.is_one_case && has_rows {
+        Some(
+            "a read may have missed a row before or after it matched, but every other case also has an anomaly",
+        )
+    } else if proof.is_one_case {
         Some(ONE_CASE)
     } else if proof.kind != CycleKind::Writes && proof.cycle.kind() == CycleKind::Writes {
         Some("this assumes that the indeterminate transactions committed, since their writes were read")
@@ -98,14 +102,23 @@ fn links(explainer: &Explainer<'_, '_>, Finding { anomaly, steps }: &Finding) ->
         transactions: [from, to].map(|step| all.transaction_of(step)),
         steps: Some((from, to)),
     };
+    let is_absent = |read: u32| all.steps[read as usize].value.is_nil();
     match (anomaly, &steps[..]) {
+        (Anomaly::Internal, &[later, earlier, write]) if explainer.rows.is_some() => match is_absent(later) {
+            true => vec![link(WR, write, earlier)],
+            false if is_absent(earlier) => vec![link(RW, earlier, write), link(WR, write, later)],
+            false => vec![link(WR, write, later)],
+        },
+        (Anomaly::AbortedRead, &[read, write]) if explainer.rows.is_some() && is_absent(read) => {
+            vec![link(RW, read, write)]
+        }
         (Anomaly::AbortedRead | Anomaly::IntermediateRead | Anomaly::DuplicateElements, &[read, write])
         | (Anomaly::Internal, &[read, _, write]) => vec![link(WR, write, read)],
         (Anomaly::DirtyUpdate, &[write, aborted, read]) => {
             vec![link(WW, aborted, write), link(WR, write, read)]
         }
         (Anomaly::LostUpdate, &[read, update, missed]) => {
-            let version = |step: u32| explainer.versions[step as usize];
+            let version = |step: u32| explainer.shown.versions[step as usize];
             // If no read shows which write came first, both transactions had read the same version.
             let is_same_read = |step: &u32| {
                 let (one, other) = (&all.steps[*step as usize], &all.steps[read as usize]);
@@ -160,7 +173,7 @@ fn transaction(
             f: f.to_owned(),
             key: all.keys[step.key as usize].1.to_string(),
             value: if is_known { explainer.value(number as u32, finding) } else { "?".to_owned() },
-            marked: finding.is_some_and(|finding| finding.steps.contains(&(number as u32))),
+            marked: false,
         }
     };
     let outcome = match end {
@@ -168,20 +181,20 @@ fn transaction(
         End::InDoubt => "indeterminate",
         End::Aborted => "aborted",
     };
-    Transaction {
-        exhibit,
-        outcome: outcome.to_owned(),
-        length: all.range(number).len(),
-        operations: all.range(number).enumerate().map(operation).collect(),
-    }
+    let mut operations = match explainer.rows {
+        Some(rows) => rows.operations(explainer, number),
+        None => all.range(number).enumerate().map(operation).collect(),
+    };
+    explainer.marked(number, finding).into_iter().for_each(|position| operations[position].marked = true);
+    Transaction { exhibit, outcome: outcome.to_owned(), length: operations.len(), operations }
 }
 
 /// `ends` are the positions of the link's transactions in the witness.
 fn dependency(explainer: &Explainer<'_, '_>, link: &Link, ends: [usize; 2]) -> Dependency {
     let (all, [a, b]) = (explainer.all, link.transactions);
-    let endpoint = |transaction: usize, number: u32, step: Option<u32>| Endpoint {
+    let endpoint = |transaction: usize, step: Option<u32>| Endpoint {
         transaction,
-        operation: step.map(|step| step as usize - all.range(number).start),
+        operation: step.map(|step| explainer.position(step)),
     };
     Dependency {
         kind: match link.kind {
@@ -192,8 +205,9 @@ fn dependency(explainer: &Explainer<'_, '_>, link: &Link, ends: [usize; 2]) -> D
             _ => DependencyKind::Realtime,
         },
         key: link.steps.map(|(step, _)| all.keys[all.steps[step as usize].key as usize].1.to_string()),
-        from: endpoint(ends[0], a, link.steps.map(|(from, _)| from)),
-        to: endpoint(ends[1], b, link.steps.map(|(_, to)| to)),
+        phantom: explainer.rows.zip(link.steps).is_some_and(|(rows, (read, _))| rows.is_omission(all, read)),
+        from: endpoint(ends[0], link.steps.map(|(from, _)| from)),
+        to: endpoint(ends[1], link.steps.map(|(_, to)| to)),
         reason: explainer.reason((a, &name(ends[0])), (b, &name(ends[1])), link.kind, link.steps),
     }
 }

@@ -63,9 +63,9 @@ pub struct Transaction {
 pub struct Operation {
     /// Its position in the transaction, from 0.
     pub position: usize,
-    /// `read`, `append` or `write`.
+    /// `read`, `append` or `write`; for rows, also `select`, `init`, `insert`, `update` or `delete`.
     pub f: String,
-    /// The key, as text.
+    /// The key as text, or the predicate of a `select`.
     pub key: String,
     /// What it read or wrote, shortened if it is long. `?` for a read without a result.
     pub value: String,
@@ -81,6 +81,9 @@ pub struct Dependency {
     pub kind: DependencyKind,
     /// Its key, unless it is one of time.
     pub key: Option<String>,
+    /// Whether that key is a row that a predicate read did not return.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub phantom: bool,
     /// The end that comes first.
     pub from: Endpoint,
     /// The end that comes later.
@@ -201,6 +204,14 @@ impl Transaction {
     }
 }
 
+impl Operation {
+    /// `key :x`, or `where v = 1`.
+    #[doc(hidden)]
+    pub fn subject(&self) -> String {
+        format!("{} {}", if self.f == "select" { "where" } else { "key" }, self.key)
+    }
+}
+
 impl DependencyKind {
     /// `ww`, `wr`, `rw`, `process` or `realtime`.
     pub fn name(self) -> &'static str {
@@ -217,7 +228,7 @@ impl DependencyKind {
 impl Dependency {
     /// The label of its edge: `rw, key :x`.
     pub fn label(&self) -> String {
-        let kind = self.kind.name();
-        self.key.as_ref().map_or_else(|| kind.to_owned(), |key| format!("{kind}, key {key}"))
+        let (kind, noun) = (self.kind.name(), if self.phantom { "phantom" } else { "key" });
+        self.key.as_ref().map_or_else(|| kind.to_owned(), |key| format!("{kind}, {noun} {key}"))
     }
 }

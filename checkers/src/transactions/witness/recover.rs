@@ -100,6 +100,7 @@ fn dependency(
     Some(Dependency {
         kind,
         key: cause.map(|(one, _)| one.key.clone()),
+        phantom: false,
         from: Endpoint { transaction: from, operation: cause.map(|(one, _)| one.position) },
         to: Endpoint { transaction: to, operation: cause.map(|(_, other)| other.position) },
         reason,

@@ -124,6 +124,12 @@ pub trait ClientOptions: Any + Debug + Send + Sync {
         None
     }
 
+    /// Where such a client sends its requests, and as which statements.
+    #[doc(hidden)]
+    fn sql_usage(&self) -> crate::sql::usage::Usage {
+        Default::default()
+    }
+
     /// The settings of [`database`](Self::database), which `--session-isolation` changes.
     fn database_mut(&mut self) -> Option<&mut SqlDescription> {
         None

@@ -1,0 +1,63 @@
+//! The keys `route` and `statements`. They are kept apart, because the released
+//! [`SqlDescription`](super::description::SqlDescription) cannot get new fields.
+
+use super::description::Protocol;
+use serde::{Deserialize, Serialize};
+
+/// Where the clients send their requests, and as which statements.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Usage {
+    #[serde(skip_serializing_if = "Route::is_node")]
+    pub route: Route,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub statements: Vec<Form>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Route {
+    /// To the client's own node.
+    #[default]
+    Node,
+    /// To a node that accepts writes.
+    Primary,
+    /// The same, but read-only requests go to the client's own node.
+    ReplicaReads,
+}
+
+impl Route {
+    pub fn is_node(&self) -> bool {
+        *self == Route::Node
+    }
+}
+
+/// A way to write a request in SQL. `docs/reference/sql.md` has the statements and the sources.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Form {
+    Upsert,
+    Insert,
+    UpdateInsert,
+    DeleteInsert,
+    IndexUpdate,
+    ForUpdate,
+    Savepoint,
+}
+
+impl Form {
+    /// Whether it has the guarantees of the level that a session runs at.
+    pub fn is_safe(self, protocol: Protocol, level: &str) -> bool {
+        match (self, protocol) {
+            (Form::Upsert | Form::Insert | Form::UpdateInsert, _) => true,
+            // Dirty reads would see the write that is rolled back, and miss a row while it moves.
+            (Form::IndexUpdate | Form::Savepoint, _) => level != "read-uncommitted",
+            // A statement that has waited for the deleted row does not see the inserted one.
+            (Form::DeleteInsert, Protocol::Postgres) => ["repeatable-read", "serializable"].contains(&level),
+            (Form::DeleteInsert, Protocol::Mysql) => level == "serializable",
+            (Form::ForUpdate, Protocol::Postgres) => true,
+            // A locking read returns the latest version, not that of the snapshot.
+            (Form::ForUpdate, Protocol::Mysql) => level != "repeatable-read",
+        }
+    }
+}
