@@ -4,7 +4,7 @@
 use crate::files::{SqlServers, file, read_json};
 use crate::plan::TrialSpec;
 use crate::settings::workloads;
-use elenchus_checkers::transactions::{CycleKind, Level, Order, named};
+use elenchus_checkers::transactions::{Level, Order, named};
 use elenchus_core::store::sql_sessions::{CHECKER, WARNING};
 use elenchus_core::verdict::{Validity, Verdict};
 use elenchus_systems::sql::ServerInfo;
@@ -40,8 +40,8 @@ fn of(servers: &[ServerInfo], plan: &TrialSpec) -> Option<Verdict> {
     let usage = plan.cluster.as_ref()?.client.sql_usage();
     let reads_replicas = usage.route == Route::ReplicaReads;
     let mut warnings = Vec::from_iter(beyond_replicas(plan).filter(|_| reads_replicas));
-    // Replicas are meant to run at, and be checked for, less than the sessions ask for.
-    for server in servers.iter().filter(|_| !reads_replicas) {
+    // Replicas need snapshots, but are meant to run at, and be checked for, less than SERIALIZABLE.
+    for server in servers.iter().filter(|server| !reads_replicas || server.isolation.starts_with("read-")) {
         let differs = asked.filter(|asked| *asked != server.isolation).map(|asked| {
             let (asked, ran) = (in_sql(asked), in_sql(&server.isolation));
             format!(
@@ -83,8 +83,7 @@ fn notes(usage: &Usage, protocol: Protocol, servers: &[ServerInfo], plan: &Trial
 
 /// A warning if the trial checks more than asynchronous replicas give.
 fn beyond_replicas(plan: &TrialSpec) -> Option<String> {
-    let is_given =
-        |level: &Level| level.order == Order::None && !level.cycles.excludes(CycleKind::Nonadjacent);
+    let is_given = |level: &Level| level.order == Order::None;
     let is_given =
         plan.consistency.level().is_some_and(is_given) || plan.consistency.chosen() == Some("eventual");
     (!is_given).then(|| {

@@ -25,7 +25,8 @@ fn gate_only_clients_find_the_node_that_accepts_writes() {
     let (_turn, store) = (turn(), Store::new("route"));
     let both = test(&[&replica, &primary]);
     run(&store, &format!("{both} --route primary -w predicate"), 0, "no replica was read");
-    run(&store, &format!("{both} --route replica-reads -w counter"), 254, "a replica that lags");
+    run(&store, &format!("{both} --route replica-reads -w bank"), 254, "a replica that lags");
+    run(&store, &format!("{both} --route replica-reads"), 254, "--consistency consistent-view");
     run(&store, &test(&[&replica]), 255, "--route primary");
     run(&store, &format!("{} --route primary", test(&[&replica])), 255, "n1 is a replica");
 }

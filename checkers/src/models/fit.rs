@@ -89,7 +89,7 @@ pub fn is_transaction(value: &Value) -> bool {
 
 /// The steps of a transaction, if the value is one.
 fn steps(value: &Value) -> Option<&[Value]> {
-    const STEPS: [&str; 5] = ["r", "w", "read", "write", "append"];
+    const STEPS: [&str; 9] = ["r", "w", "read", "write", "append", "rp", "insert", "update", "delete"];
     let is_step = |step: &Value| match step.as_items() {
         Some([f, _] | [f, _, _]) => f.as_text().is_some_and(|f| STEPS.contains(&f)),
         _ => false,

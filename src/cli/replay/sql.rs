@@ -76,6 +76,13 @@ pub(super) fn run(args: &ReplayArgs, path: &Path, registry: &Registry) -> Ended 
         format!("the results are the script's, and no serial order gives them{}", name.unwrap_or_default());
     let (word, why) = status.parts();
     terminal::verdict(validity, ["", word, ": "], why.unwrap_or(&confirmed));
+    let mut queries = script.steps.iter().filter(|step| step.is("SELECT") && validity == Validity::Valid);
+    if let Some(query) = queries.find(|step| step.shows.is_none() && !step.is_always_compared) {
+        message!(
+            "note: the rows of line {} were not compared; list them, as in `-- T1. Shows '0'`",
+            query.line
+        );
+    }
     Ok(validity.into())
 }
 

@@ -5,6 +5,7 @@ use crate::plan::TrialSpec;
 use crate::registry::{Registry, extensions};
 use crate::settings::quantity::Span;
 use crate::settings::{Campaign, Consistency};
+use elenchus_checkers::transactions::Order;
 use elenchus_reference::protocols::Protocol;
 use elenchus_systems::sql::usage::Route;
 use elenchus_workloads::{AnyOption, FINAL_WAIT, Guarantees, OptionValues, WorkloadInfo};
@@ -66,7 +67,12 @@ pub(super) fn complete(
 
 /// The guarantee to check, if the workload can check it.
 pub(super) fn consistency(campaign: &Campaign, workload: &WorkloadInfo) -> Result<Consistency, Impossible> {
-    let Some(consistency) = &campaign.consistency else { return default_consistency(campaign, workload) };
+    let route = campaign.cluster.as_ref().map(|cluster| cluster.client.sql_usage().route);
+    let consistency = match campaign.consistency.as_ref() {
+        asked if route == Some(Route::ReplicaReads) => &on_replicas(asked, workload)?,
+        Some(asked) => asked,
+        None => return Ok(Consistency::default()),
+    };
     if custom::table(campaign).is_some() {
         // It depends on the model, so `custom::spec` checks it.
         return Ok(consistency.clone());
@@ -83,21 +89,28 @@ pub(super) fn consistency(campaign: &Campaign, workload: &WorkloadInfo) -> Resul
     Ok(consistency.clone())
 }
 
-/// Linearizability, or what replicas give if the clients read from them: they lag, and PostgreSQL's may apply commits
-/// in another order than the primary shows them.
-fn default_consistency(campaign: &Campaign, workload: &WorkloadInfo) -> Result<Consistency, Impossible> {
-    let client = campaign.cluster.as_ref().map(|cluster| &cluster.client);
-    if client.is_none_or(|client| client.sql_usage().route != Route::ReplicaReads) {
-        return Ok(Consistency::default());
+/// The guarantee to check if clients read from replicas. These lag, and PostgreSQL's may apply commits in another
+/// order than the primary shows them. Only a real-time guarantee is taken as the claim that they do neither.
+fn on_replicas(asked: Option<&Consistency>, workload: &WorkloadInfo) -> Result<Consistency, Impossible> {
+    let level = asked.and_then(Consistency::level);
+    if let Some(asked) = asked.filter(|_| level.is_none_or(|level| level.order == Order::RealTime)) {
+        return Ok(asked.clone());
     }
+    let name = workload.name;
     let mut weaker = ["consistent-view", "eventual"].into_iter().flat_map(str::parse::<Consistency>);
-    weaker.find(|it| it.is_one_of(workload.guarantees) && workload.name != "long-fork").ok_or_else(|| {
-        let what = format!(
-            "`{}` would report a replica that lags; with `route = \"replica-reads\"`, use `append`, `predicate` or `set`",
-            workload.name
-        );
-        impossible("workload", what)
-    })
+    let Some(given) =
+        weaker.find(|it| it.is_one_of(workload.guarantees) && !["long-fork", "bank"].contains(&name))
+    else {
+        let advice = "with `route = \"replica-reads\"`, use `append`, `predicate` or `set`";
+        return Err(impossible("workload", format!("`{name}` would report a replica that lags; {advice}")));
+    };
+    match level.zip(given.level()) {
+        Some((level, most)) if !most.implies(level) => {
+            let what = format!("replicas do not give {}; add `--consistency {given}`", level.name);
+            Err(impossible("consistency", what))
+        }
+        _ => Ok(asked.cloned().unwrap_or(given)),
+    }
 }
 
 /// The values of all options of the workload. Those of other workloads are refused, since they would have no effect.

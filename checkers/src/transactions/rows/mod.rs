@@ -31,15 +31,16 @@ use elenchus_core::sorting::OrderBy;
 use versions::{Reads, Side, Versions};
 
 /// How many steps are examined in all for the levels that were not requested, which may then stay undecided.
-const OTHER_LEVELS_WORK: usize = 1_000_000;
+const OTHER_LEVELS_WORK: usize = 100_000;
 /// What an examination costs beside its steps.
-const EXAMINATION_WORK: usize = 2_000;
+const EXAMINATION_WORK: usize = 200;
 /// How deep the search may recurse. The level is undecided beyond that.
 const ASSUMED_MAX: usize = 200;
 
 /// Finds the anomalies of a history of rows, and the levels that hold.
 pub(super) fn examine(all: &Transactions<'_>, statements: &Statements, effort: &Effort<'_>) -> Examined {
-    let versions = Versions::of(all, statements);
+    let trusts_time = all.is_timed && effort.levels.iter().all(|level| level.order == Order::RealTime);
+    let versions = Versions::of(all, statements, trusts_time);
     let (assumed, result) = (vec![None; versions.choices.len()], Examined::of(all, Shown::default(), false));
     let mut search = Search { all, versions, effort, assumed, work_left: usize::MAX, result };
     search.result.has_read = search.versions.has_selected;
@@ -91,7 +92,9 @@ impl Search<'_, '_> {
         self.result.holds.extend(whole.holds.iter().filter(|_| is_complete));
         if LEVELS.iter().any(|level| whole.is_ruled_out(level)) {
             // A search shows one cycle of a kind, so items and phantoms would hide each other.
-            for reads in [Reads::Phantoms, Reads::Items] {
+            let is_asked = self.effort.levels.iter().any(|level| whole.is_ruled_out(level));
+            let phantoms = (is_asked || self.all.steps.len() < OTHER_LEVELS_WORK).then_some(Reads::Phantoms);
+            for reads in phantoms.into_iter().chain([Reads::Items]) {
                 let part = self.with_assumed(reads, self.effort);
                 self.add_part(part, reads, |_| true);
             }
@@ -107,7 +110,8 @@ impl Search<'_, '_> {
         let counts = |level: &&Level| reads == Reads::Items || !level.allows_phantoms();
         let levels =
             LEVELS.iter().filter(counts).filter(|level| is_proven(level) && part.is_ruled_out(level));
-        let levels = levels.collect();
+        let levels =
+            levels.filter(|level| !self.versions.needs_time || level.order == Order::RealTime).collect();
         part.shown.causes.sort_unstable();
         self.result.parts.push((levels, part));
     }

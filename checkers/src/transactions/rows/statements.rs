@@ -260,7 +260,18 @@ impl<'h> Decoder<'h> {
     }
 }
 
-fn integer_keys(history: &History) -> FxHashMap<i64, &Value> {
-    let steps = history.invocations().filter_map(|call| history.value(call).as_items()).flatten();
-    steps.filter_map(|step| step.as_items()?.get(1)).filter_map(|key| Some((key.as_int()?, key))).collect()
+fn integer_keys<'h>(history: &'h History) -> FxHashMap<i64, &'h Value> {
+    let mut keys = FxHashMap::default();
+    let mut add = |key: &'h Value, _: &'h Value| {
+        keys.extend(key.as_int().zip(Some(key)));
+        Ok(())
+    };
+    for call in history.invocations() {
+        // The decoder reports what is malformed.
+        let _ = Statement::each(history, call, |it| match it.verb {
+            Verb::Select if !it.value.is_nil() => each_row(it.value, &mut add),
+            _ => add(it.subject, NIL),
+        });
+    }
+    keys
 }

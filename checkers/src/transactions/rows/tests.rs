@@ -158,7 +158,7 @@ fn padding() -> impl Iterator<Item = Txn> {
     (0..300).map(|number| {
         let (key, from, to) =
             (10 + number / 3, (number % 3 == 1).then_some(1), (number % 3 == 0).then_some(1));
-        let select = Step::Select(Predicate { keys: Some((10, 999)), ..Predicate::default() });
+        let select = Step::Select(Predicate { keys: Some((key - 1, key + 1)), ..Predicate::default() });
         let step = if from == to { select } else { Step::Change { key, from, to } };
         let time = number as u64 * 20 + 10;
         Txn { steps: vec![step], answers: vec![vec![]], end: Kind::Ok, process: 99, times: [time, time + 1] }
@@ -259,6 +259,8 @@ fn each_anomaly_has_its_name_and_a_level_that_allows_it() {
         ("[:insert :a 1] | [:rp :true [[:a 1] [:a 1]]]", "duplicate-row", "read-uncommitted"),
         ("{:a 0} | [:r :a 0] [:w :a 1] | [:r :a 0] [:w :a 2]", "lost-update", "read-committed"),
         ("[:insert :a 1] | [:insert :a 2] | [:r :a 2]", "lost-update", "read-committed"),
+        ("{:a 1} | [:insert :a 2] | [:rp :true {:a 2}]", "lost-update", "read-committed"),
+        ("[:insert :a 1] [:insert :a 2] | [:r :a 2]", "missed-own-write", "read-uncommitted"),
         ("[:insert :a 1] | [:rp [:= 2] {:a 1}]", "garbage-read", ""),
     ] {
         let verdict = check(&recorded(text), "serializable");
@@ -274,4 +276,20 @@ fn an_unknown_order_of_writes_proves_no_violation() {
     };
     assert_eq!(validity("[:rp :true {:a 2 :b 2}]"), Validity::Valid);
     assert_eq!(validity("[:rp :true {:a 1 :b 2}]"), Validity::Unknown);
+}
+
+#[test]
+fn reads_order_writes_and_so_does_time_where_it_counts() {
+    let linked = recorded("[:update :a [2 3]] | [:update :a [1 2]] | [:insert :a 1] | [:rp :true {:a 3}]");
+    assert_eq!(check(&linked, "serializable").validity, Validity::Valid);
+    let stale =
+        check(&recorded("[:w :a 1] | [:w :a 2] [:w :b 2] | [:rp :true {:a 1 :b 2}]"), "strict-serializable");
+    assert_eq!(stale.validity, Validity::Invalid);
+    assert_ne!(stale.figures["levels"]["serializable"], "violated");
+}
+
+#[test]
+fn an_integer_key_may_be_quoted() {
+    let history = recorded("{\"1\" 5} | [:rp [:keys 0 1] [[1 5]]]");
+    assert_eq!(check(&history, "serializable").validity, Validity::Valid);
 }

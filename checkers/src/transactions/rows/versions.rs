@@ -1,15 +1,15 @@
 //! The versions of each row, and the dependencies that its reads prove.
 //!
-//! Versions are taken in the order of their invocations. That order is certain if each writer had read the version
-//! before its own, as a conditional write does, or if it is the only one that a row's life allows. Any other row is
-//! *unordered*: its order can show that a level holds, but not that it is violated.
+//! The order of versions is certain if each writer had read the version before its own, as a conditional write does,
+//! or if it is the only one that a row's life allows. Any other row is *unordered*, and is taken in the order of its
+//! invocations. That can show that a level holds, but not that it is violated.
 
 use super::statements::{Statements, Verb};
 use crate::transactions::finding::{Anomaly, Finding};
 use crate::transactions::graph::{Edge, RW, WR, WW};
 use crate::transactions::levels::Level;
 use crate::transactions::shown::{Cause, Shown, UNPLACED};
-use crate::transactions::steps::{ByKey, End, Transactions};
+use crate::transactions::steps::{ByKey, End, NIL, Transactions};
 use elenchus_core::value::Value;
 use rustc_hash::{FxHashMap, FxHashSet};
 
@@ -71,6 +71,8 @@ pub(super) struct Versions<'v, 'h> {
     is_ordered: Vec<bool>,
     /// A row that is unordered, if there is one.
     pub unordered: Option<u32>,
+    /// Whether only real time orders some row, so that the anomalies say nothing about levels that ignore it.
+    pub needs_time: bool,
     /// Whether a predicate read returned another transaction's write.
     pub has_selected: bool,
     is_aborted: Vec<bool>,
@@ -90,7 +92,8 @@ struct Row<'h> {
 }
 
 impl<'v, 'h> Versions<'v, 'h> {
-    pub fn of(all: &'v Transactions<'h>, statements: &'v Statements) -> Versions<'v, 'h> {
+    /// With `trusts_time`, writes that do not overlap are in a certain order too.
+    pub fn of(all: &'v Transactions<'h>, statements: &'v Statements, trusts_time: bool) -> Versions<'v, 'h> {
         let by_key = ByKey::of(all);
         let mut versions = Versions {
             all,
@@ -101,17 +104,18 @@ impl<'v, 'h> Versions<'v, 'h> {
             choices: Vec::new(),
             is_ordered: Vec::new(),
             unordered: None,
+            needs_time: false,
             has_selected: false,
             is_aborted: aborted(all, &by_key),
         };
         let mut row = Row::default();
         for key in 0..all.keys.len() as u32 {
             let transactions = by_key.steps[by_key.range(key)].chunk_by(|one, other| one.1 == other.1);
-            row.chain.clear();
-            row.writes.clear();
-            row.updates.clear();
-            (row.has_repeats, row.is_ordered) = (false, true);
-            transactions.clone().for_each(|steps| versions.add_version(&mut row, steps));
+            if !versions.order(&mut row, transactions.clone(), false)
+                && !versions.order(&mut row, versions.by_reads(transactions.clone()), false)
+            {
+                versions.needs_time |= versions.order(&mut row, transactions.clone(), trusts_time);
+            }
             versions.is_ordered.push(row.is_ordered);
             versions.unordered = versions.unordered.or((!row.is_ordered).then_some(key));
             versions.causes.extend(row.chain.windows(2).map(|pair| ((pair[0], pair[1], WW), row.is_ordered)));
@@ -156,8 +160,43 @@ impl<'v, 'h> Versions<'v, 'h> {
         steps.iter().map(|(step, _)| *step).filter(move |step| all.steps[*step as usize].is_write)
     }
 
+    /// The transactions on a row, each after the writer of what it read.
+    fn by_reads<'s>(
+        &self,
+        transactions: impl DoubleEndedIterator<Item = &'s [(u32, u32)]>,
+    ) -> Vec<&'s [(u32, u32)]> {
+        let mut readers = FxHashMap::<&Value, Vec<_>>::default();
+        for steps in transactions.rev() {
+            let reads = steps.iter().take_while(|(step, _)| !self.all.steps[*step as usize].is_write);
+            let read = reads.map(|(step, _)| self.value(*step)).filter(|value| !value.is_nil()).last();
+            readers.entry(read.unwrap_or(NIL)).or_default().push(steps);
+        }
+        let (mut order, mut open) = (Vec::new(), readers.remove(NIL).unwrap_or_default());
+        while let Some(steps) = open.pop() {
+            order.push(steps);
+            open.extend(self.writes(steps).filter_map(|write| readers.remove(self.value(write))).flatten());
+        }
+        order.extend(readers.into_values().flatten());
+        order
+    }
+
+    /// Takes the versions of a row in this order. The result is whether it is certain.
+    fn order<'s>(
+        &mut self,
+        row: &mut Row<'h>,
+        transactions: impl IntoIterator<Item = &'s [(u32, u32)]>,
+        trusts_time: bool,
+    ) -> bool {
+        row.chain.clear();
+        row.writes.clear();
+        row.updates.clear();
+        (row.has_repeats, row.is_ordered) = (false, true);
+        transactions.into_iter().for_each(|steps| self.add_version(row, steps, trusts_time));
+        row.is_ordered
+    }
+
     /// Adds the writes among the steps of one transaction.
-    fn add_version(&mut self, row: &mut Row<'h>, steps: &[(u32, u32)]) {
+    fn add_version(&mut self, row: &mut Row<'h>, steps: &[(u32, u32)], trusts_time: bool) {
         let Some((first, last)) = self.writes(steps).next().zip(self.writes(steps).next_back()) else {
             return;
         };
@@ -166,8 +205,8 @@ impl<'v, 'h> Versions<'v, 'h> {
                 let mut reads = steps.iter().take_while(|(step, _)| *step < first);
                 let has_read = reads
                     .any(|(read, _)| !self.value(*read).is_nil() && self.value(*read) == self.value(before));
-                row.is_ordered &=
-                    has_read || self.verb(before) < self.verb(first) && self.has_ended_before(before, first);
+                let is_later = trusts_time || self.verb(before).max(Verb::Insert) < self.verb(first);
+                row.is_ordered &= has_read || is_later && self.has_ended_before(before, first);
             }
             self.writes(steps).for_each(|write| self.positions[write as usize] = row.chain.len() as u32);
             row.chain.push(last);
@@ -201,6 +240,9 @@ impl<'v, 'h> Versions<'v, 'h> {
         let (mut written, mut previous) = (None, None);
         for &(step, _) in steps {
             if self.all.steps[step as usize].is_write {
+                if self.verb(step) == Verb::Insert {
+                    self.check_insert(row, step, written);
+                }
                 written = Some(step);
                 continue;
             }
@@ -239,13 +281,23 @@ impl<'v, 'h> Versions<'v, 'h> {
         let base = update.filter(|write| self.verb(*write) <= Verb::Insert);
         let base = external.iter().map(|(step, _)| *step).find(|step| !self.is_omission(*step)).or(base);
         if let Some((base, update)) = base.zip(update).filter(|_| !row.is_ordered && !row.has_repeats) {
-            let value = if base == update { &Value::Nil } else { self.value(base) };
+            let value = if base == update { NIL } else { self.value(base) };
             if self.all.is_committed(own) && !(value.is_nil() && row.writes.contains_key(value)) {
                 let first = *row.updates.entry(value).or_insert(update);
                 if first != update {
                     self.report(Anomaly::LostUpdate, &[base, update, first], true);
                 }
             }
+        }
+    }
+
+    /// An insert must not replace a row. `own` is the last write of its transaction before it.
+    fn check_insert(&mut self, row: &Row<'h>, insert: u32, own: Option<u32>) {
+        let other = row.chain[..self.positions[insert as usize] as usize].last().copied();
+        match own.or(other).filter(|it| !self.value(*it).is_nil() && self.all.is_committed(self.owner(*it))) {
+            Some(write) if own.is_some() => self.report(Anomaly::MissedOwnWrite, &[insert, write], true),
+            Some(write) => self.report(Anomaly::LostUpdate, &[insert, insert, write], row.is_ordered),
+            None => {}
         }
     }
 
@@ -280,7 +332,8 @@ impl<'v, 'h> Versions<'v, 'h> {
     fn add_missed(&mut self, row: &Row<'h>, read: u32, write: u32, update: Option<u32>) {
         if self.owner(write) != self.owner(read) {
             self.causes.push(((read, write, RW), row.is_ordered));
-            if let Some(update) = update.filter(|update| write < *update && !self.is_omission(read)) {
+            let is_later = |update: &u32| self.positions[write as usize] < self.positions[*update as usize];
+            if let Some(update) = update.filter(|update| is_later(update) && !self.is_omission(read)) {
                 self.report(Anomaly::LostUpdate, &[read, update, write], row.is_ordered);
             }
         }
