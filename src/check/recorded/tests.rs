@@ -43,6 +43,7 @@ const SAMPLES: &[(&str, &str)] = &[
         r#"txn [["w" $3 $1]]; txn [["r" $3 _] ["r" $4 _]] → [["r" $3 $1] ["r" $4 nil]];
            txn [["r" $3 _] ["r" $4 _]] → [["r" $3 $1] ["r" $4 nil]]"#,
     ),
+    ("predicate", r#"txn [["insert" $3 $1]]; txn [["rp" "true" _]] → [["rp" "true" [[$3 $1]]]]"#),
     ("bank", r#"read nil → {0 5, 1 5}; transfer {"from" 0, "to" 1, "amount" 2}; read nil → {0 3, 1 7}"#),
     ("mutex owned-mutex reentrant-mutex", r#"acquire {"lock" $1}; release {"lock" $1}; acquire {"lock" $1}"#),
     ("fenced-mutex reentrant-fenced-mutex", "acquire nil → 5; release nil; acquire nil → 6"),

@@ -120,6 +120,8 @@ struct Decoder<'h> {
     integers: Option<FxHashMap<i64, &'h Value>>,
     by_key: Vec<Entry<'h>>,
     by_value: Vec<Entry<'h>>,
+    /// A written key, and a written value, that is not an integer.
+    non_integers: [Option<&'h Value>; 2],
     /// For each row, the last predicate that has a step for it.
     last_predicates: Vec<u32>,
     covered_left: usize,
@@ -134,6 +136,7 @@ impl Statements {
             integers: None,
             by_key: Vec::new(),
             by_value: Vec::new(),
+            non_integers: [None; 2],
             last_predicates: Vec::new(),
             covered_left: COVERED_MAX.0 + COVERED_MAX.1 * history.len(),
         };
@@ -174,6 +177,9 @@ impl<'h> Decoder<'h> {
                 if verb < Verb::Delete {
                     let row = self.row(history, call, subject);
                     let (object, key) = self.all.keys[row as usize];
+                    for (known, new) in self.non_integers.iter_mut().zip([key, value]) {
+                        *known = known.or(Some(new).filter(|new| new.as_int().is_none() && !new.is_nil()));
+                    }
                     self.by_key.push(((object, key.as_int().unwrap_or(0)), row, value));
                     self.by_value.push(((object, value.as_int().unwrap_or(0)), row, value));
                 }
@@ -231,6 +237,10 @@ impl<'h> Decoder<'h> {
         predicate: Predicate,
         rows: &'h Value,
     ) -> Result<u32, String> {
+        let [key, value] = self.non_integers;
+        if let Some(other) = predicate.keys.and(key).or(predicate.values.or(predicate.modulo).and(value)) {
+            return Err(format!("`{predicate}` compares integers, but a row has {other}; record integers"));
+        }
         let number = self.statements.predicates.len() as u32;
         self.statements.predicates.push(predicate);
         each_row(rows, |key, value| {

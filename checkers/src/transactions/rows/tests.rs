@@ -289,7 +289,9 @@ fn reads_order_writes_and_so_does_time_where_it_counts() {
 }
 
 #[test]
-fn an_integer_key_may_be_quoted() {
+fn an_integer_key_may_be_quoted_but_a_value_may_not() {
+    let checker = Isolation::new(Objects::Registers, vec![named("serializable").unwrap()]).of_rows();
+    assert!(checker.check(&recorded(r#"{1 "5"} | [:rp [:= 5] {1 "5"}]"#), &Budget::unlimited()).is_err());
     let history = recorded("{\"1\" 5} | [:rp [:keys 0 1] [[1 5]]]");
     assert_eq!(check(&history, "serializable").validity, Validity::Valid);
 }

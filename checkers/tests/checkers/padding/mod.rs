@@ -104,7 +104,7 @@ fn padding_keeps_the_verdicts_of_revisions_and_leases() {
 #[test]
 fn every_model_and_condition_has_a_case() {
     // The transaction checkers have their own padding property.
-    let mut covered = vec!["list-append", "rw-register", "long-fork"];
+    let mut covered = vec!["list-append", "rw-register", "long-fork", "predicate"];
     covered.extend(cases::all().iter().map(|case| case.name));
     let models = CATALOGUE.iter().map(|entry| entry.name);
     for name in models.chain(CONDITIONS.iter().map(|condition| condition.name)) {
