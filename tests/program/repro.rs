@@ -13,6 +13,11 @@ use std::fs;
 /// As many transactions as possible, so that some overlap.
 pub const BUSY: &str = "--nemesis none --rate 0 --time-limit 1s --concurrency 10";
 
+/// With the default timeout, one deadlock would stall such a trial until its end.
+pub fn busy_server() -> Option<server::Server> {
+    server::Server::start_with(|_| Some(vec!["-c", "deadlock_timeout=20ms"]))
+}
+
 #[track_caller]
 pub fn run(store: &Store, words: &str, code: i32, expected: &str) -> String {
     let (exit, said) = store.run(words);
@@ -37,7 +42,7 @@ fn report(store: &Store) -> String {
 
 #[test]
 fn a_running_postgresql_confirms_anomalies_and_keeps_no_table_of_the_script() {
-    let Some(server) = server::Server::start() else { return };
+    let Some(server) = busy_server() else { return };
     let (_turn, store, port) = (turn(), Store::new("repro"), server.port.to_string());
     let campaign = format!(
         "[cluster]\nexternal = true\naddresses = {{ n1 = '127.0.0.1:{port}' }}\n\

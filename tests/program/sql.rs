@@ -3,7 +3,7 @@
 use crate::common::Store;
 use crate::common::live::turn;
 use crate::repro::server::{Server, program};
-use crate::repro::{BUSY, run};
+use crate::repro::{BUSY, busy_server, run};
 
 fn psql(server: &Server, sql: &str) {
     let port = server.port.to_string();
@@ -21,7 +21,7 @@ fn test(servers: &[&Server]) -> String {
 #[ignore = "slow: the gate runs it"]
 fn gate_only_clients_find_the_node_that_accepts_writes() {
     let replica = Server::start_with(|_| Some(vec!["-c", "default_transaction_read_only=on"]));
-    let Some((replica, primary)) = replica.zip(Server::start()) else { return };
+    let Some((replica, primary)) = replica.zip(busy_server()) else { return };
     let (_turn, store) = (turn(), Store::new("route"));
     let both = test(&[&replica, &primary]);
     run(&store, &format!("{both} --route primary -w predicate"), 0, "no replica was read");
@@ -34,7 +34,7 @@ fn gate_only_clients_find_the_node_that_accepts_writes() {
 #[test]
 #[ignore = "slow: the full suite runs it"]
 fn full_only_two_primaries_both_keep_their_clients() {
-    let Some((one, other)) = Server::start().zip(Server::start()) else { return };
+    let Some((one, other)) = busy_server().zip(busy_server()) else { return };
     let (_turn, store) = (turn(), Store::new("route"));
     let said = run(&store, &format!("{} --route primary -w set", test(&[&one, &other])), 1, "diverged");
     assert!(said.contains(" on n1") && said.contains(" on n2"), "{said}");
@@ -43,7 +43,7 @@ fn full_only_two_primaries_both_keep_their_clients() {
 #[test]
 #[ignore = "slow: the full suite runs it"]
 fn full_only_a_defect_in_one_form_of_statement_is_found() {
-    let Some(server) = Server::start() else { return };
+    let Some(server) = busy_server() else { return };
     let (_turn, store) = (turn(), Store::new("forms"));
     let test = format!(
         "{} --converges false --session-isolation repeatable-read --consistency snapshot-isolation",
