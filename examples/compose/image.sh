@@ -9,9 +9,13 @@ root=$(mktemp -d)
 trap 'rm -rf "$root"' EXIT
 chmod 755 "$root"
 mkdir -p "$root/usr/bin"
+mkdir -m 1777 "$root/tmp"
 for program; do
     path=$(command -v "$program") || { echo "$program is not installed" >&2; exit 1; }
-    cp "$path" "$root/usr/bin/"
-    ldd "$path" 2>/dev/null | grep -o '/[^ ]*' | xargs -r cp --parents -t "$root"
+    # It stays in its directory, since it may look for its libraries next to that.
+    real=$(readlink -f "$path")
+    cp --parents -t "$root" "$real"
+    [ "$real" = "/usr/bin/${program##*/}" ] || ln -sf "$real" "$root/usr/bin/${program##*/}"
+    ldd "$real" 2>/dev/null | grep -o '/[^ ]*' | xargs -r cp --parents -t "$root"
 done
 tar -C "$root" -c . | docker import - "$image"

@@ -161,6 +161,7 @@ fn run_variant(
         .map(|(key, _)| key)
         .filter(matters)
         .chain(args.plan.selection.set.first().map(|_| "set".into()))
+        .chain(args.plan.selection.compose.as_ref().map(|_| "compose".into()))
         .map(|key| format!("--{key}"));
     let conditions = Conditions {
         not_run: &server.not_run,

@@ -17,10 +17,10 @@ pub struct InitArgs {
     ///
     /// `http` is for a store with an HTTP API, and `exec` for your own system with a client program.
     /// `elenchus list` shows the known systems.
-    #[arg(default_value = "bundled")]
-    name: String,
-    /// Draft a campaign for this compose file instead
-    #[arg(long, value_name = "FILE", conflicts_with = "name")]
+    /// The default is `bundled`.
+    name: Option<String>,
+    /// Draft a campaign for this compose file; NAME is the system to test in it
+    #[arg(long, value_name = "FILE")]
     compose: Option<PathBuf>,
     /// Campaign file to write
     ///
@@ -32,25 +32,18 @@ pub struct InitArgs {
 /// Writes the files, unless one of them exists.
 pub fn run(args: &InitArgs, program: &str) -> Ended {
     let directory = args.output.parent().unwrap_or(Path::new(""));
-    let draft = args
-        .compose
-        .as_ref()
-        .map(|file| draft::campaign(file, directory))
-        .transpose()
-        .map_err(|why| usage(&why.0))?;
-    let starter = draft.as_deref().or(templates::named(&args.name).map(|starter| starter.text));
-    let files = match (catalogue::named(&args.name), starter) {
+    let draft = args.compose.as_ref().map(|file| draft::campaign(file, args.name.as_deref(), directory));
+    let draft = draft.transpose().map_err(|why| usage(&why.0))?;
+    let name = args.name.as_deref().unwrap_or(STARTERS[0].name);
+    let starter = draft.as_deref().or(templates::named(name).map(|starter| starter.text));
+    let files = match (catalogue::named(name).filter(|_| draft.is_none()), starter) {
         (Some(entry), _) => entry.files.to_vec(),
         (None, Some(text)) => vec![(CAMPAIGN, text)],
         (None, None) => {
             let starters = STARTERS.map(|starter| format!("{} ({})", starter.name, starter.about));
             let known: Vec<&str> =
                 starters.iter().map(String::as_str).chain(ENTRIES.iter().map(|e| e.name)).collect();
-            return Err(usage(format!(
-                "unknown template `{}`; expected one of {}",
-                args.name,
-                known.join(", ")
-            )));
+            return Err(usage(format!("unknown template `{name}`; expected one of {}", known.join(", "))));
         }
     };
     let path = |name| if name == CAMPAIGN { args.output.clone() } else { args.output.with_file_name(name) };

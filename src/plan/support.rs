@@ -67,7 +67,7 @@ impl Testbed {
             Testbed::Local => Place::Local { is_root },
             Testbed::Hosts => Place::Hosts,
             Testbed::External => Place::External,
-            Testbed::Compose => Place::Compose,
+            Testbed::Compose | Testbed::Images => Place::Compose,
         }
     }
 

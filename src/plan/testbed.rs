@@ -30,6 +30,8 @@ pub enum Testbed {
     External,
     /// The containers of a compose file.
     Compose,
+    /// Containers of images, in which Elenchus starts the campaign's own commands.
+    Images,
 }
 
 /// What is possible on a testbed. An `Err` is the reason for refusing a flag or command.
@@ -110,6 +112,7 @@ impl Testbed {
     pub(crate) fn of(system: Option<&str>, cluster: Option<&ClusterDescription>) -> Testbed {
         match (cluster, system) {
             (Some(cluster), _) if cluster.compose.is_some() => Testbed::Compose,
+            (Some(cluster), _) if cluster.has_images() => Testbed::Images,
             (Some(cluster), _) if cluster.external => Testbed::External,
             (Some(cluster), _) if cluster.hosts.is_some() => Testbed::Hosts,
             (None, Some("memory")) => Testbed::Memory,
@@ -162,6 +165,7 @@ impl Testbed {
                 ),
                 ..USUAL
             },
+            Testbed::Images => Abilities { parallel: Ok(()), ..Testbed::Compose.can() },
             Testbed::External => Abilities {
                 starts_nodes: false,
                 isolation: Err("the nodes of an external cluster are already running"),
@@ -187,6 +191,7 @@ impl Testbed {
             | Testbed::Memory
             | Testbed::Simulation
             | Testbed::Bundled
+            | Testbed::Images
             | Testbed::Local => None,
         }
     }

@@ -86,6 +86,12 @@ pub(super) fn from_json(value: &Json) -> DeValue<'static> {
     match value {
         Json::String(text) => string(text),
         Json::Array(items) => DeValue::Array(items.iter().map(|item| unplaced(from_json(item))).collect()),
+        Json::Object(members) => {
+            let key = |name: &String| Spanned::new(NOWHERE, name.clone().into());
+            DeValue::Table(
+                members.iter().map(|(name, value)| (key(name), unplaced(from_json(value)))).collect(),
+            )
+        }
         // Only the parser makes numbers, and they borrow their text.
         _ => DeValue::parse(value.to_string().leak()).expect("TOML has the numbers of JSON").into_inner(),
     }

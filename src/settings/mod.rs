@@ -9,6 +9,7 @@
 //! | `workloads`, `selection` | the flags that workloads declare; those that choose a variant and its machines |
 //! | `catalogue`, `source` | the embedded campaigns of known systems; reads and parses all layers |
 //! | `merge`, `layers`, `running`, `old_keys` | merge the layers, by editing their tables |
+//! | `containers` | adapts a campaign to images and compose files; recognises servers in containers |
 //! | `parse`, `errors`, `client_errors`, `lines` | turn the result into a campaign, or into an error with its position |
 //! | `document`, `origins`, `toml_text` | a trial's settings as a file and a command; where each came from |
 //! | the others | one table or key each |
@@ -17,6 +18,7 @@ pub(crate) mod about;
 pub(crate) mod catalogue;
 mod client_errors;
 mod command_fault;
+pub(crate) mod containers;
 pub mod custom;
 mod document;
 mod errors;

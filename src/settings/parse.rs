@@ -31,6 +31,8 @@ impl Campaign {
         if table.get("vary").is_some_and(|vary| vary.get_ref().is_table()) {
             table.remove("vary");
         }
+        // The same holds for this one, and for the flags that use it.
+        table.remove(super::containers::KEY);
         let document = Document { keys: layers::to_json(&table), ..Document::default() }.into();
         let campaign = Campaign::from_table(table).map_err(|mut error| {
             // With the text, the error names line and column.

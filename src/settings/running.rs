@@ -11,16 +11,21 @@ pub(super) fn is_external(layer: &Table) -> bool {
     layers::get(layer, "cluster.external").is_some_and(|value| value.get_ref().as_bool() == Some(true))
 }
 
+/// The dotted keys that a layer sets or unsets, each with its position.
+pub(super) fn changed_keys(layer: &Table) -> Vec<(usize, String)> {
+    let set = layers::leaves(layer).into_iter().map(|(key, value)| (value.span().start, key));
+    let unset = layer.get("unset").and_then(|keys| keys.get_ref().as_array()).into_iter().flatten();
+    set.chain(unset.filter_map(|key| Some((key.span().start, key.get_ref().as_str()?.into())))).collect()
+}
+
 /// A key with which a layer changes the servers, and its position.
 pub(super) fn server_key(layer: &Table) -> Option<(usize, String)> {
-    let is_server = |key: &str| !INDEPENDENT.contains(&key.split('.').next().unwrap_or(key));
-    let set = layers::get(layer, "cluster").and_then(|cluster| cluster.get_ref().as_table());
-    let set = set.into_iter().flat_map(|cluster| cluster.keys()).map(|key| (key.span(), &**key.get_ref()));
-    let unset = layer.get("unset").and_then(|keys| keys.get_ref().as_array()).into_iter().flatten();
-    let unset = unset.filter_map(|key| Some((key.span(), key.get_ref().as_str()?.strip_prefix("cluster.")?)));
     // Without its leader probe, a running cluster is the same.
-    let unset = unset.filter(|(_, key)| *key != "leader");
-    set.chain(unset).find(|(_, key)| is_server(key)).map(|(span, key)| (span.start, format!("cluster.{key}")))
+    let mut keys = changed_keys(layer).into_iter().filter(|(_, key)| key != "cluster.leader");
+    keys.find_map(|(at, key)| {
+        let key = key.strip_prefix("cluster.")?.split('.').next()?;
+        (!INDEPENDENT.contains(&key)).then(|| (at, format!("cluster.{key}")))
+    })
 }
 
 /// Removes what starts the servers. Without control commands the faults go too.

@@ -1,6 +1,7 @@
 //! The flags that choose a campaign's variant and say where its cluster runs.
 
 use super::ServerSetting;
+use super::containers::images::RoleImage;
 use super::layers::{self, Table, string};
 use elenchus_systems::described::hosts::HostAddress;
 use toml::de::DeValue;
@@ -22,6 +23,14 @@ pub(crate) struct Selection {
     /// Run the nodes on these SSH hosts, comma-separated
     #[arg(long, value_name = "USER@HOST:PORT", value_delimiter = ',', value_parser = host, conflicts_with = "at")]
     pub hosts: Vec<String>,
+    /// Run the nodes in containers of this image; repeatable as ROLE=IMAGE
+    ///
+    /// The Docker engine must have the image: it is never pulled.
+    #[arg(long, value_name = "IMAGE", conflicts_with_all = ["at", "hosts"])]
+    pub image: Vec<RoleImage>,
+    /// Take the nodes from this compose file
+    #[arg(long, value_name = "FILE", value_parser = absolute, conflicts_with_all = ["at", "hosts", "image"])]
+    pub compose: Option<String>,
     /// Test a running cluster at these addresses, comma-separated, instead of starting one
     #[arg(long, value_name = "HOST:PORT", value_delimiter = ',', value_parser = address)]
     pub at: Vec<String>,
@@ -107,6 +116,14 @@ impl Selection {
             none.client_flags().into_iter().find(|it| key.strip_prefix("cluster.client.") == Some(it.1));
         match key.split_once('.') {
             Some(("cluster", "hosts")) => "--hosts".into(),
+            Some(("cluster", rest)) if rest.rsplit('.').next() == Some("image") => "--image".into(),
+            Some(("cluster", rest))
+                if rest.starts_with("compose.")
+                    || rest.ends_with(".nodes")
+                    || rest.ends_with("ports.client") =>
+            {
+                "--compose".into()
+            }
             Some(("cluster", rest))
                 if ["command", "env", "files", "role", "client.statements"]
                     .iter()
@@ -128,8 +145,10 @@ impl Selection {
             ("--binary", self.binary.clone()),
             ("--hosts", list(&self.hosts)),
             ("--at", list(&self.at)),
+            ("--compose", self.compose.clone()),
         ];
         let own = own.into_iter().filter_map(|(flag, value)| Some((flag, value?)));
+        let own = own.chain(self.image.iter().map(|image| ("--image", image.to_string())));
         let own = own.chain(self.set.iter().map(|setting| ("--set", setting.to_string())));
         own.chain(self.client().map(|(flag, _, value)| (flag, value.clone()))).collect()
     }

@@ -11,12 +11,16 @@ use super::{Campaign, CampaignError, old_keys};
 use crate::files::text_file;
 use elenchus_report::secrets::MARK;
 use elenchus_systems::catalogue::Entry;
+use elenchus_systems::described::description::Compose;
 use std::path::{Path, PathBuf};
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
 /// The first line of a trial's `settings.toml`.
 pub(crate) const STORED_HEADER: &str = "# The merged settings of this trial, without secrets.";
+
+/// The key of a draft that lists what its user must decide.
+pub(crate) const UNDECIDED: &str = "undecided";
 
 /// The texts of a campaign, parsed.
 #[derive(Debug, Default)]
@@ -31,6 +35,8 @@ pub(crate) struct Source {
     pub(super) base: Table,
     /// The file, if there is an entry too.
     pub(super) overlay: Table,
+    /// The nodes that were recognised in a compose file.
+    pub(super) layout: Table,
     /// The tables `[variant.NAME]` of both.
     pub(super) variants: Table,
     /// `variant = "NAME"` of the file.
@@ -69,6 +75,7 @@ impl Source {
                 );
                 return Err(source.invalid((at, what)));
             }
+            source.refuse_draft()?;
             let absolute = std::path::absolute(path).map_err(unreadable)?;
             source.directory = absolute.parent().map_or_else(PathBuf::new, Path::to_path_buf);
         }
@@ -95,6 +102,54 @@ impl Source {
             }
         }
         Ok(source)
+    }
+
+    /// Refuses a draft of `init` that still has open questions.
+    fn refuse_draft(&mut self) -> Result<(), CampaignError> {
+        let Some(questions) = self.base.remove(UNDECIDED) else { return Ok(()) };
+        let at = questions.span().start;
+        let questions: Vec<String> = layers::read(questions).map_err(|error| self.unparsed(error))?;
+        if questions.is_empty() {
+            return Ok(());
+        }
+        let list = questions.join("\n  - ");
+        Err(self.invalid((
+            at,
+            format!("this draft has open questions; settle them, then remove `{UNDECIDED}`:\n  - {list}"),
+        )))
+    }
+
+    /// A known system and a compose file, if nothing says which of its services are the nodes.
+    pub fn unplaced(&self, selection: &Selection) -> Option<(&'static str, Compose)> {
+        // A file that `init NAME` wrote has the system's name.
+        let system = match &self.entry {
+            Some(entry) => entry.name(),
+            None if layers::get(&self.base, "cluster.compose").is_some() => return None,
+            None => catalogue::named(layers::text(&self.base, "name")?)?.name,
+        };
+        let mut cluster = layers::to_json(&self.overlay).remove("cluster").unwrap_or_default();
+        let has_nodes = |section: &serde_json::Value| !section["nodes"].is_null();
+        let mut roles = cluster["role"].as_object().into_iter().flat_map(|roles| roles.values());
+        if has_nodes(&cluster["compose"]) || roles.any(has_nodes) {
+            return None;
+        }
+        let mut keys = cluster
+            .get_mut("compose")
+            .and_then(|it| it.as_object_mut())
+            .map(std::mem::take)
+            .unwrap_or_default();
+        keys.extend(selection.compose.iter().map(|file| ("file".into(), file.as_str().into())));
+        // A mistake in the table is reported when the campaign is read.
+        let mut compose: Compose = serde_json::from_value(keys.into()).ok()?;
+        for path in compose.overrides.iter_mut().chain([&mut compose.file]) {
+            *path = self.directory.join(&*path);
+        }
+        Some((system, compose))
+    }
+
+    /// Adds keys that say which containers are the nodes. The variant and the file override them.
+    pub fn set_layout(&mut self, keys: &serde_json::Value) {
+        self.layout = layers::from_json(keys).as_table().cloned().unwrap_or_default();
     }
 
     fn parse(&mut self, name: PathBuf, text: &str) -> Result<Table, CampaignError> {

@@ -59,6 +59,19 @@ impl Project {
         Ok(addresses)
     }
 
+    /// Creates a network without a route to the outside. Returns its name and this many addresses for containers.
+    pub async fn private_network(&self, count: usize) -> Result<(String, Vec<Ipv4Addr>), Cause> {
+        let name = format!("{}_elenchus", self.name);
+        let network = json!({ "Name": name, "Labels": self.labels(), "Internal": true });
+        let network = self.declare_subnet(self.create_network(&network).await?).await?;
+        let free = subnet(&network).into_iter().flat_map(|(_, first, last)| (first..last).skip(2));
+        let addresses: Vec<Ipv4Addr> = free.take(count).collect();
+        if addresses.len() < count {
+            return Err(format!("the network {name} has no IPv4 addresses for {count} containers").into());
+        }
+        Ok((name, addresses))
+    }
+
     async fn create_network(&self, network: &Value) -> Result<Value, Cause> {
         let created = self.engine.post("/networks/create", network).await?;
         Ok(self.engine.get(&format!("/networks/{}", text(&created["Id"]))).await?)

@@ -194,7 +194,12 @@ impl<T: AsyncRead + AsyncWrite + Unpin + Send> Connection for T {}
 
 /// The parameter of a query that selects objects.
 pub(super) fn filters(filters: &Value) -> String {
-    format!("filters={}", utf8_percent_encode(&filters.to_string(), NON_ALPHANUMERIC))
+    format!("filters={}", encoded(&filters.to_string()))
+}
+
+/// The value of a parameter of a query.
+pub(super) fn encoded(text: &str) -> String {
+    utf8_percent_encode(text, NON_ALPHANUMERIC).to_string()
 }
 
 fn minor(version: &str) -> Option<u32> {

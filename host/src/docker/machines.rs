@@ -143,7 +143,17 @@ impl Machines for DockerMachines {
 
     fn act<'a>(&'a self, node: &'a NodeId, action: NodeAction) -> LocalFuture<'a, Result<NodeEffect, Cause>> {
         let node = node.clone();
-        self.detached(async move |cluster| cluster.act(cluster.node(&node)?, action).await)
+        self.detached(async move |cluster| {
+            let NodeAction::PacketFault(fault) = action else {
+                return cluster.act(cluster.node(&node)?, action).await;
+            };
+            // The roles of a node share its network faults.
+            let mut affected = 0;
+            for one in cluster.nodes.iter().filter(|one| one.faults.is_named(&node)) {
+                affected += cluster.act(one, NodeAction::PacketFault(fault)).await?.affected()?.count;
+            }
+            Ok(NodeEffect::Affected(affected))
+        })
     }
 
     fn cut<'a>(&'a self, id: FaultId, links: &'a [Link]) -> LocalFuture<'a, Result<(), Cause>> {
@@ -175,7 +185,8 @@ impl Machines for DockerMachines {
 impl Cluster {
     /// The container of an instance, or of its node.
     fn node(&self, name: &NodeId) -> Result<&Node, Cause> {
-        let node = self.nodes.iter().find(|node| node.faults.is_named(name));
+        let node = self.nodes.iter().find(|node| node.faults.instance == *name);
+        let node = node.or_else(|| self.nodes.iter().find(|node| node.faults.is_named(name)));
         node.ok_or_else(|| format!("the trial has no node {name}").into())
     }
 

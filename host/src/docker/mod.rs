@@ -8,13 +8,16 @@
 //! | `machines`, `limits` | injects faults |
 //! | `services` | the containers that are not nodes |
 //! | `sidecar`, `image` | the container of a [sidecar](crate::sidecar); its image |
+//! | `contents`, `instance` | the programs and accounts of an image; a container in which Elenchus starts a program |
 //! | `exec` | runs commands inside a container |
 
 mod addresses;
 mod container;
+mod contents;
 mod engine;
 mod exec;
 mod image;
+mod instance;
 mod limits;
 mod machines;
 mod project;
@@ -23,8 +26,10 @@ mod sidecar;
 mod stream;
 
 pub use container::Container;
+pub use contents::Image;
 pub use engine::{Engine, Refusal};
 pub use exec::NOT_RUNNING;
+pub use instance::Instance;
 pub use machines::{DockerMachines, NodeContainer};
 pub use project::{LABEL, Member, Project};
 pub use services::ServiceContainer;

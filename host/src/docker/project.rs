@@ -1,10 +1,13 @@
 //! The containers, networks and volumes of one trial: everything that has its label, and nothing else.
 
+use super::container::State;
 use super::engine::filters;
 use super::{Container, Engine, POLL, items, text};
+use elenchus_core::host::Ran;
 use elenchus_core::outcome::Cause;
 use futures_util::future::join_all;
 use serde_json::{Value, json};
+use std::time::Duration;
 
 /// The label of a project. It is the one that Compose puts on what it creates, so Compose can fill a project. A volume or
 /// network that existed before lacks it.
@@ -52,6 +55,34 @@ impl Project {
     /// The container that the engine describes like this.
     pub fn container(&self, about: &Value) -> Container {
         Container { engine: self.engine.clone(), id: text(&about["Id"]).into() }
+    }
+
+    /// Creates a container of the project, without starting it. The engine chooses a name if this one is empty.
+    pub(super) async fn create(&self, name: &str, mut request: Value) -> Result<Container, Cause> {
+        request["Labels"] = self.labels();
+        Ok(self.container(&self.engine.post(&format!("/containers/create?name={name}"), &request).await?))
+    }
+
+    /// Runs a container without a network until it exits, and removes it.
+    pub(super) async fn run_once(&self, mut request: Value, limit: Duration) -> Result<Ran, Cause> {
+        request["HostConfig"]["NetworkMode"] = "none".into();
+        request["HostConfig"]["LogConfig"] = json!({ "Type": "json-file" });
+        request["Healthcheck"] = json!({ "Test": ["NONE"] });
+        let container = self.create("", request).await?;
+        let run = async {
+            container.post("start", &Value::Null).await?;
+            // A request to wait would be subject to the time limit of all requests.
+            while container.state().await? != State::Down {
+                tokio::time::sleep(POLL).await;
+            }
+            let (code, mut output) = (container.inspect().await?["State"]["ExitCode"].take(), Vec::new());
+            container.copy_output("all", &mut output).await?;
+            let ending = format!("exit status: {code}");
+            Ok(Ran { is_success: code == 0, ending, stdout: output, stderr: Vec::new() })
+        };
+        let ran = tokio::time::timeout(limit, run).await;
+        self.engine.delete(&format!("/containers/{}?force=1&v=1", container.id)).await?;
+        ran.unwrap_or_else(|_| Err(format!("timed out after {limit:?}").into()))
     }
 
     /// Removes its containers, networks and volumes, and the images that Compose has built and named after it.

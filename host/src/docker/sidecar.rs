@@ -34,7 +34,6 @@ impl Sidecar {
             "Image": image.name,
             "Cmd": [SidecarImage::PROGRAM, "agent", "sidecar"],
             "Env": [format!("LD_LIBRARY_PATH={}", image.search_path)],
-            "Labels": project.labels(),
             "OpenStdin": true,
             "StdinOnce": true,
             "HostConfig": {
@@ -45,8 +44,8 @@ impl Sidecar {
                 "LogConfig": { "Type": "none" },
             },
         });
-        let path = format!("/containers/create?name={}-sidecar-{}", project.name, node.short_id());
-        let container = project.container(&project.engine.post(&path, &request).await?);
+        let container =
+            project.create(&format!("{}-sidecar-{}", project.name, node.short_id()), request).await?;
         Ok(Sidecar { container, node: node.clone() })
     }
 }

@@ -138,9 +138,18 @@ impl<T: Transport> Faults<T> {
     /// The links that are cut, each with its sender and its receiver.
     fn links(&self) -> Vec<(Block, &Node<T>, &Node<T>)> {
         let cuts = self.cuts.borrow();
-        let find = |name: &NodeId| self.nodes.iter().map(Rc::as_ref).find(|node| node.is_named(name));
-        let link = |cut: &Cut, link: &Link| Some((cut.block?, find(&link.from)?, find(&link.to)?));
-        cuts.values().flat_map(|cut| cut.links.iter().filter_map(|it| link(cut, it))).collect()
+        // A node has a container for each of its roles.
+        let all = || self.nodes.iter().map(Rc::as_ref);
+        let pairs = all().flat_map(|from| all().map(move |to| (from, to)));
+        let is_cut = |cut: &Cut, from: &Node<T>, to: &Node<T>| {
+            cut.links.iter().any(|link| from.is_named(&link.from) && to.is_named(&link.to))
+        };
+        let mut links = Vec::new();
+        for (from, to) in pairs {
+            let blocks = cuts.values().filter(|cut| is_cut(cut, from, to)).filter_map(|cut| cut.block);
+            links.extend(blocks.map(|block| (block, from, to)));
+        }
+        links
     }
 
     /// The nodes at the other end of a node's cut links.
@@ -179,7 +188,7 @@ impl<T: Transport> Faults<T> {
                 blocked.extend(to.addresses.borrow().iter().map(|address| (Block::Outbound, *address)));
             }
         }
-        let peers = self.nodes.iter().filter(|other| !other.is(node));
+        let peers = self.nodes.iter().filter(|other| !other.is_named(&node.instance));
         let senders = peers.flat_map(|peer| peer.addresses.borrow().clone());
         let senders =
             senders.filter_map(|address| if let IpAddr::V4(v4) = address { Some(v4) } else { None });

@@ -5,7 +5,7 @@
 
 use super::short;
 use crate::files::programs::locate;
-use crate::plan::TrialSpec;
+use crate::plan::{Testbed, TrialSpec};
 use elenchus_core::sorting::OrderBy;
 use serde_json::Value;
 use sha1_smol::Sha1;
@@ -55,7 +55,7 @@ impl Files {
             roots: BTreeMap::new(),
             binary: first.server.as_ref().and_then(|server| server.binary.clone()),
             store: store.canonicalize().unwrap_or_default(),
-            is_remote: first.testbed().can().ssh,
+            is_remote: first.testbed().can().ssh || first.testbed() == Testbed::Images,
             portable: BTreeMap::new(),
             programs: BTreeSet::new(),
             read: BTreeSet::new(),

@@ -59,6 +59,10 @@ pub fn of(trials: &[TrialSpec], store: &Path) -> Result<Subject, String> {
         identity.extend(resolved.images.into_iter().map(|(name, id)| (format!("the image {name}"), id)));
         unseen = resolved.builds.then_some("Compose builds an image");
     }
+    if let Some(cluster) = first.cluster.as_ref().filter(|cluster| cluster.has_images()) {
+        let ids = crate::run::compose::image_ids(cluster).map_err(|why| why.to_string())?;
+        identity.extend(ids.into_iter().map(|(name, id)| (format!("the image {name}"), id)));
+    }
     if first.testbed() == Testbed::Hosts {
         let sums = crate::run::setup::checksums_on_hosts(first, files.remote_names());
         identity.insert("the hosts' programs".into(), short(&Sha1::from(sums.unwrap_or_default())));

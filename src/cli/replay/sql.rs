@@ -148,7 +148,7 @@ fn script(args: &ReplayArgs, text: &str, plan: &TrialSpec, protocol: Protocol) -
 /// Whether the flags name a database other than the trial's. An error if one of them would have no effect.
 fn is_elsewhere(args: &ReplayArgs) -> Result<bool, String> {
     let (flags, selection) = (&args.plan.campaign, &args.plan.selection);
-    let places = ["--at", "--binary", "--hosts", "--variant"];
+    let places = ["--at", "--binary", "--compose", "--hosts", "--image", "--variant"];
     let is_elsewhere =
         flags.system.is_some() || selection.flags().iter().any(|(flag, _)| places.contains(flag));
     let given: Vec<String> = flags.given().into_iter().map(|(key, _)| key).collect();

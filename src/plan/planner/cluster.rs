@@ -91,13 +91,13 @@ pub(super) fn described(
     strangers(description, nodes, can.starts_nodes)?;
     description.check_on(nodes).map_err(refuse)?;
     for (prefix, section) in description.sections() {
-        if let Some(user) = section.user.filter(|_| !can.ssh) {
+        if let Some(user) = section.user.filter(|_| can.local_processes) {
             crate::files::programs::account(&user)
                 .map_err(|why| impossible("cluster", format!("{prefix}user: {why}")))?;
         }
     }
     let mut description = description.clone().resolved(&campaign.folder).map_err(refuse)?;
-    if !can.ssh && !nix::unistd::geteuid().is_root() {
+    if can.local_processes && !nix::unistd::geteuid().is_root() {
         // Only root can run nodes as another user, and only root needs to.
         description.user = None;
         description.role.values_mut().for_each(|role| role.user = None);

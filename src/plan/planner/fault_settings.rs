@@ -64,6 +64,18 @@ fn settings(
         check_files(campaign, kind, pattern).map_err(|why| ("files", why))?;
     }
     let roles = campaign.cluster.as_ref().map(|cluster| plan::roles(cluster, nodes)).unwrap_or_default();
+    let is_spared = |name: &String| campaign.cluster.iter().any(|it| it.role[name].faults == Some(false));
+    if settings.roles.is_empty()
+        && *kind != FaultKind::Connections
+        && roles.iter().any(|it| is_spared(&it.name))
+    {
+        let others =
+            roles.iter().filter(|role| !is_spared(&role.name) && role.nodes.len() >= kind.nodes_min());
+        settings.roles = others.map(|role| role.name.clone()).collect();
+        if settings.roles.is_empty() {
+            return Err(("roles", "the roles without `faults = false` have too few nodes for it".into()));
+        }
+    }
     let smallest =
         roles.iter().filter(|role| settings.roles.contains(&role.name)).min_by_key(|role| role.nodes.len());
     if let Some(role) = smallest.filter(|role| role.nodes.len() < kind.nodes_min()) {

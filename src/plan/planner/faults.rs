@@ -198,7 +198,9 @@ pub(super) fn check_kind(
     }
     let possible = match &campaign.cluster {
         Some(description) if testbed == Testbed::External => control::check_kind(description, fault),
-        _ if !testbed.can().starts_nodes || testbed == Testbed::Compose => testbed.available(fault).map(drop),
+        _ if !testbed.can().starts_nodes || matches!(testbed, Testbed::Compose | Testbed::Images) => {
+            testbed.available(fault).map(drop)
+        }
         Some(description) if description.has_units() => {
             (definition.support)(Place::Units).map(drop).map_err(str::to_owned)
         }

@@ -103,7 +103,12 @@ impl CommandFaults {
                     command: self.system.invocation(heal, instance, &[], &fault.env)?.prefixed(prefix),
                     directory: self.system.machine(instance).1.into(),
                     limit: fault.timeout,
-                    place: self.places.get(&instance.node()).cloned().ok_or("its host is unknown")?,
+                    place: self
+                        .places
+                        .get(instance)
+                        .or(self.places.get(&instance.node()))
+                        .cloned()
+                        .ok_or("its host is unknown")?,
                 })?;
             }
             return match self.command(fault, ("inject", &fault.inject), instance, fault.timeout.0).await {

@@ -12,10 +12,12 @@
 //! | `startup` | waits for health checks and one-shot services |
 //! | `redact` | removes secrets from the copy of a file |
 //! | `resolved` | the services and image IDs that identify a campaign |
+//! | `layout` | which services are the nodes of which system |
 //! | `draft` | writes a campaign for a file |
 
 pub(crate) mod draft;
 mod foreign;
+pub(crate) mod layout;
 mod model;
 mod program;
 pub(crate) mod project;
@@ -29,7 +31,7 @@ pub(crate) use foreign::OtherTrials;
 pub(crate) use model::Model;
 pub(crate) use program::Program;
 pub(crate) use redact::redacted;
-pub(crate) use resolved::resolved;
+pub(crate) use resolved::{image_ids, resolved};
 
 use crate::plan::TrialSpec;
 use elenchus_core::outcome::Cause;

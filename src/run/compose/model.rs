@@ -75,9 +75,7 @@ impl Model {
                 );
             }
             for key in ["network_mode", "pid"] {
-                if let mode @ ("host" | "none" | "service" | "container") =
-                    service.key(key).split(':').next().unwrap_or_default()
-                {
+                if let Some(mode) = service.shares_namespace(key) {
                     let why =
                         "a node needs its own network and processes, so that faults affect nothing else";
                     return Err(format!("the service {} has `{key}: {mode}`; {why}", service.name).into());
@@ -201,6 +199,11 @@ impl<'m> Service<'m> {
             }
             None => (text(&port["published"]), text(&port["target"])),
         })
+    }
+
+    /// The mode in `network_mode` or `pid`, if that leaves it without its own namespace.
+    pub fn shares_namespace(self, key: &str) -> Option<&'m str> {
+        self.key(key).split(':').next().filter(|mode| ["host", "none", "service", "container"].contains(mode))
     }
 
     /// Whether Compose builds its image if that is missing.

@@ -60,8 +60,14 @@ impl<'c> Program<'c> {
             .map_err(|_| format!("`{} config` did not end within {ANSWER_LIMIT:?}", self.words.join(" ")))?
     }
 
+    /// The profiles that the files define. Compose is too old for profiles if it cannot list them.
+    pub(super) async fn defined_profiles(&self) -> Vec<String> {
+        let listed = timeout(ANSWER_LIMIT, self.run(&["config", "--profiles"])).await;
+        listed.ok().and_then(Result::ok).unwrap_or_default().split_whitespace().map(Into::into).collect()
+    }
+
     /// The value of `COMPOSE_PROFILES`, from wherever Compose takes it.
-    fn profiles(&self) -> String {
+    pub(super) fn profiles(&self) -> String {
         const NAME: &str = "COMPOSE_PROFILES";
         let from_file = || {
             let text = std::fs::read_to_string(self.compose.file.with_file_name(".env")).ok()?;

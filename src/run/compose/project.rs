@@ -15,6 +15,13 @@ pub(super) fn is_of_trial(name: &str) -> bool {
         .is_some_and(|id| id.len() >= 8 && id.chars().all(|c| c.is_ascii_hexdigit()))
 }
 
+/// The error for an image that the engine does not have.
+pub(crate) fn missing_image(name: &str) -> String {
+    format!(
+        "the Docker engine has no image {name}, and Elenchus never pulls one: run `docker pull {name}`, or build it"
+    )
+}
+
 /// The containers that Compose has created, ordered by name.
 pub(crate) async fn members(project: &Project, model: &Model) -> Result<Vec<Member>, Cause> {
     let member = |about: &Value| {

@@ -1,7 +1,7 @@
 //! Reads the YAML that `compose config` prints: block style, one key or item on each line.
 //!
 //! Compose v1 cannot print JSON. This is no parser for the files that people write. All scalars are strings, and
-//! one that spans lines is cut after the first.
+//! one that spans lines loses its indentation and its blank lines.
 
 use serde_json::{Map, Value};
 
@@ -19,15 +19,20 @@ fn block(lines: &mut Lines<'_>) -> Value {
     if first.starts_with("- ") {
         let mut items = Vec::new();
         while let Some((_, item)) = lines.pop_if(|(at, line)| *at == indent && line.starts_with("- ")) {
-            lines.push((indent + 2, &item[2..]));
-            items.push(block(lines));
+            let item = &item[2..];
+            if item.starts_with("- ") || entry(item).is_some() {
+                lines.push((indent + 2, item));
+                items.push(block(lines));
+            } else {
+                items.push(scalar(item, lines, indent));
+            }
             skip_deeper(lines, indent);
         }
         return items.into();
     }
     if entry(first).is_none() {
         lines.pop();
-        return scalar(first);
+        return scalar(first, lines, indent);
     }
     let mut map = Map::new();
     while let Some((key, rest)) =
@@ -36,7 +41,7 @@ fn block(lines: &mut Lines<'_>) -> Value {
         lines.pop();
         let is_nested = |&(at, line): &(usize, &str)| at > indent || at == indent && line.starts_with("- ");
         let is_block = (rest.is_empty() || rest.starts_with('&')) && lines.last().is_some_and(is_nested);
-        map.insert(unquoted(key).into(), if is_block { block(lines) } else { scalar(rest) });
+        map.insert(unquoted(key).into(), if is_block { block(lines) } else { scalar(rest, lines, indent) });
         skip_deeper(lines, indent);
     }
     map.into()
@@ -53,8 +58,27 @@ fn entry(line: &str) -> Option<(&str, &str)> {
     (!is_inside_quotes && !line.starts_with("- ")).then_some((key, rest))
 }
 
-fn scalar(text: &str) -> Value {
-    if matches!(text, "" | "null" | "{}" | "[]") { Value::Null } else { unquoted(text).into() }
+/// The scalar that begins with `first`, and continues on the lines that are deeper than `indent`.
+fn scalar(first: &str, lines: &mut Lines<'_>, indent: usize) -> Value {
+    let rest = std::iter::from_fn(|| lines.pop_if(|(at, _)| *at > indent)).map(|(_, line)| line);
+    if first.starts_with('|') {
+        return Vec::from_iter(rest).join("\n").into();
+    }
+    let is_escaped = first.starts_with('"');
+    let join = |text: String, line: &str| match text.strip_suffix('\\').filter(|_| is_escaped) {
+        Some(text) => [text, line].concat(),
+        None => [&text, line].join(" "),
+    };
+    let text = rest.fold(first.to_owned(), join);
+    match &*text {
+        "" | "null" | "{}" | "[]" => Value::Null,
+        // JSON has the usual escapes, except that of a space.
+        _ if is_escaped => {
+            serde_json::from_str(&text.replace("\\ ", " ")).unwrap_or_else(|_| unquoted(&text).into())
+        }
+        _ if text.starts_with('\'') => unquoted(&text).replace("''", "'").into(),
+        _ => text.into(),
+    }
 }
 
 fn unquoted(text: &str) -> &str {
@@ -71,8 +95,12 @@ mod tests {
         let text = "a:\n  command: x\n    image: y\n  ports:\n  - 1:2/tcp\n  - published: \"3\"\n    target: 4\n  \
                     test:\n    - 'b: c'\n    - |-\n      d: e\n  'on': {}\nz: 1\n";
         let ports = json!(["1:2/tcp", { "published": "3", "target": "4" }]);
-        let a = json!({ "command": "x", "ports": ports, "test": ["b: c", "|-"], "on": null });
+        let a = json!({ "command": "x image: y", "ports": ports, "test": ["b: c", "d: e"], "on": null });
         assert_eq!(parse(text), json!({ "a": a, "z": "1" }));
         assert_eq!(parse(""), Value::Null);
+        assert_eq!(
+            parse("a: \"b\\n\\\n  \\ c: \\\"d\\\"\"\ne: 'f ''g''\n  h'"),
+            json!({ "a": "b\n c: \"d\"", "e": "f 'g' h" })
+        );
     }
 }

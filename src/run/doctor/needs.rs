@@ -54,7 +54,7 @@ pub fn isolation(campaign: &Campaign, machine: &[Finding]) -> Option<Finding> {
 /// The programs that the description of a cluster runs on this machine.
 pub(crate) fn programs(description: &ClusterDescription, testbed: Testbed, folder: &Path) -> Vec<Finding> {
     // Programs of nodes on SSH hosts are checked there. Those of containers are in their images.
-    let is_elsewhere = testbed.can().ssh || testbed == Testbed::Compose;
+    let is_elsewhere = testbed.can().ssh || matches!(testbed, Testbed::Compose | Testbed::Images);
     let sections = if is_elsewhere { Vec::new() } else { description.sections() };
     let nodes = sections.iter().flat_map(|(_, section)| programs_of(section));
     let client = description.client.requires().into_iter().filter(|program| !is_created_by_trial(program));
@@ -71,9 +71,10 @@ pub fn cluster(description: &ClusterDescription, testbed: Testbed, folder: &Path
     findings
 }
 
-/// Whether the programs of `requires` are installed on this machine. On SSH hosts they are checked there.
+/// Whether the programs of `requires` are installed on this machine. On SSH hosts and in images they are checked
+/// there.
 pub fn required(plan: &TrialSpec) -> Vec<Finding> {
-    if plan.testbed().can().ssh {
+    if plan.testbed().can().ssh || plan.testbed() == Testbed::Images {
         return Vec::new();
     }
     // The scripts of a node find programs in the `PATH` that the campaign gives it.
@@ -203,7 +204,7 @@ pub(crate) fn host_programs(
 }
 
 /// The programs of a role or a cluster. Programs whose name is a placeholder are created by the trial.
-fn programs_of(section: &RoleDescription) -> Vec<String> {
+pub(crate) fn programs_of(section: &RoleDescription) -> Vec<String> {
     let (commands, others) = commands(section);
     let programs =
         commands.into_iter().chain(others.into_iter().flatten()).filter_map(|command| command.first());

@@ -1,5 +1,6 @@
 //! From a file, a known system and flags to a campaign that names the installed program.
 
+mod images;
 mod self_test;
 mod site;
 pub(crate) mod status;
@@ -9,17 +10,19 @@ mod tests;
 pub(crate) use self_test::self_test;
 pub(crate) use site::checksums_on_hosts;
 
-use crate::plan::{CampaignPlan, TrialSpec};
+use crate::plan::{CampaignPlan, Testbed, TrialSpec};
 use crate::registry::Registry;
+use crate::run::compose::layout;
 use crate::run::doctor::{Finding, needs};
 use crate::settings::about::{About, Variant};
 use crate::settings::selection::Selection;
 use crate::settings::source::Source;
 use crate::settings::{Campaign, Impossible, Merged, Vary, workloads};
+use images::Images;
 use site::{Lookup, Site};
 use std::path::Path;
 
-/// Whether a command may log in to SSH hosts.
+/// Whether a command may log in to SSH hosts, and look into images.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Reach {
     ThisMachine,
@@ -35,6 +38,10 @@ pub(crate) struct Setup<'a> {
     merged: Merged,
     /// Where the servers run, if the campaign has `[about]` and starts them.
     site: Option<Site>,
+    /// The images of the servers, instead of a site.
+    images: Option<Images>,
+    /// The server's program, if it was found.
+    binary: Option<String>,
     /// Why the server's program cannot be used.
     problem: Option<Finding>,
 }
@@ -47,10 +54,14 @@ impl<'a> Setup<'a> {
         reach: Reach,
     ) -> Result<Setup<'a>, String> {
         let is_own = |name: &str| registry.find_system(name).is_some();
-        let source =
+        let mut source =
             Source::read(file, flags.system.as_deref(), &is_own).map_err(|error| error.to_string())?;
+        if let Some((system, compose)) = source.unplaced(selection) {
+            source.set_layout(&layout::of_system(&compose, system).map_err(|why| why.to_string())?);
+        }
         let merged = source.merge(selection, flags, None).map_err(|error| error.to_string())?;
-        let mut setup = Setup { registry, file, flags, source, merged, site: None, problem: None };
+        let (site, images, binary, problem) = Default::default();
+        let mut setup = Setup { registry, file, flags, source, merged, site, images, binary, problem };
         let about = setup.campaign().about.clone().unwrap_or_default();
         if selection.binary.is_some() && about.program.is_empty() {
             return Err("--binary: the campaign has no `program` in `[about]` to replace".into());
@@ -58,6 +69,15 @@ impl<'a> Setup<'a> {
         let can = setup.campaign().testbed().can();
         if selection.binary.is_some() && !can.starts_nodes {
             return Err("--binary: the cluster is already running".into());
+        }
+        if setup.merged.is_adapted || setup.campaign().testbed() == Testbed::Images {
+            let is_in_docker = matches!(setup.campaign().testbed(), Testbed::Images | Testbed::Compose);
+            if let Some(Err(why)) =
+                (is_in_docker && reach == Reach::Hosts).then(|| setup.search_images(&about, selection))
+            {
+                setup.problem = Some(Finding::missing(SERVER, why, ""));
+            }
+            return Ok(setup);
         }
         if setup.campaign().about.is_none() || setup.campaign().cluster.is_none() || !can.starts_nodes {
             return Ok(setup);
@@ -75,6 +95,45 @@ impl<'a> Setup<'a> {
         Ok(setup)
     }
 
+    /// Looks for the program in the image of the role that has clients, and puts it into the campaign.
+    fn search_images(&mut self, about: &About, selection: &Selection) -> Result<(), String> {
+        let Some(cluster) = &self.campaign().cluster else { return Ok(()) };
+        // The trial reports what is wrong with a compose file, and Compose may yet build its images.
+        let is_optional = self.merged.is_adapted;
+        let containers = &self.merged.containers;
+        let images = match Images::of(cluster, containers) {
+            Ok(images) => images,
+            Err(_) if is_optional => return Ok(()),
+            Err(why) => return Err(why.to_string()),
+        };
+        let of_vendor = containers.server(images.main_role()).and_then(|server| server.program.clone());
+        let mut candidates =
+            Vec::from_iter(about.program.iter().filter(|it| !it.contains('*')).cloned().chain(of_vendor));
+        if let Some(binary) = &selection.binary {
+            candidates = vec![binary.clone()];
+        }
+        match images.find(&candidates).map_err(|why| why.to_string())? {
+            Lookup::Found(binary) => self.use_binary(binary, selection)?,
+            Lookup::Missing(_) if candidates.is_empty() || is_optional && selection.binary.is_none() => {}
+            Lookup::Missing(image) => {
+                let why = format!("{} was not found in the image {image}", candidates.join(" or "));
+                let remedy = format!(
+                    "pass its path there with --binary{}",
+                    containers.vendor_hint(images.main_role())
+                );
+                self.problem = Some(Finding::missing(SERVER, why, remedy));
+            }
+        }
+        self.images = Some(images);
+        Ok(())
+    }
+
+    fn use_binary(&mut self, binary: String, selection: &Selection) -> Result<(), String> {
+        self.merged = self.source.merge(selection, self.flags, Some(&binary)).map_err(|it| it.to_string())?;
+        self.binary = Some(binary);
+        Ok(())
+    }
+
     /// Looks for the program and the users, and puts them into the campaign.
     fn adapt(&mut self, site: &Site, about: &About, selection: &Selection) -> Result<(), String> {
         let directory = &self.campaign().folder;
@@ -90,10 +149,7 @@ impl<'a> Setup<'a> {
             .map_or_else(|| about.program.iter().map(beside_file).collect(), |one| vec![one]);
         match (!candidates.is_empty()).then(|| site.find(&candidates)).transpose()? {
             Some(Lookup::Found(binary)) => {
-                self.merged = self
-                    .source
-                    .merge(selection, self.flags, Some(&binary))
-                    .map_err(|error| error.to_string())?;
+                self.use_binary(binary.clone(), selection)?;
                 if self.executes(&binary) {
                     site.check_executable(&binary)?;
                 }
@@ -148,7 +204,7 @@ impl<'a> Setup<'a> {
         &self.merged.vary
     }
 
-    /// A trial of the same campaign with other flags. No file is read again, and nothing is looked for.
+    /// A trial of the same campaign with other flags. No file is read again, and only images are searched.
     pub fn replan(&self, flags: &Campaign, selection: &Selection) -> Result<TrialSpec, String> {
         let mut campaign =
             self.source.merge(selection, flags, self.binary()).map_err(|e| e.to_string())?.campaign;
@@ -161,7 +217,8 @@ impl<'a> Setup<'a> {
         campaign.test_count = None;
         let file = self.file.map(|path| path.display().to_string());
         let plan = CampaignPlan::of(self.registry, &campaign, 0, file.as_deref());
-        Ok(plan.map_err(|impossible| impossible.what)?.trials.remove(0))
+        let trial = plan.map_err(|impossible| impossible.what)?.trials.remove(0);
+        self.check_images(&trial).map(|()| trial)
     }
 
     /// The message of a planner's error, with the flag or the line that caused it.
@@ -194,6 +251,7 @@ impl<'a> Setup<'a> {
         self.check_server()?;
         let mut plan = self.plan(seed)?;
         self.check_programs(&plan.trials[0])?;
+        plan.trials.iter().try_for_each(|trial| self.check_images(trial))?;
         crate::run::compose::check(&plan.trials).map_err(|why| why.to_string())?;
         let version = self.version();
         for server in plan.trials.iter_mut().filter_map(|trial| trial.server.as_mut()) {
@@ -207,6 +265,17 @@ impl<'a> Setup<'a> {
         self.find_programs(trial)?;
         let failed = self_test(trial).filter(|finding| !finding.ok);
         failed.map_or(Ok(()), |failed| Err(format!("{} failed: {}", failed.what, failed.why)))
+    }
+
+    /// Whether the images have the programs that a trial runs in them.
+    pub fn programs_in_images(&self, trial: &TrialSpec) -> Vec<Finding> {
+        let images = self.images.iter().filter(|_| self.problem.is_none());
+        images.flat_map(|images| images.examine(trial, &self.merged.containers)).collect()
+    }
+
+    fn check_images(&self, trial: &TrialSpec) -> Result<(), String> {
+        let missing = self.programs_in_images(trial).into_iter().find(|finding| !finding.ok);
+        missing.map_or(Ok(()), |Finding { why, remedy, .. }| Err(format!("{why}; {remedy}")))
     }
 
     fn find_programs(&self, trial: &TrialSpec) -> Result<(), String> {
@@ -239,12 +308,17 @@ impl<'a> Setup<'a> {
     /// What the server's version command prints.
     pub fn version(&self) -> Option<String> {
         let command = &self.campaign().about.as_ref()?.version;
-        self.site.as_ref().filter(|_| self.problem.is_none() && !command.is_empty())?.version(command)
+        if self.problem.is_some() || command.is_empty() {
+            return None;
+        }
+        self.images
+            .as_ref()
+            .map_or_else(|| self.site.as_ref()?.version(command), |images| images.version(command))
     }
 
     /// The server's program, if it was found.
     pub fn binary(&self) -> Option<&str> {
-        self.campaign().server.as_ref()?.binary.as_deref()
+        self.binary.as_deref()
     }
 
     /// Whether the server is installed, for `doctor`.

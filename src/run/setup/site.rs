@@ -15,7 +15,7 @@ use std::time::{Duration, Instant};
 use tokio::runtime::Runtime;
 
 /// The time limit of a login and of each command. A JVM on a busy machine needs seconds.
-const ANSWER_MAX: Duration = Duration::from_secs(20);
+pub(super) const ANSWER_MAX: Duration = Duration::from_secs(20);
 /// The most bytes of a local answer that are read.
 const OUTPUT_MAX: u64 = 1 << 16;
 /// The most characters of a version that are kept.
@@ -39,8 +39,21 @@ pub(crate) fn checksums_on_hosts(plan: &TrialSpec, names: Vec<String>) -> Option
 /// The result of looking for the server's program.
 pub(super) enum Lookup {
     Found(String),
-    /// Where it is missing: on this machine, or on some hosts.
+    /// Where it is missing: on this machine, on some hosts, or in an image.
     Missing(String),
+}
+
+impl Lookup {
+    /// Refuses a path that cannot be part of shell commands and of texts with placeholders.
+    pub fn found(path: String) -> Result<Lookup, String> {
+        if !path.chars().all(|c| c.is_alphanumeric() || "-_./+@~".contains(c)) {
+            return Err(format!(
+                "the path `{path}` may only contain letters, digits and -_./+@~; symlink its directory to \
+                 a simpler path, and pass that with --binary"
+            ));
+        }
+        Ok(Lookup::Found(path))
+    }
 }
 
 impl Site {
@@ -109,14 +122,7 @@ impl Site {
         let absolute =
             std::path::absolute(path).ok().filter(|_| matches!(self, Site::Here) && path.contains('/'));
         let path = absolute.map_or_else(|| (*path).to_owned(), |path| path.to_string_lossy().into_owned());
-        // It becomes part of shell commands and of texts with placeholders.
-        if !path.chars().all(|c| c.is_alphanumeric() || "-_./+@~".contains(c)) {
-            return Err(format!(
-                "the path `{path}` may only contain letters, digits and -_./+@~; symlink its directory to \
-                 a simpler path, and pass that with --binary"
-            ));
-        }
-        Ok(Lookup::Found(path))
+        Lookup::found(path)
     }
 
     /// An error if a program that was found is not executable on some machine.
@@ -154,10 +160,7 @@ impl Site {
     pub fn version(&self, command: &[String]) -> Option<String> {
         let words: Vec<String> = command.iter().map(|word| quoted(word)).collect();
         let command = format!("v=$({} 2>&1) && printf '%s\\n' \"$v\"", words.join(" "));
-        let line = |(machine, output): (String, String)| {
-            let line = output.lines().find(|line| line.contains(|c: char| c.is_ascii_digit()))?;
-            Some((machine, line.trim().chars().take(VERSION_MAX).collect::<String>()))
-        };
+        let line = |(machine, output): (String, String)| Some((machine, version_line(&output)?));
         let versions =
             self.ask(|_| command.clone()).ok()?.into_iter().map(line).collect::<Option<Vec<_>>>()?;
         let (_, first) = versions.first()?;
@@ -172,6 +175,12 @@ impl Site {
                 .join("; "),
         )
     }
+}
+
+/// The first line with a digit.
+pub(super) fn version_line(output: &str) -> Option<String> {
+    let line = output.lines().find(|line| line.contains(|c: char| c.is_ascii_digit()))?;
+    Some(line.trim().chars().take(VERSION_MAX).collect())
 }
 
 /// The numbers in a path, by which `9.6` comes before `15`.

@@ -1,6 +1,8 @@
-//! The containers of a compose file, in a project that belongs to the trial.
+//! The containers of a compose file or of images, in a project that belongs to the trial.
 //!
 //! The project is in the undo journal before anything is created, so `elenchus heal` removes it after a `kill -9`.
+
+mod images;
 
 use super::local::output;
 use super::nodes::Nodes;
@@ -61,7 +63,7 @@ struct Created {
     turn: Option<Flock<File>>,
 }
 
-/// Containers that are up.
+/// Containers that are up, or that the trial starts as it does processes.
 struct Started {
     machines: Rc<DockerMachines>,
     placements: Vec<Placement>,
@@ -72,7 +74,7 @@ struct Started {
 
 impl RunningTestbed for Containers {
     fn isolation(&self) -> Isolation {
-        Isolation { means: "containers".into(), why: "one container per node, from a compose file".into() }
+        Isolation { means: "containers".into(), why: "one container for each program of a node".into() }
     }
 
     fn provision(&mut self, trial: &mut Trial<'_>) -> Result<bool, Failed> {
@@ -80,14 +82,20 @@ impl RunningTestbed for Containers {
         let runtime = self.runtime.insert(runtime()?);
         let (listening, mut stop) = listen(runtime, HEAL_LATER)?;
         self.listening = Some(listening);
-        let Some(started) = unless_stopped(runtime, &mut stop, self.created.up(trial, &description))? else {
-            return Ok(false);
+        let started = match description.has_images() {
+            true => {
+                unless_stopped(runtime, &mut stop, self.created.create_from_images(trial, &mut description))
+            }
+            false => unless_stopped(runtime, &mut stop, self.created.up(trial, &description)),
         };
+        let Some(started) = started? else { return Ok(false) };
         let Started { machines, placements, places, restarted } = started;
-        // These lines were found in the engine's logs.
-        let probes =
-            description.role.values_mut().map(|role| &mut role.ready).chain([&mut description.ready]);
-        probes.filter(|ready| matches!(ready, Ready::Log(_))).for_each(|ready| *ready = Ready::Started);
+        if description.compose.is_some() {
+            // These lines were found in the engine's logs.
+            let probes =
+                description.role.values_mut().map(|role| &mut role.ready).chain([&mut description.ready]);
+            probes.filter(|ready| matches!(ready, Ready::Log(_))).for_each(|ready| *ready = Ready::Started);
+        }
         let system = DescribedSystem::from_description(description, placements).map_err(Failed::Setup)?;
         let described = Rc::new(trial.adopt(system)?);
         let system: Rc<dyn System> = described.clone();
@@ -228,13 +236,7 @@ impl Created {
             services.push(ServiceContainer::new(&member.name, container, output_of(member), goal.must_run()));
             goals.push(goal);
         }
-        let has_sidecars = [FaultName::Partition, FaultName::Packets, FaultName::Clock]
-            .into_iter()
-            .any(|it| plan.has_fault(it));
-        let sidecar = has_sidecars.then(launch::program).transpose()?;
-        let machines =
-            Rc::new(DockerMachines::new(&project, containers, services, sidecar.as_deref()).await?);
-        self.machines = Some(machines.clone());
+        let machines = self.attach(plan, &project, containers, services).await?;
 
         setup.line("starting the containers with Compose");
         // While Compose waits for a dependency, only the containers can say what is wrong.
@@ -250,6 +252,22 @@ impl Created {
         started.map_err(|_| setup.late(limit))??;
         let restarted = machines.take_over().await?;
         Ok(Started { machines, placements, places, restarted })
+    }
+
+    /// Prepares the faults of containers that have not started.
+    async fn attach(
+        &mut self,
+        plan: &TrialSpec,
+        project: &Project,
+        containers: Vec<NodeContainer>,
+        services: Vec<ServiceContainer>,
+    ) -> Result<Rc<DockerMachines>, Cause> {
+        let has_sidecars = [FaultName::Partition, FaultName::Packets, FaultName::Clock]
+            .into_iter()
+            .any(|it| plan.has_fault(it));
+        let sidecar = has_sidecars.then(launch::program).transpose()?;
+        let machines = DockerMachines::new(project, containers, services, sidecar.as_deref()).await?;
+        Ok(self.machines.insert(Rc::new(machines)).clone())
     }
 
     /// Saves the output of the containers, and removes the project.

@@ -67,7 +67,7 @@ pub enum TestbedChoice {
     External,
     /// Hosts over SSH, as the plan's cluster names them.
     Ssh,
-    /// The containers of the compose file that the plan's cluster names.
+    /// The containers of the compose file or of the images that the plan's cluster names.
     Compose,
     /// Simulated nodes and time.
     Simulated {
@@ -85,7 +85,7 @@ impl TestbedChoice {
             Testbed::Simulation => Some(TestbedChoice::Simulated { traced }),
             Testbed::Bundled | Testbed::Local => None,
             Testbed::Hosts => Some(TestbedChoice::Ssh),
-            Testbed::Compose => Some(TestbedChoice::Compose),
+            Testbed::Compose | Testbed::Images => Some(TestbedChoice::Compose),
             Testbed::External => Some(TestbedChoice::External),
         }
     }

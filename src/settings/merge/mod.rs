@@ -3,6 +3,7 @@
 mod command_faults;
 
 use super::about::Variant;
+use super::containers::{Containers, images, orchestrated};
 use super::layers::{self, Table};
 use super::running::{self, Stripped};
 use super::selection::Selection;
@@ -17,8 +18,20 @@ pub(crate) struct Merged {
     pub campaign: Campaign,
     pub variant: Variant,
     pub vary: Vary,
+    pub containers: Containers,
+    /// Whether an orchestrator has replaced the campaign's own way to run its nodes.
+    pub is_adapted: bool,
     /// The document, with the positions of its values.
     pub(super) table: Table,
+}
+
+/// The entry, the file and the variant, merged.
+struct Files {
+    table: Table,
+    stripped: Stripped,
+    vary: Vary,
+    containers: Containers,
+    is_adapted: bool,
 }
 
 impl Source {
@@ -34,7 +47,9 @@ impl Source {
         let (keys, variant) = name.map(|name| self.variant(name, at)).transpose()?.unzip();
         let keys = keys.unwrap_or_default();
         let is_single_server = self.is_single_server(&keys);
-        let (mut table, stripped, vary) = self.merge_files(name, keys, selection)?;
+        let Files { mut table, stripped, vary, containers, is_adapted } =
+            self.merge_files(name, keys, selection)?;
+        images::set(&mut table, &selection.image, &containers).map_err(CampaignError::Invalid)?;
         let flags = &command_faults::rename_clashing(&mut table, flags);
         command_faults::define_used(&mut table, flags);
         selection.set_nodes(&mut table);
@@ -42,8 +57,8 @@ impl Source {
         // A mistake in a file is reported even if a flag replaces it.
         let mut below = Campaign::from_table(table.clone()).map_err(|error| self.unparsed(error))?;
         if let Some((flag, ..)) = selection.client().next() {
-            if !running::is_external(&table) {
-                let what = "only applies to a cluster that is already running: list its nodes with --at";
+            if !running::is_external(&table) && !orchestrated::is_orchestrated(&table) {
+                let what = "only applies to a cluster that is already running, or to a compose file: add --at or --compose";
                 return Err(CampaignError::Invalid(format!("{flag}: {what}")));
             }
             selection.set_client(&mut table);
@@ -95,9 +110,15 @@ impl Source {
                 own => own.unwrap_or(&about.overrides).clone(),
             },
             files: self.entry.clone(),
-            binary: binary.map(str::to_owned),
+            binary: binary.filter(|_| !is_adapted).map(str::to_owned),
             ..Server::default()
         });
+        if let Some(server) = campaign.server.as_mut().filter(|_| is_adapted) {
+            let lost = server.overrides.extract_if(.., |it| !containers.client_overrides.contains(it));
+            server.not_run.extend(
+                lost.map(|it| format!("the entry's settings, since the containers have their own: {it}")),
+            );
+        }
         for why in stripped.not_run(campaign.nemesis.is_some() || !campaign.schedule.is_empty()) {
             campaign.server.get_or_insert_default().not_run.push(why.into());
         }
@@ -106,12 +127,16 @@ impl Source {
         if let Some((binary, about)) = binary.zip(keys.get_mut("about")) {
             about["program"] = [binary].into();
         }
+        if let Some(Value::Object(about)) = keys.get_mut("about").filter(|_| is_adapted) {
+            // Read again, the document would describe a server on this machine.
+            about.retain(|key, _| !["program", "version", "overrides"].contains(&&**key));
+        }
         let system = self.entry.iter().map(|entry| ("--system", entry.name().to_owned()));
         campaign.document =
             Document { keys, inherited, selected: system.chain(selection.flags()).collect() }.into();
         let variant =
             variant.or_else(|| Some(campaign.about.as_ref()?.default_variant())).unwrap_or_default();
-        Ok(Merged { campaign, variant, vary, table })
+        Ok(Merged { campaign, variant, vary, containers, is_adapted, table })
     }
 
     /// The entry, the file and the variant of this name, which has these keys.
@@ -120,8 +145,10 @@ impl Source {
         name: Option<&str>,
         mut keys: Table,
         selection: &Selection,
-    ) -> Result<(Table, Stripped, Vary), CampaignError> {
-        let (mut table, overlay) = (self.base.clone(), self.overlay.clone());
+    ) -> Result<Files, CampaignError> {
+        let (mut table, mut overlay) = (self.base.clone(), self.overlay.clone());
+        let (containers, own) =
+            Containers::take(&mut table, &mut overlay).map_err(|error| self.unparsed(error))?;
         if let (Some(name), Some(base), false) =
             (name, layers::text(&table, "name"), keys.contains_key("name"))
         {
@@ -138,8 +165,20 @@ impl Source {
             return Err(CampaignError::Invalid(format!("{flag}: {what}")));
         }
 
+        if let Some(file) = &selection.compose {
+            layers::set(&mut overlay, "cluster.compose.file", layers::string(file));
+        }
         let mut stripped = Stripped::default();
-        if (!selection.at.is_empty() || running::is_external(&overlay)) && !running::is_external(&table) {
+        let is_adapted = orchestrated::is_orchestrated(&overlay) && !orchestrated::is_orchestrated(&table);
+        if is_adapted {
+            let mut placed = self.layout.clone();
+            layers::merge(&mut placed, overlay.clone());
+            orchestrated::adapt(&mut table, own.orchestrated, (name.unwrap_or_default(), &mut keys), &placed)
+                .map_err(|error| self.invalid(error))?;
+            layers::merge(&mut table, self.layout.clone());
+        } else if (!selection.at.is_empty() || running::is_external(&overlay))
+            && !running::is_external(&table)
+        {
             if let Some((at, key)) = running::server_key(&keys) {
                 let what = format!(
                     "the variant `{}` changes `{key}`, which is not possible on a cluster that is already running",
@@ -155,6 +194,9 @@ impl Source {
                 table.remove("nodes");
                 keys.remove("nodes");
             }
+        } else if !selection.image.is_empty() || [&table, &overlay, &keys].into_iter().any(images::has_images)
+        {
+            images::adapt(&mut table, own.image).map_err(|error| self.invalid(error))?;
         }
 
         // A hunt must not compact a store that was there before.
@@ -171,8 +213,11 @@ impl Source {
             vary.fix(&mut table, &layer);
             layers::apply(&mut table, layer, &self.base).map_err(|error| self.invalid(error))?;
         }
+        if is_adapted {
+            orchestrated::complete_roles(&mut table);
+        }
         vary.take(&mut table).map_err(|error| self.invalid(error))?;
-        Ok((table, stripped, vary))
+        Ok(Files { table, stripped, vary, containers, is_adapted })
     }
 
     /// Adds the flags to the table, which says `below`. Returns the values that need no flag. Null marks a key whose

@@ -6,7 +6,7 @@ use crate::common::{Store, expect_code, program_command, text};
 #[test]
 fn doctor_names_every_missing_program() {
     let empty = Store::new("no-programs");
-    let tidb = ["pd-server", "tikv-server", "tidb-server", "curl", "jq"];
+    let tidb = ["pd-server", "tikv-server", "tidb-server", "curl"];
     for (system, programs) in [
         ("cockroachdb", &["cockroach"][..]),
         ("yugabytedb", &["yb-master", "yb-tserver", "yb-admin", "ysqlsh"][..]),

@@ -43,6 +43,7 @@ impl ClusterDescription {
             ));
         }
         self.check_units()?;
+        self.check_images()?;
         self.check_control()?;
         if let Some(Membership { command: Some(command), .. }) = &self.membership
             && command.is_empty()

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 const NOT_A_NODE: &str = "add it there if it should get faults. For a load balancer that should not, use roles: give \
-    it one with `clients = true`, and limit the faults to the others with `roles`";
+    it one with `clients = true` and `faults = false`";
 
 /// `[cluster.compose]`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -7,6 +7,7 @@
 //! | `roles` | `[cluster.role.NAME]`, and the instances that roles make |
 //! | `stages` | the order in which roles start |
 //! | `compose` | `[cluster.compose]`: nodes that are containers |
+//! | `images` | the key `image`: programs that run in containers |
 //! | `control` | `[cluster.control]`: the commands for faults of an external cluster |
 //! | `check`, `check_roles` | find the mistakes that the types of the keys allow |
 //! | `resolve` | what the description takes from outside: files and secrets |
@@ -15,6 +16,7 @@ mod check;
 mod check_roles;
 mod compose;
 mod control;
+mod images;
 mod nodes;
 mod private_tmp;
 mod probes;
@@ -28,6 +30,8 @@ pub use crate::released::{Client, Description, Leader};
 pub use check::InvalidDescription;
 pub use compose::Compose;
 pub use control::{Control, ControlProofs};
+#[doc(hidden)]
+pub use images::check_image_name;
 pub use probes::{LeaderProbe, Ready};
 pub(crate) use resolve::secrets;
 pub use roles::{Restart, RoleDescription, RoleNodes};
@@ -51,6 +55,9 @@ pub struct ClusterDescription {
     /// The systemd unit of a node on an SSH host, instead of a program.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unit: Option<String>,
+    /// The image in whose containers the program runs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub image: Option<String>,
     /// Additional environment variables.
     #[serde(default)]
     pub env: BTreeMap<String, Secret>,

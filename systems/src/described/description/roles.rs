@@ -14,6 +14,12 @@ use std::path::PathBuf;
 pub struct RoleDescription {
     /// The program and its arguments.
     pub command: Vec<String>,
+    /// The image in whose containers it runs.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub image: Option<String>,
+    /// Whether drawn faults aim at it; by default they do.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub faults: Option<bool>,
     /// The nodes that run it; by default all.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub nodes: Option<RoleNodes>,
@@ -163,6 +169,7 @@ impl ClusterDescription {
                 files: merged(shared.files, role.files),
                 upload: merged(shared.upload, role.upload),
                 user: role.user.or(shared.user),
+                image: role.image.or(shared.image),
                 install_timeout: role.install_timeout.or(shared.install_timeout),
                 restart: role.restart.or(shared.restart),
                 private_tmp: role.private_tmp.or(shared.private_tmp),
@@ -194,6 +201,7 @@ impl ClusterDescription {
             env: self.env.clone(),
             node: self.node.clone(),
             user: self.user.clone(),
+            image: self.image.clone(),
             ports: self.ports.clone(),
             files: self.files.clone(),
             upload: self.upload.clone(),

@@ -1,0 +1,403 @@
+//! Which services of a compose file are the nodes of which system.
+//!
+//! A wrong guess would test something else than the user thinks, so whatever is not certain becomes a question.
+
+use super::model::Service;
+use super::{Model, Program, block_on, project};
+use crate::settings::containers::recognise::{Known, Purpose, Recognised, purpose};
+use crate::settings::containers::words;
+use elenchus_core::outcome::Cause;
+use elenchus_host::docker::{entries, items, text};
+use elenchus_systems::described::description::Compose;
+use serde_json::{Value, json};
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+
+/// Parts of the names of services that do one job.
+const JOB_NAMES: [&str; 5] = ["init", "setup", "bootstrap", "migrat", "seed"];
+/// The largest mounted file that is searched for the names of peers.
+const CONFIGURATION_MAX: u64 = 256 << 10;
+
+/// What the services of a file are for.
+#[derive(Debug, Default)]
+pub(super) struct Layout {
+    pub system: Option<&'static str>,
+    /// The nodes of each role.
+    pub roles: BTreeMap<Option<&'static str>, Vec<String>>,
+    /// The port for clients, unless it is the system's usual one.
+    port: Option<u16>,
+    /// `None` if some other service may be one too.
+    one_shot: Option<Vec<String>>,
+    pub proxies: Vec<String>,
+    /// The remaining services.
+    pub others: Vec<String>,
+    /// The settings of the nodes because of which clients need a login.
+    pub login: BTreeSet<&'static str>,
+    /// What the user must decide.
+    pub questions: Vec<String>,
+}
+
+type Classified<'m> = [(Service<'m>, Purpose)];
+
+/// The keys that place a known system on the services of a file. Open questions are an error.
+pub(crate) fn of_system(compose: &Compose, system: &'static str) -> Result<Value, Cause> {
+    let layout = Layout::of(&read(compose)?.0, Some(system));
+    if layout.questions.is_empty() {
+        return Ok(layout.keys());
+    }
+    let (file, questions) = (compose.file.display(), layout.questions.join("\n  - "));
+    Err(format!(
+        "{file} leaves open questions:\n  - {questions}\nsettle them in a campaign file, which `elenchus init {system} \
+         --compose {file}` drafts"
+    )
+    .into())
+}
+
+/// The services of a file, and the profiles that it defines and that are not active.
+pub(super) fn read(compose: &Compose) -> Result<(Model, Vec<String>), Cause> {
+    for file in compose.files() {
+        file.metadata().map_err(|error| format!("{}: {error}", file.display()))?;
+    }
+    block_on(async {
+        let program = Program::find(compose, &project::fresh_name()).await?;
+        let (model, active) = (program.model().await?, program.profiles());
+        let has_profiles = |file| std::fs::read_to_string(file).is_ok_and(|text| text.contains("profiles"));
+        let mut profiles =
+            if compose.files().any(has_profiles) { program.defined_profiles().await } else { Vec::new() };
+        profiles.retain(|profile| active.split(',').all(|it| it.trim() != profile));
+        let has_services = model.services().next().is_some();
+        match (has_services, &profiles[..]) {
+            (true, _) => Ok((model, profiles)),
+            (false, []) => Err(format!("{} has no services", compose.file.display()).into()),
+            (false, _) => Err(format!(
+                "every service of {} has a profile: set COMPOSE_PROFILES to one or more of {}",
+                compose.file.display(),
+                profiles.join(", ")
+            )
+            .into()),
+        }
+    })
+}
+
+impl Layout {
+    /// The layout for the `wanted` system, or else for the one that the file seems to be about.
+    pub fn of(model: &Model, wanted: Option<&'static str>) -> Layout {
+        Layout::with(model, |layout, services, clusters| {
+            wanted.or_else(|| layout.choose_system(services, clusters))
+        })
+    }
+
+    /// The layout for a system that is not known, whatever else the file has.
+    pub fn of_own_system(model: &Model) -> Layout {
+        Layout::with(model, |_, _, _| None)
+    }
+
+    fn with(
+        model: &Model,
+        system: impl FnOnce(&mut Layout, &Classified<'_>, &[Vec<Service<'_>>]) -> Option<&'static str>,
+    ) -> Layout {
+        let services = model.services().filter(|service| !service.nodes().is_empty());
+        let services = Vec::from_iter(services.map(|service| (service, classify(service, model))));
+        let mut layout = Layout::default();
+        let clusters = unknown_clusters(&services);
+        layout.system = system(&mut layout, &services, &clusters);
+        let nodes = match layout.system.and_then(|name| Some((name, Known::named(name)?))) {
+            Some((name, known)) => layout.place_known(name, known, &services, &clusters),
+            None => layout.place_unknown(None, &services, &clusters),
+        };
+        for service in &nodes {
+            for key in
+                ["network_mode", "pid"].into_iter().filter(|key| service.shares_namespace(key).is_some())
+            {
+                let (name, mode) = (service.name, service.key(key));
+                layout
+                    .questions
+                    .push(format!("{name} has `{key}: {mode}`, which a node cannot have: remove it there"));
+            }
+        }
+        let (mut jobs, mut has_doubt) = (Vec::new(), false);
+        for (service, purpose) in
+            services.iter().filter(|(it, _)| nodes.iter().all(|node| node.name != it.name))
+        {
+            match purpose {
+                Purpose::Job => jobs.push(service.name.to_owned()),
+                Purpose::Proxy => layout.proxies.extend(service.nodes()),
+                _ => layout.others.push(service.name.to_owned()),
+            }
+            has_doubt |=
+                matches!(purpose, Purpose::Unknown | Purpose::Unclear(_)) && service.may_be_one_shot();
+        }
+        let is_needed = !jobs.is_empty() || !has_doubt && services.len() > nodes.len();
+        layout.one_shot = is_needed.then_some(jobs);
+        layout
+    }
+
+    /// The keys of a campaign, except for the system and the file.
+    pub fn keys(&self) -> Value {
+        let mut keys = json!({ "cluster": { "compose": {} } });
+        if self.roles.values().flatten().count() == 1 {
+            keys["nemesis"] = json!(["kill", "pause"]);
+        }
+        let cluster = &mut keys["cluster"];
+        let client_role = self.system.and_then(Known::named).and_then(Known::client_role);
+        for (role, nodes) in &self.roles {
+            match role.filter(|_| self.roles.len() > 1) {
+                Some(role) => cluster["role"][role]["nodes"] = json!(nodes),
+                None => cluster["compose"]["nodes"] = json!(nodes),
+            }
+        }
+        if let Some(jobs) = &self.one_shot {
+            cluster["compose"]["one-shot"] = json!(jobs);
+        }
+        if let Some(port) = self.port {
+            let section = if let Some(role) = client_role { &mut cluster["role"][role] } else { cluster };
+            section["ports"]["client"] = port.into();
+        }
+        keys
+    }
+
+    /// The known system with the most nodes that clients could use.
+    fn choose_system(
+        &mut self,
+        services: &Classified<'_>,
+        clusters: &[Vec<Service<'_>>],
+    ) -> Option<&'static str> {
+        let servers = || services.iter().filter_map(|(it, purpose)| Some((it, as_server(purpose)?)));
+        let mut sizes = BTreeMap::new();
+        for (_, server) in servers().filter(|(_, server)| server.port.is_some()) {
+            let known = Known::named(server.system)?;
+            let own = servers().filter(|(_, it)| known.role_of(it).is_some());
+            sizes.insert(server.system, own.flat_map(|(service, _)| service.nodes()).count());
+        }
+        // The etcd of a Patroni cluster is part of that cluster.
+        let is_part = |server: &Recognised| {
+            let mut others =
+                sizes.keys().filter(|name| **name != server.system).filter_map(|it| Known::named(it));
+            others.any(|other| other.role_of(server).is_some())
+        };
+        let parts = BTreeSet::from_iter(servers().filter(|(_, it)| is_part(it)).map(|(_, it)| it.system));
+        sizes.retain(|name, _| !parts.contains(name));
+        let Some((&chosen, &size)) = sizes.iter().max_by_key(|(_, size)| **size) else {
+            let unclear = services
+                .iter()
+                .find_map(|(_, it)| if let Purpose::Unclear(name) = it { Some(*name) } else { None });
+            return servers().map(|(_, server)| server.system).next().or(unclear);
+        };
+        let rivals = sizes.iter().filter(|(name, other)| **name != chosen && (**other > 1 || size == 1));
+        let rivals = rivals.map(|(name, _)| name.to_string()).chain(clusters.iter().map(|it| names(it)));
+        let rivals = Vec::from_iter(rivals).join("; ");
+        if !rivals.is_empty() {
+            self.questions.push(format!(
+                "is {chosen} the system to test? The file also has {rivals}. `init NAME --compose` selects a known \
+                 system, and `init exec --compose` one that needs your own client"
+            ));
+        }
+        Some(chosen)
+    }
+
+    /// Gives the servers of a system their roles, and returns them.
+    fn place_known<'m>(
+        &mut self,
+        name: &'static str,
+        known: &'static Known,
+        services: &Classified<'m>,
+        clusters: &[Vec<Service<'m>>],
+    ) -> Vec<Service<'m>> {
+        let (mut nodes, mut ports) = (Vec::new(), BTreeMap::<u16, Vec<Service<'_>>>::new());
+        let (client_role, mut questions) = (known.client_role(), BTreeMap::<&str, Vec<Service<'_>>>::new());
+        let mut unclear = Vec::new();
+        for (service, purpose) in services {
+            if matches!(purpose, Purpose::Unclear(system) if Known::named(system).is_some_and(|it| std::ptr::eq(it, known)))
+            {
+                unclear.push(*service);
+            }
+            let Some((server, role)) = as_server(purpose).and_then(|it| Some((it, known.role_of(it)?)))
+            else {
+                continue;
+            };
+            nodes.push(*service);
+            self.roles.entry(role).or_default().extend(service.nodes());
+            server.questions.iter().for_each(|why| questions.entry(why).or_default().push(*service));
+            if let Some(port) = server.port.filter(|_| role == client_role) {
+                ports.entry(port).or_default().push(*service);
+                self.login.extend(&server.login);
+            }
+        }
+        if nodes.is_empty() && unclear.is_empty() {
+            // The user has named the system, so a cluster of an image with another name is probably that.
+            if let ([only], None) = (clusters, client_role) {
+                nodes.clone_from(only);
+                self.roles.insert(None, only.iter().flat_map(|service| service.nodes()).collect());
+                self.questions
+                    .push(format!("no image or command names {name}: are {} its nodes?", names(only)));
+                return nodes;
+            }
+            return self.place_unknown(Some(name), services, clusters);
+        }
+        if !unclear.is_empty() {
+            self.questions.push(format!(
+                "the command of {} may or may not start a server of {name}: list the servers in `nodes`",
+                names(&unclear)
+            ));
+        } else if let Some(role) = client_role.filter(|_| ports.is_empty()) {
+            self.questions
+                .push(format!("no service runs the role `{role}` of {name}, which clients connect to"));
+        }
+        self.questions.extend(questions.iter().map(|(why, services)| format!("{} {why}", services[0].name)));
+        self.port = ports
+            .keys()
+            .next()
+            .copied()
+            .filter(|port| ports.len() > 1 || known.port(client_role) != Some(*port));
+        if ports.len() > 1 {
+            let ports =
+                Vec::from_iter(ports.iter().map(|(port, services)| format!("{port} on {}", names(services))));
+            self.questions.push(format!(
+                "all nodes need the same client port, but it is {}: change that in a file of `overrides`",
+                ports.join("; ")
+            ));
+        }
+        let groups = linked(&nodes, services);
+        if groups.len() > 1 {
+            self.questions.push(format!(
+                "nothing shows that these form one cluster, and separate servers would seem to lose data: {}",
+                Vec::from_iter(groups.iter().map(|group| names(group))).join("; ")
+            ));
+        } else if known.is_single_server()
+            && self.roles.len() == 1
+            && self.roles.values().flatten().count() > 1
+        {
+            self.questions.push(format!(
+                "`{name}` tests one server, and the file has {}: keep only the primary in `nodes`, or make sure that \
+                 the client follows it",
+                names(&nodes)
+            ));
+        }
+        nodes
+    }
+
+    /// Suggests nodes although no server is recognised, and returns them.
+    fn place_unknown<'m>(
+        &mut self,
+        wanted: Option<&str>,
+        services: &Classified<'m>,
+        clusters: &[Vec<Service<'m>>],
+    ) -> Vec<Service<'m>> {
+        let unknown =
+            Vec::from_iter(services.iter().filter(|(_, it)| *it == Purpose::Unknown).map(|(it, _)| *it));
+        let nodes = match (clusters, &unknown[..], wanted) {
+            ([only], _, None) => only.clone(),
+            ([], [only], None) => vec![*only],
+            _ => Vec::new(),
+        };
+        self.roles.insert(None, nodes.iter().flat_map(|service| service.nodes()).collect());
+        if nodes.is_empty() {
+            let all = names(&Vec::from_iter(services.iter().map(|(service, _)| *service)));
+            let what = wanted.map_or("the nodes are not known".into(), |name| {
+                format!("no service is known to run {name}")
+            });
+            self.questions.push(format!("{what}: choose `nodes` from {all}"));
+        }
+        nodes
+    }
+}
+
+fn as_server(purpose: &Purpose) -> Option<&Recognised> {
+    if let Purpose::Server(server) = purpose { Some(server) } else { None }
+}
+
+fn names(services: &[Service<'_>]) -> String {
+    Vec::from_iter(services.iter().flat_map(|service| service.nodes())).join(", ")
+}
+
+/// The name of its image, or of the directory that its image is built from.
+fn image<'m>(service: Service<'m>) -> &'m str {
+    let build = &service.keys["build"];
+    service.keys["image"].as_str().or(build["context"].as_str()).unwrap_or(text(build))
+}
+
+/// The words of its entry point and its command.
+fn command(service: Service<'_>) -> Vec<String> {
+    let words = |value: &Value| match value.as_str() {
+        Some(line) => words::split(line).concat(),
+        None => items(value).map(|word| text(word).to_owned()).collect(),
+    };
+    [words(&service.keys["entrypoint"]), words(&service.keys["command"])].concat()
+}
+
+fn variables(service: Service<'_>) -> Vec<(String, String)> {
+    entries(&service.keys["environment"])
+        .map(|(name, value)| (name.clone(), text(value).to_owned()))
+        .collect()
+}
+
+/// The purpose of a service, with what only a compose file says about it.
+fn classify(service: Service<'_>, model: &Model) -> Purpose {
+    let is_awaited = |other: Service<'_>| {
+        other.keys["depends_on"][service.name]["condition"] == "service_completed_successfully"
+    };
+    let is_interactive = service.key("tty") == "true" || service.key("stdin_open") == "true";
+    let is_shell = matches!(&command(service)[..], [shell] if shell.ends_with("sh") && !shell.contains('.'));
+    let has_job_name = JOB_NAMES.iter().any(|part| service.name.contains(part)) && service.may_be_one_shot();
+    match purpose(image(service), &command(service), &variables(service)) {
+        _ if model.services().any(is_awaited) => Purpose::Job,
+        Purpose::Job if is_interactive => Purpose::Idle,
+        Purpose::Job if !service.may_be_one_shot() => Purpose::Unknown,
+        Purpose::Unknown | Purpose::Unclear(_) if is_shell && is_interactive => Purpose::Idle,
+        Purpose::Unknown | Purpose::Unclear(_) if has_job_name => Purpose::Job,
+        purpose => purpose,
+    }
+}
+
+/// The groups of unknown services that look like the nodes of a cluster: one image, and names that differ in a number.
+fn unknown_clusters<'m>(services: &Classified<'m>) -> Vec<Vec<Service<'m>>> {
+    let mut groups = BTreeMap::<_, Vec<Service<'_>>>::new();
+    for (service, _) in services.iter().filter(|(_, purpose)| *purpose == Purpose::Unknown) {
+        let stem = service.name.replace(|c: char| !c.is_alphabetic(), "");
+        groups.entry((image(*service), stem)).or_default().push(*service);
+    }
+    groups
+        .into_values()
+        .filter(|group| group.iter().flat_map(|service| service.nodes()).count() > 1)
+        .collect()
+}
+
+/// Divides nodes into the groups that their settings, or those of a job, connect by name or address.
+fn linked<'m>(nodes: &[Service<'m>], services: &Classified<'m>) -> Vec<Vec<Service<'m>>> {
+    let jobs = services.iter().filter(|(_, purpose)| *purpose == Purpose::Job).map(|(job, _)| job);
+    let mut groups = Vec::from_iter(nodes.iter().map(|node| vec![*node]));
+    for service in nodes.iter().chain(jobs) {
+        let settings = settings(*service);
+        let words = BTreeSet::from_iter(settings.split(|c: char| !c.is_alphanumeric() && !"-_.".contains(c)));
+        let is_named = |node: &Service<'_>| {
+            let networks = entries(&node.keys["networks"]).map(|(_, network)| network);
+            let of_networks =
+                networks.flat_map(|it| items(&it["aliases"]).chain([&it["ipv4_address"]])).map(text);
+            let mut names =
+                [node.name, node.key("hostname"), node.key("container_name")].into_iter().chain(of_networks);
+            node.name == service.name || names.any(|name| !name.is_empty() && words.contains(name))
+        };
+        let (named, rest): (Vec<_>, Vec<_>) =
+            groups.into_iter().partition(|group| group.iter().any(is_named));
+        groups = rest.into_iter().chain([named.concat()]).filter(|group| !group.is_empty()).collect();
+    }
+    groups
+}
+
+/// The command, the variables, the health check and the small mounted files of a service.
+fn settings(service: Service<'_>) -> String {
+    let sources = items(&service.keys["volumes"]).map(|mount| match mount.as_str() {
+        Some(short) => short.split(':').next().unwrap_or_default(),
+        None => text(&mount["source"]),
+    });
+    let files = sources.map(Path::new).filter(|source| source.is_absolute()).flat_map(|source| {
+        let inside = source.read_dir().into_iter().flatten().flatten().map(|entry| entry.path());
+        inside.chain([source.to_owned()])
+    });
+    let is_small =
+        |path: &PathBuf| path.metadata().is_ok_and(|it| it.is_file() && it.len() <= CONFIGURATION_MAX);
+    let texts = files.filter(is_small).filter_map(|path| std::fs::read_to_string(path).ok());
+    let values = variables(service).into_iter().map(|(_, value)| value);
+    let check = service.keys["healthcheck"]["test"].to_string();
+    Vec::from_iter(command(service).into_iter().chain(values).chain([check]).chain(texts)).join(" ")
+}

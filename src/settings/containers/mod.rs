@@ -1,0 +1,134 @@
+//! Runs a campaign that was written for local processes in containers.
+//!
+//! | module | purpose |
+//! |---|---|
+//! | this one | the table `[containers]`: the vendor's images, and how to recognise their servers |
+//! | `images` | `--image`: the campaign's own commands run in containers |
+//! | `orchestrated` | a compose file says how the nodes run |
+//! | `recognise`, `words` | what a container is for, by its image and command |
+
+pub(super) mod images;
+pub(super) mod orchestrated;
+pub(crate) mod recognise;
+pub(crate) mod words;
+
+use super::layers::{self, Table};
+use serde::Deserialize;
+use std::collections::BTreeMap;
+use toml::de::DeValue;
+
+/// The name of the table.
+pub(super) const KEY: &str = "containers";
+
+/// `[containers]`.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(rename_all = "kebab-case", deny_unknown_fields, default)]
+pub(crate) struct Containers {
+    server: Vec<Server>,
+    /// The commands of the system's own proxies.
+    proxies: Vec<String>,
+    /// The commands that do one job and exit.
+    jobs: Vec<String>,
+    /// The programs that the scripts of each command fault run.
+    pub fault_programs: BTreeMap<String, Vec<String>>,
+    /// Those of `about.overrides` that the clients apply, and that therefore hold whoever starts the servers.
+    pub(super) client_overrides: Vec<String>,
+    /// These two are [`Layers`].
+    image: Option<serde::de::IgnoredAny>,
+    orchestrated: Option<serde::de::IgnoredAny>,
+}
+
+/// `[[containers.server]]`: the program of one role.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(rename_all = "kebab-case", deny_unknown_fields, default)]
+pub(crate) struct Server {
+    role: Option<String>,
+    /// The repository of the vendor's image, without a registry.
+    image: Option<String>,
+    /// Where to get the image, if `docker pull` does not find it by that name.
+    source: Option<String>,
+    /// The path of the program in that image.
+    pub program: Option<String>,
+    /// The last words of the names of images that run it by default.
+    names: Vec<String>,
+    /// The commands that start it: a program, and words that must be among its arguments.
+    commands: Vec<String>,
+    /// The flags and variables that set the client port; the first one that does counts.
+    port: Vec<String>,
+    /// The flags and variables because of which clients need a login or TLS.
+    login: Vec<String>,
+    /// The starts of arguments and of `VARIABLE=value` with which the campaign would mislead, each with the reason.
+    questions: BTreeMap<String, String>,
+}
+
+/// The keys that `[containers]` merges into its campaign.
+pub(super) struct Layers {
+    /// With `--image`.
+    pub image: Table,
+    /// With nodes that something else starts.
+    pub orchestrated: Table,
+}
+
+impl Containers {
+    /// Takes the table out of a campaign and of the file on top of it.
+    pub(super) fn take(
+        base: &mut Table,
+        overlay: &mut Table,
+    ) -> Result<(Containers, Layers), toml::de::Error> {
+        let mut merged = Table::new();
+        for layer in [base, overlay] {
+            layers::merge(&mut merged, layer.remove_entry(KEY).into_iter().collect());
+        }
+        let containers = merged.get(KEY).cloned().map(layers::read).transpose()?.unwrap_or_default();
+        let layer = |name| {
+            let value = layers::get(&merged, &format!("{KEY}.{name}"));
+            value.and_then(|value| value.get_ref().as_table()).cloned().unwrap_or_default()
+        };
+        Ok((containers, Layers { image: layer("image"), orchestrated: layer("orchestrated") }))
+    }
+
+    /// The server of a role. A role that is not listed runs the program of the first one.
+    pub fn server(&self, role: Option<&str>) -> Option<&Server> {
+        self.server.iter().find(|server| server.role.as_deref() == role).or(self.server.first())
+    }
+
+    /// Whether this role runs `{binary}`. Its server is listed first.
+    pub fn is_main_role(&self, role: &str) -> bool {
+        self.server.first().is_some_and(|server| server.role.as_deref() == Some(role))
+    }
+
+    /// A remark about the vendor's image of a role, to end a message with.
+    pub fn vendor_hint(&self, role: Option<&str>) -> String {
+        match self.server(role).map(|server| (&server.image, &server.source)) {
+            Some((Some(image), None)) => format!("; the vendor's image is {image}"),
+            Some((Some(image), Some(source))) => format!("; the vendor's image is {image}, {source}"),
+            Some((None, Some(source))) => format!("; {source}"),
+            _ => String::new(),
+        }
+    }
+}
+
+/// The names of the roles that a layer mentions.
+fn role_names(layer: &Table) -> Vec<String> {
+    let roles = layers::get(layer, "cluster.role").and_then(|roles| roles.get_ref().as_table());
+    roles.into_iter().flat_map(|roles| roles.keys()).map(ToString::to_string).collect()
+}
+
+/// Removes these keys from `[cluster]` and from its roles.
+fn remove_everywhere(campaign: &mut Table, keys: &[&str]) {
+    let roles = role_names(campaign).into_iter().map(|role| format!("cluster.role.{role}"));
+    for section in roles.chain(["cluster".into()]) {
+        keys.iter().for_each(|key| drop(layers::remove(campaign, &format!("{section}.{key}"))));
+    }
+}
+
+/// Puts the names among the candidates for `{binary}` first. Unless an image is searched, the first one is used, and
+/// the paths are those of distributions.
+fn prefer_program_names(campaign: &mut Table) {
+    let candidates = layers::table_mut(campaign, "about").and_then(|about| about.get_mut("program"));
+    if let Some(DeValue::Array(candidates)) = candidates.map(|value| value.get_mut()) {
+        let is_path = |value: &layers::Value| value.get_ref().as_str().is_some_and(|it| it.contains('/'));
+        let (paths, names): (Vec<_>, Vec<_>) = candidates.iter().cloned().partition(is_path);
+        *candidates = names.into_iter().chain(paths).collect();
+    }
+}
