@@ -13,7 +13,8 @@
 //! | [`agent`] | the process that does the same on another host, and its client |
 //! | [`ssh`] | connects to hosts, installs the agent and cleans up |
 //! | [`docker`] | the containers of a Docker engine |
-//! | [`sidecar`] | the process that injects network and clock faults into any container, and its client |
+//! | [`kubernetes`] | the pods of a Kubernetes namespace |
+//! | [`sidecar`] | the process that injects faults into any container or pod, and its client |
 //! | [`signals`] | Ctrl-C, SIGTERM and SIGHUP |
 //! | [`logs`], [`shell`], [`directory`], [`lock`] | collected node logs; shell quoting; recursive removal; file locks |
 
@@ -22,6 +23,7 @@
 pub mod agent;
 pub mod directory;
 pub mod docker;
+pub mod kubernetes;
 pub mod local;
 pub mod lock;
 pub mod logs;

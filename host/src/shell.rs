@@ -11,6 +11,16 @@ pub fn quoted(word: &str) -> String {
     }
 }
 
+/// The command without the shell that limits its time, unless it needs a shell itself: an image may have none.
+pub(crate) fn without_limit(argv: &[String]) -> &[String] {
+    match argv {
+        [_, _, script, _, program, ..] if script == elenchus_core::host::LIMITED && program != "sh" => {
+            &argv[4..]
+        }
+        _ => argv,
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

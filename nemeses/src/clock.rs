@@ -46,7 +46,7 @@ pub(crate) const KIND: Definition = Definition {
         Place::Hosts | Place::Units => {
             Ok("the vDSO clock of the node's processes, or the host's clock with `cluster.ssh.host-clock`")
         }
-        Place::Compose => {
+        Place::Compose | Place::Kubernetes => {
             Ok("the vDSO clock of the container's processes, set by a sidecar: wall clock only")
         }
         Place::External => Ok("the clock commands in `cluster.control`; jumps only"),

@@ -34,6 +34,7 @@ pub(crate) const KIND: Definition = Definition {
         }
         Place::Units => Err("the nodes are systemd units, whose data directories are unknown"),
         Place::Compose => Err("the engine manages the files and volumes of containers"),
+        Place::Kubernetes => Err("Kubernetes manages the files and volumes of pods"),
         _ => Err(place.refusal()),
     },
     without_namespaces: Err(

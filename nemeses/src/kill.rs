@@ -28,6 +28,9 @@ pub(crate) const KIND: Definition = Definition {
             Ok("SIGKILL to every process that the node or its systemd unit started")
         }
         Place::Compose => Ok("the engine kills the container, and starts it again"),
+        Place::Kubernetes => {
+            Ok("SIGKILL from a sidecar; the kubelet decides when the container starts again")
+        }
         Place::External => Ok("the `kill` and `start` commands in `cluster.control`"),
         _ => Err(place.refusal()),
     },

@@ -112,6 +112,8 @@ pub enum Place {
     Units,
     /// The containers of a compose file.
     Compose,
+    /// The pods of a Kubernetes namespace.
+    Kubernetes,
     /// A cluster that is already running.
     External,
     /// Any other system that no `[cluster]` table describes.
@@ -209,7 +211,7 @@ mod tests {
             assert_eq!(definition.name.parse(), Ok(kind.clone()), "its name is its own");
             assert!(!definition.description.is_empty() && definition.colours.is_some(), "{kind}");
             assert_eq!(definition.keys.contains(&"modes"), !definition.modes.is_empty(), "{kind}");
-            let places = [Place::Simulation, Place::Bundled, Place::Hosts, Place::Compose];
+            let places = [Place::Simulation, Place::Bundled, Place::Hosts, Place::Compose, Place::Kubernetes];
             assert!(places.into_iter().any(|place| (definition.support)(place).is_ok()), "{kind}");
         }
     }

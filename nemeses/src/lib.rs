@@ -9,7 +9,7 @@
 //! | `kind`, `wording` | what each fault's file defines; the phrases that they share |
 //! | `fault_kind`, [`registry`] | the names of all kinds; those of the standard faults |
 //! | [`partition`], [`packets`] | network faults |
-//! | [`kill`], [`pause`], [`clock`], [`power`], [`resources`] | process and machine faults |
+//! | [`kill`], [`pause`], [`clock`], [`power`], [`resources`], `delete_pod` | process and machine faults |
 //! | [`disk`], [`damage`], `crash_point` | disk and file faults |
 //! | [`membership`] | membership changes |
 //! | [`byzantine`] | nodes that lie |
@@ -28,6 +28,7 @@ mod command;
 pub mod connections;
 mod crash_point;
 pub mod damage;
+mod delete_pod;
 pub mod disk;
 mod draw;
 mod fault_kind;
@@ -81,6 +82,7 @@ static KINDS: &[Definition] = &[
     byzantine::KIND,
     connections::KIND,
     crash_point::KIND,
+    delete_pod::KIND,
 ];
 
 /// The colours of a kind of fault in the report, as `0xRRGGBB`.

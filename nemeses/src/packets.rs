@@ -41,7 +41,9 @@ pub(crate) const KIND: Definition = Definition {
             Ok("NFQUEUE in each node's network namespace if available, otherwise `netem` and `tbf`")
         }
         Place::Hosts | Place::Units => Ok("NFQUEUE on each host if available, otherwise `netem` and `tbf`"),
-        Place::Compose => Ok("NFQUEUE in a sidecar if available, otherwise `netem` and `tbf`"),
+        Place::Compose | Place::Kubernetes => {
+            Ok("NFQUEUE in a sidecar if available, otherwise `netem` and `tbf`")
+        }
         _ => Err(place.refusal()),
     },
     remedy: "root, and a kernel with NFQUEUE (nfnetlink_queue, xt_NFQUEUE or nft's queue), or with netem, \

@@ -35,6 +35,7 @@ pub(crate) const KIND: Definition = Definition {
         Place::Local { .. } => Ok("a packet filter in each node's network namespace"),
         Place::Hosts | Place::Units => Ok("a dedicated packet filter table on each host"),
         Place::Compose => Ok("a packet filter in each container's network namespace, set by a sidecar"),
+        Place::Kubernetes => Ok("a packet filter in each pod, set by a sidecar; also through Services"),
         Place::External => Ok("the `cut` and `reconnect` commands in `cluster.control`, for each link"),
         _ => Err(place.refusal()),
     },

@@ -31,6 +31,7 @@ pub(crate) const KIND: Definition = Definition {
             "the cgroup v2 freezer if available, otherwise SIGSTOP and SIGCONT to all of the node's processes",
         ),
         Place::Compose => Ok("the engine freezes the container"),
+        Place::Kubernetes => Ok("a sidecar stops the container's processes with ptrace"),
         Place::External => Ok("the `pause` and `resume` commands in `cluster.control`"),
         _ => Err(place.refusal()),
     },

@@ -41,6 +41,7 @@ pub(crate) const KIND: Definition = Definition {
         Place::Bundled | Place::Local { .. } | Place::Hosts => Ok("a cgroup for the node's processes"),
         Place::Units => Err("the nodes are systemd units, whose cgroups are managed by systemd"),
         Place::Compose => Ok("the engine limits the container's cgroup"),
+        Place::Kubernetes => Err("Elenchus does not change the limits of a pod"),
         _ => Err(place.refusal()),
     },
     remedy: "root, or a delegated cgroup with the cpu and memory controllers",

@@ -9,6 +9,7 @@ use clap::{Args, Subcommand};
 use elenchus_core::process::NodeId;
 use elenchus_host::agent::{self, FilterRequest, Options};
 use elenchus_host::local::PrivateTmp;
+use elenchus_host::sidecar;
 use std::ffi::OsString;
 use std::net::IpAddr;
 use std::os::unix::process::CommandExt;
@@ -54,6 +55,17 @@ pub enum AgentCommand {
     },
     /// Inject network and clock faults into the container whose namespaces this process shares
     Sidecar,
+    /// Keep the ephemeral container of a pod's sidecar alive
+    Pod {
+        /// Be that sidecar instead, until there is no message for this long
+        #[arg(long, value_name = "TIME")]
+        lease: Option<Span>,
+    },
+    /// Kill or pause the processes of a pod's container, or change their clock
+    Processes {
+        /// The container's ID
+        container: String,
+    },
     /// Undo what an agent left behind
     Heal {
         /// The agent's directory
@@ -126,7 +138,10 @@ pub fn run(command: AgentCommand) -> Ended {
             PrivateTmp { directory, keep }.enter(command.args(&argv[1..])).map_err(broken)?;
             return Err(broken(format!("{}: {}", argv[0].display(), command.exec())));
         }
-        AgentCommand::Sidecar => elenchus_host::sidecar::serve().map_err(broken)?,
+        AgentCommand::Sidecar => sidecar::serve().map_err(broken)?,
+        AgentCommand::Pod { lease: None } => sidecar::pod::keep().map_err(broken)?,
+        AgentCommand::Pod { lease: Some(lease) } => sidecar::pod::serve(lease.0).map_err(broken)?,
+        AgentCommand::Processes { container } => sidecar::target::serve(&container).map_err(broken)?,
         AgentCommand::Heal { folder, end } => {
             let healed = agent::heal(&folder, end).map_err(broken)?;
             output!("{}", serde_json::json!({ "healed": healed }));

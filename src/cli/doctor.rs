@@ -59,6 +59,7 @@ pub fn run(args: &DoctorArgs, registry: &Registry) -> Ended {
     findings.extend(planned.iter().flat_map(needs::checkers));
     findings.extend(planned.iter().flat_map(hosts::examine));
     findings.extend(planned.iter().flat_map(compose::examine));
+    findings.extend(crate::run::kubernetes::examine(planned.as_ref().map_or(&[], std::slice::from_ref)));
     findings.push(needs::plan(&planned));
     let well = has_all_needed(&findings);
     let has_requires = !campaign.requires.is_empty();

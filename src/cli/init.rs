@@ -4,9 +4,12 @@ use super::Ended;
 use super::usage;
 use crate::cli::exit::Exit;
 use crate::run::compose::draft;
+use crate::run::kubernetes;
 use crate::settings::catalogue;
 use crate::settings::templates::{self, STARTERS};
 use clap::Args;
+use elenchus_core::outcome::Cause;
+use elenchus_host::kubernetes::Kubectl;
 use elenchus_systems::catalogue::{CAMPAIGN, ENTRIES};
 use std::path::{Path, PathBuf};
 
@@ -22,6 +25,18 @@ pub struct InitArgs {
     /// Draft a campaign for this compose file; NAME is the system to test in it
     #[arg(long, value_name = "FILE")]
     compose: Option<PathBuf>,
+    /// Draft a campaign for the pods of a Kubernetes namespace; NAME is the system to test in it
+    #[arg(long, conflicts_with = "compose", requires_all = ["context", "namespace"])]
+    kubernetes: bool,
+    /// The context in your kubeconfig; the current one is never used
+    #[arg(long, value_name = "NAME", requires = "kubernetes")]
+    context: Option<String>,
+    /// The namespace of the pods
+    #[arg(long, value_name = "NAME", requires = "kubernetes")]
+    namespace: Option<String>,
+    /// An image of Elenchus that the cluster can pull
+    #[arg(long, value_name = "IMAGE", requires = "kubernetes")]
+    sidecar_image: Option<String>,
     /// Campaign file to write
     ///
     /// Any other files go in the same directory. Existing files are never overwritten.
@@ -32,8 +47,7 @@ pub struct InitArgs {
 /// Writes the files, unless one of them exists.
 pub fn run(args: &InitArgs, program: &str) -> Ended {
     let directory = args.output.parent().unwrap_or(Path::new(""));
-    let draft = args.compose.as_ref().map(|file| draft::campaign(file, args.name.as_deref(), directory));
-    let draft = draft.transpose().map_err(|why| usage(&why.0))?;
+    let draft = drafted(args, directory).map_err(|why| usage(&why.0))?;
     let name = args.name.as_deref().unwrap_or(STARTERS[0].name);
     let starter = draft.as_deref().or(templates::named(name).map(|starter| starter.text));
     let files = match (catalogue::named(name).filter(|_| draft.is_none()), starter) {
@@ -62,4 +76,23 @@ pub fn run(args: &InitArgs, program: &str) -> Ended {
     let written: Vec<String> = files.iter().map(|(path, _)| path.display().to_string()).collect();
     output!("wrote {}. Edit it, then run: {program} doctor {}", written.join(", "), args.output.display());
     Ok(Exit::Valid)
+}
+
+/// The campaign for a compose file or a namespace, if one is asked for.
+fn drafted(args: &InitArgs, directory: &Path) -> Result<Option<String>, Cause> {
+    if let Some(file) = &args.compose {
+        return draft::campaign(file, args.name.as_deref(), directory).map(Some);
+    }
+    let Some((context, namespace)) = args.context.clone().zip(args.namespace.clone()) else {
+        return Ok(None);
+    };
+    let system = |name: &str| match catalogue::named(name) {
+        None if name != "exec" => {
+            Err(format!("unknown system `{name}`; expected exec for your own, or one from `elenchus list`"))
+        }
+        entry => Ok(entry.map(|entry| entry.name)),
+    };
+    let wanted = args.name.as_deref().map(system).transpose()?;
+    kubernetes::draft::campaign(&Kubectl { context, namespace }, wanted, args.sidecar_image.as_deref())
+        .map(Some)
 }

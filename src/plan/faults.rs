@@ -89,12 +89,12 @@ impl TrialSpec {
         let own =
             self.command_faults.values().map(CommandFault::phase_timeout).fold(FAULT_TIMEOUT, Duration::max);
         let control = self.cluster.as_ref().and_then(|cluster| cluster.control.as_ref());
-        // Containers start slowly, and those at the two ends of a cut link one after the other.
         let own = own
-            + if matches!(self.testbed(), Testbed::Compose | Testbed::Images) {
-                FAULT_TIMEOUT * 2
-            } else {
-                Duration::ZERO
+            + match self.testbed() {
+                // Containers start slowly, and those at the two ends of a cut link one after the other.
+                Testbed::Compose | Testbed::Images => FAULT_TIMEOUT * 2,
+                Testbed::Kubernetes => elenchus_host::kubernetes::RESTART_LIMIT,
+                _ => Duration::ZERO,
             };
         own + control.map_or(Duration::ZERO, |control| control.fault_timeout(self.nodes.len()))
     }

@@ -30,6 +30,7 @@ pub(crate) const COLUMNS: &[Column] = &[
     Column { title: "local, no root", testbed: Testbed::Local, is_root: false },
     Column { title: "SSH hosts", testbed: Testbed::Hosts, is_root: true },
     Column { title: "compose", testbed: Testbed::Compose, is_root: false },
+    Column { title: "Kubernetes", testbed: Testbed::Kubernetes, is_root: false },
     Column { title: "external", testbed: Testbed::External, is_root: false },
 ];
 
@@ -68,6 +69,7 @@ impl Testbed {
             Testbed::Hosts => Place::Hosts,
             Testbed::External => Place::External,
             Testbed::Compose | Testbed::Images => Place::Compose,
+            Testbed::Kubernetes => Place::Kubernetes,
         }
     }
 

@@ -32,6 +32,8 @@ pub enum Testbed {
     Compose,
     /// Containers of images, in which Elenchus starts the campaign's own commands.
     Images,
+    /// The pods of a Kubernetes namespace, which are already running.
+    Kubernetes,
 }
 
 /// What is possible on a testbed. An `Err` is the reason for refusing a flag or command.
@@ -49,6 +51,8 @@ pub(crate) struct Abilities {
     pub ssh: bool,
     /// Elenchus waits until the nodes are ready, and so shows that clients can connect.
     pub starts_nodes: bool,
+    /// The cluster was there before the trial, and may hold the data of others.
+    pub shared: bool,
     /// Its clients pass any request on to the nodes, also one that no built-in client knows.
     pub any_request: bool,
     /// A rate of 0 means no requests, instead of as many as possible.
@@ -90,6 +94,7 @@ const USUAL: Abilities = Abilities {
     local_processes: false,
     ssh: false,
     starts_nodes: true,
+    shared: false,
     any_request: false,
     idles_without_rate: false,
     transaction_isolation: Err(
@@ -111,6 +116,7 @@ impl Testbed {
     /// The testbed of the system of this name, or of a described cluster.
     pub(crate) fn of(system: Option<&str>, cluster: Option<&ClusterDescription>) -> Testbed {
         match (cluster, system) {
+            (Some(cluster), _) if cluster.kubernetes.is_some() => Testbed::Kubernetes,
             (Some(cluster), _) if cluster.compose.is_some() => Testbed::Compose,
             (Some(cluster), _) if cluster.has_images() => Testbed::Images,
             (Some(cluster), _) if cluster.external => Testbed::External,
@@ -166,8 +172,20 @@ impl Testbed {
                 ..USUAL
             },
             Testbed::Images => Abilities { parallel: Ok(()), ..Testbed::Compose.can() },
+            Testbed::Kubernetes => Abilities {
+                starts_nodes: false,
+                shared: true,
+                isolation: Err("pods are already isolated from each other"),
+                parallel: Err("the trials share their pods"),
+                leave_running: Err("pods always keep running"),
+                client_check: Err(
+                    "pods are reached only during a trial; try the client with `elenchus test --nemesis none`",
+                ),
+                ..USUAL
+            },
             Testbed::External => Abilities {
                 starts_nodes: false,
+                shared: true,
                 isolation: Err("the nodes of an external cluster are already running"),
                 parallel: Err("the trials share their external cluster"),
                 leave_running: Err("an external cluster always keeps running"),
@@ -184,6 +202,7 @@ impl Testbed {
         match self {
             Testbed::External => Some(("addresses", cluster?.addresses.keys().cloned().collect())),
             Testbed::Compose => Some(("compose.nodes", cluster?.compose_nodes()?)),
+            Testbed::Kubernetes => Some(("kubernetes", cluster?.kubernetes.as_ref()?.selected.clone())),
             Testbed::Hosts => {
                 Some(("hosts", cluster?.hosts.as_ref()?.0.iter().map(|(name, _)| name.clone()).collect()))
             }

@@ -129,8 +129,8 @@ impl Registry {
         setup.prefix = prefix;
         setup.offered = &offered;
         setup.extensions = super::extensions(plan);
-        setup.is_shared = plan.testbed() == crate::plan::Testbed::External
-            || plan.cluster.as_ref().is_some_and(|it| it.has_units());
+        setup.is_shared =
+            plan.testbed().can().shared || plan.cluster.as_ref().is_some_and(|it| it.has_units());
         setup.nodes = &nodes;
         setup.concurrency = plan.concurrency;
         setup.timeout = plan.timeout.0;

@@ -15,7 +15,7 @@
 //! | [`event_loop`] | invokes operations and faults and records all events |
 //! | [`live`] | clients, nodes and faults in real time |
 //! | [`sim`] | the same in simulated time |
-//! | `compose` | the containers of a compose file |
+//! | `compose`, `kubernetes` | the containers of a compose file; the pods of a namespace |
 //! | `commands` | faults that a campaign's own commands inject, and the journal that undoes them |
 //! | `startup`, [`shutdown`] | starts the nodes and waits until they are ready; stops them and keeps their logs |
 //! | `earlier_logs` | keeps the logs that a restart would overwrite |
@@ -36,6 +36,7 @@ pub(crate) mod early;
 pub mod event_loop;
 mod headroom;
 mod interrupt;
+pub(crate) mod kubernetes;
 pub(crate) mod launch;
 pub mod live;
 pub(crate) mod log_lines;

@@ -176,7 +176,7 @@ impl Effect {
     pub fn of(key: &str) -> Effect {
         const NONE: &str = "variant about requires campaign-directory checker log-pattern log-events cluster.hosts \
             cluster.ssh cluster.user cluster.logs cluster.start-timeout cluster.install-timeout cluster.external \
-            cluster.addresses cluster.control cluster.client.user cluster.client.password cluster.client.token \
+            cluster.kubernetes cluster.addresses cluster.control cluster.client.user cluster.client.password cluster.client.token \
             cluster.client.database cluster.client.tls cluster.client.tls-ca cluster.client.tls-cert \
             cluster.client.tls-key cluster.client.start-timeout";
         let is_in = |keys: &str| {

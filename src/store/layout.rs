@@ -18,7 +18,7 @@ const CHECKED: &str = "plan.json trial.json history.jsonl verdicts.json report r
     report/latency-quantiles.png report/rate.png";
 
 /// The other files of a trial. `**` is anything below a directory, where nodes choose the names.
-const RUN: &str = "campaign.toml settings.toml setup.log journal.jsonl undo.jsonl hosts.json logs.json \
+const RUN: &str = "campaign.toml settings.toml setup.log journal.jsonl undo.jsonl hosts.json kubernetes.json logs.json \
     consensus.json states.json sql-servers.json sql.jsonl repro.sql shrunk.json story.svg story.txt \
     log-sizes.jsonl trace trace/*.jsonl system system/* compose compose/* logs logs/*/** data data/*/** \
     trace/*.jsonl.gz .early-violation";

@@ -62,18 +62,27 @@ impl<T: Transport> Client<T> {
             Some(stream) => stream,
             None => self.transport.start().await?,
         };
-        stream.write_all(format!("{}\n", json!(request)).as_bytes()).await?;
-        let (mut received, mut line, mut errors) = (Vec::new(), Vec::new(), Vec::new());
-        while !line.ends_with(b"\n") {
-            if stream.read_buf(&mut received).await? == 0 {
-                return Err(format!("it has exited: {}", String::from_utf8_lossy(&errors).trim()).into());
-            }
-            T::split(&mut received, &mut line, &mut errors);
-        }
-        let reply = serde_json::from_slice(&line).map_err(|error| error.to_string())?;
+        let reply = exchange(&mut stream, request, T::split).await?;
         self.stream = Some(stream);
         Ok(reply)
     }
+}
+
+/// Sends a request, and reads its reply. `split` is as [`Transport::split`].
+pub(crate) async fn exchange(
+    stream: &mut (impl AsyncRead + AsyncWrite + Unpin),
+    request: Request,
+    split: fn(&mut Vec<u8>, &mut Vec<u8>, &mut Vec<u8>),
+) -> Result<Reply, Cause> {
+    stream.write_all(format!("{}\n", json!(request)).as_bytes()).await?;
+    let (mut received, mut line, mut errors) = (Vec::new(), Vec::new(), Vec::new());
+    while !line.ends_with(b"\n") {
+        if stream.read_buf(&mut received).await? == 0 {
+            return Err(format!("it has exited: {}", String::from_utf8_lossy(&errors).trim()).into());
+        }
+        split(&mut received, &mut line, &mut errors);
+    }
+    Ok(serde_json::from_slice(&line).map_err(|error| error.to_string())?)
 }
 
 #[cfg(test)]

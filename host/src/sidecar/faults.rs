@@ -21,6 +21,8 @@ use tokio::sync::Mutex;
 pub(crate) struct Faults<T: Transport> {
     nodes: Vec<Rc<Node<T>>>,
     cuts: RefCell<BTreeMap<FaultId, Cut>>,
+    /// Whether nodes may reach each other through translated addresses, so that senders must hold the cuts too.
+    has_services: bool,
 }
 
 struct Cut {
@@ -44,7 +46,12 @@ pub(crate) struct Node<T: Transport> {
 
 impl<T: Transport> Faults<T> {
     pub fn new() -> Self {
-        Faults { nodes: Vec::new(), cuts: RefCell::default() }
+        Faults { nodes: Vec::new(), cuts: RefCell::default(), has_services: false }
+    }
+
+    /// The faults of pods.
+    pub fn through_services() -> Self {
+        Faults { has_services: true, ..Faults::new() }
     }
 
     pub fn add(&mut self, instance: NodeId, transport: Option<T>) -> Rc<Node<T>> {
@@ -77,17 +84,21 @@ impl<T: Transport> Faults<T> {
         let started = async {
             self.update_all(is_cut_off).await?;
             node.end(async { Ok(()) }).await?;
-            let addresses = start.await?;
-            let has_moved = *node.addresses.borrow() != addresses;
-            for other in &self.nodes {
-                other.addresses.borrow_mut().retain(|address| !addresses.contains(address));
-            }
-            node.addresses.replace(addresses);
-            self.update_all(|other| has_moved || other.is(node)).await
+            self.move_to(node, start.await?).await
         };
         let started = started.await;
         node.is_starting.set(false);
         started.and(self.update_all(is_cut_off).await)
+    }
+
+    /// Restores the faults of a node that has these addresses now, and tells the others if they are new.
+    pub async fn move_to(&self, node: &Node<T>, addresses: Vec<IpAddr>) -> Result<(), Cause> {
+        let has_moved = *node.addresses.borrow() != addresses;
+        for other in &self.nodes {
+            other.addresses.borrow_mut().retain(|address| !addresses.contains(address));
+        }
+        node.addresses.replace(addresses);
+        self.update_all(|other| has_moved || other.is(node)).await
     }
 
     /// Carries out an action for which the container engine has no request.
@@ -168,9 +179,12 @@ impl<T: Transport> Faults<T> {
     async fn update(&self, node: &Node<T>, packets: Option<PacketFault>) -> Result<(), Cause> {
         let Some(effect) = node.ask(|| self.network_of(node, packets)).await? else { return Ok(()) };
         node.affected_packets.set(node.affected_packets.get() + effect.affected);
-        for (address, count) in effect.blocked {
-            let sender = self.nodes.iter().find(|other| other.addresses.borrow().contains(&address));
-            let link = sender.map(|sender| Link { from: sender.instance.node(), to: node.instance.node() });
+        let inbound = effect.blocked.into_iter().map(|blocked| (blocked, true));
+        for ((address, count), is_inbound) in inbound.chain(effect.withheld.into_iter().map(|it| (it, false)))
+        {
+            let peer = self.nodes.iter().find(|other| other.addresses.borrow().contains(&address));
+            let ends = peer.map(|peer| if is_inbound { (&**peer, node) } else { (node, &**peer) });
+            let link = ends.map(|(from, to)| Link { from: from.instance.node(), to: to.instance.node() });
             for cut in self.cuts.borrow_mut().values_mut() {
                 cut.blocked +=
                     if link.as_ref().is_some_and(|link| cut.links.contains(link)) { count } else { 0 };
@@ -186,6 +200,10 @@ impl<T: Transport> Faults<T> {
                 blocked.extend(from.addresses.borrow().iter().map(|address| (block, *address)));
             } else if from.is(node) && to.is_starting.get() {
                 blocked.extend(to.addresses.borrow().iter().map(|address| (Block::Outbound, *address)));
+            } else if from.is(node) && self.has_services {
+                // A connection that is reset in one direction is of no use in the other.
+                let block = if block == Block::Drop { Block::Replies } else { block };
+                blocked.extend(to.addresses.borrow().iter().map(|address| (block, *address)));
             }
         }
         let peers = self.nodes.iter().filter(|other| !other.is_named(&node.instance));

@@ -1,28 +1,67 @@
 //! The sidecar of a container: this program, in the container's network and PID namespaces.
 //!
 //! It injects the faults for which a container engine has no request, so the image needs neither a shell nor
-//! `iptables`. It reads a `Request` per line and answers each with a `Reply`. It ends with its input, or
-//! with the container.
+//! `iptables`. It reads a `Request` per line and answers each with a `Reply`. It ends with the container, or with its
+//! input, and then heals its faults.
 //!
-//! `server` is the sidecar itself. On the controller, `client` talks to one over any byte stream, and `faults` keeps
-//! what all of them must enforce. Neither knows the container engine.
+//! | module | purpose |
+//! |---|---|
+//! | `server` | the sidecar itself |
+//! | `pod`, `target` | its two parts in a Kubernetes pod: for the network, and for the processes of one container |
+//! | `tunnel` | carries requests and the clients' connections to a pod, over one stream |
+//! | `client`, `faults` | on the controller: talks to one sidecar; keeps what all of them must enforce |
 
 pub(crate) mod client;
 pub(crate) mod faults;
 #[cfg(target_os = "linux")]
+pub mod pod;
+#[cfg(target_os = "linux")]
 mod server;
+#[cfg(target_os = "linux")]
+pub mod target;
+pub(crate) mod tunnel;
 
 #[cfg(target_os = "linux")]
 pub use server::serve;
 
+use elenchus_core::cluster::ProcessCounts;
 use elenchus_core::fault::{ClockFault, PacketFault};
+use elenchus_core::outcome::Cause;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr};
+use std::time::Duration;
+
+/// The version of everything that the sidecar of a pod reads and writes. Users build its image, so it may be older.
+pub(crate) const PROTOCOL: u32 = 1;
+/// The address in a tunnel for the requests to the sidecar itself.
+pub(crate) const NETWORK: &str = "network";
+/// How long the containers of a pod's sidecars wait for another trial.
+const LINGER: Duration = Duration::from_secs(60);
+
+/// The abstract socket of the sidecar of a container's processes.
+pub(crate) fn target_socket(container: &str) -> String {
+    format!("elenchus-{container}")
+}
+
+/// Runs a change to its end even if the caller stops waiting.
+pub(crate) async fn detached<T: 'static>(
+    change: impl Future<Output = Result<T, Cause>> + 'static,
+) -> Result<T, Cause> {
+    tokio::task::spawn_local(change).await.map_err(|error| error.to_string())?
+}
+
+/// The first line that the sidecar of a pod writes.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Hello {
+    pub protocol: u32,
+    /// The pod's DNS name.
+    pub host: String,
+}
 
 /// A request to a sidecar.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-enum Request {
+pub(crate) enum Request {
     /// Puts exactly these faults of the network in force.
     Network {
         /// The addresses of the container.
@@ -36,6 +75,19 @@ enum Request {
     SetClock(Option<ClockFault>),
     /// Reads its offset.
     ReadClock,
+    /// Stops the container's processes, and kills them after the reply.
+    Kill,
+    Pause,
+    Resume,
+    /// Replaces the commands that run in the container when the input ends.
+    Undo(Vec<Command>),
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Command {
+    pub argv: Vec<String>,
+    pub env: Vec<(String, String)>,
+    pub limit: Duration,
 }
 
 /// How a peer is cut off.
@@ -47,18 +99,26 @@ pub(crate) enum Block {
     Reset,
     /// Packets to it are dropped, because it cannot do that itself yet.
     Outbound,
+    /// TCP segments to it are dropped. If it has connected through a Service, it gets them from the Service's address,
+    /// which its own rules do not match.
+    Replies,
 }
 
 /// The answer to a request.
-type Reply = Result<Effect, String>;
+pub(crate) type Reply = Result<Effect, String>;
 
 /// What the faults have done.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-struct Effect {
+#[serde(default)]
+pub(crate) struct Effect {
     /// How much traffic from each peer was blocked since the last answer.
     blocked: Vec<(IpAddr, u64)>,
+    /// The same for the traffic to each peer.
+    withheld: Vec<(IpAddr, u64)>,
     /// How many packets the fault that ends with this request has affected.
     affected: u64,
     /// As [`NodeEffect::ClockOffset`](crate::machines::NodeEffect::ClockOffset).
-    clock_offset: Option<i64>,
+    pub clock_offset: Option<i64>,
+    /// The processes that were killed or paused.
+    pub processes: ProcessCounts,
 }

@@ -1,11 +1,12 @@
 //! The sidecar itself: carries out requests in the namespaces that it shares with its node.
 
-use super::{Block, Effect, Reply, Request};
+use super::target::{self, Stopped};
+use super::{Block, Command, Effect, Reply, Request};
 use crate::local::connections::Connections;
 use crate::local::filter::{self, Filter};
 use crate::local::netlink::socket::Socket;
 use crate::local::netlink::{Table, routes};
-use crate::local::processes::Process;
+use crate::local::processes::{Identity, Process};
 use crate::local::vdso::Clocks;
 use crate::local::{Packets, packets};
 use elenchus_core::fault::PacketFault;
@@ -13,8 +14,9 @@ use elenchus_core::process::NodeId;
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error;
-use std::io::{self, BufRead, Write};
+use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{IpAddr, Ipv4Addr};
+use tokio::runtime::Runtime;
 
 /// The name of the table and of the device for packet faults.
 const PACKETS: &str = "elenchus";
@@ -23,39 +25,101 @@ const QUEUE: u16 = 0xe1e0;
 
 /// Answers the requests on standard input until it is closed.
 pub fn serve() -> io::Result<()> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build()?;
-    let mut sidecar = Sidecar::default();
+    let mut sidecar = Sidecar::new(None)?;
     remove_leftovers();
-    for line in io::stdin().lock().lines() {
-        let executed = runtime.block_on(sidecar.execute(serde_json::from_str(&line?)?));
-        let reply: Reply = executed.map_err(|error| error.to_string());
-        writeln!(io::stdout(), "{}", serde_json::to_string(&reply)?)?;
-    }
-    Ok(())
+    let answered = sidecar.answer(io::stdin(), io::stdout());
+    sidecar.heal();
+    answered
 }
 
-#[derive(Default)]
-struct Sidecar {
+pub(super) struct Sidecar {
+    runtime: Runtime,
+    /// The ID of the container whose processes it acts on, in a pod. It then leaves the network alone.
+    target: Option<String>,
     /// A table for each way of blocking, for IPv4 (`true`) and IPv6.
     filters: BTreeMap<(Block, bool), Filter>,
     /// The rules in force, each with the count that was last reported.
     blocked: BTreeMap<(Block, IpAddr), u64>,
     packets: Option<((PacketFault, Vec<Ipv4Addr>), Packets)>,
     clocks: Clocks,
+    has_clock_fault: bool,
+    stopped: Option<Stopped>,
+    undo: Vec<Command>,
 }
 
 impl Sidecar {
-    async fn execute(&mut self, request: Request) -> Result<Effect, Box<dyn Error>> {
-        let init = || Process::find(1).map(|init| init.identity).ok_or("the container has no process");
+    pub fn new(target: Option<String>) -> io::Result<Sidecar> {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build()?;
+        let (filters, blocked, packets, clocks, has_clock_fault, stopped, undo) = Default::default();
+        Ok(Sidecar { runtime, target, filters, blocked, packets, clocks, has_clock_fault, stopped, undo })
+    }
+
+    /// Answers requests until their stream ends.
+    pub fn answer(&mut self, requests: impl Read, mut replies: impl Write) -> io::Result<()> {
+        for line in BufReader::new(requests).lines() {
+            let request = serde_json::from_str(&line?)?;
+            let is_kill = matches!(request, Request::Kill);
+            let reply: Reply = self.execute(request).map_err(|error| error.to_string());
+            replies.write_all(format!("{}\n", serde_json::to_string(&reply)?).as_bytes())?;
+            if let Some(stopped) = self.stopped.take_if(|_| is_kill) {
+                stopped.kill();
+            }
+        }
+        Ok(())
+    }
+
+    /// Ends all faults. Nobody is left to hear of an error.
+    pub fn heal(mut self) {
+        self.stopped = None;
+        if self.has_clock_fault {
+            let _ = self.execute(Request::SetClock(None));
+        }
+        if let Ok(leader) = self.leader() {
+            self.undo.iter().rev().for_each(|command| drop(target::run_like(leader, command)));
+        }
+        if self.target.is_none() {
+            let _ = self.disturb(None);
+            remove_leftovers();
+        }
+    }
+
+    /// The first process of the container.
+    fn leader(&self) -> Result<Identity, &'static str> {
+        let leader = match &self.target {
+            Some(container) => target::processes(container).first().copied(),
+            None => Process::find(1).map(|init| init.identity),
+        };
+        leader.ok_or("the container has no process")
+    }
+
+    fn execute(&mut self, request: Request) -> Result<Effect, Box<dyn Error>> {
         let mut effect = Effect::default();
         match request {
             Request::Network { own, blocked, packets } => {
-                let counts = self.block(&own, &blocked);
-                effect.blocked = counts.map_err(|error| format!("packet filter (nftables): {error}"))?;
+                let filtered = self.block(&own, &blocked, &mut effect);
+                filtered.map_err(|error| format!("packet filter (nftables): {error}"))?;
                 effect.affected = self.disturb(packets)?;
             }
-            Request::SetClock(fault) => effect.clock_offset = self.clocks.skew(&me(), init()?, fault).await?,
-            Request::ReadClock => effect.clock_offset = self.clocks.clock(&me(), init()?).await?,
+            Request::SetClock(fault) => {
+                self.has_clock_fault = true;
+                // Correcting the clock of a container that has ended is no error.
+                if fault.is_some() || self.leader().is_ok() {
+                    effect.clock_offset =
+                        self.runtime.block_on(self.clocks.skew(&me(), self.leader()?, fault))?;
+                }
+            }
+            Request::ReadClock => {
+                if let Ok(leader) = self.leader() {
+                    effect.clock_offset = self.runtime.block_on(self.clocks.clock(&me(), leader))?;
+                }
+            }
+            Request::Kill | Request::Pause => {
+                let container = self.target.as_ref().ok_or("this sidecar has no target container")?;
+                let stopped = self.stopped.take().map_or_else(|| Stopped::new(container), Ok)?;
+                effect.processes.clone_from(&self.stopped.insert(stopped).processes);
+            }
+            Request::Resume => self.stopped = None,
+            Request::Undo(commands) => self.undo = commands,
         }
         Ok(effect)
     }
@@ -65,26 +129,28 @@ impl Sidecar {
         &mut self,
         own: &[IpAddr],
         wanted: &BTreeSet<(Block, IpAddr)>,
-    ) -> io::Result<Vec<(IpAddr, u64)>> {
-        let mut counts = Vec::new();
+        effect: &mut Effect,
+    ) -> io::Result<()> {
         let before = self.blocked.clone();
         for &(block, peer) in wanted.iter().filter(|rule| !before.contains_key(rule)) {
             match block {
                 Block::Reset => self.filter(block, peer)?.reject_from(&[peer])?,
-                Block::Drop | Block::Outbound => self.filter(block, peer)?.drop_from(&[peer])?,
+                _ => self.filter(block, peer)?.drop_from(&[peer])?,
             }
             self.blocked.insert((block, peer), 0);
             if block == Block::Outbound {
                 drop_waiting_packets(peer)?;
             }
             if let (Block::Reset, Ok(mut connections)) = (block, Connections::open()) {
-                counts.push((peer, connections.end_between(own, &[peer])?));
+                effect.blocked.push((peer, connections.end_between(own, &[peer])?));
             }
         }
         for ((block, peer), reported) in before {
             let count = self.filter(block, peer)?.dropped(peer)?;
-            if block != Block::Outbound {
-                counts.push((peer, count.saturating_sub(reported)));
+            match block {
+                Block::Drop | Block::Reset => effect.blocked.push((peer, count.saturating_sub(reported))),
+                Block::Replies => effect.withheld.push((peer, count.saturating_sub(reported))),
+                Block::Outbound => {}
             }
             if wanted.contains(&(block, peer)) {
                 self.blocked.insert((block, peer), count);
@@ -93,7 +159,7 @@ impl Sidecar {
                 self.blocked.remove(&(block, peer));
             }
         }
-        Ok(counts)
+        Ok(())
     }
 
     fn filter(&mut self, block: Block, peer: IpAddr) -> io::Result<&mut Filter> {
@@ -102,7 +168,12 @@ impl Sidecar {
             Entry::Vacant(entry) => {
                 let name = table_name(block);
                 let table = if peer.is_ipv4() { Table::v4(&name) } else { Table::v6(&name) };
-                entry.insert(Filter::of(if block == Block::Outbound { table.outbound() } else { table })?)
+                entry.insert(Filter::of(match block {
+                    Block::Drop | Block::Reset => table,
+                    Block::Outbound => table.outbound(),
+                    // Dropping a datagram here would fail its `send`, which no partition does.
+                    Block::Replies => table.outbound().only_tcp(),
+                })?)
             }
         })
     }
@@ -150,8 +221,8 @@ fn table_name(block: Block) -> String {
 
 /// Removes what a killed sidecar has left in this namespace. A kernel that refuses this refuses the next fault too,
 /// which reports it.
-fn remove_leftovers() {
-    for name in [Block::Drop, Block::Reset, Block::Outbound].map(table_name) {
+pub(super) fn remove_leftovers() {
+    for name in [Block::Drop, Block::Reset, Block::Outbound, Block::Replies].map(table_name) {
         let _ = filter::remove(&name);
     }
     let _ = filter::remove(PACKETS);

@@ -45,7 +45,7 @@ pub fn of(trials: &[TrialSpec], store: &Path) -> Result<Subject, String> {
     match &first.cluster {
         // The system under test is in this program.
         None => drop(identity.insert("this program".into(), this_build().into())),
-        Some(cluster) if cluster.external || cluster.has_units() => {
+        Some(cluster) if first.testbed().can().shared || cluster.has_units() => {
             unseen = Some("the cluster is not started by Elenchus")
         }
         Some(_) => {}

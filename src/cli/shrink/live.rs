@@ -4,7 +4,7 @@ use super::ShrinkArgs;
 use crate::cli::broken;
 use crate::cli::exit::Exit;
 use crate::files::file;
-use crate::plan::{Testbed, TrialSpec};
+use crate::plan::TrialSpec;
 use crate::registry::Registry;
 use crate::reproduce::shrink::live::{self, Budget, Original, Runs, Shrunk, Stop, Tally, Template};
 use crate::store::heal;
@@ -102,7 +102,7 @@ fn permitted(args: &ShrinkArgs, mut original: Original) -> Result<Original, Stri
         return Err("--jobs: only simulated trials can run in parallel".into());
     }
     let has_units = plan.cluster.as_ref().is_some_and(|cluster| cluster.has_units());
-    if (plan.testbed() == Testbed::External || has_units) && !args.live.external {
+    if (plan.testbed().can().shared || has_units) && !args.live.external {
         let cluster = if has_units { "systemd units" } else { "an external cluster" };
         return Err(format!(
             "this trial ran on {cluster}, and shrinking would repeat its writes and faults there many times; \

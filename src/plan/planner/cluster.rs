@@ -1,7 +1,7 @@
 //! Where the nodes of a trial run, and whether that is possible.
 
 use super::{Impossible, impossible};
-use crate::plan::TrialSpec;
+use crate::plan::{Testbed, TrialSpec};
 use crate::settings::{Campaign, Nodes};
 use elenchus_core::host::IsolationRequest;
 use elenchus_core::process::NodeId;
@@ -19,6 +19,9 @@ pub(super) fn isolation(campaign: &Campaign) -> IsolationRequest {
 /// The nodes that the campaign names, or else its description, or else the protocol's default.
 pub(super) fn nodes(campaign: &Campaign, protocol: &Protocol) -> Result<Vec<NodeId>, Impossible> {
     let testbed = campaign.testbed();
+    if let Some(cluster) = campaign.cluster.as_ref().filter(|_| testbed == Testbed::Kubernetes) {
+        check_pods(campaign, cluster)?;
+    }
     let names = match (&campaign.nodes, testbed.listed_nodes(campaign.cluster.as_ref())) {
         (Some(nodes), _) => nodes.0.clone(),
         // The name of a node that Elenchus starts becomes part of paths and commands.
@@ -29,6 +32,25 @@ pub(super) fn nodes(campaign: &Campaign, protocol: &Protocol) -> Result<Vec<Node
         (None, None) => return Ok(NodeId::numbered(super::protocol::nodes(protocol))),
     };
     Ok(names.iter().map(|name| NodeId::new(name)).collect())
+}
+
+/// Pods are selected only for a description without mistakes, so those come first.
+fn check_pods(campaign: &Campaign, cluster: &ClusterDescription) -> Result<(), Impossible> {
+    cluster.check().and_then(|()| cluster.client.check_proxied()).map_err(refuse)?;
+    if campaign.nodes.is_some() {
+        return Err(impossible(
+            "nodes",
+            "the selectors in [cluster.kubernetes] choose the nodes: remove this setting",
+        ));
+    }
+    match cluster.kubernetes.iter().all(|kubernetes| kubernetes.selected.is_empty()) {
+        true => Err(impossible("cluster", "kubernetes: the pods could not be listed")),
+        false => Ok(()),
+    }
+}
+
+fn refuse(mistake: InvalidDescription) -> Impossible {
+    impossible("cluster", format!("{}: {}", mistake.key, mistake.what))
 }
 
 /// Refuses faults on an external node whose name would be read as an instance. Without faults such
@@ -75,8 +97,6 @@ pub(super) fn described(
             )),
         };
     };
-    let refuse =
-        |absurd: InvalidDescription| impossible("cluster", format!("{}: {}", absurd.key, absurd.what));
     description.check().map_err(refuse)?;
     for (key, variable) in description.secrets() {
         if std::env::var(variable).is_err() {
@@ -88,7 +108,7 @@ pub(super) fn described(
         return Err(impossible("nodes", "`nodes` in [cluster.compose] names the nodes: remove this setting"));
     }
     let can = campaign.testbed().can();
-    strangers(description, nodes, can.starts_nodes)?;
+    strangers(description, nodes)?;
     description.check_on(nodes).map_err(refuse)?;
     for (prefix, section) in description.sections() {
         if let Some(user) = section.user.filter(|_| can.local_processes) {
@@ -153,11 +173,7 @@ fn reached(
 }
 
 /// Refuses names that are not nodes, and nodes without an address.
-fn strangers(
-    description: &ClusterDescription,
-    nodes: &[NodeId],
-    starts_nodes: bool,
-) -> Result<(), Impossible> {
+fn strangers(description: &ClusterDescription, nodes: &[NodeId]) -> Result<(), Impossible> {
     let known = |name: &&String| nodes.iter().any(|node| node.as_str() == name.as_str());
     let keyed = [("node", description.node.keys().find(|name| !known(name)))];
     let keyed =
@@ -169,7 +185,7 @@ fn strangers(
             return Err(impossible("cluster", what));
         }
     }
-    if !starts_nodes
+    if description.external
         && let Some(node) = nodes.iter().find(|node| !description.addresses.contains_key(node.as_str()))
     {
         return Err(impossible("cluster", format!("addresses: {node} has no address")));

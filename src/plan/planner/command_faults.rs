@@ -33,7 +33,7 @@ pub(super) fn used(
         for role in roles(plan, kind) {
             check(fault, cluster, role).map_err(refuse)?;
         }
-        if fault.restart && (cluster.compose.is_some() || cluster.has_images()) {
+        if fault.restart && cluster.has_containers() {
             return Err(refuse((
                 "restart",
                 "commands run inside the container, so it must be running".into(),

@@ -39,7 +39,7 @@ mod workload;
 
 pub use crate::settings::Impossible;
 
-use crate::plan::{CampaignPlan, Testbed, TransactionShape, TrialSpec, lease_ttl, this_build};
+use crate::plan::{CampaignPlan, TransactionShape, TrialSpec, lease_ttl, this_build};
 use crate::registry::{self, Registry, SystemEntry};
 use crate::settings::quantity::Span;
 use crate::settings::{Campaign, Settings, Values};
@@ -380,7 +380,7 @@ fn retry_reads(campaign: &Campaign) -> Result<Option<Span>, Impossible> {
 /// Only on a cluster that others use must the keys be under one prefix by default.
 fn key_prefix(campaign: &Campaign) -> Result<Option<String>, Impossible> {
     let Some(prefix) = &campaign.key_prefix else {
-        return Ok((campaign.testbed() == Testbed::External).then(|| "elenchus/".into()));
+        return Ok(campaign.testbed().can().shared.then(|| "elenchus/".into()));
     };
     campaign.testbed().can().key_prefix.map_err(|why| impossible("key-prefix", why))?;
     // Keys become parts of URLs and paths.

@@ -23,7 +23,7 @@ pub(crate) fn with<T: Serialize + DeserializeOwned>(
     let directory = tempfile::TempDir::with_prefix("elenchus-replay-");
     let directory = directory.map_err(|error| format!("cannot create a temporary directory: {error}"))?;
     let folder = directory.path();
-    if !plan.testbed().can().starts_nodes {
+    if plan.testbed() == crate::plan::Testbed::External {
         return connect(plan, folder, body);
     }
     let plan = TrialSpec {

@@ -10,6 +10,7 @@ use elenchus_core::fault::{FaultId, Proof};
 use elenchus_core::outcome::Cause;
 use elenchus_core::process::NodeId;
 use elenchus_host::docker::NOT_RUNNING;
+use elenchus_host::kubernetes::PodMachines;
 use elenchus_systems::described::DescribedSystem;
 use elenchus_systems::described::command::{UserCommand, one_line};
 use futures_util::future::join_all;
@@ -29,6 +30,8 @@ pub(crate) struct CommandFaults {
     journal: Rc<UndoJournal>,
     /// Where `elenchus heal` must run the commands of each node.
     places: BTreeMap<NodeId, Place>,
+    /// The pods, whose sidecars run those commands if the lease expires.
+    lease: Option<Rc<PodMachines>>,
     /// What gives those commands the private `/tmp` of their instance.
     prefixes: BTreeMap<NodeId, Vec<String>>,
     /// The faults whose `heal` could not run, because their container was down or paused.
@@ -67,6 +70,7 @@ impl CommandFaults {
             system,
             journal,
             places,
+            lease: None,
             prefixes,
             deferred: RefCell::default(),
             failed_before: RefCell::default(),
@@ -76,6 +80,24 @@ impl CommandFaults {
     /// The same faults, whose nodes are in these places.
     pub fn with_places(self, places: Vec<(NodeId, Place)>) -> Self {
         CommandFaults { places: places.into_iter().collect(), ..self }
+    }
+
+    /// The same faults, which these pods heal by themselves if the controller is gone.
+    pub fn with_lease(self, pods: Rc<PodMachines>) -> Self {
+        CommandFaults { lease: Some(pods), ..self }
+    }
+
+    async fn record(&self, instance: &NodeId, undo: Undo) -> Result<(), Cause> {
+        self.journal.record(undo.clone())?;
+        let Some(pods) = &self.lease else { return Ok(()) };
+        let (argv, env) = undo.command.resolved(undo.limit.0)?;
+        pods.undo_on_expiry(instance, &undo.description, Some((argv, env, undo.limit.0))).await
+    }
+
+    async fn close(&self, instance: &NodeId, description: &str) -> Result<(), Cause> {
+        self.journal.close(description)?;
+        let Some(pods) = &self.lease else { return Ok(()) };
+        pods.undo_on_expiry(instance, description, None).await
     }
 
     /// The phases during which instances are down, by fault.
@@ -98,7 +120,7 @@ impl CommandFaults {
         if phase == FaultPhase::Inject {
             if let Some(heal) = &fault.heal {
                 let prefix = self.prefixes.get(instance).map_or(&[][..], Vec::as_slice);
-                self.journal.record(Undo {
+                let undo = Undo {
                     description: description.clone(),
                     command: self.system.invocation(heal, instance, &[], &fault.env)?.prefixed(prefix),
                     directory: self.system.machine(instance).1.into(),
@@ -109,11 +131,12 @@ impl CommandFaults {
                         .or(self.places.get(&instance.node()))
                         .cloned()
                         .ok_or("its host is unknown")?,
-                })?;
+                };
+                self.record(instance, undo).await?;
             }
             return match self.command(fault, ("inject", &fault.inject), instance, fault.timeout.0).await {
                 Err(why) if why.0.ends_with(NOT_RUNNING) => {
-                    self.journal.close(&description).map(|()| proof(false, NOT_RUNNING.into()))
+                    self.close(instance, &description).await.map(|()| proof(false, NOT_RUNNING.into()))
                 }
                 ran => Ok(proof(fault.proof.is_none(), ran?)),
             };
@@ -132,7 +155,7 @@ impl CommandFaults {
             }
             ran => {
                 let text = ran?;
-                self.journal.close(&description).map(|()| proof(false, text))
+                self.close(instance, &description).await.map(|()| proof(false, text))
             }
         }
     }

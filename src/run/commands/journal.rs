@@ -54,7 +54,7 @@ impl Undo {
         }
         match self.command.run(host, &self.directory, self.limit.0).await {
             // The container is removed next.
-            Err(why) if why.0 == NOT_RUNNING => Ok(()),
+            Err(why) if why.0 == NOT_RUNNING && self.place.has_lost_its_cluster() => Ok(()),
             ran => ran.map(drop),
         }
     }

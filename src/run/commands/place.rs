@@ -4,6 +4,7 @@ use elenchus_core::LocalFuture;
 use elenchus_core::host::{Host, Ran};
 use elenchus_core::outcome::Cause;
 use elenchus_host::docker::{Container, Engine};
+use elenchus_host::kubernetes::PodContainer;
 use elenchus_host::ssh::client::Access;
 use elenchus_host::ssh::system_host;
 use elenchus_systems::described::LocalHost;
@@ -23,6 +24,8 @@ pub(crate) enum Place {
     Host { access: Box<Access>, sudo: bool },
     /// A container of the Docker engine at this address.
     Container { host: String, id: String },
+    /// A container of a Kubernetes pod.
+    Pod(PodContainer),
     /// A Compose project on such an engine. Its entry has no command: the project is removed.
     Project { host: String, name: String },
 }
@@ -30,7 +33,7 @@ pub(crate) enum Place {
 impl Place {
     /// Whether the cluster ended with its trial. A command that needs its nodes then fails, however often it runs.
     pub(super) fn has_lost_its_cluster(&self) -> bool {
-        !matches!(self, Place::ThisMachine | Place::Project { .. })
+        !matches!(self, Place::ThisMachine | Place::Project { .. } | Place::Pod(_))
     }
 
     /// The machine, once it is known to be reachable.
@@ -40,6 +43,7 @@ impl Place {
                 Ok(Box::new(Container { engine: Engine::connect(host.clone()).await?, id: id.clone() }))
             }
             Place::ThisMachine | Place::Project { .. } => Ok(Box::new(LocalHost)),
+            Place::Pod(container) => Ok(Box::new(container.clone())),
             Place::TrialNetwork => Ok(Box::new(Offline)),
             Place::Host { access, sudo } => {
                 let host = system_host((**access).clone(), *sudo).map_err(|error| error.to_string())?;

@@ -3,6 +3,7 @@
 use super::Finding;
 use crate::plan::Testbed;
 use elenchus_host::agent::Availability;
+use elenchus_host::kubernetes::DELETE_POD;
 use elenchus_host::local::isolation::Refusal;
 use elenchus_host::local::resources::freezer;
 use elenchus_host::local::{connections, disk, packets, probe, resources, vdso};
@@ -35,7 +36,9 @@ pub fn faults_on(testbed: Testbed) -> Vec<Finding> {
             }
         }
     };
-    FaultKind::builtin().filter(|fault| fault.definition().is_on_machines).map(finding).collect()
+    // `delete-pod` says nothing about a machine.
+    let is_relevant = |fault: &FaultKind| fault.definition().is_on_machines && fault.as_str() != DELETE_POD;
+    FaultKind::builtin().filter(is_relevant).map(finding).collect()
 }
 
 /// Whether each node can have a network namespace, as root or in a user namespace.

@@ -54,7 +54,8 @@ pub fn isolation(campaign: &Campaign, machine: &[Finding]) -> Option<Finding> {
 /// The programs that the description of a cluster runs on this machine.
 pub(crate) fn programs(description: &ClusterDescription, testbed: Testbed, folder: &Path) -> Vec<Finding> {
     // Programs of nodes on SSH hosts are checked there. Those of containers are in their images.
-    let is_elsewhere = testbed.can().ssh || matches!(testbed, Testbed::Compose | Testbed::Images);
+    let is_elsewhere =
+        testbed.can().ssh || matches!(testbed, Testbed::Compose | Testbed::Images | Testbed::Kubernetes);
     let sections = if is_elsewhere { Vec::new() } else { description.sections() };
     let nodes = sections.iter().flat_map(|(_, section)| programs_of(section));
     let client = description.client.requires().into_iter().filter(|program| !is_created_by_trial(program));
@@ -132,7 +133,7 @@ pub fn unchecked(description: &ClusterDescription, testbed: Testbed, has_require
         };
         unchecked.push(format!("the programs that the scripts in {} run{hint}", keys.join(", ")));
     }
-    if !testbed.can().starts_nodes || description.client.program().is_some() {
+    if testbed == Testbed::External || description.client.program().is_some() {
         unchecked.push("whether the client connects and works; `elenchus client check` tests that".into());
     }
     unchecked

@@ -61,8 +61,18 @@ impl<W: Workload + ?Sized> LiveWorld<W> {
         nodes: &[NodeId],
         concurrency: u32,
     ) -> LiveWorld<W> {
+        LiveWorld::with_tasks((runtime, LocalSet::new()), workload, connector, nodes, concurrency)
+    }
+
+    /// As [`LiveWorld::new`], on a runtime whose tasks must go on.
+    pub(super) fn with_tasks(
+        (runtime, tasks): (Runtime, LocalSet),
+        workload: Rc<W>,
+        connector: Rc<dyn Connector>,
+        nodes: &[NodeId],
+        concurrency: u32,
+    ) -> LiveWorld<W> {
         let (wake, wakes) = unbounded_channel();
-        let tasks = LocalSet::new();
         let clients = Clients::start(&tasks, workload, connector, nodes, concurrency, &wake);
         LiveWorld {
             runtime,

@@ -66,6 +66,9 @@ impl<'a> Setup<'a> {
         if selection.binary.is_some() && about.program.is_empty() {
             return Err("--binary: the campaign has no `program` in `[about]` to replace".into());
         }
+        if let Some(Err(why)) = setup.merged.campaign.cluster.as_mut().map(crate::run::kubernetes::select) {
+            return Err(why.to_string());
+        }
         let can = setup.campaign().testbed().can();
         if selection.binary.is_some() && !can.starts_nodes {
             return Err("--binary: the cluster is already running".into());
@@ -213,6 +216,12 @@ impl<'a> Setup<'a> {
             for (name, role) in &mut cluster.role {
                 role.user = found.role.get(name).and_then(|role| role.user.clone());
             }
+            if found.kubernetes.is_some() {
+                cluster.kubernetes.clone_from(&found.kubernetes);
+                for (role, found) in cluster.role.values_mut().zip(found.role.values()) {
+                    role.nodes.clone_from(&found.nodes);
+                }
+            }
         }
         campaign.test_count = None;
         let file = self.file.map(|path| path.display().to_string());
@@ -253,6 +262,7 @@ impl<'a> Setup<'a> {
         self.check_programs(&plan.trials[0])?;
         plan.trials.iter().try_for_each(|trial| self.check_images(trial))?;
         crate::run::compose::check(&plan.trials).map_err(|why| why.to_string())?;
+        crate::run::kubernetes::check(&plan.trials)?;
         let version = self.version();
         for server in plan.trials.iter_mut().filter_map(|trial| trial.server.as_mut()) {
             server.version.clone_from(&version);

@@ -6,6 +6,7 @@ pub mod bundled;
 mod compose;
 pub mod described;
 mod external;
+mod kubernetes;
 pub(super) mod local;
 pub(crate) mod maelstrom;
 mod memory;
@@ -69,6 +70,8 @@ pub enum TestbedChoice {
     Ssh,
     /// The containers of the compose file or of the images that the plan's cluster names.
     Compose,
+    /// The pods that the plan's cluster selects.
+    Kubernetes,
     /// Simulated nodes and time.
     Simulated {
         /// Whether the nodes' traces are kept.
@@ -86,6 +89,7 @@ impl TestbedChoice {
             Testbed::Bundled | Testbed::Local => None,
             Testbed::Hosts => Some(TestbedChoice::Ssh),
             Testbed::Compose | Testbed::Images => Some(TestbedChoice::Compose),
+            Testbed::Kubernetes => Some(TestbedChoice::Kubernetes),
             Testbed::External => Some(TestbedChoice::External),
         }
     }
@@ -98,6 +102,7 @@ impl TestbedChoice {
             TestbedChoice::External => Box::new(external::External::default()),
             TestbedChoice::Ssh => Box::new(ssh::Ssh::default()),
             TestbedChoice::Compose => Box::new(compose::Containers::default()),
+            TestbedChoice::Kubernetes => Box::new(kubernetes::Pods::default()),
             TestbedChoice::Simulated { traced } => Box::new(simulated::Simulated::new(traced)),
         }
     }
@@ -105,8 +110,10 @@ impl TestbedChoice {
 
 /// Lets the testbed of a checked trial add verdicts from its own files, and apply its own rules to the others.
 pub(crate) fn review(folder: &Path, plan: &TrialSpec, verdicts: &mut Vec<Verdict>) {
-    if plan.testbed() == Testbed::Maelstrom {
-        maelstrom::verdicts::review(folder, plan, verdicts);
+    match plan.testbed() {
+        Testbed::Maelstrom => maelstrom::verdicts::review(folder, plan, verdicts),
+        Testbed::Kubernetes => kubernetes::review(folder, verdicts),
+        _ => {}
     }
 }
 

@@ -1,6 +1,6 @@
-//! Nodes that the trial itself starts and stops, on this machine, on SSH hosts or in containers.
+//! Nodes whose processes the trial controls: on this machine, on SSH hosts, in containers or in pods.
 
-use super::described::set_up_sql;
+use super::described::{set_up_sql, spare_other_data};
 use crate::run::any_workload::AnyWorkload;
 use crate::run::commands::CommandFaults;
 use crate::run::context::Trial;
@@ -42,6 +42,9 @@ impl Nodes {
         let is_started = world.block_on(async {
             let started = within_limit(plan, setup, async |setup| {
                 start_nodes(cluster, &**system, described.as_deref(), plan, setup).await?;
+                if let Some(described) = described.as_deref().filter(|_| plan.testbed().can().shared) {
+                    spare_other_data(described, plan).await?;
+                }
                 set_up_sql(sql.as_deref(), setup).await?;
                 setup.line(PREPARING);
                 prepare(&**workload, &**connector, plan, tokio::time::sleep).await?;

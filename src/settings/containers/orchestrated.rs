@@ -5,10 +5,12 @@
 use super::{prefer_program_names, remove_everywhere, role_names};
 use crate::settings::layers::{self, Table, string};
 use crate::settings::running;
+use elenchus_nemeses::FaultKind;
 use toml::de::DeValue;
 
 /// The tables that hand the nodes to an orchestrator.
-const ORCHESTRATORS: [&str; 1] = ["cluster.compose"];
+const ORCHESTRATORS: [&str; 2] = ["cluster.compose", KUBERNETES];
+const KUBERNETES: &str = "cluster.kubernetes";
 
 /// The keys of `[cluster]` and of its roles that say how a node runs.
 const HOW_NODES_RUN: [&str; 17] = [
@@ -67,6 +69,11 @@ pub(in crate::settings) fn adapt(
     }
 
     let mut kept = role_names(placed);
+    if let Some(kubernetes) = layers::get(placed, KUBERNETES) {
+        let roles = kubernetes.get_ref().get("role").and_then(|roles| roles.get_ref().as_table());
+        kept.extend(roles.into_iter().flat_map(|roles| roles.keys()).map(ToString::to_string));
+        leave_set_up(base);
+    }
     if kept.is_empty() {
         kept = roles_with(base, "clients", true);
     }
@@ -79,9 +86,30 @@ pub(in crate::settings) fn adapt(
     Ok(())
 }
 
+/// Removes what would set up or maintain a cluster that was there before the trial. A hunt must not compact it, so a
+/// command fault runs only if it is named.
+fn leave_set_up(campaign: &mut Table) {
+    remove_everywhere(campaign, &["setup", "wait", "ready"]);
+    let is_command = |name: &str| matches!(name.parse(), Ok(FaultKind::Command(_)));
+    layers::table_mut(campaign, "nemesis")
+        .into_iter()
+        .for_each(|it| layers::retain(it, |key| key == "faults" || !is_command(key)));
+    let drawn = layers::table_mut(campaign, "vary").and_then(|vary| vary.get_mut("nemesis"));
+    if let Some(DeValue::Array(faults)) = drawn.map(|faults| faults.get_mut()) {
+        *faults =
+            faults.iter().filter(|it| !it.get_ref().as_str().is_some_and(is_command)).cloned().collect();
+    }
+}
+
 /// Completes the roles that a file has added to an [adapted](adapt) campaign, usually for a load balancer: those
 /// that get faults are the servers.
 pub(in crate::settings) fn complete_roles(campaign: &mut Table) {
+    if let [only] = &role_names(campaign)[..]
+        && layers::get(campaign, "cluster.kubernetes.role").is_none()
+        && let Some(pods) = layers::remove(campaign, "cluster.kubernetes.pods")
+    {
+        layers::set(campaign, &format!("{KUBERNETES}.role.{only}"), pods.into_inner());
+    }
     let balancers = roles_with(campaign, "faults", false);
     let mut servers = role_names(campaign);
     servers.retain(|role| !balancers.contains(role));

@@ -21,6 +21,7 @@ pub mod probe;
 pub mod template;
 
 use crate::exec::{self, Program};
+use crate::proxy::{Access, Dialer};
 use crate::sql::SqlConnector;
 use client::{AnyConnector, ClientNodes};
 use description::{ClusterDescription, Content, RoleDescription, Secret};
@@ -49,6 +50,8 @@ pub struct DescribedSystem {
     variables: Vec<NodeVariables>,
     placements: Vec<Placement>,
     connector: Rc<dyn AnyConnector>,
+    /// How probes reach the nodes, if not directly.
+    dialer: Option<Dialer>,
     /// Nodes that were added to the running cluster.
     joined: RefCell<BTreeSet<NodeId>>,
     /// The results of the `setup` commands that have succeeded. A second attempt continues after them.
@@ -106,6 +109,7 @@ impl DescribedSystem {
             variables,
             placements,
             connector,
+            dialer: None,
             joined: RefCell::default(),
             set_up: RefCell::default(),
         })
@@ -218,7 +222,8 @@ impl DescribedSystem {
 
     fn target(&self, me: usize) -> probe::Target<'_> {
         let placement = &self.placements[me];
-        probe::Target { host: &*placement.host, folder: &placement.folder, log: &placement.output }
+        let access = Access::to(&placement.node, &self.dialer);
+        probe::Target { host: &*placement.host, folder: &placement.folder, log: &placement.output, access }
     }
 
     fn filled(&self, me: usize, texts: &[String]) -> Vec<String> {

@@ -3,6 +3,7 @@
 
 use super::description::{LeaderProbe, Ready};
 use crate::http::{self, Connection};
+use crate::proxy::Access;
 use elenchus_core::host::{Host, Ran};
 use elenchus_core::outcome::Cause;
 use elenchus_core::system::Leadership;
@@ -24,6 +25,8 @@ pub(super) struct Target<'a> {
     pub folder: &'a Path,
     /// The file with its output there.
     pub log: &'a Path,
+    /// How requests reach it.
+    pub access: Access,
 }
 
 /// Tests whether the node answers; an error describes what is missing.
@@ -36,11 +39,11 @@ pub(super) async fn ready(
         Ready::Started => Ok(()),
         Ready::Tcp(address) => {
             let address = fill(address);
-            limited(tokio::net::TcpStream::connect(&address), &address, ANSWER_MAX).await.map(drop)
+            limited(target.access.connect(&address), &address, ANSWER_MAX).await.map(drop)
         }
         Ready::Http(url) => {
             let url = fill(url);
-            let answer = ask(&url, None, ANSWER_MAX).await?;
+            let answer = ask(&target.access, &url, None, ANSWER_MAX).await?;
             match answer.status {
                 200..=299 => Ok(()),
                 status => Err(format!("{url} answered with status {status}").into()),
@@ -68,7 +71,7 @@ pub(super) async fn leads(
 ) -> Result<Leadership, Cause> {
     let limit = leader.timeout.map_or(ANSWER_MAX, |span| span.0.max(ANSWER_MAX));
     let text = match (&leader.http, &leader.command) {
-        (Some(url), _) => ask(&fill(url), leader.post.clone(), limit).await?.body.to_vec(),
+        (Some(url), _) => ask(&target.access, &fill(url), leader.post.clone(), limit).await?.body.to_vec(),
         (None, Some(command)) => {
             run_within(&command.iter().map(&fill).collect::<Vec<_>>(), &target, limit).await?
         }
@@ -100,10 +103,16 @@ fn plain(value: &Value) -> String {
     value.as_str().map_or_else(|| value.to_string(), str::to_owned)
 }
 
-async fn ask(url: &str, post: Option<String>, limit: Duration) -> Result<http::Answer, Cause> {
+async fn ask(
+    access: &Access,
+    url: &str,
+    post: Option<String>,
+    limit: Duration,
+) -> Result<http::Answer, Cause> {
     let (address, path) = http::split_url(url)?;
     let request = async {
-        let mut connection = Connection::open(&address).await.map_err(|error| error.to_string())?;
+        let mut connection =
+            Connection::to(&access.endpoint(address)).await.map_err(|error| error.to_string())?;
         let answer = match post {
             Some(json) => connection.post(&path, json).await,
             None => connection.get(&path).await,

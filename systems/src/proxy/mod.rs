@@ -1,4 +1,5 @@
-//! The TCP proxy between the clients and the nodes, which injects the fault `connections`.
+//! The TCP proxy between the clients and the nodes, which injects the fault `connections`. With a [`Dialer`], it also
+//! leads to nodes that this machine has no route to.
 //!
 //! It listens on loopback, once for each address of a node, and knows no protocol. It runs in its own
 //! thread, so that it neither waits for the event loop nor delays it.
@@ -15,7 +16,7 @@ mod route;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use route::Endpoint;
+pub(crate) use route::{Access, Endpoint};
 
 use elenchus_core::cluster::HeldBack;
 use elenchus_core::fault_spec::ConnectionFault;
@@ -28,15 +29,23 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
+use std::pin::Pin;
 use std::sync::Arc;
 use std::thread::JoinHandle;
+use tokio::net::TcpStream;
 use tokio::runtime::{Builder, Handle};
 use tokio::sync::oneshot;
+
+/// Connects to a `host:port` of a node. After an error, nothing was sent.
+#[doc(hidden)]
+pub type Dialer =
+    Arc<dyn Fn(NodeId, String) -> Pin<Box<dyn Future<Output = io::Result<TcpStream>> + Send>> + Send + Sync>;
 
 /// The proxy of one trial. Dropping it closes all its connections.
 pub struct ConnectionProxy {
     runtime: Handle,
     seed: Seed,
+    pub(crate) dialer: Option<Dialer>,
     nodes: RefCell<BTreeMap<NodeId, Arc<NodeFaults>>>,
     /// The thread runs until the sender is dropped.
     thread: Option<(oneshot::Sender<()>, JoinHandle<()>)>,
@@ -52,7 +61,16 @@ impl ConnectionProxy {
             // A lookup of a host name cannot be cancelled, and must not delay the end of the trial.
             runtime.shutdown_background();
         })?;
-        Ok(ConnectionProxy { runtime: handle, seed, nodes: RefCell::default(), thread: Some((stop, thread)) })
+        let thread = Some((stop, thread));
+        Ok(ConnectionProxy { runtime: handle, seed, dialer: None, nodes: RefCell::default(), thread })
+    }
+
+    /// The same proxy, which reaches the nodes in this way.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_dialer(mut self, dialer: Dialer) -> ConnectionProxy {
+        self.dialer = Some(dialer);
+        self
     }
 
     /// Starts forwarding to a `host:port` of this node, and returns where the proxy listens for it.
@@ -64,7 +82,7 @@ impl ConnectionProxy {
         let new = || Arc::new(NodeFaults::new(self.seed.stream(node.as_str())));
         let faults = self.nodes.borrow_mut().entry(node.clone()).or_insert_with(new).clone();
         let _inside = self.runtime.enter();
-        let route = Route::start(address, faults);
+        let route = Route::start(address, Access::to(node, &self.dialer), faults);
         route.map_err(|error| format!("the proxy for {node} cannot listen on loopback: {error}").into())
     }
 

@@ -5,9 +5,9 @@
 //! therefore connect to the node before they connect to the proxy ([`Endpoint::dial`]). For all others, the
 //! proxy stops listening while the node cannot be reached.
 
-use super::ConnectionProxy;
 use super::faults::NodeFaults;
 use super::relay::{relay, reset};
+use super::{ConnectionProxy, Dialer};
 use crate::tls::{Stream, encrypt};
 use elenchus_core::outcome::Cause;
 use elenchus_core::process::NodeId;
@@ -29,26 +29,49 @@ const RETRY_PAUSE: Duration = Duration::from_millis(25);
 /// After this time, a connection that a client dialled and never claimed is closed.
 const UNCLAIMED_MAX: Duration = Duration::from_secs(1);
 
+/// How connections reach one node: directly, by default.
+#[derive(Clone, Default)]
+pub(crate) struct Access(Option<(NodeId, Dialer)>);
+
+impl Access {
+    pub fn to(node: &NodeId, dialer: &Option<Dialer>) -> Access {
+        Access(dialer.clone().map(|dialer| (node.node(), dialer)))
+    }
+
+    pub async fn connect(&self, address: &str) -> io::Result<TcpStream> {
+        match &self.0 {
+            Some((node, dialer)) => dialer(node.clone(), address.to_owned()).await,
+            None => TcpStream::connect(address).await,
+        }
+    }
+
+    /// The endpoint of a probe, which no fault affects.
+    pub fn endpoint(&self, address: String) -> Endpoint {
+        Endpoint { access: self.clone(), ..Endpoint::direct(address) }
+    }
+}
+
 /// Where a built-in client connects. It keeps the node's own address, for TLS and the `Host` header.
 #[derive(Clone)]
 pub(crate) struct Endpoint {
     /// The node's `host:port`.
     pub address: String,
+    /// How it is reached without a route.
+    access: Access,
     route: Option<Arc<Route>>,
     tls: Option<TlsConnector>,
 }
 
 impl Endpoint {
     pub fn direct(address: String) -> Endpoint {
-        Endpoint { address, route: None, tls: None }
+        Endpoint { address, access: Access::default(), route: None, tls: None }
     }
 
     /// The endpoint of a node, through the proxy if the trial has one.
     pub fn new(node: &NodeId, address: String, proxy: Option<&ConnectionProxy>) -> Result<Endpoint, Cause> {
         Ok(Endpoint {
             route: proxy.map(|proxy| proxy.route(node, &address)).transpose()?,
-            address,
-            tls: None,
+            ..Endpoint::direct(address)
         })
     }
 
@@ -61,7 +84,7 @@ impl Endpoint {
     pub async fn connect(&self) -> io::Result<Stream> {
         let stream = match self.dial().await? {
             Some(proxy) => TcpStream::connect(proxy).await?,
-            None => TcpStream::connect(&self.address).await?,
+            None => self.access.connect(&self.address).await?,
         };
         stream.set_nodelay(true)?;
         match &self.tls {
@@ -74,7 +97,7 @@ impl Endpoint {
     /// `None` without a proxy.
     pub async fn dial(&self) -> io::Result<Option<SocketAddr>> {
         let Some(route) = &self.route else { return Ok(None) };
-        let node = TcpStream::connect(&self.address).await?.into_std()?;
+        let node = route.access.connect(&self.address).await?.into_std()?;
         route.dialled().push((Instant::now(), node));
         Ok(Some(route.local))
     }
@@ -91,6 +114,7 @@ pub(super) struct Route {
     pub local: SocketAddr,
     /// The node's `host:port`.
     target: String,
+    access: Access,
     faults: Arc<NodeFaults>,
     /// Connections to the node whose clients are about to connect. They are interchangeable.
     dialled: Mutex<Vec<(Instant, std::net::TcpStream)>>,
@@ -99,11 +123,17 @@ pub(super) struct Route {
 
 impl Route {
     /// Must be called inside the proxy's runtime.
-    pub fn start(target: &str, faults: Arc<NodeFaults>) -> io::Result<Arc<Route>> {
+    pub fn start(target: &str, access: Access, faults: Arc<NodeFaults>) -> io::Result<Arc<Route>> {
         let listener = bind((Ipv4Addr::LOCALHOST, 0).into())?.listen(BACKLOG)?;
         let (local, target) = (listener.local_addr()?, target.to_owned());
-        let route =
-            Arc::new(Route { local, target, faults, dialled: Mutex::default(), unreachable: Notify::new() });
+        let route = Arc::new(Route {
+            local,
+            target,
+            access,
+            faults,
+            dialled: Mutex::default(),
+            unreachable: Notify::new(),
+        });
         tokio::spawn(route.clone().serve(listener));
         Ok(route)
     }
@@ -153,7 +183,7 @@ impl Route {
     }
 
     async fn connect_to_node(&self) -> io::Result<TcpStream> {
-        timeout(CONNECT_MAX, TcpStream::connect(&self.target)).await?
+        timeout(CONNECT_MAX, self.access.connect(&self.target)).await?
     }
 
     /// Listens again once the node does.

@@ -226,22 +226,28 @@ pub struct Table {
     family: u8,
     name: String,
     is_outbound: bool,
+    is_only_tcp: bool,
 }
 
 impl Table {
     /// The table of this name for IPv4.
     pub fn v4(name: &str) -> Table {
-        Table { family: IPV4, name: name.into(), is_outbound: false }
+        Table { family: IPV4, name: name.into(), is_outbound: false, is_only_tcp: false }
     }
 
     /// The table of this name for IPv6.
     pub fn v6(name: &str) -> Table {
-        Table { family: IPV6, name: name.into(), is_outbound: false }
+        Table { family: IPV6, name: name.into(), is_outbound: false, is_only_tcp: false }
     }
 
     /// The same table for the packets that this host sends: its drop rules match their destination.
     pub fn outbound(self) -> Table {
         Table { is_outbound: true, ..self }
+    }
+
+    /// The same table, whose drop rules match only TCP.
+    pub fn only_tcp(self) -> Table {
+        Table { is_only_tcp: true, ..self }
     }
 
     /// Whether it is for IPv4.
@@ -285,6 +291,7 @@ impl Table {
         let rule = self.filter(NEW_RULE, ACK | CREATE | APPEND);
         rule.text(RULE_TABLE, &self.name).text(RULE_CHAIN, CHAIN).nested(RULE_EXPRESSIONS, |m| {
             let m = match_address(m, source, self.is_outbound);
+            let m = if self.is_only_tcp { reset::match_tcp(m, source) } else { m };
             let m = expression(m, "counter", |m| m.attribute(1, &[0; 8]).attribute(COUNTER_PACKETS, &[0; 8]));
             expression(m, "immediate", |m| {
                 m.network(1, VERDICT_REGISTER).nested(2, |m| m.nested(DATA_VERDICT, |m| m.network(1, DROP)))

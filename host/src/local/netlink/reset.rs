@@ -37,16 +37,21 @@ impl Table {
     }
 }
 
+/// Matches only TCP, in the IP version of this address, for the expressions that follow.
+pub(super) fn match_tcp(message: Message, address: IpAddr) -> Message {
+    // The next-header field of IPv6; packets with extension headers do not match.
+    let protocol_offset = if address.is_ipv4() { 9 } else { 6 };
+    const TCP: u8 = 6;
+    const EQUAL: u32 = 0;
+    compare(load_byte(message, NETWORK_HEADER, protocol_offset), EQUAL, TCP)
+}
+
 /// Matches only TCP resets for the expressions that follow.
 fn match_resets(message: Message, source: IpAddr) -> Message {
-    // The next-header field of IPv6; packets with extension headers are rejected like all others.
-    let protocol_offset = if source.is_ipv4() { 9 } else { 6 };
-    const TCP: u8 = 6;
     const FLAGS_OFFSET: u32 = 13;
     const RESET: u8 = 4;
-    const EQUAL: u32 = 0;
     const NOT_EQUAL: u32 = 1;
-    let message = compare(load_byte(message, NETWORK_HEADER, protocol_offset), EQUAL, TCP);
+    let message = match_tcp(message, source);
     let message = expression(load_byte(message, TRANSPORT_HEADER, FLAGS_OFFSET), "bitwise", |m| {
         m.network(1, REGISTER_1)
             .network(2, REGISTER_1)

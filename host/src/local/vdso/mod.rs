@@ -41,4 +41,5 @@ mod waits;
 
 pub use clocks::{ClockError, Clocks};
 pub use probe::{ProbeError, probe};
+pub(crate) use tracee::Tracee;
 pub use waits::functions_in as wall_clock_waits;

@@ -131,6 +131,16 @@ impl Tracee {
         Ok(tracee)
     }
 
+    /// Leaves the process stopped, and has the kernel send it SIGKILL when this thread ends. That also ends the first
+    /// process of this PID namespace, which ignores the signal from here.
+    pub fn kill_with_thread(self) {
+        for thread in self.stopped() {
+            // A thread that has ended meanwhile needs no signal.
+            let _ = ptrace::setoptions(Pid::from_raw(thread), Options::PTRACE_O_EXITKILL);
+        }
+        std::mem::forget(self);
+    }
+
     /// Stops the threads that are not yet stopped. Returns whether there were any.
     fn stop_new_threads(&mut self) -> Result<bool, TraceError> {
         let all = thread_ids(self.pid).ok_or(TraceError::Gone(self.pid))?;

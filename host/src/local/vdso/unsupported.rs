@@ -31,6 +31,19 @@ impl Clocks {
     }
 }
 
+/// A stopped process, of which there are none.
+#[cfg(target_os = "linux")]
+pub(crate) enum Tracee {}
+
+#[cfg(target_os = "linux")]
+impl Tracee {
+    pub fn new(_: i32, _: std::time::Instant) -> Result<Tracee, &'static str> {
+        Err("stopping the processes of a pod needs x86_64 or aarch64")
+    }
+
+    pub fn kill_with_thread(self) {}
+}
+
 /// None, since there are no clock faults here.
 pub fn wall_clock_waits(_: &Path) -> Vec<&'static str> {
     vec![]

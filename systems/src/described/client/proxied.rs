@@ -15,6 +15,7 @@ impl DescribedSystem {
     /// The same cluster, whose clients connect through this proxy. Probes and commands do not.
     #[doc(hidden)]
     pub fn with_proxy(mut self, proxy: &ConnectionProxy) -> Result<DescribedSystem, Cause> {
+        self.dialer.clone_from(&proxy.dialer);
         let description = &self.description;
         let with_clients = self.nodes.iter().filter(|instance| description.has_clients(instance));
         let names: Vec<NodeId> = with_clients.map(|instance| description.node_of(instance)).collect();
@@ -55,7 +56,7 @@ impl ClientSpec {
         };
         let Some((key, text)) = templates.iter().find(|(_, text)| is_mixed(text)) else { return Ok(()) };
         let what = format!(
-            "with the `connections` fault, {{ip}} and {{port.NAME}} refer to a proxy, but `{text}` uses \
+            "with the `connections` fault and on Kubernetes, {{ip}} and {{port.NAME}} refer to a proxy, but `{text}` uses \
              only one of them: take both host and port from these placeholders"
         );
         Err(InvalidDescription::in_client(key, &what))

@@ -13,6 +13,8 @@ const GRACE: Duration = Duration::from_secs(2);
 /// How many characters of its output an error shows.
 const SHOWN_MAX: usize = 1_000;
 
+type Environment = Vec<(String, String)>;
+
 /// A command that is ready to run. It can be stored: it has the names of secrets, not their values.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -30,24 +32,27 @@ impl Invocation {
         Invocation { argv: [prefix, &self.argv].concat(), ..self }
     }
 
+    /// Its arguments, after those that limit its time, and its environment, with the values of secrets.
+    #[doc(hidden)]
+    pub fn resolved(&self, limit: Duration) -> Result<(Vec<String>, Environment), Cause> {
+        let seconds = format!("{:.3}", limit.as_secs_f64().max(0.001));
+        let argv = [&["sh", "-c", LIMITED, &seconds].map(str::to_owned), &self.argv[..]].concat();
+        let value = |secret: &Secret| match secret {
+            Secret::Plain(text) => Ok(text.clone()),
+            Secret::Env { env } => {
+                std::env::var(env).map_err(|_| format!("the environment variable {env} is not set"))
+            }
+        };
+        let env = self.env.iter().map(|(name, secret)| Ok((name.clone(), value(secret)?)));
+        Ok((argv, env.collect::<Result<_, String>>()?))
+    }
+
     /// Runs the command in a directory of the host, and returns its standard output. If it fails or
     /// exceeds the limit, the error has its status and the end of its output, on one line.
     pub async fn run(&self, host: &dyn Host, directory: &Path, limit: Duration) -> Result<String, Cause> {
-        let seconds = format!("{:.3}", limit.as_secs_f64().max(0.001));
-        let argv = [&["sh", "-c", LIMITED, &seconds].map(str::to_owned), &self.argv[..]].concat();
-        let (mut env, mut secrets) = (Vec::new(), Vec::new());
-        for (name, value) in &self.env {
-            let value = match value {
-                Secret::Plain(text) => text.clone(),
-                Secret::Env { env } => {
-                    let secret = std::env::var(env)
-                        .map_err(|_| format!("the environment variable {env} is not set"))?;
-                    secrets.push(secret.clone());
-                    secret
-                }
-            };
-            env.push((name.clone(), value));
-        }
+        let (argv, env) = self.resolved(limit)?;
+        let secrets = env.iter().filter(|(name, _)| matches!(self.env[name], Secret::Env { .. }));
+        let secrets = Vec::from_iter(secrets.map(|(_, value)| value.as_str()));
         let redacted = |text: &str| {
             let secrets = secrets.iter().filter(|secret| !secret.is_empty());
             secrets.fold(text.to_owned(), |text, secret| text.replace(secret, "[secret]"))

@@ -28,7 +28,9 @@ impl ClusterDescription {
     /// Checks the description for errors that would prevent a trial.
     pub fn check(&self) -> Result<(), InvalidDescription> {
         let invalid = |key: &str, what: &str| InvalidDescription { key: key.into(), what: what.into() };
-        if let Some(compose) = &self.compose {
+        if let Some(kubernetes) = &self.kubernetes {
+            self.check_kubernetes(kubernetes)?;
+        } else if let Some(compose) = &self.compose {
             self.check_compose(compose)?;
         } else if self.external {
             self.check_external()?;

@@ -32,7 +32,7 @@ impl ClusterDescription {
                 let what = "is not a valid role name: use a letter, then up to 31 letters, digits, - and _";
                 return invalid(format!("role.{name}"), what);
             }
-            if role.command.is_empty() && self.compose.is_none() {
+            if role.command.is_empty() && self.compose.is_none() && self.kubernetes.is_none() {
                 let others = self.role_names().into_iter().filter(|other| other != name);
                 let what = match others.collect::<Vec<_>>().join(", ") {
                     others if others.is_empty() => "names no program".into(),

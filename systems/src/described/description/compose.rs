@@ -72,8 +72,8 @@ impl ClusterDescription {
         Some(nodes)
     }
 
-    /// Checks the description of a cluster whose nodes are containers.
-    pub(super) fn check_compose(&self, compose: &Compose) -> Result<(), InvalidDescription> {
+    /// Refuses the keys that have no meaning for the containers of this table. `who` says what decides instead.
+    pub(super) fn check_container_keys(&self, table: &str, who: &str) -> Result<(), InvalidDescription> {
         let invalid = |key: &str, what: &str| Err(InvalidDescription { key: key.into(), what: what.into() });
         let others = [
             ("external", self.external),
@@ -84,7 +84,7 @@ impl ClusterDescription {
             ("wipe", self.wipe != Wipe::default()),
         ];
         if let Some((key, _)) = others.into_iter().find(|(_, is_set)| *is_set) {
-            return invalid(key, "cannot be combined with [cluster.compose]: remove one of them");
+            return invalid(key, &format!("cannot be combined with {table}: remove one of them"));
         }
         for (prefix, section) in self.sections() {
             if !section.logs.is_empty() {
@@ -105,9 +105,16 @@ impl ClusterDescription {
                 ("after", !section.after.is_empty()),
             ];
             if let Some((key, _)) = settings.into_iter().find(|(_, is_set)| *is_set) {
-                return invalid(&(prefix + key), "the compose file says how containers run: remove it");
+                return invalid(&(prefix + key), &format!("{who}: remove it"));
             }
         }
+        Ok(())
+    }
+
+    /// Checks the description of a cluster whose nodes are containers.
+    pub(super) fn check_compose(&self, compose: &Compose) -> Result<(), InvalidDescription> {
+        let invalid = |key: &str, what: &str| Err(InvalidDescription { key: key.into(), what: what.into() });
+        self.check_container_keys("[cluster.compose]", "the compose file says how containers run")?;
         let Some(clients) = &compose.clients else {
             return if self.role.is_empty() { Ok(()) } else { self.check_roles() };
         };

@@ -17,6 +17,12 @@ impl ClusterDescription {
         self.image.is_some() || self.role.values().any(|role| role.image.is_some())
     }
 
+    /// Whether its nodes are containers, whoever starts them.
+    #[doc(hidden)]
+    pub fn has_containers(&self) -> bool {
+        self.has_images() || self.compose.is_some() || self.kubernetes.is_some()
+    }
+
     pub(super) fn check_images(&self) -> Result<(), InvalidDescription> {
         let invalid = |key: &str, what: &str| Err(InvalidDescription { key: key.into(), what: what.into() });
         if !self.has_images() {
@@ -24,6 +30,7 @@ impl ClusterDescription {
         }
         let others = [
             ("compose", self.compose.is_some()),
+            ("kubernetes", self.kubernetes.is_some()),
             ("external", self.external),
             ("hosts", self.hosts.is_some()),
         ];

@@ -8,6 +8,7 @@
 //! | `stages` | the order in which roles start |
 //! | `compose` | `[cluster.compose]`: nodes that are containers |
 //! | `images` | the key `image`: programs that run in containers |
+//! | `kubernetes` | `[cluster.kubernetes]`: nodes that are pods |
 //! | `control` | `[cluster.control]`: the commands for faults of an external cluster |
 //! | `check`, `check_roles` | find the mistakes that the types of the keys allow |
 //! | `resolve` | what the description takes from outside: files and secrets |
@@ -17,6 +18,7 @@ mod check_roles;
 mod compose;
 mod control;
 mod images;
+mod kubernetes;
 mod nodes;
 mod private_tmp;
 mod probes;
@@ -32,6 +34,8 @@ pub use compose::Compose;
 pub use control::{Control, ControlProofs};
 #[doc(hidden)]
 pub use images::check_image_name;
+#[doc(hidden)]
+pub use kubernetes::{Kubernetes, Pods};
 pub use probes::{LeaderProbe, Ready};
 pub(crate) use resolve::secrets;
 pub use roles::{Restart, RoleDescription, RoleNodes};
@@ -97,6 +101,10 @@ pub struct ClusterDescription {
     /// The compose file whose containers are the nodes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub compose: Option<Compose>,
+    /// The pods that are the nodes.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kubernetes: Option<Kubernetes>,
     /// The ports of a node. Each node has its own address, so all have the same port numbers.
     #[serde(default)]
     pub ports: BTreeMap<String, u16>,

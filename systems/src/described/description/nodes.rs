@@ -21,7 +21,7 @@ impl ClusterDescription {
 
     /// Whether the cluster may still contain old data when the trial begins.
     pub fn is_unwiped(&self) -> bool {
-        (self.is_external() || self.has_units()) && self.wipe.steps().is_empty()
+        (self.is_external() || self.kubernetes.is_some() || self.has_units()) && self.wipe.steps().is_empty()
     }
 
     /// The systemd unit of a node, with placeholders; `None`: it is a program.

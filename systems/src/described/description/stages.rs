@@ -29,8 +29,7 @@ impl ClusterDescription {
 
     /// How long the cluster may take to come up, with all its stages.
     pub fn start_limit(&self) -> Duration {
-        let default =
-            if self.compose.is_some() || self.has_images() { COMPOSE_START_TIMEOUT } else { START_TIMEOUT };
+        let default = if self.has_containers() { COMPOSE_START_TIMEOUT } else { START_TIMEOUT };
         self.start_timeout.map_or(default, |span| span.0)
     }
 

@@ -1,0 +1,34 @@
+//! Pod deletion: the server gets SIGTERM and its grace period, as in a rolling update or a drain. Healing waits for
+//! the pod that replaces it.
+
+use crate::kind::{Definition, Injection, Place, Selection};
+use crate::node_state::Condition;
+use crate::{Colours, target, wording};
+use elenchus_core::fault_spec::{FaultAction, FaultSpec};
+
+const NAME: &str = "delete-pod";
+
+pub(crate) const KIND: Definition = Definition {
+    name: NAME,
+    description: "delete Kubernetes pods gracefully, and wait for their replacements",
+    colours: Some(Colours { light: 0x326ce5, dark: 0x8fd3fe }),
+    selection: Selection::Named,
+    check: |fault| match &fault.action {
+        FaultAction::Other { mode, .. } if !mode.is_null() => Err(format!("`{NAME}` does not take `mode`")),
+        _ => Ok(()),
+    },
+    draw: |drawer, nodes, reach| FaultSpec::other(NAME, target::draw(&mut drawer.rng, nodes, reach), ()),
+    deposes_leaders: true,
+    ends_processes: true,
+    injection: Injection::Condition(Condition {
+        set: |cluster, node, fault| cluster.set_condition(node, NAME, fault.cloned()),
+        may_end_node: true,
+    }),
+    injected: |_, effects| format!("{}: deletion requested", wording::nodes(effects)),
+    healed: |effect| if effect.hit { "deleted" } else { "was already being deleted" }.into(),
+    support: |place| match place {
+        Place::Kubernetes => Ok("the API server deletes the pod, and its controller replaces it"),
+        _ => Err("it needs the pods of `[cluster.kubernetes]`"),
+    },
+    ..Definition::USUAL
+};
