@@ -2,6 +2,7 @@
 
 #![allow(dead_code)] // Each test binary uses a part of this.
 
+pub mod kubernetes;
 pub mod live;
 pub mod needs;
 pub mod ports;
