@@ -24,6 +24,8 @@ mod described;
 mod docs;
 mod exercised;
 mod external;
+#[cfg(target_os = "linux")]
+mod fleet;
 mod gallery;
 #[cfg(target_os = "linux")]
 mod hosts;
