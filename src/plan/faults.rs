@@ -7,9 +7,14 @@ use elenchus_core::host::IsolationRequest;
 use elenchus_core::process::NodeId;
 use elenchus_nemeses::plan::{self, DrawOptions, Role};
 use elenchus_nemeses::scenario::{Scenario, ScenarioPlan};
-use elenchus_nemeses::{FaultKind, FaultSchedule, ScheduleOptions, Selection, TimedFault};
+use elenchus_nemeses::{FaultKind, FaultName, FaultSchedule, ScheduleOptions, Selection, TimedFault};
 use elenchus_systems::described::description::ClusterDescription;
 use std::time::Duration;
+
+/// The kind of the fault `delete-pod`.
+pub(crate) fn delete_pod() -> FaultKind {
+    elenchus_host::kubernetes::DELETE_POD.parse().expect("it is a built-in fault")
+}
 
 impl TrialSpec {
     /// Whether the plan has any fault.
@@ -77,6 +82,14 @@ impl TrialSpec {
     /// Whether clients must connect through a proxy, for the fault `connections`.
     pub fn disrupts_connections(&self) -> bool {
         self.has_fault(FaultKind::Connections)
+    }
+
+    /// Whether its faults may delete Kubernetes pods.
+    pub(crate) fn replaces_pods(&self) -> bool {
+        let Some(settings) = self.cluster.as_ref().and_then(|cluster| cluster.kubernetes.as_ref()) else {
+            return false;
+        };
+        self.has_fault(delete_pod()) || settings.skip_back_off && self.has_fault(FaultName::Kill)
     }
 
     /// How long drawn faults are in force: the time limit without its quiet end.

@@ -21,7 +21,7 @@ mod workload_options;
 pub use crate::settings::{CommandFault, Tolerates};
 pub(crate) use build::this_build;
 pub(crate) use checker::{CheckerProgram, NAME_RULE, is_name};
-pub(crate) use faults::roles;
+pub(crate) use faults::{delete_pod, roles};
 pub(crate) use progress::ProgressSpec;
 pub(crate) use stored::{SETTINGS, store_plan};
 pub(crate) use testbed::TESTBED_FILES;

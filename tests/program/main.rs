@@ -31,6 +31,8 @@ mod gallery;
 mod hosts;
 mod hunt;
 mod install;
+#[cfg(target_os = "linux")]
+mod kubernetes;
 mod live;
 mod log_patterns;
 mod long_trials;

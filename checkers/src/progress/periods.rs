@@ -18,7 +18,7 @@ use std::time::Duration;
 const CHANGES: [&str; 4] = ["turn", "exit", "restart", MESSAGE_FAULT];
 const MESSAGE_FAULT: &str = "message-fault";
 /// The faults whose healing starts their nodes.
-const RESTARTING: [&str; 6] = ["kill", "power", "disk", "damage", "resources", "crash-point"];
+const RESTARTING: [&str; 7] = ["kill", "power", "disk", "damage", "resources", "crash-point", "delete-pod"];
 
 /// A stretch of the main phase in which a quorum is up and connected, and no fault begins or ends.
 #[derive(Clone)]

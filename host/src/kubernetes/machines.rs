@@ -118,6 +118,11 @@ impl PodMachines {
         self.0.failure.get().map(|why| why.clone().into())
     }
 
+    /// The instances that have waited for Kubernetes in this last stretch of time.
+    pub fn delayed(&self, stretch: Duration) -> Vec<&NodeId> {
+        self.0.members.iter().filter(|it| it.was_delayed(stretch)).map(|it| &it.node.instance).collect()
+    }
+
     /// From now on, healing does not wait for the kubelet.
     pub fn end(&self) {
         self.0.is_ending.set(true);

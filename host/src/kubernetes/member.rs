@@ -2,16 +2,17 @@
 
 use super::connection::Network;
 use super::processes::Processes;
-use super::{Pod, PodContainer, REPORT_LIMIT, logs, within};
+use super::{DNS_DELAY, Pod, PodContainer, REPORT_LIMIT, logs, within};
 use crate::docker::text;
 use crate::local::{Exit, Status};
 use crate::sidecar::faults;
 use elenchus_core::process::NodeId;
 use serde_json::Value;
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::rc::Rc;
+use std::time::{Duration, Instant};
 
 /// The exit code of a container that has got SIGKILL.
 const KILLED: i32 = 137;
@@ -40,6 +41,8 @@ pub(super) struct Member {
     pub records: RefCell<Vec<Value>>,
     /// Why some output is missing.
     pub log_errors: RefCell<Vec<String>>,
+    /// When Kubernetes was last done with a restart that healing does not wait for in full.
+    settled: Cell<Option<Instant>>,
     /// The containers whose exit is accounted for, and those whose output is.
     exited: RefCell<BTreeSet<String>>,
     logged: RefCell<BTreeSet<String>>,
@@ -47,7 +50,7 @@ pub(super) struct Member {
 
 impl Member {
     pub fn new(node: NodePod, faults: Rc<faults::Node<Network>>, pod: Pod, since: &str) -> Rc<Member> {
-        let (processes, ended_by_fault, records, log_errors, exited, logged) = Default::default();
+        let (processes, ended_by_fault, records, log_errors, settled, exited, logged) = Default::default();
         let member = Rc::new(Member {
             node,
             faults,
@@ -56,6 +59,7 @@ impl Member {
             ended_by_fault,
             records,
             log_errors,
+            settled,
             exited,
             logged,
         });
@@ -82,6 +86,11 @@ impl Member {
         self.ended_by_fault.borrow().contains(id)
     }
 
+    /// Whether the server has waited for the kubelet or for DNS in this last stretch of time.
+    pub fn was_delayed(&self, stretch: Duration) -> bool {
+        self.running().is_none() || self.settled.get().is_some_and(|at| at + stretch > Instant::now())
+    }
+
     /// Why the server does not run.
     pub fn describe(&self) -> String {
         self.pod.borrow().describe(&self.node.container.container)
@@ -99,6 +108,17 @@ impl Member {
             if self.exited.borrow_mut().insert(id.to_owned()) && !is_expected {
                 let node = self.node.instance.clone();
                 crashes.push(Exit { node, pid: 0, status: Status::Exited(code), expected: false });
+            }
+        }
+        if pod.running(server).is_some_and(|id| before.running(server) != Some(id)) {
+            let earlier = &pod.status(server)["lastState"]["terminated"]["containerID"];
+            let is_replacement = self.records.borrow().first().is_some_and(|first| first["uid"] != pod.uid());
+            match earlier.as_str() {
+                None if is_replacement => self.settled.set(Some(Instant::now() + DNS_DELAY)),
+                Some(id) if !before.uid().is_empty() && !self.ended_by_fault.borrow().contains(id) => {
+                    self.settled.set(self.settled.get().max(Some(Instant::now())));
+                }
+                _ => {}
             }
         }
         for name in pod.containers().map(|container| text(&container["name"])) {

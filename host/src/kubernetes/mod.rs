@@ -39,6 +39,8 @@ use std::time::Duration;
 pub const DELETE_POD: &str = "delete-pod";
 /// How long a container may stay down: the kubelet's longest back-off, and the time to start.
 pub const RESTART_LIMIT: Duration = Duration::from_secs(330);
+/// How long the peers of a replaced pod may still get its old address: CoreDNS's usual TTL.
+pub const DNS_DELAY: Duration = Duration::from_secs(30);
 
 /// The pause between two looks at the state of a pod, which a watch keeps up to date.
 const POLL: Duration = Duration::from_millis(50);

@@ -5,6 +5,7 @@ use crate::plan::{ProgressSpec, TrialSpec};
 use crate::settings::Campaign;
 use crate::settings::quantity::Span;
 use elenchus_core::random::Seed;
+use elenchus_host::kubernetes::DNS_DELAY;
 use elenchus_reference::protocols::Protocol;
 use elenchus_reference::sim::{Latency, Simulation};
 use std::time::Duration;
@@ -52,6 +53,7 @@ fn bound(protocol: &Protocol, plan: &TrialSpec) -> Span {
     let failover = election.saturating_mul(protocol.failover_timeouts(plan.nodes.len()));
     let catch_up = plan.simulation.map_or(Duration::ZERO, |simulation| step(&simulation) * CATCH_UP_STEPS);
     let bound = failover.max(WITHIN_MIN).saturating_add(catch_up).max(plan.silence_max.0);
+    let bound = if plan.replaces_pods() { bound.saturating_add(DNS_DELAY) } else { bound };
     Span(Duration::from_secs(bound.as_secs_f64().ceil() as u64))
 }
 

@@ -1,7 +1,7 @@
 //! Refuses the faults that would harm a pod's data or its neighbours, or make a correct system look broken.
 
-use super::{Selected, delete_pod};
-use crate::plan::TrialSpec;
+use super::Selected;
+use crate::plan::{TrialSpec, delete_pod};
 use elenchus_core::outcome::Cause;
 use elenchus_host::docker::{items, text};
 use elenchus_host::kubernetes::Pod;

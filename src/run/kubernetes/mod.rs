@@ -16,8 +16,8 @@ use elenchus_core::outcome::Cause;
 use elenchus_core::process::NodeId;
 use elenchus_core::sorting::OrderBy;
 use elenchus_host::docker::text;
-use elenchus_host::kubernetes::{DELETE_POD, Kubectl, Pod, PodContainer, Sidecars};
-use elenchus_nemeses::{FaultKind, FaultName};
+use elenchus_host::kubernetes::{Kubectl, Pod, PodContainer, Sidecars};
+use elenchus_nemeses::FaultName;
 use elenchus_systems::described::description::{ClusterDescription, Kubernetes, Pods, RoleNodes};
 use futures_util::future::try_join_all;
 
@@ -115,10 +115,6 @@ pub(crate) fn sidecars(settings: &Kubernetes, plans: &[TrialSpec]) -> Sidecars {
     }
 }
 
-fn delete_pod() -> FaultKind {
-    DELETE_POD.parse().expect("it is a built-in fault")
-}
-
 /// Refuses a trial that would harm one of these pods.
 pub(crate) fn check_pods(
     settings: &Kubernetes,
@@ -140,7 +136,7 @@ pub(crate) fn examine(plans: &[TrialSpec]) -> Vec<Finding> {
     };
     let examined = block_on(async {
         let pods = list(settings).await?;
-        let deletes = settings.skip_back_off || plans.iter().any(|plan| plan.has_fault(delete_pod()));
+        let deletes = plans.iter().any(TrialSpec::replaces_pods);
         let missing = missing_permissions(&kubectl, deletes).await?;
         let allowed = match missing.is_empty() {
             true => Ok("the context's user has all that the faults need".into()),

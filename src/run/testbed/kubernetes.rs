@@ -11,6 +11,7 @@ use crate::run::kubernetes::{self, Selected};
 use crate::run::live::{LiveCluster, LiveWorld};
 use crate::run::startup::SystemConnector;
 use crate::run::{Failed, launch};
+use elenchus_checkers::recovery::RECOVERY_TIME_MAX;
 use elenchus_core::client::Connector;
 use elenchus_core::outcome::Cause;
 use elenchus_core::process::NodeId;
@@ -31,7 +32,7 @@ use tokio::task::LocalSet;
 
 /// Printed when a second Ctrl-C ends the process.
 const BY_FORCE: &str = "the faults end by themselves, within the lease";
-/// The file with the pods, their images, and why one was out of reach.
+/// The file with the pods, their images, and what [`review`] needs.
 const RECORD: &str = "kubernetes.json";
 /// How long the last output of the containers may take to arrive.
 const LOG_DELAY: Duration = Duration::from_millis(1_200);
@@ -111,6 +112,7 @@ impl RunningTestbed for Pods {
     fn collect(&mut self, trial: &mut Trial<'_>, _completed: bool) -> Result<(), Failed> {
         let Some(machines) = &self.machines else { return Ok(()) };
         machines.end();
+        let delayed = machines.delayed(RECOVERY_TIME_MAX);
         let mut unhealed = Vec::new();
         if let Some(world) = &mut self.world {
             world.heal_all().iter().for_each(|error| trial.setup.line(&format!("healing: {error}")));
@@ -121,7 +123,8 @@ impl RunningTestbed for Pods {
         log_errors.iter().for_each(|line| trial.setup.line(line));
         CollectedLogs::write(trial.folder, log_errors);
         let (path, failure) = (trial.folder.join(RECORD), machines.failure().map(|why| why.to_string()));
-        let record = json!({ "version": 1, "pods": machines.records(), "failure": failure });
+        let record =
+            json!({ "version": 1, "pods": machines.records(), "failure": failure, "delayed": delayed });
         files::write_json(&path, &record).map_err(|error| Failed::Folder { path, error })?;
         let unhealed =
             unhealed.first().map(|why| format!("faults may still be active: run `elenchus heal` ({why})"));
@@ -205,17 +208,43 @@ fn complete(description: &mut ClusterDescription) {
     }
 }
 
-/// A system is not to blame for the silence of a pod that Elenchus could not reach.
+/// A system is not to blame for the silence of a pod that Elenchus could not reach, or that Kubernetes held up.
 pub(super) fn review(folder: &Path, verdicts: &mut [Verdict]) {
-    if !read_json::<Value>(&folder.join(RECORD)).is_ok_and(|record| record["failure"].is_null()) {
-        let of_liveness =
-            |it: &&mut Verdict| ["recovery", "convergence", "durability", "progress"].contains(&&*it.checker);
-        for verdict in verdicts.iter_mut().filter(of_liveness).filter(|it| it.validity == Validity::Invalid) {
-            verdict.validity = Validity::Unknown;
-            verdict.why = format!(
-                "not proven, because a pod may have been out of reach (see `trial`): {}",
-                verdict.why
-            );
+    let record = read_json::<Value>(&folder.join(RECORD)).unwrap_or_default();
+    let (reason, checkers): (String, &[&str]) = match record["delayed"][0].as_str() {
+        _ if record.is_null() || !record["failure"].is_null() => (
+            "a pod may have been out of reach (see `trial`)".into(),
+            &["recovery", "convergence", "progress"],
+        ),
+        Some(pod) => {
+            (format!("{pod} may have waited for the kubelet or for DNS"), &["recovery", "convergence"])
         }
+        None => return,
+    };
+    for verdict in
+        verdicts.iter_mut().filter(|it| it.validity == Validity::Invalid && checkers.contains(&&*it.checker))
+    {
+        verdict.validity = Validity::Unknown;
+        verdict.why = format!("not proven, because {reason}: {}", verdict.why);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_silence_that_kubernetes_may_have_caused_is_excused() {
+        let invalid = |record: Value| {
+            let folder = tempfile::tempdir().unwrap();
+            files::write_json(&folder.path().join(RECORD), &record).unwrap();
+            let mut verdicts =
+                ["linearizability", "progress", "recovery"].map(|it| Verdict::new(it, Validity::Invalid, ""));
+            review(folder.path(), &mut verdicts);
+            verdicts.map(|verdict| verdict.validity == Validity::Invalid)
+        };
+        assert_eq!(invalid(json!({ "failure": null, "delayed": [] })), [true, true, true]);
+        assert_eq!(invalid(json!({ "failure": null, "delayed": ["db-0"] })), [true, true, false]);
+        assert_eq!(invalid(json!({ "failure": "its stream ended", "delayed": [] })), [true, false, false]);
     }
 }

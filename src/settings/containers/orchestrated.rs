@@ -86,14 +86,11 @@ pub(in crate::settings) fn adapt(
     Ok(())
 }
 
-/// Removes what would set up or maintain a cluster that was there before the trial. A hunt must not compact it, so a
-/// command fault runs only if it is named.
+/// Removes what would set up or maintain a cluster that was there before the trial. A hunt must not compact it, so it
+/// draws no command faults.
 fn leave_set_up(campaign: &mut Table) {
     remove_everywhere(campaign, &["setup", "wait", "ready"]);
     let is_command = |name: &str| matches!(name.parse(), Ok(FaultKind::Command(_)));
-    layers::table_mut(campaign, "nemesis")
-        .into_iter()
-        .for_each(|it| layers::retain(it, |key| key == "faults" || !is_command(key)));
     let drawn = layers::table_mut(campaign, "vary").and_then(|vary| vary.get_mut("nemesis"));
     if let Some(DeValue::Array(faults)) = drawn.map(|faults| faults.get_mut()) {
         *faults =
