@@ -105,7 +105,7 @@ if ((${#uploads[@]})); then
 fi
 remove pod || fail "cannot delete the pod $name"
 
-trap 'is_interrupted=1; trap "exit 255" INT TERM' INT TERM
+trap 'say "stopping the shards"; is_interrupted=1; trap "exit 255" INT TERM' INT TERM
 create job || fail "cannot create the Job; it needs Kubernetes 1.30 or later, and the permissions in role.yaml"
 is_unfetched=1
 say "started the Job $name; the results go to $out"
