@@ -258,7 +258,7 @@ fn full_only_faults_reach_through_services_and_end_without_their_controller() {
         { at = '1s', fault = { pause = { nodes = ['redis-0'] } } },\n\
         { at = '1s', fault = { clock = { nodes = ['redis-1'], skew = { bump = '1h' } } } },\n\
         { at = '1s', fault = { mark = { nodes = ['redis-1'] } } }]\n\
-        [fault.mark]\ninject = 'touch /data/mark'\nheal = 'rm -f /data/mark'";
+        [fault.mark]\nroles = ['second']\ninject = 'touch /data/mark'\nheal = 'rm -f /data/mark'";
     db.write(&format!(
         "rate = 30\n{schedule}\n[cluster]\nclient = {{ kind = 'redis' }}\n\
          role = {{ first = {{ clients = true, ports.client = 6379 }}, second = {{}} }}\n\
