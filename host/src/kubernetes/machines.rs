@@ -8,7 +8,6 @@ use super::member::{Member, NodePod};
 use super::{DELETE_POD, Kubectl, Pod, RESTART_LIMIT, RETRY, Relay, Sidecars, until, within};
 use crate::local::{Exit, Exits, Spawn};
 use crate::machines::{Machines, NodeAction, NodeEffect};
-use crate::shell::without_limit;
 use crate::sidecar::faults::Faults;
 use crate::sidecar::{Block, Command, Request};
 use elenchus_core::LocalFuture;
@@ -138,16 +137,16 @@ impl PodMachines {
         self.0.members.iter().flat_map(|member| member.log_errors.borrow().clone()).collect()
     }
 
-    /// Sets the command that runs in the instance's container if the lease expires: its arguments, its environment and
-    /// its time limit. `None` withdraws the one with this description.
+    /// Sets the command that runs in the instance's container if the lease expires. `None` withdraws the one with this
+    /// description.
     pub async fn undo_on_expiry(
         &self,
         instance: &NodeId,
         description: &str,
-        command: Option<(Vec<String>, Vec<(String, String)>, Duration)>,
+        command: Option<Command>,
     ) -> Result<(), Cause> {
         let member = self.0.member(instance)?.clone();
-        match command.map(|(argv, env, limit)| Command { argv: without_limit(&argv).into(), env, limit }) {
+        match command {
             Some(command) => member.processes.undo.borrow_mut().insert(description.to_owned(), command),
             None => member.processes.undo.borrow_mut().remove(description),
         };

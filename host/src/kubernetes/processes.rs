@@ -84,11 +84,13 @@ impl Cluster {
         // The ID begins with the runtime's name, which its cgroup lacks.
         let id = id.rsplit('/').next().unwrap_or(id);
         let wanted = sidecars.of_processes(&member.pod.borrow(), &of.container, id);
-        sidecars.ensure(&of.kubectl, &member.pod, &wanted).await?;
-        let tunnel = until(|| self.relay.tunnel(&member.node.instance.node())).await;
-        let deadline = Instant::now() + REPORT_LIMIT;
+        let (socket, mut deadline) = (format!("@{}", target_socket(id)), None);
         loop {
-            match open(Some(tunnel.clone()), &format!("@{}", target_socket(id))).await {
+            // The container of an earlier trial may have just ended, and a new one may not listen yet.
+            sidecars.ensure(&of.kubectl, &member.pod, &wanted).await?;
+            let tunnel = until(|| self.relay.tunnel(&member.node.instance.node())).await;
+            let deadline = *deadline.get_or_insert(Instant::now() + REPORT_LIMIT * 3);
+            match open(Some(tunnel), &socket).await {
                 Err(_) if Instant::now() < deadline => sleep(POLL).await,
                 opened => return Ok(opened?),
             }

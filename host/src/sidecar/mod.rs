@@ -83,10 +83,14 @@ pub(crate) enum Request {
     Undo(Vec<Command>),
 }
 
+/// A command that a sidecar runs in its container.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Command {
+pub struct Command {
+    /// The program and its arguments.
     pub argv: Vec<String>,
+    /// Additional environment variables.
     pub env: Vec<(String, String)>,
+    /// Its time limit.
     pub limit: Duration,
 }
 

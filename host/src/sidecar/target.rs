@@ -122,7 +122,8 @@ pub(super) fn run_like(process: Identity, Command { argv, env, limit }: &Command
     let (user, group) = (Uid::from_raw(first("Uid:")?), Gid::from_raw(first("Gid:")?));
     let groups = Vec::from_iter(numbers("Groups:").into_iter().map(Gid::from_raw));
     let (directory, root) = (CString::new(path("cwd"))?, CString::new(path("root"))?);
-    let (program, arguments) = argv.split_first().ok_or(io::ErrorKind::InvalidInput)?;
+    let (program, arguments) =
+        crate::shell::without_limit(argv).split_first().ok_or(io::ErrorKind::InvalidInput)?;
     let mut command = std::process::Command::new(program);
     for entry in fs::read(path("environ"))?.split(|byte| *byte == 0) {
         if let Some(at @ 1..) = entry.iter().position(|byte| *byte == b'=') {

@@ -11,6 +11,7 @@ use elenchus_core::outcome::Cause;
 use elenchus_core::process::NodeId;
 use elenchus_host::docker::NOT_RUNNING;
 use elenchus_host::kubernetes::PodMachines;
+use elenchus_host::sidecar::Command;
 use elenchus_systems::described::DescribedSystem;
 use elenchus_systems::described::command::{UserCommand, one_line};
 use futures_util::future::join_all;
@@ -91,7 +92,8 @@ impl CommandFaults {
         self.journal.record(undo.clone())?;
         let Some(pods) = &self.lease else { return Ok(()) };
         let (argv, env) = undo.command.resolved(undo.limit.0)?;
-        pods.undo_on_expiry(instance, &undo.description, Some((argv, env, undo.limit.0))).await
+        pods.undo_on_expiry(instance, &undo.description, Some(Command { argv, env, limit: undo.limit.0 }))
+            .await
     }
 
     async fn close(&self, instance: &NodeId, description: &str) -> Result<(), Cause> {

@@ -103,10 +103,15 @@ impl Namespace {
         self.cluster.exec("kubectl").args(exec).output().unwrap().status.success()
     }
 
-    /// The program beside the cluster. It writes its process ID there to `pid`.
+    /// The program beside the cluster. It writes its process ID there to `$PID_FILE`.
     fn elenchus(&self, words: &str) -> Command {
         let mut command = self.cluster.exec("sh");
-        command.args(["-c", "echo $$ > pid; KUBECONFIG=$PWD/kubeconfig exec \"$@\"", "sh", program()]);
+        command.args([
+            "-c",
+            "echo $$ > \"${PID_FILE:-/dev/null}\"; KUBECONFIG=$PWD/kubeconfig exec \"$@\"",
+            "sh",
+            program(),
+        ]);
         command.args(words.split_whitespace()).current_dir(&self.store.0);
         command
     }
@@ -126,7 +131,12 @@ impl Namespace {
     /// Starts a trial of `campaign.toml`, and returns once its history has this word so often.
     fn start(&self, word: &str, times: usize) -> Child {
         let (before, current) = (self.store.current(), || self.store.current());
-        let trial = self.elenchus("test campaign.toml --store .").stdout(Stdio::null()).spawn().unwrap();
+        let trial = self
+            .elenchus("test campaign.toml --store .")
+            .env("PID_FILE", "pid")
+            .stdout(Stdio::null())
+            .spawn()
+            .unwrap();
         let history = |trial: PathBuf| fs::read_to_string(trial.join("history.jsonl")).ok();
         wait_until(word, || {
             let history = current().filter(|_| current() != before).and_then(history).unwrap_or_default();
@@ -137,7 +147,7 @@ impl Namespace {
 
     /// Sends a signal to the controller, which is the child of the program.
     fn signal(&self, signal: &str) {
-        let script = format!("pid=$(cat pid); kill -{signal} $(cat /proc/$pid/task/*/children)");
+        let script = format!("kill -{signal} $(pgrep -P $(cat pid) -f ' trial ')");
         succeed(self.cluster.exec("sh").args(["-c", &script]).current_dir(&self.store.0));
     }
 }
