@@ -22,6 +22,7 @@ const TRIAL_GROUPS: Groups = &[
     ("Bundled cluster", ""),
     ("Simulation", ""),
     ("Running cluster", "at route eviction client-user password-env database tls tls-ca tls-cert tls-key"),
+    ("Containers", "image compose"),
     ("SSH", "hosts"),
     ("Output", "store explain verbose json junit summary fail-on"),
 ];
@@ -35,7 +36,7 @@ const CHECK_GROUPS: Groups = &[
 
 const CLIENT_GROUPS: Groups = &[
     ("Client program", "node ip port capabilities"),
-    ("Campaign or known system", "campaign system variant binary set nodes hosts"),
+    ("Campaign or known system", "campaign system variant binary set nodes hosts image compose"),
     ("Running cluster", "at route eviction client-user password-env database tls tls-ca tls-cert tls-key"),
     ("Output", "json verbose"),
 ];

@@ -1,6 +1,6 @@
 //! Drafts a campaign for a compose file, for `elenchus init --compose`.
 
-use super::layout::{self, Layout};
+use super::layout::{self, Layout, Wanted};
 use crate::settings::source::UNDECIDED;
 use crate::settings::{catalogue, templates, toml_text};
 use elenchus_core::outcome::Cause;
@@ -29,7 +29,8 @@ pub(crate) fn campaign(file: &Path, name: Option<&str>, directory: &Path) -> Res
         .map_err(|_| "the path is not valid UTF-8")?;
     let (model, profiles) = layout::read(&compose)?;
     model.warnings().iter().for_each(|warning| message!("warning: {warning}"));
-    let mut layout = if is_own { Layout::of_own_system(&model) } else { Layout::of(&model, system) };
+    let unnamed = if is_own { Wanted::Own } else { Wanted::Any };
+    let mut layout = Layout::of(&model, system.map_or(unnamed, Wanted::Known));
     ask_about_client(&mut layout);
     layout.questions.iter().for_each(|question| message!("undecided: {question}"));
     let directory = Path::new(".").join(directory).canonicalize().unwrap_or_default();
@@ -43,8 +44,7 @@ pub(crate) fn campaign(file: &Path, name: Option<&str>, directory: &Path) -> Res
 
 fn ask_about_client(layout: &mut Layout) {
     if layout.system.is_none() {
-        let question =
-            "this is no known system: set `client` and `ports.client` in [cluster] (docs/guides/clients.md)";
+        let question = "no known system was recognised: set `client` and `ports.client` in [cluster] (docs/guides/clients.md)";
         layout.questions.push(question.into());
     } else if !layout.login.is_empty() {
         layout.questions.push(format!(
@@ -89,14 +89,8 @@ fn text(layout: &Layout, mut keys: Value, profiles: &[String]) -> String {
     }
 
     text += "\n[cluster.compose]\n";
-    for key in ["file", "nodes", "one-shot"] {
+    for key in ["file", "nodes", "client-ports", "one-shot", "env"] {
         text += &line(key, &cluster["compose"][key]);
-    }
-    if layout.roles.is_empty() {
-        text += "nodes = []\n";
-    }
-    if !cluster["compose"]["env"].is_null() {
-        text += &format!("env = {}\n", toml_text::inline(&cluster["compose"]["env"]));
     }
     if !profiles.is_empty() {
         text += &comment(format!(
@@ -107,7 +101,8 @@ fn text(layout: &Layout, mut keys: Value, profiles: &[String]) -> String {
     if !layout.others.is_empty() {
         text += &comment(format!("These run too, but get no faults: {}", layout.others.join(", ")));
     }
-    if let Some(first) = layout.proxies.first() {
+    if !layout.proxies.is_empty() {
+        let first = if let [only] = &layout.proxies[..] { only } else { "SERVICE" };
         text += &comment(format!(
             "Clients connect to the nodes, and bypass these proxies: {}",
             layout.proxies.join(", ")

@@ -64,7 +64,7 @@ impl Model {
             let service = self.services().find(|service| service.nodes().contains(node));
             let all = || self.services().flat_map(Service::nodes).collect();
             let service = service.ok_or_else(|| unknown("nodes", node, all()))?;
-            if let Some(port) = description.ports.get("client").map(u16::to_string)
+            if let Some(port) = description.ports_of(node).get("client").map(u16::to_string)
                 && service.ports().all(|(_, target)| target != port)
                 && let Some((_, target)) = service.ports().find(|(published, _)| *published == port)
             {

@@ -51,7 +51,7 @@ pub(crate) struct Recognised {
 #[derive(Deserialize)]
 pub(crate) struct Known {
     #[serde(skip)]
-    name: &'static str,
+    pub name: &'static str,
     nodes: Option<u16>,
     cluster: Value,
     containers: Containers,
@@ -70,6 +70,20 @@ impl Known {
         let entry = crate::settings::catalogue::named(name)?;
         let name = crate::settings::catalogue::parent(entry).unwrap_or(entry).name;
         KNOWN.iter().find(|known| known.name == name)
+    }
+
+    /// The system whose name a container has, or has as a word of its image. That alone proves nothing.
+    pub fn resembling(container: &str, image: &str) -> Option<&'static str> {
+        let words = image_words(image);
+        let has_name = |known: &&Known| {
+            let mut names = known.containers.server.first().into_iter().flat_map(|server| &server.names);
+            names.any(|name| name == container || words.contains(&name.as_str()))
+        };
+        KNOWN.iter().find(has_name).map(|known| known.name)
+    }
+
+    pub fn has_role(&self, name: &str) -> bool {
+        self.cluster["role"].get(name).is_some()
     }
 
     /// Whether its servers form no cluster by default.
@@ -94,7 +108,7 @@ impl Known {
     pub fn role_of(&self, server: &Recognised) -> Option<Option<&'static str>> {
         match server.system == self.name {
             true => Some(server.role),
-            false => self.cluster["role"].get(server.system).map(|_| Some(server.system)),
+            false => self.has_role(server.system).then_some(Some(server.system)),
         }
     }
 }

@@ -1,5 +1,6 @@
 //! Clusters of a compose file. The images are made from local files, so no registry is needed.
 
+mod known;
 mod services;
 
 use crate::common::live::{signal, turn};

@@ -58,8 +58,8 @@ fn check(cli: &clap::Command, call: &[String], is_complete: bool) -> Result<(), 
     }
     let Some((name @ ("test" | "campaign" | "plan"), matches)) = matches.subcommand() else { return Ok(()) };
     let is_readers_file = |file: &std::path::PathBuf| !root().join(file).exists();
-    let needs_readers_setup =
-        matches.get_one("file").is_some_and(is_readers_file) || call.contains(&"--password-env".to_owned());
+    let needs_readers_setup = matches.get_one("file").is_some_and(is_readers_file)
+        || call.iter().any(|word| word == "--password-env" || word == "--compose");
     if needs_readers_setup || (!is_complete && call.len() < 3) {
         return Ok(());
     }

@@ -24,6 +24,9 @@ pub struct Compose {
     /// The nodes that clients connect to; by default all.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub clients: Option<Vec<String>>,
+    /// The client port of each node that does not have the usual one.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub client_ports: BTreeMap<String, u16>,
     /// The services that must exit with 0 before the trial begins; by default they are guessed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub one_shot: Option<Vec<String>>,
@@ -115,6 +118,13 @@ impl ClusterDescription {
     pub(super) fn check_compose(&self, compose: &Compose) -> Result<(), InvalidDescription> {
         let invalid = |key: &str, what: &str| Err(InvalidDescription { key: key.into(), what: what.into() });
         self.check_container_keys("[cluster.compose]", "the compose file says how containers run")?;
+        let nodes = self.compose_nodes().unwrap_or_default();
+        if let Some(name) = compose.client_ports.keys().find(|name| !nodes.contains(name)) {
+            return invalid(
+                "compose.client-ports",
+                &format!("`{name}` is not a node: expected one of {}", nodes.join(", ")),
+            );
+        }
         let Some(clients) = &compose.clients else {
             return if self.role.is_empty() { Ok(()) } else { self.check_roles() };
         };

@@ -15,7 +15,9 @@ impl ClusterDescription {
     /// The ports of a node. The port of its address is the client port.
     pub fn ports_of(&self, node: &str) -> BTreeMap<String, u16> {
         let mut ports = self.ports.clone();
-        ports.extend(self.address(node).map(|(_, port)| (CLIENT.to_owned(), port)));
+        let of_container = self.compose.as_ref().and_then(|compose| compose.client_ports.get(node).copied());
+        let own = self.address(node).map(|(_, port)| port).or(of_container);
+        ports.extend(own.map(|port| (CLIENT.to_owned(), port)));
         ports
     }
 

@@ -26,6 +26,8 @@ pub(super) struct Layout {
     pub roles: BTreeMap<Option<&'static str>, Vec<String>>,
     /// The port for clients, unless it is the system's usual one.
     port: Option<u16>,
+    /// The nodes that have another one.
+    other_ports: BTreeMap<String, u16>,
     /// `None` if some other service may be one too.
     one_shot: Option<Vec<String>>,
     pub proxies: Vec<String>,
@@ -37,11 +39,20 @@ pub(super) struct Layout {
     pub questions: Vec<String>,
 }
 
+/// What the user has said about the system under test.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Wanted {
+    Known(&'static str),
+    /// It is none of the known ones, whatever else the file has.
+    Own,
+    Any,
+}
+
 type Classified<'m> = [(Service<'m>, Purpose)];
 
 /// The keys that place a known system on the services of a file. Open questions are an error.
 pub(crate) fn of_system(compose: &Compose, system: &'static str) -> Result<Value, Cause> {
-    let layout = Layout::of(&read(compose)?.0, Some(system));
+    let layout = Layout::of(&read(compose)?.0, Wanted::Known(system));
     if layout.questions.is_empty() {
         return Ok(layout.keys());
     }
@@ -80,30 +91,18 @@ pub(super) fn read(compose: &Compose) -> Result<(Model, Vec<String>), Cause> {
 }
 
 impl Layout {
-    /// The layout for the `wanted` system, or else for the one that the file seems to be about.
-    pub fn of(model: &Model, wanted: Option<&'static str>) -> Layout {
-        Layout::with(model, |layout, services, clusters| {
-            wanted.or_else(|| layout.choose_system(services, clusters))
-        })
-    }
-
-    /// The layout for a system that is not known, whatever else the file has.
-    pub fn of_own_system(model: &Model) -> Layout {
-        Layout::with(model, |_, _, _| None)
-    }
-
-    fn with(
-        model: &Model,
-        system: impl FnOnce(&mut Layout, &Classified<'_>, &[Vec<Service<'_>>]) -> Option<&'static str>,
-    ) -> Layout {
-        let services = model.services().filter(|service| !service.nodes().is_empty());
-        let services = Vec::from_iter(services.map(|service| (service, classify(service, model))));
+    /// The layout for the system that the user wants to test.
+    pub fn of(model: &Model, wanted: Wanted) -> Layout {
+        let services = classify_all(model);
         let mut layout = Layout::default();
-        let clusters = unknown_clusters(&services);
-        layout.system = system(&mut layout, &services, &clusters);
-        let nodes = match layout.system.and_then(|name| Some((name, Known::named(name)?))) {
-            Some((name, known)) => layout.place_known(name, known, &services, &clusters),
-            None => layout.place_unknown(None, &services, &clusters),
+        layout.system = match wanted {
+            Wanted::Known(name) => Some(name),
+            Wanted::Own => None,
+            Wanted::Any => layout.choose_system(&services),
+        };
+        let nodes = match layout.system {
+            Some(name) => layout.place_known(name, &services, wanted != Wanted::Any),
+            None => layout.place_unknown(&services),
         };
         for service in &nodes {
             for key in
@@ -149,6 +148,9 @@ impl Layout {
         if let Some(jobs) = &self.one_shot {
             cluster["compose"]["one-shot"] = json!(jobs);
         }
+        if !self.other_ports.is_empty() {
+            cluster["compose"]["client-ports"] = json!(self.other_ports);
+        }
         if let Some(port) = self.port {
             let section = if let Some(role) = client_role { &mut cluster["role"][role] } else { cluster };
             section["ports"]["client"] = port.into();
@@ -156,34 +158,27 @@ impl Layout {
         keys
     }
 
-    /// The known system with the most nodes that clients could use.
-    fn choose_system(
-        &mut self,
-        services: &Classified<'_>,
-        clusters: &[Vec<Service<'_>>],
-    ) -> Option<&'static str> {
-        let servers = || services.iter().filter_map(|(it, purpose)| Some((it, as_server(purpose)?)));
+    /// The known system with the most nodes.
+    fn choose_system(&mut self, services: &Classified<'_>) -> Option<&'static str> {
+        let system = |purpose: &Purpose| match purpose {
+            Purpose::Server(server) => Some(server.system),
+            Purpose::Unclear(system) => Some(*system),
+            _ => None,
+        };
         let mut sizes = BTreeMap::new();
-        for (_, server) in servers().filter(|(_, server)| server.port.is_some()) {
-            let known = Known::named(server.system)?;
-            let own = servers().filter(|(_, it)| known.role_of(it).is_some());
-            sizes.insert(server.system, own.flat_map(|(service, _)| service.nodes()).count());
+        for (service, purpose) in services {
+            system(purpose)
+                .into_iter()
+                .for_each(|name| *sizes.entry(name).or_default() += service.nodes().len());
         }
         // The etcd of a Patroni cluster is part of that cluster.
-        let is_part = |server: &Recognised| {
-            let mut others =
-                sizes.keys().filter(|name| **name != server.system).filter_map(|it| Known::named(it));
-            others.any(|other| other.role_of(server).is_some())
-        };
-        let parts = BTreeSet::from_iter(servers().filter(|(_, it)| is_part(it)).map(|(_, it)| it.system));
-        sizes.retain(|name, _| !parts.contains(name));
-        let Some((&chosen, &size)) = sizes.iter().max_by_key(|(_, size)| **size) else {
-            let unclear = services
-                .iter()
-                .find_map(|(_, it)| if let Purpose::Unclear(name) = it { Some(*name) } else { None });
-            return servers().map(|(_, server)| server.system).next().or(unclear);
-        };
+        let all = Vec::from_iter(sizes.keys().filter_map(|name| Known::named(name)));
+        sizes.retain(|name, _: &mut usize| {
+            all.iter().all(|known| known.name == *name || !known.has_role(name))
+        });
+        let (&chosen, &size) = sizes.iter().max_by_key(|(_, size)| **size)?;
         let rivals = sizes.iter().filter(|(name, other)| **name != chosen && (**other > 1 || size == 1));
+        let clusters = unknown_clusters(services);
         let rivals = rivals.map(|(name, _)| name.to_string()).chain(clusters.iter().map(|it| names(it)));
         let rivals = Vec::from_iter(rivals).join("; ");
         if !rivals.is_empty() {
@@ -195,68 +190,64 @@ impl Layout {
         Some(chosen)
     }
 
-    /// Gives the servers of a system their roles, and returns them.
+    /// Gives the servers of a system their roles, and returns them. `is_wanted`: the user has named the system.
     fn place_known<'m>(
         &mut self,
         name: &'static str,
-        known: &'static Known,
         services: &Classified<'m>,
-        clusters: &[Vec<Service<'m>>],
+        is_wanted: bool,
     ) -> Vec<Service<'m>> {
-        let (mut nodes, mut ports) = (Vec::new(), BTreeMap::<u16, Vec<Service<'_>>>::new());
-        let (client_role, mut questions) = (known.client_role(), BTreeMap::<&str, Vec<Service<'_>>>::new());
-        let mut unclear = Vec::new();
-        for (service, purpose) in services {
-            if matches!(purpose, Purpose::Unclear(system) if Known::named(system).is_some_and(|it| std::ptr::eq(it, known)))
-            {
-                unclear.push(*service);
-            }
-            let Some((server, role)) = as_server(purpose).and_then(|it| Some((it, known.role_of(it)?)))
-            else {
-                continue;
-            };
-            nodes.push(*service);
+        let known = Known::named(name).expect("it is the name of an entry");
+        let client_role = known.client_role();
+        let servers = services.iter().filter_map(|(service, purpose)| {
+            let server = as_server(purpose)?;
+            Some((*service, server, known.role_of(server)?))
+        });
+        let servers = Vec::from_iter(servers);
+        let mut nodes = Vec::from_iter(servers.iter().map(|(service, ..)| *service));
+        let (mut ports, mut asked) = (Vec::new(), BTreeSet::new());
+        for (service, server, role) in servers {
             self.roles.entry(role).or_default().extend(service.nodes());
-            server.questions.iter().for_each(|why| questions.entry(why).or_default().push(*service));
+            let new = server.questions.iter().filter(|why| asked.insert(**why));
+            self.questions.extend(new.map(|why| format!("{} {why}", service.name)));
             if let Some(port) = server.port.filter(|_| role == client_role) {
-                ports.entry(port).or_default().push(*service);
+                ports.extend(service.nodes().into_iter().map(|node| (node, port)));
                 self.login.extend(&server.login);
             }
         }
-        if nodes.is_empty() && unclear.is_empty() {
-            // The user has named the system, so a cluster of an image with another name is probably that.
-            if let ([only], None) = (clusters, client_role) {
-                nodes.clone_from(only);
-                self.roles.insert(None, only.iter().flat_map(|service| service.nodes()).collect());
-                self.questions
-                    .push(format!("no image or command names {name}: are {} its nodes?", names(only)));
-                return nodes;
+        let first = ports.first().map(|(_, port)| *port);
+        self.port = first.filter(|port| known.port(client_role) != Some(*port));
+        self.other_ports = ports.into_iter().filter(|(_, port)| first != Some(*port)).collect();
+
+        let mut unclear = with_purpose(services, &Purpose::Unclear(known.name));
+        if first.is_some() && !unclear.is_empty() {
+            let unclear = names(&unclear);
+            self.questions.push(format!(
+                "it is not clear whether {name} runs in {unclear}: add its servers to the nodes"
+            ));
+        } else if first.is_none() {
+            if let ([], [only]) = (&unclear[..], &unknown_clusters(services)[..]) {
+                unclear.clone_from(only);
             }
-            return self.place_unknown(Some(name), services, clusters);
+            self.roles
+                .entry(client_role)
+                .or_default()
+                .extend(unclear.iter().flat_map(|service| service.nodes()));
+            nodes.extend(&unclear);
+            let are_alike = unclear.iter().all(|service| stem(*service) == stem(unclear[0]));
+            if unclear.is_empty() {
+                let role = client_role.map(|role| format!("the role `{role}` of ")).unwrap_or_default();
+                let all = names(&Vec::from_iter(services.iter().map(|(service, _)| *service)));
+                self.questions
+                    .push(format!("no service is known to run {role}{name}: choose its nodes from {all}"));
+            } else if !is_wanted || !are_alike {
+                let unclear = names(&unclear);
+                self.questions.push(format!(
+                    "it is not clear whether {name} runs in {unclear}: check the nodes and the port"
+                ));
+            }
         }
-        if !unclear.is_empty() {
-            self.questions.push(format!(
-                "the command of {} may or may not start a server of {name}: list the servers in `nodes`",
-                names(&unclear)
-            ));
-        } else if let Some(role) = client_role.filter(|_| ports.is_empty()) {
-            self.questions
-                .push(format!("no service runs the role `{role}` of {name}, which clients connect to"));
-        }
-        self.questions.extend(questions.iter().map(|(why, services)| format!("{} {why}", services[0].name)));
-        self.port = ports
-            .keys()
-            .next()
-            .copied()
-            .filter(|port| ports.len() > 1 || known.port(client_role) != Some(*port));
-        if ports.len() > 1 {
-            let ports =
-                Vec::from_iter(ports.iter().map(|(port, services)| format!("{port} on {}", names(services))));
-            self.questions.push(format!(
-                "all nodes need the same client port, but it is {}: change that in a file of `overrides`",
-                ports.join("; ")
-            ));
-        }
+
         let groups = linked(&nodes, services);
         if groups.len() > 1 {
             self.questions.push(format!(
@@ -276,30 +267,29 @@ impl Layout {
         nodes
     }
 
-    /// Suggests nodes although no server is recognised, and returns them.
-    fn place_unknown<'m>(
-        &mut self,
-        wanted: Option<&str>,
-        services: &Classified<'m>,
-        clusters: &[Vec<Service<'m>>],
-    ) -> Vec<Service<'m>> {
-        let unknown =
-            Vec::from_iter(services.iter().filter(|(_, it)| *it == Purpose::Unknown).map(|(it, _)| *it));
-        let nodes = match (clusters, &unknown[..], wanted) {
-            ([only], _, None) => only.clone(),
-            ([], [only], None) => vec![*only],
+    /// Suggests the nodes of a system that is not known, and returns them.
+    fn place_unknown<'m>(&mut self, services: &Classified<'m>) -> Vec<Service<'m>> {
+        let nodes = match (&unknown_clusters(services)[..], &with_purpose(services, &Purpose::Unknown)[..]) {
+            ([only], _) => only.clone(),
+            ([], [only]) => vec![*only],
             _ => Vec::new(),
         };
         self.roles.insert(None, nodes.iter().flat_map(|service| service.nodes()).collect());
         if nodes.is_empty() {
             let all = names(&Vec::from_iter(services.iter().map(|(service, _)| *service)));
-            let what = wanted.map_or("the nodes are not known".into(), |name| {
-                format!("no service is known to run {name}")
-            });
-            self.questions.push(format!("{what}: choose `nodes` from {all}"));
+            self.questions.push(format!("the nodes are not known: choose them from {all}"));
         }
         nodes
     }
+}
+
+fn with_purpose<'m>(services: &Classified<'m>, wanted: &Purpose) -> Vec<Service<'m>> {
+    services.iter().filter(|(_, purpose)| purpose == wanted).map(|(service, _)| *service).collect()
+}
+
+/// The letters of its name, which the nodes of a cluster have in common.
+fn stem(service: Service<'_>) -> String {
+    service.name.replace(|c: char| !c.is_alphabetic(), "")
 }
 
 fn as_server(purpose: &Purpose) -> Option<&Recognised> {
@@ -331,6 +321,22 @@ fn variables(service: Service<'_>) -> Vec<(String, String)> {
         .collect()
 }
 
+/// The services that have containers, each with its purpose.
+fn classify_all(model: &Model) -> Vec<(Service<'_>, Purpose)> {
+    let services = model.services().filter(|service| !service.nodes().is_empty());
+    let mut services = Vec::from_iter(services.map(|service| (service, classify(service, model))));
+    let servers = services.iter().filter_map(|(_, purpose)| as_server(purpose));
+    let found =
+        BTreeSet::from_iter(servers.filter(|server| server.port.is_some()).map(|server| server.system));
+    for (service, purpose) in services.iter_mut().filter(|(_, purpose)| *purpose == Purpose::Unknown) {
+        // Beside the servers of a system, a service with a similar name is one of its tools.
+        let similar =
+            Known::resembling(&stem(*service), image(*service)).filter(|name| !found.contains(name));
+        *purpose = similar.map_or(Purpose::Unknown, Purpose::Unclear);
+    }
+    services
+}
+
 /// The purpose of a service, with what only a compose file says about it.
 fn classify(service: Service<'_>, model: &Model) -> Purpose {
     let is_awaited = |other: Service<'_>| {
@@ -352,9 +358,8 @@ fn classify(service: Service<'_>, model: &Model) -> Purpose {
 /// The groups of unknown services that look like the nodes of a cluster: one image, and names that differ in a number.
 fn unknown_clusters<'m>(services: &Classified<'m>) -> Vec<Vec<Service<'m>>> {
     let mut groups = BTreeMap::<_, Vec<Service<'_>>>::new();
-    for (service, _) in services.iter().filter(|(_, purpose)| *purpose == Purpose::Unknown) {
-        let stem = service.name.replace(|c: char| !c.is_alphabetic(), "");
-        groups.entry((image(*service), stem)).or_default().push(*service);
+    for service in with_purpose(services, &Purpose::Unknown) {
+        groups.entry((image(service), stem(service))).or_default().push(service);
     }
     groups
         .into_values()
@@ -401,3 +406,6 @@ fn settings(service: Service<'_>) -> String {
     let check = service.keys["healthcheck"]["test"].to_string();
     Vec::from_iter(command(service).into_iter().chain(values).chain([check]).chain(texts)).join(" ")
 }
+
+#[cfg(test)]
+mod tests;
