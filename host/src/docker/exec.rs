@@ -11,8 +11,6 @@ use std::time::Duration;
 
 /// The error of a command that has not run, because its container is down or paused.
 pub const NOT_RUNNING: &str = "the container is not running";
-/// How many bytes of each output stream are kept.
-const OUTPUT_KEPT: usize = 4 << 20;
 const NO_FILES: &str = "files cannot be copied into a container";
 
 impl Container {
@@ -31,13 +29,7 @@ impl Container {
             )?;
         let path = format!("/exec/{}", text(&created["Id"]));
         let started = self.engine.send(Method::POST, &format!("{path}/start"), b"{}".to_vec(), &[]).await?;
-        let (mut stdout, mut stderr) = (Vec::new(), Vec::new());
-        stream::read_frames(started.into_body(), false, |number, bytes| {
-            let kept = if number == stream::STDERR { &mut stderr } else { &mut stdout };
-            kept.extend(bytes.iter().take(OUTPUT_KEPT - kept.len()));
-            Ok(())
-        })
-        .await?;
+        let (mut stdout, mut stderr) = stream::read_output(started.into_body()).await?;
         loop {
             let about = self.engine.get(&format!("{path}/json")).await?;
             if let Some(code) = about["ExitCode"].as_i64().filter(|_| about["Running"] != true) {

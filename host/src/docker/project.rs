@@ -2,10 +2,11 @@
 
 use super::container::State;
 use super::engine::filters;
-use super::{Container, Engine, POLL, items, text};
+use super::{Container, Engine, POLL, items, stream, text};
 use elenchus_core::host::Ran;
 use elenchus_core::outcome::Cause;
 use futures_util::future::join_all;
+use hyper::Method;
 use serde_json::{Value, json};
 use std::time::Duration;
 
@@ -75,10 +76,11 @@ impl Project {
             while container.state().await? != State::Down {
                 tokio::time::sleep(POLL).await;
             }
-            let (code, mut output) = (container.inspect().await?["State"]["ExitCode"].take(), Vec::new());
-            container.copy_output("all", &mut output).await?;
-            let ending = format!("exit status: {code}");
-            Ok(Ran { is_success: code == 0, ending, stdout: output, stderr: Vec::new() })
+            let code = container.inspect().await?["State"]["ExitCode"].take();
+            let path = format!("/containers/{}/logs?stdout=1&stderr=1", container.id);
+            let logs = self.engine.send(Method::GET, &path, Vec::new(), &[]).await?;
+            let (stdout, stderr) = stream::read_output(logs.into_body()).await?;
+            Ok(Ran { is_success: code == 0, ending: format!("exit status: {code}"), stdout, stderr })
         };
         let ran = tokio::time::timeout(limit, run).await;
         self.engine.delete(&format!("/containers/{}?force=1&v=1", container.id)).await?;

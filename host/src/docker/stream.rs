@@ -6,6 +6,8 @@ use hyper::body::{Bytes, Incoming};
 
 /// The number of standard error.
 pub(super) const STDERR: u8 = 2;
+/// How many bytes of each output stream of a command are kept.
+const OUTPUT_KEPT: usize = 4 << 20;
 
 /// Takes the first frame out of the bytes received so far, if it is complete.
 pub(super) fn take_frame(received: &mut Vec<u8>) -> Option<(u8, Vec<u8>)> {
@@ -19,6 +21,18 @@ pub(super) fn take_frame(received: &mut Vec<u8>) -> Option<(u8, Vec<u8>)> {
 pub(super) async fn next_bytes(body: &mut Incoming) -> Result<Option<Bytes>, Cause> {
     let frame = body.frame().await.transpose().map_err(|error| error.to_string())?;
     Ok(frame.map(|frame| frame.into_data().unwrap_or_default()))
+}
+
+/// The standard output and the standard error of a command.
+pub(super) async fn read_output(body: Incoming) -> Result<(Vec<u8>, Vec<u8>), Cause> {
+    let (mut stdout, mut stderr) = (Vec::new(), Vec::new());
+    read_frames(body, false, |number, bytes| {
+        let kept = if number == STDERR { &mut stderr } else { &mut stdout };
+        kept.extend(bytes.iter().take(OUTPUT_KEPT - kept.len()));
+        Ok(())
+    })
+    .await?;
+    Ok((stdout, stderr))
 }
 
 /// Passes each frame of a body to `take`. A container with a terminal has one stream, without frames.

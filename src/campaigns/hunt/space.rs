@@ -148,7 +148,9 @@ impl<'a> Space<'a> {
             return plans(Choice { faults: vec![fault], ..Choice::default() });
         }
         // These are written for their nodes.
-        if key == "nodes" && (!self.base.schedule.is_empty() || !self.base.testbed().can().local_processes) {
+        let testbed = self.base.testbed();
+        let makes_nodes = testbed.can().local_processes || testbed == crate::plan::Testbed::Images;
+        if key == "nodes" && (!self.base.schedule.is_empty() || !makes_nodes) {
             return Err("the nodes are fixed by a schedule or by their machines".into());
         }
         let workloads =

@@ -94,7 +94,9 @@ impl Images {
     /// The first line with a digit that a successful command prints in that image.
     pub fn version(&self, command: &[String]) -> Option<String> {
         let ran = self.open(&self.by_role[0].1, async |image| image.run(command, ANSWER_MAX).await).ok()?;
-        version_line(&String::from_utf8_lossy(&ran.stdout)).filter(|_| ran.is_success)
+        // A server may warn that it has no network.
+        version_line(&String::from_utf8_lossy(&[ran.stdout, ran.stderr].join(&b'\n')))
+            .filter(|_| ran.is_success)
     }
 
     /// Whether the images have the programs that a trial runs in them.

@@ -68,14 +68,25 @@ pub(in crate::settings) fn adapt(
         layers::remove(base, &key);
     }
 
-    let mut kept = role_names(placed);
+    let (mut kept, with_clients) = (role_names(placed), roles_with(base, "clients", true));
     if let Some(kubernetes) = layers::get(placed, KUBERNETES) {
         let roles = kubernetes.get_ref().get("role").and_then(|roles| roles.get_ref().as_table());
         kept.extend(roles.into_iter().flat_map(|roles| roles.keys()).map(ToString::to_string));
         leave_set_up(base);
     }
     if kept.is_empty() {
-        kept = roles_with(base, "clients", true);
+        kept = with_clients;
+    } else if let Some(role) =
+        with_clients.first().filter(|_| with_clients.iter().all(|it| !kept.contains(it)))
+    {
+        // Under another name, the servers would silently lose their probes and waits.
+        let at = layers::get(placed, "cluster.role").map_or(layers::NOWHERE, |roles| roles.span()).start;
+        return Err((
+            at,
+            format!(
+                "cluster.role: the system's role `{role}` is missing: list its servers in [cluster.role.{role}]"
+            ),
+        ));
     }
     for role in role_names(base) {
         if !kept.contains(&role) {

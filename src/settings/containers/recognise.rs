@@ -128,7 +128,7 @@ pub(crate) fn purpose(image: &str, command: &[String], env: &[(String, String)])
     };
     let servers = KNOWN.iter().flat_map(|known| known.containers.server.iter().map(move |it| (known, it)));
     // `redis-sentinel` is more specific than `sentinel` would be, and comes later in its entry.
-    let of_image = servers.clone().filter(|(_, server)| is_named(server)).last();
+    let of_image = servers.clone().rfind(|(_, server)| is_named(server));
     let mut commands = words::commands(command);
     if let Some((known, server)) = of_image {
         add_entry_point(&mut commands, &known.containers, server);

@@ -94,6 +94,7 @@ fn what_a_compose_file_overrules_is_refused_or_reported() {
         "{server}"
     );
 
+    refused(&campaign("redis", "cluster.role.db.nodes = ['a']"), "plan c.toml", "role `server` is missing");
     refused(
         &campaign("etcd", "undecided = ['which?']"),
         "plan c.toml",

@@ -328,11 +328,13 @@ fn classify_all(model: &Model) -> Vec<(Service<'_>, Purpose)> {
     let servers = services.iter().filter_map(|(_, purpose)| as_server(purpose));
     let found =
         BTreeSet::from_iter(servers.filter(|server| server.port.is_some()).map(|server| server.system));
+    let unknown = with_purpose(&services, &Purpose::Unknown);
     for (service, purpose) in services.iter_mut().filter(|(_, purpose)| *purpose == Purpose::Unknown) {
+        // An image that may run a system under one name may do so under another.
+        let mut alike = unknown.iter().filter(|other| image(**other) == image(*service));
+        let similar = alike.find_map(|other| Known::resembling(&stem(*other), image(*other)));
         // Beside the servers of a system, a service with a similar name is one of its tools.
-        let similar =
-            Known::resembling(&stem(*service), image(*service)).filter(|name| !found.contains(name));
-        *purpose = similar.map_or(Purpose::Unknown, Purpose::Unclear);
+        *purpose = similar.filter(|name| !found.contains(name)).map_or(Purpose::Unknown, Purpose::Unclear);
     }
     services
 }
