@@ -2,7 +2,7 @@
 
 use super::{Container, POLL, stream, text};
 use elenchus_core::LocalFuture;
-use elenchus_core::host::{Host, LIMITED, Ran};
+use elenchus_core::host::{Host, Ran};
 use elenchus_core::outcome::Cause;
 use hyper::Method;
 use serde_json::json;
@@ -15,11 +15,7 @@ const NO_FILES: &str = "files cannot be copied into a container";
 
 impl Container {
     async fn exec(&self, argv: &[String], env: &[(String, String)]) -> Result<Ran, Cause> {
-        // A command that needs no shell itself must also run in an image without one.
-        let command = match argv {
-            [_, _, script, _, program, ..] if script == LIMITED && program != "sh" => &argv[4..],
-            _ => argv,
-        };
+        let command = crate::shell::without_limit(argv);
         let env: Vec<String> = env.iter().map(|(name, value)| format!("{name}={value}")).collect();
         let request = json!({ "Cmd": command, "Env": env, "AttachStdout": true, "AttachStderr": true });
         let created = self.post("exec", &request).await;

@@ -120,10 +120,7 @@ impl DockerMachines {
         change: impl AsyncFnOnce(&Cluster) -> Result<T, Cause> + 'static,
     ) -> LocalFuture<'a, Result<T, Cause>> {
         let cluster = self.0.clone();
-        Box::pin(async move {
-            let task = tokio::task::spawn_local(async move { change(&cluster).await });
-            task.await.map_err(|error| error.to_string())?
-        })
+        Box::pin(crate::sidecar::detached(async move { change(&cluster).await }))
     }
 
     fn block<'a>(&self, id: FaultId, links: &[Link], block: Block) -> LocalFuture<'a, Result<(), Cause>> {

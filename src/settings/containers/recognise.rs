@@ -113,12 +113,6 @@ impl Known {
     }
 }
 
-/// The server of a known system that a container runs, if it is certain. The arguments are those of [`purpose`].
-#[cfg_attr(not(test), allow(dead_code, reason = "a draft of a compose file needs the other purposes too"))]
-pub(crate) fn recognise(image: &str, command: &[String], env: &[(String, String)]) -> Option<Recognised> {
-    if let Purpose::Server(server) = purpose(image, command, env) { Some(server) } else { None }
-}
-
 /// What a container is for. `command` has the words that replace the image's entry point, if any do, and then the
 /// arguments.
 pub(crate) fn purpose(image: &str, command: &[String], env: &[(String, String)]) -> Purpose {
@@ -276,6 +270,10 @@ fn describe(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn recognise(image: &str, command: &[String], env: &[(String, String)]) -> Option<Recognised> {
+        if let Purpose::Server(server) = purpose(image, command, env) { Some(server) } else { None }
+    }
 
     fn command(line: &str) -> Vec<String> {
         words::split(line).concat()
