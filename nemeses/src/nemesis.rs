@@ -165,6 +165,10 @@ impl Nemesis {
         nodes: &[NodeId],
         fault: &NodeFault,
     ) -> Result<Vec<(NodeId, Effect)>, Cause> {
+        // A start may take minutes. These faults reach the new process only after that, when their time is over.
+        let awaits_start = matches!(fault, NodeFault::Clock(_) | NodeFault::Pause);
+        let too_late =
+            &Vec::from_iter(nodes.iter().filter(|node| awaits_start && self.nodes.is_starting(node)));
         let readings = match fault {
             NodeFault::Clock(skew) => clock::last_readings(&self.nodes, cluster, nodes, (id, skew)).await,
             _ => vec![Ok(None); nodes.len()],
@@ -172,6 +176,7 @@ impl Nemesis {
         let heal = |(node, last_reading)| async move {
             let mut effect = self.nodes.remove(cluster, node, id).await?;
             effect.last_reading = last_reading;
+            effect.hit &= !too_late.contains(&node);
             clock::confirm_correction(&self.nodes, cluster, node, &mut effect).await?;
             Ok(effect)
         };

@@ -25,6 +25,8 @@ use elenchus_core::fault_spec::FaultSpec;
 use elenchus_core::outcome::Cause;
 use elenchus_core::process::NodeId;
 use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::sync::Mutex;
 
 /// What a fault does to one node.
@@ -106,12 +108,22 @@ pub type Effects = [(NodeId, Effect)];
 #[derive(Debug)]
 pub struct NodeStates {
     nodes: BTreeMap<NodeId, Mutex<Node>>,
+    /// Whether each is being started. Its lock is held meanwhile.
+    starting: BTreeMap<NodeId, Arc<AtomicBool>>,
 }
 
 impl NodeStates {
     /// Nodes that run, with correct clocks and no faults.
     pub fn new(nodes: &[NodeId]) -> NodeStates {
-        NodeStates { nodes: nodes.iter().map(|node| (node.clone(), Mutex::new(Node::new()))).collect() }
+        let starting = BTreeMap::from_iter(nodes.iter().map(|node| (node.clone(), Arc::default())));
+        let nodes =
+            starting.iter().map(|(node, flag)| (node.clone(), Mutex::new(Node::new(Arc::clone(flag)))));
+        NodeStates { nodes: nodes.collect(), starting }
+    }
+
+    /// Whether a call waits for the node to start.
+    pub fn is_starting(&self, node: &NodeId) -> bool {
+        self.starting.get(node).is_some_and(|flag| flag.load(Ordering::Relaxed))
     }
 
     /// Adds a fault to a node and reconciles the node. After an error the fault stays recorded until it is
@@ -235,6 +247,7 @@ struct Node {
     affected: Option<ProcessCounts>,
     /// Whether it may have ended before it was paused, so that resuming it is not enough.
     needs_start: bool,
+    is_starting: Arc<AtomicBool>,
     /// In the order in which they were added.
     faults: Vec<Entry>,
 }
@@ -277,7 +290,7 @@ impl Outcome {
 }
 
 impl Node {
-    fn new() -> Node {
+    fn new(is_starting: Arc<AtomicBool>) -> Node {
         Node {
             run_state: RunState::Running,
             member: Some(true),
@@ -285,6 +298,7 @@ impl Node {
             conditions: BTreeMap::new(),
             affected: None,
             needs_start: false,
+            is_starting,
             faults: Vec::new(),
         }
     }
@@ -507,7 +521,7 @@ impl Node {
         } else {
             self.affected = None;
             if std::mem::take(&mut self.needs_start) || matches!(from, RunState::Down | RunState::Unknown) {
-                cluster.start(node).await?;
+                self.start(cluster, node).await?;
             }
             match (desired, from) {
                 (RunState::Paused, _) => {
@@ -521,6 +535,13 @@ impl Node {
         }
         self.run_state = desired;
         Ok(())
+    }
+
+    async fn start(&self, cluster: &dyn Cluster, node: &NodeId) -> Result<(), Cause> {
+        self.is_starting.store(true, Ordering::Relaxed);
+        let started = cluster.start(node).await;
+        self.is_starting.store(false, Ordering::Relaxed);
+        started
     }
 
     /// Starts a node that may have ended because of the fault that heals now; starting a running node does
@@ -537,7 +558,7 @@ impl Node {
         }
         self.run_state = RunState::Unknown;
         self.forget_clock_fault();
-        cluster.start(node).await?;
+        self.start(cluster, node).await?;
         self.run_state = RunState::Running;
         self.reconcile_clock(cluster, node, outcome).await;
         Ok(())

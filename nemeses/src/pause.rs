@@ -91,6 +91,25 @@ mod tests {
     }
 
     #[test]
+    fn a_pause_that_ends_while_its_node_is_still_starting_has_no_hit() {
+        use elenchus_core::fault::FaultId;
+        use std::task::{Context, Waker};
+        let trial = Trial::new();
+        trial.inject(0, &kill(&["n1"]));
+        trial.inject(1, &pause(&["n1"]));
+        trial.cluster.hang("start n1");
+        let mut heals = [0, 1].map(|id| Box::pin(trial.nemesis.heal(&trial.cluster, FaultId(id))));
+        for heal in &mut heals {
+            assert!(
+                (0..20).all(|_| heal.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending())
+            );
+        }
+        trial.cluster.recover();
+        assert_eq!(heals.map(|heal| crate::testing::block_on(heal).unwrap().hit), [true, false]);
+        assert!(trial.cluster.is_healthy());
+    }
+
+    #[test]
     fn a_pause_of_a_node_that_never_ran_has_no_hit() {
         let trial = Trial::new();
         trial.inject(0, &kill(&["n1"]));

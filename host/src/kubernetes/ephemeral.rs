@@ -9,7 +9,9 @@ use std::cell::RefCell;
 /// How often a change of a pod is tried, which fails if the kubelet has reported something meanwhile.
 const ATTEMPTS: usize = 8;
 /// The reasons for waiting that do not pass by themselves.
-const STUCK: [&str; 5] = [
+const STUCK: [&str; 7] = [
+    "CreateContainerError",
+    "RunContainerError",
     "ErrImagePull",
     "ImagePullBackOff",
     "ErrImageNeverPull",
@@ -101,9 +103,11 @@ impl Sidecars {
                 Some(Err("the pod was deleted".into()))
             } else if state["terminated"].is_object() || STUCK.contains(&text(&state["waiting"]["reason"])) {
                 let why = pod.describe(&name);
-                Some(Err(
-                    format!("{why}; the image {} must have this version of `elenchus`", self.image).into()
-                ))
+                Some(Err(format!(
+                    "{why}; `sidecar-image` is {}, and must have this version of `elenchus` in its PATH",
+                    self.image
+                )
+                .into()))
             } else {
                 pod.running(&name).map(|_| Ok(name.clone()))
             }

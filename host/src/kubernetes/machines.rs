@@ -5,7 +5,7 @@
 use super::connection::Network;
 use super::kubectl::last_line;
 use super::member::{Member, NodePod};
-use super::{DELETE_POD, Kubectl, Pod, RESTART_LIMIT, RETRY, Relay, Sidecars, until, within};
+use super::{DELETE_POD, Kubectl, POLL, Pod, RESTART_LIMIT, RETRY, Relay, Sidecars, until, within};
 use crate::local::{Exit, Exits, Spawn};
 use crate::machines::{Machines, NodeAction, NodeEffect};
 use crate::sidecar::faults::Faults;
@@ -19,13 +19,16 @@ use serde_json::Value;
 use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::sync::mpsc;
 use tokio::task::spawn_local;
 
 /// How long a killed container may stay down before it is taken to be in the kubelet's back-off.
 const BACK_OFF_MIN: Duration = Duration::from_secs(3);
+
+/// How long a pod may be down before the user hears why.
+const ANNOUNCE_AFTER: Duration = Duration::from_secs(20);
 
 /// How a trial treats its pods.
 pub struct PodSettings {
@@ -39,6 +42,8 @@ pub struct PodSettings {
     pub skips_back_off: bool,
     /// When the trial began, in the form of RFC 3339. Earlier output is left out.
     pub since: String,
+    /// Tells the user why the trial waits.
+    pub announce: fn(&str),
 }
 
 /// The pods of a trial.
@@ -87,9 +92,14 @@ impl PodMachines {
                 .iter()
                 .for_each(|member| drop(spawn_local(cluster.clone().stay_connected(member.clone()))));
             for member in members {
-                progress(&format!("waiting for the sidecar of {}", member.node.instance));
-                let is_connected = || cluster.relay.tunnel(&member.node.instance.node()).map(|_| Ok(()));
-                until(|| self.failure().map(Err).or_else(is_connected)).await?;
+                let (instance, mut said) = (&member.node.instance, String::new());
+                while cluster.relay.tunnel(&instance.node()).is_none() {
+                    self.failure().map_or(Ok(()), Err)?;
+                    if std::mem::replace(&mut said, member.pod.borrow().describe_last_ephemeral()) != said {
+                        progress(&format!("waiting for the sidecar of {instance}: {said}"));
+                    }
+                    tokio::time::sleep(POLL).await;
+                }
             }
         }
         let attended = cluster.members.iter().filter(|_| cluster.settings.sidecars.processes);
@@ -216,10 +226,23 @@ impl Cluster {
         if self.settings.skips_back_off && !within(BACK_OFF_MIN, is_over).await && member.awaits_restart() {
             self.delete(member).await?;
         }
-        match within(RESTART_LIMIT, is_over).await {
-            true => Ok(()),
-            false => Err(format!("it is still down after {RESTART_LIMIT:?}: {}", member.describe()).into()),
+        // Healing is tried several times, but one outage gets its time only once.
+        let deadline = member.awaited.get().unwrap_or_else(|| Instant::now() + RESTART_LIMIT);
+        member.awaited.set(Some(deadline));
+        let mut announced = String::new();
+        while !within(ANNOUNCE_AFTER.min(deadline.saturating_duration_since(Instant::now())), is_over).await {
+            if Instant::now() >= deadline {
+                break;
+            }
+            if std::mem::replace(&mut announced, member.describe()) != announced {
+                (self.settings.announce)(&format!("waiting for {}: {announced}", member.node.instance));
+            }
         }
+        if !is_up() {
+            return Err(format!("it is still down: {}", member.describe()).into());
+        }
+        member.awaited.set(None);
+        Ok(())
     }
 
     async fn act(&self, member: &Member, action: NodeAction) -> Result<NodeEffect, Cause> {

@@ -41,6 +41,8 @@ pub(super) struct Member {
     pub records: RefCell<Vec<Value>>,
     /// Why some output is missing.
     pub log_errors: RefCell<Vec<String>>,
+    /// While the server is awaited: when that is given up.
+    pub awaited: Cell<Option<Instant>>,
     /// When Kubernetes was last done with a restart that healing does not wait for in full.
     settled: Cell<Option<Instant>>,
     /// The containers whose exit is accounted for, and those whose output is.
@@ -50,7 +52,8 @@ pub(super) struct Member {
 
 impl Member {
     pub fn new(node: NodePod, faults: Rc<faults::Node<Network>>, pod: Pod, since: &str) -> Rc<Member> {
-        let (processes, ended_by_fault, records, log_errors, settled, exited, logged) = Default::default();
+        let (processes, ended_by_fault, records, log_errors, awaited, settled, exited, logged) =
+            Default::default();
         let member = Rc::new(Member {
             node,
             faults,
@@ -59,6 +62,7 @@ impl Member {
             ended_by_fault,
             records,
             log_errors,
+            awaited,
             settled,
             exited,
             logged,

@@ -62,13 +62,21 @@ impl Pod {
         status["state"].get("running").and(status["containerID"].as_str())
     }
 
-    /// Why a container does not run.
+    /// The state of its newest ephemeral container.
+    pub(super) fn describe_last_ephemeral(&self) -> String {
+        self.describe(
+            items(&self.0["spec"]["ephemeralContainers"]).last().map_or("it", |it| text(&it["name"])),
+        )
+    }
+
+    /// The state of a container, in words.
     pub(super) fn describe(&self, container: &str) -> String {
         let state = &self.status(container)["state"];
         let detail = |state: &Value| format!("{} {}", text(&state["reason"]), text(&state["message"]));
         let why = match () {
             () if self.uid().is_empty() => "the pod does not exist".into(),
             () if !self.is_alive() => "the pod is being deleted, or has ended".into(),
+            () if state["running"].is_object() => format!("{container} is running"),
             () if state["waiting"].is_object() => {
                 format!("{container} is waiting: {}", detail(&state["waiting"]))
             }

@@ -90,6 +90,8 @@ pub struct Command {
     pub argv: Vec<String>,
     /// Additional environment variables.
     pub env: Vec<(String, String)>,
+    /// How long the command that it undoes may still run.
+    pub delay: Duration,
     /// Its time limit.
     pub limit: Duration,
 }

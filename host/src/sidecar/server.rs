@@ -74,6 +74,7 @@ impl Sidecar {
         if self.has_clock_fault {
             let _ = self.execute(Request::SetClock(None));
         }
+        std::thread::sleep(self.undo.iter().map(|command| command.delay).max().unwrap_or_default());
         if let Ok(leader) = self.leader() {
             self.undo.iter().rev().for_each(|command| drop(target::run_like(leader, command)));
         }

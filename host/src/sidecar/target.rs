@@ -111,7 +111,7 @@ fn stop(container: &str) -> Result<(Vec<Tracee>, ProcessCounts), String> {
 }
 
 /// Runs a command with the files, working directory, user and environment of a process, as `kubectl exec` would.
-pub(super) fn run_like(process: Identity, Command { argv, env, limit }: &Command) -> io::Result<()> {
+pub(super) fn run_like(process: Identity, Command { argv, env, limit, .. }: &Command) -> io::Result<()> {
     let path = |name: &str| format!("/proc/{}/{name}", process.pid);
     let status = fs::read_to_string(path("status"))?;
     let numbers = |key: &str| {

@@ -19,10 +19,12 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, sleep_until};
 
 /// How many characters of a successful command's output its proof shows.
 const SHOWN_MAX: usize = 200;
+/// How long after the call a command may begin in a pod.
+const EXEC_DELAY: Duration = Duration::from_secs(2);
 
 /// The command faults of a trial.
 pub(crate) struct CommandFaults {
@@ -33,6 +35,8 @@ pub(crate) struct CommandFaults {
     places: BTreeMap<NodeId, Place>,
     /// The pods, whose sidecars run those commands if the lease expires.
     lease: Option<Rc<PodMachines>>,
+    /// For each of those: until when its `inject` may run. A command in a pod goes on without its caller.
+    injecting: RefCell<BTreeMap<String, Instant>>,
     /// What gives those commands the private `/tmp` of their instance.
     prefixes: BTreeMap<NodeId, Vec<String>>,
     /// The faults whose `heal` could not run, because their container was down or paused.
@@ -72,6 +76,7 @@ impl CommandFaults {
             journal,
             places,
             lease: None,
+            injecting: RefCell::default(),
             prefixes,
             deferred: RefCell::default(),
             failed_before: RefCell::default(),
@@ -88,12 +93,13 @@ impl CommandFaults {
         CommandFaults { lease: Some(pods), ..self }
     }
 
-    async fn record(&self, instance: &NodeId, undo: Undo) -> Result<(), Cause> {
-        self.journal.record(undo.clone())?;
+    /// Has the pod run `undo` if the lease expires. `is_injecting`: only after the `inject` that is about to begin.
+    async fn arm(&self, instance: &NodeId, undo: &Undo, is_injecting: bool) -> Result<(), Cause> {
         let Some(pods) = &self.lease else { return Ok(()) };
-        let (argv, env) = undo.command.resolved(undo.limit.0)?;
-        pods.undo_on_expiry(instance, &undo.description, Some(Command { argv, env, limit: undo.limit.0 }))
-            .await
+        let ((argv, env), limit) = (undo.command.resolved(undo.limit.0)?, undo.limit.0);
+        let delay = if is_injecting { limit + EXEC_DELAY } else { Duration::ZERO };
+        self.injecting.borrow_mut().insert(undo.description.clone(), Instant::now() + delay);
+        pods.undo_on_expiry(instance, &undo.description, Some(Command { argv, env, delay, limit })).await
     }
 
     async fn close(&self, instance: &NodeId, description: &str) -> Result<(), Cause> {
@@ -120,6 +126,7 @@ impl CommandFaults {
         let description = format!("heal {name} (fault {}) on {instance}", id.0);
         let proof = |hit, text| Proof { nodes: vec![instance.clone()], links: Vec::new(), hit, text };
         if phase == FaultPhase::Inject {
+            let mut recorded = None;
             if let Some(heal) = &fault.heal {
                 let prefix = self.prefixes.get(instance).map_or(&[][..], Vec::as_slice);
                 let undo = Undo {
@@ -134,9 +141,14 @@ impl CommandFaults {
                         .cloned()
                         .ok_or("its host is unknown")?,
                 };
-                self.record(instance, undo).await?;
+                self.journal.record(undo.clone())?;
+                self.arm(instance, recorded.insert(undo), true).await?;
             }
-            return match self.command(fault, ("inject", &fault.inject), instance, fault.timeout.0).await {
+            let ran = self.command(fault, ("inject", &fault.inject), instance, fault.timeout.0).await;
+            if let Some(undo) = &recorded {
+                self.arm(instance, undo, false).await?;
+            }
+            return match ran {
                 Err(why) if why.0.ends_with(NOT_RUNNING) => {
                     self.close(instance, &description).await.map(|()| proof(false, NOT_RUNNING.into()))
                 }
@@ -150,6 +162,10 @@ impl CommandFaults {
         let Some(heal) = fault.heal.as_ref().filter(|_| self.journal.is_pending(&description)) else {
             return Ok(proof(false, "nothing to undo".into()));
         };
+        let injecting = self.injecting.borrow_mut().remove(&description);
+        if let Some(until) = injecting {
+            sleep_until(until).await;
+        }
         match self.command(fault, ("heal", heal), instance, fault.timeout.0).await {
             Err(why) if why.0.ends_with(NOT_RUNNING) => {
                 self.deferred.borrow_mut().insert((id, name.to_owned(), instance.clone()));

@@ -101,6 +101,11 @@ impl RunningTestbed for Pods {
         let (workload, clients) = (trial.workload.clone(), plan.client_nodes());
         let world =
             LiveWorld::with_tasks((runtime, tasks), workload, connector.clone(), &clients, plan.concurrency);
+        let ending = machines.clone();
+        let stop = Box::pin(async move {
+            stop.await;
+            ending.end();
+        });
         let nodes = Nodes { system, described: Some(described), connector, machines, cluster };
         nodes.start(trial, self.world.insert(world), stop)
     }
@@ -162,6 +167,7 @@ impl Pods {
             lease: settings.lease(),
             skips_back_off: settings.skip_back_off,
             since: trial.record.began.clone(),
+            announce: |line| message!("elenchus: {line}"),
         };
         let machines = Rc::new(PodMachines::new(settings, pods.into_iter().map(node).collect()));
         self.machines.insert(machines.clone()).connect(|line| trial.setup.line(line)).await?;
@@ -208,8 +214,20 @@ fn complete(description: &mut ClusterDescription) {
     }
 }
 
-/// A system is not to blame for the silence of a pod that Elenchus could not reach, or that Kubernetes held up.
+/// Applies what only pods add to the meaning of verdicts.
 pub(super) fn review(folder: &Path, verdicts: &mut [Verdict]) {
+    // Its only warning is that of kills which no client noticed. Here the user chooses what a kill hits.
+    let is_unnoticed = |it: &&mut Verdict| it.checker == "faults" && it.figures.contains_key("warnings");
+    for verdict in verdicts.iter_mut().filter(is_unnoticed).filter(|it| it.validity == Validity::Valid) {
+        verdict.validity = Validity::Unknown;
+        verdict.why +=
+            ", but no client noticed a kill of all servers: check `container` in [cluster.kubernetes]";
+    }
+    excuse_silence(folder, verdicts);
+}
+
+/// A system is not to blame for the silence of a pod that Elenchus could not reach, or that Kubernetes held up.
+fn excuse_silence(folder: &Path, verdicts: &mut [Verdict]) {
     let record = read_json::<Value>(&folder.join(RECORD)).unwrap_or_default();
     let (reason, checkers): (String, &[&str]) = match record["delayed"][0].as_str() {
         _ if record.is_null() || !record["failure"].is_null() => (
@@ -232,6 +250,14 @@ pub(super) fn review(folder: &Path, verdicts: &mut [Verdict]) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_kill_that_nobody_noticed_is_no_pass() {
+        let faults = || Verdict::new("faults", Validity::Valid, "1 of 1 faults hit");
+        let mut verdicts = [faults(), faults().with_figure("warnings", vec!["disturbed no operation"])];
+        review(Path::new("/nowhere"), &mut verdicts);
+        assert_eq!(verdicts.map(|verdict| verdict.validity), [Validity::Valid, Validity::Unknown]);
+    }
 
     #[test]
     fn only_silence_that_kubernetes_may_have_caused_is_excused() {

@@ -319,3 +319,38 @@ fn full_only_doctor_names_missing_permissions_and_pod_security_limits() {
         "{printed}"
     );
 }
+
+#[test]
+#[ignore = "starts Kubernetes"]
+fn full_only_an_interrupted_trial_leaves_no_fault_and_does_not_wait_for_a_lost_pod() {
+    let Some(db) = Namespace::redis() else { return };
+    let quiet = redis("workload = 'set'\nnemesis = 'none'");
+    db.write(&quiet.replace("localhost/elenchus:1", "localhost/redis:1"));
+    let printed = db.run("test campaign.toml", 255);
+    assert!(printed.contains("`sidecar-image` is localhost/redis:1"), "{printed}");
+
+    let schedule = |fault: &str| {
+        format!(
+            "workload = 'set'\ntime-limit = '10m'\nschedule = [{{ at = '1s', for = '9s', fault.{fault}.nodes = 'all' }}]"
+        )
+    };
+    let slow =
+        "[fault.slow]\ninject = 'touch /data/began; sleep 6; touch /data/mark'\nheal = 'rm -f /data/mark'";
+    db.write(&redis(&format!("{}\n{slow}", schedule("slow"))));
+    for signal in ["INT", "KILL"] {
+        let mut trial = db.start("inject", 1);
+        wait_until("the command", || db.succeeds("redis-0", "redis", "rm /data/began"));
+        db.signal(signal);
+        trial.wait().unwrap();
+        wait_until("its end", || !db.succeeds("redis-0", "redis", "ps | grep -q 'slee[p] 6'"));
+        wait_until("its undoing", || db.succeeds("redis-0", "redis", "test ! -e /data/mark"));
+    }
+
+    db.write(&redis(&schedule("delete-pod")));
+    db.kubectl("cordon node");
+    let mut trial = db.start("heal", 1);
+    db.signal("INT");
+    let began = Instant::now();
+    assert_eq!(trial.wait().unwrap().code(), Some(2));
+    assert!(began.elapsed() < Duration::from_secs(100), "{:?}", began.elapsed());
+}
