@@ -6,6 +6,9 @@
 pub(crate) fn leaves_doubt(error: &str) -> bool {
     let words = words(error);
     // If no connection was made, no request was sent.
+    if words.starts_with(" no connection") {
+        return false;
+    }
     let sent = BEFORE_SENDING.iter().fold(words, |words, phrase| words.replace(phrase, " "));
     DOUBTFUL.iter().any(|phrase| sent.contains(phrase))
 }
@@ -104,6 +107,7 @@ mod tests {
             ":conn-not-ready",
             "ConnectTimeoutException",
             "connect timed out",
+            "no connection: timeout",
             "not-found",
             "no leader",
             "typeof x is not a number",
