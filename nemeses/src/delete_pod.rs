@@ -11,7 +11,7 @@ const NAME: &str = "delete-pod";
 pub(crate) const KIND: Definition = Definition {
     name: NAME,
     description: "delete Kubernetes pods gracefully, and wait for their replacements",
-    colours: Some(Colours { light: 0x326ce5, dark: 0x8fd3fe }),
+    colours: Some(Colours { light: 0xdc2626, dark: 0xdc2626 }),
     selection: Selection::Named,
     check: |fault| match &fault.action {
         FaultAction::Other { mode, .. } if !mode.is_null() => Err(format!("`{NAME}` does not take `mode`")),

@@ -25,6 +25,7 @@ const NOT_IN_PLANS: &[(&str, &str)] = &[
     ("[cluster.ssh]", "known-hosts"),
     ("[cluster.ssh]", "folder"),
     ("[cluster.control]", "timeout"),
+    ("[cluster.kubernetes]", "lease"),
     ("[[workload.operation]]", "weight"),
 ];
 
@@ -107,6 +108,13 @@ fn campaigns(heading: &str) -> Vec<String> {
             [cluster.control]\nkill = 'true'\nstart = 'true'\n"
                 .into()
         }
+        "[cluster.kubernetes]" | "[cluster.kubernetes.pods]" => {
+            let pods = if heading.ends_with("pods]") { "[cluster.kubernetes.pods]\n" } else { "pods." };
+            format!(
+                "[cluster]\nports.client = 1\nclient.kind = 'etcd'\n[cluster.kubernetes]\ncontext = 'a'\n\
+                 namespace = 'a'\nsidecar-image = 'a'\nselected = ['a']\n{pods}selector = 'a'\n"
+            )
+        }
         "[workload]" | "[[workload.operation]]" => {
             let workload = format!("{exec}[[checker]]\nname = 'own'\ncommand = ['true']\n");
             if heading == "[workload]" { format!("{workload}{read}[workload]\n") } else { workload + read }
@@ -146,6 +154,7 @@ fn accepted(heading: &str) -> Keys {
         CLIENT => (&["kind"], &[]),
         "[schedule.fault.KIND]" => (&["roles", "files"], &[]),
         "[cluster]" => (&[], &["campaign"]),
+        "[cluster.kubernetes]" => (&[], &["selected"]),
         "[cluster.ready]" => (&[], &["started"]),
         _ => (&[], &[]),
     };
@@ -186,7 +195,7 @@ fn every_nested_table_and_client_kind_is_documented() {
         for key in rows.keys() {
             for value in ["{ xx = 1 }", "[{ xx = 1 }]", "{ a = { xx = 1 } }"] {
                 let Some(keys) = expected(&format!("{campaign}{key} = {value}"), "field") else { continue };
-                let keys = &keys - &Keys::from(["campaign".into()]);
+                let keys = &keys - &Keys::from(["campaign".into(), "selected".into()]);
                 assert!(all.iter().any(|table| keys.is_subset(table)), "{heading}: `{key}` has {keys:?}");
             }
         }

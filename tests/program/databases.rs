@@ -66,7 +66,8 @@ fn every_example_campaign_can_be_planned() {
         file.extension().is_some_and(|extension| extension == "toml") && !file.ends_with("Cargo.toml")
     });
     let mut planned = Vec::new();
-    for campaign in campaigns {
+    // Planning that one lists pods, so `kubernetes::refusals` does it.
+    for campaign in campaigns.filter(|file| !file.ends_with("kubernetes/campaign.toml")) {
         let output = elenchus(&["plan", campaign.to_str().expect("text")]);
         if text(&output.stderr).contains("there is no user") {
             skip("postgres", &format!("{}: {}", campaign.display(), text(&output.stderr)));

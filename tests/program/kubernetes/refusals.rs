@@ -1,6 +1,6 @@
 //! What is drafted for pods, and what is refused before they are touched. A script stands in for `kubectl`.
 
-use super::PLACE;
+use super::{EXAMPLE, PLACE};
 use crate::common::{Store, program_command, text};
 use serde_json::{Value, json};
 use std::fs;
@@ -140,6 +140,16 @@ fn a_draft_selects_the_servers_and_asks_what_it_cannot_tell() {
         let (code, printed) = again(&store, "test campaign.toml");
         assert!(code == 254 && printed.contains(question), "{printed}");
     }
+}
+
+#[test]
+fn the_example_can_be_planned() {
+    let example = fs::read_to_string(format!("{EXAMPLE}/campaign.toml")).unwrap();
+    let (code, plan, _) =
+        run(&["etcd-0", "etcd-1", "etcd-2"].map(etcd), Some(&example), "plan campaign.toml");
+    assert_eq!(code, 0, "{plan}");
+    // Peers may resolve the old address of a replaced pod for 30 s.
+    assert_eq!(serde_json::from_str::<Value>(&plan).unwrap()["trials"][0]["progress"]["within"], "45s");
 }
 
 #[test]
