@@ -1,6 +1,7 @@
 //! Compares the trials of a variant with the verdict that its campaign documents.
 
 use crate::settings::about::{About, Expect, Variant};
+use crate::settings::containers::OWN_SETTINGS;
 use crate::settings::versions::{Versions, version_in};
 use elenchus_core::verdict::{Validity, Verdict};
 use serde::Serialize;
@@ -107,7 +108,13 @@ pub(crate) fn compare(
         Some(Seen::Invalid(violations)) => with_violations(variant, expect, violations, conditions),
         _ => without_violation(variant, expect, trials, conditions),
     };
+    let settings =
+        Vec::from_iter(conditions.not_run.iter().filter(|it| it.starts_with(OWN_SETTINGS)).cloned());
     match outcome {
+        // The documented behaviour may depend on them.
+        Outcome::NotAsDocumented if !settings.is_empty() => {
+            (Outcome::Unknown, format!("{why}, but without {}", settings.join("; and without ")))
+        }
         _ if changed.is_empty() => (outcome, why),
         Outcome::NotAsDocumented if matches!(trials.last(), Some(Seen::Invalid(_))) => {
             (outcome, format!("{why} (with your {changed})"))
@@ -225,6 +232,14 @@ mod tests {
                 expected,
                 "{violations:?}"
             );
+        }
+    }
+
+    #[test]
+    fn a_server_without_the_documented_settings_is_not_blamed() {
+        for (not_run, expected) in [(OWN_SETTINGS, Outcome::Unknown), ("faults", Outcome::NotAsDocumented)] {
+            let conditions = Conditions { not_run: &[not_run.into()], ..Conditions::default() };
+            assert_eq!(outcome("expect = 'valid'", invalid(&["set-full/lost"]), &conditions), expected);
         }
     }
 

@@ -62,6 +62,14 @@ pub(crate) fn check(plans: &[TrialSpec]) -> Result<(), Cause> {
         .iter()
         .chain(&check_faults(&model, plans)?)
         .for_each(|warning| message!("warning: {warning}"));
+    for service in model.services().filter(|it| it.is_built() && it.key("pull_policy") != "build") {
+        if !service.key("image").is_empty() {
+            let image = service.key("image");
+            message!(
+                "note: {image} is built only if it is missing; after editing its sources, run `docker compose build`"
+            );
+        }
+    }
     let inherited = inherited_variables(compose).join(", ");
     if !inherited.is_empty() {
         message!(

@@ -127,6 +127,10 @@ impl<'a> Setup<'a> {
                 self.problem = Some(Finding::missing(SERVER, why, remedy));
             }
         }
+        // With a compose file, `--binary` is for the entry's commands, and need not be the program that runs.
+        if is_optional && selection.binary.is_some() {
+            self.merged.campaign.about.iter_mut().for_each(|about| about.version.clear());
+        }
         self.images = Some(images);
         Ok(())
     }

@@ -19,6 +19,8 @@ use toml::de::DeValue;
 
 /// The name of the table.
 pub(super) const KEY: &str = "containers";
+/// The start of a part of a campaign that is not run because an orchestrator configures the servers.
+pub(crate) const OWN_SETTINGS: &str = "the entry's settings, since the containers have their own";
 
 /// `[containers]`.
 #[derive(Clone, Debug, Default, Deserialize)]

@@ -3,7 +3,7 @@
 mod command_faults;
 
 use super::about::Variant;
-use super::containers::{Containers, images, orchestrated};
+use super::containers::{Containers, OWN_SETTINGS, images, orchestrated};
 use super::layers::{self, Table};
 use super::running::{self, Stripped};
 use super::selection::Selection;
@@ -115,9 +115,7 @@ impl Source {
         });
         if let Some(server) = campaign.server.as_mut().filter(|_| is_adapted) {
             let lost = server.overrides.extract_if(.., |it| !containers.client_overrides.contains(it));
-            server.not_run.extend(
-                lost.map(|it| format!("the entry's settings, since the containers have their own: {it}")),
-            );
+            server.not_run.extend(lost.map(|it| format!("{OWN_SETTINGS}: {it}")));
         }
         for why in stripped.not_run(campaign.nemesis.is_some() || !campaign.schedule.is_empty()) {
             campaign.server.get_or_insert_default().not_run.push(why.into());

@@ -223,7 +223,7 @@ impl Layout {
         if first.is_some() && !unclear.is_empty() {
             let unclear = names(&unclear);
             self.questions.push(format!(
-                "it is not clear whether {name} runs in {unclear}: add its servers to the nodes"
+                "it is not clear whether {name} runs in {unclear}: add those that are servers to the nodes, if any"
             ));
         } else if first.is_none() {
             if let ([], [only]) = (&unclear[..], &unknown_clusters(services)[..]) {
@@ -251,7 +251,7 @@ impl Layout {
         let groups = linked(&nodes, services);
         if groups.len() > 1 {
             self.questions.push(format!(
-                "nothing shows that these form one cluster, and separate servers would seem to lose data: {}",
+                "nothing shows that these form one cluster; if they do not, keep only one group in the nodes: {}",
                 Vec::from_iter(groups.iter().map(|group| names(group))).join("; ")
             ));
         } else if known.is_single_server()
