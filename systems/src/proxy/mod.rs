@@ -29,6 +29,7 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
+use std::panic::RefUnwindSafe;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::thread::JoinHandle;
@@ -38,8 +39,8 @@ use tokio::sync::oneshot;
 
 /// Connects to a `host:port` of a node. After an error, nothing was sent.
 #[doc(hidden)]
-pub type Dialer =
-    Arc<dyn Fn(NodeId, String) -> Pin<Box<dyn Future<Output = io::Result<TcpStream>> + Send>> + Send + Sync>;
+pub type Dialer = Arc<dyn Fn(NodeId, String) -> Dialling + Send + Sync + RefUnwindSafe>;
+type Dialling = Pin<Box<dyn Future<Output = io::Result<TcpStream>> + Send>>;
 
 /// The proxy of one trial. Dropping it closes all its connections.
 pub struct ConnectionProxy {
