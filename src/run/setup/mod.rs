@@ -98,7 +98,7 @@ impl<'a> Setup<'a> {
         Ok(setup)
     }
 
-    /// Looks for the program in the image of the role that has clients, and puts it into the campaign.
+    /// Looks for the program in the image of the main role, and puts it into the campaign.
     fn search_images(&mut self, about: &About, selection: &Selection) -> Result<(), String> {
         let Some(cluster) = &self.campaign().cluster else { return Ok(()) };
         // The trial reports what is wrong with a compose file, and Compose may yet build its images.

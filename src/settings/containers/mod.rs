@@ -4,7 +4,7 @@
 //! |---|---|
 //! | this one | the table `[containers]`: the vendor's images, and how to recognise their servers |
 //! | `images` | `--image`: the campaign's own commands run in containers |
-//! | `orchestrated` | a compose file says how the nodes run |
+//! | `orchestrated` | a compose file or Kubernetes says how the nodes run |
 //! | `recognise`, `words` | what a container is for, by its image and command |
 
 pub(super) mod images;
