@@ -2,10 +2,7 @@
 //! Elenchus finds the bug.
 //!
 //! `cargo run --release --example queue`
-use elenchus_checkers::linearizability::check_operations;
-use elenchus_checkers::models::queue::{Queue, QueueOp, QueueRet};
-use elenchus_checkers::recorder::Recorder;
-use elenchus_core::{budget::Budget, value::Value, verdict::Validity};
+use elenchus_checkers::{Recorder, Validity};
 use std::collections::VecDeque;
 use std::sync::Mutex;
 
@@ -27,29 +24,22 @@ impl Racy {
 }
 
 fn main() {
-    let (queue, recorder, key) = (Racy::default(), Recorder::new(), Value::Nil);
+    let (queue, recorder) = (Racy::default(), Recorder::new());
     std::thread::scope(|scope| {
         for thread in 0..4 {
-            let (queue, key, mut client) = (&queue, &key, recorder.client());
+            let (queue, mut client) = (&queue, recorder.client());
             scope.spawn(move || {
-                for i in 0..1_000 {
-                    let value = thread * 1_000 + i;
-                    let enqueue = QueueOp::Enqueue { key: key.clone(), value: Value::Int(value) };
-                    client.perform(enqueue, || {
-                        queue.enqueue(value);
-                        QueueRet::Done
-                    });
-                    client.perform(QueueOp::Dequeue { key: key.clone() }, || {
-                        queue.dequeue().map_or(QueueRet::Empty, |value| QueueRet::Value(Value::Int(value)))
-                    });
+                for value in thread * 1_000..(thread + 1) * 1_000 {
+                    let call = client.invoke(("enqueue", (), Some(value)));
+                    queue.enqueue(value);
+                    call.ok(None);
+                    client.invoke(("dequeue", (), None)).ok(queue.dequeue());
                 }
             });
         }
     });
-    let verdict = check_operations(&Queue::default(), &recorder.operations(), &Budget::unlimited());
-    println!("{:?}: {}", verdict.validity, verdict.why);
-    for shown in verdict.anomalies.iter().flat_map(|anomaly| &anomaly.operations) {
-        println!("  thread {} {}: from {} to {:?}", shown.process, shown.text, shown.call, shown.done);
-    }
+    // A test would call `assert_valid_as`.
+    let verdict = recorder.check_as("fifo-queue");
+    println!("{verdict}");
     assert_eq!(verdict.validity, Validity::Invalid, "the race did not occur this time");
 }

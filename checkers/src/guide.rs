@@ -37,7 +37,8 @@
 //!
 //! # 4. Writing your own model
 //!
-//! Define the operations, their results, the state, and a step function. This example is a switch that can
+//! In a test, an initial state and a step function are enough: see [`crate::recorder`]. Implement [`Model`] for
+//! an object with several possible next states, independent keys or hints. This example is a switch that can
 //! be turned on and off, and returns whether it was on before:
 //!
 //! ```
@@ -74,7 +75,6 @@
 //! let mut client = recorder.client();
 //! client.perform(true, || false); // it was off
 //! client.perform(true, || false); // it was off again?
-//! drop(client);
 //! let verdict = check_operations(&Switch, &recorder.operations(), &Budget::unlimited());
 //! assert_eq!(verdict.validity, Validity::Invalid);
 //! assert_eq!(verdict.anomalies[0].operations.len(), 2);
@@ -97,11 +97,6 @@
 //!   the end of the shortest failing prefix, and `partial_linearization` shows how far a valid order gets.
 //! - `unknown`: the check ran out of time or memory, or had nothing to check; see [`Verdict::why`]. This is
 //!   not a pass. More time may help, but unique values or fewer clients per object help more.
-//!
-//! # 6. Testing in-process objects
-//!
-//! [`crate::recorder`] records the operations that threads perform on your own object. `examples/queue.rs`
-//! in the repository uses it to find a race in a queue.
 //!
 //! [`Model`]: elenchus_core::model::Model
 //! [`Outcome`]: elenchus_core::outcome::Outcome

@@ -1,6 +1,6 @@
 //! Checkers: each one tests a recorded history against one guarantee.
 //!
-//! New here? Read the [`guide`].
+//! To check your own code in a test, start with the [`recorder`]. The [`guide`] explains the concepts.
 //!
 //! Every checker is a pure function of a history and a budget. None depends on a cluster, nemesis or clock,
 //! so this crate and `elenchus-core` work as a standalone library. A checker must never report a correct
@@ -27,8 +27,7 @@
 //! | [`stats`], [`availability`], [`perf`] | statistics; `unknown` if there was nothing to measure |
 //!
 //! [`models`] contains the sequential specifications and their on-disk encoding. [`check_all`] runs several
-//! checkers on one history. [`recorder`] records concurrent operations on your own in-process object, and
-//! [`lint`](mod@lint) warns about mistakes in a recording. [`synthetic`] generates histories for testing
+//! checkers on one history, and [`lint`](mod@lint) warns about mistakes in a recording. [`synthetic`] generates histories for testing
 //! checkers, and [`dot`] draws a verdict's dependency cycles.
 
 pub mod availability;
@@ -83,12 +82,15 @@ pub use consensus::Consensus;
 pub use convergence::Convergence;
 pub use crashes::Crashes;
 pub use durability::Durability;
+pub use elenchus_core::verdict::{Validity, Verdict};
 pub use evidence::Evidence;
 pub use faults::Faults;
 pub use linearizability::Linearizability;
 pub use perf::Perf;
 pub use progress::Progress;
+pub use recorder::Recorder;
 pub use recovery::Recovery;
+pub use serde_json::json;
 pub use set_full::SetFull;
 pub use stats::Stats;
 pub use watch::WatchChecker;

@@ -7,6 +7,7 @@ use crate::event::Index;
 use crate::process::Process;
 use crate::time::Time;
 use serde::{Deserialize, Serialize};
+use std::fmt::{self, Write};
 
 /// The three possible results, in ascending order: the largest of several counts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -117,6 +118,31 @@ impl Verdict {
     }
 }
 
+/// The result and its reason, then the operations of the first anomaly with their positions in the history.
+impl fmt::Display for Verdict {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self.validity {
+            Validity::Valid => "valid: ",
+            Validity::Unknown => "unknown: ",
+            Validity::Invalid => "invalid: ",
+        })?;
+        write_text(f, &self.why)?;
+        for exhibit in self.anomalies.iter().take(1).flat_map(|anomaly| &anomaly.operations) {
+            let Exhibit { process, text, call, .. } = exhibit;
+            let done = exhibit.done.map_or_else(|| "never".to_owned(), |done| done.to_string());
+            write!(f, "\n  {} process {process:<4} ", if exhibit.guilty { '→' } else { ' ' })?;
+            write_text(f, &format!("{text:<40} [{call}, {done}]"))?;
+        }
+        Ok(())
+    }
+}
+
+/// Writes recorded text, which must not control the terminal.
+fn write_text(f: &mut fmt::Formatter<'_>, text: &str) -> fmt::Result {
+    text.chars()
+        .try_for_each(|c| if c.is_control() { write!(f, "{}", c.escape_debug()) } else { f.write_char(c) })
+}
+
 impl Exhibit {
     /// The exhibit of an operation, described as `text`.
     pub fn of<O, R>(operation: &crate::operation::Operation<O, R>, text: String) -> Exhibit {
@@ -136,6 +162,12 @@ impl Exhibit {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_verdict_is_displayed_without_control_characters() {
+        let verdict = Verdict::new("x", Validity::Invalid, "read \u{1b}[2J\n");
+        assert_eq!(verdict.to_string(), "invalid: read \\u{1b}[2J\\n");
+    }
 
     #[test]
     fn the_worst_verdict_counts_and_none_is_unknown() {

@@ -11,7 +11,7 @@
 //! The result is checked as a mutex whose tokens increase with each hold ([`FencedMutex`]).
 
 use super::vocabulary::{GuardedOp, GuardedRet, without_answered_reads};
-use crate::linearizability::check_operations;
+use crate::linearizability::{Subject, check_subject};
 use crate::models::fenced_mutex::FencedMutex;
 use crate::models::lock::{Action, LockOp, LockRet};
 use elenchus_core::budget::Budget;
@@ -38,7 +38,7 @@ impl Checker for MutualExclusion {
     fn check(&self, history: &History, budget: &Budget) -> Result<Verdict, Malformed> {
         let operations = without_answered_reads(history)?;
         let holds = holds(history, &operations);
-        let mut verdict = check_operations(&FencedMutex::default(), &holds, budget);
+        let mut verdict = check_subject(&FencedMutex::default(), &holds, Subject::Trial, budget);
         verdict.checker = NAME.into();
         Ok(verdict)
     }

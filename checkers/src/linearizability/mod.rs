@@ -327,11 +327,22 @@ where
     }
 }
 
-/// The verdict on the operations of a trial, given in the order of their calls.
+/// Whether operations, given in the order of their calls, are linearizable. The verdict is that of
+/// `elenchus check`: a history in which no operation succeeded is `unknown`.
 pub fn check_operations<M: Insight>(
     model: &M,
     operations: &[Operation<M::Op, M::Ret>],
     budget: &Budget,
 ) -> Verdict {
-    verdict::verdict(model, operations, judge(model, operations, budget), Subject::Trial, budget)
+    let has_success = operations.iter().any(|operation| operation.outcome.is_ok());
+    check_subject(model, operations, if has_success { Subject::History } else { Subject::Trial }, budget)
+}
+
+pub(crate) fn check_subject<M: Insight>(
+    model: &M,
+    operations: &[Operation<M::Op, M::Ret>],
+    subject: Subject,
+    budget: &Budget,
+) -> Verdict {
+    verdict::verdict(model, operations, judge(model, operations, budget), subject, budget)
 }

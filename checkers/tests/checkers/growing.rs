@@ -1,6 +1,6 @@
 //! A history that is checked key by key, or while it grows, gets the verdict of all its operations at once.
 
-use elenchus_checkers::linearizability::{Linearizability, check_operations};
+use elenchus_checkers::linearizability::{Linearizability, Subject, check_operations};
 use elenchus_checkers::models::register::{Register, RegisterOp, RegisterRet, RegisterVocabulary};
 use elenchus_checkers::synthetic::{Simulation, history};
 use elenchus_core::budget::Budget;
@@ -53,10 +53,9 @@ fn simulated(
 
 /// Checks operations while their history grows, in steps of about so many events.
 fn validity_while_growing(operations: &Operations<RegisterVocabulary>, step: u64) -> Validity {
-    let (checker, budget) =
-        (Linearizability::new(Register::default(), RegisterVocabulary), Budget::unlimited());
+    let checker = Linearizability::new(Register::default(), RegisterVocabulary).of(Subject::History);
     let (mut check, mut builder) = (checker.incremental().expect("it has one"), HistoryBuilder::new());
-    let mut rng = Seed(step).rng();
+    let (mut rng, budget) = (Seed(step).rng(), Budget::unlimited());
     for event in history(&RegisterVocabulary, operations).events() {
         builder.push(event.to_event()).expect("it is from a history");
         if rng.chance(1, step) {

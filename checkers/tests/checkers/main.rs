@@ -6,4 +6,5 @@ mod every_model;
 mod growing;
 mod histories;
 mod padding;
+mod recorder;
 mod sentences;

@@ -5,6 +5,7 @@ use super::model::{self, Candidate, NoModel};
 use super::{flags, jepsen_store, maelstrom, unused};
 use crate::check::job::{Job, Judged, LintMessage};
 use crate::check::process::partial_results;
+use elenchus_checkers::recorder::saved_verdict;
 use elenchus_checkers::{check_all, check_all_watched, lint};
 use elenchus_core::budget::Budget;
 use elenchus_core::event::Kind;
@@ -63,6 +64,9 @@ fn without_success(job: &Job, verdict: &mut Verdict) {
 /// The verdicts by the model that the user named, or by the first one that fits. If several models fit, a
 /// history is invalid only if none of them accepts it.
 fn verdicts(job: &Job, input: &Input, budget: &Budget, has_parent: bool) -> Result<Judged, String> {
+    if let Some(verdict) = saved_verdict(&input.recording).filter(|_| job.model.is_none()) {
+        return Ok(Judged { verdicts: vec![verdict], ..Judged::default() });
+    }
     let candidates = match model::candidates(job, input) {
         Ok(candidates) => candidates,
         Err(NoModel::Wrong(why)) => return Err(why),

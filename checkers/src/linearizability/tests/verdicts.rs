@@ -4,7 +4,7 @@ use super::agreement::{few_values, simulated};
 use super::notation::{RegisterOperation, parse};
 use super::quirky_register::{Quirk, QuirkyRegister};
 use crate::linearizability::judge::judge_watched;
-use crate::linearizability::{Answer, Insight, check_operations, judge};
+use crate::linearizability::{Answer, Insight, Subject, check_operations, check_subject, judge};
 use crate::models::register::{NilReads, Register, RegisterOp, RegisterRet, failed_cas_is_refused};
 use elenchus_core::budget::Budget;
 use elenchus_core::checker::{Decided, Known, Watch};
@@ -33,10 +33,13 @@ fn a_history_without_successful_operations_is_unknown() {
 }
 
 #[test]
-fn a_history_whose_writes_were_not_read_is_unknown() {
-    check("|-w1-| |-w2-| |-r2-| |-w3-| |-w4-| |-w5-|", Validity::Unknown);
-    check("|-w1-| |-w2-| |-r2-| |-w3-| |-w4-|", Validity::Valid);
-    let verdict = check("|-r_-| |-w1-|", Validity::Unknown);
+fn writes_that_were_not_read_make_a_trial_unknown_but_not_a_history() {
+    let of_trial =
+        |history| check_subject(&Register::default(), &parse(history), Subject::Trial, &Budget::unlimited());
+    assert_eq!(of_trial("|-w1-| |-w2-| |-r2-| |-w3-| |-w4-| |-w5-|").validity, Validity::Unknown);
+    assert_eq!(of_trial("|-w1-| |-w2-| |-r2-| |-w3-| |-w4-|").validity, Validity::Valid);
+    check("|-w1-| |-r1-| |-w2-| |-w3-|", Validity::Valid);
+    let verdict = check("|-r_-| |-w1-|", Validity::Valid);
     assert!(verdict.why.contains("0 of 1 acknowledged updates"), "{}", verdict.why);
 }
 
