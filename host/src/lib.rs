@@ -16,9 +16,11 @@
 //! | [`kubernetes`] | the pods of a Kubernetes namespace |
 //! | [`sidecar`] | the process that injects faults into any container or pod, and its client |
 //! | [`signals`] | Ctrl-C, SIGTERM and SIGHUP |
+//! | [`platform`] | whether this is Linux |
 //! | [`logs`], [`shell`], [`directory`], [`lock`] | collected node logs; shell quoting; recursive removal; file locks |
 
 #![allow(unsafe_code, reason = "fork, ptrace, signal handlers and raw system calls")]
+#![cfg_attr(not(target_os = "linux"), allow(dead_code, reason = "shared types whose other side needs Linux"))]
 
 pub mod agent;
 pub mod directory;
@@ -28,6 +30,7 @@ pub mod local;
 pub mod lock;
 pub mod logs;
 pub mod machines;
+pub mod platform;
 pub mod shell;
 pub mod sidecar;
 pub mod signals;

@@ -1,6 +1,6 @@
 //! Whether this machine has room for another live trial.
 
-use std::fs;
+use elenchus_host::platform::read_proc;
 use std::time::{Duration, Instant};
 
 /// How long the load is measured before each start. Servers are busiest right after they start.
@@ -24,7 +24,7 @@ struct Ticks {
 
 impl Load {
     pub fn new() -> Load {
-        Load { began: Instant::now(), ticks: ticks(&fs::read_to_string("/proc/stat").unwrap_or_default()) }
+        Load { began: Instant::now(), ticks: ticks(&read_proc("stat").unwrap_or_default()) }
     }
 
     /// True at most once per [`WINDOW`], and never if the load cannot be read.
@@ -33,7 +33,7 @@ impl Load {
             return false;
         }
         let before = std::mem::replace(self, Load::new()).ticks;
-        has_room(before, self.ticks, &fs::read_to_string("/proc/meminfo").unwrap_or_default()) == Some(true)
+        has_room(before, self.ticks, &read_proc("meminfo").unwrap_or_default()) == Some(true)
     }
 }
 

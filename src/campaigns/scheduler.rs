@@ -163,6 +163,8 @@ impl Scheduler<'_, '_> {
             if let Ok((job, row)) = ended.recv_timeout(TICK) {
                 self.end(job, row.unwrap_or_else(|panic| resume_unwind(panic)));
             }
+            // macOS shows a pending signal only to the main thread.
+            self.is_interrupted();
             // A single live trial writes the status line itself.
             if self.options.jobs > 1 {
                 (self.options.on_tick)(&self.pending.results.rows, self.running.len());

@@ -10,6 +10,7 @@ use crate::run::setup::{Reach, self_test, status};
 use crate::store::results::Ending;
 use crate::terminal;
 use clap::Args;
+use elenchus_host::platform::is_linux;
 use elenchus_nemeses::FaultName;
 
 /// Arguments of `doctor`.
@@ -30,13 +31,16 @@ pub fn run(args: &DoctorArgs, registry: &Registry) -> Ended {
     let setup = args.plan.setup(registry, Reach::Hosts).map_err(usage)?;
     let campaign = setup.campaign();
     let planned = CampaignPlan::of(registry, campaign, 0, None).map(|plan| plan.trials[0].clone());
+    if campaign.testbed().check_platform().is_err() {
+        return Ok(conclude(&Vec::from_iter(setup.finding()), &[], args.json));
+    }
     findings.extend(needs::isolation(campaign, &findings));
     // Without a description, the machine's faults are shown for the default system.
     let testbed = if campaign.cluster.is_some() { campaign.testbed() } else { Testbed::Bundled };
-    if testbed.can().local_processes {
+    if testbed.can().local_processes && is_linux() {
         findings.extend(machine::faults_on(testbed));
     }
-    if args.plan.file.is_none() && args.plan.campaign.system.is_none() {
+    if args.plan.file.is_none() && args.plan.campaign.system.is_none() && is_linux() {
         findings.extend(status::all(registry).iter().map(status::Status::finding));
     }
     findings.extend(setup.finding());
@@ -61,7 +65,6 @@ pub fn run(args: &DoctorArgs, registry: &Registry) -> Ended {
     findings.extend(planned.iter().flat_map(compose::examine));
     findings.extend(crate::run::kubernetes::examine(planned.as_ref().map_or(&[], std::slice::from_ref)));
     findings.push(needs::plan(&planned));
-    let well = has_all_needed(&findings);
     let has_requires = !campaign.requires.is_empty();
     let mut unchecked: Vec<String> = campaign
         .cluster
@@ -72,10 +75,15 @@ pub fn run(args: &DoctorArgs, registry: &Registry) -> Ended {
     if is_known && campaign.about.as_ref().is_some_and(|about| about.tested.is_empty()) {
         unchecked.push(format!("whether the entry works; it was {}", status::UNTESTED));
     }
-    if args.json {
+    Ok(conclude(&findings, &unchecked, args.json))
+}
+
+fn conclude(findings: &[Finding], unchecked: &[String], json: bool) -> Exit {
+    let well = has_all_needed(findings);
+    if json {
         output!("{}", serde_json::json!({ "ok": well, "findings": findings, "not_checked": unchecked }));
     } else {
-        show(&findings);
+        show(findings);
         let missing = findings.iter().filter(|finding| finding.needed && !finding.ok).count();
         match missing {
             0 if unchecked.is_empty() => output!("\nThe campaign has everything it needs."),
@@ -85,7 +93,7 @@ pub fn run(args: &DoctorArgs, registry: &Registry) -> Ended {
         }
         unchecked.iter().for_each(|what| terminal::wrapped("Not checked: ", &format!("{what}.")));
     }
-    Ok(if well { Exit::Valid } else { Exit::Invalid })
+    if well { Exit::Valid } else { Exit::Invalid }
 }
 
 fn show(findings: &[Finding]) {

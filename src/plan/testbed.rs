@@ -194,6 +194,22 @@ impl Testbed {
         }
     }
 
+    /// An error with the alternatives, if this testbed needs Linux and the program runs elsewhere.
+    pub(crate) fn check_platform(self) -> Result<(), String> {
+        let (what, alternative) = match self {
+            _ if elenchus_host::platform::is_linux() => return Ok(()),
+            Testbed::Memory | Testbed::Maelstrom | Testbed::Simulation => return Ok(()),
+            Testbed::External | Testbed::Kubernetes => return Ok(()),
+            Testbed::Bundled => ("a live trial of the bundled cluster", "simulate it with `--sim`"),
+            Testbed::Local => ("starting nodes on this machine", "test a running cluster with `--at`"),
+            Testbed::Hosts => ("copying Elenchus to SSH hosts", "test a running cluster with `--at`"),
+            Testbed::Compose | Testbed::Images => {
+                ("a trial in Docker containers", "test a running cluster with `--at`, or pods on Kubernetes")
+            }
+        };
+        Err(format!("{what} needs Linux; {alternative}, or run Elenchus in a Linux VM"))
+    }
+
     /// The nodes that the description lists, with the key that lists them; `None` if `--nodes` decides.
     pub(crate) fn listed_nodes(
         self,

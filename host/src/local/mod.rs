@@ -108,7 +108,9 @@ pub struct TrialExit {
 #[derive(Debug, thiserror::Error)]
 pub enum HostError {
     /// Trials on local hosts need Linux.
-    #[error("running nodes locally requires Linux; `check` and `report` work on every platform")]
+    #[error(
+        "local nodes need Linux; use `--sim`, test a running cluster with `--at`, or run Elenchus in a Linux VM"
+    )]
     Unsupported,
     /// The list of nodes is invalid.
     #[error("{0}")]

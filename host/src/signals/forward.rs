@@ -1,15 +1,15 @@
 //! Signals that end the program, for commands that must heal a live trial first.
 
-use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
-use nix::sys::signal::{
-    SaFlags, SigAction, SigHandler, SigSet, SigmaskHow, Signal, kill, sigaction, sigprocmask,
-};
-use nix::sys::signalfd::{SfdFlags, SignalFd};
+use nix::poll::{PollFd, PollFlags, poll};
+use nix::sys::signal::{SaFlags, SigAction, SigHandler, SigSet, SigmaskHow, Signal, kill, sigaction};
 use nix::unistd::Pid;
 use std::io;
 use std::os::fd::AsFd;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
+
+/// How often a waiting thread looks for signals. macOS has no `signalfd` to wait on.
+const INTERVAL_MS: u8 = 10;
 
 /// Whether a signal has arrived. Each signal is read once, by any of the [`EndSignals`].
 static RECEIVED: AtomicBool = AtomicBool::new(false);
@@ -20,10 +20,10 @@ fn children() -> MutexGuard<'static, Vec<u32>> {
     CHILDREN.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Blocks the signals that end the program and reads them from a file descriptor, until it is dropped.
+/// Blocks the signals that end the program and takes them when asked, until it is dropped.
 /// Threads and programs that are started meanwhile also block these signals, until they unblock them.
 pub struct EndSignals {
-    fd: SignalFd,
+    taken: SigSet,
     before: SigSet,
 }
 
@@ -34,23 +34,31 @@ impl EndSignals {
         if with_hangup {
             taken.add(Signal::SIGHUP);
         }
-        let mut before = SigSet::empty();
-        sigprocmask(SigmaskHow::SIG_BLOCK, Some(&taken), Some(&mut before))?;
-        let fd = SignalFd::with_flags(&taken, SfdFlags::SFD_CLOEXEC | SfdFlags::SFD_NONBLOCK)?;
-        Ok(EndSignals { fd, before })
+        Ok(EndSignals { taken, before: taken.thread_swap_mask(SigmaskHow::SIG_BLOCK)? })
     }
 
     /// Whether a signal has arrived since the program began. New ones are forwarded.
     pub fn received(&self) -> bool {
         // Held from the start, so that no thread sees neither the signal nor the flag.
         let children = children();
-        while let Ok(Some(info)) = self.fd.read_signal() {
+        while let Some(signal) = self.next() {
             RECEIVED.store(true, Ordering::Relaxed);
             for child in children.iter() {
-                let _ = kill(Pid::from_raw(*child as i32), Signal::try_from(info.ssi_signo as i32).ok());
+                let _ = kill(Pid::from_raw(*child as i32), signal);
             }
         }
         RECEIVED.load(Ordering::Relaxed)
+    }
+
+    /// Takes a pending signal. The caller holds the lock, so no other thread takes it first and leaves this one waiting.
+    fn next(&self) -> Option<Signal> {
+        let mut pending = *SigSet::empty().as_ref();
+        // SAFETY: `pending` is an initialised set, and `sigpending` only replaces its members.
+        let pending = unsafe {
+            libc::sigpending(&raw mut pending);
+            SigSet::from_sigset_t_unchecked(pending)
+        };
+        SigSet::from(self.taken.iter().find(|signal| pending.contains(*signal))?).wait().ok()
     }
 
     /// Forwards signals to a child process that was not waited for, until `output` has data or its other end
@@ -64,15 +72,11 @@ impl EndSignals {
 
     fn wait_for(&self, output: &impl AsFd) -> io::Result<()> {
         loop {
-            let mut fds = [
-                PollFd::new(self.fd.as_fd(), PollFlags::POLLIN),
-                PollFd::new(output.as_fd(), PollFlags::POLLIN),
-            ];
-            match poll(&mut fds, PollTimeout::NONE) {
-                Ok(_) | Err(nix::errno::Errno::EINTR) => {}
+            let is_over = match poll(&mut [PollFd::new(output.as_fd(), PollFlags::POLLIN)], INTERVAL_MS) {
+                Ok(ready) => ready > 0,
+                Err(nix::errno::Errno::EINTR) => false,
                 Err(error) => return Err(error.into()),
-            }
-            let is_over = fds[1].any().unwrap_or(true);
+            };
             self.received();
             if is_over {
                 return Ok(());
@@ -83,7 +87,7 @@ impl EndSignals {
 
 impl Drop for EndSignals {
     fn drop(&mut self) {
-        let _ = sigprocmask(SigmaskHow::SIG_SETMASK, Some(&self.before), None);
+        let _ = self.before.thread_set_mask();
     }
 }
 

@@ -8,14 +8,12 @@
 //! | is that child | [`depend_on`] |
 //! | is the controller of a local trial | [`crate::local::interrupts`] |
 
-#[cfg(target_os = "linux")]
 mod child;
 mod exit;
 mod forward;
 mod listen;
 
-#[cfg(target_os = "linux")]
-pub use child::{ParentError, depend_on, end_with_caller};
+pub use child::{ParentError, depend_on, end_with_caller, end_with_parent};
 pub use exit::{defer, exit_on_signal};
 pub use forward::{EndSignals, ignore_hangup};
 pub use listen::Listening;

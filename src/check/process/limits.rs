@@ -24,8 +24,7 @@ pub fn lift() {
 /// Disables core dumps, and ends this process with its parent.
 pub fn prepare() {
     let _ = setrlimit(Resource::RLIMIT_CORE, 0, 0);
-    #[cfg(target_os = "linux")]
-    let _ = nix::sys::prctl::set_pdeathsig(nix::sys::signal::Signal::SIGKILL);
+    let _ = elenchus_host::signals::end_with_parent();
 }
 
 /// The size of this process's address space, in bytes.
@@ -40,6 +39,6 @@ pub fn held_by(process: u32) -> usize {
 
 /// A size in the status of a process, where Linux has one.
 fn status_bytes(process: &str, name: &str) -> Option<u64> {
-    let status = std::fs::read_to_string(format!("/proc/{process}/status")).ok()?;
+    let status = elenchus_host::platform::read_proc(&format!("{process}/status"))?;
     Some(status.split_once(name)?.1.split_whitespace().next()?.parse::<u64>().ok()? << 10)
 }

@@ -71,7 +71,6 @@ pub(super) enum Style<'a> {
 /// Runs the trials.
 pub fn run(args: &TestArgs, registry: &Registry) -> Exit {
     if args.expected {
-        #[cfg(target_os = "linux")]
         elenchus_host::signals::ignore_hangup();
         return args.ci.exit(expected::run(args, registry));
     }
@@ -89,7 +88,6 @@ pub fn run(args: &TestArgs, registry: &Registry) -> Exit {
     };
     let trials: Vec<(&CampaignPlan, &TrialSpec)> =
         plans.iter().flat_map(|plan| plan.trials.iter().map(move |trial| (plan, trial))).collect();
-    #[cfg(target_os = "linux")]
     if !trials.iter().any(|(_, trial)| trial.leave_running) {
         // The trial ends by itself, and its verdict is useful without a terminal too.
         elenchus_host::signals::ignore_hangup();

@@ -65,7 +65,6 @@ pub(crate) fn after_trial(plan: &TrialSpec, folder: &Path, verdicts: &Verdicts) 
         // The statements are only shown for anomalies. Failing to remove them is harmless.
         let _ = std::fs::remove_file(folder.join(log::FILE));
     }
-    #[cfg(target_os = "linux")]
     if applies(plan)
         && derive::anomalies(verdicts).next().is_some()
         && let Err(why) = crate::run::launch::process::start(folder, &["--repro"], false)

@@ -2,7 +2,7 @@
 //!
 //! | module | checks |
 //! |---|---|
-//! | [`machine`] | the machine: isolation of nodes, and support for faults |
+//! | [`machine`], `kernel` | the machine: isolation of nodes, and support for faults |
 //! | [`hosts`] | the hosts that a campaign names, over SSH |
 //! | [`compose`] | the Docker engine, and the compose file that a campaign names |
 //! | [`needs`] | a campaign: programs, variables, users, addresses, faults |
@@ -13,6 +13,8 @@
 
 pub mod compose;
 pub mod hosts;
+#[cfg(target_os = "linux")]
+mod kernel;
 pub mod machine;
 pub mod needs;
 

@@ -74,7 +74,7 @@ fn draft(
     let cluster = client(known, &roles, &mut questions);
     if image.is_none() {
         questions.push(
-            "set `sidecar-image` to an image of Elenchus that the cluster can pull (examples/image)".into(),
+            "set `sidecar-image` to an image of Elenchus that the cluster can pull (`elenchus init examples/image`)".into(),
         );
     }
     let mut groups = String::new();

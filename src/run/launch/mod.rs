@@ -6,7 +6,6 @@
 //! threads, so it starts each live trial in a new process of this program, which also leaves nothing behind
 //! for the next trial.
 
-#[cfg(target_os = "linux")]
 pub(crate) mod process;
 
 use crate::files::{TrialEnd, TrialRecord, file};
@@ -44,7 +43,6 @@ pub(crate) fn carry_out_traced(
     folder: &Path,
     traced: bool,
 ) -> Result<(), String> {
-    #[cfg(target_os = "linux")]
     if !trial.testbed().can().virtual_time {
         // A cluster that is left running must end with its terminal.
         return process::start(folder, &[], trial.leave_running);
@@ -77,6 +75,7 @@ pub(crate) fn on_testbed(
     if let Some(testbed) = TestbedChoice::without_fork(trial.testbed(), traced) {
         return run(testbed);
     }
+    trial.testbed().check_platform()?;
     let body = |testbed| match run(TestbedChoice::Local(Box::new(testbed), registry.maker_of(trial))) {
         Ok(()) => 0,
         Err(why) => {
@@ -111,5 +110,5 @@ fn recorded(folder: &Path) -> Option<String> {
 /// This program, even if its file was replaced while it runs.
 pub(crate) fn program() -> std::io::Result<PathBuf> {
     let own = PathBuf::from("/proc/self/exe");
-    if own.exists() { Ok(own) } else { std::env::current_exe() }
+    if elenchus_host::platform::is_linux() && own.exists() { Ok(own) } else { std::env::current_exe() }
 }

@@ -66,6 +66,12 @@ impl<'a> Setup<'a> {
         if selection.binary.is_some() && about.program.is_empty() {
             return Err("--binary: the campaign has no `program` in `[about]` to replace".into());
         }
+        if let Err(why) = setup.campaign().testbed().check_platform() {
+            // The campaign can still be planned.
+            let (why, remedy) = why.split_once("; ").unwrap_or((&why, ""));
+            setup.problem = Some(Finding::missing("Linux", why, remedy));
+            return Ok(setup);
+        }
         if let Some(Err(why)) = setup.merged.campaign.cluster.as_mut().map(crate::run::kubernetes::select) {
             return Err(why.to_string());
         }

@@ -10,8 +10,7 @@ use elenchus_host::local::LocalTestbed;
 use elenchus_systems::described::description::ClusterDescription;
 use elenchus_systems::described::{DescribedSystem, LocalHost, Placement};
 use elenchus_systems::sql::SqlConnector;
-use nix::unistd::{User, getgrouplist};
-use std::ffi::CString;
+use nix::unistd::User;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
@@ -102,8 +101,13 @@ fn absolute(folder: &Path) -> Result<PathBuf, String> {
 
 /// Checks that the user can open a folder. Otherwise the nodes would fail with less clear errors.
 fn may_enter(user: &User, folder: &Path) -> Result<(), String> {
-    let name = CString::new(user.name.as_str()).map_err(|error| error.to_string())?;
-    let groups = getgrouplist(&name, user.gid).map_err(|errno| errno.desc().to_owned())?;
+    #[cfg(target_os = "linux")]
+    let groups = {
+        let name = std::ffi::CString::new(user.name.as_str()).map_err(|error| error.to_string())?;
+        nix::unistd::getgrouplist(&name, user.gid).map_err(|errno| errno.desc().to_owned())?
+    };
+    #[cfg(not(target_os = "linux"))]
+    let groups = [user.gid];
     for above in folder.ancestors().skip(1) {
         let data = std::fs::metadata(above).map_err(|error| format!("{}: {error}", above.display()))?;
         let shift = match () {

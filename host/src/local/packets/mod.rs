@@ -140,6 +140,7 @@ impl Packets {
     }
 
     /// Keeps TCP between local nodes flowing under delays of up to `rto_min`. It must precede their connections.
+    #[cfg_attr(not(target_os = "linux"), allow(unused_variables))]
     pub fn set_rto_min(&self, rto_min: std::time::Duration) -> Result<(), Refusal> {
         match &*self.carrier.lock().unwrap_or_else(PoisonError::into_inner) {
             #[cfg(target_os = "linux")]
