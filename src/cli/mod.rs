@@ -30,7 +30,6 @@ mod shrink;
 mod store;
 mod summary;
 mod test;
-#[cfg(target_os = "linux")]
 mod trial;
 
 use crate::cli::exit::Exit;
@@ -49,14 +48,17 @@ use std::path::PathBuf;
 
 /// Fault injection and consistency testing for distributed systems
 #[derive(Debug, Parser)]
-#[command(name = "elenchus", version, max_term_width = 100, after_help = AFTER)]
+#[command(name = "elenchus", version, long_version = VERSION, max_term_width = 100, after_help = AFTER)]
 struct Cli {
     #[command(subcommand)]
     command: Command,
 }
 
+const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), " (", env!("ELENCHUS_BUILD_COMMIT"), ")");
+
 const AFTER: &str = "Exit codes: 0 valid, 1 invalid (a violation was found), 2 unknown (undecided), \
-254 bad arguments or input, 255 the trial or the program failed.\n\nStart with: elenchus test";
+254 bad arguments or input, 255 the trial or the program failed.\n\nStart with: elenchus test\n\
+Write out the manual and the examples: elenchus init docs, elenchus init examples";
 
 #[derive(Debug, Subcommand)]
 enum Command {
@@ -107,7 +109,7 @@ enum Command {
     Diagram(diagram::DiagramArgs),
     /// Print the plan of a trial as JSON, without running it
     Plan(plan::ShowPlanArgs),
-    /// Write a commented campaign file to start from
+    /// Write a campaign file to start from, the examples or the manual
     Init(init::InitArgs),
     /// Check that this machine can run a campaign
     ///
@@ -142,11 +144,16 @@ enum Command {
         #[arg(value_enum)]
         shell: clap_complete::Shell,
     },
+    /// Write the man pages into a new directory, for packages
+    #[command(hide = true)]
+    Man {
+        /// The directory to create
+        directory: PathBuf,
+    },
     /// Check histories as the child process of `check`
     #[command(hide = true)]
     Judge(check::JudgeArgs),
     /// Run the planned trial in a directory
-    #[cfg(target_os = "linux")]
     #[command(hide = true)]
     Trial(trial::TrialArgs),
     /// Run the nodes of this host and inject faults into them
@@ -252,15 +259,18 @@ pub fn main(registry: &Registry, arguments: Vec<std::ffi::OsString>) -> Exit {
         Command::Store(command) => store::run(&command),
         Command::Client(args) => client::run(&args, registry),
         Command::Heal(args) => heal::run(&args),
-        Command::List(args) => Ok(list::run(&args, registry)),
+        Command::List(args) => list::run(&args, registry),
         Command::Completions { shell } => {
             let mut script = Vec::new();
             clap_complete::generate(shell, &mut command(registry), registry.program_name(), &mut script);
             terminal::bytes(&script);
             Ok(Exit::Valid)
         }
+        Command::Man { directory } => std::fs::create_dir(&directory)
+            .and_then(|()| clap_mangen::generate_to(command(registry), &directory))
+            .map(|()| Exit::Valid)
+            .map_err(|error| usage(format!("cannot create {}: {error}", directory.display()))),
         Command::Judge(args) => Ok(check::judge(&args, registry)),
-        #[cfg(target_os = "linux")]
         Command::Trial(args) => trial::run(&args, registry),
         #[cfg(target_os = "linux")]
         Command::Agent(command) => agent::run(command),

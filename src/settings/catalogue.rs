@@ -25,9 +25,9 @@ pub(crate) fn with_servers() -> impl Iterator<Item = &'static Entry> {
 }
 
 /// Writes a file that must not exist yet. A script becomes executable.
-pub(crate) fn create(path: &Path, text: &str) -> io::Result<()> {
-    let mode = if text.starts_with("#!") { 0o777 } else { 0o666 };
-    OpenOptions::new().write(true).create_new(true).mode(mode).open(path)?.write_all(text.as_bytes())
+pub(crate) fn create(path: &Path, bytes: &[u8]) -> io::Result<()> {
+    let mode = if bytes.starts_with(b"#!") { 0o777 } else { 0o666 };
+    OpenOptions::new().write(true).create_new(true).mode(mode).open(path)?.write_all(bytes)
 }
 
 /// The entry that this one builds on, with the key `system`.
@@ -39,7 +39,7 @@ pub(crate) fn parent(entry: &Entry) -> Option<&'static Entry> {
 fn unpack(entry: &Entry, directory: &Path) -> io::Result<()> {
     let files = parent(entry).into_iter().chain([entry]).flat_map(|entry| entry.files.iter().copied());
     let files: BTreeMap<&str, &str> = files.collect();
-    files.iter().try_for_each(|(name, text)| create(&directory.join(name), text))
+    files.iter().try_for_each(|(name, text)| create(&directory.join(name), text.as_bytes()))
 }
 
 /// The files of an entry in a temporary directory, which is removed with the last clone.

@@ -21,7 +21,7 @@ keys! {
     "System" {
         /// System under test
         ///
-        /// A known system such as `etcd` (see `elenchus list`), `bundled` (the built-in Raft cluster),
+        /// A known system such as `etcd` (see `elenchus list systems`), `bundled` (the built-in Raft cluster),
         /// `simulated` (the same as --sim) or `memory` (an in-process map, without faults). Omit it if the
         /// campaign file has a `[cluster]` table.
         pub system: Option<String>, value("SYSTEM"), usually("bundled"), effect(Effect::None),
@@ -76,7 +76,7 @@ keys! {
     "Faults" {
         /// Faults to inject, or `all` or `none`
         ///
-        /// A comma-separated list of faults from `elenchus list` or from the campaign file. `all` selects every
+        /// A comma-separated list of faults from `elenchus list faults` or from the campaign file. `all` selects every
         /// fault that is possible here and within the system's assumptions.
         pub nemesis: Option<Faults>, value("FAULTS"), derived("partition,kill,pause,clock, where possible"),
             effect(Effect::Subject), see("faults.md");
@@ -86,7 +86,7 @@ keys! {
 
         /// Scenarios to run
         ///
-        /// A comma-separated list of names from `elenchus list` or from the campaign file, or `library` for all
+        /// A comma-separated list of names from `elenchus list scenarios` or from the campaign file, or `library` for all
         /// built-in scenarios.
         pub scenarios: Vec<String>, value("NAMES"), derived("the campaign's own, or the library"),
             effect(Effect::Subject), see("../guides/scenarios.md");
@@ -173,12 +173,12 @@ keys! {
     "Bundled cluster" {
         /// Protocol of the bundled cluster
         ///
-        /// One of raft, paxos, multi-paxos, zab, pbft, quorum or multi-raft (see `elenchus list`).
+        /// One of raft, paxos, multi-paxos, zab, pbft, quorum or multi-raft (see `elenchus list protocols`).
         pub protocol: Option<String>, value("PROTOCOL"), usually("raft"), see("protocols.md");
 
         /// Protocol options
         ///
-        /// A comma-separated list; see `elenchus list`.
+        /// A comma-separated list; see `elenchus list protocols`.
         pub protocol_options: Vec<String>, value("OPTIONS");
 
         /// Read and write quorum sizes, for protocols that allow a choice
@@ -186,7 +186,7 @@ keys! {
 
         /// Enable a known bug in the bundled cluster
         ///
-        /// `elenchus list` shows the bugs. A bug only shows under the right faults, so `test` tries up to 5 seeds
+        /// `elenchus list bugs` shows them. A bug only shows under the right faults, so `test` tries up to 5 seeds
         /// and stops at the first trial that is not valid. With --seed, --test-count, --leave-running or --json
         /// it adds no trials.
         pub bug: Vec<BugName>, value("BUG"), see("gallery.md");

@@ -9,7 +9,7 @@ use toml::de::DeValue;
 /// Flags that change the campaign's tables, and so apply before it is read.
 #[derive(Clone, Debug, Default, clap::Args)]
 pub(crate) struct Selection {
-    /// Variant of the system or campaign file (see `elenchus list`)
+    /// Variant of the system or campaign file (see `elenchus list systems`)
     #[arg(long, value_name = "NAME")]
     pub variant: Option<String>,
     /// Server executable to use instead of the installed one

@@ -1,6 +1,6 @@
 //! Commands that need no cluster.
 
-use crate::common::{Store, elenchus, events, expect_code, json, refused, text};
+use crate::common::{Store, elenchus, events, expect_code, is_here, json, program, refused, text};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
@@ -263,7 +263,70 @@ fn lists_and_shell_completions_are_printed() {
     for shell in ["bash", "zsh", "fish"] {
         expect_code(&elenchus(&["completions", shell]), 0);
     }
-    expect_code(&elenchus(&["--version"]), 0);
+}
+
+#[test]
+fn list_takes_a_topic_or_a_name() {
+    let list = |word: &str| text(&elenchus(&["list", word]).stdout);
+    assert!(list("models").contains("cas-register") && !list("models").contains("stale-read"));
+    assert!(list("conditions").contains("snapshot-isolation") && list("bug") == list("bugs"));
+    assert!(list("stale-read").contains("Ongaro 2014") && !list("stale-read").contains("follower-read"));
+    assert!(list("bank").contains("workloads\n") && list("bank").contains("models\n"));
+    let json: serde_json::Value =
+        serde_json::from_slice(&elenchus(&["list", "faults", "--json"]).stdout).unwrap();
+    assert_eq!(json.as_object().unwrap().keys().collect::<Vec<_>>(), ["faults"]);
+    refused(&["list", "modles"], &["modles", "models"]);
+}
+
+#[test]
+fn list_shows_one_screen_on_a_terminal() {
+    if is_here("script") {
+        let mut script = Command::new("script");
+        script.args(["-qec", "stty cols 100; \"$PROGRAM\" list", "/dev/null"]).env("PROGRAM", program());
+        let said = text(&script.stdin(Stdio::null()).output().expect("it starts").stdout);
+        assert!(said.lines().count() < 24 && said.contains("etcd") && said.contains("list TOPIC"), "{said}");
+    }
+}
+
+#[test]
+fn the_version_names_the_commit() {
+    let version = concat!("elenchus ", env!("CARGO_PKG_VERSION"));
+    assert_eq!(text(&elenchus(&["-V"]).stdout).trim(), version);
+    let source = std::path::Path::new(env!("CARGO_MANIFEST_DIR"));
+    if source.join(".git").exists() && is_here("git") {
+        let said = text(&elenchus(&["--version"]).stdout);
+        let commit = said.trim().strip_prefix(version).expect("the version").trim_matches([' ', '(', ')']);
+        // It may no longer be HEAD when the test runs.
+        let kind = Command::new("git").args(["cat-file", "-t", commit]).current_dir(source).output();
+        assert_eq!(text(&kind.expect("git starts").stdout), "commit\n", "{said}");
+    }
+}
+
+#[test]
+fn init_writes_examples_and_pages_and_replaces_no_file() {
+    let store = Store::new("init-examples");
+    let expect = |words: &str, code: i32, part: &str| {
+        let (exit, said) = store.run(words);
+        assert!(exit == Some(code) && said.contains(part), "{words}: {said}");
+    };
+    // It uses a file of another example.
+    expect("init examples/bash-client/campaign.toml", 0, "wrote");
+    expect("plan examples/bash-client/campaign.toml", 0, "");
+    assert!(!store.0.join("examples/image").exists());
+    expect("init examples", 0, "wrote");
+    expect("init examples/image", 0, "up to date");
+    expect("init examples/rust-system", 254, "clone");
+    expect("init examples/../examples", 254, "has no");
+    expect("init docs/guides/ci.md -o manual", 0, "wrote manual/docs/guides/ci.md");
+    let page = store.0.join("manual/docs/guides/ci.md");
+    std::fs::write(&page, "mine").unwrap();
+    expect("init docs -o manual", 254, "was not changed");
+    assert!(
+        std::fs::read_to_string(page).unwrap() == "mine" && !store.0.join("manual/docs/reference").exists()
+    );
+    expect("man manual", 254, "cannot create");
+    expect("man pages", 0, "");
+    assert!(std::fs::read_to_string(store.0.join("pages/elenchus-test.1")).unwrap().contains("nemesis"));
 }
 
 #[test]

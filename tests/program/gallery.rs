@@ -20,7 +20,7 @@ fn gate_only_early_bugs_are_found_and_the_correct_build_is_valid() {
         "{said}"
     );
     let page = std::fs::read_to_string(folder.0.join("page.md")).unwrap();
-    assert!(bugs.split(',').all(|bug| page.contains(&format!("### {bug}\n"))), "{page}");
+    assert!(bugs.split(',').all(|bug| page.contains(&format!("\n| {bug} |"))), "{page}");
     let left = std::fs::read_dir(folder.0.join("store")).unwrap().count();
     assert_eq!(left, 0, "folders of trials are not kept");
 }
@@ -68,7 +68,9 @@ fn one_command_writes_the_page_of_several_protocols() {
     assert!(code == Some(0) && said.contains("--require-progress"), "{said}");
     let page = std::fs::read_to_string(folder.0.join("page.md")).unwrap();
     let headings: Vec<&str> = page.lines().filter(|line| line.starts_with("##")).collect();
-    assert_eq!(headings, ["## Method", "## raft", "### follower-read", "## zab", "### skip-discovery"]);
+    assert_eq!(headings, ["## Method", "## raft", "## zab"]);
+    let (raft, zab) = page.split_once("## zab").unwrap();
+    assert!(raft.contains("\n| follower-read |") && zab.contains("\n| skip-discovery |"), "{page}");
 }
 
 #[test]

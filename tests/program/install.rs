@@ -28,7 +28,9 @@ fn cargo(folder: &Path, target: &Path) -> Command {
 fn works(root: &Path, store: &Store) {
     let program = root.join("bin/elenchus");
     let version = succeeds(Command::new(&program).arg("--version"));
-    assert_eq!(version.trim(), concat!("elenchus ", env!("CARGO_PKG_VERSION")));
+    assert!(version.starts_with(concat!("elenchus ", env!("CARGO_PKG_VERSION"), " (")), "{version}");
+    assert_eq!(version.contains("unknown"), !Path::new(SOURCE).join(".git").exists(), "{version}");
+    succeeds(Command::new(&program).args(["init", "examples/image"]).current_dir(&store.0));
     succeeds(Command::new(&program).args(["test", "--time-limit", "5s"]).current_dir(&store.0));
 }
 

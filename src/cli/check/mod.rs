@@ -37,14 +37,14 @@ pub struct CheckArgs {
     manifest: Option<PathBuf>,
     /// Model to check against [default: detected]
     ///
-    /// A name from `elenchus list`, or a transition table (FILE.toml or FILE.json). Required if the history
+    /// A name from `elenchus list models`, or a transition table (FILE.toml or FILE.json). Required if the history
     /// fits several models that disagree.
     #[arg(long)]
     model: Option<String>,
     /// Consistency model or isolation level
     ///
     /// Linearizability, a weaker condition for registers, or an isolation level for transactions (see
-    /// `elenchus list`). Repeatable.
+    /// `elenchus list conditions`). Repeatable.
     #[arg(long = "condition", visible_alias = "consistency", value_name = "NAME", value_delimiter = ',')]
     conditions: Vec<String>,
     /// Initial state, as EDN

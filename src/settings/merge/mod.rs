@@ -159,7 +159,8 @@ impl Source {
         if !table.contains_key("cluster")
             && let Some((flag, _)) = selection.flags().into_iter().find(|(flag, _)| *flag != "--variant")
         {
-            let what = "needs a known system (--system; see `elenchus list`) or a campaign with `[cluster]`";
+            let what =
+                "needs a known system (--system; see `elenchus list systems`) or a campaign with `[cluster]`";
             return Err(CampaignError::Invalid(format!("{flag}: {what}")));
         }
 

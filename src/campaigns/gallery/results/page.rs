@@ -1,15 +1,14 @@
-//! The gallery as a Markdown page: a summary, the method, and the results and bugs of each protocol.
+//! The gallery as a Markdown page: a summary, the method, and the results of each protocol.
 
 use super::{BuildResult, COLUMN_NAMES};
 use crate::reproduce::shrink::Size;
 use crate::store::results::Ending;
-use elenchus_reference::bug::BugDescription;
 use elenchus_reference::protocols::Protocol;
 use textwrap::{Options, WordSplitter};
 
 const INTRODUCTION: &str = "\
 The bundled protocols contain bugs that `--bug NAME` enables. Some reproduce a mistake that a real system made, others \
-break a rule from the protocol's paper; each entry gives its source. The gallery measures how well Elenchus finds \
+break a rule from the protocol's paper. The gallery measures how well Elenchus finds \
 them: one campaign searches for every bug, and is not tuned to any of them. The same campaign then runs on the \
 correct build, where any violation would be a false alarm or a bug in the bundled protocol.";
 
@@ -31,32 +30,34 @@ const LEGEND: &str = "\
 | real | median wall-clock time of such a trial, including the check |
 | clients | violations visible in the client history |
 | invariants | violations visible in the traces, and how many before any client could notice |
-| shrunk to | faults / operations / nodes left by `elenchus shrink`, for the earliest violation |";
+| shrunk to | faults / operations / nodes left by `elenchus shrink`, for the earliest violation |
+| reported as | the most frequent anomaly classes, with their counts |";
 
 /// The page. `command` repeats the measurement, and `machine` says where it ran.
 pub fn markdown(results: &[(&Protocol, Vec<BuildResult>)], command: &str, machine: &str) -> String {
     let mut blocks = vec![
         "# Bug gallery".to_owned(),
         "```sh\nelenchus test --sim --bug follower-read    # one trial with a bug enabled\n\
+         elenchus list follower-read                # what it breaks, its trigger and its source\n\
          elenchus gallery --protocol zab            # search for every bug of one protocol\n```"
             .to_owned(),
-        wrapped(INTRODUCTION, ""),
+        wrapped(INTRODUCTION),
         table(
             &["protocol", "bugs found", "within 100 seeds", "correct trials", "invalid", "unknown", "broken"],
             results.iter().map(|(protocol, builds)| totals(protocol, builds)),
         ),
         "## Method".to_owned(),
-        wrapped(&format!("This page is generated. It was measured on {machine} with:"), ""),
+        wrapped(&format!("This page is generated. It was measured on {machine} with:")),
         format!("```sh\n{command} --markdown docs/reference/gallery.md\n```"),
-        wrapped(CAMPAIGN, ""),
+        wrapped(CAMPAIGN),
         LEGEND.to_owned(),
     ];
     for (protocol, builds) in results {
         let bugs = || builds.iter().filter(|build| build.bug.is_some());
         let columns =
-            [&COLUMN_NAMES[..3], &["simulated", "real", "clients", "invariants", "shrunk to"]].concat();
+            [&COLUMN_NAMES[..3], &["simulated", "real", "clients", "invariants", "shrunk to", "reported as"]]
+                .concat();
         blocks.extend([format!("## {}", protocol.name), table(&columns, bugs().map(row))]);
-        blocks.extend(bugs().filter_map(section));
     }
     blocks.join("\n\n") + "\n"
 }
@@ -80,24 +81,9 @@ fn row(build: &BuildResult) -> Vec<String> {
     let [name, first, found, simulated, real, clients, invariants, ..] = build.cells();
     let size = |Size { faults, operations, nodes }| format!("{faults} / {operations} / {nodes}");
     let shrunk = build.shrunk.map_or_else(|| "-".into(), size);
-    vec![format!("[{name}](#{name})"), first, found, simulated, real, clients, invariants, shrunk]
-}
-
-fn section(build: &BuildResult) -> Option<String> {
-    let BugDescription { change, breaks, source, fault, checker } = build.bug?.description;
     let classes = build.classes().into_iter().take(3).map(|(class, count)| format!("`{class}` ({count})"));
     let classes = classes.collect::<Vec<_>>().join(", ");
-    let facts = [
-        ("Breaks", breaks),
-        ("Trigger", fault),
-        ("Detected by", checker),
-        ("Most often reported as", &classes),
-        ("Source", source),
-    ];
-    let facts = facts.iter().filter(|(_, text)| !text.is_empty());
-    let items: Vec<String> =
-        facts.map(|(name, text)| wrapped(&format!("- **{name}:** {text}"), "  ")).collect();
-    Some(format!("### {}\n\n{}\n\n{}", build.name(), wrapped(change, ""), items.join("\n")))
+    vec![name, first, found, simulated, real, clients, invariants, shrunk, classes]
 }
 
 fn table(columns: &[&str], rows: impl Iterator<Item = Vec<String>>) -> String {
@@ -105,7 +91,7 @@ fn table(columns: &[&str], rows: impl Iterator<Item = Vec<String>>) -> String {
     rows.fold(head, |table, cells| format!("{table}\n| {} |", cells.join(" | ")))
 }
 
-fn wrapped(text: &str, indent: &str) -> String {
+fn wrapped(text: &str) -> String {
     let options = Options::new(100).break_words(false).word_splitter(WordSplitter::NoHyphenation);
-    textwrap::fill(text, options.subsequent_indent(indent))
+    textwrap::fill(text, options)
 }

@@ -91,7 +91,10 @@ impl ClusterDescription {
             return invalid("kubernetes.namespace", "must be a name of lowercase letters, digits and -");
         }
         if sidecar_image.is_empty() || sidecar_image.contains(char::is_whitespace) {
-            return invalid("kubernetes.sidecar-image", "must name an image; examples/image has its recipe");
+            return invalid(
+                "kubernetes.sidecar-image",
+                "must name an image; `elenchus init examples/image` writes its recipe",
+            );
         }
         if !LEASES.contains(&kubernetes.lease()) {
             return invalid("kubernetes.lease", "must be between 5s and 10m");

@@ -1,5 +1,7 @@
 //! `elenchus init`: writes a campaign file to start from, and the files that it needs.
 
+mod manual;
+
 use super::Ended;
 use super::usage;
 use crate::cli::exit::Exit;
@@ -16,11 +18,13 @@ use std::path::{Path, PathBuf};
 /// Arguments of `init`.
 #[derive(Debug, Args)]
 pub struct InitArgs {
-    /// Template: bundled, http, exec, or a known system
+    /// Template: bundled, http, exec or a known system; or a path in examples/ or docs/
     ///
     /// `http` is for a store with an HTTP API, and `exec` for your own system with a client program.
-    /// `elenchus list` shows the known systems.
+    /// `elenchus list systems` shows the known systems.
     /// The default is `bundled`.
+    ///
+    /// `examples` and `docs` write all examples and the manual, and a path such as `examples/image` only that part.
     name: Option<String>,
     /// Draft a campaign for this compose file; NAME is the system to test in it
     #[arg(long, value_name = "FILE")]
@@ -37,16 +41,22 @@ pub struct InitArgs {
     /// An image of Elenchus that the cluster can pull
     #[arg(long, value_name = "IMAGE", requires = "kubernetes")]
     sidecar_image: Option<String>,
-    /// Campaign file to write
+    /// Campaign file to write [default: campaign.toml]
     ///
-    /// Any other files go in the same directory. Existing files are never overwritten.
-    #[arg(long, short = 'o', value_name = "FILE", default_value = "campaign.toml")]
-    output: PathBuf,
+    /// Any other files go in the same directory. For examples and docs, this is the directory to write into.
+    /// Existing files are never overwritten.
+    #[arg(long, short = 'o', value_name = "FILE")]
+    output: Option<PathBuf>,
 }
 
 /// Writes the files, unless one of them exists.
 pub fn run(args: &InitArgs, program: &str) -> Ended {
-    let directory = args.output.parent().unwrap_or(Path::new(""));
+    let is_draft = args.compose.is_some() || args.kubernetes;
+    if let Some(name) = args.name.as_deref().filter(|name| manual::is_meant(name) && !is_draft) {
+        return manual::write(name, args.output.as_deref().unwrap_or(Path::new("")));
+    }
+    let output = args.output.as_deref().unwrap_or(Path::new(CAMPAIGN));
+    let directory = output.parent().unwrap_or(Path::new(""));
     let draft = drafted(args, directory).map_err(|why| usage(&why.0))?;
     let name = args.name.as_deref().unwrap_or(STARTERS[0].name);
     let starter = draft.as_deref().or(templates::named(name).map(|starter| starter.text));
@@ -55,26 +65,30 @@ pub fn run(args: &InitArgs, program: &str) -> Ended {
         (None, Some(text)) => vec![(CAMPAIGN, text)],
         (None, None) => {
             let starters = STARTERS.map(|starter| format!("{} ({})", starter.name, starter.about));
-            let known: Vec<&str> =
-                starters.iter().map(String::as_str).chain(ENTRIES.iter().map(|e| e.name)).collect();
+            let known: Vec<&str> = starters
+                .iter()
+                .map(String::as_str)
+                .chain(ENTRIES.iter().map(|e| e.name))
+                .chain(["examples", "docs"])
+                .collect();
             return Err(usage(format!("unknown template `{name}`; expected one of {}", known.join(", "))));
         }
     };
-    let path = |name| if name == CAMPAIGN { args.output.clone() } else { args.output.with_file_name(name) };
+    let path = |name| if name == CAMPAIGN { output.to_owned() } else { output.with_file_name(name) };
     let files: Vec<(PathBuf, &str)> = files.into_iter().map(|(name, text)| (path(name), text)).collect();
     if let Some((path, _)) = files.iter().find(|(path, _)| path.symlink_metadata().is_ok()) {
-        let other = if *path == args.output { "another file" } else { "a file in another directory" };
+        let other = if *path == output { "another file" } else { "a file in another directory" };
         return Err(usage(format!(
             "{} exists and was not changed; choose {other} with --output",
             path.display()
         )));
     }
     for (path, text) in &files {
-        catalogue::create(path, text)
+        catalogue::create(path, text.as_bytes())
             .map_err(|error| usage(format!("cannot write {}: {error}", path.display())))?;
     }
     let written: Vec<String> = files.iter().map(|(path, _)| path.display().to_string()).collect();
-    output!("wrote {}. Edit it, then run: {program} doctor {}", written.join(", "), args.output.display());
+    output!("wrote {}. Edit it, then run: {program} doctor {}", written.join(", "), output.display());
     Ok(Exit::Valid)
 }
 
@@ -87,9 +101,9 @@ fn drafted(args: &InitArgs, directory: &Path) -> Result<Option<String>, Cause> {
         return Ok(None);
     };
     let system = |name: &str| match catalogue::named(name) {
-        None if name != "exec" => {
-            Err(format!("unknown system `{name}`; expected exec for your own, or one from `elenchus list`"))
-        }
+        None if name != "exec" => Err(format!(
+            "unknown system `{name}`; expected exec for your own, or one from `elenchus list systems`"
+        )),
         entry => Ok(entry.map(|entry| entry.name)),
     };
     let wanted = args.name.as_deref().map(system).transpose()?;
