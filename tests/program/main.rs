@@ -4,6 +4,7 @@
 //! leave the processor to tests that compute. They run in alphabetical order, so that simulations fill the
 //! processors at the end.
 
+mod action;
 mod brokers;
 mod bundle;
 mod campaign;
@@ -35,6 +36,7 @@ mod hunt;
 mod install;
 #[cfg(target_os = "linux")]
 mod kubernetes;
+mod library;
 mod live;
 mod log_patterns;
 mod long_trials;
@@ -42,6 +44,7 @@ mod maelstrom;
 mod old_keys;
 mod output;
 mod own_files;
+mod portable;
 mod power;
 mod private_tmp;
 mod progress;

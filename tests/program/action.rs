@@ -1,0 +1,67 @@
+//! The GitHub Action, as far as it can run without GitHub.
+
+use crate::common::{Store, expect_code, is_here, program, text};
+use std::process::{Command, Output};
+
+const SOURCE: &str = env!("CARGO_MANIFEST_DIR");
+
+#[test]
+fn the_release_workflow_and_the_steps_of_the_action_pass_actionlint() {
+    if !is_here("actionlint") {
+        return;
+    }
+    // actionlint reads only the inputs of an action, so its steps become those of a reusable workflow.
+    let action = std::fs::read_to_string(format!("{SOURCE}/action.yml")).unwrap();
+    let (head, steps) = action.split_once("runs:\n  using: composite\n").unwrap();
+    let inputs = head.split_once("\ninputs:\n").unwrap().1.split_once("\noutputs:").unwrap().0;
+    let inputs = inputs.lines().filter_map(|line| line.strip_prefix("  ").filter(|it| !it.starts_with(' ')));
+    let inputs: String = inputs.map(|name| format!("      {name} {{ type: string }}\n")).collect();
+    let steps: String = steps.lines().map(|line| format!("  {line}\n")).collect();
+    let workflow = format!(
+        "on:\n  workflow_call:\n    inputs:\n{inputs}jobs:\n  it:\n    runs-on: ubuntu-24.04\n{steps}"
+    );
+    let store = Store::new("action-lint");
+    for (workflow, code) in [(workflow.replace("inputs.args", "inputs.arguments"), 1), (workflow, 0)] {
+        std::fs::write(store.0.join("action.yml"), workflow).unwrap();
+        let mut lint = Command::new("actionlint");
+        lint.arg(".github/workflows/release.yml").arg(store.0.join("action.yml")).current_dir(SOURCE);
+        expect_code(&lint.output().expect("actionlint starts"), code);
+    }
+}
+
+fn step(runner: &Store, arguments: &[&str]) -> Output {
+    let mut command = Command::new(format!("{SOURCE}/packaging/action"));
+    command.envs(
+        ["GITHUB_OUTPUT", "GITHUB_PATH", "GITHUB_STEP_SUMMARY"].map(|name| (name, runner.0.join(name))),
+    );
+    command.args(arguments).env("RUNNER_TEMP", &runner.0).current_dir(&runner.0).output().expect("it starts")
+}
+
+#[test]
+fn the_action_installs_an_archive_and_fails_on_a_violation() {
+    if !is_here("bash") || !is_here("shasum") {
+        return;
+    }
+    let runner = Store::new("action");
+    let read = |name: &str| std::fs::read_to_string(runner.0.join(name)).unwrap();
+    let pack = "mkdir -p it/bin && ln -s \"$0\" it/bin/elenchus && tar -czf elenchus-1.tar.gz it &&
+        shasum -a 256 elenchus-1.tar.gz > elenchus-1.sha256 &&
+        cp elenchus-1.tar.gz elenchus-2.tar.gz && echo '0  elenchus-2.tar.gz' > elenchus-2.sha256";
+    expect_code(
+        &Command::new("sh").args(["-c", pack, program()]).current_dir(&runner.0).output().unwrap(),
+        0,
+    );
+    let damaged = step(&runner, &["install", "elenchus-2.tar.gz"]);
+    assert!(!damaged.status.success() && text(&damaged.stdout).contains("does not match its checksum"));
+    expect_code(&step(&runner, &["install", "elenchus-1.tar.gz"]), 0);
+    assert!(read("GITHUB_PATH").ends_with("/elenchus/bin\n"));
+
+    let args = "--sim --count 1 --seed 1\n--time-limit 10s --junit '$(echo a) b.xml'";
+    expect_code(&step(&runner, &["run", "campaign", args]), 0);
+    assert!(read("$(echo a) b.xml").contains("<testcase"));
+    expect_code(&step(&runner, &["run", "campaign", &format!("{args} --bug follower-read")]), 1);
+    assert_eq!(read("GITHUB_OUTPUT"), "exit-code=0\nexit-code=1\n");
+    assert!(read("GITHUB_STEP_SUMMARY").contains("### Invalid"));
+    expect_code(&step(&runner, &["run", "campaign", "--sim 'open"]), 254);
+    expect_code(&step(&runner, &["run", "list", ""]), 254);
+}
