@@ -103,6 +103,13 @@ fn every_command_is_accepted() {
 }
 
 #[test]
+fn the_rust_example_of_the_readme_is_a_test() {
+    let test = std::fs::read_to_string(root().join("checkers/tests/checkers/recorder/readme.rs")).unwrap();
+    assert!(Page::read(&root().join("README.md")).blocks.iter().any(|block| block.text == test));
+    assert!(test.lines().count() <= 15);
+}
+
+#[test]
 fn every_toml_block_parses() {
     for page in Page::all() {
         for block in page.blocks.iter().filter(|block| block.language == "toml") {
