@@ -356,7 +356,13 @@ fn spaced(ends: &[End], text: impl Fn(&End) -> String, chars: impl Fn(&str) -> u
 /// Labels with times wherever there is space, with enough decimals to distinguish the ends.
 fn ticks(ends: &[End]) -> Vec<Tick> {
     let closest = ends.windows(2).map(|pair| pair[1].time.abs_diff(pair[0].time)).filter(|&d| d > 0).min();
-    let decimals = if closest.is_some_and(|nanos| nanos < 1_000_000) { 4 } else { 3 };
+    let times = || ends.iter().map(|end| end.time);
+    let span = times().max().unwrap_or(0) - times().min().unwrap_or(0);
+    let decimals = match closest {
+        Some(_) if span < 1_000_000 => 6,
+        Some(..1_000_000) => 4,
+        _ => 3,
+    };
     spaced(ends, |end| format!("{:.decimals$} s", end.time as f64 / 1e9), |_| decimals + 6)
 }
 

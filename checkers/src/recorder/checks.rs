@@ -1,9 +1,9 @@
 //! The checks of a recorder, and their assertions.
 
-use super::Recorder;
 use super::saved::{self, Encoded};
 use super::step_model::StepModel;
-use crate::linearizability::check_operations;
+use super::{Log, Recorder, locked};
+use crate::evidence::OK_SHARE_MIN;
 use crate::models::catalogue::{self, CATALOGUE, Choices};
 use crate::transactions::{self, Answers, Isolation, LEVELS, Objects, Step, TransactionVocabulary};
 use crate::{check_all, exhibits, lint};
@@ -19,6 +19,7 @@ use elenchus_core::workload::Vocabulary;
 use serde::Serialize;
 use std::fmt::Debug;
 use std::hash::Hash;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// The default limits of `elenchus check`.
@@ -32,7 +33,8 @@ where
     R: Clone + Debug + PartialEq + Send + Sync,
 {
     /// Asserts that the operations are linearizable under your own model. `step` applies an operation to the
-    /// state and returns its result, as a sequential implementation would. It must be deterministic.
+    /// state and returns its result, as a sequential implementation would. It must be deterministic, and
+    /// accept operations in any order.
     ///
     /// # Panics
     /// Unless the verdict is `valid`. The message has the counterexample, and names a new file in the temporary
@@ -42,8 +44,8 @@ where
     where
         S: Clone + Debug + Eq + Hash + Send + Sync,
     {
-        let operations = self.snapshot();
-        let verdict = by_steps(&operations, &StepModel { initial, step: &step });
+        let Snapshot { operations, gap } = self.snapshot(false);
+        let verdict = unless(gap, StepModel { initial, step: &step }.check(&operations, &budget()));
         if verdict.validity != Validity::Valid {
             let text = |value: &dyn Debug| Value::str(&format!("{value:?}"));
             let history =
@@ -57,7 +59,8 @@ where
     where
         S: Clone + Debug + Eq + Hash + Send + Sync,
     {
-        by_steps(&self.snapshot(), &StepModel { initial, step: &step })
+        let Snapshot { operations, gap } = self.snapshot(false);
+        unless(gap, StepModel { initial, step: &step }.check(&operations, &budget()))
     }
 }
 
@@ -84,7 +87,8 @@ impl<K: Clone + Serialize, V: Clone + Serialize, R: Clone + Serialize> Recorder<
         let checkers = catalogue::named(model)
             .ok_or_else(|| unknown_name("model", model, CATALOGUE.iter().map(|entry| entry.name)))
             .and_then(|entry| entry.checkers(&Choices::default()));
-        Checked::of(&self.snapshot(), op, |_, result| json(result), checkers)
+        let is_lock = catalogue::named(model).is_some_and(|entry| entry.functions.contains(&"acquire"));
+        Checked::of(self.snapshot(is_lock), op, |_, result| json(result), checkers)
     }
 }
 
@@ -131,36 +135,59 @@ impl Recorder<Vec<Step>, Answers> {
             }
         };
         let op = |steps: &Vec<Step>| Ok(("txn".into(), None, vocabulary.encode_op(steps).value));
-        Checked::of(&self.snapshot(), op, result, checkers)
+        Checked::of(self.snapshot(false), op, result, checkers)
     }
+}
+
+/// The operations so far.
+struct Snapshot<O, R> {
+    operations: Vec<Operation<O, R>>,
+    /// Why a pass would say too little.
+    gap: Option<String>,
 }
 
 impl<O: Clone, R: Clone> Recorder<O, R> {
-    fn snapshot(&self) -> Vec<Operation<O, R>> {
+    /// With `has_owners`, a process owns locks, and so remains the same for all operations of a client.
+    fn snapshot(&self, has_owners: bool) -> Snapshot<O, R> {
+        let is_waiting = |log: &&Log<O, R>| Arc::strong_count(log) > 1 && locked(log).is_empty();
+        let waiting = locked(&self.logs).iter().filter(is_waiting).count();
         let mut operations = self.prefix(|log| log.clone());
         saved::close_gaps(&mut operations);
-        operations
+        if !has_owners {
+            self.separate_indeterminate(&mut operations);
+        }
+        let count = |is_counted: fn(&&Operation<O, R>) -> bool| operations.iter().filter(is_counted).count();
+        let (all, in_flight) = (operations.len(), count(|it| it.ended.is_none()));
+        let answered = count(|it| matches!(it.outcome, Outcome::Ok(_) | Outcome::Fail(Failure::Refused(_))));
+        let wait = "wait for all threads and tasks before the check";
+        let gap = if in_flight > 0 {
+            Some(format!("{} still in flight; {wait}", exhibits::count(in_flight, "operation")))
+        } else if waiting > 0 {
+            Some(format!(
+                "{} recorded nothing yet; {wait}, and drop unused clients",
+                exhibits::count(waiting, "client")
+            ))
+        } else if count(|it| it.outcome.is_ok()) == 0 {
+            Some("no operation succeeded, so nothing was checked".to_owned())
+        } else {
+            ((answered as f64) < OK_SHARE_MIN * all as f64).then(|| {
+                format!("only {answered} of {all} operations were answered, so too little was checked")
+            })
+        };
+        Snapshot { operations, gap }
     }
 }
 
-fn by_steps<M: crate::linearizability::Insight>(
-    operations: &[Operation<M::Op, M::Ret>],
-    model: &M,
-) -> Verdict {
-    if_complete(check_operations(model, operations, &budget()), operations)
-}
-
-/// Withdraws a pass if the test has not waited for its clients, or nothing succeeded.
-fn if_complete<O, R>(verdict: Verdict, operations: &[Operation<O, R>]) -> Verdict {
-    let in_flight = operations.iter().filter(|operation| operation.ended.is_none()).count();
-    let why = match verdict.validity {
-        Validity::Invalid => return verdict,
-        _ if in_flight > 0 => format!(
-            "{} still in flight; wait for all threads and tasks before the check",
-            exhibits::count(in_flight, "operation")
-        ),
-        _ if operations.iter().any(|operation| operation.outcome.is_ok()) => return verdict,
-        _ => "no operation succeeded, so nothing was checked".to_owned(),
+/// Withdraws a pass if there is a gap. Nobody reads the warnings of a test that passes.
+fn unless(gap: Option<String>, verdict: Verdict) -> Verdict {
+    let why = match gap {
+        _ if verdict.validity == Validity::Invalid => return verdict,
+        Some(why) if verdict.validity == Validity::Valid || why == verdict.why => why,
+        Some(why) => format!("{}; {why}", verdict.why),
+        None if verdict.figures.contains_key("answers_unexamined") => {
+            format!("{}. Leave these results out, or check them with your own model", verdict.why)
+        }
+        None => return verdict,
     };
     Verdict { validity: Validity::Unknown, why, ..verdict }
 }
@@ -173,16 +200,15 @@ struct Checked {
 
 impl Checked {
     fn of<O, R>(
-        operations: &[Operation<O, R>],
+        Snapshot { operations, gap }: Snapshot<O, R>,
         op: impl Fn(&O) -> Result<(String, Option<Value>, Value), String>,
         result: impl Fn(&O, &R) -> Result<Value, String>,
         checkers: Result<Vec<Box<dyn Checker>>, String>,
     ) -> Checked {
-        match checkers.and_then(|checkers| Ok((checkers, encoded(operations, op, result)?))) {
-            Ok((checkers, history)) => Checked {
-                verdict: if_complete(worst(checkers, &history), operations),
-                history: Some(history),
-            },
+        match checkers.and_then(|checkers| Ok((checkers, encoded(&operations, op, result)?))) {
+            Ok((checkers, history)) => {
+                Checked { verdict: unless(gap, worst(checkers, &history)), history: Some(history) }
+            }
             Err(why) => Checked::refused(why),
         }
     }
@@ -205,10 +231,12 @@ fn worst(checkers: Vec<Box<dyn Checker>>, history: &History) -> Verdict {
             verdicts.into_iter().rev().max_by_key(|it| it.validity).expect("a model has a checker")
         }
         Err(malformed) => {
-            Checked::refused(format!("the history does not fit the model: {malformed}")).verdict
+            let why = malformed.to_string().replace("recorded as fail", "completed with `refused()`");
+            Checked::refused(format!("the history does not fit the model: {why}")).verdict
         }
     };
-    let lints = lint::lint(history, lint::Habits::default());
+    let mut lints = lint::lint(history, lint::Habits::default());
+    lints.retain(|lint| lint.mistake != lint::Mistake::WentOnAfterInfo);
     if let Some(warning) = lint::warning(history, &lints, &verdict).filter(|it| !verdict.why.contains(it)) {
         verdict.why = format!("{warning}; {}", verdict.why);
     }
@@ -251,6 +279,9 @@ fn fail(verdict: &Verdict, history: Option<&History>, model: Option<&str>, level
         |name: &str, value: Option<&str>| value.map(|it| format!(" --{name} {it}")).unwrap_or_default();
     let flags = flag("model", model) + &flag("consistency", level);
     match history.filter(|history| !history.is_empty()).map(|history| saved::save(history, model, verdict)) {
+        Some(Ok(path)) if verdict.validity == Validity::Unknown => {
+            panic!("{verdict}\nthe history is in {}", path.display())
+        }
         Some(Ok(path)) => {
             let path = path.with_extension("").display().to_string().replace('\'', r"'\''");
             panic!("{verdict}\nto draw the history: elenchus check '{path}.jsonl'{flags} --report '{path}'")

@@ -26,6 +26,9 @@
 //! | `(function, key, argument)` | anything that serializes | a built-in model: [`Recorder::assert_valid_as`] |
 //! | the steps of a transaction | what each step read | an isolation level: [`Recorder::assert_isolation`] |
 //!
+//! A pass is withdrawn if an operation is in flight, a live client has recorded nothing, too few operations were
+//! answered, or a built-in model would ignore a result.
+//!
 //! Call and return of an operation get positions from one counter, the first before the object is accessed and the
 //! second after it has answered, with full fences. Recorded intervals are therefore never shorter than the real
 //! ones: on a processor that reorders memory accesses, a position taken inside the operation could make a correct
@@ -49,8 +52,10 @@ use std::sync::atomic::{AtomicU32, Ordering, fence};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
+type Operations<O, R> = Vec<Operation<O, R>>;
+
 /// The operations of one client. Only a check contends for the lock, so clients never wait for each other.
-type Log<O, R> = Arc<Mutex<Vec<Operation<O, R>>>>;
+type Log<O, R> = Arc<Mutex<Operations<O, R>>>;
 
 fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
@@ -71,10 +76,6 @@ struct Counters {
 }
 
 impl Counters {
-    fn process(&self) -> Process {
-        Process(self.next_process.fetch_add(1, Ordering::Relaxed))
-    }
-
     /// The next position in the log, and the time. The fences keep memory accesses of the thread from moving
     /// across it in either direction.
     fn stamp(&self) -> (Index, Time) {
@@ -102,16 +103,27 @@ impl<O, R> Recorder<O, R> {
     pub fn client(&self) -> Client<'static, O, R> {
         let (log, counters) = (Log::default(), Arc::clone(&self.counters));
         locked(&self.logs).push(Arc::clone(&log));
-        Client { process: counters.process(), counters, log, recorder: PhantomData }
+        let process = Process(counters.next_process.fetch_add(1, Ordering::Relaxed));
+        Client { process, counters, log, recorder: PhantomData }
     }
 
     /// The operations in the order of their calls. Those that are still in flight are indeterminate.
     pub fn operations(self) -> Vec<Operation<O, R>> {
-        self.prefix(std::mem::take)
+        let mut operations = self.prefix(std::mem::take);
+        self.separate_indeterminate(&mut operations);
+        operations
+    }
+
+    /// An indeterminate operation may continue forever, and a process has one operation at a time. The client's other
+    /// operations remain one session.
+    fn separate_indeterminate(&self, operations: &mut [Operation<O, R>]) {
+        let open = operations.iter_mut().filter(|operation| operation.outcome.is_info());
+        let first = self.counters.next_process.load(Ordering::Relaxed);
+        open.zip(first..).for_each(|(operation, process)| operation.process = Process(process));
     }
 
     /// The history up to now, although clients may continue while their logs are read.
-    fn prefix(&self, read: fn(&mut Vec<Operation<O, R>>) -> Vec<Operation<O, R>>) -> Vec<Operation<O, R>> {
+    fn prefix(&self, read: fn(&mut Operations<O, R>) -> Operations<O, R>) -> Operations<O, R> {
         // An event is stamped under its log's lock, so none before this position is missed.
         let end = self.counters.next_index.load(Ordering::SeqCst);
         let mut operations: Vec<_> =
@@ -141,10 +153,6 @@ impl<O, R> Client<'_, O, R> {
     /// Records that an operation begins. Call this before the operation, and complete the handle after it.
     pub fn invoke(&mut self, op: O) -> Pending<'_, O, R> {
         let mut log = locked(&self.log);
-        if log.last().is_some_and(|last| last.outcome.is_info()) {
-            // An indeterminate operation may continue forever, and a process has one operation at a time.
-            self.process = self.counters.process();
-        }
         let (call, called) = self.counters.stamp();
         let (outcome, done) = (Outcome::info(IN_FLIGHT), Operation::<O, R>::OPEN);
         log.push(Operation { process: self.process, op, outcome, call, done, called, ended: None });

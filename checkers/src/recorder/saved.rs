@@ -9,6 +9,7 @@ use elenchus_core::plain;
 use elenchus_core::sorting::OrderBy;
 use elenchus_core::value::Value;
 use elenchus_core::verdict::{Validity, Verdict};
+use rustc_hash::FxHashMap;
 use std::fs::File;
 use std::io::{self, ErrorKind, Write};
 use std::path::PathBuf;
@@ -29,6 +30,7 @@ pub(super) fn close_gaps<O, R>(operations: &mut [Operation<O, R>]) {
 }
 
 pub(super) fn history(operations: Vec<Encoded>) -> History {
+    let last_calls: FxHashMap<_, _> = operations.iter().map(|it| (it.process, it.call)).collect();
     let mut events = Vec::new();
     for Operation { process, op: (f, key, value), outcome, call, done, called, ended } in operations {
         let (f, kind, extra) = (f.into(), Kind::Invoke, Vec::new());
@@ -41,11 +43,17 @@ pub(super) fn history(operations: Vec<Encoded>) -> History {
             Outcome::Fail(Failure::Refused(saw)) => {
                 Event { error: Some(Value::vector([Value::str("refused")].into_iter().chain(saw))), ..end }
             }
-            Outcome::Info(_) => continue,
+            Outcome::Info(_) if last_calls[&process] == call => continue,
+            // The process continues, so this operation must end before its next one.
+            Outcome::Info(cause) => {
+                let error = Some(Value::str(&cause.0));
+                events.push((call, Event { time: called, kind: Kind::Info, error, ..end }));
+                continue;
+            }
         };
         events.push((done, end));
     }
-    events.order_by_key(|(position, _)| *position);
+    events.order_by_key(|(position, event)| (*position, event.kind != Kind::Invoke));
     // A thread may be preempted between taking a position and reading the clock.
     for at in (1..events.len()).rev() {
         events[at - 1].1.time = events[at - 1].1.time.min(events[at].1.time);

@@ -1,7 +1,8 @@
-//! The recorder, as a user's test sees it: nothing here names `elenchus-core`.
+//! The recorder, as a user's test sees it: it needs no other crate.
 
 use elenchus_checkers::transactions::Step::{Read, Write};
 use elenchus_checkers::{Recorder, Validity, Verdict, json};
+use elenchus_core::random::Seed;
 use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -30,6 +31,7 @@ fn the_example_of_the_readme_catches_a_racy_map() {
     let panic = std::panic::catch_unwind(the_map_is_linearizable).expect_err("the race is found");
     let message = panic.downcast_ref::<String>().expect("a message");
     assert!(message.starts_with("invalid: ") && message.contains("\n  → process"), "{message}");
+    assert_eq!(message.matches(" process ").count(), 2, "two inserts found the key absent: {message}");
     std::fs::remove_file(message.split('\'').nth(1).expect("a path")).expect("the history was saved");
 }
 
@@ -70,15 +72,103 @@ fn a_dropped_handle_is_indeterminate_and_a_failure_is_not() {
 fn what_was_not_checked_does_not_pass() {
     let recorder = Recorder::new();
     let (mut one, mut other) = (recorder.client(), recorder.client());
-    is(recorder.check_linearizable(0, swap), Validity::Unknown, "no operation succeeded");
     drop(one.invoke(1));
+    is(recorder.check_linearizable(0, swap), Validity::Unknown, "1 client recorded nothing");
+    other.invoke(1).fail();
     is(recorder.check_linearizable(0, swap), Validity::Unknown, "no operation succeeded");
     let call = one.invoke(2);
     other.invoke(3).ok(2);
     is(recorder.check_linearizable(0, swap), Validity::Unknown, "1 operation still in flight");
     call.ok(0);
     is(recorder.check_linearizable(0, swap), Validity::Valid, "");
-    is(recorder.check_linearizable(0, |_, _| panic!("a mistake in the model")), Validity::Unknown, "");
+    is(
+        recorder.check_linearizable(0, |_, _| panic!("a mistake in the model")),
+        Validity::Unknown,
+        "step function",
+    );
+    (0..100).for_each(|_| one.invoke(4).fail());
+    is(recorder.check_linearizable(0, swap), Validity::Unknown, "only 2 of 104");
+
+    let recorder = Recorder::new();
+    recorder.client().invoke(("put", "x", Some(1))).ok(Some(77));
+    recorder.client().invoke(("get", "x", None)).ok(Some(1));
+    is(recorder.check_as("kv"), Validity::Unknown, "the result 77");
+}
+
+/// Two calls overlap, or follow each other, and each ends in any way.
+#[test]
+fn a_step_function_and_the_built_in_model_agree_on_random_histories() {
+    let mut invalid = 0;
+    for seed in 0..2_000 {
+        let (mut rng, recorder) = (Seed(seed).rng(), Recorder::new());
+        let mut clients = [recorder.client(), recorder.client()];
+        for _ in 0..4 {
+            let (overlaps, mut open) = (rng.chance(1, 2), Vec::new());
+            for client in &mut clients {
+                let write = rng.chance(1, 2).then(|| rng.below(2));
+                let result = Some(rng.below(2)).filter(|_| write.is_none());
+                open.push((
+                    client.invoke((if write.is_some() { "write" } else { "read" }, (), write)),
+                    result,
+                ));
+                if !overlaps || open.len() == 2 {
+                    for (call, result) in open.drain(..) {
+                        match rng.below(6) {
+                            0 => drop(call),
+                            1 => call.fail(),
+                            _ => call.ok(result),
+                        }
+                    }
+                }
+            }
+        }
+        let own = recorder.check_linearizable(None, |state, (_, (), write)| {
+            *state = write.or(*state);
+            state.filter(|_| write.is_none())
+        });
+        assert_eq!(own.validity, recorder.check_as("register").validity, "seed {seed}: {own}");
+        invalid += usize::from(own.validity == Validity::Invalid);
+    }
+    assert!((400..1_800).contains(&invalid), "{invalid}");
+}
+
+#[test]
+fn a_late_stale_read_is_shown_with_the_write_that_it_missed() {
+    let recorder = Recorder::new();
+    let mut client = recorder.client();
+    for value in 1..=2_000 {
+        client.invoke(Some(value)).ok(0);
+        client.invoke(None).ok(if value == 1_500 { 1_499 } else { value });
+    }
+    let verdict = recorder.check_linearizable(0, |state, write| {
+        *state = write.unwrap_or(*state);
+        if write.is_some() { 0 } else { *state }
+    });
+    let shown: Vec<_> = verdict.anomalies[0].operations.iter().map(|it| it.text.as_str()).collect();
+    assert_eq!(shown, ["Some(1500) → 0", "None → 1499"], "{verdict}");
+}
+
+#[test]
+fn a_client_keeps_its_locks_and_its_session_after_a_timeout() {
+    let recorder = Recorder::new();
+    let mut client = recorder.client();
+    client.invoke(("acquire", "a", ())).ok(());
+    drop(client.invoke(("acquire", "b", ())));
+    client.invoke(("release", "a", ())).ok(());
+    client.invoke(("release", "b", ())).ok(());
+    recorder.assert_valid_as("owned-mutex");
+    recorder.client().invoke(("release", "a", ())).ok(());
+    is(recorder.check_as("owned-mutex"), Validity::Invalid, "release");
+
+    let recorder = Recorder::new();
+    let mut client = recorder.client();
+    client.invoke(vec![Write(1, 1)]).ok(vec![vec![]]);
+    drop(client.invoke(vec![Write(2, 1)]));
+    client.invoke(vec![Read(2)]).ok(vec![vec![]]);
+    recorder.client().invoke(vec![Read(1), Read(2)]).ok(vec![vec![1], vec![1]]);
+    recorder.assert_isolation("list-append", "strong-session-serializable");
+    client.invoke(vec![Read(1)]).ok(vec![vec![]]);
+    is(recorder.check_isolation("list-append", "strong-session-serializable"), Validity::Invalid, "");
 }
 
 #[test]
