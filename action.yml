@@ -13,7 +13,7 @@ inputs:
       this action's own sources, and cached.
     default: ""
   artifact:
-    description: The name of the artifact that keeps the store; empty for none
+    description: How the name of the artifact with the store begins; empty for none
     default: elenchus-store
 outputs:
   exit-code:
@@ -53,8 +53,8 @@ runs:
       env:
         COMMAND: ${{ inputs.command }}
         ARGS: ${{ inputs.args }}
-    - if: always() && inputs.command != 'install' && inputs.artifact != ''
+    - if: always() && steps.run.outputs.store != '' && inputs.artifact != ''
       uses: actions/upload-artifact@v4
       with:
-        name: ${{ inputs.artifact }}
-        path: store
+        name: ${{ inputs.artifact }}-${{ steps.run.outputs.id }}
+        path: ${{ steps.run.outputs.store }}

@@ -10,7 +10,7 @@ use crate::terminal;
 use clap::Args;
 use elenchus_checkers::consistency::CONDITIONS;
 use elenchus_checkers::models::catalogue::CATALOGUE;
-use elenchus_checkers::transactions::LEVELS;
+use elenchus_checkers::transactions::{self, LEVELS};
 use elenchus_core::sorting::CollectMap;
 use elenchus_nemeses::FaultKind;
 use elenchus_reference::bug::BugDescription;
@@ -53,6 +53,7 @@ pub fn run(args: &ListArgs, registry: &Registry) -> Ended {
         return Ok(Exit::Valid);
     }
     let word = args.topic.as_deref().unwrap_or(ALL);
+    let word = transactions::named(word).map_or(word, |level| level.name);
     let topic = TOPICS.iter().find(|(topic, _)| *topic == word || topic.strip_suffix('s') == Some(word));
     let is_whole = |title: &str| word == ALL || topic.is_some_and(|(_, titles)| titles.contains(&title));
     let is_wanted = |title: &str, name: &str| is_whole(title) || (topic.is_none() && name == word);

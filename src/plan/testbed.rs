@@ -200,7 +200,9 @@ impl Testbed {
             _ if elenchus_host::platform::is_linux() => return Ok(()),
             Testbed::Memory | Testbed::Maelstrom | Testbed::Simulation => return Ok(()),
             Testbed::External | Testbed::Kubernetes => return Ok(()),
-            Testbed::Bundled => ("a live trial of the bundled cluster", "simulate it with `--sim`"),
+            Testbed::Bundled => {
+                ("a live trial of the bundled cluster", "simulate it with `test --sim` or `campaign --sim`")
+            }
             Testbed::Local => ("starting nodes on this machine", "test a running cluster with `--at`"),
             Testbed::Hosts => ("copying Elenchus to SSH hosts", "test a running cluster with `--at`"),
             Testbed::Compose | Testbed::Images => {

@@ -39,7 +39,7 @@ fn step(runner: &Store, arguments: &[&str]) -> Output {
 
 #[test]
 fn the_action_installs_an_archive_and_fails_on_a_violation() {
-    if !is_here("bash") || !is_here("shasum") {
+    if !is_here("bash") || !is_here("shasum") || !is_here("python3") {
         return;
     }
     let runner = Store::new("action");
@@ -56,11 +56,13 @@ fn the_action_installs_an_archive_and_fails_on_a_violation() {
     expect_code(&step(&runner, &["install", "elenchus-1.tar.gz"]), 0);
     assert!(read("GITHUB_PATH").ends_with("/elenchus/bin\n"));
 
-    let args = "--sim --count 1 --seed 1\n--time-limit 10s --junit '$(echo a) b.xml'";
+    let args = "--sim --count 1 --seed 1 \\\n  --store kept\n--time-limit 10s --junit '$(echo a) b.xml'";
     expect_code(&step(&runner, &["run", "campaign", args]), 0);
     assert!(read("$(echo a) b.xml").contains("<testcase"));
     expect_code(&step(&runner, &["run", "campaign", &format!("{args} --bug follower-read")]), 1);
-    assert_eq!(read("GITHUB_OUTPUT"), "exit-code=0\nexit-code=1\n");
+    let outputs = read("GITHUB_OUTPUT");
+    let outputs: Vec<_> = outputs.lines().filter(|line| !line.starts_with("id=")).collect();
+    assert_eq!(outputs, ["store=kept", "exit-code=0", "store=kept", "exit-code=1"]);
     assert!(read("GITHUB_STEP_SUMMARY").contains("### Invalid"));
     expect_code(&step(&runner, &["run", "campaign", "--sim 'open"]), 254);
     expect_code(&step(&runner, &["run", "list", ""]), 254);

@@ -42,7 +42,7 @@ fn maelstrom_nodes_run() {
 fn what_needs_linux_names_the_alternative() {
     let store = Store::new("portable-refused");
     for (words, alternative) in [
-        ("test", "simulate it with `--sim`"),
+        ("test", "simulate it with `test --sim`"),
         ("campaign --system etcd", "test a running cluster with `--at`"),
         ("hunt --system etcd --hosts 127.0.0.2,127.0.0.3,127.0.0.4", "test a running cluster with `--at`"),
         ("test --system etcd --image none", "test a running cluster with `--at`"),

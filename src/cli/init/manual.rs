@@ -12,7 +12,7 @@ static FILES: &[File] = include!(concat!(env!("OUT_DIR"), "/manual.rs"));
 
 /// Whether `name` is a path in the repository, rather than a template.
 pub fn is_meant(name: &str) -> bool {
-    ["examples", "docs"].iter().any(|root| Path::new(name).starts_with(root))
+    ["examples", "docs"].iter().any(|root| Path::new(name.trim_start_matches("./")).starts_with(root))
 }
 
 /// The files at or below `name`. A file of an example comes with its directory, and with the files that it uses.
@@ -31,6 +31,7 @@ fn files(name: &str) -> Vec<File> {
 
 /// Writes them under their own paths in `directory`, unless one of them exists with other content.
 pub fn write(name: &str, directory: &Path) -> Ended {
+    let name = name.trim_start_matches("./");
     let files: Vec<(PathBuf, &[u8])> =
         files(name).iter().map(|(path, it)| (directory.join(path), *it)).collect();
     if files.is_empty() {
