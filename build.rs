@@ -8,9 +8,18 @@ use std::{env, fs, io};
 fn main() -> io::Result<()> {
     let commit = commit().unwrap_or_else(|| "unknown commit".into());
     println!("cargo::rustc-env=ELENCHUS_BUILD_COMMIT={commit}");
+    // A checkout may hold files that must not be shipped, such as the credentials for an example.
+    let tracked = git(&["ls-files", "docs", "examples"]);
+    let is_tracked =
+        |path: &&String| tracked.as_ref().is_none_or(|all| all.lines().any(|line| line == *path));
     let mut code = String::from("&[");
-    for directory in ["docs", "examples"] {
-        embed(directory, &mut code)?;
+    for path in [files("docs")?, files("examples")?].concat().iter().filter(is_tracked) {
+        // Watching the directories would also see every trial's store. A new file is noticed with its commit.
+        println!("cargo::rerun-if-changed={path}");
+        let _ = write!(
+            code,
+            "({path:?}, include_bytes!(concat!(env!(\"CARGO_MANIFEST_DIR\"), \"/\", {path:?}))),"
+        );
     }
     let out = env::var_os("OUT_DIR").expect("Cargo sets it");
     fs::write(Path::new(&out).join("manual.rs"), code + "]")
@@ -22,8 +31,7 @@ fn commit() -> Option<String> {
     if let Ok(commit) = env::var("ELENCHUS_BUILD_COMMIT") {
         return Some(commit);
     }
-    // Otherwise git would describe any repository that the sources were copied into.
-    let hash = if Path::new(".git").exists() {
+    let hash = if let Some(hash) = git(&["rev-parse", "HEAD"]) {
         // A branch may be packed instead of being a file, but then the reflog changes.
         let branch = git(&["symbolic-ref", "--quiet", "HEAD"]);
         for name in ["HEAD", "logs/HEAD"].into_iter().chain(branch.as_deref()) {
@@ -33,7 +41,7 @@ fn commit() -> Option<String> {
                 println!("cargo::rerun-if-changed={path}");
             }
         }
-        git(&["rev-parse", "HEAD"])?
+        hash
     } else {
         let recorded = fs::read_to_string(".cargo_vcs_info.json").ok()?;
         recorded.split_once("\"sha1\"")?.1.split('"').nth(1)?.to_owned()
@@ -42,32 +50,28 @@ fn commit() -> Option<String> {
 }
 
 fn git(arguments: &[&str]) -> Option<String> {
+    // Otherwise git would describe any repository that the sources were copied into.
+    if !Path::new(".git").exists() {
+        return None;
+    }
     let output =
         Command::new("git").args(arguments).output().ok().filter(|output| output.status.success())?;
     Some(String::from_utf8(output.stdout).ok()?.trim().to_owned())
 }
 
-/// Adds the files below `path`, except crates, which need the workspace, and what running an example leaves.
-fn embed(path: &str, code: &mut String) -> io::Result<()> {
-    let name = path.rsplit('/').next().unwrap_or(path);
-    let is_output = name.starts_with('.') || name.ends_with('~') || ["__pycache__", "store"].contains(&name);
-    if is_output || Path::new(path).join("Cargo.toml").exists() {
-        return Ok(());
+/// The files at or below `path`, except those of crates, which need the workspace.
+fn files(path: &str) -> io::Result<Vec<String>> {
+    let is_skipped = ["__pycache__", "store"].iter().any(|output| Path::new(path).ends_with(output));
+    if is_skipped || Path::new(path).join("Cargo.toml").exists() || !Path::new(path).exists() {
+        return Ok(Vec::new());
     }
-    if Path::new(path).is_file() {
-        // Watching the directories would also see every trial's store. A new file is noticed with the next commit.
-        println!("cargo::rerun-if-changed={path}");
-        let _ = write!(
-            code,
-            "({path:?}, include_bytes!(concat!(env!(\"CARGO_MANIFEST_DIR\"), \"/\", {path:?}))),"
-        );
-    } else if Path::new(path).is_dir() {
-        let mut names =
-            fs::read_dir(path)?.map(|entry| Ok(entry?.file_name())).collect::<io::Result<Vec<_>>>()?;
-        names.sort();
-        for name in names {
-            embed(&format!("{path}/{}", name.display()), code)?;
-        }
+    if !Path::new(path).is_dir() {
+        return Ok(vec![path.to_owned()]);
     }
-    Ok(())
+    let mut found = Vec::new();
+    for entry in fs::read_dir(path)? {
+        found.extend(files(&format!("{path}/{}", entry?.file_name().display()))?);
+    }
+    found.sort();
+    Ok(found)
 }

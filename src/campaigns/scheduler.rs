@@ -163,7 +163,7 @@ impl Scheduler<'_, '_> {
             if let Ok((job, row)) = ended.recv_timeout(TICK) {
                 self.end(job, row.unwrap_or_else(|panic| resume_unwind(panic)));
             }
-            // macOS shows a pending signal only to the main thread.
+            // macOS may show a pending signal only to the main thread.
             self.is_interrupted();
             // A single live trial writes the status line itself.
             if self.options.jobs > 1 {
