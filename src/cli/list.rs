@@ -118,7 +118,7 @@ fn print((title, rows): Section) {
 
 /// The topics with their first names, on one screen.
 fn overview(registry: &Registry) {
-    const SHOWN_MAX: usize = 10;
+    const SHOWN_MAX: usize = 7;
     let mut sections = sections(registry);
     sections.insert(0, (KNOWN, ENTRIES.iter().map(|entry| (entry.name.to_owned(), String::new())).collect()));
     for (topic, titles) in TOPICS {

@@ -265,14 +265,14 @@ mod tests {
     }
 
     #[test]
-    fn the_page_has_a_section_for_every_bug() {
+    fn the_page_has_a_row_for_every_bug() {
         let results = [(&replica::PROTOCOL, builds().to_vec()), (&zab::PROTOCOL, Vec::new())];
         let page = markdown(&results, "elenchus gallery", "a laptop");
         for expected in [
             "| [raft](#raft) | 2 of 2 | 2 | 2 | 0 | 1 | 0 |\n| [zab](#zab) | 0 of 0 |",
-            "| [stale-read](#stale-read) | 2 | 1 of 2 | 5.0 s | 0.25 s | 1 | 0 (0 first) | 1 / 3 / 3 |",
+            "| stale-read | 2 | 1 of 2 | 5.0 s | 0.25 s | 1 | 0 (0 first) | 1 / 3 / 3 |",
             "measured on a laptop",
-            "### forget-vote\n",
+            "\n| forget-vote |",
             "`consensus-class` (2)",
             "## zab\n",
         ] {
