@@ -282,7 +282,9 @@ fn list_takes_a_topic_or_a_name() {
 fn list_shows_one_screen_on_a_terminal() {
     if is_here("script") {
         let mut script = Command::new("script");
-        script.args(["-qec", "stty cols 80 rows 24; \"$PROGRAM\" list", "/dev/null"]).env("PROGRAM", program());
+        script
+            .args(["-qec", "stty cols 80 rows 24; \"$PROGRAM\" list", "/dev/null"])
+            .env("PROGRAM", program());
         let said = text(&script.stdin(Stdio::null()).output().expect("it starts").stdout);
         assert!(said.lines().count() < 24 && said.contains("etcd") && said.contains("list TOPIC"), "{said}");
     }
