@@ -110,16 +110,16 @@ impl<'v, 'h> Versions<'v, 'h> {
         };
         let mut row = Row::default();
         for key in 0..all.keys.len() as u32 {
-            let transactions = by_key.steps[by_key.range(key)].chunk_by(|one, other| one.1 == other.1);
-            if !versions.order(&mut row, transactions.clone(), false)
-                && !versions.order(&mut row, versions.by_reads(transactions.clone()), false)
+            let transactions = || by_key.steps[by_key.range(key)].chunk_by(|one, other| one.1 == other.1);
+            if !versions.order(&mut row, transactions(), false)
+                && !versions.order(&mut row, versions.by_reads(transactions()), false)
             {
-                versions.needs_time |= versions.order(&mut row, transactions.clone(), trusts_time);
+                versions.needs_time |= versions.order(&mut row, transactions(), trusts_time);
             }
             versions.is_ordered.push(row.is_ordered);
             versions.unordered = versions.unordered.or((!row.is_ordered).then_some(key));
             versions.causes.extend(row.chain.windows(2).map(|pair| ((pair[0], pair[1], WW), row.is_ordered)));
-            transactions.for_each(|steps| versions.add_reads(&mut row, steps));
+            transactions().for_each(|steps| versions.add_reads(&mut row, steps));
         }
         versions
     }

@@ -201,11 +201,13 @@ fn mount_alone(in_user_namespace: bool) -> nix::Result<()> {
     let device = fcntl::open(c"/dev/fuse", OFlag::O_RDWR | OFlag::O_CLOEXEC, Mode::empty())?;
     let mut buffer = [0; TEXT_MAX];
     let device = device.as_raw_fd();
-    let options = format_args!(
-        "fd={device},rootmode=40000,user_id={user},group_id={group},default_permissions,allow_other\0"
-    );
-    let options =
-        CStr::from_bytes_with_nul(format_into(&mut buffer, options)?).map_err(|_| Errno::EOVERFLOW)?;
+    let options = format_into(
+        &mut buffer,
+        format_args!(
+            "fd={device},rootmode=40000,user_id={user},group_id={group},default_permissions,allow_other\0"
+        ),
+    )?;
+    let options = CStr::from_bytes_with_nul(options).map_err(|_| Errno::EOVERFLOW)?;
     let flags = MsFlags::MS_NOSUID | MsFlags::MS_NODEV;
     mount(Some(c"elenchus"), c"/tmp", Some(c"fuse.elenchus"), flags, Some(options))
 }
