@@ -17,9 +17,10 @@ use std::fmt::Debug;
 use std::hash::{Hash, Hasher};
 use std::time::Duration;
 
-/// How many operations around the failure may contradict each other.
+/// How many operations around the failure may contradict each other. The history is already refuted, so this
+/// limits only the counterexample: beyond it, the usual witness is shown.
 const NEAR_MAX: usize = 64;
-/// How many of them are tested for an effect that the contradiction needs.
+/// How many of them are tested for an effect that the contradiction needs. The others are not shown.
 const CAUSES_MAX: usize = 16;
 
 pub(super) struct StepModel<'f, S, O, R> {
