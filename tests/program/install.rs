@@ -21,6 +21,8 @@ fn succeeds(command: &mut Command) -> String {
 fn cargo(folder: &Path, target: &Path) -> Command {
     let mut command = Command::new(env!("CARGO"));
     command.current_dir(folder).env("CARGO_TARGET_DIR", target);
+    // These tests look for missing files and dependencies, so optimising would only take longer.
+    command.env("CARGO_PROFILE_DEV_OPT_LEVEL", "0");
     command
 }
 
@@ -65,7 +67,7 @@ fn the_program_can_be_installed_from_crates_and_from_git() {
     };
     let program = crates.iter().find(|folder| name(folder) == "elenchus").expect("the program's own crate");
     let mut install = cargo(&store.0, &target);
-    install.args(["install", "--locked", "--root", "packed", "--path"]).arg(program);
+    install.args(["install", "--debug", "--locked", "--root", "packed", "--path"]).arg(program);
     for folder in crates.iter().filter(|folder| name(folder).starts_with("elenchus-")) {
         // These crates are not published yet.
         let patch = format!("patch.crates-io.{}.path={:?}", name(folder), folder.display().to_string());
@@ -79,7 +81,9 @@ fn the_program_can_be_installed_from_crates_and_from_git() {
     }
     let address = format!("file://{SOURCE}");
     let mut install = cargo(&store.0, &target);
-    succeeds(install.args(["install", "--locked", "--root", "fetched", "--git", &address, "elenchus"]));
+    succeeds(
+        install.args(["install", "--debug", "--locked", "--root", "fetched", "--git", &address, "elenchus"]),
+    );
     works(&store.0.join("fetched"), &store);
 }
 
