@@ -12,6 +12,7 @@ use elenchus_core::outcome::{Failure, Outcome};
 use elenchus_core::sorting::OrderBy;
 use elenchus_core::value::Value;
 use std::cmp::Reverse;
+use std::collections::HashSet;
 use std::fmt::Display;
 
 /// A model of a collection that is checked without search.
@@ -184,14 +185,19 @@ impl<M: CollectionModel> Explainer<'_, '_, M> {
                 ("lost-value", sentence, vec![*first, *inside, *add])
             }
             Reason::TooFewRemovals { empty, inside, .. } => {
+                // A removal outside the witness counts as indeterminate here, but the reader sees its value.
+                let returned: HashSet<_> =
+                    self.case.operations.iter().filter_map(|o| M::returned_value(&o.outcome)).collect();
+                let is_left = |id: &&u32| self.value(**id).is_some_and(|value| !returned.contains(value));
+                let left = *inside.iter().find(is_left).or(inside.first())?;
                 let sentence = format!(
                     "{} found nothing{}, although {} was present: no operation is known to have {removed} \
                      it, and there are too few indeterminate operations to have {removed} all values",
                     name(empty),
                     self.case.of_key(),
-                    self.value(*inside.first()?)?,
+                    self.value(left)?,
                 );
-                ("false-empty", sentence, vec![*empty, inside[0]])
+                ("false-empty", sentence, vec![*empty, left])
             }
             Reason::Overtaken { .. } | Reason::Unexplained { .. } => return None,
         };

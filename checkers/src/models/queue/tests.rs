@@ -310,6 +310,7 @@ fn anomalies_name_the_operations_that_contradict_each_other() {
         "returned 2 while 1 was at the head",
     );
     check_anomaly("e1 0 1; d_ 2 3; d1 4 5", "false-empty", "although 1 was definitely present");
+    check_anomaly("e1 0 1; e2 2 3; d1 4 5; d_ 6 7", "false-empty", "although 2 was present");
     check_anomaly(
         "e1 0 1; e2 2 3; d1 4 7; d_ 5 6; d2 8 9",
         "false-empty",
