@@ -149,6 +149,25 @@ fn a_late_stale_read_is_shown_with_the_write_that_it_missed() {
 }
 
 #[test]
+fn results_that_contradict_each_other_from_far_apart_are_both_shown() {
+    let recorder = Recorder::new();
+    let (mut one, mut other) = (recorder.client(), recorder.client());
+    let call = one.invoke(("write", 1));
+    other.invoke(("write", 2)).ok(0);
+    call.ok(0);
+    one.invoke(("read", 0)).ok(1);
+    (0..500).for_each(|_| one.invoke(("ping", 0)).ok(0));
+    one.invoke(("read", 0)).ok(2);
+    let verdict = recorder.check_linearizable(0, |state, (name, value)| {
+        *state = if *name == "write" { *value } else { *state };
+        if *name == "read" { *state } else { 0 }
+    });
+    assert_eq!(verdict.validity, Validity::Invalid, "{verdict}");
+    let shown = verdict.anomalies[0].operations.iter().filter(|it| it.text.contains("read"));
+    assert_eq!(shown.count(), 2, "{verdict}");
+}
+
+#[test]
 fn a_client_keeps_its_locks_and_its_session_after_a_timeout() {
     let recorder = Recorder::new();
     let mut client = recorder.client();
