@@ -1,12 +1,11 @@
 //! A real one-node Kubernetes in private namespaces, which `tests/kubernetes.sh` starts and stops.
 
-use super::live::is_root;
+use super::live::{Turn, alone, is_root};
 use super::{in_path, program, skip, text};
 use std::ffi::OsStr;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 /// The only context in the cluster's kubeconfig.
 pub const CONTEXT: &str = "test";
@@ -15,13 +14,10 @@ const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/kubernetes.sh")
 const PROGRAMS: &str = "kubectl kubelet kube-apiserver kube-controller-manager kube-scheduler kube-proxy etcd \
     coredns containerd ctr runc busybox ip iptables openssl tini strip";
 
-/// Two clusters at once would slow each other's trials down.
-static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
-
 /// A running cluster. It is stopped and deleted when this is dropped.
 pub struct Kubernetes {
     directory: PathBuf,
-    _turn: MutexGuard<'static, ()>,
+    _turn: Turn,
 }
 
 impl Kubernetes {
@@ -32,7 +28,7 @@ impl Kubernetes {
             skip("kubernetes", &why);
             return None;
         }
-        let turn = ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner);
+        let turn = alone();
         let directory = succeed(Command::new(SCRIPT).arg("up"));
         Some(Kubernetes { directory: directory.trim_end().into(), _turn: turn })
     }

@@ -7,28 +7,39 @@ use std::process::{Command, Stdio};
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-/// How many live trials of this test binary are running.
+/// How many turns the tests of this binary have taken.
 static RUNNING: Mutex<usize> = Mutex::new(0);
 static ENDED: Condvar = Condvar::new();
 
 /// The permission to run a live trial; it ends when this is dropped.
-pub struct Turn(());
+pub struct Turn(usize);
 
 /// Waits until another live trial can run. A trial mostly waits, so that three fit on two cores; with more,
 /// trials would slow each other down, and their results would say nothing about the clusters. A test that
 /// keeps all cores busy for long takes a turn for the same reason.
 pub fn turn() -> Turn {
-    let cores = std::thread::available_parallelism().map_or(1, usize::from);
-    let mut running =
-        ENDED.wait_while(count(), |running| *running > cores).unwrap_or_else(PoisonError::into_inner);
-    *running += 1;
-    Turn(())
+    take(1)
+}
+
+/// Takes all the turns, for servers that miss their own timeouts beside other trials.
+pub fn alone() -> Turn {
+    take(turns())
+}
+
+fn turns() -> usize {
+    std::thread::available_parallelism().map_or(1, usize::from) + 1
+}
+
+fn take(wanted: usize) -> Turn {
+    let is_busy = |running: &mut usize| *running + wanted > turns();
+    *ENDED.wait_while(count(), is_busy).unwrap_or_else(PoisonError::into_inner) += wanted;
+    Turn(wanted)
 }
 
 impl Drop for Turn {
     fn drop(&mut self) {
-        *count() -= 1;
-        ENDED.notify_one();
+        *count() -= self.0;
+        ENDED.notify_all();
     }
 }
 

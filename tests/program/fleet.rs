@@ -235,7 +235,7 @@ impl Engine for Pods {
 #[ignore = "starts Kubernetes, and takes minutes"]
 fn full_only_a_fleet_on_kubernetes_equals_one_run_despite_an_eviction() {
     let Some(cluster) = Kubernetes::up() else { return };
-    let (_turn, work) = (turn(), Store::new("fleet-kubernetes"));
+    let work = Store::new("fleet-kubernetes");
     cluster.image(IMAGE, &["elenchus", "etcd", "etcdctl"]);
     let volume = Pods::volume(&cluster, "mine");
     fs::write(volume.join("notes"), "the user's").expect("a writable directory");

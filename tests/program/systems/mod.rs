@@ -20,7 +20,7 @@ mod s3;
 mod seaweedfs;
 mod zookeeper;
 
-use crate::common::live::{User, command, nothing_left, turn};
+use crate::common::live::{User, alone, command, nothing_left, turn};
 use crate::common::{Store, elenchus, skip, text};
 use serde_json::Value;
 use std::path::PathBuf;
@@ -78,7 +78,9 @@ pub fn client_check(system: &str) -> Option<String> {
 
 #[track_caller]
 fn output(user: User, arguments: &[&str], code: i32) -> Option<String> {
-    let _turn = turn();
+    // Three nodes of these fill two cores when they start or recover.
+    let is_heavy = ["mongodb", "rabbitmq"].iter().any(|system| arguments.contains(system));
+    let _turn = if is_heavy && arguments.contains(&"--expected") { alone() } else { turn() };
     let output = command(user, arguments).output().expect("the program starts");
     let said = text(&output.stdout) + &text(&output.stderr);
     if said.contains("no isolation") {
