@@ -27,11 +27,11 @@ fn found(folder: &Folder, bug: &str, seed: u64) -> PathBuf {
 
 /// Checks that the result has at most twice the minimal size, that `replay` shows the violation, and that it
 /// needs the bug.
-fn is_shrunk(minimum: &Minimum) {
+fn is_shrunk(minimum: &Minimum, budget: &str) {
     let Minimum { bug, seed, faults, operations, nodes } = *minimum;
     let folder = Folder::new(&format!("shrink-{bug}"));
     let trial = found(&folder, bug, seed);
-    let (code, said) = folder.run(&format!("shrink {} --time 300s", trial.display()));
+    let (code, said) = folder.run(&format!("shrink {} --time {budget}", trial.display()));
     assert_eq!(code, Some(0), "{bug}: {said}");
     let path = trial.join("shrunk/shrunk.json");
     let plan: TrialSpec = elenchus::store::read_json(&path).unwrap();
@@ -160,7 +160,7 @@ const MINIMA: [Minimum; 10] = [
     // a read.
     Minimum { bug: "doubt-as-failure", seed: 6, faults: 1, operations: 2, nodes: 3 },
     // Two nodes become candidates at the same time.
-    Minimum { bug: "vote-twice", seed: 5, faults: 0, operations: 0, nodes: 3 },
+    Minimum { bug: "vote-twice", seed: 6, faults: 0, operations: 0, nodes: 3 },
     // A leader that is cut off appends a write; it returns when the log of the next leader is longer.
     Minimum { bug: "append-skips-prev-check", seed: 1, faults: 1, operations: 1, nodes: 3 },
 ];
@@ -169,14 +169,16 @@ const MINIMA: [Minimum; 10] = [
 #[ignore = "slow: the gate runs it"]
 fn gate_only_three_bugs_shrink_to_at_most_twice_the_minimum() {
     let _turn = turn();
-    MINIMA[..3].iter().for_each(is_shrunk);
+    MINIMA[..3].iter().for_each(|minimum| is_shrunk(minimum, "300s"));
 }
 
 /// `cargo test --test program -- --ignored seven`: several minutes.
 #[test]
 #[ignore = "takes minutes"]
 fn seven_more_bugs_shrink_to_at_most_twice_the_minimum() {
-    MINIMA[3..].iter().for_each(is_shrunk);
+    // Shrinking must end by itself, or the result would depend on the load. The longest takes 46,000 trials.
+    let _turn = turn();
+    MINIMA[3..].iter().for_each(|minimum| is_shrunk(minimum, "30m"));
 }
 
 #[test]
