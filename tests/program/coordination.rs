@@ -141,12 +141,7 @@ fn full_only_real_servers_pass_with_linearizable_reads_and_fail_without() {
     {
         for workload in [&["-w", "revisions", "--without", "compaction,progress"][..], &["-w", "lease"]] {
             systems::trial(system, &[workload, &["--nemesis", "none", "--time-limit", "10s"]].concat());
-            let mut flags = [workload, &["--variant", stale]].concat();
-            if system == "zookeeper" && workload.contains(&"lease") {
-                // A client of the isolated node reads only until its first write blocks it.
-                flags.extend(["--concurrency", "10n"]);
-            }
-            systems::run(User::Myself, system, &flags, 1);
+            systems::run(User::Myself, system, &[workload, &["--variant", stale]].concat(), 1);
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Shrinks known bugs, and compares the results with minimal scripts made by hand.
 
 use super::Folder;
-use crate::common::live::turn;
+use crate::common::live::{alone, turn};
 use elenchus::check::verdicts;
 use elenchus::plan::TrialSpec;
 use elenchus::plan::script::{Script, ViolationKind};
@@ -27,11 +27,11 @@ fn found(folder: &Folder, bug: &str, seed: u64) -> PathBuf {
 
 /// Checks that the result has at most twice the minimal size, that `replay` shows the violation, and that it
 /// needs the bug.
-fn is_shrunk(minimum: &Minimum, budget: &str) {
+fn is_shrunk(minimum: &Minimum) {
     let Minimum { bug, seed, faults, operations, nodes } = *minimum;
     let folder = Folder::new(&format!("shrink-{bug}"));
     let trial = found(&folder, bug, seed);
-    let (code, said) = folder.run(&format!("shrink {} --time {budget}", trial.display()));
+    let (code, said) = folder.run(&format!("shrink {} --time 300s", trial.display()));
     assert_eq!(code, Some(0), "{bug}: {said}");
     let path = trial.join("shrunk/shrunk.json");
     let plan: TrialSpec = elenchus::store::read_json(&path).unwrap();
@@ -169,16 +169,16 @@ const MINIMA: [Minimum; 10] = [
 #[ignore = "slow: the gate runs it"]
 fn gate_only_three_bugs_shrink_to_at_most_twice_the_minimum() {
     let _turn = turn();
-    MINIMA[..3].iter().for_each(|minimum| is_shrunk(minimum, "300s"));
+    MINIMA[..3].iter().for_each(is_shrunk);
 }
 
 /// `cargo test --test program -- --ignored seven`: several minutes.
 #[test]
 #[ignore = "takes minutes"]
 fn seven_more_bugs_shrink_to_at_most_twice_the_minimum() {
-    // Shrinking must end by itself, or the result would depend on the load. The longest takes 46,000 trials.
-    let _turn = turn();
-    MINIMA[3..].iter().for_each(|minimum| is_shrunk(minimum, "30m"));
+    // The longest case needs all cores to get far enough within its time limit.
+    let _turn = alone();
+    MINIMA[3..].iter().for_each(is_shrunk);
 }
 
 #[test]
