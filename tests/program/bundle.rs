@@ -14,8 +14,8 @@ fn a_bundle_has_the_finding_and_its_campaign_but_no_secret_or_local_path() {
     let logs = r#"env.DB_PASSWORD = "s3c<ret"
 command = ["sh", "-c", 'echo "<b>up</b> with $DB_PASSWORD in $PWD"; exec "$@"', "sh", "#;
     let campaign = detached("kill.nodes = 'n1'", "forget").replacen("command = [", logs, 1);
-    fs::write(store.0.join("db.toml"), campaign.replace("\"4s", "\"2s")).unwrap();
-    let (code, said) = store.run("test db.toml --time-limit 4s --seed 1 --name db");
+    fs::write(store.0.join("db.toml"), campaign).unwrap();
+    let (code, said) = store.run("test db.toml --seed 1 --name db");
     assert_eq!(code, Some(1), "{said}");
     assert_eq!(store.run("report --bundle store/latest -o db.toml").0, Some(254), "no file is replaced");
     let said = "db-1.tar.gz\nnote: campaign/campaign.toml: a secret or local path was replaced\n";
