@@ -141,7 +141,13 @@ fn full_only_real_servers_pass_with_linearizable_reads_and_fail_without() {
     {
         for workload in [&["-w", "revisions", "--without", "compaction,progress"][..], &["-w", "lease"]] {
             systems::trial(system, &[workload, &["--nemesis", "none", "--time-limit", "10s"]].concat());
-            systems::run(User::Myself, system, &[workload, &["--variant", stale]].concat(), 1);
+            // Some random schedules never isolate a node while the others accept writes.
+            systems::run(
+                User::Myself,
+                system,
+                &[workload, &["--variant", stale, "--seed", "678934"]].concat(),
+                1,
+            );
         }
     }
 }

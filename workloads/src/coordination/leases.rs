@@ -1,11 +1,12 @@
 //! Both phases of `lease`. Any client renews any lease, so that it is kept alive through whichever node answers.
 
 use super::{RETRY_PAUSE, free_slot};
+use crate::traffic::writers;
 use elenchus_core::coordination::{Key, Lease, Op, Reply};
-use elenchus_core::generator::{Action, Context, Event, Generator, Next, What};
+use elenchus_core::generator::{Action, Context, Event, Generator, Next, SlotSet, What};
 use elenchus_core::outcome::Outcome;
 use elenchus_core::process::Slot;
-use elenchus_core::random::{Rng, Seed};
+use elenchus_core::random::Rng;
 use elenchus_core::time::Time;
 use elenchus_core::workload::Shape;
 use std::collections::{BTreeMap, VecDeque};
@@ -33,12 +34,19 @@ pub(super) struct Traffic {
     held: Vec<Held>,
     expiring: Vec<Lease>,
     ended: VecDeque<Lease>,
+    /// The other slots only read, so that an isolated node is still asked when its writes are blocked.
+    writers: SlotSet,
+    nodes: u32,
+    /// A new lease, with the first slot of each node that is to read it. A replica that lags does not have it yet.
+    unread: Vec<(Slot, Lease)>,
 }
 
 impl Traffic {
-    pub fn new(ttl: Duration, seed: Seed) -> Traffic {
-        let (next_key, held, expiring, ended) = Default::default();
-        Traffic { rng: seed.stream("leases").rng(), ttl, next_key, held, expiring, ended }
+    pub fn new(ttl: Duration, shape: &Shape) -> Traffic {
+        let (next_key, held, expiring, ended, unread) = Default::default();
+        let (rng, writers) = (shape.seed.stream("leases").rng(), writers(shape, true));
+        let nodes = shape.nodes.min(shape.concurrency);
+        Traffic { rng, ttl, next_key, held, expiring, ended, writers, nodes, unread }
     }
 
     /// A renewal or revocation that is due.
@@ -89,9 +97,22 @@ impl Traffic {
 impl Generator<Op, Reply> for Traffic {
     fn next(&mut self, cx: &mut Context) -> Next<Op> {
         let Some(slot) = cx.pick() else { return Next::Wait(None) };
+        while let Some((slot, lease)) = self.unread.pop() {
+            if cx.is_free(slot) {
+                return Next::Invoke(slot, Action::Client(Op::ReadLease(lease)));
+            }
+        }
+        let Some(writer) = cx.within(&self.writers, false, |cx| cx.pick()) else {
+            let live = Vec::from_iter(self.held.iter().map(|held| &held.lease).chain(&self.expiring));
+            if live.is_empty() {
+                return Next::Wait(None);
+            }
+            return Next::Invoke(slot, Action::Client(Op::ReadLease((*self.rng.pick(&live)).clone())));
+        };
         // At a low rate, renewals alone would use it up.
         let due = if self.rng.chance(2, 3) { self.due(cx.now) } else { None };
-        Next::Invoke(slot, Action::Client(due.unwrap_or_else(|| self.read_or_grant())))
+        let op = due.unwrap_or_else(|| self.read_or_grant());
+        Next::Invoke(if matches!(op, Op::ReadLease(_)) { slot } else { writer }, Action::Client(op))
     }
 
     fn update(&mut self, cx: &mut Context, event: &Event<Op, Reply>) {
@@ -101,6 +122,9 @@ impl Generator<Op, Reply> for Traffic {
                 let hold = self.rng.duration(Duration::ZERO, ttl.saturating_mul(HOLD_MAX));
                 let until = if self.held.len() < HELD_MAX { cx.now + hold } else { Time::ZERO };
                 let lease = Lease { id: granted.id.clone(), ..lease.clone() };
+                if self.rng.chance(1, 2) {
+                    self.unread = (0..self.nodes).map(|node| (Slot(node), lease.clone())).collect();
+                }
                 self.held.push(Held { lease, ttl, renew: cx.now + ttl / 4, until });
             }
             What::Done(Op::ReadLease(lease), Outcome::Ok(Reply::Keys(keys))) if keys.is_empty() => {
@@ -160,5 +184,31 @@ impl Generator<Op, Reply> for End {
             }
             _ => {}
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use elenchus_core::random::Seed;
+
+    #[test]
+    fn every_node_is_read_while_all_writes_are_blocked() {
+        let ttl = Duration::from_secs(2);
+        let mut traffic = Traffic::new(ttl, &Shape { seed: Seed(1), concurrency: 6, nodes: 3 });
+        let lease = Lease { keys: vec![0, 1], ttl_ms: 2000, id: "held".into() };
+        traffic.held.push(Held { lease, ttl, renew: Time::ZERO, until: Time::MAX });
+        let (mut cx, mut nodes) = (Context::new(6), Vec::new());
+        for _ in 0..200 {
+            let Next::Invoke(slot, Action::Client(op)) = traffic.next(&mut cx) else {
+                panic!("no client is left to read");
+            };
+            cx.occupy(slot);
+            if let Op::ReadLease(_) = op {
+                cx.release(slot, false);
+                nodes.push(slot.0 % 3);
+            }
+        }
+        assert!((0..3).all(|node| nodes[nodes.len() - 50..].contains(&node)), "{nodes:?}");
     }
 }

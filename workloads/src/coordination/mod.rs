@@ -102,7 +102,7 @@ impl Workload for Coordinated {
             Mode::Revisions(patterns) => {
                 Box::new(revisions::Traffic::new(Observed::new(patterns, shape), shape.seed))
             }
-            Mode::Lease(ttl) => Box::new(leases::Traffic::new(ttl, shape.seed)),
+            Mode::Lease(ttl) => Box::new(leases::Traffic::new(ttl, shape)),
         }
     }
 

@@ -206,7 +206,7 @@ pub(crate) struct Traffic<M: Mix> {
 
 /// The slots that may write. Every other client of a node only reads, or else its first one, provided that
 /// enough writers remain.
-fn writers(shape: &Shape, has_readers: bool) -> SlotSet {
+pub(crate) fn writers(shape: &Shape, has_readers: bool) -> SlotSet {
     let rows = |writes: fn(u32) -> bool| {
         (0..shape.concurrency).filter(|slot| writes(slot / shape.nodes.max(1))).map(Slot).collect::<SlotSet>()
     };
