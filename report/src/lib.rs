@@ -48,6 +48,7 @@ use std::fs;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
+const PAGE: &str = "index.html";
 /// The dependency cycles for Graphviz, beside the page.
 const GRAPH: &str = "anomaly.dot";
 
@@ -69,6 +70,13 @@ pub fn build(folder: &Path, read: Folder) -> Result<Built, ReportError> {
     content.excerpts = log_lines::excerpts(&content, folder);
     drop(read);
     let report = folder.join(file::REPORT);
+    // A write would follow the link, and replace a file that is no part of the report.
+    let files =
+        pictures::NAMES.into_iter().chain([pictures::LOSSES, GRAPH, PAGE]).map(|name| report.join(name));
+    if let Some(link) = [report.clone()].into_iter().chain(files).find(|path| path.is_symlink()) {
+        let why = "it is a symbolic link; remove it, then build the report again";
+        return Err(ReportError::at(&link, std::io::Error::other(why)));
+    }
     fs::create_dir_all(&report).map_err(|e| ReportError::at(&report, e))?;
     let mut failures = Vec::new();
     let mut drawn = Vec::new();
@@ -85,7 +93,7 @@ pub fn build(folder: &Path, read: Folder) -> Result<Built, ReportError> {
         Some(text) => fs::write(&graph, text).map_err(|e| ReportError::at(&graph, e))?,
         None => remove_old(&graph)?,
     }
-    let page = report.join("index.html");
+    let page = report.join(PAGE);
     fs::write(&page, page::render(&content, &drawn, &failures)).map_err(|e| ReportError::at(&page, e))?;
     Ok(Built { page, pictures: drawn.iter().map(|name| report.join(name)).collect(), failures })
 }

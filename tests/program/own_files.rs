@@ -112,6 +112,26 @@ fn an_earlier_output_is_replaced_unless_the_user_has_added_to_it() {
 }
 
 #[test]
+fn a_report_is_not_written_through_a_link() {
+    let project = project("report-links");
+    let before = contents(&project.0.join("mine"));
+    let report = project.0.join("store/latest/report");
+    fs::rename(&report, project.0.join("earlier")).unwrap();
+    for (link, target) in
+        [("", "mine/report"), ("index.html", "mine/index.html"), ("rate.png", "mine/notes.txt")]
+    {
+        let link: PathBuf = report.join(link).components().collect();
+        fs::create_dir_all(link.parent().unwrap()).unwrap();
+        symlink(project.0.join(target), &link).unwrap();
+        let (code, said) = project.run("report store/latest");
+        assert!(code != Some(0) && said.contains("symbolic link"), "{said}");
+        assert!(contents(&project.0.join("mine")) == before, "{target} was changed");
+        fs::remove_file(link).unwrap();
+    }
+    assert_eq!(project.run("report store/latest").0, Some(0));
+}
+
+#[test]
 fn heal_leaves_the_data_of_a_directory_that_is_no_trial() {
     let project = Store::new("heal-foreign");
     fs::create_dir_all(project.0.join("data/n1")).unwrap();
