@@ -183,10 +183,13 @@ impl Checker for Leases {
                 format!("{} had not been seen to expire when the trial ended", count(remaining, "lease")),
             ),
         ];
-        let kept = format!(
+        let mut kept = format!(
             "{} with {} lasted as promised, and {expired} expired",
             count(granted, "lease"),
             count(renewals, "renewal")
+        );
+        kept.extend(
+            (remaining > 0).then(|| format!("; {remaining} had not been seen to end, which is not checked")),
         );
         let doubt = doubts.into_iter().find(|(applies, _)| *applies);
         let (validity, mut why) = doubt.map_or((Validity::Valid, kept), |(_, why)| (Validity::Unknown, why));

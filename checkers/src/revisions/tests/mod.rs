@@ -175,6 +175,19 @@ fn a_lease_lasts_from_when_its_confirmed_renewal_was_sent() {
 }
 
 #[test]
+fn a_lease_that_outlasts_a_history_without_a_final_phase_is_mentioned() {
+    let history = history(&[
+        "grant {'keys':[0],'ttl_ms':100} -> {'id':'a','ttl_ms':100}",
+        "renew {'keys':[0],'ttl_ms':100} -> 100",
+        "read-lease {'keys':[0],'ttl_ms':100} -> [0]",
+        "grant {'keys':[1],'ttl_ms':100} -> {'id':'b','ttl_ms':100}",
+        "read-lease {'keys':[0],'ttl_ms':100} -> []",
+    ]);
+    let why = Leases.check(&history, &Budget::unlimited()).unwrap().why;
+    assert!(why.ends_with("and 1 expired; 1 had not been seen to end, which is not checked"), "{why}");
+}
+
+#[test]
 fn a_clock_fault_excuses_only_an_early_expiry() {
     let fault = Fault::Clock { nodes: Target::Primaries, skew: ClockFault::Bump { delta_ms: 1 } };
     for (letters, expected) in [("gran", "Unknown"), ("grana", "keys-outlive-lease")] {
