@@ -13,6 +13,7 @@ use elenchus_reference::wire::Datum;
 
 use super::harness::clients::Summary;
 use super::harness::{EPOCH, FaultRates, MS, World};
+use crate::seeds;
 
 const NO_FAULTS: FaultRates = FaultRates {
     lost: 0,
@@ -39,13 +40,6 @@ const MANY_FAULTS: FaultRates = FaultRates {
 };
 
 const NO_LEADER: &str = "the healed cluster has no leader";
-
-/// The seeds to test; `ELENCHUS_SEEDS=1000..2000` selects others.
-fn seeds() -> std::ops::Range<u64> {
-    let Ok(text) = std::env::var("ELENCHUS_SEEDS") else { return 0..100 };
-    let (from, to) = text.split_once("..").expect("ELENCHUS_SEEDS is FROM..TO");
-    from.parse().expect("FROM is a number")..to.parse().expect("TO is a number")
-}
 
 /// The number of servers and the fault rates of a seed: the same for the correct replica and for every bug.
 fn settings_of(seed: u64) -> (u16, FaultRates) {
@@ -84,7 +78,7 @@ fn final_lists(world: &World) -> Option<BTreeMap<u64, String>> {
 fn the_correct_replica_violates_nothing_under_faults() {
     let (mut total, mut leaders, mut installed, mut states) = (Summary::default(), 0, 0, 0);
     let (mut changed, mut transferred) = (0, 0);
-    for seed in seeds() {
+    for seed in seeds(0..100) {
         let (peers, rates) = settings_of(seed);
         let (world, verdict) = run_trial(seed, peers, Bugs::NONE, rates);
         let summary = verdict.unwrap_or_else(|why| panic!("seed {seed}: {why}"));
@@ -211,19 +205,20 @@ fn every_bug_is_found_within_two_thousand_seeds_and_the_correct_replica_passes_t
 }
 
 /// How often each bug is found: `cargo test --release -p elenchus-reference --test protocols --
-/// --ignored how_often --nocapture`, with `ELENCHUS_SEEDS` for more than a hundred seeds.
+/// --ignored how_often --nocapture`, with `ELENCHUS_SEEDS` for other seeds.
 #[test]
 #[ignore = "a measurement"]
 fn how_often_each_bug_is_found() {
-    let mut missed = Vec::new();
+    // The rarest bugs show less than once in a hundred seeds.
+    let (seeds, mut missed) = (seeds(0..300), Vec::new());
     for (bug, _) in EXPECTED_VIOLATIONS {
         let mut counts: BTreeMap<String, usize> = BTreeMap::new();
-        for why in seeds().filter_map(|seed| violation_of(Bugs::NONE.with(bug), seed)) {
+        for why in seeds.clone().filter_map(|seed| violation_of(Bugs::NONE.with(bug), seed)) {
             let why = why.trim_start_matches("assertion `left == right` failed: ");
             let kind = if why.starts_with("node") { "halts" } else { why.split(':').next().unwrap_or(why) };
             *counts.entry(kind.to_owned()).or_default() += 1;
         }
-        println!("{bug}: of {} seeds {counts:?}", seeds().count());
+        println!("{bug}: of {} seeds {counts:?}", seeds.clone().count());
         missed.extend(counts.is_empty().then_some(bug));
     }
     assert!(missed.is_empty(), "too few seeds to find {missed:?}");
