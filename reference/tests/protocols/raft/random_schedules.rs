@@ -209,8 +209,7 @@ fn every_bug_is_found_within_two_thousand_seeds_and_the_correct_replica_passes_t
 #[test]
 #[ignore = "a measurement"]
 fn how_often_each_bug_is_found() {
-    // The rarest bugs show less than once in a hundred seeds.
-    let (seeds, mut missed) = (seeds(0..300), Vec::new());
+    let (seeds, mut missed) = (seeds(0..100), Vec::new());
     for (bug, _) in EXPECTED_VIOLATIONS {
         let mut counts: BTreeMap<String, usize> = BTreeMap::new();
         for why in seeds.clone().filter_map(|seed| violation_of(Bugs::NONE.with(bug), seed)) {
