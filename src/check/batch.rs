@@ -5,7 +5,8 @@ use super::judge::judge_trial;
 use super::process::watchdog::{Answer, Outcome, Watchdog};
 use super::recorded::manifest::Row;
 use super::recorded::{flags, jepsen_store, small_file};
-use crate::files::{file, is_trial};
+use super::verdicts::Verdicts;
+use crate::files::{file, is_trial, read_json};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -116,8 +117,17 @@ fn judge_path(watchdog: &mut Watchdog, job: &Job) -> Outcome {
         outcome.read.notes.extend(has_plan.then(|| note.to_owned()));
         return without_programs(outcome, job);
     }
+    let stored = || read_json::<Verdicts>(&path.join(file::VERDICTS)).ok().map(|it| it.validity);
+    let before = stored();
     let mut outcome = judge_trial(watchdog, path, job);
     outcome.read.notes.extend(flags::trial_warnings(job));
+    if path.join(file::REPORT).is_dir() && stored() != before {
+        let note = match watchdog.report().filter(|page| page.starts_with(path)) {
+            Some(_) => "the report was rebuilt to show this verdict",
+            None => "warning: the report shows an earlier verdict; rebuild it with `elenchus report`",
+        };
+        outcome.read.notes.push(note.into());
+    }
     outcome
 }
 

@@ -57,6 +57,19 @@ fn line_of(output: &Output) -> serde_json::Value {
 }
 
 #[test]
+fn the_report_of_a_trial_follows_a_changed_verdict() {
+    let store = Store::new("changed-verdict");
+    assert_eq!(store.run("test --sim --nemesis none --time-limit 2s --seed 1").0, Some(0));
+    let trial = store.0.join("store/latest");
+    let page = || std::fs::read_to_string(trial.join("report/index.html")).unwrap();
+    let (code, said) = store.run("check store/latest");
+    assert!(code == Some(0) && !said.contains("rebuilt") && page().contains("banner valid"), "{said}");
+    std::fs::remove_file(trial.join("consensus.json")).unwrap();
+    let (code, said) = store.run("check store/latest");
+    assert!(code == Some(2) && said.contains("rebuilt") && page().contains("banner unknown"), "{said}");
+}
+
+#[test]
 fn a_stale_read_is_invalid_and_named() {
     let store = Store::new("lie");
     let output = elenchus(&["check", &store.file("h.jsonl", STALE)]);
