@@ -30,7 +30,7 @@ const ENTRIES: [(&str, &str, &str); 5] = [
     ("guarded-set", "add", "element token"),
     ("echo", "echo", "echo type in_reply_to msg_id"),
 ];
-/// The most fields that a warning names.
+/// The most fields or processes that a note names.
 const NAMED_MAX: usize = 8;
 
 /// The operations of a user's own model may mean anything.
@@ -56,6 +56,7 @@ pub(super) fn warn(input: &Input, judged: &mut Judged) {
         judged.notes.push(format!("warning: fields that the check does not use: {}{more}", names.join(", ")));
     }
     judged.notes.extend(other_process(history));
+    judged.notes.extend(process_names(history));
     if is_built_in(model) && !TRANSACTIONS.contains(&model) && model != "long-fork" {
         let has_checked_results = judged.verdicts.iter().all(|verdict| verdict.checker == LINEARIZABILITY);
         judged.notes.extend(ignored_value(history, model, has_checked_results));
@@ -74,6 +75,17 @@ fn extra_fields(history: &History) -> BTreeSet<&str> {
     }
     names.retain(|name| !METADATA.contains(name));
     names
+}
+
+/// The numbers under which counterexamples show the clients that the file names with strings.
+fn process_names(history: &History) -> Option<String> {
+    let clients = history.annotated_events().filter(|event| !event.process.is_nemesis());
+    let names: BTreeMap<_, _> =
+        clients.filter_map(|event| Some((event.process.0, field(&event, "process")?))).collect();
+    let shown: Vec<_> =
+        names.iter().take(NAMED_MAX).map(|(number, name)| format!("{name} is {number}")).collect();
+    let more = if names.len() > NAMED_MAX { ", …" } else { "" };
+    (!names.is_empty()).then(|| format!("processes are numbered as they appear: {}{more}", shown.join(", ")))
 }
 
 fn is_one_of(names: &str, name: &str) -> bool {

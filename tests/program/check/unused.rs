@@ -26,6 +26,13 @@ fn expect(store: &Store, text: &str, flags: &str, code: i32, words: &str) {
 }
 
 #[test]
+fn a_note_says_which_number_stands_for_which_process_name() {
+    let store = Store::new("process-names");
+    let stale = super::STALE.replace(r#""process":2"#, r#""process":"reader""#);
+    expect(&store, &stale, "", 1, r#""reader" is 2147483648"#);
+}
+
+#[test]
 fn a_key_may_be_in_the_completion_alone() {
     let store = Store::new("late-keys");
     let with = |second: &str, read: &str| {
