@@ -267,7 +267,7 @@ pub fn main(registry: &Registry, arguments: Vec<std::ffi::OsString>) -> Exit {
             Ok(Exit::Valid)
         }
         Command::Man { directory } => std::fs::create_dir(&directory)
-            .and_then(|()| clap_mangen::generate_to(command(registry), &directory))
+            .and_then(|()| clap_mangen::generate_to(for_man_page(command(registry)), &directory))
             .map(|()| Exit::Valid)
             .map_err(|error| usage(format!("cannot create {}: {error}", directory.display()))),
         Command::Judge(args) => Ok(check::judge(&args, registry)),
@@ -277,6 +277,13 @@ pub fn main(registry: &Registry, arguments: Vec<std::ffi::OsString>) -> Exit {
         Command::Node { options } => node(&options),
     };
     ended.unwrap_or_else(identity)
+}
+
+/// Moves the text after the help into the description. A man page would run its lines together, under `EXTRA`.
+fn for_man_page(command: clap::Command) -> clap::Command {
+    let about = command.get_about().map(ToString::to_string).unwrap_or_default();
+    let paragraphs: Vec<&str> = about.lines().chain(AFTER.lines()).filter(|line| !line.is_empty()).collect();
+    command.after_help(None).long_about(paragraphs.join("\n\n"))
 }
 
 /// The command line of this program.

@@ -329,6 +329,9 @@ fn init_writes_examples_and_pages_and_replaces_no_file() {
     expect("man manual", 254, "cannot create");
     expect("man pages", 0, "");
     assert!(std::fs::read_to_string(store.0.join("pages/elenchus-test.1")).unwrap().contains("nemesis"));
+    let overview = std::fs::read_to_string(store.0.join("pages/elenchus.1")).unwrap();
+    assert!(overview.contains(".PP\nExit codes") && !overview.contains("EXTRA"), "{overview}");
+    expect("init exec -o new/directory/c.toml", 0, "wrote new/directory/c.toml");
 }
 
 #[test]

@@ -84,7 +84,8 @@ pub fn run(args: &InitArgs, program: &str) -> Ended {
         )));
     }
     for (path, text) in &files {
-        catalogue::create(path, text.as_bytes())
+        std::fs::create_dir_all(directory)
+            .and_then(|()| catalogue::create(path, text.as_bytes()))
             .map_err(|error| usage(format!("cannot write {}: {error}", path.display())))?;
     }
     let written: Vec<String> = files.iter().map(|(path, _)| path.display().to_string()).collect();
