@@ -1,7 +1,8 @@
 //! A queue with a race: it reads a value and removes it in two steps. Four threads use it, and
 //! Elenchus finds the bug.
 //!
-//! `cargo run --release --example queue`
+//! In a clone of the repository, run `cargo run --release --example queue`. Elsewhere, make it the `main.rs`
+//! of a crate that depends on `elenchus-checkers`; see docs/guides/library.md.
 use elenchus_checkers::{Recorder, Validity};
 use std::collections::VecDeque;
 use std::sync::Mutex;

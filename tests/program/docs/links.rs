@@ -1,6 +1,7 @@
 //! Links between pages, and references to pages in messages and comments.
 
 use super::{Page, files, root};
+use crate::common::Store;
 use regex_automata::meta::Regex;
 use std::path::Path;
 
@@ -27,6 +28,21 @@ fn every_link_resolves() {
         }
     }
     assert!(broken.is_empty(), "{}", broken.join("\n"));
+}
+
+#[test]
+fn the_installed_manual_links_only_to_installed_files() {
+    let store = Store::new("installed-links");
+    for command in ["init docs", "init examples"] {
+        assert_eq!(store.run(command).0, Some(0));
+    }
+    let pages: Vec<Page> = files(&store.0, &["md"]).iter().map(|path| Page::read(path)).collect();
+    assert!(pages.len() > 30, "{} pages", pages.len());
+    for page in &pages {
+        for link in page.links.iter().filter(|link| !link.contains("://") && !link.starts_with('#')) {
+            assert_eq!(problem(&pages, page.path.parent().unwrap(), link), None, "{:?}: {link}", page.path);
+        }
+    }
 }
 
 #[test]
