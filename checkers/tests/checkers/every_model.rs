@@ -108,8 +108,13 @@ groups! {
 #[test]
 #[ignore = "long: 25 million histories"]
 fn verdicts_agree_with_the_oracle_on_a_million_histories_of_each_kind() {
-    let seeds = seeds(5_000..1_005_000);
-    for (name, group) in GROUPS {
-        println!("{name}: {:?} of {} linearizable", group(&Agreement(seeds.clone())), seeds.len());
-    }
+    let agreement = &Agreement(seeds(5_000..1_005_000));
+    // The scope panics if one of its threads does.
+    std::thread::scope(|scope| {
+        for (name, group) in GROUPS {
+            scope.spawn(move || {
+                println!("{name}: {:?} of {} linearizable", group(agreement), agreement.0.len())
+            });
+        }
+    });
 }
