@@ -42,6 +42,8 @@ pub struct Operation {
     pub invoked: u64,
     pub ended: u64,
     pub outcome: Outcome,
+    /// Whether it is by a client that only reads. These do not count as work in the [`Summary`].
+    by_reader: bool,
 }
 
 /// The next action of a client.
@@ -60,6 +62,8 @@ pub struct Clients {
 
 #[derive(Default)]
 struct Client {
+    /// If it only reads, the node that it stays with.
+    reads_from: Option<Peer>,
     session: Option<u64>,
     number: u64,
     id: u64,
@@ -78,8 +82,11 @@ struct Pending {
 }
 
 impl Clients {
+    /// `count` clients that also write, and a reader for each node. The others soon block in writes to a
+    /// leader that is cut off, and would never see its stale state.
     pub fn new(count: usize, peers: u16, seed: Seed) -> Clients {
-        let clients = (0..count).map(|_| Client::default()).collect();
+        let readers = (0..peers).map(|node| Client { reads_from: Some(Peer(node)), ..Client::default() });
+        let clients = (0..count).map(|_| Client::default()).chain(readers).collect();
         Clients { clients, peers, rng: seed.stream("clients").rng(), history: Vec::new() }
     }
 
@@ -107,7 +114,8 @@ impl Clients {
 
     fn begin(&mut self, at: usize, now: u64) {
         let client = &mut self.clients[at];
-        let token = self.rng.chance(2, 3).then(|| {
+        let by_reader = client.reads_from.is_some();
+        let token = (!by_reader && self.rng.chance(2, 3)).then(|| {
             client.number += 1;
             format!("{at}.{};", client.number)
         });
@@ -115,8 +123,15 @@ impl Clients {
         let node = Peer(self.rng.below(u64::from(self.peers)) as u16);
         let compares = token.is_some() && self.rng.chance(1, 3);
         let from = compares.then(|| client.last_lists.get(&key).cloned().unwrap_or_default());
-        let operation =
-            Operation { key, token, from, invoked: now, ended: u64::MAX, outcome: Outcome::InDoubt };
+        let operation = Operation {
+            key,
+            token,
+            from,
+            invoked: now,
+            ended: u64::MAX,
+            outcome: Outcome::InDoubt,
+            by_reader,
+        };
         client.pending = Some(Pending { operation, node, unanswered: Vec::new() });
     }
 
@@ -152,13 +167,13 @@ impl Clients {
         if self.rng.chance(1, 4) {
             pending.node = Peer(self.rng.below(u64::from(self.peers)) as u16);
         }
-        Some((pending.node, serde_json::to_vec(&message).unwrap()))
+        Some((client.reads_from.unwrap_or(pending.node), serde_json::to_vec(&message).unwrap()))
     }
 
     pub fn answered(&mut self, at: usize, bytes: &[u8], now: u64) {
         let ToClient { id, answer } = serde_json::from_slice(bytes).unwrap();
-        let pause = self.rng.between(MS, 30 * MS);
         let client = &mut self.clients[at];
+        let pause = self.rng.between(MS, if client.reads_from.is_some() { 100 } else { 30 } * MS);
         let Some(pending) = &mut client.pending else { return };
         let current = pending.unanswered.contains(&id);
         match answer {
@@ -226,6 +241,7 @@ impl Clients {
             let list = finals.get(&operation.key).map_or("", String::as_str);
             check_operation(operation, list)?;
             match operation.outcome {
+                _ if operation.by_reader => {}
                 Outcome::Ok(_) => summary.ok += 1,
                 Outcome::NotDone => summary.not_done += 1,
                 Outcome::InDoubt => summary.in_doubt += 1,

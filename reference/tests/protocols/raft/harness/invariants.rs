@@ -30,6 +30,7 @@ pub struct Invariants {
 #[derive(Debug, Default)]
 struct NodeState {
     applied: Index,
+    base: EntryId,
     last: EntryId,
     commit: Index,
     leader_of: Option<Term>,
@@ -64,7 +65,9 @@ impl Invariants {
         }
         self.installed +=
             usize::from(state.last.index > Index(0) && state.last.index < raft.log().base().index);
-        if state.last != raft.log().last() {
+        // A snapshot can replace the beginning of a log, and leave its end as it was.
+        let (base, last) = (raft.log().base(), raft.log().last());
+        if (state.base, state.last) != (base, last) {
             check_log_matching(&mut self.entries, raft);
         }
         assert!(state.commit <= raft.commit(), "Commit Monotonic: {node:?} from {}", state.commit);
@@ -90,7 +93,7 @@ impl Invariants {
                 check_leader_completeness(&self.committed, raft);
             }
         }
-        *state = NodeState { applied, last: raft.log().last(), commit: raft.commit(), leader_of };
+        *state = NodeState { applied, base, last, commit: raft.commit(), leader_of };
     }
 }
 

@@ -67,6 +67,7 @@ enum Pending {
     Restart { node: Peer },
     CrashRepeatedly { node: Peer, times: u64 },
     Heal { cut: u64 },
+    HealAfterElection { cut: u64, deposed: Peer },
 }
 
 impl Pending {
@@ -351,6 +352,14 @@ impl World {
             }
             Pending::CrashRepeatedly { node, times } => self.crash_repeatedly(node, times),
             Pending::Heal { cut } => self.cut.retain(|link| link.2 != cut),
+            Pending::HealAfterElection { cut, deposed } => {
+                if self.leader().is_some_and(|leader| leader != deposed) {
+                    let wait = self.rng.between(MS, 300 * MS);
+                    self.schedule(wait, Pending::Heal { cut });
+                } else if self.faults_enabled {
+                    self.schedule(10 * MS, pending);
+                }
+            }
         }
     }
 
@@ -387,6 +396,9 @@ impl World {
     fn fault(&mut self) {
         if !self.faults_enabled {
             return;
+        }
+        if let Some(leader) = self.leader().filter(|_| self.rng.chance(1, 4)) {
+            return self.depose(leader);
         }
         let interval = self.rates.fault_interval_ms;
         let wait = self.rng.between(interval / 2, interval * 2) * MS;
@@ -446,6 +458,15 @@ impl World {
                 }
             }
         }
+    }
+
+    /// Cuts the leader off until just after the next election, when its lease may still run and its
+    /// uncommitted entries still reach beyond its successor's snapshot. The next fault waits for that election.
+    fn depose(&mut self, leader: Peer) {
+        self.cuts += 1;
+        self.partition(&[leader].into());
+        self.schedule(0, Pending::HealAfterElection { cut: self.cuts, deposed: leader });
+        self.schedule(2_000 * MS, Pending::Fault);
     }
 
     /// Crashes and restarts a node `times` times, with short pauses.
