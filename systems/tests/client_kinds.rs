@@ -63,6 +63,16 @@ fn a_stored_trial_needs_the_kind_with_which_it_ran() {
 }
 
 #[test]
+fn only_mysql_can_send_statements_as_text() {
+    let checked = |kind: &str| {
+        let text =
+            format!("command = ['node']\nports.client = 1\nclient = {{ kind = '{kind}', prepare = false }}");
+        toml::from_str::<ClusterDescription>(&text).expect("known keys").check().map_err(|error| error.key)
+    };
+    assert_eq!((checked("mysql"), checked("postgres")), (Ok(()), Err("client.prepare".into())));
+}
+
+#[test]
 fn the_error_of_a_connector_names_the_client() {
     let error = DescribedSystem::from_description(described(), Vec::new()).err();
     assert_eq!(error.as_deref(), Some("cluster.client: there is no region north"));

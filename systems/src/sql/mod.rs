@@ -107,7 +107,8 @@ impl SqlConnector {
             let port = port.parse().map_err(|_| Cause::from(format!("{address} has an invalid port")))?;
             let (password, description) = (password.clone(), description.clone());
             let encryption = encryption.clone()?;
-            Ok(Settings { host, port, endpoint, password, description, encryption, schema: OnceCell::new() })
+            let (prepare, schema) = (usage.prepare, OnceCell::new());
+            Ok(Settings { host, port, endpoint, password, description, prepare, encryption, schema })
         };
         let nodes = nodes.into_iter().map(|(name, endpoint)| {
             let node = settings(endpoint).map(|settings| Node::new(name.clone(), settings, &creating));

@@ -12,7 +12,7 @@ use super::session::{
 };
 use crate::tls;
 use mysql_async::prelude::Queryable;
-use mysql_async::{Conn, OptsBuilder, Params, Row, Value};
+use mysql_async::{Conn, OptsBuilder, Row, Value};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
@@ -81,6 +81,7 @@ fn refuses_login(error: &mysql_async::Error) -> bool {
 pub(super) struct Mysql {
     connection: Conn,
     tables: u32,
+    prepare: bool,
     galera: Option<Galera>,
     is_closed: bool,
     recorder: Recorder,
@@ -233,15 +234,16 @@ impl Session for Mysql {
     ) -> Result<Effect, Error> {
         let sql = Mysql::sql(table, statement);
         self.recorder.sent(&sql.typed());
-        let Sql { text, parameters } = sql;
-        let parameters = Params::Positional(parameters.into_iter().map(Value::from).collect());
-        if text.starts_with("SELECT") {
-            let values = self.connection.exec(text, parameters).await;
+        let values = if self.prepare {
+            self.connection.exec(sql.text.as_str(), sql.parameters.clone()).await
+        } else {
+            self.connection.query(sql.inlined(literal)).await
+        };
+        if sql.text.starts_with("SELECT") {
             return Ok(Effect::of(self.checked(values)?));
         }
-        let executed = self.connection.exec_drop(text, parameters).await;
-        match self.checked(executed) {
-            Ok(()) => Ok(Effect { value: None, has_changed: self.connection.affected_rows() > 0 }),
+        match self.checked(values) {
+            Ok(_) => Ok(Effect { value: None, has_changed: self.connection.affected_rows() > 0 }),
             Err(error) if scope == Scope::Alone => Err(self.confirmed(error).await),
             Err(error) => Err(error),
         }
@@ -283,8 +285,8 @@ impl Mysql {
             true => OpenError::refused(user, &error.into()),
             false => Error::from(error).into(),
         })?;
-        let recorder = Recorder::default();
-        Ok(Mysql { connection, tables: description.tables, galera: None, is_closed: false, recorder })
+        let (tables, prepare, recorder) = (description.tables, settings.prepare, Recorder::default());
+        Ok(Mysql { connection, tables, prepare, galera: None, is_closed: false, recorder })
     }
 
     /// A connection for any statements, to a database that must exist.
@@ -341,6 +343,12 @@ impl Mysql {
             Error::from(error)
         })
     }
+}
+
+/// A string in hexadecimal, because the way to escape a quoted one depends on the session's `sql_mode`.
+fn literal(text: &str) -> String {
+    let digits: String = text.bytes().map(|byte| format!("{byte:02x}")).collect();
+    format!("_utf8mb4 X'{digits}'")
 }
 
 /// Connects and selects the database. With `creates`, it is created if it does not exist.

@@ -46,10 +46,12 @@ impl<const IS_POSTGRES: bool> TryFrom<Value> for SqlOptions<IS_POSTGRES> {
     type Error = String;
 
     fn try_from(mut keys: Value) -> Result<Self, String> {
-        let usage = ["route", "statements"].iter().filter_map(|key| keys.as_object_mut()?.remove_entry(*key));
+        let usage = ["route", "statements", "prepare"]
+            .iter()
+            .filter_map(|key| keys.as_object_mut()?.remove_entry(*key));
         let usage = serde_json::from_value(usage.collect()).map_err(|error| error.to_string())?;
         let keys = serde_json::from_value(keys).map_err(|error| match error.to_string() {
-            text if text.ends_with("`tls-ca`") => text + ", `route`, `statements`",
+            text if text.ends_with("`tls-ca`") => text + ", `route`, `statements`, `prepare`",
             text => text,
         })?;
         Ok(SqlOptions { keys, usage })
@@ -95,6 +97,10 @@ impl<const IS_POSTGRES: bool> ClientOptions for SqlOptions<IS_POSTGRES> {
     }
 
     fn check(&self) -> Result<(), InvalidDescription> {
+        if IS_POSTGRES && !self.usage.prepare {
+            let what = "only `mysql` clients can turn it off; remove the key".into();
+            return Err(InvalidDescription { key: "client.prepare".into(), what });
+        }
         self.keys.check()
     }
 

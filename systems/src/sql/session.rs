@@ -21,6 +21,8 @@ pub(super) struct Settings {
     pub endpoint: Endpoint,
     pub password: Option<String>,
     pub description: SqlDescription,
+    /// Whether MySQL's statements are prepared, or sent as text.
+    pub prepare: bool,
     pub encryption: Rc<Encryption>,
     /// PostgreSQL's schema with the tables, quoted. The first connection to the node determines it.
     pub schema: OnceCell<String>,

@@ -20,8 +20,16 @@ fn the_commit_of_a_failed_transaction_is_an_error() {
     let (host, encryption) = ("127.0.0.1".into(), Rc::default());
     let (port, schema) = (server.port, Default::default());
     let endpoint = crate::proxy::Endpoint::direct(format!("{host}:{port}"));
-    let settings =
-        Rc::new(Settings { host, port, endpoint, password: None, description, encryption, schema });
+    let settings = Rc::new(Settings {
+        host,
+        port,
+        endpoint,
+        password: None,
+        description,
+        prepare: true,
+        encryption,
+        schema,
+    });
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
     LocalSet::new().block_on(&runtime, async {
         let mut session = loop {

@@ -1,17 +1,30 @@
-//! The keys `route` and `statements`. They are kept apart, because the released
+//! The keys `route`, `statements` and `prepare`. They are kept apart, because the released
 //! [`SqlDescription`](super::description::SqlDescription) cannot get new fields.
 
 use super::description::Protocol;
 use serde::{Deserialize, Serialize};
 
 /// Where the clients send their requests, and as which statements.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Usage {
     #[serde(skip_serializing_if = "Route::is_node")]
     pub route: Route,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub statements: Vec<Form>,
+    /// Whether the MySQL client prepares statements, or sends them as text.
+    #[serde(skip_serializing_if = "is_true")]
+    pub prepare: bool,
+}
+
+impl Default for Usage {
+    fn default() -> Usage {
+        Usage { route: Route::Node, statements: Vec::new(), prepare: true }
+    }
+}
+
+fn is_true(value: &bool) -> bool {
+    *value
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -3,6 +3,7 @@
 mod certificates;
 mod consul;
 mod cut;
+mod described;
 mod etcd;
 mod exec;
 mod mysql;

@@ -2,13 +2,11 @@
 //!
 //! Skipped without Debian's package, unless `ELENCHUS_REQUIRE` names `zookeeper`.
 
+use crate::described::try_connect;
 use crate::{needs, ports};
 use elenchus_core::client::{Client, Request, Response};
-use elenchus_core::outcome::{Cause, Failure, Outcome};
-use elenchus_core::process::{NodeId, Process};
-use elenchus_core::system::System;
+use elenchus_core::outcome::{Failure, Outcome};
 use elenchus_core::value::Value;
-use elenchus_systems::described::{DescribedSystem, LocalHost, Placement};
 use std::cell::{Cell, RefCell};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
@@ -62,26 +60,10 @@ fn with_server(body: impl AsyncFnOnce(u16)) {
     LocalSet::new().block_on(&runtime, body(port));
 }
 
-/// Connects with these further keys of `[cluster.client]`.
-async fn try_connect(port: u16, keys: &str) -> Result<Box<dyn Client>, Cause> {
-    let text = format!("command = ['-']\nports.client = {port}\n[client]\nkind = 'zookeeper'\n{keys}");
-    let node = NodeId::new("n1");
-    let placement = Placement {
-        node: node.clone(),
-        address: "127.0.0.1".into(),
-        host: Rc::new(LocalHost),
-        folder: "unused".into(),
-        output: "unused".into(),
-        client_log: "unused".into(),
-    };
-    let system = DescribedSystem::from_description(toml::from_str(&text).expect("valid"), vec![placement]);
-    system.expect("valid").connector().connect(&node, Process(0)).await
-}
-
 async fn connect(port: u16, keys: &str) -> Box<dyn Client> {
     let began = Instant::now();
     loop {
-        match try_connect(port, keys).await {
+        match try_connect("zookeeper", port, keys).await {
             Ok(client) => return client,
             Err(why) => assert!(began.elapsed() < LONG, "no connection: {why}"),
         }
@@ -217,7 +199,7 @@ fn a_login_protects_its_znodes_and_a_lease_is_never_shortened() {
         assert!(client.call(&put("k", Value::str(""))).await.is_ok());
         assert_eq!(client.call(&get("k")).await, saw(Value::str("")));
         for keys in [login("wrong"), "root = '/a/b'".into()] {
-            let why = try_connect(server, &keys).await.err().expect("it is refused");
+            let why = try_connect("zookeeper", server, &keys).await.err().expect("it is refused");
             assert_eq!(why.0, "/a/b: not authorized");
         }
         let lock = Request::Lock { key: "l".into(), ttl: 2 * LONG, wait: LONG };

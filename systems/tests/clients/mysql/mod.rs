@@ -4,9 +4,10 @@
 
 mod sessions;
 
+use crate::described::try_connect;
 use crate::requests::{append, assert_not_done, cas, connect, get, no_connection, put, refused, value_of};
 use crate::{certificates, cut, needs, ports};
-use elenchus_core::client::{Request, Response};
+use elenchus_core::client::{Client, Request, Response};
 use elenchus_core::outcome::Outcome;
 use elenchus_core::process::NodeId;
 use elenchus_core::value::Value;
@@ -133,37 +134,52 @@ fn with(server: Option<Server>, body: impl AsyncFnOnce(&Server)) {
     });
 }
 
+async fn assert_effects(client: &mut dyn Client) {
+    let done = Outcome::Ok(Response::Done);
+    let value = |value| Outcome::Ok(Response::Value(value));
+    for (request, expected) in [
+        (get("a"), value(Value::Nil)),
+        (put("a", 1), done.clone()),
+        (put("a", 1), done.clone()),
+        (get("a"), value(Value::Int(1))),
+        (get("A"), value(Value::Nil)),
+        (cas("a", Value::Int(2), Value::Int(3)), refused(Value::Int(1))),
+        (cas("a", Value::Int(1), Value::Int(1)), done.clone()),
+        (cas("a", Value::Int(1), Value::Int(3)), done.clone()),
+        (cas("a", Value::Nil, Value::Int(4)), refused(Value::Int(3))),
+        (cas("a", Value::Int(3), Value::Nil), done.clone()),
+        (cas("a", Value::Nil, Value::Nil), done.clone()),
+        (cas("a", Value::Nil, Value::Int(5)), done.clone()),
+        (Request::Delete { key: "a".into() }, done.clone()),
+        (get("a"), value(Value::Nil)),
+        (append("a'; --", "1 "), done.clone()),
+        (append("a'; --", "2 "), done.clone()),
+        (get("a'; --"), value(Value::str("1 2 "))),
+        (append("?", ""), done.clone()),
+        (append("?", r"\' ? $1 é😀"), done),
+        (get("?"), value(Value::str(r"\' ? $1 é😀"))),
+    ] {
+        assert_eq!(client.call(&request).await, expected, "{request:?}");
+    }
+    // A refusal takes back what was done before it.
+    let some = Request::Txn(vec![put("b", 2), cas("c", Value::Int(1), Value::Int(2))]);
+    assert_eq!(client.call(&some).await, refused(Value::Nil));
+    assert_eq!(value_of(client, "b").await, Value::Nil);
+}
+
 #[test]
 fn requests_have_the_effects_that_they_name() {
-    with_server(async |server| {
-        let mut client = connect(&server.connector("serializable")).await;
-        let done = Outcome::Ok(Response::Done);
-        let value = |value| Outcome::Ok(Response::Value(value));
-        for (request, expected) in [
-            (get("a"), value(Value::Nil)),
-            (put("a", 1), done.clone()),
-            (put("a", 1), done.clone()),
-            (get("a"), value(Value::Int(1))),
-            (get("A"), value(Value::Nil)),
-            (cas("a", Value::Int(2), Value::Int(3)), refused(Value::Int(1))),
-            (cas("a", Value::Int(1), Value::Int(1)), done.clone()),
-            (cas("a", Value::Int(1), Value::Int(3)), done.clone()),
-            (cas("a", Value::Nil, Value::Int(4)), refused(Value::Int(3))),
-            (cas("a", Value::Int(3), Value::Nil), done.clone()),
-            (cas("a", Value::Nil, Value::Nil), done.clone()),
-            (cas("a", Value::Nil, Value::Int(5)), done.clone()),
-            (Request::Delete { key: "a".into() }, done.clone()),
-            (get("a"), value(Value::Nil)),
-            (append("a'; --", "1 "), done.clone()),
-            (append("a'; --", "2 "), done),
-            (get("a'; --"), value(Value::str("1 2 "))),
-        ] {
-            assert_eq!(client.call(&request).await, expected, "{request:?}");
-        }
-        // A refusal takes back what was done before it.
-        let some = Request::Txn(vec![put("b", 2), cas("c", Value::Int(1), Value::Int(2))]);
-        assert_eq!(client.call(&some).await, refused(Value::Nil));
-        assert_eq!(value_of(&mut *client, "b").await, Value::Nil);
+    with_server(async |server| assert_effects(&mut *connect(&server.connector("serializable")).await).await);
+}
+
+#[test]
+fn statements_are_prepared_unless_the_campaign_says_otherwise() {
+    let server = Server::start_with(|_| Some(vec!["--max-prepared-stmt-count=0".into()]));
+    with(server, async |server| {
+        let connect = async |keys| try_connect("mysql", server.port, keys).await.expect("a client");
+        let outcome = connect("user = 'elenchus'").await.call(&get("a")).await;
+        assert!(format!("{outcome:?}").contains("max_prepared_stmt_count"), "{outcome:?}");
+        assert_effects(&mut *connect("user = 'elenchus'\nprepare = false").await).await;
     });
 }
 
