@@ -18,9 +18,10 @@ fn succeeds(command: &mut Command) -> String {
     text(&output.stdout)
 }
 
-fn cargo(folder: &Path, target: &Path) -> Command {
+fn cargo(subcommand: &str, folder: &Path, target: &Path) -> Command {
     let mut command = Command::new(env!("CARGO"));
-    command.current_dir(folder).env("CARGO_TARGET_DIR", target);
+    // Cargo drops a `--config` before the subcommand if another one follows it.
+    command.arg(subcommand).current_dir(folder).env("CARGO_TARGET_DIR", target);
     // These tests look for missing files and dependencies, so optimising would only take longer.
     command.env("CARGO_PROFILE_DEV_OPT_LEVEL", "0");
     for name in ["checkers", "core", "reference", "workloads"] {
@@ -41,8 +42,7 @@ fn works(root: &Path, store: &Store) {
 
 /// Packages all crates of the workspace, and unpacks them into the store.
 fn unpacked(target: &Path, store: &Store) -> Vec<PathBuf> {
-    succeeds(cargo(Path::new(SOURCE), target).args([
-        "package",
+    succeeds(cargo("package", Path::new(SOURCE), target).args([
         "--workspace",
         "--no-verify",
         "--allow-dirty",
@@ -69,8 +69,8 @@ fn the_program_can_be_installed_from_crates_and_from_git() {
         name.trim_end_matches(version).to_owned()
     };
     let program = crates.iter().find(|folder| name(folder) == "elenchus").expect("the program's own crate");
-    let mut install = cargo(&store.0, &target);
-    install.args(["install", "--debug", "--locked", "--root", "packed", "--path"]).arg(program);
+    let mut install = cargo("install", &store.0, &target);
+    install.args(["--debug", "--locked", "--root", "packed", "--path"]).arg(program);
     for folder in crates.iter().filter(|folder| name(folder).starts_with("elenchus-")) {
         // These crates are not published yet.
         let patch = format!("patch.crates-io.{}.path={:?}", name(folder), folder.display().to_string());
@@ -83,10 +83,8 @@ fn the_program_can_be_installed_from_crates_and_from_git() {
         return println!("skipped: the source is no git checkout");
     }
     let address = format!("file://{SOURCE}");
-    let mut install = cargo(&store.0, &target);
-    succeeds(
-        install.args(["install", "--debug", "--locked", "--root", "fetched", "--git", &address, "elenchus"]),
-    );
+    let mut install = cargo("install", &store.0, &target);
+    succeeds(install.args(["--debug", "--locked", "--root", "fetched", "--git", &address, "elenchus"]));
     works(&store.0.join("fetched"), &store);
 }
 
@@ -94,9 +92,8 @@ fn the_program_can_be_installed_from_crates_and_from_git() {
 #[ignore = "builds the whole workspace, and the library of TiKV"]
 fn the_raft_of_tikv_is_valid_and_a_seed_repeats_its_trial() {
     let (store, target) = (Store::new("raft-rs"), Path::new(env!("CARGO_TARGET_TMPDIR")).join("install"));
-    let mut run = cargo(&store.0, &target);
-    run.args(["run", "--locked", "--manifest-path"])
-        .arg(Path::new(SOURCE).join("examples/raft-rs/Cargo.toml"));
+    let mut run = cargo("run", &store.0, &target);
+    run.args(["--locked", "--manifest-path"]).arg(Path::new(SOURCE).join("examples/raft-rs/Cargo.toml"));
     let output =
         succeeds(run.args(["--", "replay", "--protocol", "raft-rs", "--seed", "5", "--nemesis", "all"]));
     assert!(output.contains("identical") && output.contains("Valid"), "{output}");
