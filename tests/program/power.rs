@@ -6,7 +6,7 @@
 
 use crate::common::live::{self, Turn};
 use crate::common::{
-    Store, detached, elenchus, expect_code, is_here, processes_naming, program, proofs, skip, text,
+    Store, detached, elenchus, expect_code, is_here, json, processes_naming, program, proofs, skip, text,
 };
 use nix::mount::{MntFlags, MsFlags, mount, umount2};
 use nix::sched::{CloneFlags, unshare};
@@ -61,7 +61,13 @@ fn full_only_etcd_without_fsync_loses_acknowledged_writes() {
         let flags = [campaign.to_str().expect("text"), "--time-limit", "20s", "--seed", seed];
         let output = run(&store, &flags);
         if output.status.code() == Some(1) {
-            assert!(text(&output.stdout).contains("was acknowledged"), "{}", text(&output.stdout));
+            // The terminal shows only the first key, where a delete may leave open which write was lost.
+            let verdicts = json(&store.latest().join("verdicts.json"));
+            let anomalies = verdicts["verdicts"][0]["anomalies"].as_array().into_iter().flatten();
+            let lost = anomalies.filter_map(|anomaly| anomaly["sentence"].as_str()).any(|sentence| {
+                sentence.starts_with("write lost to a power failure") && sentence.contains("was acknowledged")
+            });
+            assert!(lost, "{}", text(&output.stdout));
             return;
         }
     }
