@@ -61,17 +61,19 @@ fn full_only_etcd_without_fsync_loses_acknowledged_writes() {
         let flags = [campaign.to_str().expect("text"), "--time-limit", "20s", "--seed", seed];
         let output = run(&store, &flags);
         if output.status.code() == Some(1) {
-            // The terminal shows only the first key, where a delete may leave open which write was lost.
             let verdicts = json(&store.latest().join("verdicts.json"));
             let anomalies = verdicts["verdicts"][0]["anomalies"].as_array().into_iter().flatten();
             let lost = anomalies.filter_map(|anomaly| anomaly["sentence"].as_str()).any(|sentence| {
                 sentence.starts_with("write lost to a power failure") && sentence.contains("was acknowledged")
             });
             assert!(lost, "{}", text(&output.stdout));
-            return;
+            // The terminal shows only the first key, whose sentence names no write if the key is deleted later.
+            if text(&output.stdout).contains("was acknowledged") {
+                return;
+            }
         }
     }
-    panic!("nothing was lost in three trials");
+    panic!("none of three trials showed a lost write on the terminal");
 }
 
 #[test]
