@@ -110,6 +110,13 @@ pub fn directory(
                          they have changed since, use another --store",
                         run.display()
                     );
+                } else if found.program != head.program {
+                    message!(
+                        "warning: Elenchus {} began {}, and its trials are not checked again; to start afresh, \
+                         use another --store",
+                        found.program,
+                        run.display()
+                    );
                 }
                 return Ok(run);
             }

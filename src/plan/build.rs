@@ -5,7 +5,7 @@ use std::io::{self, Read};
 use std::sync::LazyLock;
 
 /// The version of this program and a fingerprint of its executable. The version alone is not enough: it does not change
-/// between releases, nor with the workloads and protocols that a user's program adds.
+/// with every commit, nor with the workloads and protocols that a user's program adds.
 pub(crate) fn this_build() -> &'static str {
     static BUILD: LazyLock<String> = LazyLock::new(|| {
         format!("{}+{}", env!("CARGO_PKG_VERSION"), fingerprint().as_deref().unwrap_or("unknown"))

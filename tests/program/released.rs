@@ -1,7 +1,7 @@
 //! What a release stored opens in this version. `tests/released/COMMIT.tar.gz` has trials and a campaign that the
 //! program of that commit wrote, without their reports and with some of the nodes' traces left out.
 
-use crate::common::{Store, expect_code, in_path, json, program, skip, text};
+use crate::common::{Store, expect_code, json, program, text};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
@@ -15,9 +15,11 @@ struct Release {
     count: usize,
     /// The flags of the campaign beside those of its first trial.
     flags: &'static str,
+    /// Whether the campaign names the build whose bundled cluster it tested. Another build then starts afresh.
+    names_build: bool,
 }
 
-const RELEASES: [Release; 3] = [
+const RELEASES: [Release; 4] = [
     Release {
         commit: "baa6c8e",
         trials: &[
@@ -31,6 +33,7 @@ const RELEASES: [Release; 3] = [
         ],
         count: 6,
         flags: "",
+        names_build: false,
     },
     Release {
         commit: "5cf4355",
@@ -44,6 +47,7 @@ const RELEASES: [Release; 3] = [
         ],
         count: 4,
         flags: "--search guided",
+        names_build: false,
     },
     Release {
         commit: "cdf05a8",
@@ -59,21 +63,37 @@ const RELEASES: [Release; 3] = [
         ],
         count: 3,
         flags: "",
+        names_build: false,
+    },
+    Release {
+        commit: "9c007d9",
+        trials: &[
+            ("etcd-revisions", 1),
+            ("lease", 0),
+            ("nats-log", 0),
+            ("postgres-predicate", 0),
+            ("sim-invalid", 1),
+        ],
+        count: 2,
+        flags: "",
+        names_build: true,
     },
 ];
 
 /// Runs a test with the store of each release, unpacked into a temporary directory.
 fn for_each_release(test: impl Fn(&Release, &Store, &Path)) {
-    if in_path("tar").is_none() {
-        return skip("tar", "tar is not in PATH");
-    }
     for release in &RELEASES {
-        let store = Store::new(release.commit);
-        let archive = format!("{}/tests/released/{}.tar.gz", env!("CARGO_MANIFEST_DIR"), release.commit);
-        let unpacked = Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(&store.0).output();
-        expect_code(&unpacked.expect("tar starts"), 0);
+        let store = unpack(release.commit);
         test(release, &store, &store.0.join("store"));
     }
+}
+
+fn unpack(commit: &str) -> Store {
+    let store = Store::new(commit);
+    let archive = format!("{}/tests/released/{commit}.tar.gz", env!("CARGO_MANIFEST_DIR"));
+    let archive = flate2::read::GzDecoder::new(fs::File::open(archive).expect("the release has a store"));
+    tar::Archive::new(archive).unpack(&store.0).expect("a writable directory");
+    store
 }
 
 /// The only trial of this name.
@@ -127,12 +147,12 @@ fn a_stored_script_shows_its_violation_again() {
 #[test]
 fn a_stored_simulation_is_run_and_checked_with_a_note() {
     for_each_release(|release, _, folder| {
-        let (name, _) = release.trials.last().expect("a valid simulation");
+        let &(name, code) = release.trials.last().expect("a simulation");
         let trial = trial(folder, name);
         // As if the simulator had changed since.
         fs::write(trial.join("history.jsonl"), "").expect("it is ours");
         let output = run("replay", &trial);
-        expect_code(&output, 0);
+        expect_code(&output, code);
         let said = text(&output.stderr);
         assert!(said.contains("another version") && said.contains("history differs"), "{said}");
     });
@@ -140,7 +160,7 @@ fn a_stored_simulation_is_run_and_checked_with_a_note() {
 
 #[test]
 fn a_stored_campaign_is_merged_and_continued() {
-    for_each_release(|&Release { count, flags, .. }, store, folder| {
+    for_each_release(|&Release { count, flags, names_build, .. }, store, folder| {
         let results = folder.join("campaign/campaign-1/results.jsonl");
         let output = run("merge", &results);
         expect_code(&output, 0);
@@ -152,15 +172,20 @@ fn a_stored_campaign_is_merged_and_continued() {
         // As if the campaign had been interrupted with two trials to go.
         let whole = fs::read_to_string(&results).expect("it is there");
         let begun: String = whole.split_inclusive('\n').take(count - 1).collect();
-        fs::write(&results, begun).expect("it is ours");
+        fs::write(&results, &begun).expect("it is ours");
         let first = &whole.lines().next().expect("a head");
         let first: serde_json::Value = serde_json::from_str(first).expect("a line of JSON");
         let command = first["first"].as_str().expect("a command").replace("elenchus test", "campaign");
         let (code, said) = store.run(&format!("{command} --count {count} {flags} --store store"));
         assert_eq!(code, Some(0), "{said}");
+        let after = fs::read_to_string(&results).expect("it is there");
+        if names_build {
+            assert!(said.contains("it differs in this program; starting afresh"), "{said}");
+            assert_eq!(after, begun);
+            return;
+        }
         assert!(said.contains(&format!("{count} trials, {} already done", count - 2)), "{said}");
         assert!(said.contains("warning: an earlier release"), "{said}");
-        let after = fs::read_to_string(&results).expect("it is there");
         assert_eq!(after.lines().count(), count + 1, "{after}");
     });
 }
@@ -178,4 +203,35 @@ fn a_stored_trial_is_listed_with_its_verdict_and_only_valid_ones_are_pruned() {
             assert_eq!(fs::read_dir(folder.join(name)).expect("it stays").count(), code as usize, "{name}");
         }
     });
+}
+
+#[test]
+fn stored_settings_plan_the_same_trial() {
+    let store = unpack("9c007d9");
+    for name in ["etcd-revisions", "lease", "nats-log", "postgres-predicate", "sim-invalid"] {
+        let trial = trial(&store.0.join("store"), name);
+        // The settings name the files of a known system by the path at which the store was written.
+        let settings = trial.join("settings.toml");
+        let written = fs::read_to_string(&settings).expect("it is there");
+        fs::write(&settings, written.replace("/srv/demo", &store.0.to_string_lossy())).expect("it is ours");
+        let output = run("plan", &settings);
+        expect_code(&output, 0);
+        let planned: serde_json::Value = serde_json::from_slice(&output.stdout).expect("a plan");
+        let stored = json(&trial.join("plan.json"));
+        for key in ["workload", "seed", "nodes", "nemesis", "rate", "concurrency"] {
+            assert!(!stored[key].is_null(), "{name}: {key}");
+            assert_eq!(planned["trials"][0][key], stored[key], "{name}: {key}");
+        }
+    }
+}
+
+#[test]
+fn a_stored_hunt_is_merged_with_a_shard_of_this_version() {
+    let store = unpack("9c007d9");
+    let stored = fs::read_to_string(store.0.join("store/hunt/hunt-1/results.jsonl")).expect("it is there");
+    let newer = stored.replace("0.1.0", env!("CARGO_PKG_VERSION"));
+    fs::write(store.0.join("results.jsonl"), newer).expect("it is ours");
+    let (code, said) = store.run("merge store/hunt/hunt-1 results.jsonl");
+    assert_eq!(code, Some(0), "{said}");
+    assert!(said.contains("trials: 2 valid") && said.contains("by 0.1.0"), "{said}");
 }

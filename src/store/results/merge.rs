@@ -40,6 +40,15 @@ pub fn merge(paths: &[PathBuf]) -> Result<Merged, ResultsError> {
                 path.display()
             ));
         }
+        if let Some(first) = heads.first().filter(|first| first.program != head.program) {
+            warnings.push(format!(
+                "{} was begun by Elenchus {}, but {} by {}",
+                path.display(),
+                head.program,
+                files[0].display(),
+                first.program
+            ));
+        }
         let shard = Shard::of_directory(index::parent(path));
         shards = shards.max(shard.of);
         complete.extend((head.planned(shard, &more) == more.len()).then_some(shard.index));

@@ -100,7 +100,8 @@ impl Head {
         }
     }
 
-    /// How this campaign differs from another one.
+    /// How this campaign differs from another one. The program's version does not count, so that a campaign resumes
+    /// after an upgrade. If the system under test is a part of the program, the identity names the build.
     pub fn difference(&self, other: &Head) -> Option<String> {
         let (own, others) = (&self.identity, &other.identity);
         let is_recorded = !own.is_empty() && !others.is_empty();
@@ -111,8 +112,8 @@ impl Head {
             format!("its search is {:?}, not {:?}", self.search, other.search).to_lowercase()
         } else if self.trials != other.trials {
             format!("it has {} trials, not {}", self.trials, other.trials)
-        } else if (self.version, &self.program) != (other.version, &other.program) {
-            format!("it was run by version {}, not {}", self.program, other.program)
+        } else if self.version != other.version {
+            format!("its results have format version {}, not {}", self.version, other.version)
         } else if is_recorded && !changed.is_empty() {
             format!("it differs in {}", changed.join(", "))
         } else if !is_recorded && flags(&self.first) != flags(&other.first) {
