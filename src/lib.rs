@@ -64,8 +64,14 @@ use std::process::ExitCode;
 /// Call it from your `main` before any thread is started. It starts further processes of the same program with
 /// arguments of its own, so code before this call runs in those as well.
 pub fn main(registry: registry::Registry) -> ExitCode {
+    main_with(registry, cli::embedded::SNAPSHOT)
+}
+
+/// [`main()`] with the commit and the manual that the executable has embedded.
+#[doc(hidden)]
+pub fn main_with(registry: registry::Registry, embedded: cli::Embedded) -> ExitCode {
     let registry = registry.into_main();
     // Without this a panic would end with an exit code that could be taken for a verdict.
-    let exit = std::panic::catch_unwind(|| cli::main(&registry, std::env::args_os().collect()));
+    let exit = std::panic::catch_unwind(|| cli::run(&registry, embedded, std::env::args_os().collect()));
     ExitCode::from(exit.map_or(255, cli::exit::Exit::code))
 }

@@ -9,6 +9,7 @@ mod ci;
 mod client;
 mod diagram;
 mod doctor;
+pub(crate) mod embedded;
 pub mod exit;
 mod expected;
 mod faults;
@@ -32,6 +33,8 @@ mod summary;
 mod test;
 mod trial;
 
+pub use embedded::Embedded;
+
 use crate::cli::exit::Exit;
 use crate::files::Store;
 use crate::plan::CampaignPlan;
@@ -48,13 +51,11 @@ use std::path::PathBuf;
 
 /// Fault injection and consistency testing for distributed systems
 #[derive(Debug, Parser)]
-#[command(name = "elenchus", version, long_version = VERSION, max_term_width = 100, after_help = AFTER)]
+#[command(name = "elenchus", version, max_term_width = 100, after_help = AFTER)]
 struct Cli {
     #[command(subcommand)]
     command: Command,
 }
-
-const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), " (", env!("ELENCHUS_BUILD_COMMIT"), ")");
 
 const AFTER: &str = "Exit codes: 0 valid, 1 invalid (a violation was found), 2 unknown (undecided), \
 254 bad arguments or input, 255 the trial or the program failed.\n\nStart with: elenchus test\n\
@@ -211,6 +212,10 @@ impl StoreArgs {
 
 /// Parses the arguments and runs a command.
 pub fn main(registry: &Registry, arguments: Vec<std::ffi::OsString>) -> Exit {
+    run(registry, embedded::SNAPSHOT, arguments)
+}
+
+pub(crate) fn run(registry: &Registry, embedded: Embedded, arguments: Vec<std::ffi::OsString>) -> Exit {
     let arguments = maelstrom::through_link(registry, arguments);
     // Scripts check many small files, and describing all commands takes as long as such a check.
     match arguments.get(1).and_then(|word| word.to_str()) {
@@ -224,10 +229,11 @@ pub fn main(registry: &Registry, arguments: Vec<std::ffi::OsString>) -> Exit {
         }
         _ => {}
     }
-    let parsed = command(registry).try_get_matches_from(&arguments).or_else(|error| match error.kind() {
+    let command = || command(registry).long_version(embedded.version);
+    let parsed = command().try_get_matches_from(&arguments).or_else(|error| match error.kind() {
         ErrorKind::DisplayHelp => {
             let is_short = arguments.iter().any(|word| word == "-h");
-            help::arranged(command(registry), is_short).try_get_matches_from(&arguments)
+            help::arranged(command(), is_short).try_get_matches_from(&arguments)
         }
         _ => Err(error),
     });
@@ -249,7 +255,7 @@ pub fn main(registry: &Registry, arguments: Vec<std::ffi::OsString>) -> Exit {
         Command::Merge(args) => merge::run(&args),
         Command::Gallery(args) => gallery::run(&args, registry),
         Command::Diagram(args) => diagram::run(&args, registry),
-        Command::Init(args) => init::run(&args, registry.program_name()),
+        Command::Init(args) => init::run(&args, registry.program_name(), embedded.files),
         Command::Plan(args) => plan::run(&args, registry),
         Command::Doctor(args) => doctor::run(&args, registry),
         Command::Check(args) => check::run(&args),
@@ -262,12 +268,12 @@ pub fn main(registry: &Registry, arguments: Vec<std::ffi::OsString>) -> Exit {
         Command::List(args) => list::run(&args, registry),
         Command::Completions { shell } => {
             let mut script = Vec::new();
-            clap_complete::generate(shell, &mut command(registry), registry.program_name(), &mut script);
+            clap_complete::generate(shell, &mut command(), registry.program_name(), &mut script);
             terminal::bytes(&script);
             Ok(Exit::Valid)
         }
         Command::Man { directory } => std::fs::create_dir(&directory)
-            .and_then(|()| clap_mangen::generate_to(for_man_page(command(registry)), &directory))
+            .and_then(|()| clap_mangen::generate_to(for_man_page(command()), &directory))
             .map(|()| Exit::Valid)
             .map_err(|error| usage(format!("cannot create {}: {error}", directory.display()))),
         Command::Judge(args) => Ok(check::judge(&args, registry)),

@@ -11,7 +11,11 @@ use elenchus_nemeses::FaultKind;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 
-const PAGE: &str = include_str!("../../docs/reference/campaign.md");
+/// It is read at run time, so that an edit does not recompile the tests.
+static PAGE: std::sync::LazyLock<String> = std::sync::LazyLock::new(|| {
+    std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/docs/reference/campaign.md"))
+        .expect("a page")
+});
 const TOP: &str = "Top level";
 const CLIENT: &str = "[cluster.client]";
 const VARIANT: &str = "[variant.NAME]";

@@ -1,14 +1,11 @@
 //! The examples and the manual, which the binary carries so that it needs no checkout.
 
+use crate::cli::embedded::File;
 use crate::cli::exit::Exit;
 use crate::cli::{Ended, usage};
 use crate::settings::catalogue;
 use std::fs;
 use std::path::{Path, PathBuf};
-
-type File = (&'static str, &'static [u8]);
-
-static FILES: &[File] = include!(concat!(env!("OUT_DIR"), "/manual.rs"));
 
 /// Whether `name` is a path in the repository, rather than a template.
 pub fn is_meant(name: &str) -> bool {
@@ -16,24 +13,24 @@ pub fn is_meant(name: &str) -> bool {
 }
 
 /// The files at or below `name`. A file of an example comes with its directory, and with the files that it uses.
-fn files(name: &str) -> Vec<File> {
+fn files(embedded: &[File], name: &str) -> Vec<File> {
     let name = Path::new(name.split('#').next().unwrap_or(name));
     let is_in_example = name.starts_with("examples") && name.components().count() > 2;
-    let is_known = FILES.iter().any(|(path, _)| Path::new(path) == name);
+    let is_known = embedded.iter().any(|(path, _)| Path::new(path) == name);
     let root = name.parent().filter(|_| is_in_example && is_known).unwrap_or(name);
     let is_below = |path: &str| Path::new(path).starts_with(root);
-    let campaigns = FILES.iter().filter(|(path, _)| is_below(path) && path.ends_with(".toml"));
+    let campaigns = embedded.iter().filter(|(path, _)| is_below(path) && path.ends_with(".toml"));
     let campaigns: String = campaigns.map(|(_, bytes)| String::from_utf8_lossy(bytes)).collect();
     let is_used =
         |path: &str| path.strip_prefix("examples/").is_some_and(|it| campaigns.contains(&format!("../{it}")));
-    FILES.iter().copied().filter(|(path, _)| is_below(path) || is_used(path)).collect()
+    embedded.iter().copied().filter(|(path, _)| is_below(path) || is_used(path)).collect()
 }
 
 /// Writes them under their own paths in `directory`, unless one of them exists with other content.
-pub fn write(name: &str, directory: &Path) -> Ended {
+pub fn write(embedded: &[File], name: &str, directory: &Path) -> Ended {
     let name = name.trim_start_matches("./");
     let files: Vec<(PathBuf, &[u8])> =
-        files(name).iter().map(|(path, it)| (directory.join(path), *it)).collect();
+        files(embedded, name).iter().map(|(path, it)| (directory.join(path), *it)).collect();
     if files.is_empty() {
         return Err(usage(format!(
             "this binary has no `{name}`; `init examples` and `init docs` write all that it has. The examples \

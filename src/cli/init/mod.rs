@@ -4,6 +4,7 @@ mod manual;
 
 use super::Ended;
 use super::usage;
+use crate::cli::embedded::File;
 use crate::cli::exit::Exit;
 use crate::run::compose::draft;
 use crate::run::kubernetes;
@@ -50,10 +51,10 @@ pub struct InitArgs {
 }
 
 /// Writes the files, unless one of them exists.
-pub fn run(args: &InitArgs, program: &str) -> Ended {
+pub fn run(args: &InitArgs, program: &str, embedded: &[File]) -> Ended {
     let is_draft = args.compose.is_some() || args.kubernetes;
     if let Some(name) = args.name.as_deref().filter(|name| manual::is_meant(name) && !is_draft) {
-        return manual::write(name, args.output.as_deref().unwrap_or(Path::new("")));
+        return manual::write(embedded, name, args.output.as_deref().unwrap_or(Path::new("")));
     }
     let output = args.output.as_deref().unwrap_or(Path::new(CAMPAIGN));
     let directory = output.parent().unwrap_or(Path::new(""));

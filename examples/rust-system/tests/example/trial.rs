@@ -83,3 +83,13 @@ fn the_program_of_the_first_release_still_works() {
     let output = command.arg("--store").arg(store.path()).output().expect("it starts");
     expect_code(&output, 0);
 }
+
+#[test]
+fn a_program_on_the_library_carries_the_manual() {
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    let mut command = Command::new(env!("CARGO_BIN_EXE_rust-system-cdf05a8"));
+    command.args(["init", "docs"]).current_dir(&directory).output().expect("it starts");
+    let page =
+        std::fs::read_to_string(directory.path().join("docs/ARCHITECTURE.md")).expect("it was written");
+    assert!(page.starts_with("# Architecture"), "{page}");
+}
