@@ -2,7 +2,7 @@
 
 use super::testbed::{CONTROL_GROUPS, Testbed, eventually};
 use super::transport::has_sudo;
-use crate::common::{is_here, program, skip};
+use crate::common::{is_here, program, skip, text};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::Value;
@@ -35,6 +35,7 @@ super::on_hosts! {
     trial_with_an_unsupported_named_fault_is_refused => not_allowed;
     killed_trial_is_healed_on_its_hosts => killed_and_healed;
     trial_with_an_unreachable_host_is_refused_with_its_name => host_off;
+    trial_on_a_host_without_openssl_names_the_cause_every_time => without_openssl;
 }
 
 const CAMPAIGN: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/program/hosts/etcd.toml");
@@ -322,6 +323,24 @@ fn doctor(testbed: &Testbed) {
     }
     assert!(find(&findings, "n1 fault kill")["ok"] == true);
     [1, 2, 4].into_iter().for_each(|i| expect_nothing_left(testbed, i));
+}
+
+fn without_openssl(testbed: &Testbed) {
+    if !has_etcd() {
+        return;
+    }
+    let libraries = text(&Command::new("ldd").arg(program()).output().expect("ldd starts").stdout);
+    let Some(library) = libraries.split_whitespace().find(|word| word.contains("/libssl.so")) else {
+        return skip("shared-openssl", "this binary links OpenSSL statically");
+    };
+    assert!(testbed.shell(2, &format!("mount --bind /dev/null {library}")).status.success());
+    // The second trial finds the helper installed.
+    for name in ["first", "second"] {
+        let (code, output, _) = begin(testbed, name, &["--time-limit", "5s"]).end();
+        assert_eq!(code, Some(255), "{output}");
+        assert!(output.contains("n2 (root@10.77.0.2:22): this binary cannot run"), "{output}");
+        assert!(output.contains("libssl.so") && output.contains("cargo run --release"), "{output}");
+    }
 }
 
 fn left_out(testbed: &Testbed) {
