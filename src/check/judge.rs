@@ -46,6 +46,7 @@ impl Judge {
 
     /// Builds the report of a checked trial: in the child process, if that still has the history.
     pub fn report(&mut self, folder: &Path) -> Result<(), ReportError> {
+        log::info!("writing the report of {}", folder.display());
         let is_built = self.watchdog.report().is_some_and(|page| page.starts_with(folder));
         if is_built { Ok(()) } else { report::build(folder).map(drop) }
     }
@@ -75,6 +76,7 @@ pub(super) fn judge_trial(watchdog: &mut Watchdog, folder: &Path, asked: &Job) -
     if asked.memory_covers_history {
         job.memory = asked.memory;
     }
+    log::info!("checking {}", folder.display());
     let mut outcome = watchdog.judge(&job);
     if let Answer::Verdicts(verdicts) = &mut outcome.answer {
         match verdicts::consensus(folder) {
@@ -100,6 +102,9 @@ pub(super) fn judge_trial(watchdog: &mut Watchdog, folder: &Path, asked: &Job) -
         verdicts::discount_unfit(verdicts);
         verdicts::drop_advice_unless_valid(verdicts);
         crate::run::testbed::review(folder, &plan, verdicts);
+        for verdict in verdicts.iter() {
+            log::debug!("{}: {:?}", verdict.checker, verdict.validity);
+        }
         // The stored verdicts of programs that were not run again must not be lost.
         let is_partial = !asked.run_checkers && !plan.checkers.is_empty();
         if is_partial && folder.join(file::VERDICTS).is_file() {

@@ -20,6 +20,7 @@ mod hunt;
 mod init;
 mod interrupt;
 mod list;
+mod logging;
 mod maelstrom;
 mod merge;
 mod plan;
@@ -216,6 +217,9 @@ pub fn main(registry: &Registry, arguments: Vec<std::ffi::OsString>) -> Exit {
 }
 
 pub(crate) fn run(registry: &Registry, embedded: Embedded, arguments: Vec<std::ffi::OsString>) -> Exit {
+    if let Err(why) = logging::start() {
+        return usage(why);
+    }
     let arguments = maelstrom::through_link(registry, arguments);
     // Scripts check many small files, and describing all commands takes as long as such a check.
     match arguments.get(1).and_then(|word| word.to_str()) {

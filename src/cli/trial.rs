@@ -41,6 +41,7 @@ pub fn run(args: &TrialArgs, registry: &Registry) -> Ended {
     terminal::set_shared(args.shared);
     launch::set_previous_isolation(args.previous_isolation.clone());
     let plan = verdicts::plan(&args.folder).map_err(broken)?;
+    super::logging::set_trial(plan.seed);
     let report = match args.repro {
         true => process::report(sql::write(registry, &plan, &args.folder)),
         false => process::run(registry, &plan, &args.folder),

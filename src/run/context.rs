@@ -118,6 +118,7 @@ impl<'t> Trial<'t> {
             Ok(End::Interrupted) => (TrialEnd::Interrupted, Some("the user interrupted the trial".into())),
             Err(failed) => (TrialEnd::Broken, Some(failed.to_string())),
         };
+        log::info!("the trial has ended: {:?}", self.record.end);
         let kept = self.keep_record().and(self.keep_sql_servers());
         // The cause of a broken trial comes first: it may be the reason why the record cannot be written either.
         let end = end?;

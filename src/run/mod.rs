@@ -102,17 +102,26 @@ fn run(
 ) -> Result<(), Failed> {
     let mut testbed = choice.open();
     let mut trial = Trial::begin(workload, plan, prefix, testbed.isolation(), folder)?;
+    log::info!(
+        "setting up {} nodes for the workload {} in {}",
+        plan.nodes.len(),
+        plan.workload,
+        folder.display()
+    );
     let end = match testbed.provision(&mut trial) {
         Ok(true) => {
             if let Some(world) = testbed.live_world() {
                 trial.log_sql(world.began());
             }
+            log::info!("starting {} clients for {}", plan.concurrency, plan.time_limit);
             phases::drive(&trial, testbed.world())
         }
         Ok(false) => Ok(End::Interrupted),
         Err(failed) => Err(failed),
     };
+    log::info!("stopping the nodes and collecting their logs");
     let collected = testbed.collect(&mut trial, matches!(end, Ok(End::Completed)));
+    log::debug!("releasing the testbed");
     testbed.release(&mut trial);
     // Only now the logs in the trial's folder are complete.
     drop(testbed);

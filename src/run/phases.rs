@@ -66,17 +66,20 @@ fn drive_to_end(
 ) -> Result<End, Failed> {
     let last = Rc::new(RefCell::new(workload.final_generator(&shape(plan))));
     let end = runner.run(&mut Observed { active: main, observer: last.clone() })?;
+    log::info!("healing all faults");
     runner.heal_all()?;
     if end == End::Interrupted {
         return Ok(end);
     }
     runner.note(&final_phase())?;
+    log::info!("sending the final operations");
     let (began, limit) = (runner.now(), plan.final_limit.0);
     let last = Shared(last).time_limit(limit.saturating_add(overtime(workload, plan)));
     let end = runner.run(&mut UntilFailure { child: last, after: began + limit, has_failed: false })?;
     if end == End::Interrupted || !plan.recovery_probe {
         return Ok(end);
     }
+    log::debug!("checking that the nodes accept writes again");
     let nodes = plan.client_nodes();
     let nodes = &nodes[..nodes.len().min(plan.concurrency as usize)];
     Ok(probe::run(&mut runner, workload.probe_write(), nodes, prefix, began)?)

@@ -113,6 +113,7 @@ async fn start_stage(
         setup.line(&format!("{instance} started"));
     }
     for instance in stage {
+        log::debug!("waiting until {instance} is ready");
         while let Err(why) = system.ready(instance).await {
             setup.line(&format!("{instance} is not ready: {why}"));
             check_alive(cluster, instance)?;
@@ -186,6 +187,7 @@ async fn last_output(
 async fn await_conditions(described: &DescribedSystem, stage: &[NodeId], setup: &mut SetupLog) {
     for instance in stage {
         for command in described.waits(instance) {
+            log::debug!("running a `wait` command of {instance}");
             setup.line(&format!("{instance}: waiting for {command}"));
             loop {
                 match described.run_step(instance, &command).await {
@@ -209,6 +211,7 @@ async fn set_up(
     let await_leaders = async |groups: &[LeaderGroup], setup: &mut SetupLog, context: &str| {
         for LeaderGroup { role, instances, .. } in groups {
             let of_role = role.as_ref().map_or_else(String::new, |role| format!(" of {role}"));
+            log::debug!("waiting for a leader{of_role}");
             let mut last = None;
             while let Err(why) = find(instances).await {
                 if last.as_ref() != Some(&why) {
@@ -234,6 +237,7 @@ async fn set_up(
     } else if plan.cluster.as_ref().is_some_and(|cluster| cluster.setup.is_some()) {
         setup.line("running cluster.setup");
     }
+    log::debug!("setting up the cluster");
     let mut steps = system.set_up().await;
     if let (Err(why), true) = (&steps, lacks_leader) {
         await_leaders(&unknown, setup, &format!("{why}; ")).await;
@@ -258,6 +262,7 @@ pub(super) async fn await_nodes(
     install(&**system, setup).await?;
     for node in &plan.nodes {
         setup.line(&format!("waiting for {node}"));
+        log::debug!("waiting until {node} is ready");
         while let Err(why) = system.ready(node).await {
             setup.line(&format!("{node} is not ready: {why}"));
             tokio::time::sleep(POLL).await;
@@ -270,6 +275,7 @@ pub(super) async fn await_nodes(
 }
 
 async fn install(system: &dyn System, setup: &mut SetupLog) -> Result<(), Failed> {
+    log::debug!("installing the system");
     let lines = system.install().await.map_err(|why| Failed::Setup(why.to_string()))?;
     lines.iter().for_each(|line| setup.line(line));
     Ok(())
@@ -297,6 +303,7 @@ pub(super) async fn prepare<W: Workload + ?Sized, S: Future<Output = ()>>(
     let process = Process(plan.concurrency);
     let mut retries = PREPARE_RETRIES;
     loop {
+        log::debug!("preparing the workload through {node}");
         let prepared = async {
             let mut client = connector.connect(node, process).await?;
             workload.prepare(client.as_mut()).await

@@ -39,6 +39,7 @@ mod kubernetes;
 mod library;
 mod live;
 mod log_patterns;
+mod logging;
 mod long_trials;
 mod maelstrom;
 mod old_keys;

@@ -112,6 +112,7 @@ impl RpcClient {
     ) -> Result<Result<Answer, String>, String> {
         let id = self.next_id();
         let text = encode(&NumberedRequest { id, request });
+        log::trace!("{}: sending request {id} to the agent", self.node());
         let last_error = RefCell::new(String::from("the agent is not responding"));
         let other = if purpose == Purpose::Work { Purpose::Heal } else { Purpose::Work };
         let first = self.send_until_answered(purpose, id, &text, &last_error);

@@ -39,6 +39,7 @@ impl Worker {
             command.process_group(0);
         }
         let mut child = command.spawn()?;
+        log::debug!("started the checker process {}", child.id());
         let (out, stderr) = (child.stdout.take().expect("piped"), child.stderr.take().expect("piped"));
         Ok(Worker { child, messages: BufReader::new(out), line: Vec::new(), stderr, stderr_end: Vec::new() })
     }

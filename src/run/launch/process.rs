@@ -30,6 +30,7 @@ pub(crate) fn start(folder: &Path, flags: &[&str], with_hangup: bool) -> Result<
     command.args(terminal::is_shared().then_some("--shared"));
     terminal::clear_status();
     let mut child = command.stdin(Stdio::null()).stdout(Stdio::piped()).spawn().map_err(failed)?;
+    log::debug!("started process {} for {}", child.id(), folder.display());
     let output = child.stdout.take().expect("it is piped");
     if let Err(error) = signals.forward(child.id(), &output) {
         // The trial still ends by itself, but later than the user wants.
@@ -38,6 +39,7 @@ pub(crate) fn start(folder: &Path, flags: &[&str], with_hangup: bool) -> Result<
     let mut line = String::new();
     let read = BufReader::new(output).read_line(&mut line);
     let status = child.wait().map_err(failed)?;
+    log::debug!("process {} has ended: {status}", child.id());
     if let Ok(record) = read_json::<TrialRecord>(&folder.join(file::TRIAL)) {
         set_previous_isolation(Some(record.isolation));
     }

@@ -151,6 +151,7 @@ impl<W: Workload + ?Sized> ClientTask<W> {
     fn connect(&self, process: Process) -> impl Future<Output = Result<Box<dyn Client>, String>> + 'static {
         let (connector, node) = (self.connector.clone(), self.node.clone());
         async move {
+            log::debug!("process {}: connecting to {node}", process.0);
             let limit = connector.connect_limit();
             match tokio::time::timeout(limit, connector.connect(&node, process)).await {
                 Ok(Ok(client)) => Ok(client),
@@ -162,6 +163,7 @@ impl<W: Workload + ?Sized> ClientTask<W> {
 
     /// The operation was certainly not done, since nothing was sent. The pause limits the load on a dead node.
     async fn unreachable(&mut self, why: String) -> Outcome<W::Ret> {
+        log::debug!("no connection to {}; waiting for {:?}", self.node, self.backoff);
         tokio::time::sleep(self.backoff).await;
         self.backoff = (self.backoff * 2).min(BACKOFF_MAX);
         Outcome::not_done(why)

@@ -174,6 +174,7 @@ impl LiveCluster {
         if self.notes.is_recording() || self.died(node).is_some() {
             self.save_logs(node).await;
         }
+        log::debug!("starting {node}");
         let spawn = self.system.spawn(node);
         let log = self.log(node);
         let spawn = local::Spawn {

@@ -25,7 +25,7 @@ use clients::Clients;
 use elenchus_core::LocalFuture;
 use elenchus_core::client::Connector;
 use elenchus_core::cluster::Cluster;
-use elenchus_core::fault::{Fault, FaultId};
+use elenchus_core::fault::{Fault, FaultId, Proof};
 use elenchus_core::fault_spec::FaultSpec;
 use elenchus_core::outcome::Cause;
 use elenchus_core::process::{NodeId, Process, Slot};
@@ -157,12 +157,14 @@ impl<W: Workload + ?Sized> LiveWorld<W> {
     }
 
     fn spawn_injection(&mut self, id: FaultId, fault: FaultSpec) {
+        log::debug!("fault {}: injecting {}", id.0, fault.name());
         let (nemesis, wake) = (self.nemesis.clone(), self.wake.clone());
         let injection = self.tasks.spawn_local(async move {
             let proof = match nemesis {
                 Some((nemesis, cluster)) => nemesis.inject_spec(&*cluster, id, &fault).await,
                 None => Err("this system does not support faults".into()),
             };
+            log_fault(id, "injected", &proof);
             let _ = wake.send(Wake::Injected(id, proof));
         });
         self.injections.insert(id, injection);
@@ -183,10 +185,12 @@ impl<W: Workload + ?Sized> World<W::Op, W::Ret> for LiveWorld<W> {
     }
 
     fn invoke(&mut self, slot: Slot, process: Process, op: W::Op) {
+        log::trace!("process {}: invoking an operation", process.0);
         self.clients.invoke(slot, process, op);
     }
 
     fn abandon(&mut self, slot: Slot, process: Process) {
+        log::debug!("process {}: abandoning its operation", process.0);
         self.clients.abandon(slot, process);
     }
 
@@ -200,6 +204,7 @@ impl<W: Workload + ?Sized> World<W::Op, W::Ret> for LiveWorld<W> {
     }
 
     fn heal(&mut self, id: FaultId) {
+        log::debug!("fault {}: healing", id.0);
         // A late injection must not go on after the healing.
         if let Some(injection) = self.injections.remove(&id) {
             injection.abort();
@@ -210,6 +215,7 @@ impl<W: Workload + ?Sized> World<W::Op, W::Ret> for LiveWorld<W> {
                 Some((nemesis, cluster)) => nemesis.heal(&*cluster, id).await,
                 None => Err("this system does not support faults".into()),
             };
+            log_fault(id, "healed", &proof);
             let _ = wake.send(Wake::Healed(id, proof));
         });
     }
@@ -233,5 +239,16 @@ impl<W: Workload + ?Sized> World<W::Op, W::Ret> for LiveWorld<W> {
             Some(wake) => wake.expect("this world holds a sender, so the channel is open"),
             None => Wake::Timeout,
         }
+    }
+}
+
+/// The text of a proof or an error stays out of the log, since it may quote a command.
+fn log_fault(id: FaultId, step: &str, proof: &Result<Proof, Cause>) {
+    match proof {
+        Ok(proof) => {
+            let nodes: Vec<&str> = proof.nodes.iter().map(NodeId::as_str).collect();
+            log::debug!("fault {}: {step} on [{}]", id.0, nodes.join(", "));
+        }
+        Err(_) => log::info!("fault {}: not {step}; the history has the error", id.0),
     }
 }

@@ -8,12 +8,14 @@ use elenchus::registry::Registry;
 /// The arguments of each call of `elenchus` in a line of shell code or a CI job.
 fn calls(line: &str) -> Vec<Vec<String>> {
     let line = line.trim().trim_start_matches("$ ").trim_start_matches("- ").trim_start_matches("run: ");
-    let line = line.replace("cargo run --release -- ", "elenchus ");
+    let line = line
+        .replace("cargo run --release -- ", "elenchus ")
+        .replace("cargo run --profile hunt -- ", "elenchus ");
     if !line.contains("elenchus ") {
         return Vec::new();
     }
     let words = shlex::split(&line).unwrap_or_else(|| panic!("unbalanced quotes: {line}"));
-    let commands = words.split(|word| ["|", "&&", "||", ">", "<", "&"].contains(&word.as_str()));
+    let commands = words.split(|word| ["|", "&&", "||", ">", "2>", "<", "&"].contains(&word.as_str()));
     let commands =
         commands.map(|words| words.iter().skip_while(|word| word.contains('=') || *word == "sudo"));
     commands.filter_map(|mut words| (words.next()? == "elenchus").then(|| words.cloned().collect())).collect()

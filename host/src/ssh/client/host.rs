@@ -118,6 +118,7 @@ impl SshHost {
         limit: Duration,
     ) -> Result<Output, SshError> {
         let what = abbreviated(command);
+        log::debug!("{}: running a command, for at most {limit:?}", self.node());
         let (command, input) = command::with_env(command, env);
         let (line, name) = (command::with_limit(&command, sudo, limit), what.clone());
         self.connection(purpose)
@@ -159,6 +160,7 @@ impl SshHost {
         limit: Duration,
         act: impl Fn(Transfer<'_>) -> Result<(), AttemptError> + Send + 'static,
     ) -> Result<(), SshError> {
+        log::debug!("{}: {what}", self.node());
         self.work
             .run(what, limit, move |connection, deadline| act(Transfer::open(connection, deadline)?))
             .await

@@ -56,6 +56,7 @@ impl Drop for Connection {
 
 /// Opens a connection.
 pub(super) fn open(access: &Access, deadline: Deadline) -> Result<Connection, SshCause> {
+    log::debug!("{}: connecting to {}, port {}", access.node, access.host, access.port);
     let mut session = Session::new().map_err(|e| SshCause::Failed(e.to_string()))?;
     let socket: OwnedFd = match &access.jump {
         None => connect(access, deadline)?.into(),
@@ -71,6 +72,7 @@ pub(super) fn open(access: &Access, deadline: Deadline) -> Result<Connection, Ss
     check_host_key(&session, access, &known)?;
     session.set_timeout(deadline.left_ms());
     super::login::log_in(&session, access)?;
+    log::debug!("{}: logged in", access.node);
     Ok(Connection { session, socket })
 }
 

@@ -28,6 +28,7 @@ impl LiveCluster {
                     continue;
                 }
                 let status = status.to_string();
+                log::info!("{node} {status}");
                 cluster.dead.borrow_mut().insert(node.clone(), status.clone());
                 if cluster.is_restarted(&node) {
                     tokio::task::spawn_local(cluster.clone().restart(node.clone()));
