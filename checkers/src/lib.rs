@@ -94,3 +94,7 @@ pub use serde_json::json;
 pub use set_full::SetFull;
 pub use stats::Stats;
 pub use watch::WatchChecker;
+
+#[cfg(test)]
+#[path = "../../tests/common/needs.rs"]
+mod needs;

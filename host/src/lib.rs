@@ -35,3 +35,7 @@ pub mod shell;
 pub mod sidecar;
 pub mod signals;
 pub mod ssh;
+
+#[cfg(test)]
+#[path = "../../tests/common/needs.rs"]
+mod needs;

@@ -150,7 +150,7 @@ async fn iptables(testbed: &Testbed) {
     let output = testbed.run_on(0, &["iptables", "-w", "5", "-N", "trial-of-iptables"]).await;
     if !output.is_empty() {
         // In a user namespace `iptables` may not be able to take its lock.
-        return println!("skipped, iptables does not work here: {output}");
+        return crate::needs::skip("privileges", &format!("iptables does not work here: {output}"));
     }
     cuts(testbed, &["--filter", "iptables"]).await;
     let output = testbed.run_on(0, &["iptables", "-w", "5", "-S"]).await;
@@ -243,7 +243,7 @@ async fn packets(testbed: &Testbed) {
     let machines = start_all(testbed, "60s").await;
     let (n1, loss) = (&testbed.nodes[0], Some(PacketFault::Loss { percent: 100 }));
     if let Availability::No(reason) = &machines.hello(n1).unwrap().features["packets"] {
-        println!("skipped, packet faults are not possible here: {reason}");
+        crate::needs::skip("privileges", &format!("packet faults are not possible here: {reason}"));
         assert!(error(machines.act(n1, NodeAction::PacketFault(loss)).await).contains("n1"));
         return end(testbed, machines).await;
     }
@@ -385,7 +385,7 @@ async fn with_data_disk(testbed: &Testbed, lease: &str) -> Option<AgentMachines>
         let refusal = stored.unwrap_err().to_string();
         assert!(refusal.contains("n1") && !testbed.has_disk(0), "{refusal}");
         assert!(!is_root() || !needs::required("fuse"), "ELENCHUS_REQUIRE names fuse, but {why}");
-        println!("skipped, disk faults are not possible here: {why}");
+        crate::needs::skip("privileges", &format!("disk faults are not possible here: {why}"));
         end_first(testbed, machines).await;
         return None;
     }

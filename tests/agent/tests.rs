@@ -4,7 +4,7 @@ use crate::mimic;
 use crate::scenarios::SCENARIOS;
 use elenchus_core::process::NodeId;
 use elenchus_host::local::{HostError, IsolationRequest, TestbedRequest, run_trial};
-use libtest_mimic::{Completion, Failed, Trial};
+use libtest_mimic::{Completion, Failed};
 use nix::sched::{CloneFlags, unshare};
 use nix::unistd::{Gid, Uid};
 use std::fs;
@@ -64,7 +64,7 @@ pub fn run_all() -> ExitCode {
     for &is_nobody in users {
         for &(name, _) in SCENARIOS {
             let (base, user) = (base.path().to_owned(), if is_nobody { " as nobody" } else { "" });
-            tests.push(Trial::ignorable_test(format!("{name}{user}"), move || run(&base, name, is_nobody)));
+            tests.push(mimic::skippable(format!("{name}{user}"), move || run(&base, name, is_nobody)));
         }
     }
     // The scenarios mostly wait, so more of them run at once than there are cores.
@@ -100,8 +100,7 @@ fn run(base: &Path, name: &str, is_nobody: bool) -> Result<Completion, Failed> {
     let left = remaining_processes(&folder);
     match output.status.code() {
         Some(0) if left.is_empty() => {
-            // A scenario reports the parts that it skipped.
-            stdout.lines().for_each(|line| println!("{name}: {line}"));
+            crate::needs::forward_skipped(name, &stdout);
             Ok(Completion::Completed)
         }
         Some(code) if code == i32::from(REFUSED) => Ok(Completion::ignored_with(stdout.trim())),

@@ -1,6 +1,6 @@
 //! Runs libtest-mimic in test executables that also serve as their own child processes.
 
-use libtest_mimic::{Arguments, Trial};
+use libtest_mimic::{Arguments, Completion, Failed, Trial};
 use std::process::ExitCode;
 
 /// The options that take their value from the next argument.
@@ -28,4 +28,20 @@ pub fn run(mut tests: Vec<Trial>, threads: usize) -> ExitCode {
     let filters: Vec<Arguments> = filters.into_iter().map(with_filter).collect();
     tests.retain(|test| filters.is_empty() || filters.iter().any(|filter| !filter.is_filtered_out(test)));
     libtest_mimic::run(&arguments, tests).exit_code()
+}
+
+/// A test that may find that it cannot run on this machine. That is printed like any other skip.
+#[allow(dead_code, reason = "not every executable has such tests")]
+pub fn skippable(
+    name: impl Into<String>,
+    test: impl FnOnce() -> Result<Completion, Failed> + Send + 'static,
+) -> Trial {
+    let name = name.into();
+    Trial::ignorable_test(name.clone(), move || {
+        let completion = test()?;
+        if let Completion::Ignored { reason: Some(why) } = &completion {
+            crate::needs::print_skipped(&name, why);
+        }
+        Ok(completion)
+    })
 }

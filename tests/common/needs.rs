@@ -6,6 +6,8 @@
 #![allow(dead_code)] // Each test binary uses a part of this.
 
 use std::ffi::OsString;
+use std::io::Write;
+use std::panic::Location;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::LazyLock;
@@ -30,7 +32,35 @@ pub fn required(what: &str) -> bool {
 #[track_caller]
 pub fn skip(what: &str, why: &str) {
     assert!(!required(what), "ELENCHUS_REQUIRE names {what}, but {why}");
-    println!("skipped: {why}");
+    let thread = std::thread::current();
+    let place = Location::caller().to_string();
+    // Only libtest names its threads after the tests.
+    print_skipped(thread.name().filter(|name| *name != "main").unwrap_or(&place), why);
+}
+
+/// Prints the line that `.ci/run` collects. libtest would hide the output of `println!`, since the test passes.
+pub fn print_skipped(test: &str, why: &str) {
+    let line = format!("SKIPPED {test}: {why}\n");
+    let _ = std::io::stdout().write_all(line.as_bytes());
+}
+
+/// Prints the skips in the output of a child process that ran a part of `test`.
+pub fn forward_skipped(test: &str, output: &str) {
+    for (_, skip) in output.lines().filter_map(|line| line.split_once("SKIPPED ")) {
+        print_skipped(test, skip.split_once(": ").map_or(skip, |(_, why)| why));
+    }
+}
+
+/// The histories that other tools have recorded, which are next to the repository if they are anywhere.
+#[track_caller]
+pub fn recorded_histories() -> Option<PathBuf> {
+    let above_crate = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().skip(1).take(2);
+    let found =
+        above_crate.map(|it| it.join("shared/histories")).find(|it| it.join("manifest.tsv").is_file());
+    if found.is_none() {
+        skip("histories", "there are no recorded histories in ../shared/histories");
+    }
+    found
 }
 
 /// The path of a program in `PATH`. If it is missing, prints that the caller's test is skipped.

@@ -1,6 +1,6 @@
 //! Commands that need no cluster.
 
-use crate::common::{Store, elenchus, events, expect_code, is_here, json, program, refused, text};
+use crate::common::{Store, elenchus, events, expect_code, is_here, json, program, refused, skip, text};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
@@ -192,7 +192,7 @@ fn a_trial_with_fewer_clients_than_nodes_is_valid() {
 #[test]
 fn a_closed_pipe_and_a_full_disk_do_not_change_the_exit_code() {
     let Ok(full) = std::fs::OpenOptions::new().write(true).open("/dev/full") else {
-        return eprintln!("skipped: this machine has no /dev/full");
+        return skip("dev-full", "this machine has no /dev/full");
     };
     let full_output = std::process::Command::new(crate::common::program()).arg("list").stdout(full).output();
     let full_output = full_output.expect("the program starts");

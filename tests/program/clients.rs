@@ -5,7 +5,7 @@
 
 use crate::common::live::turn;
 use crate::common::{
-    Store, elenchus, events, expect_code, free_port, is_here, json, processes_naming, required, text,
+    Store, elenchus, events, expect_code, free_port, is_here, json, processes_naming, skip, text,
 };
 use std::net::TcpStream;
 use std::path::{Path, PathBuf};
@@ -20,8 +20,8 @@ fn example(path: &str) -> PathBuf {
 fn run(store: &Store, campaign: &Path, more: &[&str]) -> Option<Output> {
     let (campaign, path) = (campaign.to_str().expect("text"), store.0.to_str().expect("text"));
     let output = elenchus(&[&["test", campaign, "--store", path], more].concat());
-    if text(&output.stderr).contains("no isolation") && !required("namespaces") {
-        eprintln!("skipped: the kernel grants no namespaces");
+    if text(&output.stderr).contains("no isolation") {
+        skip("namespaces", "the kernel grants no namespaces");
         return None;
     }
     Some(output)
@@ -326,8 +326,8 @@ fn the_client_of_a_campaign_is_tested_with_a_new_node() {
     let (_turn, folder) = (turn(), Store::new("campaigns"));
     for name in ["python-client", "http-store"] {
         let output = check_campaign(&folder, &example(name).join("campaign.toml"));
-        if text(&output.stderr).contains("no isolation") && !required("namespaces") {
-            return eprintln!("skipped: the kernel grants no namespaces");
+        if text(&output.stderr).contains("no isolation") {
+            return skip("namespaces", "the kernel grants no namespaces");
         }
         expect_code(&output, 0);
         let is_cut = |line: &str| line.starts_with("ok   hang-up") && line.contains("info: ");
@@ -357,8 +357,8 @@ fn the_etcd_client_has_all_offered_capabilities() {
     }
     let (_turn, folder) = (turn(), Store::new("etcd-client"));
     let output = check_campaign(&folder, &example("etcd-local/campaign.toml"));
-    if text(&output.stderr).contains("no isolation") && !required("namespaces") {
-        return eprintln!("skipped: the kernel grants no namespaces");
+    if text(&output.stderr).contains("no isolation") {
+        return skip("namespaces", "the kernel grants no namespaces");
     }
     expect_code(&output, 0);
     let said = text(&output.stdout);

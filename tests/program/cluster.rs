@@ -32,7 +32,7 @@ fn run(store: &Store, campaign: &str, more: &[&str]) -> Output {
 fn is_refused(output: &Output) -> bool {
     let refused = text(&output.stderr).contains("no isolation") && !required("namespaces");
     if refused {
-        eprintln!("skipped: the kernel grants no namespaces");
+        skip("namespaces", "the kernel grants no namespaces");
     }
     refused
 }

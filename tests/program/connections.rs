@@ -1,7 +1,7 @@
 //! The fault `connections`, in whole trials.
 
 use crate::common::live::turn;
-use crate::common::{Store, events, is_here, proofs, required};
+use crate::common::{Store, events, is_here, proofs, skip};
 use std::fs;
 
 const EXAMPLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/retrying-client");
@@ -22,8 +22,8 @@ fn a_client_that_retries_is_caught_and_one_that_does_not_is_valid() {
     for (attempts, expected) in [("\"3\"", 1), ("\"1\"", 0)] {
         let (_turn, store) = (turn(), example("\"3\"", attempts));
         let (code, said) = store.run("test campaign.toml --store .");
-        if said.contains("no isolation") && !required("namespaces") {
-            return eprintln!("skipped: the kernel grants no namespaces");
+        if said.contains("no isolation") {
+            return skip("namespaces", "the kernel grants no namespaces");
         }
         assert_eq!((code, said.contains("duplicated")), (Some(expected), expected == 1), "{said}");
         assert!(expected == 1 || events(&store.latest()).iter().any(|event| event["type"] == "info"));

@@ -5,7 +5,7 @@
 //! a failure.
 
 use crate::common::live::{User, command, is_root, nothing_left, turn};
-use crate::common::{Store, elenchus, expect_code, required, skip, text};
+use crate::common::{Store, elenchus, expect_code, skip, text};
 use std::path::Path;
 
 /// The programs of the databases.
@@ -41,8 +41,8 @@ fn run(
     let arguments = ["test", copy.to_str().expect("text"), "--store", store.0.to_str().expect("text")];
     let output = command(user, &[&arguments[..], more].concat()).output().expect("the program starts");
     let said = text(&output.stdout) + &text(&output.stderr);
-    if said.contains("no isolation") && !required("namespaces") {
-        eprintln!("skipped: the kernel grants no namespaces");
+    if said.contains("no isolation") {
+        skip("namespaces", "the kernel grants no namespaces");
         return None;
     }
     assert_eq!(output.status.code(), Some(code), "{said}");

@@ -3,7 +3,9 @@
 //! The tests need etcd and Python, and are skipped without them; `ELENCHUS_REQUIRE` makes a skip a failure.
 
 use crate::common::live::turn;
-use crate::common::{Store, elenchus, events, expect_code, is_here, json, processes_naming, required, text};
+use crate::common::{
+    Store, elenchus, events, expect_code, is_here, json, processes_naming, required, skip, text,
+};
 use serde_json::Value;
 use std::path::Path;
 
@@ -16,8 +18,8 @@ fn example(name: &str) -> String {
 fn run(store: &Store, name: &str, more: &[&str]) -> Option<std::process::Output> {
     let (campaign, path) = (example(name), store.0.to_str().expect("text"));
     let output = elenchus(&[&["test", &campaign, "--store", path], more].concat());
-    if text(&output.stderr).contains("no isolation") && !required("namespaces") {
-        eprintln!("skipped: the kernel grants no namespaces");
+    if text(&output.stderr).contains("no isolation") {
+        skip("namespaces", "the kernel grants no namespaces");
         return None;
     }
     Some(output)
@@ -57,7 +59,7 @@ fn full_only_etcd_is_valid_with_wrong_clocks() {
     let more = ["--time-limit", "12s", "--nemesis-interval", "2s", "--nemesis", "clock", "--seed", "7"];
     let Some(output) = run(&store, "etcd-local", &more) else { return };
     if text(&output.stderr).contains("`clock` is not possible") && !required("ptrace") {
-        return eprintln!("skipped: {}", text(&output.stderr));
+        return skip("privileges", &text(&output.stderr));
     }
     expect_code(&output, 0);
     let proofs = events(&store.latest()).into_iter().map(|event| event["value"]["proof"].clone());
@@ -90,7 +92,7 @@ fn resource_limits_hit() {
     let more = ["--time-limit", "8s", "--nemesis", "resources", "--nemesis-interval", "2s", "--seed", "5"];
     let output = elenchus(&[&["test", "--store", path], &more[..]].concat());
     if text(&output.stderr).contains("`resources` is not possible") {
-        return eprintln!("skipped: {}", text(&output.stderr));
+        return skip("privileges", &text(&output.stderr));
     }
     expect_code(&output, 0);
     assert!(text(&output.stdout).contains("faults hit while an operation was in flight"));

@@ -4,7 +4,7 @@
 //! Each builds the whole workspace, so that the tests are run by hand: `cargo test --test program --
 //! --ignored install::`.
 
-use crate::common::{Store, in_path, text};
+use crate::common::{Store, in_path, skip, text};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -80,7 +80,7 @@ fn the_program_can_be_installed_from_crates_and_from_git() {
     works(&store.0.join("packed"), &store);
 
     if in_path("git").is_none() || !Path::new(SOURCE).join(".git").exists() {
-        return println!("skipped: the source is no git checkout");
+        return skip("git", "the source is no git checkout");
     }
     let address = format!("file://{SOURCE}");
     let mut install = cargo("install", &store.0, &target);

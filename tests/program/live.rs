@@ -4,7 +4,7 @@
 //! `cargo test --release --test program -- --ignored --nocapture`.
 
 use crate::common::live::{User, command, is_root, nothing_left, signal, turn};
-use crate::common::{Store, events, expect_code, json, required, text};
+use crate::common::{Store, events, expect_code, json, required, skip, text};
 use nix::sys::signal::Signal;
 use serde_json::Value;
 use std::path::Path;
@@ -127,7 +127,7 @@ fn packet_faults_hit_with_namespaces_and_with_proxies() {
     hits(&[&faults[..], &["--isolation", "proxy"]].concat());
     if let Err(why) = elenchus_host::local::packets::probe() {
         assert!(!required("namespaces"), "{why}");
-        eprintln!("skipped: {why}");
+        skip("privileges", &why.to_string());
         return;
     }
     hits(&faults);
@@ -141,7 +141,7 @@ fn faults_that_need_root_are_refused_without_privileges() {
     };
     let described = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/python-client/campaign.toml");
     if !is_root() {
-        return eprintln!("skipped: this user may have rights that others have not");
+        return skip("privileges", "this user may have rights that others have not");
     }
     for arguments in [&["--nemesis", "resources"][..], &[described, "--nemesis", "resources"]] {
         let (code, why) = planned(arguments);

@@ -186,7 +186,7 @@ fn disk_faults_need_access_to_the_device() {
     });
     let _ = umount2(folder, MntFlags::MNT_DETACH);
     let Some(((open, how), (closed, why))) = asked else {
-        return println!("skipped: needs root, /dev/fuse, and user namespaces for every user");
+        return skip("privileges", "needs root, /dev/fuse, and user namespaces for every user");
     };
     assert!(open && how.contains("user namespace"), "{how}");
     assert!(!closed && why.contains("no permission to open /dev/fuse"), "{why}");

@@ -1,7 +1,7 @@
 //! `private-tmp` on this machine. The same campaign runs on SSH hosts in `hosts/instances.rs`.
 
 use crate::common::live::{User, command, nothing_left, turn};
-use crate::common::{Store, events, expect_code, is_here, required, text};
+use crate::common::{Store, events, expect_code, is_here, skip, text};
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -48,8 +48,8 @@ fn each_node_has_its_own_tmp_with_and_without_root() {
         let mut command = command(user, &["test", "--nemesis", "none", "--store"]);
         command.arg(&store.0).arg(campaign);
         let output = command.output().expect("the program starts");
-        if text(&output.stderr).contains("no isolation") && !required("namespaces") {
-            eprintln!("skipped: the kernel grants no namespaces");
+        if text(&output.stderr).contains("no isolation") {
+            skip("namespaces", "the kernel grants no namespaces");
             continue;
         }
         expect_code(&output, 0);

@@ -1,7 +1,7 @@
 //! Clusters with roles: stages, the nodes of clients, crashes, restarts, and mistakes in a campaign.
 
 use crate::common::live::{User, command, nothing_left, turn};
-use crate::common::{Store, events, is_here, proofs, required, text};
+use crate::common::{Store, events, is_here, proofs, skip, text};
 use serde_json::Value;
 
 /// Runs a command on a campaign; `None` if this machine cannot run its nodes.
@@ -18,8 +18,8 @@ fn run_as(user: User, store: &Store, words: &[&str], campaign: &str) -> Option<(
     let output = command(user, words).arg("campaign.toml").current_dir(&store.0).output();
     let output = output.expect("the program starts");
     let said = text(&output.stdout) + &text(&output.stderr);
-    if (said.contains("no isolation") || said.contains("allows no namespaces")) && !required("namespaces") {
-        eprintln!("skipped: the kernel grants no namespaces");
+    if said.contains("no isolation") || said.contains("allows no namespaces") {
+        skip("namespaces", "the kernel grants no namespaces");
         return None;
     }
     Some((output.status.code(), said))

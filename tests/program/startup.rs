@@ -1,7 +1,7 @@
 //! From a campaign file to a cluster that works: required programs, set-up, the leader probe, and members that rejoin.
 
 use crate::common::live::turn;
-use crate::common::{Store, events, is_here, required};
+use crate::common::{Store, events, is_here, skip};
 
 /// A campaign for the example's store, with these keys at its top and in `[cluster]`.
 fn campaign(top: &str, cluster: &str) -> String {
@@ -27,8 +27,8 @@ fn run(store: &Store, command: &str, campaign: &str) -> Option<(Option<i32>, Str
     }
     std::fs::write(store.0.join("campaign.toml"), campaign).expect("our own directory");
     let (code, said) = store.run(&format!("{command} campaign.toml"));
-    if (said.contains("no isolation") || said.contains("allows no namespaces")) && !required("namespaces") {
-        eprintln!("skipped: the kernel grants no namespaces");
+    if said.contains("no isolation") || said.contains("allows no namespaces") {
+        skip("namespaces", "the kernel grants no namespaces");
         return None;
     }
     Some((code, said))

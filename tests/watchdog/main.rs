@@ -12,6 +12,7 @@ mod registers;
 mod stuck_models;
 mod tests;
 
+use common::needs;
 use elenchus::registry::Registry;
 use libtest_mimic::Trial;
 use std::process::{Command, ExitCode};

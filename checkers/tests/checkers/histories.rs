@@ -13,22 +13,8 @@ use elenchus_core::format;
 use elenchus_core::value::Value;
 use elenchus_core::verdict::{Anomaly, Validity, Verdict};
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::Duration;
-
-/// The directory of recorded histories next to the workspace; if it is missing, `None` with the reason
-/// printed.
-fn recorded() -> Option<PathBuf> {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../shared/histories");
-    if folder.join("manifest.tsv").is_file() {
-        return Some(folder);
-    }
-    let required =
-        std::env::var("ELENCHUS_REQUIRE").is_ok_and(|list| list.split(',').any(|word| word == "histories"));
-    assert!(!required, "ELENCHUS_REQUIRE names histories, but {} has none", folder.display());
-    println!("skipped: no recorded histories in {}", folder.display());
-    None
-}
 
 /// Jepsen's log of etcd, interpreted like Porcupine: a cas that failed saw another value.
 fn as_jepsen_log() -> Linearizability<Register, RegisterVocabulary> {
@@ -72,7 +58,7 @@ fn check(file: &Path, checker: &dyn Checker) -> Verdict {
 
 #[test]
 fn every_recorded_history_is_judged_as_its_manifest_says() {
-    let Some(folder) = recorded() else { return };
+    let Some(folder) = crate::needs::recorded_histories() else { return };
     let manifest = std::fs::read_to_string(folder.join("manifest.tsv")).expect("the manifest is text");
     let mut judged: BTreeMap<String, usize> = BTreeMap::new();
     for line in manifest.lines().skip(1) {
@@ -98,7 +84,7 @@ fn every_recorded_history_is_judged_as_its_manifest_says() {
 
 #[test]
 fn recorded_linearizable_histories_satisfy_every_weaker_condition() {
-    let Some(folder) = recorded() else { return };
+    let Some(folder) = crate::needs::recorded_histories() else { return };
     let manifest = std::fs::read_to_string(folder.join("manifest.tsv")).expect("the manifest is text");
     let mut judged = 0;
     for line in manifest.lines().skip(1).filter(|line| line.contains("\tcas-register\t")) {

@@ -5,6 +5,8 @@ mod consensus;
 mod every_model;
 mod growing;
 mod histories;
+#[path = "../../../tests/common/needs.rs"]
+mod needs;
 mod padding;
 mod recorder;
 mod sentences;

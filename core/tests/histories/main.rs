@@ -3,6 +3,8 @@
 mod arbitrary;
 mod damaged;
 mod history;
+#[path = "../../../tests/common/needs.rs"]
+mod needs;
 mod packed;
 mod porcupine;
 mod recorded;

@@ -4,25 +4,10 @@
 use elenchus_core::event::Kind;
 use elenchus_core::format::{Format, edn, jsonl, read};
 use std::fs;
-use std::path::{Path, PathBuf};
-
-/// The directory of recorded histories beside the workspace; `None`, with the reason printed, if it is
-/// missing.
-fn recorded() -> Option<PathBuf> {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../shared/histories");
-    if folder.join("manifest.tsv").is_file() {
-        return Some(folder);
-    }
-    let required =
-        std::env::var("ELENCHUS_REQUIRE").is_ok_and(|list| list.split(',').any(|word| word == "histories"));
-    assert!(!required, "ELENCHUS_REQUIRE names histories, but {} has none", folder.display());
-    println!("skipped: no recorded histories in {}", folder.display());
-    None
-}
 
 #[test]
 fn every_recorded_history_is_read_and_written_without_loss() {
-    let Some(folder) = recorded() else { return };
+    let Some(folder) = crate::needs::recorded_histories() else { return };
     let manifest = fs::read_to_string(folder.join("manifest.tsv")).expect("the manifest is text");
     let mut files = 0;
     for line in manifest.lines().skip(1) {

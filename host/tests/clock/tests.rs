@@ -6,7 +6,7 @@ use elenchus_core::fault::{ClockFault, UNFIT};
 use elenchus_core::process::NodeId;
 use elenchus_host::local::processes::{Identity, Process};
 use elenchus_host::local::vdso::{ClockError, Clocks, ProbeError, probe};
-use libtest_mimic::{Completion, Trial};
+use libtest_mimic::Completion;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use std::io::{BufRead, BufReader, Write};
@@ -42,7 +42,7 @@ const TESTS: &[Test] = &[
 pub fn run_all() -> ExitCode {
     static PROBED: LazyLock<Result<String, ProbeError>> = LazyLock::new(probe);
     let trial = |&(name, test): &Test| {
-        Trial::ignorable_test(name, move || {
+        mimic::skippable(name, move || {
             if let Err(why) = &*PROBED {
                 assert!(!needs::required("ptrace"), "ELENCHUS_REQUIRE names ptrace: {why}");
                 return Ok(Completion::ignored_with(why));

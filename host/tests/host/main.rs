@@ -11,6 +11,9 @@
 #[path = "../../../tests/common/mimic.rs"]
 mod mimic;
 #[cfg(target_os = "linux")]
+#[path = "../../../tests/common/needs.rs"]
+mod needs;
+#[cfg(target_os = "linux")]
 mod packets;
 #[cfg(target_os = "linux")]
 mod scenarios;

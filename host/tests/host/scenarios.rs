@@ -509,7 +509,7 @@ async fn survivor(mut trial: TestTrial) {
     let pid = trial.start(node).await;
     let frozen = match FrozenGroup::new(&trial.folder, pid) {
         Ok(frozen) => frozen,
-        Err(error) => return println!("skipped: {error}"),
+        Err(error) => return crate::needs::skip("privileges", &error.to_string()),
     };
     let error = trial.supervisor.kill(node).await.unwrap_err().to_string();
     assert!(error.contains("still running") && error.contains(&format!("(pid {pid})")), "{error}");
@@ -557,7 +557,7 @@ async fn memory(cluster: TestCluster) {
     let TestCluster { machines, nodes, .. } = &cluster;
     let node = &nodes[1];
     if let Err(why) = resources::probe() {
-        return println!("skipped: {why}");
+        return crate::needs::skip("privileges", &why.to_string());
     }
     let mut exits = machines.exits().unwrap();
     assert_eq!(cluster.ask(node, "allocate 100").as_deref(), Some("allocated"));

@@ -7,7 +7,7 @@ use elenchus_host::local::processes::Process;
 use elenchus_host::local::{
     HealError, Healed, HostError, IsolationRequest, TestbedRequest, heal, packets, run_trial,
 };
-use libtest_mimic::{Completion, Trial};
+use libtest_mimic::Completion;
 use nix::sched::{CloneFlags, unshare};
 use nix::sys::signal::{SigHandler, Signal, kill, signal};
 use nix::unistd::{Gid, Pid, Uid};
@@ -149,7 +149,7 @@ pub fn run_all() -> ExitCode {
     fs::set_permissions(&base, fs::Permissions::from_mode(0o755)).unwrap();
     let trial = |(name, planned): (String, PlannedTest)| {
         let (base, folder) = (base.path().to_owned(), base.path().join(name.replace(' ', "-")));
-        Trial::ignorable_test(name, move || Ok(planned.run(&base, folder)))
+        mimic::skippable(name, move || Ok(planned.run(&base, folder)))
     };
     // The tests mostly wait, so more of them run at once than there are cores.
     mimic::run(plan().into_iter().map(trial).collect(), 8)
@@ -283,6 +283,7 @@ impl Setting {
         let stdout = String::from_utf8_lossy(&output.stdout).into_owned();
         let stderr = String::from_utf8_lossy(&output.stderr);
         assert!(stdout.contains("controller exited with code 0; 0 interrupts; [] left"), "{stdout}{stderr}");
+        crate::needs::forward_skipped(scenario, &stdout);
         stdout
     }
 
@@ -456,7 +457,7 @@ fn memory_in_use_counts_for_a_limit(setting: &Setting) {
 /// Like in a container: a part of `/proc` is hidden by a mount, so users may not mount one of their own.
 fn a_masked_proc_hides_no_process(setting: &Setting) {
     if setting.as_user_nobody {
-        return println!("    skipped: only root can mask");
+        return crate::needs::skip("privileges", "only root can mask");
     }
     let script =
         "mount -t tmpfs none /proc/tty && exec setpriv --reuid=65534 --regid=65534 --clear-groups \"$@\"";
@@ -466,11 +467,11 @@ fn a_masked_proc_hides_no_process(setting: &Setting) {
         command.args(["trial", scenario, "namespaces"]).arg(&setting.folder).stdin(Stdio::null());
         let output = match command.output() {
             Ok(output) => output,
-            Err(error) => return println!("    skipped: unshare: {error}"),
+            Err(error) => return crate::needs::skip("privileges", &format!("unshare: {error}")),
         };
         let said = String::from_utf8_lossy(&output.stdout) + String::from_utf8_lossy(&output.stderr);
         if said.contains("no isolation: ") {
-            return println!("    skipped: {said}");
+            return crate::needs::skip("privileges", &said);
         }
         assert!(said.contains("controller exited with code 0; 0 interrupts; [] left"), "{said}");
         setting.assert_no_process_is_left();
@@ -480,7 +481,7 @@ fn a_masked_proc_hides_no_process(setting: &Setting) {
 
 fn a_clock_fault_affects_one_node_only(setting: &Setting) {
     if let Err(why) = elenchus_host::local::vdso::probe() {
-        return println!("    skipped: {why}");
+        return crate::needs::skip("privileges", &why.to_string());
     }
     setting.succeed("clocks");
     setting.assert_no_process_is_left();

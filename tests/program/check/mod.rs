@@ -10,9 +10,9 @@ mod saved;
 mod transactions;
 mod unused;
 
-use crate::common::{Store, elenchus, expect_code, json, program, refused, required, text};
+use crate::common::{Store, elenchus, expect_code, json, program, refused, text};
 use std::io::Write;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::{Command, Output, Stdio};
 
 const STALE: &str = r#"{"process":0,"type":"invoke","f":"write","value":1}
@@ -522,13 +522,7 @@ fn reports_of_histories_without_times_show_only_their_order() {
 
 /// The manifest of recorded histories from other projects with known verdicts. They are not part of this repository.
 fn recorded_histories(manifest: &str) -> Option<PathBuf> {
-    let manifest = Path::new(env!("CARGO_MANIFEST_DIR")).join("../shared/histories").join(manifest);
-    if manifest.is_file() {
-        return Some(manifest);
-    }
-    assert!(!required("histories"), "{} is missing", manifest.display());
-    eprintln!("skipped: there are no recorded histories at {}", manifest.display());
-    None
+    Some(crate::common::needs::recorded_histories()?.join(manifest))
 }
 
 #[test]

@@ -7,7 +7,7 @@
 use super::testbed::{self, Testbed};
 use super::transport;
 use crate::common::live::turn;
-use crate::common::{in_path, skip, text};
+use crate::common::{in_path, needs, skip, text};
 use nix::unistd::Uid;
 use std::path::Path;
 use std::process::{Command, ExitCode, Stdio};
@@ -62,6 +62,7 @@ fn start(path: &str) {
     let (arguments, (variable, role)) = role_command(path, &["test"]);
     let output = unshare().args(arguments).env(variable, role).stdin(Stdio::null()).output();
     let output = output.expect("unshare runs");
+    needs::forward_skipped(path, &text(&output.stdout));
     println!("{}{}", text(&output.stdout), text(&output.stderr));
     assert!(output.status.success(), "the test failed in its namespaces: {}", output.status);
 }

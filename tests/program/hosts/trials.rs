@@ -234,7 +234,7 @@ fn resources(testbed: &Testbed) {
         return;
     }
     if let Err(why) = elenchus_host::local::resources::probe() {
-        println!("skipped: {why}");
+        skip("cgroups", &why.to_string());
         return;
     }
     let more = ["--time-limit", "8s", "--nemesis", "resources", "--nemesis-interval", "1s", "--rate", "400"];

@@ -13,7 +13,6 @@ use elenchus_core::budget::Budget;
 use elenchus_core::format;
 use elenchus_core::operation::Operation;
 use elenchus_core::value::Value;
-use std::path::Path;
 use std::sync::atomic::AtomicUsize;
 use std::time::Duration;
 
@@ -79,11 +78,8 @@ fn check<M: Insight>(name: &str, model: &M, operations: &[Operation<M::Op, M::Re
 
 #[test]
 fn the_witness_of_every_recorded_history_refutes_and_is_minimal() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../shared/histories");
-    let Ok(manifest) = std::fs::read_to_string(folder.join("manifest.tsv")) else {
-        println!("skipped: no recorded histories in {}", folder.display());
-        return;
-    };
+    let Some(folder) = crate::needs::recorded_histories() else { return };
+    let manifest = std::fs::read_to_string(folder.join("manifest.tsv")).expect("the manifest is text");
     let mut sizes = Vec::new();
     for line in manifest.lines().filter(|line| line.ends_with("\tinvalid")) {
         let columns: Vec<&str> = line.split('\t').collect();

@@ -268,7 +268,7 @@ mod tests {
         };
         let ended = thread::scope(|scope| scope.spawn(|| acted(())).join().expect("no panic"));
         if let Err(refusal) = ended {
-            println!("skipped: {refusal}");
+            crate::needs::skip("netem", &refusal.to_string());
         }
     }
 

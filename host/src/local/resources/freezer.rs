@@ -166,7 +166,7 @@ mod tests {
     }
 
     fn may_not() -> bool {
-        probe().inspect_err(|why| eprintln!("skipped: {why}")).is_err()
+        probe().inspect_err(|why| crate::needs::skip("cgroups", &why.to_string())).is_err()
     }
 
     #[test]

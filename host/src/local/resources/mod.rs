@@ -370,7 +370,7 @@ mod tests {
     #[test]
     fn a_cpu_limit_takes_effect_and_ends() {
         if let Err(why) = probe() {
-            eprintln!("skipped: {why}");
+            crate::needs::skip("cgroups", &why.to_string());
             return;
         }
         let spinner = Spinner::start();
@@ -394,7 +394,7 @@ mod tests {
     #[test]
     fn only_groups_of_the_killed_trial_are_removed() {
         if let Err(why) = probe() {
-            eprintln!("skipped: {why}");
+            crate::needs::skip("cgroups", &why.to_string());
             return;
         }
         let spinner = Spinner::start();

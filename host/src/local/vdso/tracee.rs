@@ -545,7 +545,7 @@ mod tests {
             }
             let tracee = match Tracee::new(self.0.as_raw(), Instant::now() + limit) {
                 Err(TraceError::Refused { hint, .. }) => {
-                    println!("skipped: {hint}");
+                    crate::needs::skip("ptrace", &hint.to_string());
                     return None;
                 }
                 tracee => tracee.unwrap(),
