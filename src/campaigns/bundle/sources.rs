@@ -2,6 +2,7 @@
 
 use super::{files_in, text_of};
 use crate::campaigns::identity::{self, replaced};
+use crate::files::programs;
 use crate::plan::{SETTINGS, TrialSpec};
 use crate::settings::source::STORED_HEADER;
 use crate::settings::toml_text;
@@ -63,7 +64,7 @@ impl Sources {
                         .push(format!("campaign/{}: modified since the trial began", name.display()));
                 }
                 sources.add(path, name);
-            } else if !is_installed(path) && path.parent() != bindir {
+            } else if !is_installed(path) && !is_in_path(path) && path.parent() != bindir {
                 let name = path.file_name().unwrap_or_default().display();
                 sources.remarks.push(format!("{name}: left out: it is outside the campaign's directory"));
             }
@@ -106,6 +107,12 @@ fn included(settings: &Value) -> Vec<&str> {
 
 pub(super) fn is_installed(path: &Path) -> bool {
     INSTALLED.iter().any(|directory| path.starts_with(directory))
+}
+
+/// Whether it is a program that commands find by name, such as the Python of pyenv or conda.
+fn is_in_path(path: &Path) -> bool {
+    let found = path.file_name().and_then(|name| programs::locate(name.to_str()?, Path::new("")));
+    found.is_some_and(|found| found.canonicalize().is_ok_and(|found| found == path))
 }
 
 /// Puts placeholders for local paths. Keys that take only a path have none, and are relative to the campaign.
