@@ -19,10 +19,20 @@ fn gate_only_real_nodes_of_each_protocol_keep_their_promises() {
 
 #[test]
 fn simulated_nodes_of_each_protocol_are_valid_under_all_faults() {
+    each_protocol_is_valid(3);
+}
+
+#[test]
+#[ignore = "slow: the full suite runs it"]
+fn full_only_simulated_nodes_of_each_protocol_are_valid_with_more_seeds() {
+    each_protocol_is_valid(12);
+}
+
+fn each_protocol_is_valid(trials: usize) {
     let _turn = turn();
     for protocol in PROTOCOLS {
         let folder = Store::new(protocol);
-        let words = "--sim --nemesis all --time-limit 20s --count 12 --seed 100";
+        let words = format!("--sim --nemesis all --time-limit 20s --count {trials} --seed 100");
         let (code, said) = folder.run(&format!("campaign --protocol {protocol} {words}"));
         assert_eq!(code, Some(0), "{protocol}: {said}");
     }
@@ -121,7 +131,8 @@ fn a_diagram_shows_the_messages_of_one_operation() {
 }
 
 #[test]
-fn the_examples_of_the_protocols_show_what_they_say() {
+#[ignore = "slow: the full suite runs it"]
+fn full_only_the_examples_of_the_protocols_show_what_they_say() {
     let folder = Store::new("examples");
     for (example, expected, shown) in [
         ("pbft/one-liar.toml", 0, ["1 node lied", "7 of 7 faults hit"]),

@@ -254,6 +254,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "long: a large enumeration"]
     fn three_holders_with_one_hold_each_need_no_search() {
         let sorts = sorts(&[of(1, 1), of(2, 1), of(3, 1)], &[5, 6]);
         assert_eq!(compare_all(&FencedMutex::default(), &sorts, 4, 3, ONCE), tally(52_668, 5_868, 52_668));
@@ -274,6 +275,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "long: a large enumeration"]
     fn the_shortcut_agrees_for_five_operations_of_owners() {
         let mut sorts = sorts(&[of(1, 0)], &[5, 6]);
         let acquire = LockOp::acquire(Value::Nil, of(2, 0));

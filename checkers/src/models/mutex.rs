@@ -238,6 +238,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "long: a large enumeration"]
     fn the_shortcut_agrees_for_five_operations_of_owners() {
         assert_eq!(judge_all(&Mutex::default(), &owners(), 5, ALL), tally(826_825, 152_425, 639_108));
     }

@@ -280,12 +280,13 @@ fn search_and_oracle_agree_for_a_model_without_hints() {
 
 #[test]
 fn search_and_oracle_agree_on_random_histories() {
-    let (tried, linearizable) = compare_random(1_000_000, 1);
+    let (tried, linearizable) = compare_random(200_000, 1);
     assert!(linearizable > tried / 20 && linearizable < tried * 19 / 20, "{linearizable} of {tried}");
 }
 
 #[test]
 #[ignore = "long: a minute of random histories"]
 fn search_and_oracle_agree_on_many_random_histories() {
+    compare_random(1_000_000, 1);
     compare_random(5_000_000, 2);
 }

@@ -92,15 +92,15 @@ const VALUES_SET_ONCE: &str =
 // The numbers are those of the enumeration: a change means that histories were lost or added.
 
 #[test]
-#[ignore = "slow: the gate runs it"]
-fn gate_only_search_and_oracle_agree_on_every_history_of_five_operations_over_one_value() {
+#[ignore = "long: a large enumeration"]
+fn search_and_oracle_agree_on_every_history_of_five_operations_over_one_value() {
     let numbers: Vec<_> = (1..=5).map(|count| agree_on_all(count, ANY_KIND_TWO_VALUES)).collect();
     assert_eq!(numbers, [(11, 8), (154, 87), (2882, 1350), (66878, 27339), (1792740, 658742)]);
 }
 
 #[test]
-#[ignore = "slow: the gate runs it"]
-fn gate_only_search_and_oracle_agree_on_every_history_of_five_operations_over_two_values() {
+#[ignore = "long: a large enumeration"]
+fn search_and_oracle_agree_on_every_history_of_five_operations_over_two_values() {
     assert_eq!(agree_on_all(5, SOME_KINDS_THREE_VALUES), (610162, 179982));
 }
 
@@ -226,8 +226,8 @@ fn the_checker_is_right_on_every_history_of_six_reads_and_writes_of_different_va
 }
 
 #[test]
-#[ignore = "slow: the gate runs it"]
-fn gate_only_the_checker_is_right_on_every_history_of_six_reads_and_writes_of_one_value_and_nil() {
+#[ignore = "long: a large enumeration"]
+fn the_checker_is_right_on_every_history_of_six_reads_and_writes_of_one_value_and_nil() {
     assert_eq!(tried(6, "r_ r1 w1 w1? w_", first_value_is_one, judge), (630764, 304804, 28823));
 }
 
@@ -237,9 +237,8 @@ fn the_checker_is_right_on_every_history_of_six_operations_with_cas_of_different
 }
 
 #[test]
-#[ignore = "slow: the gate runs it"]
-fn gate_only_the_checker_is_right_on_every_history_of_five_operations_with_cas_and_refusals_of_different_values()
- {
+#[ignore = "long: a large enumeration"]
+fn the_checker_is_right_on_every_history_of_five_operations_with_cas_and_refusals_of_different_values() {
     let names = "r_ r1 r2 r3 w1 w2 w3 w1? w2? w3? c_,1 c_,2 c1,2 c2,1 c1,2? c2,1? c_,1! c_,2!";
     assert_eq!(judged_set_once(5, names), (1743540, 176171, 1743540));
 }

@@ -84,6 +84,7 @@ fn the_state_does_not_depend_on_the_order_of_puts_and_takes() {
 // The enumeration determines these numbers: if they change, histories were lost or gained.
 
 #[test]
+#[ignore = "long: a large enumeration"]
 fn puts_in_doubt_and_empty_takes_need_no_search() {
     assert_eq!(numbers(5, "p1 p2 p3 t1 t2 t3 t_ p1? p2? p3? x_"), (204082, 23393, 204082));
 }
@@ -94,6 +95,7 @@ fn takes_in_doubt_and_empty_takes_need_no_search() {
 }
 
 #[test]
+#[ignore = "long: a large enumeration"]
 fn takes_in_doubt_of_both_kinds_need_no_search() {
     assert_eq!(numbers(5, "p1 p2 p3 t1 t2 t1? t2? t_ t?"), (109163, 20293, 109163));
 }

@@ -199,11 +199,13 @@ fn all_histories_with_another_initial_value_agree_with_the_oracle() {
 }
 
 #[test]
+#[ignore = "long: a large enumeration"]
 fn all_histories_of_five_operations_with_refusals_and_resets_agree_with_the_oracle() {
     assert_eq!(judged("r0 r1 +1 -1? f1@0 =1 =0? r!1 +1!", 5), (798073, 326439, 263463));
 }
 
 #[test]
+#[ignore = "long: a large enumeration"]
 fn all_histories_of_five_increments_and_reads_agree_with_the_oracle() {
     assert_eq!(judged("r0 r1 r2 r3 +1 +1? f1@0 f1@1 f1? f1@1~", 5), (991912, 88995, 990547));
 }

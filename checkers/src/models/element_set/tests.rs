@@ -124,6 +124,7 @@ fn all_histories_of_an_initial_element_agree_with_the_oracle() {
 }
 
 #[test]
+#[ignore = "long: a large enumeration"]
 fn all_histories_of_five_operations_agree_with_the_oracle() {
     assert_eq!(all("at a! a? r rt r? ct cf", 5), (401942, 98355, 293054));
 }

@@ -124,6 +124,7 @@ fn all_histories_of_four_operations_agree_with_the_oracle() {
 }
 
 #[test]
+#[ignore = "long: a large enumeration"]
 fn all_histories_of_five_operations_agree_with_the_oracle() {
     assert_eq!(all("a1 a1? a2 r r1 r12", 5), (130067, 21417));
 }

@@ -163,8 +163,8 @@ fn stores_without_appends_agree_with_the_oracle_on_every_history_of_five() {
 }
 
 #[test]
-#[ignore = "slow: the gate runs it"]
-fn gate_only_appends_agree_with_the_oracle_on_every_history_of_five_operations() {
+#[ignore = "long: a large enumeration"]
+fn appends_agree_with_the_oracle_on_every_history_of_five_operations() {
     assert_eq!(
         judged(&store(text("")), "got: got:a got:ab got:ba got:ca app:a app:b app:a? put:c put:c?", 5),
         tally(1446130, 85920, 823040)

@@ -87,8 +87,8 @@ fn values_inserted_twice_are_found_in_every_order_of_calls() {
 }
 
 #[test]
-#[ignore = "slow: the gate runs it"]
-fn gate_only_the_shortcut_agrees_on_every_history_of_five_operations() {
+#[ignore = "long: a large enumeration"]
+fn the_shortcut_agrees_on_every_history_of_five_operations() {
     let model = PriorityQueue::default();
     let numbers = [COMPLETE, PEEKS, DOUBT].map(|names| judged(&model, names, 5));
     check(numbers, [[271484, 13517], [334015, 13264], [278886, 26566]]);

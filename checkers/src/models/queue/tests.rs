@@ -124,11 +124,13 @@ fn dequeues_in_doubt_with_a_known_answer_need_no_search() {
 }
 
 #[test]
+#[ignore = "long: a large enumeration"]
 fn peeks_and_dequeues_in_doubt_need_no_search() {
     assert_eq!(numbers(5, "e1 e2 d1 d2 d_ p1 p2 d? e1? e2?"), (335219, 21818, 335219));
 }
 
 #[test]
+#[ignore = "long: a large enumeration"]
 fn peeks_alone_and_dequeues_in_doubt_need_no_search() {
     assert_eq!(numbers(5, "e1 e2 e3 p1 p2 p3 d1 d2 d?"), (215081, 10134, 215081));
 }

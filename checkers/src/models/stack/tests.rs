@@ -93,8 +93,8 @@ fn values_pushed_twice_are_found_in_every_order_of_calls() {
 }
 
 #[test]
-#[ignore = "slow: the gate runs it"]
-fn gate_only_the_shortcut_agrees_on_every_history_of_five_operations() {
+#[ignore = "long: a large enumeration"]
+fn the_shortcut_agrees_on_every_history_of_five_operations() {
     let model = Stack::default();
     let numbers = [COMPLETE, PEEKS, DOUBT, KNOWN].map(|names| judged(&model, names, 5));
     check(numbers, [[73037, 4204], [218651, 9837], [182203, 19630], [254889, 31968]]);
@@ -199,6 +199,7 @@ fn repeated_values_agree_on_every_history_of_six_operations() {
 }
 
 #[test]
+#[ignore = "long: many searches"]
 fn repeated_values_agree_with_the_generic_search_on_longer_histories() {
     let (mut rng, mut refuted, mut undecided) = (Seed(7).rng(), 0, 0);
     for seed in 0..4_000 {

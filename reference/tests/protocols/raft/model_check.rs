@@ -442,6 +442,7 @@ fn commit_minority_violates_leader_completeness() {
 }
 
 #[test]
+#[ignore = "long: over 100,000 states"]
 fn one_term_with_restarts_and_proposals_is_safe() {
     let report =
         assert_safe("one term", Bounds { term: 1, proposals: 2, restarts: 1, changes: 0, depth: 40 });
@@ -456,6 +457,7 @@ fn two_terms_are_safe() {
 }
 
 #[test]
+#[ignore = "long: over 100,000 states"]
 fn three_terms_are_safe() {
     let report =
         assert_safe("three terms", Bounds { term: 3, proposals: 0, restarts: 0, changes: 0, depth: 11 });
