@@ -170,6 +170,31 @@ enum Command {
     },
 }
 
+impl Command {
+    /// Whether a user runs trials or checkers with it.
+    fn needs_speed(&self) -> bool {
+        use Command::*;
+        matches!(
+            self,
+            Test(_)
+                | Campaign(_)
+                | Hunt(_)
+                | Maelstrom(_)
+                | Replay(_)
+                | Shrink(_)
+                | Gallery(_)
+                | Check(_)
+                | CheckTrace(_)
+        )
+    }
+}
+
+fn note_unoptimised() {
+    if cfg!(unoptimised) {
+        message!("note: this build is unoptimised; for a fast one, use `cargo run --release`");
+    }
+}
+
 /// A campaign: a file, flags, or both.
 #[derive(Clone, Debug, Args)]
 struct PlanArgs {
@@ -228,6 +253,7 @@ pub(crate) fn run(registry: &Registry, embedded: Embedded, arguments: Vec<std::f
             let parsed = check::CheckArgs::augment_args(clap::Command::new("check"))
                 .try_get_matches_from(&arguments[1..]);
             if let Ok(args) = parsed.and_then(|matches| check::CheckArgs::from_arg_matches(&matches)) {
+                note_unoptimised();
                 return check::run(&args).unwrap_or_else(identity);
             }
         }
@@ -249,6 +275,9 @@ pub(crate) fn run(registry: &Registry, embedded: Embedded, arguments: Vec<std::f
             return if error.use_stderr() { Exit::Usage } else { Exit::Valid };
         }
     };
+    if cli.command.needs_speed() {
+        note_unoptimised();
+    }
     let ended = match cli.command {
         Command::Test(args) => Ok(test::run(&args, registry)),
         Command::Campaign(args) => campaign::run(&args, registry),

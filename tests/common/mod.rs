@@ -86,9 +86,12 @@ pub fn free_port() -> u16 {
     ports::listener().local_addr().expect("bound").port()
 }
 
-/// Bytes as text.
+/// The line with which an unoptimised program begins.
+pub const UNOPTIMISED: &str = "note: this build is unoptimised; for a fast one, use `cargo run --release`\n";
+
+/// Output as text. It is the same in every profile, because [`UNOPTIMISED`] is left out.
 pub fn text(bytes: &[u8]) -> String {
-    String::from_utf8_lossy(bytes).into_owned()
+    String::from_utf8_lossy(bytes.strip_prefix(UNOPTIMISED.as_bytes()).unwrap_or(bytes)).into_owned()
 }
 
 /// Reads a JSON file.

@@ -24,9 +24,6 @@ fn cargo(subcommand: &str, folder: &Path, target: &Path) -> Command {
     command.arg(subcommand).current_dir(folder).env("CARGO_TARGET_DIR", target);
     // These tests look for missing files and dependencies, so optimising would only take longer.
     command.env("CARGO_PROFILE_DEV_OPT_LEVEL", "0");
-    for name in ["checkers", "core", "reference", "workloads"] {
-        command.arg(format!("--config=profile.dev.package.elenchus-{name}.opt-level=0"));
-    }
     command
 }
 

@@ -6,6 +6,7 @@
 
 mod action;
 mod brokers;
+mod builds;
 mod bundle;
 mod campaign;
 mod campaign_keys;
