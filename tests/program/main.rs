@@ -11,6 +11,8 @@ mod bundle;
 mod campaign;
 mod campaign_keys;
 mod check;
+#[cfg(target_os = "linux")]
+mod ci;
 mod cli;
 mod client_check;
 mod clients;
