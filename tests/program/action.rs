@@ -6,7 +6,7 @@ use std::process::{Command, Output};
 const SOURCE: &str = env!("CARGO_MANIFEST_DIR");
 
 #[test]
-fn the_release_workflow_and_the_steps_of_the_action_pass_actionlint() {
+fn the_workflows_and_the_steps_of_the_action_pass_actionlint() {
     if !is_here("actionlint") {
         return;
     }
@@ -24,7 +24,8 @@ fn the_release_workflow_and_the_steps_of_the_action_pass_actionlint() {
     for (workflow, code) in [(workflow.replace("inputs.args", "inputs.arguments"), 1), (workflow, 0)] {
         std::fs::write(store.0.join("action.yml"), workflow).unwrap();
         let mut lint = Command::new("actionlint");
-        lint.arg(".github/workflows/release.yml").arg(store.0.join("action.yml")).current_dir(SOURCE);
+        lint.args([".github/workflows/release.yml", ".github/workflows/pull-request.yml"]);
+        lint.arg(store.0.join("action.yml")).current_dir(SOURCE);
         expect_code(&lint.output().expect("actionlint starts"), code);
     }
 }
