@@ -88,8 +88,8 @@ fn interrupted_and_resumed(user: User) -> Vec<[String; 4]> {
 }
 
 #[test]
-#[ignore = "slow: the gate runs it"]
-fn gate_only_a_live_campaign_judges_each_trial_and_resumes_after_an_interrupt() {
+#[ignore = "slow: the full suite runs it"]
+fn full_only_a_live_campaign_judges_each_trial_and_resumes_after_an_interrupt() {
     let (_turn, store) = (turn(), Store::new("campaign"));
     let output = campaign(User::Myself, &store).output().expect("the program starts");
     expect_code(&output, 0);

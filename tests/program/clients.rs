@@ -388,7 +388,8 @@ fn the_client_of_an_external_cluster_is_tested_with_that_cluster() {
 }
 
 #[test]
-fn a_trial_with_a_client_in_bash_is_valid() {
+#[ignore = "slow: the full suite runs it"]
+fn full_only_a_trial_with_a_client_in_bash_is_valid() {
     if !is_here("python3") || !is_here("bash") {
         return;
     }

@@ -281,7 +281,8 @@ fn a_kill_reaches_a_worker_in_a_session_of_its_own() {
 }
 
 #[test]
-fn no_process_of_postgresql_survives_a_kill() {
+#[ignore = "slow: the full suite runs it"]
+fn full_only_no_process_of_postgresql_survives_a_kill() {
     let programs = Path::new("/usr/lib/postgresql/15/bin");
     if !programs.is_dir() {
         return skip("postgres", &format!("{} is not there", programs.display()));

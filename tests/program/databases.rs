@@ -85,7 +85,8 @@ const SAME: (&str, &str) = ("", "");
 const LIMITS: [&str; 4] = ["--time-limit", "12s", "--nemesis-interval", "2s"];
 
 #[test]
-fn serializable_transactions_of_postgresql_are_valid() {
+#[ignore = "slow: the full suite runs it"]
+fn full_only_serializable_transactions_of_postgresql_are_valid() {
     // The first kill of this seed is late. On a slow disk, recovery from an early one can last until the next.
     // `ok-min` is a share of the requested rate, and a busy machine falls far short of the default rate.
     let more = [&LIMITS[..], &["--seed", "3", "--rate", "100"]].concat();

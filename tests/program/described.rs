@@ -196,7 +196,8 @@ fn a_workload_is_refused_if_the_client_lacks_a_capability() {
 }
 
 #[test]
-fn a_client_in_python_finds_the_bug_of_a_store_in_python() {
+#[ignore = "slow: the full suite runs it"]
+fn full_only_a_client_in_python_finds_the_bug_of_a_store_in_python() {
     if !is_here("python3") {
         return;
     }

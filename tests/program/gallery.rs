@@ -6,8 +6,8 @@ use crate::runs::{Process, wait_until};
 use nix::sys::signal::Signal;
 
 #[test]
-#[ignore = "slow: the gate runs it"]
-fn gate_only_early_bugs_are_found_and_the_correct_build_is_valid() {
+#[ignore = "slow: the full suite runs it"]
+fn full_only_early_bugs_are_found_and_the_correct_build_is_valid() {
     let (_turn, folder) = (turn(), Folder::new("short"));
     let bugs = "ack-before-commit,follower-read,vote-twice,commit-minority,append-skips-prev-check,restart-skips-entry";
     let (code, said) = folder.run(&format!(

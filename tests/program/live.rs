@@ -171,7 +171,8 @@ fn files_can_be_damaged_without_privileges() {
 }
 
 #[test]
-fn set_and_bank_are_valid_under_faults() {
+#[ignore = "slow: the full suite runs it"]
+fn full_only_set_and_bank_are_valid_under_faults() {
     let _turn = turn();
     for workload in ["set", "bank"] {
         let store = Store::new(workload);

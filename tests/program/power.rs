@@ -37,7 +37,8 @@ fn run(store: &Store, arguments: &[&str]) -> Output {
 }
 
 #[test]
-fn the_bundled_cluster_is_valid_under_power_and_disk_faults() {
+#[ignore = "slow: the full suite runs it"]
+fn full_only_the_bundled_cluster_is_valid_under_power_and_disk_faults() {
     let Some(_turn) = turn() else { return };
     let store = Store::new("power-bundled");
     let flags = ["--nemesis", "power,kill,disk", "--time-limit", "15s", "--rate", "200", "--seed", "4"];

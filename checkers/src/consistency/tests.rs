@@ -523,6 +523,7 @@ fn every_history(size: usize, judge: &mut impl FnMut(&[RegisterOperation])) {
 }
 
 #[test]
+#[ignore = "long: a large enumeration"]
 fn every_condition_agrees_with_its_definition_on_every_history_of_five_operations() {
     let conditions: [(Judge, Definition); 5] = [
         (sequential::judge, is_sequential),

@@ -174,6 +174,19 @@ impl Testbed {
         nsenter.env("PATH", PATH).stdin(Stdio::null()).output().expect("nsenter runs")
     }
 
+    /// Gives these hosts the helper in `folder`, as after an earlier trial by `user`. Uploading an unoptimised program
+    /// takes longer than most tests, so it is left to a few tests, and a few hosts.
+    pub fn link_helper(&self, hosts: impl IntoIterator<Item = usize>, user: &str, folder: &str) {
+        let program = crate::common::program();
+        let hash = sha1_smol::Sha1::from(std::fs::read(program).expect("the program")).hexdigest();
+        let link =
+            format!("ln -s {} {folder}/bin/elenchus-{}", elenchus_host::shell::quoted(program), &hash[..16]);
+        for i in hosts {
+            let output = self.shell(i, &format!("install -d -o {user} {folder} {folder}/bin && {link}"));
+            crate::common::expect_code(&output, 0);
+        }
+    }
+
     pub fn start_sshd(&self, i: usize) {
         let host = format!("{FOLDER}/host{i}");
         let options = [

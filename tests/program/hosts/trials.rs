@@ -3,6 +3,7 @@
 use super::testbed::{CONTROL_GROUPS, Testbed, eventually};
 use super::transport::has_sudo;
 use crate::common::{is_here, program, skip, text};
+use elenchus_host::ssh::FOLDER;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::Value;
@@ -136,6 +137,7 @@ pub fn expect_nothing_left(testbed: &Testbed, i: usize) {
 
 /// One short trial for each workload; with `ELENCHUS_LONG`, five of a minute, to be run by hand.
 fn etcd(testbed: &Testbed) {
+    testbed.link_helper(2..=5, "root", FOLDER);
     let is_long = std::env::var_os("ELENCHUS_LONG").is_some();
     let (trials, time_limit) = if is_long { (5, "60s") } else { (1, "20s") };
     for (workload, trial) in ["register", "set"].into_iter().flat_map(|w| (0..trials).map(move |i| (w, i))) {
@@ -266,6 +268,7 @@ fn doctor(testbed: &Testbed) {
     if !has_etcd() {
         return;
     }
+    testbed.link_helper(2..=4, "root", FOLDER);
     let find = |findings: &[Value], what: &str| {
         let found = findings.iter().find(|finding| finding["what"] == what);
         found.unwrap_or_else(|| panic!("nothing of {what}: {findings:#?}")).clone()
@@ -329,6 +332,7 @@ fn without_openssl(testbed: &Testbed) {
     if !has_etcd() {
         return;
     }
+    testbed.link_helper([1, 3, 4, 5], "root", FOLDER);
     let libraries = text(&Command::new("ldd").arg(program()).output().expect("ldd starts").stdout);
     let Some(library) = libraries.split_whitespace().find(|word| word.contains("/libssl.so")) else {
         return skip("shared-openssl", "this binary links OpenSSL statically");
@@ -432,6 +436,7 @@ fn interrupted(testbed: &Testbed) {
     if !has_etcd() || !has_sudo() {
         return;
     }
+    testbed.link_helper(2..=5, "tester", "/var/tmp/tester");
     let text = fs::read_to_string(CAMPAIGN).expect("the campaign");
     assert!(text.contains("user = \"root\""), "the campaign names its user");
     let path = testbed.folder.join("sudo.toml");
@@ -461,6 +466,7 @@ fn interrupted(testbed: &Testbed) {
 }
 
 fn not_allowed(testbed: &Testbed) {
+    testbed.link_helper(1..=5, "tester", "/var/tmp/tester");
     let text = fs::read_to_string(CAMPAIGN).expect("the campaign");
     let path = testbed.folder.join("user.toml");
     let user = "user = \"tester\"\nfolder = \"/var/tmp/tester\"";
@@ -480,6 +486,7 @@ fn killed_and_healed(testbed: &Testbed) {
     if !has_etcd() {
         return;
     }
+    testbed.link_helper(1..=5, "root", FOLDER);
     let more = ["--time-limit", "60s", "--nemesis", "partition", "--nemesis-interval", "3s"];
     let mut trial = begin(testbed, "killed", &more);
     trial.wait_for_operations();

@@ -41,6 +41,7 @@ impl<'b> Systemd<'b> {
             systemd.unit(i, &format!("db-n{i}.service"), REACTIONS, &service(&etcd(i), "Restart=always"));
             systemd.unit(i, "alarm@.service", "", &service("touch /run/alarm", "Type=oneshot"));
         }
+        testbed.link_helper(HOSTS, "root", elenchus_host::ssh::FOLDER);
         Some(systemd)
     }
 

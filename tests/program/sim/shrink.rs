@@ -166,8 +166,8 @@ const MINIMA: [Minimum; 10] = [
 ];
 
 #[test]
-#[ignore = "slow: the gate runs it"]
-fn gate_only_three_bugs_shrink_to_at_most_twice_the_minimum() {
+#[ignore = "slow: the full suite runs it"]
+fn full_only_three_bugs_shrink_to_at_most_twice_the_minimum() {
     let _turn = turn();
     MINIMA[..3].iter().for_each(is_shrunk);
 }

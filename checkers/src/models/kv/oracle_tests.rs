@@ -157,6 +157,7 @@ fn stores_without_appends_agree_with_the_oracle_on_every_history_of_four() {
 }
 
 #[test]
+#[ignore = "long: a large enumeration"]
 fn stores_without_appends_agree_with_the_oracle_on_every_history_of_five() {
     let words = "got:_ got:a got:b put:a put:b? cas:a,b cas:_,b? cas:a,b!b";
     assert_eq!(judged(&store(Value::Nil), words, 5), tally(399_548, 38_967, 193_468));

@@ -119,6 +119,7 @@ fn peeks_need_no_search() {
 }
 
 #[test]
+#[ignore = "long: a large enumeration"]
 fn dequeues_in_doubt_with_a_known_answer_need_no_search() {
     assert_eq!(numbers(5, "e1 e2 e3 d1 d2 d3 d1? d2? d_ d?"), (150906, 20093, 150906));
 }

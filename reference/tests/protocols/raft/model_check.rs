@@ -450,6 +450,7 @@ fn one_term_with_restarts_and_proposals_is_safe() {
 }
 
 #[test]
+#[ignore = "long: over 100,000 states"]
 fn two_terms_are_safe() {
     let report =
         assert_safe("two terms", Bounds { term: 2, proposals: 1, restarts: 1, changes: 0, depth: 12 });

@@ -266,6 +266,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "long: plans every variant several times"]
     fn every_known_system_and_variant_is_written_back() {
         let registry = Registry::builtin();
         for entry in crate::settings::catalogue::with_servers() {
