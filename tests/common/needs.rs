@@ -63,6 +63,17 @@ pub fn recorded_histories() -> Option<PathBuf> {
     found
 }
 
+/// Whether the planner's `error` is that this user cannot mount disks. If so, prints that `campaign` is skipped.
+#[track_caller]
+pub fn lacks_fuse(campaign: &str, error: &str) -> bool {
+    let is_refused =
+        error.contains("is not possible on this cluster") && error.to_lowercase().contains("fuse");
+    if is_refused {
+        skip("fuse", &format!("{campaign} needs FUSE"));
+    }
+    is_refused
+}
+
 /// The path of a program in `PATH`. If it is missing, prints that the caller's test is skipped.
 #[track_caller]
 pub fn find(program: &str) -> Option<PathBuf> {

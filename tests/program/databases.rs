@@ -5,7 +5,7 @@
 //! a failure.
 
 use crate::common::live::{User, command, is_root, nothing_left, turn};
-use crate::common::{Store, elenchus, expect_code, skip, text};
+use crate::common::{Store, elenchus, expect_code, needs, skip, text};
 use std::path::Path;
 
 /// The programs of the databases.
@@ -71,6 +71,9 @@ fn every_example_campaign_can_be_planned() {
         let output = elenchus(&["plan", campaign.to_str().expect("text")]);
         if text(&output.stderr).contains("there is no user") {
             skip("postgres", &format!("{}: {}", campaign.display(), text(&output.stderr)));
+            continue;
+        }
+        if needs::lacks_fuse(&campaign.to_string_lossy(), &text(&output.stderr)) {
             continue;
         }
         expect_code(&output, 0);

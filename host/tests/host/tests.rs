@@ -456,7 +456,7 @@ fn memory_in_use_counts_for_a_limit(setting: &Setting) {
 
 /// Like in a container: a part of `/proc` is hidden by a mount, so users may not mount one of their own.
 fn a_masked_proc_hides_no_process(setting: &Setting) {
-    if setting.as_user_nobody {
+    if setting.as_user_nobody || !Uid::effective().is_root() {
         return crate::needs::skip("privileges", "only root can mask");
     }
     let script =

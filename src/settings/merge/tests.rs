@@ -1,4 +1,7 @@
 use crate::plan::{SETTINGS, TrialSpec, store_plan};
+#[path = "../../../tests/common/needs.rs"]
+mod needs;
+
 use crate::registry::Registry;
 use crate::run::setup::{Reach, Setup};
 use crate::settings::Campaign;
@@ -97,13 +100,20 @@ fn flags_are_the_layer_above_a_file() {
 
 #[test]
 fn every_known_system_and_variant_is_repeated() {
+    let has_fuse = elenchus_host::local::disk::probe().is_ok();
+    let is_possible =
+        |arguments: &str| has_fuse || !trial(arguments).is_err_and(|why| needs::lacks_fuse(arguments, &why));
     for entry in crate::settings::catalogue::with_servers() {
         let system = format!("--system {}", entry.name);
         for variant in with_setup(&system, |setup| Ok(setup.source.variants())).unwrap() {
             let arguments = format!("{system} --variant {variant}");
-            assert_eq!(repeated(&arguments), format!("{arguments} --seed 1"));
+            if is_possible(&arguments) {
+                assert_eq!(repeated(&arguments), format!("{arguments} --seed 1"));
+            }
         }
-        repeated(&system);
+        if is_possible(&system) {
+            repeated(&system);
+        }
     }
     let running = "--system s3 --variant listing --at 127.0.0.1:1 --bucket b --region r";
     assert_eq!(repeated(running), format!("{running} --seed 1"));

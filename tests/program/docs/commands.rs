@@ -1,7 +1,7 @@
 //! The commands and configuration files that pages show.
 
 use super::{Page, root};
-use crate::common::{Store, is_here, program_command, text};
+use crate::common::{Store, is_here, needs, program_command, text};
 use clap::error::ErrorKind;
 use elenchus::registry::Registry;
 
@@ -97,6 +97,7 @@ fn every_command_is_accepted() {
         for (call, is_complete) in calls_in(page) {
             count += 1;
             let why = check(&cli, &call, is_complete).err();
+            let why = why.filter(|why| !needs::lacks_fuse(&call.join(" "), why));
             rejected.extend(why.map(|why| format!("{}: elenchus {}\n{why}", page.name(), call.join(" "))));
         }
     }
