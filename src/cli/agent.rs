@@ -95,6 +95,9 @@ pub struct ServeArgs {
     /// How links are cut
     #[arg(long, value_enum, default_value = "auto")]
     filter: Filter,
+    /// Keep other trials off this host, and fail if one is running
+    #[arg(long)]
+    lock_host: bool,
 }
 
 /// How links are cut.
@@ -128,7 +131,7 @@ pub fn run(command: AgentCommand) -> Ended {
         }
         AgentCommand::Look { clock } => {
             let rights = agent::probe_features(FilterRequest::Auto, clock == Clock::Host);
-            output!("{}", serde_json::json!({ "rights": rights }));
+            output!("{}", serde_json::json!({ "rights": rights, "locked": agent::is_host_locked() }));
         }
         AgentCommand::Unit { name } => {
             output!("{}", serde_json::json!({ "unit": agent::examine_unit(&name) }));
@@ -164,6 +167,7 @@ fn serve(args: ServeArgs) -> Ended {
         nodes: args.nodes.iter().map(|name| NodeId::new(name.as_str())).collect(),
         lease,
         host_clock: args.clock == Clock::Host,
+        locks_host: args.lock_host,
         filter: match args.filter {
             Filter::Auto => FilterRequest::Auto,
             Filter::Nftables => FilterRequest::Nftables,

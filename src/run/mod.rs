@@ -35,6 +35,7 @@ mod earlier_logs;
 pub(crate) mod early;
 pub mod event_loop;
 mod headroom;
+mod host_ports;
 mod interrupt;
 pub(crate) mod kubernetes;
 pub(crate) mod launch;

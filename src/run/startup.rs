@@ -86,18 +86,25 @@ pub(super) async fn start_nodes(
         }
         set_up(system, plan, setup, async |nodes| cluster.leaders_among(nodes).await.map(drop)).await
     };
-    // A role that has ended would otherwise show only as a timeout of the roles that need it.
+    while_alive(cluster, started).await
+}
+
+/// Runs steps of the start-up, and fails as soon as an instance has ended. Whatever answers its probes is not ours then.
+pub(super) async fn while_alive(
+    cluster: &LiveCluster,
+    steps: impl Future<Output = Result<(), Failed>>,
+) -> Result<(), Failed> {
+    let check_all = || cluster.instances().iter().try_for_each(|instance| check_alive(cluster, instance));
     let crashed = async {
-        let instances = plan.instances();
         loop {
-            instances.iter().try_for_each(|instance| check_alive(cluster, instance))?;
+            check_all()?;
             tokio::time::sleep(POLL).await;
         }
     };
     tokio::select! {
         biased;
-        failed = crashed, if plan.has_roles() => failed,
-        started = started => started,
+        failed = crashed => failed,
+        done = steps => check_all().and(done),
     }
 }
 
@@ -116,9 +123,9 @@ async fn start_stage(
         log::debug!("waiting until {instance} is ready");
         while let Err(why) = system.ready(instance).await {
             setup.line(&format!("{instance} is not ready: {why}"));
-            check_alive(cluster, instance)?;
             tokio::time::sleep(POLL).await;
         }
+        check_alive(cluster, instance)?;
         setup.line(&format!("{instance} is ready"));
     }
     Ok(())

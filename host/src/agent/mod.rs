@@ -26,6 +26,8 @@ mod firewall;
 mod folder;
 #[cfg(target_os = "linux")]
 mod handler;
+#[cfg(target_os = "linux")]
+mod host_lock;
 pub mod machines;
 #[cfg(target_os = "linux")]
 mod programs;
@@ -48,6 +50,8 @@ mod units;
 pub use features::probe_features;
 #[cfg(target_os = "linux")]
 pub use firewall::FilterRequest;
+#[cfg(target_os = "linux")]
+pub use host_lock::is_host_locked;
 pub use machines::{AgentError, AgentHost, AgentMachines};
 pub use protocol::{Availability, Hello, Step, StepOutput};
 pub use rpc::{Connect, Stream};
@@ -60,3 +64,7 @@ pub use serve::{AgentFailure, AgentHealed, Options, Ready, attach, heal, serve, 
 pub fn examine_unit(name: &str) -> Availability {
     units::examine(name).map(|dependencies| dependencies.describe()).into()
 }
+
+/// What to do about a host that another trial has locked.
+pub const LOCKED_REMEDY: &str =
+    "wait for it to end; if it was killed, run `elenchus heal` or wait for a minute";

@@ -8,6 +8,7 @@ use super::handler::{self, RequestHandler};
 use super::protocol::{Attach, Hello, VERSION};
 use super::server::Server;
 use super::undo::{FaultList, UndoError, list_error};
+use super::{LOCKED_REMEDY, host_lock};
 use crate::local::daemon::{AgentContext, DaemonPaths, note, run_daemon};
 use crate::local::processes::Identity;
 use crate::local::protocol::encode;
@@ -40,6 +41,8 @@ pub struct Options {
     pub host_clock: bool,
     /// How it cuts links.
     pub filter: FilterRequest,
+    /// Whether it keeps other trials off the host.
+    pub locks_host: bool,
 }
 
 /// Printed when the agent accepts connections.
@@ -84,6 +87,9 @@ pub enum AgentFailure {
         /// The directory.
         folder: PathBuf,
     },
+    /// Another trial has locked the host.
+    #[error("another trial is using this host: {LOCKED_REMEDY}")]
+    Locked,
     /// The running agent does not end.
     #[error("{}: the agent (process {pid}) did not exit", folder.display())]
     StillRunning {
@@ -113,6 +119,8 @@ pub fn serve(options: &Options) -> Result<Ready, AgentFailure> {
         lock.release();
         return Err(error);
     }
+    let lock_host = || host_lock::acquire().map_err(with_path(folder.path()))?.ok_or(AgentFailure::Locked);
+    let _host_lock = options.locks_host.then(lock_host).transpose()?;
     let (path, log) = (folder.path().to_owned(), folder.log());
     let place = DaemonPaths { folder: &path, log: &log };
     let after = {

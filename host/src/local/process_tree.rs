@@ -76,12 +76,7 @@ pub fn run_trial(
         }
     }
     outer.journal.done().map_err(HostError::io("the journal"))?;
-    let hint = if request.isolation == IsolationRequest::Namespaces {
-        " (`--isolation proxy` works without namespaces)"
-    } else {
-        ""
-    };
-    Err(HostError::Refused(describe(&refused) + hint))
+    Err(HostError::Refused(describe(&refused)))
 }
 
 fn check(nodes: &[NodeId]) -> Result<(), HostError> {

@@ -9,6 +9,7 @@
 //! | [`client`] | commands, files and streams on one host |
 //! | `resolve` | combines the caller's settings with OpenSSH's configuration |
 //! | `helper` | this program's copy on the hosts |
+//! | `ports` | finds servers that already have a node's ports |
 //! | `testbed` | the hosts of a running trial |
 //! | `system_host` | the interface of a host for systems |
 //! | `units` | systemd units that are to be nodes |
@@ -17,6 +18,7 @@
 pub mod client;
 mod error;
 mod helper;
+mod ports;
 mod resolve;
 mod system_host;
 mod testbed;
@@ -25,6 +27,7 @@ mod units;
 
 pub use error::{HostFailure, HostsError};
 pub use helper::Helper;
+pub use ports::{OCCUPIED_REMEDY, Ports};
 pub use resolve::{ResolveError, resolve};
 pub use system_host::system_host;
 pub use testbed::{HostedInstance, SshTestbed};

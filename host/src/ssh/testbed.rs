@@ -1,6 +1,7 @@
 //! The hosts of a running trial.
 
 use super::helper::Helper;
+use super::ports::{OCCUPIED_REMEDY, Ports};
 use super::system_host::SshSystemHost;
 use super::undo::{self, HostList, agent_folder};
 use super::{ANSWER_MAX, FETCH_MAX, HostsError, LOGIN_MAX, UPLOAD_MAX, on_all_hosts};
@@ -122,6 +123,20 @@ impl SshTestbed {
             }
         });
         Ok(examined.await?.into_iter().flatten().collect())
+    }
+
+    /// Checks that no server on a node's host has one of its `ports`.
+    pub async fn refuse_occupied(&self, ports: impl Fn(&NodeId) -> Ports) -> Result<(), HostsError> {
+        let checked = on_all_hosts(&self.hosts, |host| {
+            let ports = ports(host.node());
+            async move {
+                match ports.occupied(&host).await? {
+                    Some(why) => Err(host.error(SshCause::Failed(format!("{why}: {OCCUPIED_REMEDY}")))),
+                    None => Ok(()),
+                }
+            }
+        });
+        checked.await.map(drop)
     }
 
     /// The faults that some host does not support, with a message that names the host and the reason.
@@ -329,7 +344,7 @@ impl AgentSetup {
         let output = host.run(Purpose::Work, &command, ANSWER_MAX).await?;
         host.expect(&output, "create the trial directory")?;
         let serve = format!(
-            "{} agent serve --folder {} --node {} --clock {}",
+            "{} agent serve --lock-host --folder {} --node {} --clock {}",
             quoted(&self.helper.path),
             quoted(&agent_folder(&self.folder)),
             quoted(host.node().as_str()),
@@ -343,7 +358,7 @@ impl AgentSetup {
 }
 
 /// The source addresses of packets from this address.
-fn source_addresses(address: &str) -> io::Result<Vec<IpAddr>> {
+pub(super) fn source_addresses(address: &str) -> io::Result<Vec<IpAddr>> {
     let mut found: Vec<IpAddr> = (address, 0).to_socket_addrs()?.map(|address| address.ip()).collect();
     found.sort();
     found.dedup();

@@ -7,12 +7,13 @@ use super::Finding;
 use super::needs::host_programs;
 use crate::plan::TrialSpec;
 use crate::plan::hosts::{accesses, settings, unit_names};
+use crate::run::host_ports;
 use elenchus_core::process::NodeId;
 use elenchus_core::sorting::CollectMap;
-use elenchus_host::agent::Availability;
+use elenchus_host::agent::{Availability, LOCKED_REMEDY};
 use elenchus_host::shell::quoted;
 use elenchus_host::ssh::client::{Output, Purpose, SshCause, SshError, SshHost};
-use elenchus_host::ssh::{ANSWER_MAX, Helper, examine_unit};
+use elenchus_host::ssh::{ANSWER_MAX, Helper, OCCUPIED_REMEDY, Ports, examine_unit};
 use elenchus_nemeses::FaultKind;
 use elenchus_systems::described::description::ClusterDescription;
 use serde::Deserialize;
@@ -48,6 +49,11 @@ fn check_all(plan: &TrialSpec, description: &ClusterDescription) -> Result<Vec<F
             .map(|node| (node.clone(), host_programs(plan, description, node)))
             .collect_map(),
         units: unit_names(description, &plan.nodes),
+        ports: plan
+            .nodes
+            .iter()
+            .map(|node| (node.clone(), host_ports::of(plan, description, node)))
+            .collect_map(),
     };
     let accesses = accesses(description, &plan.nodes)?;
     let hosts = accesses.into_iter().map(|access| SshHost::new(access, ssh.sudo));
@@ -77,6 +83,7 @@ struct HostChecks {
     programs: BTreeMap<NodeId, BTreeSet<String>>,
     /// The nodes that are units of systemd.
     units: BTreeMap<NodeId, String>,
+    ports: BTreeMap<NodeId, Ports>,
 }
 
 /// The results for one host.
@@ -141,6 +148,7 @@ impl HostChecks {
         self.helper(found).await?;
         clock(found).await?;
         self.programs(found).await?;
+        self.ports(found).await?;
         // Without root the helper cannot check what it would support with it.
         if is_root || !self.sudo { self.faults(found).await } else { Err(Stop) }
     }
@@ -226,6 +234,24 @@ impl HostChecks {
         Ok(())
     }
 
+    async fn ports(&self, found: &mut HostFindings<'_>) -> Result<(), Stop> {
+        // A trial stops the unit first, and checks then.
+        if self.units.contains_key(found.host.node()) {
+            return Ok(());
+        }
+        let ports = &self.ports[found.host.node()];
+        let occupied = ports.occupied(found.host).await;
+        let numbers: Vec<String> = ports.numbers.iter().map(u16::to_string).collect();
+        match or_stop(found, occupied)? {
+            Some(why) => found.missing("ports", why, OCCUPIED_REMEDY),
+            None if numbers.is_empty() => {
+                found.no("ports", "the campaign names none", "the check for other servers", "set `ports`");
+            }
+            None => found.yes("ports", format!("free: {}", numbers.join(", "))),
+        }
+        Ok(())
+    }
+
     /// Whether the unit can be a node, by the same check as in a trial.
     async fn unit(&self, found: &mut HostFindings<'_>, unit: &str) -> Result<(), Stop> {
         let output = examine_unit(found.host, &self.helper.path, unit).await;
@@ -246,6 +272,9 @@ impl HostChecks {
                 "see the error",
             )
         })?;
+        if answer.locked {
+            found.missing("lock", "another trial is using this host", LOCKED_REMEDY);
+        }
         if let Some(unit) = self.units.get(found.host.node()) {
             match answer.features.get("unit") {
                 Some(Availability::No(why)) => {
@@ -282,6 +311,7 @@ impl HostChecks {
 struct HelperAnswer {
     #[serde(rename = "rights")]
     features: BTreeMap<String, Availability>,
+    locked: bool,
 }
 
 /// The answer of a host; a lost connection ends the checks.

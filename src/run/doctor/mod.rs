@@ -72,3 +72,8 @@ impl Finding {
 pub fn has_all_needed(findings: &[Finding]) -> bool {
     findings.iter().all(|finding| finding.ok || !finding.needed)
 }
+
+/// What allows user namespaces.
+pub(super) const USER_NAMESPACES_REMEDY: &str = "sysctl user.max_user_namespaces=15000, \
+    kernel.unprivileged_userns_clone=1, kernel.apparmor_restrict_unprivileged_userns=0; in a container, a seccomp \
+    profile that allows them";

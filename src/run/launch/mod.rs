@@ -12,6 +12,8 @@ use crate::files::{TrialEnd, TrialRecord, file};
 use crate::plan::TrialSpec;
 use crate::registry::{Registry, fresh_prefix};
 use crate::run::TestbedChoice;
+use crate::run::doctor::USER_NAMESPACES_REMEDY;
+use elenchus_core::host::IsolationRequest;
 use elenchus_host::local::{self, Status, TestbedRequest};
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
@@ -88,7 +90,7 @@ pub(crate) fn on_testbed(
     };
     let request =
         TestbedRequest { isolation: trial.isolation, nodes: &trial.nodes, port_base: trial.port_base };
-    let ended = local::run_trial(request, folder, body).map_err(|error| error.to_string())?;
+    let ended = local::run_trial(request, folder, body).map_err(|error| with_remedy(&error, trial))?;
     if !ended.left.is_empty() {
         message!("elenchus: cannot kill the processes {:?}; run `elenchus heal` later", ended.left);
     }
@@ -111,4 +113,16 @@ fn recorded(folder: &Path) -> Option<String> {
 pub(crate) fn program() -> std::io::Result<PathBuf> {
     let own = PathBuf::from("/proc/self/exe");
     if elenchus_host::platform::is_linux() && own.exists() { Ok(own) } else { std::env::current_exe() }
+}
+
+/// Says how to get the namespaces that the kernel has refused.
+fn with_remedy(error: &local::HostError, trial: &TrialSpec) -> String {
+    if !matches!(error, local::HostError::Refused(_)) || trial.isolation != IsolationRequest::Namespaces {
+        return error.to_string();
+    }
+    // The nodes of a `[cluster]` find each other by address, so no proxy can come between them.
+    let proxy = if trial.cluster.is_none() { "use `--isolation proxy`, " } else { "" };
+    format!(
+        "{error}; {proxy}run as root, or allow user namespaces ({USER_NAMESPACES_REMEDY}); see `elenchus doctor`"
+    )
 }

@@ -11,6 +11,7 @@ use crate::plan::hosts::{accesses, host_of, settings};
 use crate::run::any_workload::AnyWorkload;
 use crate::run::context::{Isolation, Trial};
 use crate::run::earlier_logs::EarlierLogs;
+use crate::run::host_ports::{self, EXPOSURE, EXPOSURE_REMEDY};
 use crate::run::interrupt::Stop;
 use crate::run::live::{LiveCluster, LiveWorld, data_folders};
 use crate::run::startup::SystemConnector;
@@ -68,6 +69,7 @@ impl RunningTestbed for Ssh {
         // Standard error, so that standard output is valid JSON with `--json`.
         if crate::run::launch::previous_isolation().is_none() {
             message!("hosts: {} over SSH", trial.plan.nodes.len());
+            message!("warning: {EXPOSURE}; {EXPOSURE_REMEDY}");
         }
         let hosts = reach(&trial.plan.nodes, &description, trial.folder);
         let Some(hosts) = unless_stopped(runtime, &mut stop, hosts)? else { return Ok(false) };
@@ -228,6 +230,7 @@ async fn adopt_nodes(
     system: &dyn System,
     trial: &mut Trial<'_>,
 ) -> Result<AgentMachines, Box<dyn Error>> {
+    let description = trial.description()?;
     let Trial { plan, setup, record, .. } = trial;
     let faults: Vec<FaultKind> = FaultKind::builtin().filter(|fault| plan.has_fault(fault.clone())).collect();
     let agents = hosts.machines().await?;
@@ -245,6 +248,8 @@ async fn adopt_nodes(
         };
         setup.line(&format!("{node}: the trial now controls the unit; it {before}"));
     }
+    // Only now, because a unit has its ports until it is stopped.
+    hosts.refuse_occupied(|node| host_ports::of(plan, &description, node)).await?;
     hosts.prepare_data(&agents, &data_folders(plan, system)?).await?;
     Ok(agents)
 }

@@ -6,6 +6,8 @@ use crate::common::json;
 
 super::on_hosts! {
     the_program_of_a_known_system_is_looked_up_on_the_hosts => looked_up_there;
+    no_command_touches_a_server_that_already_has_the_port => owners_server;
+    a_host_is_locked_until_its_trial_ends => locked;
     #[ignore = "slow: the full suite runs it"]
     full_only_a_sql_script_is_confirmed_on_the_hosts => confirmed_there;
 }
@@ -44,4 +46,54 @@ fn looked_up_there(testbed: &Testbed) {
     let record = json(&testbed.folder.join("store/known/latest/trial.json"));
     assert!(record["server_version"].as_str().is_some_and(|version| version.contains("etcd")), "{record}");
     (1..=2).for_each(|i| expect_nothing_left(testbed, i));
+}
+
+/// Runs a command for etcd on n1, and returns its exit code and output.
+fn for_etcd(testbed: &Testbed, words: &str) -> (Option<i32>, String) {
+    let mut command = crate::common::program_command();
+    command.args(words.split(' ')).arg("--nemesis=compact").args([
+        "--system=etcd",
+        "--hosts=root@10.77.0.1",
+        "--ssh-private-key=user",
+    ]);
+    command.current_dir(&testbed.folder).env("HOME", testbed.folder.join("home")).env_remove("SSH_AUTH_SOCK");
+    let output = command.output().expect("the program starts");
+    (output.status.code(), crate::common::text(&[output.stdout, output.stderr].concat()))
+}
+
+fn owners_server(testbed: &Testbed) {
+    if !has_etcd() {
+        return;
+    }
+    testbed.link_helper([1], "root", elenchus_host::ssh::FOLDER);
+    let start = "etcd --data-dir /tmp/own --listen-client-urls http://0.0.0.0:2379 \
+                 --advertise-client-urls http://10.77.0.1:2379 >/dev/null 2>&1 &";
+    testbed.shell(1, start);
+    super::testbed::eventually("etcd is up", || testbed.shell(1, "etcdctl put customer 1").status.success());
+    let state = || testbed.shell(1, "etcdctl get --prefix '' -w json; etcdctl member list").stdout;
+    let before = state();
+    for (words, expected) in [("doctor", 1), ("test", 255), ("campaign --count 1", 255)] {
+        let (code, output) = for_etcd(testbed, words);
+        assert!(code == Some(expected) && output.contains("already listens on"), "{words}: {output}");
+    }
+    assert_eq!(state(), before);
+}
+
+fn locked(testbed: &Testbed) {
+    if !has_etcd() {
+        return;
+    }
+    testbed.link_helper([1], "root", elenchus_host::ssh::FOLDER);
+    let flags = ["--hosts=root@10.77.0.1", "--nemesis=none", "--time-limit=120s"];
+    let mut first = begin_with(testbed, "--system=etcd", "first", &flags);
+    first.wait_for_operations();
+    for (words, expected) in [("doctor", 1), ("test", 255)] {
+        let (code, output) = for_etcd(testbed, words);
+        assert!(code == Some(expected) && output.contains("another trial is using"), "{words}: {output}");
+    }
+    crate::common::live::signal(first.child.id(), nix::sys::signal::Signal::SIGINT);
+    let (_, output, _) = first.end();
+    assert!(output.contains("full access without a password"), "{output}");
+    let (code, output) = for_etcd(testbed, "doctor");
+    assert_eq!(code, Some(0), "{output}");
 }
