@@ -26,6 +26,8 @@ use std::time::Duration;
 /// The least share of the requested operations that must have been answered. It is low, because a slow
 /// machine may not reach the requested rate.
 pub const OK_SHARE_MIN: f64 = 0.05;
+/// The operations per second that even a slow machine should get through.
+const RATE_EXPECTED: f64 = 100.0;
 /// The longest time without an answer outside faults. A cluster elects a leader within this time, also
 /// directly after a fault.
 pub const SILENCE_MAX: Duration = Duration::from_secs(10);
@@ -37,6 +39,7 @@ pub const OBSERVED_SHARE_MIN: f64 = 0.5;
 pub struct Evidence {
     requested: Option<u64>,
     ok_share_min: f64,
+    expected_max: u64,
     silence_max: Duration,
 }
 
@@ -46,7 +49,14 @@ impl Evidence {
     /// A checker for a trial that requested this many operations of its clients; if that is not known, the
     /// number of invoked ones is used.
     pub fn new(requested: Option<u64>) -> Evidence {
-        Evidence { requested, ok_share_min: OK_SHARE_MIN, silence_max: SILENCE_MAX }
+        Evidence { requested, expected_max: u64::MAX, ok_share_min: OK_SHARE_MIN, silence_max: SILENCE_MAX }
+    }
+
+    /// The same checker for a main phase of this length. Beyond `RATE_EXPECTED`, requested operations then count only
+    /// if they were invoked, unless more than the default share is required.
+    #[doc(hidden)]
+    pub fn with_time_limit(self, time_limit: Duration) -> Evidence {
+        Evidence { expected_max: (RATE_EXPECTED * time_limit.as_secs_f64()) as u64, ..self }
     }
 
     /// Sets other limits.
@@ -67,7 +77,10 @@ impl Checker for Evidence {
         let share = measured.answered as f64 / requested.max(1) as f64;
         let (silence, since) = measured.silence;
         let mut missing = Vec::new();
-        if share < self.ok_share_min {
+        let expected = measured.invoked.max(self.expected_max).max(1);
+        let is_only_slow = self.ok_share_min <= OK_SHARE_MIN
+            && measured.answered as f64 >= self.ok_share_min * expected as f64;
+        if share < self.ok_share_min && !is_only_slow {
             missing.push(format!(
                 "only {} of {requested} requested operations were answered ({:.1}%; at least {:.1}% are \
                  required)",

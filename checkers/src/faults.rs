@@ -34,7 +34,7 @@ const NAME: &str = "faults";
 /// present, no violation of that trial is proven.
 pub const UNFIT_FIGURE: &str = "unfit";
 
-/// The name of the figure that counts command faults whose `heal` failed. If it is present, the cluster cannot
+/// The name of the figure that counts the faults that could not be healed. If it is present, the cluster cannot
 /// be expected to recover.
 pub const UNHEALED_FIGURE: &str = "unhealed";
 
@@ -125,9 +125,13 @@ impl Checker for Faults {
             .collect();
         missed.extend(missed_written(&self.written, &spans, history));
         missed.extend(spans.iter().filter_map(lost_member));
-        let unhealed: Vec<String> = spans.iter().filter_map(|span| unhealed_command(span, history)).collect();
-        missed.extend(unhealed.first().cloned());
+        let unhealed: Vec<String> = spans.iter().filter_map(why_unhealed).collect();
+        missed.extend(spans.iter().filter(|span| is_command(span, history)).find_map(why_unhealed));
+        let failures: Vec<(&str, &str)> = spans.iter().filter_map(failed_injection).collect();
         let hit = spans.iter().filter(|span| span.hit_while_open()).count();
+        if missed.is_empty() && hit == 0 && !failures.is_empty() {
+            missed.push("no fault hit".into());
+        }
         let message_faults = crate::message_faults::intervals(history).len();
         let verdict = if !missed.is_empty() {
             let why = with_unfit(missed.join("; "), &spans);
@@ -144,7 +148,9 @@ impl Checker for Faults {
             Verdict::new(NAME, Validity::Valid, with_unfit(why, &spans) + &self.caveat())
         };
         let mut verdict = verdict;
-        let failures: Vec<(&str, &str)> = spans.iter().filter_map(failed_injection).collect();
+        if let Some(why) = unhealed.first().filter(|_| missed.is_empty()) {
+            verdict.why += &format!("; {why}");
+        }
         if let Some((fault, error)) = failures.first() {
             verdict.why += &format!("; {} failed", count(failures.len(), "injection"));
             if !verdict.why.contains(error) {
@@ -183,15 +189,16 @@ fn is_command(span: &Span, history: &History) -> bool {
 
 /// What shows whether the fault had an effect. The healing of a command says nothing about that.
 fn proof<'s>(span: &'s Span, history: &History) -> Option<&'s Proof> {
-    if is_command(span, history) { span.proof_injected.as_ref() } else { span.proof() }
+    if is_command(span, history) || failed_injection(span).is_some() {
+        span.proof_injected.as_ref()
+    } else {
+        span.proof()
+    }
 }
 
-/// Why a command fault may still be in force, if the last attempt to heal it failed.
-fn unhealed_command(span: &Span, history: &History) -> Option<String> {
-    let error = span
-        .errors
-        .last()
-        .filter(|_| is_command(span, history) && span.healed.is_some() && span.proof_healed.is_none())?;
+/// Why a fault may still be in force, if the last attempt to heal it failed.
+fn why_unhealed(span: &Span) -> Option<String> {
+    let error = span.errors.last().filter(|_| span.healed.is_some() && span.proof_healed.is_none())?;
     Some(format!("{} could not be healed ({error})", span.fault))
 }
 

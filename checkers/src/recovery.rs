@@ -5,6 +5,7 @@
 //! Reads alone would pass a cluster that stays read-only, so a write to a fresh key follows them.
 
 mod answers;
+mod doubts;
 mod probe;
 
 use crate::exhibits::span;
@@ -23,14 +24,14 @@ use serde_json::{Map, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// How long after the start of the final phase every node must have answered, and writes are tried.
+/// How long after the nodes are ready each of them must have answered, and writes are tried.
 pub const RECOVERY_TIME_MAX: Duration = Duration::from_secs(30);
 
 /// A longer pause between the requests to a node makes its recovery time imprecise, and is mentioned.
 const PAUSE_MAX: Duration = Duration::from_millis(500);
 
 /// Gives `unknown` (or `invalid`, if recovery is required) if a node gave no ok answer within 30 s of
-/// the start of the final phase, or if no node accepted the probing write.
+/// being ready in the final phase, or if no node accepted the probing write.
 #[derive(Clone, Debug)]
 pub struct Recovery {
     placement: Placement,
@@ -38,6 +39,7 @@ pub struct Recovery {
     expects_probe: bool,
     expects_operations: bool,
     expects_keys: bool,
+    writes: Option<Vec<String>>,
 }
 
 /// The checker's name in verdicts.
@@ -52,7 +54,14 @@ impl Recovery {
     /// violation.
     pub fn new(nodes: Vec<NodeId>, concurrency: u32, required: bool) -> Recovery {
         let placement = Placement { nodes, concurrency };
-        Recovery { placement, required, expects_probe: false, expects_operations: false, expects_keys: false }
+        Recovery {
+            placement,
+            required,
+            expects_probe: false,
+            expects_operations: false,
+            expects_keys: false,
+            writes: None,
+        }
     }
 
     /// The same checker for a trial that tries a write after its final reads, and records the result in
@@ -77,6 +86,13 @@ impl Recovery {
         Recovery { expects_keys: true, ..self }
     }
 
+    /// The same checker, which knows the functions that the workload declares as writes.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_writes(self, writes: Option<Vec<String>>) -> Recovery {
+        Recovery { writes, ..self }
+    }
+
     /// The most common error of these nodes after `since`: a replica may refuse every request.
     fn common_error(&self, history: &History, since: Index, nodes: &[usize]) -> Option<String> {
         let mut counts: BTreeMap<String, usize> = BTreeMap::new();
@@ -91,10 +107,8 @@ impl Recovery {
     }
 
     fn reads(&self, history: &History, healing: &Healing, answers: &[NodeAnswers]) -> Finding {
-        let (phase, began) = healing.final_phase;
-        let is_late = |answer: Answer| answer.at.since(began) > RECOVERY_TIME_MAX;
-        let silent: Vec<usize> =
-            (0..answers.len()).filter(|node| answers[*node].in_final_phase.is_none_or(is_late)).collect();
+        let (phase, _) = healing.final_phase;
+        let silent = silent_nodes(answers, healing);
         if silent.is_empty() {
             let unread = self.expects_keys.then(|| unread_keys(history, phase)).flatten();
             return unread.unwrap_or_else(|| (Validity::Valid, self.recovery_time(healing, answers)));
@@ -206,6 +220,12 @@ impl Recovery {
     }
 }
 
+/// The nodes that served no final read in time.
+fn silent_nodes(answers: &[NodeAnswers], healing: &Healing) -> Vec<usize> {
+    let is_late = |answer: Answer| answer.at.since(healing.ready) > RECOVERY_TIME_MAX;
+    (0..answers.len()).filter(|node| answers[*node].in_final_phase.is_none_or(is_late)).collect()
+}
+
 /// The keys whose final reads all failed. A failed read contradicts no model, so a store that reports its lost
 /// data as errors would pass. It is no proof of a loss either: the time for final reads may have run out.
 fn unread_keys(history: &History, phase: Index) -> Option<Finding> {
@@ -244,7 +264,7 @@ impl Checker for Recovery {
         let answers = answers::by_node(history, &self.placement, &healing, self.expects_operations);
         let probe = self.expects_probe.then(|| Probe::of(history));
         let reads = self.reads(history, &healing, &answers);
-        let was_cut_short = history.latest_time().since(phase.1) < RECOVERY_TIME_MAX;
+        let was_cut_short = history.latest_time().since(healing.ready) < RECOVERY_TIME_MAX;
         let operations = self.expects_operations.then(|| self.operations(history, &healing));
         let is_unfinished = match &operations {
             Some(operations) => operations.0.max(reads.0) == Validity::Invalid,
@@ -258,8 +278,19 @@ impl Checker for Recovery {
             (node.to_string(), json!(answers.recovered(&healing).map(|answer| millis(answer.at))))
         });
         let writes = probe.as_ref().map(|probe| self.writes(probe, &healing)).or(operations);
-        let verdict =
-            self.verdict(reads, writes).with_figure("first_ok_ms", first_ok.collect_map::<Map<_, _>>());
+        let mut verdict = self.verdict(reads, writes);
+        let silent = silent_nodes(&answers, &healing);
+        let outage = doubts::Outage { history, placement: &self.placement, healing: &healing, silent };
+        if verdict.validity == Validity::Invalid
+            && let Some(doubt) = outage.doubt(self.writes.as_deref())
+        {
+            verdict = Verdict::new(
+                NAME,
+                Validity::Unknown,
+                format!("not proven, because {doubt}: {}", verdict.why),
+            );
+        }
+        let verdict = verdict.with_figure("first_ok_ms", first_ok.collect_map::<Map<_, _>>());
         Ok(match probe {
             Some(Probe::Accepted { at, .. }) => verdict.with_figure("write_ok_ms", millis(at)),
             _ => verdict,

@@ -37,6 +37,10 @@ pub(crate) fn calls_after(history: &History, position: Index) -> impl Iterator<I
     (position + 1..history.len() as Index).filter(is_call).map(|index| Call::at(history, index))
 }
 
+/// The faults whose healing starts their nodes.
+pub(crate) const RESTARTING: [&str; 7] =
+    ["kill", "power", "disk", "damage", "resources", "crash-point", "delete-pod"];
+
 /// How the operation with this call ended; without a completion it is indeterminate.
 pub(crate) fn ended(history: &History, call: Index) -> Kind {
     history.partner(call).map_or(Kind::Info, |done| history.kind(done))

@@ -18,6 +18,7 @@ use crate::outcome::Cause;
 use crate::plain::{from_value, to_value};
 use crate::process::Process;
 use crate::time::Time;
+use crate::unsent::Unsent;
 use crate::value::Value;
 use crate::world::Note;
 use serde::de::DeserializeOwned;
@@ -128,7 +129,7 @@ pub struct Span {
     pub proof_healed: Option<Proof>,
     /// Its errors, in the order of the log.
     pub errors: Vec<String>,
-    /// How many client operations were open at some moment while it was in force.
+    /// How many client operations were open at some moment while it was in force; 0 if no client sent a request.
     pub operations: u64,
 }
 
@@ -184,9 +185,11 @@ impl Span {
         self.proof_healed.as_ref().is_some_and(|proof| proof.text.contains(UNFIT))
     }
 
-    /// Whether it is known to have had an effect.
+    /// Whether it was injected, and is known to have had an effect.
     pub fn hit(&self) -> bool {
-        !self.was_unfit()
+        let has_failed = self.injected.is_some() && self.proof_injected.is_none();
+        !has_failed
+            && !self.was_unfit()
             && [&self.proof_injected, &self.proof_healed].into_iter().flatten().any(|proof| proof.hit)
     }
 
@@ -200,6 +203,26 @@ impl Span {
     pub fn proof(&self) -> Option<&Proof> {
         let proofs = || [&self.proof_healed, &self.proof_injected].into_iter().flatten();
         proofs().find(|proof| proof.hit).or_else(|| proofs().next())
+    }
+
+    /// Whether a request may have been sent. Those during the injection count, since a kill closes all connections.
+    fn met_request(&self, history: &History) -> bool {
+        let Some(((began, _), (from, _))) = self.inject.or(self.injected).zip(self.from()) else {
+            return true;
+        };
+        let until = self.until().map_or(Index::MAX, |(index, _)| index);
+        let mut unseen = self.operations;
+        for done in began..history.len() as Index {
+            if unseen == 0 {
+                break;
+            }
+            let Some(call) = history.partner(done).filter(|call| *call < done.min(until)) else { continue };
+            if Unsent::of(history, call).is_none() {
+                return true;
+            }
+            unseen -= u64::from(done > from);
+        }
+        unseen > 0
     }
 
     fn add_phase(&mut self, phase: &str, event: &EventRef<'_>) {
@@ -288,6 +311,9 @@ pub fn spans(history: &History) -> Vec<Span> {
             "healed" => in_force.retain(|&other| other != at),
             _ => {}
         }
+    }
+    for span in spans.iter_mut().filter(|span| !span.met_request(history)) {
+        span.operations = 0;
     }
     spans
 }
@@ -550,7 +576,8 @@ mod tests {
         for (bytes, format) in [(json, Format::Jsonl), (edn, Format::Edn)] {
             let again = read(&bytes, Some(format)).expect("what was written").history;
             assert_eq!((spans(&again), notes(&again)), (spans(&history), notes(&history)), "{format:?}");
-            assert!(spans(&again)[0].hit_while_open());
+            assert_eq!(spans(&again)[0].proof(), Some(&proof(true)));
+            assert!(!spans(&again)[0].hit(), "its injection failed");
         }
     }
 }

@@ -64,6 +64,8 @@ pub mod store;
 pub mod system;
 pub mod time;
 pub mod trace;
+#[doc(hidden)]
+pub mod unsent;
 pub mod value;
 pub mod verdict;
 mod vocabulary;

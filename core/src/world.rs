@@ -61,7 +61,21 @@ pub trait World<O, R> {
     /// Begins to heal a fault. [`Wake::Healed`] reports the result.
     fn heal(&mut self, id: FaultId);
 
+    /// Begins to wait until the healed nodes are ready and their clients are open. If it returns `true`, the note
+    /// [`READY_NOTE`] follows.
+    #[doc(hidden)]
+    fn await_readiness(&mut self) -> bool {
+        false
+    }
+
     /// Waits for the next event, or until this time, when it returns [`Wake::Timeout`]; `None`: without a
     /// limit.
     fn wait(&mut self, until: Option<Time>) -> Wake<R>;
 }
+
+/// The note from which recovery is counted. Its field [`NOT_READY_FIELD`] lists the nodes that were not waited for
+/// any longer, separated by spaces.
+#[doc(hidden)]
+pub const READY_NOTE: &str = "nodes-ready";
+#[doc(hidden)]
+pub const NOT_READY_FIELD: &str = "except";

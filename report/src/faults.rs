@@ -6,6 +6,7 @@ use elenchus_core::fault_log::{Noted, Span};
 use elenchus_core::fault_spec::FaultSpec;
 use elenchus_core::process::NodeId;
 use elenchus_core::time::Time;
+use elenchus_core::world::{NOT_READY_FIELD, READY_NOTE};
 
 /// A fault, as a row of a table.
 #[derive(Clone, Debug, PartialEq)]
@@ -119,6 +120,10 @@ fn words(note: &Noted) -> String {
     match (note.f.as_str(), field("node"), term(note), field("phase")) {
         ("leader", Some(node), Some(term), _) => format!("{node} is leader in term {term}"),
         ("leader", Some(node), None, _) => format!("{node} is leader"),
+        (READY_NOTE, ..) => match field(NOT_READY_FIELD) {
+            Some(nodes) => format!("the nodes are ready, except {}", nodes.replace(' ', ", ")),
+            None => "the nodes are ready".into(),
+        },
         ("violation", ..) => "the checker reported a violation".into(),
         ("phase", _, _, Some(phase)) => format!("the {phase} phase begins"),
         ("probe", Some(node), _, _) => match field("error").filter(|_| field("ok-ns").is_none()) {

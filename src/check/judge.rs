@@ -100,6 +100,7 @@ pub(super) fn judge_trial(watchdog: &mut Watchdog, folder: &Path, asked: &Job) -
         verdicts.extend(super::log_patterns::verdict(folder, &plan, job.timeout));
         verdicts.extend(super::programs::verdicts(folder, &plan, asked.run_checkers));
         verdicts::discount_unfit(verdicts);
+        super::mishaps::discount(folder, &plan, verdicts);
         verdicts::drop_advice_unless_valid(verdicts);
         crate::run::testbed::review(folder, &plan, verdicts);
         for verdict in verdicts.iter() {

@@ -34,6 +34,7 @@ mod growing_traces;
 pub(crate) mod job;
 pub(crate) mod judge;
 pub(crate) mod log_patterns;
+mod mishaps;
 mod nodes;
 pub(crate) mod process;
 pub(crate) mod programs;

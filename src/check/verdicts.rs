@@ -139,7 +139,11 @@ impl RecordedTrial {
         let requested = plan.requested().filter(|_| !has_ended_early);
         let mut observers: Vec<Box<dyn Checker>> = vec![
             Box::new(Stats::new(nodes, plan.concurrency)),
-            Box::new(Evidence::new(requested).with_limits(plan.ok_min.0, plan.silence_max.0)),
+            Box::new(
+                Evidence::new(requested)
+                    .with_limits(plan.ok_min.0, plan.silence_max.0)
+                    .with_time_limit(plan.time_limit.0),
+            ),
             Box::new(Availability::new()),
             Box::new(Perf::new()),
             Box::new(WithScenarios {
@@ -229,7 +233,8 @@ pub(crate) fn checkers(plan: &TrialSpec, registry: &Registry) -> Result<Vec<Box<
 
 /// The checker of whether the healed cluster answers. A workload that `drains` repeats each of its operations.
 fn recovery(plan: &TrialSpec, drains: bool) -> Box<dyn Checker> {
-    let recovery = Recovery::new(plan.client_nodes(), plan.concurrency, plan.require_recovery);
+    let recovery = Recovery::new(plan.client_nodes(), plan.concurrency, plan.require_recovery)
+        .with_writes(plan.writes.clone());
     if drains || plan.custom_workload.is_some() {
         return Box::new(recovery.with_every_operation());
     }

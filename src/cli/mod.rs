@@ -245,6 +245,8 @@ pub(crate) fn run(registry: &Registry, embedded: Embedded, arguments: Vec<std::f
     if let Err(why) = logging::start() {
         return usage(why);
     }
+    // `doctor` reports a limit that stays low.
+    let _ = crate::files::open_files::raise_limit();
     let arguments = maelstrom::through_link(registry, arguments);
     // Scripts check many small files, and describing all commands takes as long as such a check.
     match arguments.get(1).and_then(|word| word.to_str()) {

@@ -6,6 +6,7 @@
 
 pub(crate) mod lock;
 pub(crate) mod logs;
+pub(crate) mod open_files;
 pub(crate) mod output;
 pub(crate) mod programs;
 pub(crate) mod text_file;

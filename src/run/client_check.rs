@@ -58,7 +58,7 @@ pub fn on_local<T>(
     let mut setup = SetupLog::new(folder);
     let ready = async {
         let ready = within_limit(plan, &mut setup, async |setup| {
-            start_nodes(&cluster, &*system, described.as_deref(), plan, setup).await?;
+            start_nodes(&cluster, &*system, described.as_deref(), plan, setup, async |_| Ok(())).await?;
             described::set_up_sql(described.as_ref().and_then(|system| system.sql()).as_deref(), setup).await
         });
         let Err(failed) = ready.await else { return Ok(()) };
@@ -83,7 +83,7 @@ pub fn on_external<T>(plan: &TrialSpec, folder: &Path, body: impl AsyncFnOnce(Cl
     let (_listening, stop) = listen(&runtime, NOTHING_LEFT)?;
     let mut setup = SetupLog::new(folder);
     let ready = within_limit(plan, &mut setup, async |setup| {
-        await_nodes(&system, plan, setup).await?;
+        await_nodes(&system, plan, setup, async |_| Ok(())).await?;
         described::spare_other_data(&described, plan).await?;
         described::check_bucket(&described, plan).await?;
         described::set_up_sql(described.sql().as_deref(), setup).await

@@ -9,7 +9,7 @@
 //! | `launch` | runs a trial in this process or a new one, on its testbed |
 //! | [`testbed`] | where the nodes run: memory, this machine, SSH hosts, containers, an external cluster, the simulator |
 //! | `phases`, [`script_generator`] | what clients and nemesis do, drawn or written out |
-//! | `early`, `headroom` | find reasons to end early: a violation, too little disk space or memory |
+//! | `early`, `headroom`, `mishap` | reasons to end early: a violation, too little disk space or memory, a lost host |
 //! | `log_lines` | finds the log lines that scenarios wait for |
 //! | `probe` | tries a write after the final reads |
 //! | [`event_loop`] | invokes operations and faults and records all events |
@@ -41,6 +41,7 @@ pub(crate) mod kubernetes;
 pub(crate) mod launch;
 pub mod live;
 pub(crate) mod log_lines;
+pub(crate) mod mishap;
 mod phases;
 mod private_tmp;
 mod probe;

@@ -51,14 +51,19 @@ fn drive_drawn(trial: &Trial<'_>, log: Log, world: &mut dyn World<Opaque, Opaque
     } else if probe::try_optional(&mut runner, optional, &trial.record.prefix)? == End::Interrupted {
         return Ok(End::Interrupted);
     }
-    let end = drive_to_end(runner, main_generator(trial, &shape), &**workload, plan, &trial.record.prefix)?;
+    let end =
+        drive_to_end(&mut runner, main_generator(trial, &shape), &**workload, plan, &trial.record.prefix)?;
+    let lost_host = runner.lost_host.take();
+    drop(runner);
     progress.finish();
-    Ok(end)
+    let Some(why) = lost_host else { return Ok(end) };
+    trial.early_end.get_or_init(|| format!("the trial stopped, because {why}"));
+    Ok(End::Completed)
 }
 
 /// Runs the main phase, heals all faults, and runs the last operations of the workload and the recovery probe.
 fn drive_to_end(
-    mut runner: Runner<'_, AnyWorkload>,
+    runner: &mut Runner<'_, AnyWorkload>,
     main: Boxed<Opaque, Opaque>,
     workload: &AnyWorkload,
     plan: &TrialSpec,
@@ -72,6 +77,7 @@ fn drive_to_end(
         return Ok(end);
     }
     runner.note(&final_phase())?;
+    runner.await_readiness()?;
     log::info!("sending the final operations");
     let (began, limit) = (runner.now(), plan.final_limit.0);
     let last = Shared(last).time_limit(limit.saturating_add(overtime(workload, plan)));
@@ -82,7 +88,7 @@ fn drive_to_end(
     log::debug!("checking that the nodes accept writes again");
     let nodes = plan.client_nodes();
     let nodes = &nodes[..nodes.len().min(plan.concurrency as usize)];
-    Ok(probe::run(&mut runner, workload.probe_write(), nodes, prefix, began)?)
+    Ok(probe::run(runner, workload.probe_write(), nodes, prefix, began)?)
 }
 
 /// How long the final reads may continue after their limit, as long as they succeed. These workloads read
@@ -113,7 +119,7 @@ pub(super) fn drive_scripted(
         .with_read_retries(read_retries(plan));
     if script.ends_with_workload() {
         // A simulated cluster starts empty, so its keys have no prefix.
-        return drive_to_end(runner, Box::new(main), workload, plan, "");
+        return drive_to_end(&mut runner, Box::new(main), workload, plan, "");
     }
     let end = runner.run(&mut main)?;
     if end == End::Interrupted {

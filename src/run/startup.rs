@@ -63,17 +63,19 @@ fn leader_grace(plan: &TrialSpec) -> Option<Duration> {
     is_guess.then(|| LEADER_GRACE.min(start_timeout(plan) / 2))
 }
 
-fn start_timeout(plan: &TrialSpec) -> Duration {
+pub(super) fn start_timeout(plan: &TrialSpec) -> Duration {
     plan.cluster.as_ref().map_or(SETUP_LIMIT, ClusterDescription::start_limit)
 }
 
-/// Starts all instances, stage by stage, and waits until each is ready and the cluster has its leaders.
+/// Starts all instances, stage by stage, and waits until each is ready, the cluster has its leaders, and `prepare` has
+/// succeeded.
 pub(super) async fn start_nodes(
     cluster: &Rc<LiveCluster>,
     system: &dyn System,
     described: Option<&DescribedSystem>,
     plan: &TrialSpec,
     setup: &mut SetupLog,
+    prepare: impl AsyncFn(&mut SetupLog) -> Result<(), Failed>,
 ) -> Result<(), Failed> {
     cluster.supervise();
     install(system, setup).await?;
@@ -84,7 +86,7 @@ pub(super) async fn start_nodes(
                 await_conditions(described, &stage, setup).await;
             }
         }
-        set_up(system, plan, setup, async |nodes| cluster.leaders_among(nodes).await.map(drop)).await
+        set_up(system, plan, setup, async |nodes| cluster.leaders_among(nodes).await.map(drop), prepare).await
     };
     while_alive(cluster, started).await
 }
@@ -208,12 +210,13 @@ async fn await_conditions(described: &DescribedSystem, stage: &[NodeId], setup: 
 }
 
 /// Sets the cluster up, and waits for its leaders. A set-up that fails without a leader is repeated once there is one.
-/// `find` succeeds if one of the given instances leads.
+/// `find` succeeds if one of the given instances leads. `prepare` prepares the workload.
 async fn set_up(
     system: &dyn System,
     plan: &TrialSpec,
     setup: &mut SetupLog,
     find: impl AsyncFn(&[NodeId]) -> Result<(), Cause>,
+    prepare: impl AsyncFn(&mut SetupLog) -> Result<(), Failed>,
 ) -> Result<(), Failed> {
     let await_leaders = async |groups: &[LeaderGroup], setup: &mut SetupLog, context: &str| {
         for LeaderGroup { role, instances, .. } in groups {
@@ -256,8 +259,17 @@ async fn set_up(
     if lacks_leader {
         await_leaders(&unknown, setup, "").await;
     }
+    // The leader of a topic or stream exists only once the workload has created it.
+    let has_leaders =
+        tokio::time::timeout(LEADER_GRACE.min(start_timeout(plan) / 2), await_leaders(&after, setup, ""))
+            .await
+            .is_ok();
+    let prepared = prepare(setup).await;
+    if has_leaders {
+        return prepared;
+    }
     await_leaders(&after, setup, "").await;
-    Ok(())
+    if prepared.is_ok() { prepared } else { prepare(setup).await }
 }
 
 /// Waits until the nodes of an external cluster answer and one of them leads.
@@ -265,6 +277,7 @@ pub(super) async fn await_nodes(
     system: &Rc<dyn System>,
     plan: &TrialSpec,
     setup: &mut SetupLog,
+    prepare: impl AsyncFn(&mut SetupLog) -> Result<(), Failed>,
 ) -> Result<(), Failed> {
     install(&**system, setup).await?;
     for node in &plan.nodes {
@@ -278,7 +291,7 @@ pub(super) async fn await_nodes(
     }
     // No fault looks for the leader of an external cluster, which may be far away.
     let find = async |nodes: &[NodeId]| leaders::find(system, nodes, EXTERNAL_PATIENCE).await.map(drop);
-    set_up(&**system, plan, setup, find).await
+    set_up(&**system, plan, setup, find, prepare).await
 }
 
 async fn install(system: &dyn System, setup: &mut SetupLog) -> Result<(), Failed> {

@@ -15,6 +15,7 @@ use elenchus_core::LocalFuture;
 use elenchus_core::client::{Capability, Client, Connector, Request, Response};
 use elenchus_core::outcome::{Cause, Outcome};
 use elenchus_core::process::{NodeId, Process};
+use elenchus_core::unsent::Unsent;
 use elenchus_core::value::Value;
 use elenchus_core::workload::Call;
 use std::collections::BTreeMap;
@@ -118,7 +119,7 @@ impl Connector for ExecConnector {
             let client = opened.unwrap_or_else(|_| {
                 let why =
                     format!("the client did not answer `open` within {:?} (start-timeout)", self.start_limit);
-                Err(program.with_last_output(&why.into()))
+                Err(Unsent::Starting.error(node, program.with_last_output(&why.into())).into())
             })?;
             Ok(Box::new(client) as Box<dyn Client>)
         })

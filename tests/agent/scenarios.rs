@@ -301,6 +301,7 @@ async fn lease(testbed: &Testbed) {
     while began.elapsed() < Duration::from_secs(5) {
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
+    assert_eq!(machines.lost(), None);
     expect_ok(machines.cut(FaultId(1), &[testbed.link(0, 1), testbed.link(1, 0)]).await);
     expect_ok(machines.act(&testbed.nodes[0], NodeAction::Pause).await);
     assert_eq!(testbed.ask(1, "daemon"), "started");
@@ -313,6 +314,19 @@ async fn lease(testbed: &Testbed) {
         assert!(log.contains("undone: Cut") && log.contains("ended: n"), "{log}");
     }
     assert!(testbed.log(0).contains("undone: Node(NodeId(\"n1\"), Paused)"));
+
+    // The controller gives up on an agent that has not answered for a whole lease.
+    let machines = start_all(testbed, SHORT_LEASE).await;
+    signal(testbed.agent_pid(1), Signal::SIGKILL);
+    let deadline = Instant::now() + Duration::from_secs(30);
+    while machines.lost().is_none() && Instant::now() < deadline {
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+    assert!(machines.lost().is_some_and(|why| why.contains("n2")));
+    drop(machines);
+    for place in [0, 1] {
+        testbed.wait_until_clean(place).await;
+    }
 }
 
 async fn killed(testbed: &Testbed) {

@@ -78,6 +78,8 @@ fn an_eventual_set_waits_before_its_final_read() {
         ("consistency = 'eventual'", "set", read, 0, r#""final-limit":"45s""#),
         ("final-wait = '2s'", "set-full", read, 0, r#""final-limit":"37s""#),
         ("", "set", read, 0, r#""final-limit":"35s""#),
+        ("consistency = 'eventual'", "set", read, 0, r#""converges":true"#),
+        ("", "set", read, 0, r#""converges":false"#),
         ("", "set-full", "", 254, "onlyafinalread"),
         ("final-wait = '2s'", "set", "", 254, "towaitfor"),
     ] {

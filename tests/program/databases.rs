@@ -91,8 +91,7 @@ const LIMITS: [&str; 4] = ["--time-limit", "12s", "--nemesis-interval", "2s"];
 #[ignore = "slow: the full suite runs it"]
 fn full_only_serializable_transactions_of_postgresql_are_valid() {
     // The first kill of this seed is late. On a slow disk, recovery from an early one can last until the next.
-    // `ok-min` is a share of the requested rate, and a busy machine falls far short of the default rate.
-    let more = [&LIMITS[..], &["--seed", "3", "--rate", "100"]].concat();
+    let more = [&LIMITS[..], &["--seed", "3"]].concat();
     for user in [User::Myself, User::Nobody] {
         let Some(said) = run(user, POSTGRES, "postgres/campaign.toml", SAME, &more, 0) else { return };
         assert!(said.contains("PostgreSQL 15.") && said.contains(" at SERIALIZABLE\n"), "{said}");

@@ -1,6 +1,7 @@
 //! When a quorum was up and connected, according to the faults in a history.
 
 use super::Progress;
+use crate::trial::RESTARTING;
 use crate::trial::final_phase;
 use elenchus_core::event::Index;
 use elenchus_core::fault::Link;
@@ -17,8 +18,6 @@ use std::time::Duration;
 /// exited or was restarted, or the simulator has interfered with a message.
 const CHANGES: [&str; 4] = ["turn", "exit", "restart", MESSAGE_FAULT];
 const MESSAGE_FAULT: &str = "message-fault";
-/// The faults whose healing starts their nodes.
-const RESTARTING: [&str; 7] = ["kill", "power", "disk", "damage", "resources", "crash-point", "delete-pod"];
 
 /// A stretch of the main phase in which a quorum is up and connected, and no fault begins or ends.
 #[derive(Clone)]

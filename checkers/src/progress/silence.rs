@@ -8,6 +8,7 @@ use elenchus_core::fault_log::Mark;
 use elenchus_core::history::{EventRef, History};
 use elenchus_core::process::NodeId;
 use elenchus_core::time::Time;
+use elenchus_core::unsent::Unsent;
 use std::time::Duration;
 
 /// The fewest unanswered writes that prove a stall.
@@ -45,6 +46,9 @@ pub(super) fn of(history: &History, period: &Period, rules: &Progress) -> (Vec<I
         let is_write =
             || Access::of(event.f, &history.uncached_value(call), rules.writes.as_deref()) == Access::Write;
         if !is_of_quorum || !is_write() || !is_of_range(&event) {
+            continue;
+        }
+        if Unsent::of(history, call) == Some(Unsent::Starting) {
             continue;
         }
         if event.kind == Kind::Invoke {

@@ -5,6 +5,7 @@ use elenchus_core::event::{Index, Kind};
 use elenchus_core::fault_log::{self, Mark};
 use elenchus_core::history::{EventRef, History};
 use elenchus_core::time::Time;
+use elenchus_core::world::{NOT_READY_FIELD, READY_NOTE};
 use std::time::Duration;
 
 /// A node that needs longer for its first final read was unavailable when the final phase began.
@@ -19,6 +20,10 @@ pub(super) struct Healing {
     /// do not count.
     ended: Index,
     pub final_phase: Mark,
+    /// When the nodes were ready and their clients open, or else the start of the final phase.
+    pub ready: Time,
+    /// The nodes that were not ready by then.
+    pub not_ready: Vec<String>,
     pub had_faults: bool,
     /// Whether every fault was healed successfully.
     pub is_complete: bool,
@@ -29,7 +34,11 @@ impl Healing {
         let spans = fault_log::spans(history);
         let began = spans.iter().filter_map(|span| span.heal).max();
         let ended = spans.iter().filter_map(|span| span.healed).max();
+        let ready = fault_log::notes(history).into_iter().find(|note| note.f == READY_NOTE);
+        let not_ready = ready.as_ref().and_then(|note| note.field(NOT_READY_FIELD)).unwrap_or_default();
         Healing {
+            ready: ready.as_ref().map_or(final_phase.1, |note| note.time),
+            not_ready: not_ready.split_whitespace().map(str::to_owned).collect(),
             began: began.unwrap_or(final_phase).min(final_phase),
             ended: ended.unwrap_or(final_phase).0,
             final_phase,

@@ -4,7 +4,10 @@ use Validity::{Invalid, Unknown, Valid};
 use elenchus_core::event::{Event, Kind};
 use elenchus_core::fault::{Fault, FaultId, Proof, Target};
 use elenchus_core::fault_log::{encode_heal, encode_healed, encode_inject, encode_note};
+use elenchus_core::unsent::Unsent;
+use elenchus_core::value::Value;
 use elenchus_core::world::Note;
+use elenchus_core::world::{NOT_READY_FIELD, READY_NOTE};
 
 const MS: u64 = 1_000_000;
 
@@ -169,4 +172,60 @@ fn every_operation_that_worked_must_be_answered_again() {
     assert!(broken.validity == Invalid && broken.why.starts_with("no `put`"), "{}", broken.why);
     assert_eq!(verdict(put(100, Kind::Ok), put(9_100, Kind::Fail)).validity, Unknown, "it was cut short");
     assert_eq!(verdict(put(100, Kind::Fail), Vec::new()).validity, Valid, "the statistics report it");
+}
+
+#[test]
+fn the_time_for_recovery_begins_when_the_nodes_are_ready() {
+    for (answered_at, expected) in [(69_000, Valid), (71_000, Invalid)] {
+        let ready = note(40_000, READY_NOTE, &[]);
+        let events = [kill(true), final_reads(ready), read(1, 40_001, answered_at, Kind::Ok)];
+        assert_eq!(check(checker(true), &events).validity, expected);
+    }
+}
+
+#[test]
+fn a_client_that_has_not_started_proves_nothing_about_a_ready_node() {
+    for (unsent, not_ready, expected) in [
+        (Unsent::Starting, "", Unknown),
+        (Unsent::Starting, "n2", Invalid),
+        (Unsent::Unreachable, "", Invalid),
+    ] {
+        let mut failed = read(1, 9_020, 40_000, Kind::Fail);
+        failed[1].error = Some(Value::str(&unsent.error("n2", "no answer")));
+        let ready = note(9_010, READY_NOTE, &[(NOT_READY_FIELD, not_ready)]);
+        assert_eq!(check(checker(true), &[kill(true), final_reads(ready), failed]).validity, expected);
+    }
+}
+
+#[test]
+fn writes_that_never_succeeded_need_not_recover() {
+    for (ended, expected) in [(Kind::Fail, Unknown), (Kind::Ok, Invalid)] {
+        let write = call(0, "write", 1, 2, ended).map(|event| Event { value: Value::Int(1), ..event });
+        let delete = call(0, "write", 3, 4, Kind::Ok).map(|event| Event { value: Value::Nil, ..event });
+        let events = [write.to_vec(), delete.to_vec(), answered(), refused("n1", "38000000000", "too large")];
+        assert_eq!(probed(&events).0, [Unknown, expected]);
+    }
+}
+
+#[test]
+fn a_node_may_stop_after_a_disk_error_until_it_is_restarted() {
+    let disk_error = |node: &str| {
+        let fault =
+            Fault::Disk { nodes: Target::Primaries, ailment: elenchus_core::fault::DiskFault::Failing };
+        let proof =
+            Ok(Proof { nodes: vec![NodeId::new(node)], links: vec![], hit: true, text: "EIO".into() });
+        let injected = elenchus_core::fault_log::encode_injected(FaultId(1), "disk", &proof);
+        let entries = [
+            encode_inject(FaultId(1), &fault),
+            injected,
+            encode_heal(FaultId(1), "disk"),
+            encode_healed(FaultId(1), "disk", &proof),
+        ];
+        Vec::from_iter((1..).zip(entries).map(|(at, entry)| entry.into_event(Time(at * 100 * MS))))
+    };
+    let validity =
+        |events| check(checker(true), &[events, final_reads(read(1, 9_020, 40_000, Kind::Fail))]).validity;
+    assert_eq!(validity(disk_error("n2")), Unknown);
+    assert_eq!(validity(disk_error("n1")), Invalid, "n2 had no disk error");
+    assert_eq!(validity([disk_error("n2"), note(500, "exit", &[("node", "n2")])].concat()), Invalid);
 }

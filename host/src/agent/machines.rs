@@ -323,11 +323,16 @@ async fn connect(
 /// so that it works when it is needed.
 async fn renew(client: Rc<RpcClient>, lease: Duration) {
     let pause = (lease / 6).min(Duration::from_secs(5));
+    let mut renewed = tokio::time::Instant::now();
     loop {
         tokio::time::sleep(pause).await;
         let limit = lease / 3;
+        let (work, heal) = tokio::join!(client.ping(Purpose::Work, limit), client.ping(Purpose::Heal, limit));
         // A request that needs the connection reports the error.
-        let _ = tokio::join!(client.ping(Purpose::Work, limit), client.ping(Purpose::Heal, limit));
+        if work.or(heal).is_ok() {
+            renewed = tokio::time::Instant::now();
+        }
+        client.has_expired.set(renewed.elapsed() > lease);
     }
 }
 
@@ -401,6 +406,12 @@ impl Machines for AgentMachines {
             }
             Ok(())
         })
+    }
+
+    fn lost(&self) -> Option<String> {
+        let (node, host) = self.hosts.iter().find(|(_, host)| host.client.has_expired.get())?;
+        let lease = Duration::from_millis(host.hello.lease_ms);
+        Some(format!("the agent on {node} was unreachable for {lease:?}, after which it kills its nodes"))
     }
 
     fn exits(&self) -> Option<Exits> {

@@ -53,6 +53,8 @@ pub(super) struct RpcClient {
     session: String,
     connections: [Slot; 2],
     last_id: Cell<u64>,
+    /// Whether the agent's lease has expired. It has ended then, so no request waits for it.
+    pub has_expired: Cell<bool>,
     hello: RefCell<Option<Hello>>,
     exits: Rc<ExitNotifications>,
 }
@@ -87,6 +89,7 @@ impl RpcClient {
             session,
             connections: [slot(work), slot(heal)],
             last_id: Cell::new(0),
+            has_expired: Cell::new(false),
             hello: RefCell::default(),
             exits: Rc::new(ExitNotifications { last: Cell::new(0), exits }),
         }
@@ -110,6 +113,9 @@ impl RpcClient {
         purpose: Purpose,
         limit: Duration,
     ) -> Result<Result<Answer, String>, String> {
+        if self.has_expired.get() {
+            return Err("its lease has expired".into());
+        }
         let id = self.next_id();
         let text = encode(&NumberedRequest { id, request });
         log::trace!("{}: sending request {id} to the agent", self.node());

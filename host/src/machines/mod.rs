@@ -58,6 +58,11 @@ pub trait Machines {
     /// The exits of nodes as they happen; returned only once.
     fn exits(&self) -> Option<Exits>;
 
+    /// Why a machine's nodes are gone for the rest of the trial, if they are.
+    fn lost(&self) -> Option<String> {
+        None
+    }
+
     /// Marks all data that the nodes have written during startup as synced, as it would be after some time.
     fn settle(&self) -> LocalFuture<'_, Result<(), Cause>> {
         Box::pin(async { Ok(()) })

@@ -21,7 +21,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-const CHECKER: &str = "log-patterns";
+pub(super) const CHECKER: &str = "log-patterns";
 const CLASS: &str = "log-pattern";
 
 /// How many matches are listed. Each is the first of one pattern in one file.

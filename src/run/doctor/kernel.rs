@@ -85,6 +85,16 @@ const PROBES: &[Probe] = &[
         remedy: "x86_64 or aarch64, a vDSO, and ptrace as above",
     },
     Probe {
+        what: "open files",
+        ask: || match crate::files::open_files::raise_limit() {
+            Ok(limit @ 8_192..) => Availability::Yes(format!("up to {limit} per process")),
+            Ok(limit) => Availability::No(format!("the hard limit is only {limit}")),
+            Err(error) => Availability::No(error.to_string()),
+        },
+        lost: "disk faults on servers with many files, such as PostgreSQL",
+        remedy: "raise `ulimit -Hn`, or LimitNOFILE= of the systemd unit",
+    },
+    Probe {
         what: "FUSE",
         ask: || disk::probe().into(),
         lost: "the `power` and `disk` faults",

@@ -5,6 +5,7 @@ use crate::files::{self, EARLY_VIOLATION, file};
 use crate::run::context::Trial;
 use crate::run::early;
 use crate::run::headroom::Headroom;
+use crate::run::mishap::Mishap;
 use crate::terminal;
 use elenchus_core::fault_log::encode_note;
 use elenchus_core::time::Time;
@@ -58,6 +59,9 @@ impl<'t> Alarm<'t> {
         }
         if let Some(why) = self.headroom.shortage(log.events()) {
             early_end.get_or_init(|| format!("the trial stopped after {seconds:.0} s, because {why}"));
+            if !plan.testbed().can().virtual_time {
+                log.entry(now, &encode_note(&Mishap::Shortage.note(why)));
+            }
         }
         Ok(early_end.get().is_some())
     }

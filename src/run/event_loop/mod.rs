@@ -21,6 +21,7 @@ pub(super) use log::stored_error;
 pub use log::{Log, Pages};
 pub(super) use retries::ReadRetries;
 
+use crate::run::mishap::Mishap;
 use elenchus_core::access::Access;
 use elenchus_core::fault::{FaultId, Proof};
 use elenchus_core::fault_log;
@@ -31,6 +32,7 @@ use elenchus_core::process::{Process, Slot};
 use elenchus_core::random::Seed;
 use elenchus_core::time::Time;
 use elenchus_core::workload::Vocabulary;
+use elenchus_core::world::READY_NOTE;
 use elenchus_core::world::{Note, Wake, World};
 use elenchus_nemeses::Definition;
 use elenchus_nemeses::scenario::LOG_NOTE;
@@ -116,6 +118,8 @@ pub struct Runner<'t, V: Vocabulary + ?Sized> {
     records: bool,
     /// Whether the user interrupted the trial while faults were healed. The next phase then ends at once.
     is_interrupted: bool,
+    /// Why the trial cannot go on, if a host is lost. That interrupts it like Ctrl-C.
+    pub(super) lost_host: Option<String>,
 }
 
 /// An operation that has not ended.
@@ -178,6 +182,7 @@ impl<'t, V: Vocabulary + ?Sized> Runner<'t, V> {
             refused: Vec::new(),
             records: true,
             is_interrupted: false,
+            lost_host: None,
         }
     }
 
@@ -318,6 +323,19 @@ impl<'t, V: Vocabulary + ?Sized> Runner<'t, V> {
             self.act();
         }
         Ok(())
+    }
+
+    /// Waits until the healed nodes are ready and their clients are open, for as long as their first start could take.
+    pub(super) fn await_readiness(&mut self) -> Result<(), EventLoopError> {
+        let mut is_waiting = self.world.await_readiness();
+        while is_waiting && !self.is_interrupted {
+            let now = self.world.now();
+            self.observer.tick(now);
+            let wake = self.world.wait(Some(now + TICK));
+            is_waiting = !matches!(&wake, Wake::Noted(note) if note.f == READY_NOTE);
+            self.is_interrupted |= self.handle(wake, &mut Nothing)?;
+        }
+        self.log.flush().map_err(EventLoopError::Log)
     }
 
     /// Records a note, such as the beginning of the final phase.
@@ -467,6 +485,11 @@ impl<'t, V: Vocabulary + ?Sized> Runner<'t, V> {
         match wake {
             Wake::Timeout => {}
             Wake::Interrupted => return Ok(true),
+            Wake::Noted(note) if Mishap::of_note(note.f) == Some(Mishap::LostHost) => {
+                self.log.entry(now, &fault_log::encode_note(&note));
+                self.lost_host = note.fields.into_iter().next().map(|(_, why)| why);
+                return Ok(true);
+            }
             Wake::Noted(note) => {
                 self.cx.cues.recoveries += u64::from(matches!(note.f, "leader" | "restart"));
                 if self.schedule.as_mut().map_or(note.f != LOG_NOTE, |schedule| schedule.noted(&note, now)) {

@@ -3,9 +3,11 @@
 //! A connection that takes longer to open than an operation may last is opened all the same, and used by the next
 //! process of the slot. Otherwise a client that starts slowly would never be ready.
 
+use crate::plan::TrialSpec;
 use elenchus_core::client::{Client, Connector};
 use elenchus_core::outcome::Outcome;
 use elenchus_core::process::{NodeId, Process, Slot};
+use elenchus_core::unsent::Unsent;
 use elenchus_core::workload::Workload;
 use elenchus_core::world::Wake;
 use std::cell::Cell;
@@ -13,6 +15,7 @@ use std::rc::Rc;
 use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
+use tokio::sync::oneshot;
 use tokio::task::{JoinHandle, LocalSet};
 
 /// The pause after a first connection that failed; it doubles with each further failure…
@@ -27,8 +30,30 @@ pub struct Clients<W: Workload + ?Sized> {
 
 /// The event loop's end of one slot's task.
 struct ClientHandle<O> {
-    orders: UnboundedSender<(Process, O)>,
+    orders: UnboundedSender<Order<O>>,
     given_up: Rc<GivenUp>,
+}
+
+enum Order<O> {
+    Perform(Process, O),
+    /// Open a connection unless there is one, and report the result. Dropping the receiver ends the wait.
+    Open(Patience, oneshot::Sender<Result<(), String>>),
+}
+
+/// How long an operation waits for its connection, and what it means if there is none by then.
+#[derive(Clone, Copy)]
+pub(super) struct Patience {
+    limit: Duration,
+    unsent: Unsent,
+}
+
+impl Patience {
+    /// A little less than the operation's timeout, after which it would be indeterminate although nothing was sent.
+    pub fn of(plan: &TrialSpec) -> Patience {
+        let is_program = plan.cluster.as_ref().is_some_and(|cluster| cluster.client.program().is_some());
+        let unsent = if is_program { Unsent::Starting } else { Unsent::Unreachable };
+        Patience { limit: plan.timeout.0.mul_f64(0.9), unsent }
+    }
 }
 
 /// The latest process of a slot that was given up; processes of one slot only ever increase.
@@ -58,6 +83,10 @@ impl<W: Workload + ?Sized> Clients<W> {
                 connector: connector.clone(),
                 connection: None,
                 opening: None,
+                opened: None,
+                next_process: Process(i),
+                concurrency,
+                patience: Patience { limit: Duration::MAX, unsent: Unsent::Unreachable },
                 backoff: BACKOFF_MIN,
             };
             tasks.spawn_local(task.serve(inbox, given_up.clone(), wake.clone()));
@@ -69,7 +98,17 @@ impl<W: Workload + ?Sized> Clients<W> {
     /// Sends an operation to its slot's task.
     pub fn invoke(&self, slot: Slot, process: Process, op: W::Op) {
         // A task ends only with the runtime. An operation that is sent to none times out and is in doubt.
-        let _ = self.slots[slot.0 as usize].orders.send((process, op));
+        let _ = self.slots[slot.0 as usize].orders.send(Order::Perform(process, op));
+    }
+
+    /// Opens a connection in each slot that has none, and returns the result of each slot.
+    pub(super) async fn open(&self, patience: Patience) -> Vec<Result<(), String>> {
+        let open = async |slot: &ClientHandle<W::Op>| {
+            let (result, opened) = oneshot::channel();
+            let _ = slot.orders.send(Order::Open(patience, result));
+            opened.await.unwrap_or_else(|_| Err("the client has panicked".into()))
+        };
+        futures_util::future::join_all(self.slots.iter().map(open)).await
     }
 
     /// Makes the task give up the operation and the connection of this process.
@@ -99,29 +138,45 @@ struct ClientTask<W: Workload + ?Sized> {
     /// The connection that is being opened, by a task of its own: it goes on while the slot has no operation, and
     /// holds up no other client. Nothing was sent on it, so that any process of the slot can use it.
     opening: Option<JoinHandle<Result<Box<dyn Client>, String>>>,
+    /// The same connection once it is open, until an operation takes it.
+    opened: Option<Box<dyn Client>>,
+    /// The process of the slot's next operation.
+    next_process: Process,
+    concurrency: u32,
+    patience: Patience,
     backoff: Duration,
 }
 
 impl<W: Workload + ?Sized> ClientTask<W> {
     async fn serve(
         mut self,
-        mut inbox: UnboundedReceiver<(Process, W::Op)>,
+        mut inbox: UnboundedReceiver<Order<W::Op>>,
         given_up: Rc<GivenUp>,
         wake: UnboundedSender<Wake<W::Ret>>,
     ) {
-        while let Some((process, op)) = inbox.recv().await {
+        while let Some(order) = inbox.recv().await {
+            let (process, op) = match order {
+                Order::Perform(process, op) => (process, op),
+                Order::Open(patience, mut result) => {
+                    self.patience = patience;
+                    tokio::select! {
+                        opened = self.open() => drop(result.send(opened)),
+                        () = result.closed() => {}
+                    }
+                    continue;
+                }
+            };
+            self.next_process = process;
             let outcome = tokio::select! {
                 biased;
                 outcome = self.perform(process, &op) => Some(outcome),
                 () = given_up.reached(process) => None,
             };
-            let Some(outcome) = outcome else {
+            if outcome.as_ref().is_none_or(Outcome::is_info) {
                 self.connection = None;
-                continue;
-            };
-            if outcome.is_info() {
-                self.connection = None;
+                self.next_process = Process(process.0.saturating_add(self.concurrency));
             }
+            let Some(outcome) = outcome else { continue };
             if wake.send(Wake::Done(self.slot, process, outcome)).is_err() {
                 return;
             }
@@ -131,16 +186,12 @@ impl<W: Workload + ?Sized> ClientTask<W> {
     async fn perform(&mut self, process: Process, op: &W::Op) -> Outcome<W::Ret> {
         if self.connection.as_ref().is_none_or(|(owner, _)| *owner != process) {
             self.connection = None;
-            let opening = match self.opening.take() {
-                Some(opening) => opening,
-                None => tokio::task::spawn_local(self.connect(process)),
-            };
-            // It stays in its place while it is awaited, since this operation may be given up before.
-            let opened = self.opening.insert(opening).await;
-            self.opening = None;
-            match opened.unwrap_or_else(|error| Err(format!("no connection to {}: {error}", self.node))) {
-                Ok(client) => self.connection = Some((process, client)),
-                Err(why) => return self.unreachable(why).await,
+            let Patience { limit, unsent } = self.patience;
+            let began = tokio::time::Instant::now();
+            match tokio::time::timeout(limit, self.open()).await {
+                Ok(Ok(())) => self.connection = self.opened.take().map(|client| (process, client)),
+                Ok(Err(why)) => return self.unreachable(why, limit.saturating_sub(began.elapsed())).await,
+                Err(_) => return Outcome::not_done(unsent.error(&self.node, "the client is still opening")),
             }
         }
         self.backoff = BACKOFF_MIN;
@@ -148,23 +199,41 @@ impl<W: Workload + ?Sized> ClientTask<W> {
         self.workload.call(client.as_mut(), op).await
     }
 
+    /// Waits until the slot has a connection.
+    async fn open(&mut self) -> Result<(), String> {
+        if self.connection.is_some() || self.opened.is_some() {
+            return Ok(());
+        }
+        let opening = match self.opening.take() {
+            Some(opening) => opening,
+            None => tokio::task::spawn_local(self.connect(self.next_process)),
+        };
+        // It stays in its place while it is awaited, since the wait may be given up.
+        let opened = self.opening.insert(opening).await;
+        self.opening = None;
+        self.opened = Some(opened.map_err(|error| Unsent::Unreachable.error(&self.node, error))??);
+        Ok(())
+    }
+
     fn connect(&self, process: Process) -> impl Future<Output = Result<Box<dyn Client>, String>> + 'static {
         let (connector, node) = (self.connector.clone(), self.node.clone());
+        let unsent = self.patience.unsent;
         async move {
             log::debug!("process {}: connecting to {node}", process.0);
             let limit = connector.connect_limit();
             match tokio::time::timeout(limit, connector.connect(&node, process)).await {
                 Ok(Ok(client)) => Ok(client),
-                Ok(Err(cause)) => Err(format!("no connection to {node}: {cause}")),
-                Err(_) => Err(format!("no connection to {node} within {limit:?}")),
+                Ok(Err(cause)) if Unsent::of_error(&cause.0).is_some() => Err(cause.to_string()),
+                Ok(Err(cause)) => Err(Unsent::Unreachable.error(node, cause)),
+                Err(_) => Err(unsent.error(node, format!("timed out after {limit:?}"))),
             }
         }
     }
 
     /// The operation was certainly not done, since nothing was sent. The pause limits the load on a dead node.
-    async fn unreachable(&mut self, why: String) -> Outcome<W::Ret> {
+    async fn unreachable(&mut self, why: String, time_left: Duration) -> Outcome<W::Ret> {
         log::debug!("no connection to {}; waiting for {:?}", self.node, self.backoff);
-        tokio::time::sleep(self.backoff).await;
+        tokio::time::sleep(self.backoff.min(time_left)).await;
         self.backoff = (self.backoff * 2).min(BACKOFF_MAX);
         Outcome::not_done(why)
     }

@@ -2,6 +2,7 @@
 
 pub(super) mod crash_points;
 mod exits;
+mod ready;
 
 use super::leaders;
 use super::restart::{Change, Restarts};
@@ -53,7 +54,8 @@ pub struct LiveCluster {
     pub(super) probed: Vec<NodeId>,
     pub(super) awaited_lines: Option<Rc<AwaitedLines>>,
     system: Rc<dyn System>,
-    machines: Rc<dyn Machines>,
+    pub(super) machines: Rc<dyn Machines>,
+    ready_lines: BTreeMap<NodeId, ready::ReadyLine>,
     private_tmp: BTreeMap<NodeId, local::PrivateTmp>,
     restarts: Restarts,
     commands: OnceCell<CommandFaults>,
@@ -99,6 +101,7 @@ impl LiveCluster {
             system,
             machines,
             restarts: Restarts::of(plan),
+            ready_lines: ready::ReadyLine::of_instances(plan),
             commands: OnceCell::new(),
             proxy: None,
             earlier_logs: None,
@@ -245,10 +248,14 @@ impl LiveCluster {
 
     /// Does this to the node's processes, and keeps which these were.
     async fn act_on_processes(&self, node: &NodeId, action: NodeAction) -> Result<NodeEffect, Cause> {
-        let change = if action.ends_processes() { Change::Kill } else { Change::Pause };
+        let ends_processes = action.ends_processes();
+        let change = if ends_processes { Change::Kill } else { Change::Pause };
         let _no_restart = self.restarts.begin(node, change).await;
         self.affected.borrow_mut().remove(node);
         let effect = self.machines.act(node, action).await?;
+        if ends_processes {
+            self.outdate_output(node);
+        }
         if let NodeEffect::Processes(Some(processes)) | NodeEffect::Lost { processes: Some(processes), .. } =
             &effect
         {

@@ -8,6 +8,7 @@ mod clients;
 mod cluster;
 mod disks;
 pub(super) mod leaders;
+mod readiness;
 mod restart;
 mod watch;
 
@@ -21,6 +22,7 @@ pub use elenchus_host::machines::{
 
 pub(super) use watch::last_lines;
 
+use crate::plan::TrialSpec;
 use clients::Clients;
 use elenchus_core::LocalFuture;
 use elenchus_core::client::Connector;
@@ -33,6 +35,7 @@ use elenchus_core::time::Time;
 use elenchus_core::workload::Workload;
 use elenchus_core::world::{Wake, World};
 use elenchus_nemeses::Nemesis;
+use readiness::Readiness;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Instant;
@@ -45,7 +48,9 @@ pub struct LiveWorld<W: Workload + ?Sized> {
     runtime: Runtime,
     tasks: LocalSet,
     began: Instant,
-    clients: Clients<W>,
+    clients: Rc<Clients<W>>,
+    readiness: Option<Rc<Readiness<W>>>,
+    cluster: Option<Rc<LiveCluster>>,
     wakes: UnboundedReceiver<Wake<W::Ret>>,
     wake: UnboundedSender<Wake<W::Ret>>,
     nemesis: Option<(Rc<Nemesis>, Rc<dyn Cluster>)>,
@@ -78,7 +83,9 @@ impl<W: Workload + ?Sized> LiveWorld<W> {
             runtime,
             tasks,
             began: Instant::now(),
-            clients,
+            clients: Rc::new(clients),
+            readiness: None,
+            cluster: None,
             wakes,
             wake,
             nemesis: None,
@@ -99,7 +106,14 @@ impl<W: Workload + ?Sized> LiveWorld<W> {
             }
         }
         cluster.record_exits(self.recorder());
+        self.tasks.spawn_local(watch::hosts(cluster.clone(), self.recorder()));
+        self.cluster = Some(cluster.clone());
         self.nemesis = Some((Rc::new(Nemesis::of(&*cluster).restarting(cluster.fault_restarts())), cluster));
+    }
+
+    /// What opens the clients before the main phase. The world then does the same before the final one.
+    pub(super) fn readiness(&mut self, plan: &TrialSpec) -> Rc<Readiness<W>> {
+        self.readiness.insert(Rc::new(Readiness::new(self.clients.clone(), plan))).clone()
     }
 
     /// Records in a trial's directory when its local nodes wrote their log lines. The report can do without that.
@@ -218,6 +232,14 @@ impl<W: Workload + ?Sized> World<W::Op, W::Ret> for LiveWorld<W> {
             log_fault(id, "healed", &proof);
             let _ = wake.send(Wake::Healed(id, proof));
         });
+    }
+
+    fn await_readiness(&mut self) -> bool {
+        let Some(readiness) = self.readiness.clone() else { return false };
+        let cluster = self.cluster.clone();
+        let record = self.recorder();
+        self.tasks.spawn_local(async move { record(readiness.after_healing(cluster.as_deref()).await) });
+        true
     }
 
     fn wait(&mut self, until: Option<Time>) -> Wake<W::Ret> {

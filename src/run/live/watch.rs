@@ -2,6 +2,7 @@
 
 use super::cluster::LiveCluster;
 use crate::run::log_lines::AwaitedLines;
+use crate::run::mishap::Mishap;
 use elenchus_core::cluster::Cluster;
 use elenchus_core::process::NodeId;
 use elenchus_core::world::Note;
@@ -29,6 +30,16 @@ pub async fn leadership(cluster: Rc<LiveCluster>, instance: NodeId) {
     loop {
         cluster.observe_leadership(&instance).await;
         tokio::time::sleep(INTERVAL).await;
+    }
+}
+
+/// Reports the first host that is lost.
+pub async fn hosts(cluster: Rc<LiveCluster>, record: RecordNote) {
+    loop {
+        match cluster.machines.lost() {
+            Some(why) => return record(Mishap::LostHost.note(why)),
+            None => tokio::time::sleep(INTERVAL).await,
+        }
     }
 }
 
@@ -77,7 +88,10 @@ pub struct Leaders {
 impl Leaders {
     /// Records leaders from now on, beginning with the current one.
     pub fn start_recording(&self, record: RecordNote) {
-        self.terms.borrow_mut().clear();
+        // Its next answer may come too late, if the probe is slow and the first fault is early.
+        for (node, term) in self.terms.borrow().iter() {
+            record(leader_note(node, *term));
+        }
         *self.record.borrow_mut() = Some(record);
     }
 
@@ -89,16 +103,15 @@ impl Leaders {
 
     /// Handles the answer of a node that is the leader.
     pub fn record_leader(&self, node: &NodeId, term: u64) {
-        let record = self.record.borrow();
-        if let Some(record) = record.as_ref()
-            && self.terms.borrow_mut().insert(node.clone(), term) != Some(term)
-        {
-            record(Note {
-                f: "leader",
-                fields: vec![("node", node.to_string()), ("term", term.to_string())],
-            });
+        let is_new = self.terms.borrow_mut().insert(node.clone(), term) != Some(term);
+        if let Some(record) = self.record.borrow().as_ref().filter(|_| is_new) {
+            record(leader_note(node, term));
         }
     }
+}
+
+fn leader_note(node: &NodeId, term: u64) -> Note {
+    Note { f: "leader", fields: vec![("node", node.to_string()), ("term", term.to_string())] }
 }
 
 /// Records notes; those from before the history begins are kept until it does.
@@ -170,4 +183,22 @@ pub fn last_lines(path: &Path) -> Option<String> {
     let lines: Vec<&str> = text.lines().map(str::trim_end).filter(|line| !line.is_empty()).collect();
     let last = &lines[lines.len().saturating_sub(LINES_MAX)..];
     (!last.is_empty()).then(|| last.join("\n"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_leader_found_during_the_start_is_recorded_at_once() {
+        let leaders = Leaders::default();
+        let node = NodeId::new("n2");
+        leaders.record_leader(&node, 7);
+        let notes = Rc::new(RefCell::new(Vec::new()));
+        let recorded = notes.clone();
+        leaders.start_recording(Box::new(move |note: Note| recorded.borrow_mut().push(note.fields)));
+        assert_eq!(*notes.borrow(), [leader_note(&node, 7).fields]);
+        leaders.record_leader(&node, 7);
+        assert_eq!(notes.borrow().len(), 1);
+    }
 }

@@ -141,10 +141,10 @@ fn trial(after_main: fn(u32, u64) -> State) -> (Vec<(String, Validity)>, String)
         Store { after_main, workload: workload.clone(), node, now: Time::ZERO, wakes: VecDeque::new() };
     let (pages, mut silent) = (Pages::default(), Silent);
     let log = Log::kept(&pages, &Header::default());
-    let runner = Runner::new(&*workload, &mut store, &mut silent, log, 2, limits(&plan));
+    let mut runner = Runner::new(&*workload, &mut store, &mut silent, log, 2, limits(&plan));
     let main =
         workload.generator(&shape(&plan)).delay(Duration::from_millis(10)).time_limit(plan.time_limit.0);
-    drive_to_end(runner, main.boxed(), &*workload, &plan, "t").expect("the trial runs");
+    drive_to_end(&mut runner, main.boxed(), &*workload, &plan, "t").expect("the trial runs");
     let history = jsonl::read(&pages.take()).expect("a history").history;
     let trial = RecordedTrial::of("".as_ref(), plan, history);
     let checkers = workload

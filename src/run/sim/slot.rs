@@ -5,6 +5,7 @@ use elenchus_core::LocalFuture;
 use elenchus_core::client::{Client, Connector};
 use elenchus_core::outcome::Outcome;
 use elenchus_core::process::{NodeId, Process};
+use elenchus_core::unsent::Unsent;
 use elenchus_core::workload::Workload;
 use elenchus_systems::simulated::{Simulated, SimulatedConnector};
 use std::rc::Rc;
@@ -175,7 +176,7 @@ async fn perform<W: Workload + ?Sized>(
                 // reach a dead node.
                 simulated.sleep(session.backoff).await;
                 session.backoff = (session.backoff * 2).min(BACKOFF_MAX);
-                return (session, Outcome::not_done(format!("no connection to {node}: {why}")));
+                return (session, Outcome::not_done(Unsent::Unreachable.error(node, why)));
             }
         }
     }

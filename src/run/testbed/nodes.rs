@@ -3,10 +3,10 @@
 use super::described::{check_bucket, set_up_sql, spare_other_data};
 use crate::run::any_workload::AnyWorkload;
 use crate::run::commands::CommandFaults;
-use crate::run::context::Trial;
+use crate::run::context::{SetupLog, Trial};
 use crate::run::interrupt::Stop;
 use crate::run::live::{LiveCluster, LiveWorld};
-use crate::run::startup::{PREPARING, prepare, start_nodes, with_exits, within_limit};
+use crate::run::startup::{PREPARING, prepare, start_nodes, while_alive, with_exits, within_limit};
 use crate::run::{Failed, shutdown};
 use elenchus_core::client::Connector;
 use elenchus_core::system::System;
@@ -39,20 +39,28 @@ impl Nodes {
                 CommandFaults::new(plan, system.clone(), undo.clone()).map_err(Failed::Setup)?,
             );
         }
+        let prepare_workload = async |setup: &mut SetupLog| {
+            if let Some(described) = described.as_deref().filter(|_| plan.testbed().can().shared) {
+                spare_other_data(described, plan).await?;
+            }
+            if let Some(described) = described {
+                check_bucket(described, plan).await?;
+            }
+            set_up_sql(sql.as_deref(), setup).await?;
+            setup.line(PREPARING);
+            prepare(&**workload, &**connector, plan, tokio::time::sleep).await
+        };
+        let readiness = world.readiness(plan);
         let is_started = world.block_on(async {
-            let started = within_limit(plan, setup, async |setup| {
-                start_nodes(cluster, &**system, described.as_deref(), plan, setup).await?;
-                if let Some(described) = described.as_deref().filter(|_| plan.testbed().can().shared) {
-                    spare_other_data(described, plan).await?;
-                }
-                if let Some(described) = described {
-                    check_bucket(described, plan).await?;
-                }
-                set_up_sql(sql.as_deref(), setup).await?;
-                setup.line(PREPARING);
-                prepare(&**workload, &**connector, plan, tokio::time::sleep).await?;
-                machines.settle().await.map_err(|why| Failed::Setup(why.to_string()))
-            });
+            let started = async {
+                within_limit(plan, setup, async |setup| {
+                    start_nodes(cluster, &**system, described.as_deref(), plan, setup, prepare_workload)
+                        .await?;
+                    machines.settle().await.map_err(|why| Failed::Setup(why.to_string()))
+                })
+                .await?;
+                while_alive(cluster, readiness.open_clients(setup)).await
+            };
             tokio::select! {
                 started = started => match started {
                     Ok(()) => Ok(true),

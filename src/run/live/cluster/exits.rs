@@ -29,6 +29,7 @@ impl LiveCluster {
                 }
                 let status = status.to_string();
                 log::info!("{node} {status}");
+                cluster.outdate_output(&node);
                 cluster.dead.borrow_mut().insert(node.clone(), status.clone());
                 if cluster.is_restarted(&node) {
                     tokio::task::spawn_local(cluster.clone().restart(node.clone()));

@@ -15,7 +15,7 @@ use super::{NOTHING_LEFT, RunningTestbed, described, listen, ready_or_stopped, r
 use crate::run::Failed;
 use crate::run::any_workload::AnyWorkload;
 use crate::run::commands::CommandFaults;
-use crate::run::context::{Isolation, Trial};
+use crate::run::context::{Isolation, SetupLog, Trial};
 use crate::run::live::{LiveCluster, LiveWorld};
 use crate::run::shutdown::Collector;
 use crate::run::startup::{PREPARING, SystemConnector, await_nodes, prepare, within_limit};
@@ -59,14 +59,21 @@ impl RunningTestbed for External {
         let world =
             LiveWorld::new(runtime, workload.clone(), connector.clone(), &plan.nodes, plan.concurrency);
         let (world, _) = self.started.insert((world, listening));
-        let ready = within_limit(plan, setup, async |setup| {
-            await_nodes(&system, plan, setup).await?;
+        let prepare_workload = async |setup: &mut SetupLog| {
             described::spare_other_data(&described, plan).await?;
             described::check_bucket(&described, plan).await?;
             described::set_up_sql(sql.as_deref(), setup).await?;
             setup.line(PREPARING);
             prepare(&**workload, &*connector, plan, tokio::time::sleep).await
-        });
+        };
+        let readiness = world.readiness(plan);
+        let ready = async {
+            within_limit(plan, setup, async |setup| {
+                await_nodes(&system, plan, setup, prepare_workload).await
+            })
+            .await?;
+            readiness.open_clients(setup).await
+        };
         let is_ready = ready_or_stopped(world, stop, ready)?;
         if is_ready && plan.has_faults() {
             let machines = Rc::new(machines);

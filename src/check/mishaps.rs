@@ -1,0 +1,74 @@
+//! Keeps a system from being blamed for what its testbed lacked: disk space, memory, open files or a host.
+
+use crate::files::logs::Lines;
+use crate::files::{self, file};
+use crate::plan::TrialSpec;
+use crate::run::mishap::Mishap;
+use elenchus_core::fault_log;
+use elenchus_core::history::History;
+use elenchus_core::verdict::{Validity, Verdict};
+use elenchus_nemeses::FaultName;
+use std::path::Path;
+
+/// The checkers that expect the nodes to keep working. No shortage excuses a wrong answer.
+const OF_LIVENESS: [&str; 5] =
+    ["recovery", "progress", "convergence", "crashes", super::log_patterns::CHECKER];
+
+/// The C library's text for an error, in lower case, and what to do about it.
+type Shortage = (&'static str, &'static str);
+
+const OPEN_FILES: Shortage = ("too many open files", "raise `ulimit -n`");
+const DISK_SPACE: [Shortage; 2] = [
+    ("no space left on device", "free some, or choose another --store"),
+    ("disk quota exceeded", "raise it, or choose another --store"),
+];
+
+/// Changes those verdicts from `invalid` to `unknown` if the testbed let the nodes down.
+pub(super) fn discount(folder: &Path, plan: &TrialSpec, verdicts: &mut [Verdict]) {
+    let is_doubtful =
+        |it: &Verdict| it.validity == Validity::Invalid && OF_LIVENESS.contains(&it.checker.as_str());
+    if plan.testbed().can().virtual_time || !verdicts.iter().any(is_doubtful) {
+        return;
+    }
+    // The checkers have read the same file, and reported any error.
+    let Ok(read) = files::read_history(&folder.join(file::HISTORY)) else { return };
+    let Some(reason) = noted(&read.history).or_else(|| reported(folder, plan, &read.history)) else { return };
+    for verdict in verdicts.iter_mut().filter(|verdict| is_doubtful(verdict)) {
+        verdict.validity = Validity::Unknown;
+        verdict.why = format!("not proven, because {reason}: {}", verdict.why);
+    }
+}
+
+/// What the controller has noticed itself.
+fn noted(history: &History) -> Option<String> {
+    let notes = fault_log::notes(history);
+    let note = notes.iter().find(|note| Mishap::of_note(&note.f).is_some())?;
+    note.field("why").map(str::to_owned)
+}
+
+/// A shortage that a node or a client has reported, and that no fault was meant to cause. The controller sees neither
+/// the disks of hosts, nor a large allocation that fails.
+fn reported(folder: &Path, plan: &TrialSpec, history: &History) -> Option<String> {
+    let spans = fault_log::spans(history);
+    let may_fill_disk =
+        |fault: &str| fault == FaultName::Disk.as_str() || plan.command_faults.contains_key(fault);
+    let mut shortages = vec![OPEN_FILES];
+    if !spans.iter().any(|span| may_fill_disk(&span.fault)) {
+        shortages.extend(DISK_SPACE);
+    }
+    let search = |who: &str, path: &Path| {
+        let mut lines = Lines::open(path).ok()?;
+        while let Some(piece) = lines.next_piece().ok()? {
+            let line = piece.text.to_ascii_lowercase();
+            if let Some((error, advice)) = shortages.iter().find(|(error, _)| line.contains(error)) {
+                return Some(format!("{who} got the error `{error}` ({advice})"));
+            }
+        }
+        None
+    };
+    let in_logs = plan.instances().into_iter().find_map(|instance| {
+        let logs = std::fs::read_dir(folder.join(file::LOGS).join(instance.as_str())).ok()?;
+        logs.flatten().find_map(|log| search(instance.as_str(), &log.path()))
+    });
+    in_logs.or_else(|| search("a client", &folder.join(file::HISTORY)))
+}

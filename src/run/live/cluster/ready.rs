@@ -1,0 +1,69 @@
+//! Waits until instances are ready again after their faults.
+
+use super::{LiveCluster, READY_PAUSE};
+use crate::plan::TrialSpec;
+use elenchus_core::process::NodeId;
+use elenchus_systems::described::description::Ready;
+use std::cell::Cell;
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::{self, BufRead, BufReader, Seek, SeekFrom};
+use std::path::Path;
+use std::time::Duration;
+
+/// The text that an instance prints when it is ready. Its probe also finds that of an earlier start.
+pub(super) struct ReadyLine {
+    text: String,
+    /// The size of the output when the instance last ended.
+    since: Cell<u64>,
+}
+
+impl ReadyLine {
+    pub fn of_instances(plan: &TrialSpec) -> BTreeMap<NodeId, ReadyLine> {
+        let line = |instance: NodeId| match plan.cluster.as_ref()?.settings_of(&instance).ready {
+            Ready::Log(text) => Some((instance, ReadyLine { text, since: Cell::new(0) })),
+            _ => None,
+        };
+        plan.instances().into_iter().filter_map(line).collect()
+    }
+
+    fn is_in(&self, output: &Path) -> io::Result<bool> {
+        let mut output = File::open(output)?;
+        output.seek(SeekFrom::Start(self.since.get()))?;
+        let mut lines = BufReader::new(output).split(b'\n').map_while(Result::ok);
+        Ok(lines.any(|line| String::from_utf8_lossy(&line).contains(&self.text)))
+    }
+}
+
+impl LiveCluster {
+    /// Notes that the output so far is that of a process which has ended.
+    pub(super) fn outdate_output(&self, instance: &NodeId) {
+        if let Some(line) = self.ready_lines.get(instance) {
+            line.since.set(self.log(instance).metadata().map_or(0, |output| output.len()));
+        }
+    }
+
+    /// Waits until each instance is ready or has ended for good. Returns the nodes that are not ready by then.
+    pub(in crate::run) async fn await_restarts(&self, limit: Duration) -> Vec<NodeId> {
+        let if_not_ready = async |instance: &NodeId| {
+            let is_ready = tokio::time::timeout(limit, self.becomes_ready(instance)).await;
+            (is_ready != Ok(true)).then(|| instance.node())
+        };
+        let nodes = futures_util::future::join_all(self.instances.iter().map(if_not_ready)).await;
+        nodes.into_iter().flatten().collect()
+    }
+
+    async fn becomes_ready(&self, instance: &NodeId) -> bool {
+        while self.died(instance).is_none() || self.is_restarted(instance) {
+            // The output of a node on an SSH host is not here.
+            let is_printed = |line: &ReadyLine| line.is_in(&self.log(instance)).unwrap_or(true);
+            if self.ready_lines.get(instance).is_none_or(is_printed)
+                && self.system.ready(instance).await.is_ok()
+            {
+                return true;
+            }
+            tokio::time::sleep(READY_PAUSE).await;
+        }
+        false
+    }
+}

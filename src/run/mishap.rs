@@ -1,0 +1,29 @@
+//! Trouble of the testbed, which the history records so that the system is not blamed for it.
+
+use elenchus_core::world::Note;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Mishap {
+    /// This machine has too little disk space or memory left.
+    Shortage,
+    /// An agent's lease has expired, so it has killed its nodes.
+    LostHost,
+}
+
+impl Mishap {
+    fn name(self) -> &'static str {
+        match self {
+            Mishap::Shortage => "shortage",
+            Mishap::LostHost => "lost-host",
+        }
+    }
+
+    pub fn note(self, why: String) -> Note {
+        Note { f: self.name(), fields: vec![("why", why)] }
+    }
+
+    /// The mishap that a note of this kind records.
+    pub fn of_note(f: &str) -> Option<Mishap> {
+        [Mishap::Shortage, Mishap::LostHost].into_iter().find(|mishap| mishap.name() == f)
+    }
+}
