@@ -106,7 +106,7 @@ impl Image {
             response => response?.into_body(),
         };
         let (mut archive, mut text) = (Vec::new(), Vec::new());
-        while let Some(bytes) = stream::next_bytes(&mut body).await? {
+        while let Some(bytes) = self.files.engine.limited(path, stream::next_bytes(&mut body)).await?? {
             archive.extend_from_slice(&bytes);
         }
         if let Some(file) = tar::Archive::new(&archive[..]).entries()?.next() {

@@ -18,7 +18,7 @@ use tokio::net::{TcpStream, UnixStream};
 /// The minor versions of the API, from the oldest that has all requests to the newest that is asked for.
 const VERSIONS: (u32, u32) = (40, 44);
 /// The time limit of an answer.
-pub(super) const LIMIT: Duration = Duration::from_secs(120);
+pub(super) const LIMIT: Duration = Duration::from_secs(if cfg!(test) { 3 } else { 120 });
 /// The same for the first request.
 const CONNECT_LIMIT: Duration = Duration::from_secs(10);
 
@@ -86,7 +86,8 @@ impl Engine {
         let kernel = std::fs::read_to_string("/proc/sys/kernel/osrelease").unwrap_or_default();
         let is_remote = match self.host.strip_prefix("tcp://") {
             Some(address) => {
-                UdpSocket::bind((TcpStream::connect(address).await?.peer_addr()?.ip(), 0)).is_err()
+                let stream = self.limited("/info", TcpStream::connect(address)).await??;
+                UdpSocket::bind((stream.peer_addr()?.ip(), 0)).is_err()
             }
             None => false,
         };
@@ -121,8 +122,13 @@ impl Engine {
     async fn call(&self, method: Method, path: &str, body: &Value) -> Result<Value, Refusal> {
         let body = if body.is_null() { Vec::new() } else { body.to_string().into_bytes() };
         let answer = async { self.json(self.send(method, path, body, &[]).await?).await };
-        let answer = tokio::time::timeout(LIMIT, answer).await;
-        answer.map_err(|_| self.failed(format!("no answer to {path} within {LIMIT:?}")))?
+        self.limited(path, answer).await?
+    }
+
+    /// Waits for a step of a request to this path, for at most the time limit.
+    pub(super) async fn limited<T>(&self, path: &str, step: impl Future<Output = T>) -> Result<T, Refusal> {
+        let done = tokio::time::timeout(LIMIT, step).await;
+        done.map_err(|_| self.failed(format!("no answer to {path} within {LIMIT:?}")))
     }
 
     async fn json(&self, response: Response<Incoming>) -> Result<Value, Refusal> {
@@ -144,21 +150,19 @@ impl Engine {
             request = request.header(*name, *value);
         }
         let request = request.body(Full::new(Bytes::from(body))).map_err(|error| self.failed(error))?;
-        let stream = self.open().await.map_err(|error| self.unreachable(&error))?;
+        let stream = self.limited(path, self.open()).await?.map_err(|error| self.unreachable(&error))?;
         let response = async {
             let (mut sender, connection) =
                 hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
             tokio::spawn(connection.with_upgrades());
             sender.send_request(request).await
         };
-        let response = tokio::time::timeout(LIMIT, response).await;
-        let response = response.map_err(|_| self.failed(format!("no answer to {path} within {LIMIT:?}")))?;
-        let response = response.map_err(|error| self.failed(error))?;
+        let response = self.limited(path, response).await?.map_err(|error| self.failed(error))?;
         let status = response.status().as_u16();
         if status < 400 {
             return Ok(response);
         }
-        let message = match self.json(response).await?["message"].as_str() {
+        let message = match self.limited(path, self.json(response)).await??["message"].as_str() {
             Some(message) => format!("the Docker engine says: {message}"),
             None => self.failed(format!("it answered {path} with status {status}")).message,
         };
@@ -183,7 +187,7 @@ impl Engine {
         self.failed(format!("{error}; {remedy}"))
     }
 
-    fn failed(&self, why: impl Display) -> Refusal {
+    pub(super) fn failed(&self, why: impl Display) -> Refusal {
         Refusal { status: 0, message: format!("cannot use the Docker engine at {}: {why}", self.host) }
     }
 }

@@ -4,7 +4,6 @@ use super::{Container, POLL, stream, text};
 use elenchus_core::LocalFuture;
 use elenchus_core::host::{Host, Ran};
 use elenchus_core::outcome::Cause;
-use hyper::Method;
 use serde_json::json;
 use std::path::Path;
 use std::time::Duration;
@@ -18,14 +17,15 @@ impl Container {
         let command = crate::shell::without_limit(argv);
         let env: Vec<String> = env.iter().map(|(name, value)| format!("{name}={value}")).collect();
         let request = json!({ "Cmd": command, "Env": env, "AttachStdout": true, "AttachStderr": true });
+        let no_pause = self.delay_pauses().await;
         let created = self.post("exec", &request).await;
         let created =
             created.map_err(
                 |refusal| if refusal.status == 409 { NOT_RUNNING.into() } else { Cause::from(refusal) },
             )?;
         let path = format!("/exec/{}", text(&created["Id"]));
-        let started = self.engine.send(Method::POST, &format!("{path}/start"), b"{}".to_vec(), &[]).await?;
-        let (mut stdout, mut stderr) = stream::read_output(started.into_body()).await?;
+        let output = self.start_exec(path.clone(), no_pause).await?;
+        let (mut stdout, mut stderr) = stream::read_output(output).await?;
         loop {
             let about = self.engine.get(&format!("{path}/json")).await?;
             if let Some(code) = about["ExitCode"].as_i64().filter(|_| about["Running"] != true) {

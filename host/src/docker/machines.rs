@@ -206,8 +206,7 @@ impl Cluster {
         let start = async {
             node.container.post("start", &Value::Null).await?;
             // Pausing fails if the node has exited already.
-            is_frozen =
-                node.faults.needs_sidecar() && node.container.post("pause", &Value::Null).await.is_ok();
+            is_frozen = node.faults.needs_sidecar() && node.container.pause().await.is_ok();
             Ok(node.container.addresses().await?)
         };
         let started = self.faults.start(&node.faults, start).await;
@@ -238,7 +237,7 @@ impl Cluster {
             NodeAction::Pause => {
                 let state = node.container.state().await?;
                 if state == State::Running {
-                    node.container.post("pause", &Value::Null).await?;
+                    node.container.pause().await?;
                 }
                 processes(matches!(state, State::Running | State::Paused))
             }

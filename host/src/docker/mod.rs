@@ -20,10 +20,13 @@ mod image;
 mod instance;
 mod limits;
 mod machines;
+mod pause;
 mod project;
 mod services;
 mod sidecar;
 mod stream;
+#[cfg(test)]
+mod tests;
 
 pub use container::Container;
 pub use contents::Image;

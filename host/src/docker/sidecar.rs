@@ -59,7 +59,8 @@ impl Transport for Sidecar {
         let path = format!("/containers/{}/attach?stream=1&stdin=1&stdout=1&stderr=1", self.container.id);
         let headers = [("connection", "Upgrade"), ("upgrade", "tcp")];
         let response = self.container.engine.send(Method::POST, &path, Vec::new(), &headers).await?;
-        let connection = hyper::upgrade::on(response).await.map_err(|error| error.to_string())?;
+        let upgraded = self.container.engine.limited(&path, hyper::upgrade::on(response)).await?;
+        let connection = upgraded.map_err(|error| error.to_string())?;
         self.container.post("start", &Value::Null).await?;
         Ok(TokioIo::new(connection))
     }

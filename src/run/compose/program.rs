@@ -18,6 +18,8 @@ use tokio::time::timeout;
 const LINES_SHOWN: usize = 6;
 /// The time limit of a command that only reads files.
 const ANSWER_LIMIT: Duration = Duration::from_secs(60);
+/// The time limit of any command, which may build images.
+const RUN_LIMIT: Duration = Duration::from_secs(3_600);
 
 /// Compose, for one project.
 pub(crate) struct Program<'c> {
@@ -138,7 +140,9 @@ impl<'c> Program<'c> {
         // Otherwise it could create containers after `elenchus heal` has removed the others.
         end_with_caller(command.as_std_mut());
         let name = [self.words, arguments].concat().join(" ");
-        let output = command.output().await.map_err(|error| format!("cannot run `{name}`: {error}"))?;
+        let output = timeout(RUN_LIMIT, command.output()).await;
+        let output = output.map_err(|_| format!("`{name}` did not end within {RUN_LIMIT:?}"))?;
+        let output = output.map_err(|error| format!("cannot run `{name}`: {error}"))?;
         if output.status.success() {
             return Ok(String::from_utf8_lossy(&output.stdout).into_owned());
         }

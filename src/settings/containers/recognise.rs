@@ -207,7 +207,9 @@ fn add_entry_point(commands: &mut [Vec<String>], system: &Containers, server: &S
     else {
         return;
     };
-    let mut patterns = server.commands.iter().chain(&system.proxies).chain(&system.jobs);
+    // All roles of a system may share one image.
+    let of_servers = system.server.iter().flat_map(|server| &server.commands);
+    let mut patterns = of_servers.chain(&system.proxies).chain(&system.jobs);
     let is_subcommand = |pattern: &String| pattern.split(' ').take(2).eq([program, &command[0]]);
     if command[0].starts_with('-') || command[0].ends_with(".conf") || patterns.any(is_subcommand) {
         command.insert(0, program.into());
@@ -339,5 +341,13 @@ mod tests {
         let env = [("REDIS_PASSWORD".to_owned(), "a".to_owned())];
         let server = recognise("redis", &command("--cluster-enabled yes"), &env).unwrap();
         assert_eq!((server.login, server.questions.len()), (vec!["REDIS_PASSWORD"], 1));
+    }
+
+    #[test]
+    fn a_subcommand_of_another_role_of_the_image_is_recognised() {
+        for (word, role) in [("master", "store"), ("volume", "store"), ("s3", "gateway")] {
+            let found = purpose("chrislusf/seaweedfs", &[word.into()], &[]);
+            assert!(matches!(&found, Purpose::Server(it) if it.role == Some(role)), "{word}: {found:?}");
+        }
     }
 }
