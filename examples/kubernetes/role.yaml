@@ -9,3 +9,4 @@ rules:
   - { apiGroups: [""], resources: [pods/ephemeralcontainers], verbs: [update] }
   # Only for `delete-pod` and `skip-back-off`.
   - { apiGroups: [""], resources: [pods], verbs: [delete] }
+  - { apiGroups: [apps], resources: [statefulsets], verbs: [list] }

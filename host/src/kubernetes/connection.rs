@@ -57,10 +57,10 @@ impl Cluster {
             .await;
             let container =
                 sidecars.ensure(&member.node.container.kubectl, &member.pod, &sidecars.of_pod()).await;
-            let (why, may_retry) = match container {
-                Err(why) => (why, false),
+            let (why, may_retry) = match &container {
+                Err(why) => (why.clone(), false),
                 // The container of an earlier trial may have just ended.
-                Ok(container) => match self.connect(&member, &container).await {
+                Ok(container) => match self.connect(&member, container).await {
                     Err(why) => (why, failures < 2),
                     Ok((_kubectl, carry)) => (self.serve(&member, carry).await, false),
                 },
@@ -70,6 +70,9 @@ impl Cluster {
                 failures = 0;
             } else if may_retry {
                 failures += 1;
+                // Until the kubelet reports its end, the same container would be chosen again.
+                let has_ended = || container.iter().all(|name| member.pod.borrow().running(name).is_none());
+                within(REPORT_LIMIT, has_ended).await;
             } else {
                 self.note_failure(format!("the sidecar of {}: {why}", member.node.instance));
             }

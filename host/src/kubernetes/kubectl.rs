@@ -75,6 +75,14 @@ impl Kubectl {
         Ok(items(&list["items"]).cloned().map(Pod).collect())
     }
 
+    /// The names of the StatefulSets that create a pod without waiting until the previous one is ready.
+    pub async fn parallel_sets(&self) -> Result<Vec<String>, Cause> {
+        let list = self.run(&["get", "statefulsets", "--output=json"], "").await?;
+        let list: Value = serde_json::from_slice(&list).map_err(|error| format!("kubectl get: {error}"))?;
+        let parallel = items(&list["items"]).filter(|set| set["spec"]["podManagementPolicy"] == "Parallel");
+        Ok(parallel.filter_map(|set| set["metadata"]["name"].as_str()).map(str::to_owned).collect())
+    }
+
     /// Whether the user may do this to pods, or to a subresource of theirs.
     pub async fn may(&self, verb: &str, subresource: &str) -> Result<bool, Cause> {
         let question = ["auth", "can-i", verb, "pods", &format!("--subresource={subresource}")];

@@ -2,7 +2,7 @@
 //!
 //! A wrong guess would disturb the wrong pods, so whatever is not certain becomes a question.
 
-use super::hazards::{has_data_volume, is_replaced, transient_volumes};
+use super::hazards::{has_data_volume, is_replaced, set_that_may_wait, transient_volumes};
 use super::{GUIDE, block_on};
 use crate::settings::containers::recognise::{Known, Purpose, Recognised, purpose};
 use crate::settings::source::UNDECIDED;
@@ -39,7 +39,9 @@ pub(crate) fn campaign(
 ) -> Result<String, Cause> {
     let mut pods = block_on(kubectl.pods(""))?;
     pods.retain(|pod| pod.is_alive() && pod.owner()["kind"] != "Job");
-    let (text, questions) = draft(kubectl, &pods, wanted, image)?;
+    // Without the permission, the draft assumes the default policy.
+    let parallel_sets = block_on(kubectl.parallel_sets()).unwrap_or_default();
+    let (text, questions) = draft(kubectl, &pods, &parallel_sets, wanted, image)?;
     questions.iter().for_each(|question| message!("undecided: {question}"));
     Ok(text)
 }
@@ -47,6 +49,7 @@ pub(crate) fn campaign(
 fn draft(
     kubectl: &Kubectl,
     pods: &[Pod],
+    parallel_sets: &[String],
     wanted: Option<Option<&'static str>>,
     image: Option<&str>,
 ) -> Result<(String, Vec<String>), Cause> {
@@ -85,7 +88,10 @@ fn draft(
 
     let transient = BTreeSet::from_iter(nodes.iter().flat_map(|it| transient_volumes(it.pod)));
     let are_replaced = nodes.iter().all(|it| is_replaced(it.pod));
-    let may_delete = are_replaced && transient.is_empty();
+    let all = Vec::from_iter(nodes.iter().map(|it| it.pod));
+    let mut sets = all.iter().filter_map(|pod| set_that_may_wait(pod, &all));
+    let may_wait = sets.any(|set| !parallel_sets.iter().any(|name| name == set));
+    let may_delete = are_replaced && transient.is_empty() && !may_wait;
     let faults =
         [("partition", nodes.len() > 1), ("kill", true), ("pause", true), ("delete-pod", may_delete)];
     let faults =
@@ -109,7 +115,9 @@ fn draft(
         text += &format!("{key} = {}\n", inline(&json!(value)));
     }
     text += &(comments(&[format!("These pods get faults: {}", names(&nodes))]) + &groups);
-    if may_delete {
+    if may_wait {
+        text += "# `delete-pod` and `skip-back-off` need `podManagementPolicy: Parallel`.\n";
+    } else if may_delete {
         text += "# Deletes the pod of a killed container, instead of waiting up to 5 minutes for the kubelet.\nskip-back-off = true\n";
     } else if are_replaced {
         let names = Vec::from_iter(transient).join(", ");

@@ -2,9 +2,11 @@
 
 use super::Selected;
 use crate::plan::{TrialSpec, delete_pod};
+use elenchus_core::fault::Target;
 use elenchus_core::outcome::Cause;
 use elenchus_host::docker::{items, text};
 use elenchus_host::kubernetes::Pod;
+use elenchus_nemeses::target::Reach;
 use elenchus_nemeses::{FaultKind, FaultName};
 use elenchus_systems::described::description::Kubernetes;
 use serde_json::Value;
@@ -54,6 +56,62 @@ pub(super) fn check(settings: &Kubernetes, selected: &Selected<'_>, plan: &Trial
              survive, add it to `disposable` in [cluster.{key}]"
         )),
     }
+}
+
+/// Refuses to delete pods that may never return. With `OrderedReady`, the default, a StatefulSet creates a pod only
+/// when all earlier ones are ready, and those may need a quorum for that.
+pub(super) async fn check_order(
+    settings: &Kubernetes,
+    pods: &[Selected<'_>],
+    plans: &[TrialSpec],
+) -> Result<(), Cause> {
+    let all = Vec::from_iter(pods.iter().map(|it| &it.pod));
+    let deleters = Vec::from_iter(
+        [delete_pod()].into_iter().chain(settings.skip_back_off.then(|| FaultName::Kill.into())),
+    );
+    let is_at_risk = |it: &&Selected<'_>| {
+        plans.iter().any(|plan| {
+            deleters
+                .iter()
+                .any(|kind| may_affect(plan, kind, it.instance.role()) && may_exceed_majority(plan, kind))
+        })
+    };
+    let at_risk = pods.iter().filter(is_at_risk);
+    let sets = Vec::from_iter(at_risk.filter_map(|it| set_that_may_wait(&it.pod, &all)));
+    if sets.is_empty() {
+        return Ok(());
+    }
+    let parallel = super::kubectl(settings).parallel_sets().await.map_err(|why| {
+        format!("cannot tell whether deleted pods would return; allow `list` on `statefulsets`: {why}")
+    })?;
+    match sets.iter().find(|set| !parallel.iter().any(|name| name == *set)) {
+        None => Ok(()),
+        Some(set) => Err(format!(
+            "`skip-back-off` or `delete-pod` may delete all pods of the StatefulSet {set}. With `OrderedReady`, only the \
+             first would return, and stay alone if its readiness needs a quorum. Remove that setting, leave `all` out \
+             of the fault's `targets`, or set `podManagementPolicy: Parallel`"
+        ).into()),
+    }
+}
+
+/// Whether one fault of this kind may hit so many nodes that the first to return finds no quorum.
+fn may_exceed_majority(plan: &TrialSpec, kind: &FaultKind) -> bool {
+    let targets = plan.nemesis_options.as_ref().and_then(|options| options.of(kind).targets.as_deref());
+    let is_drawn = plan.nemesis.contains(kind) && targets.is_none_or(|targets| targets.contains(&Reach::All));
+    let mut scheduled =
+        plan.schedule.iter().map(|timed| &timed.fault).filter(|fault| fault.name() == kind.as_str());
+    is_drawn
+        || scheduled.any(|fault| matches!(fault.nodes(), Some(Target::Nodes(nodes)) if nodes.len() > 1))
+        || plan.scenario_faults().any(|fault| fault.name() == kind.as_str())
+}
+
+/// The pod's StatefulSet, if that has further pods and they can be running without being ready.
+pub(super) fn set_that_may_wait<'p>(pod: &'p Pod, all: &[&Pod]) -> Option<&'p str> {
+    let is_probed =
+        |container: &Value| ["readinessProbe", "startupProbe"].iter().any(|key| container[key].is_object());
+    let may_wait = pod.containers().any(is_probed) || pod.0["spec"]["readinessGates"].is_array();
+    let has_peers = all.iter().any(|other| other.name() != pod.name() && other.owner() == pod.owner());
+    (pod.owner()["kind"] == "StatefulSet" && may_wait && has_peers).then(|| text(&pod.owner()["name"]))
 }
 
 /// Whether a fault of this kind may hit an instance of this role.

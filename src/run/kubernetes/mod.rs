@@ -115,13 +115,16 @@ pub(crate) fn sidecars(settings: &Kubernetes, plans: &[TrialSpec]) -> Sidecars {
     }
 }
 
-/// Refuses a trial that would harm one of these pods.
-pub(crate) fn check_pods(
+/// Refuses trials that would harm one of these pods.
+pub(crate) async fn check_pods(
     settings: &Kubernetes,
     pods: &[Selected<'_>],
-    plan: &TrialSpec,
+    plans: &[TrialSpec],
 ) -> Result<(), Cause> {
-    pods.iter().try_for_each(|pod| hazards::check(settings, pod, plan))
+    for plan in plans {
+        pods.iter().try_for_each(|pod| hazards::check(settings, pod, plan))?;
+    }
+    hazards::check_order(settings, pods, plans).await
 }
 
 /// What these trials of one cluster need from it. It changes nothing.
@@ -142,7 +145,7 @@ pub(crate) fn examine(plans: &[TrialSpec]) -> Vec<Finding> {
             true => Ok("the context's user has all that the faults need".into()),
             false => Err(format!("the context's user may not {}", missing.join(", ")).into()),
         };
-        let safe = plans.iter().try_for_each(|plan| check_pods(settings, &pods, plan));
+        let safe = check_pods(settings, &pods, plans).await;
         let mut findings = vec![
             finding("permissions", allowed, &format!("grant the Role in {GUIDE}")),
             finding(

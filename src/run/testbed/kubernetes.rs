@@ -149,7 +149,7 @@ impl Pods {
         let settings =
             description.kubernetes.as_ref().ok_or("the campaign has no [cluster.kubernetes] section")?;
         let pods = planned_pods(trial, settings).await?;
-        kubernetes::check_pods(settings, &pods, &trial.plan)?;
+        kubernetes::check_pods(settings, &pods, std::slice::from_ref(&trial.plan)).await?;
         // Standard error, so that standard output is valid JSON with `--json`.
         if launch::previous_isolation().is_none() {
             let Kubernetes { context, namespace, selected, .. } = settings;

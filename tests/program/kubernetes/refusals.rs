@@ -9,7 +9,7 @@ use std::os::unix::fs::PermissionsExt;
 /// It ignores selectors, permits everything, and notes each call.
 const KUBECTL: &str = r#"#!/bin/sh
 echo "$*" >> calls
-case $3 in get) cat pods.json ;; auth) echo yes ;; esac
+case $3 in get) cat "$4.json" ;; auth) echo yes ;; esac
 "#;
 
 fn pod(name: &str, owner: &str, image: &str) -> Value {
@@ -163,5 +163,27 @@ fn a_running_cluster_is_not_set_up_again() {
         let plan = &serde_json::from_str::<Value>(&plan).unwrap()["trials"][0];
         assert!(plan["cluster"]["setup"].is_null(), "{system}");
         assert_eq!(plan["key-prefix"], "elenchus/");
+    }
+}
+
+#[test]
+fn pods_that_return_one_by_one_are_not_deleted_together() {
+    let pods = ["etcd-0", "etcd-1"].map(etcd).map(|mut pod| {
+        pod["spec"]["containers"][0]["readinessProbe"] = json!({});
+        pod
+    });
+    let campaign = format!(
+        "system = 'etcd'\n[cluster.kubernetes]\n{PLACE}\npods.selector = 'app=etcd'\nskip-back-off = true"
+    );
+    let (code, printed, store) = run(&pods, Some(&campaign), "test campaign.toml --nemesis kill");
+    assert!(code == 254 && printed.contains("allow `list` on `statefulsets`"), "{printed}");
+    for (policy, is_safe) in [("OrderedReady", false), ("Parallel", true)] {
+        let set = json!({ "metadata": { "name": "etcd" }, "spec": { "podManagementPolicy": policy } });
+        fs::write(store.0.join("statefulsets.json"), json!({ "items": [set] }).to_string()).unwrap();
+        let (_, printed) = again(&store, "doctor campaign.toml --nemesis kill");
+        assert_eq!(printed.contains("may delete all pods"), !is_safe, "{printed}");
+        again(&store, &format!("init --kubernetes --context test --namespace db --output {policy}.toml"));
+        let draft = fs::read_to_string(store.0.join(format!("{policy}.toml"))).unwrap();
+        assert_eq!(draft.contains("skip-back-off = true"), is_safe, "{draft}");
     }
 }
