@@ -4,6 +4,10 @@
 //! not change a verdict, so nothing here fails. Text from clients, nodes and files may contain control
 //! characters. They are escaped, and can neither change the terminal's colours nor overwrite other lines.
 
+mod secrets;
+
+pub(crate) use secrets::{hide_secrets_of, without_secrets};
+
 use anstream::{AutoStream, ColorChoice};
 use clap::builder::styling::{AnsiColor, Style};
 use serde::{Deserialize, Serialize};
@@ -27,14 +31,14 @@ macro_rules! message {
 
 /// See `output!`.
 pub(crate) fn line(text: Arguments<'_>) {
-    let line = visible(&text.to_string()) + "\n";
+    let line = visible(&secrets::without_unmistakable(&text.to_string())) + "\n";
     bytes(line.as_bytes());
 }
 
 /// See `message!`.
 pub(crate) fn message(text: Arguments<'_>) {
     clear_status();
-    write_stderr(&(visible(&text.to_string()) + "\n"));
+    write_stderr(&(visible(&without_secrets(&text.to_string())) + "\n"));
 }
 
 fn write_stderr(text: &str) {
@@ -51,14 +55,15 @@ pub(crate) fn width() -> Option<usize> {
 
 /// Prints `label` and `text` as one line, which is wrapped on a terminal.
 pub(crate) fn wrapped(label: &str, text: &str) {
-    bytes(wrap(&visible(label), &visible(&in_line(text)), width()).as_bytes());
+    bytes(wrap(&visible(label), &visible(&in_line(&without_secrets(text))), width()).as_bytes());
 }
 
 /// Like [`wrapped`], with a verdict word in the label. The word is coloured unless standard output is a pipe
 /// or `NO_COLOR` is set.
 pub(crate) fn verdict(ending: impl Into<Ending>, [before, word, after]: [&str; 3], text: &str) {
     let [before, word, after] = [before, word, after].map(visible);
-    let mut lines = wrap(&format!("{before}{word}{after}"), &visible(&in_line(text)), width());
+    let mut lines =
+        wrap(&format!("{before}{word}{after}"), &visible(&in_line(&without_secrets(text))), width());
     if AutoStream::choice(&std::io::stdout()) != ColorChoice::Never {
         let style = style(ending.into());
         lines.replace_range(before.len()..before.len() + word.len(), &format!("{style}{word}{style:#}"));

@@ -16,15 +16,32 @@ use std::sync::LazyLock;
 pub const MARK: &str = "[redacted]";
 
 /// The end of the name of a key, variable, header or flag whose value is a secret.
-const NAME: &str = r"(?:(?i-u:pass(?:word|wd|phrase)?|pwd|secret|token|auth(?:orization)?|cookie|credentials?|(?:api|access|secret|master|encryption|license)[_-]?key)|_KEY)";
+const NAME: &str = concat!(
+    r"(?:(?i-u:pass(?:word|wd|phrase)?|pwd|secret|token|auth(?:orization)?|cookie|credentials?|(?:api|access|secret|master|encryption|license)[_-]?key(?:_base)?)|_KEY)",
+    // These endings tell several secrets apart. Others, as in `TOKEN_TTL`, name settings.
+    r"(?i-u:[_-]?[0-9]+|[_-](?:prod|production|staging|dev|test|old|new|admin|root|primary|secondary|value|hash|b64|base64))?",
+);
+/// The ends of names that only look like those, in lower case and without separators.
+const HARMLESS_NAMES: &str = "initialclustertoken initialtoken fencingtoken bypass compass oldpwd oauth2 \
+    partitionkey primarykey 
+    publickey routingkey shardkey sortkey hashkey rangekey cachekey lockkey leaderkey startkey endkey";
+/// Values that switch a feature or name a method.
+const SWITCHES: &str = "true false yes no on off 0 1 none null nil enable enabled disable disabled required optional \
+    trust md5 scram scram-sha-256 peer ident simple plain basic anonymous jwt sasl";
+/// The ends of a path that says where a secret is.
+const KEY_FILES: [&str; 5] = [".pem", ".key", ".crt", ".json", ".txt"];
+/// What begins a block of text in YAML.
+const BLOCK_STARTS: [&str; 6] = ["|", "|-", "|+", ">", ">-", ">+"];
 /// A quoted value, or a word.
 const VALUE: &str = r#"(?:"([^"]+)"|'([^']+)'|([^ \t\r\n"'&;]+))"#;
 /// The same, unless it is the next flag.
 const ARGUMENT: &str = r#"(?:"([^"]+)"|'([^']+)'|([^ \t\r\n"'&;-][^ \t\r\n"'&;]*))"#;
 /// The password in a URL.
-const IN_URL: &str = r"://[^ \t\r\n/:]*:([^ \t\r\n/]+)@";
+const IN_URL: &str = r#"://[^ \t\r\n/:"]*:([^ \t\r\n/"]+)@"#;
 /// A shorter secret is hidden only where it is recognised, because other words contain it by chance.
 const CHARS_MIN: usize = 5;
+/// A longer word or number does not occur by chance.
+const ORDINARY_MAX: usize = 10;
 /// The keys of a plan whose values a report must show, even if a password is the same word.
 const PUBLIC: [&str; 5] = ["name", "kind", "user", "database", "workload"];
 
@@ -43,12 +60,20 @@ static SETTINGS: LazyLock<Vec<Regex>> = LazyLock::new(|| {
         &format!(r"(?:(?:^|[ \t])--?[a-zA-Z0-9_.-]*{NAME}|requirepass|masterauth|Bearer)[ \t]+{ARGUMENT}"),
         r#"(?i-u:password|identified (?:with [a-z0-9_]+ )?by)[ \t]+\\?["']([^"'\\]+)"#,
         &format!(r"(?:(?:redis|valkey)-cli[^\n;|]* -a |(?:mysql|mariadb)[^\n;|]* -p){ARGUMENT}"),
+        &format!(r"<[a-zA-Z0-9_.-]*{NAME}>([^<]+)</"),
+        // YAML needs no quotes around several words, and Kubernetes lists variables as names and values.
+        r#"(?m)^[ -]*[a-zA-Z0-9_.-]*(?i-u:password|passphrase|secret): +([a-zA-Z0-9][^\r\n#,;"'=:]*[^ \r\n#,;"'=:]) *(?:#|\r|$)"#,
+        &format!(r#"name: ["']?[a-zA-Z0-9_]*{NAME}["']?[,\r\n ]+value: +{VALUE}"#),
+        // A Redis ACL, a JAAS file, and a data source of Go's MySQL driver.
+        r#"(?i-u:user) [^\n]*(?-u:\b)on(?: [^\n>]*)? ['"]?>([^ \t\r\n"']+)"#,
+        r#"(?-u:\b)user_[a-zA-Z0-9]+="([^"]+)"[ \t]*(?:;|\\|$|\n|user_)"#,
+        r":([^ \t\r\n:]+)@(?:tcp|unix)\(",
         r#"(?:^|[ \t])(?:-u|--user)[ =]["']?[^ \t\r\n:"']+:([^ \t\r\n"']+)"#,
     ])
 });
 
 /// The secrets of one trial. By default there are none, and only passwords in URLs are hidden.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Secrets {
     /// The longest first, because it may contain another.
     values: Vec<String>,
@@ -63,7 +88,9 @@ impl Secrets {
     /// Also the values of its other variables, whatever their names: a server may log its whole environment.
     pub fn for_logs(folder: &Path) -> Secrets {
         let (mut secrets, values) = Secrets::with_variables(folder);
-        secrets.values.extend(values.into_iter().filter(|value| value.len() >= CHARS_MIN));
+        secrets
+            .values
+            .extend(values.into_iter().filter(|value| value.len() >= CHARS_MIN && !is_harmless("", value)));
         secrets.values.order_by_key(|value| std::cmp::Reverse(value.len()));
         secrets
     }
@@ -102,7 +129,17 @@ impl Secrets {
     /// The text without secrets.
     pub fn hide(&self, text: &str) -> String {
         let text = if text.contains("://") { replaced(text, &find(&URLS, text)) } else { text.to_owned() };
-        self.values.iter().fold(text, |text, value| text.replace(value, MARK))
+        self.values.iter().fold(text, |text, value| replaced(&text, &occurrences(&text, value)))
+    }
+
+    /// Those that can be removed from code or markup without breaking it.
+    pub fn unmistakable(&self) -> Secrets {
+        Secrets { values: self.values.iter().filter(|value| !is_ordinary(value)).cloned().collect() }
+    }
+
+    /// Whether no value is known.
+    pub fn is_empty(&self) -> bool {
+        self.values.is_empty()
     }
 
     /// The same for a command line, which may also have secrets that no plan is at hand for.
@@ -168,7 +205,12 @@ fn take(key: &str, value: &mut Value, found: &mut Vec<String>, public: &mut Vec<
             }
         }
         Value::Array(items) => items.iter_mut().for_each(|item| take("", item, found, public)),
-        Value::String(text) if may_have_name(key) && IS_NAME[0].is_match(key) && !text.is_empty() => {
+        Value::String(text)
+            if may_have_name(key)
+                && IS_NAME[0].is_match(key)
+                && !text.is_empty()
+                && !is_harmless(key, text) =>
+        {
             // A server's error may quote the token of `Bearer TOKEN` alone.
             found.extend(text.split_once(' ').map(|(_, token)| token.to_owned()));
             found.push(std::mem::replace(text, MARK.into()));
@@ -197,14 +239,89 @@ fn may_have_name(text: &str) -> bool {
 fn find_in_setting(text: &str) -> Vec<Range<usize>> {
     let lower = text.to_ascii_lowercase();
     if !may_have_name(text)
-        && !["://", "bearer", "identified", "-a ", " -p", "-u"].iter().any(|it| lower.contains(it))
+        && !["://", "bearer", "identified", "-a ", " -p", "-u", "user ", "user_", "@tcp", "@unix"]
+            .iter()
+            .any(|it| lower.contains(it))
     {
         return Vec::new();
     }
     let mut ranges = find(&SETTINGS, text);
-    // A variable or a placeholder only refers to the secret.
-    ranges.retain(|range| !text[range.clone()].starts_with(['$', '{']));
+    ranges.extend(find_below_keys(text));
+    ranges.order_by_key(|range| range.start);
+    ranges.retain(|range| {
+        let value = &text[range.clone()];
+        // A variable or a placeholder only refers to the secret.
+        let is_reference = value.starts_with(['$', '{']);
+        !is_reference && !BLOCK_STARTS.contains(&value) && !is_harmless(&text[..range.start], value)
+    });
     ranges
+}
+
+/// The secrets that YAML has on the lines below their keys: a block of text, a value or a list.
+fn find_below_keys(text: &str) -> Vec<Range<usize>> {
+    let mut ranges = Vec::new();
+    // The indentation of the secret's key, and whether its value is a block.
+    let mut open: Option<(usize, bool)> = None;
+    let mut next = 0;
+    for line in text.split_inclusive('\n') {
+        let end = next + line.trim_end().len();
+        next += line.len();
+        let indent = line.len() - line.trim_start().len();
+        let item = line.trim().strip_prefix("- ");
+        let content = item.unwrap_or(line.trim());
+        if content.is_empty() || content.starts_with('#') {
+            continue;
+        }
+        let entry = content.split_once(": ").or(content.strip_suffix(':').map(|key| (key, "")));
+        let is_value = open.is_some_and(|(depth, is_block)| match is_block {
+            true => indent > depth,
+            false => entry.is_none() && indent + usize::from(item.is_some()) > depth,
+        });
+        if is_value {
+            let is_quoted = content.starts_with(['"', '\'']) && content.ends_with(['"', '\'']);
+            let quote = usize::from(is_quoted && content.len() > 2);
+            ranges.push(end - content.len() + quote..end - quote);
+            continue;
+        }
+        open = entry.and_then(|(key, rest)| {
+            let is_block = BLOCK_STARTS.contains(&rest.trim());
+            let is_name = || [key, key.trim_end_matches('s')].iter().any(|name| IS_NAME[0].is_match(name));
+            let depth = line.trim_end().len() - content.len();
+            ((is_block || rest.is_empty()) && !key.contains(' ') && is_name()).then_some((depth, is_block))
+        });
+    }
+    ranges
+}
+
+/// Whether a value is no secret, although the text before it ends with a name that suggests one.
+fn is_harmless(before: &str, value: &str) -> bool {
+    let name = before.trim_end_matches(|c: char| !c.is_alphanumeric());
+    let name = name.rsplit(|c: char| !c.is_alphanumeric() && !"-_.".contains(c)).next().unwrap_or_default();
+    let name = name.to_ascii_lowercase().replace(['-', '_', '.'], "");
+    let value = value.trim_end_matches([',', ')', '}']);
+    let is_key_file = KEY_FILES.iter().any(|ending| value.ends_with(ending));
+    let is_path = value.starts_with(['/', '.', '{']) && (is_key_file || name == "pwd");
+    is_path
+        || SWITCHES.split_whitespace().any(|switch| value.eq_ignore_ascii_case(switch))
+        || HARMLESS_NAMES.split_whitespace().any(|harmless| name.ends_with(harmless))
+}
+
+/// Whether a secret is an ordinary word or a number, which other text may have by chance.
+fn is_ordinary(secret: &str) -> bool {
+    let is_word = secret.bytes().all(|byte| byte.is_ascii_lowercase());
+    secret.len() <= ORDINARY_MAX && (is_word || secret.bytes().all(|byte| byte.is_ascii_digit()))
+}
+
+/// Where a text has a secret. An ordinary one does not count as a part of a longer word or number.
+fn occurrences(text: &str, secret: &str) -> Vec<Range<usize>> {
+    let is_alike =
+        |c: char| if secret.starts_with(char::is_numeric) { c.is_numeric() } else { c.is_lowercase() };
+    // A flag or an escape, such as `-p` or `\n`, may come directly before it.
+    let ends_in_word =
+        |before: &str| before.strip_suffix(is_alike).is_some_and(|it| !it.ends_with(['-', '\\']));
+    let is_part = |at: &Range<usize>| ends_in_word(&text[..at.start]) || text[at.end..].starts_with(is_alike);
+    let ranges = text.match_indices(secret).map(|(start, _)| start..start + secret.len());
+    ranges.filter(|range| !(is_ordinary(secret) && is_part(range))).collect()
 }
 
 /// The groups of all matches, in the order of their starts.
@@ -276,5 +393,40 @@ mod tests {
         assert_eq!(secrets.hide("bad zz03-long at x://a:b@c"), "bad [redacted] at x://a:[redacted]@c");
         let innocent = "postgres at http://db:80/a@b granted fencing token: 5";
         assert_eq!(secrets.hide(innocent), innocent);
+    }
+
+    #[test]
+    fn settings_that_only_resemble_secrets_stay() {
+        let plan = json!({
+            "env": { "ETCD_INITIAL_CLUSTER_TOKEN": "cluster-1", "CLIENT_CERT_AUTH": "false", "TLS_KEY": "{dir}/a.pem" },
+            "command": ["db", "--initial-cluster-token", "cluster-2", "--auth=trust", "--cache-bypass=always"],
+            "files": { "db.yml": "authorization: disabled\nPARTITION_KEY=tenant\n{\"auth\": False, \"a\": 1}" },
+        });
+        let mut hidden = plan.clone();
+        assert!(Secrets::take_from(&mut hidden).is_empty());
+        assert_eq!(hidden, plan);
+    }
+
+    #[test]
+    fn secrets_are_found_in_the_formats_of_servers() {
+        for line in [
+            "<password>zz</password>",
+            "user default on >zz ~* +@all",
+            "secret_key_base: zz",
+            "DB_PASSWORD_PROD=zz MY_PASSWORD2=zz TOKEN_1=zz TOKEN_TTL=3600",
+            "- secret: |\n    zz\n    zz\n  port: 7\n",
+            "password:\n  \"zz\"\ntokens:\n- zz\n- zz\nauth:\n  mode: fast\nhosts:\n- a\n",
+            "- name: DB_PASSWORD\n  value: zz\n- name: MODE\n  value: fast",
+            "db: app:zz@tcp(db:3306)/app",
+            r#"Server { user_admin="zz"; };"#,
+        ] {
+            assert_eq!(Secrets::default().hide_in_command(line), line.replace("zz", MARK));
+        }
+        assert_eq!(Secrets::default().hide_in_command("passphrase: a b # c"), "passphrase: [redacted] # c");
+        let secrets = Secrets::take_from(&mut json!({ "password": "admin", "token": "12345" }));
+        assert_eq!(
+            secrets.hide("administer 9123456 -padmin 12345"),
+            "administer 9123456 -p[redacted] [redacted]"
+        );
     }
 }

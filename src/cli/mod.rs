@@ -46,6 +46,7 @@ use crate::settings::{Campaign, workloads};
 use crate::terminal;
 use clap::error::ErrorKind;
 use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
+use elenchus_report::secrets::Secrets;
 use std::convert::identity;
 use std::fmt::Display;
 use std::path::PathBuf;
@@ -273,7 +274,13 @@ pub(crate) fn run(registry: &Registry, embedded: Embedded, arguments: Vec<std::f
         Ok(cli) => cli,
         Err(error) => {
             // Help and version are not errors; clap chooses the stream.
-            let _ = error.print();
+            let text = error.to_string();
+            let hidden = without_secrets_in(&arguments, &text);
+            if hidden == text {
+                let _ = error.print();
+            } else {
+                message!("{}", hidden.trim_end());
+            }
             return if error.use_stderr() { Exit::Usage } else { Exit::Valid };
         }
     };
@@ -318,6 +325,19 @@ pub(crate) fn run(registry: &Registry, embedded: Embedded, arguments: Vec<std::f
         Command::Node { options } => node(&options),
     };
     ended.unwrap_or_else(identity)
+}
+
+/// An error without the secrets of the arguments that it quotes.
+fn without_secrets_in(arguments: &[std::ffi::OsString], error: &str) -> String {
+    let mut error = error.to_owned();
+    for argument in arguments.iter().map(|argument| argument.to_string_lossy()) {
+        let value =
+            argument.split_once('=').filter(|_| argument.starts_with('-')).map_or(&*argument, |it| it.1);
+        for quoted in [value].into_iter().chain(value.split(',')) {
+            error = error.replace(quoted, &Secrets::default().hide_in_command(quoted));
+        }
+    }
+    error
 }
 
 /// Moves the text after the help into the description. A man page would run its lines together, under `EXTRA`.
@@ -367,7 +387,8 @@ type Ended = Result<Exit, Exit>;
 
 /// Reports wrong arguments or input.
 fn usage(why: impl Display) -> Exit {
-    message!("elenchus: {why}");
+    let arguments = Vec::from_iter(std::env::args_os());
+    message!("elenchus: {}", without_secrets_in(&arguments, &why.to_string()));
     Exit::Usage
 }
 

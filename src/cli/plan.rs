@@ -8,6 +8,7 @@ use crate::registry::Registry;
 use crate::run::setup::Reach;
 use crate::terminal::{in_line, shortened};
 use clap::Args;
+use elenchus_report::secrets::Secrets;
 
 /// Longer settings push their origin to the right.
 const COLUMN: usize = 48;
@@ -31,7 +32,16 @@ pub(super) fn run(args: &ShowPlanArgs, registry: &Registry) -> Ended {
         }
     } else {
         plan.trials = plan.trials.into_iter().map(TrialSpec::with_drawn).collect();
-        output!("{}", serde_json::to_string_pretty(&plan).expect("a plan is plain data"));
+        let whole = serde_json::json!(plan);
+        let mut hidden = whole.clone();
+        Secrets::take_from(&mut hidden);
+        // Only the plan itself has its keys in their usual order.
+        let text = if hidden == whole {
+            serde_json::to_string_pretty(&plan)
+        } else {
+            serde_json::to_string_pretty(&hidden)
+        };
+        output!("{}", text.expect("a plan is plain data"));
     }
     Ok(Exit::Valid)
 }

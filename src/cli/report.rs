@@ -24,6 +24,9 @@ pub struct ReportArgs {
     /// Where to write the archive [default: NAME-SEED.tar.gz]
     #[arg(long, short = 'o', value_name = "FILE", requires = "bundle")]
     output: Option<PathBuf>,
+    /// Also pack this file or directory; repeatable
+    #[arg(long, value_name = "PATH", requires = "bundle")]
+    include: Vec<PathBuf>,
     /// Print JSON
     #[arg(long)]
     json: bool,
@@ -41,8 +44,12 @@ pub fn run(args: &ReportArgs) -> Ended {
     let page = args.folder.join(file::REPORT).join("index.html");
     let (mut json, mut written) = (serde_json::json!({ "report": page }), page);
     if args.bundle {
-        let bundle = bundle::write(&args.folder, args.output.as_deref()).map_err(usage)?;
+        let bundle = bundle::write(&args.folder, args.output.as_deref(), &args.include).map_err(usage)?;
+        let packed = Vec::from_iter(bundle.packed.iter().map(|path| path.to_string_lossy()));
+        packed.iter().for_each(|path| message!("packed: {path}"));
+        json["packed"] = packed.into();
         bundle.remarks.iter().for_each(|remark| message!("note: {remark}"));
+        message!("read these files before you send them; --include adds others");
         (json["bundle"], written) = (bundle.path.to_string_lossy().into(), bundle.path);
     }
     if args.json {

@@ -1,6 +1,7 @@
 //! Finds programs and user accounts on this machine.
 
 use nix::unistd::User;
+use std::io::Read;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
@@ -29,4 +30,10 @@ pub(crate) fn account(name: &str) -> Result<User, String> {
         Ok(None) => Err(format!("there is no user `{name}`")),
         Err(errno) => Err(format!("cannot look up the user `{name}`: {}", errno.desc())),
     }
+}
+
+/// Whether a file names its interpreter in its first line.
+pub(crate) fn has_shebang(path: &Path) -> bool {
+    let mut start = [0; 2];
+    std::fs::File::open(path).and_then(|mut file| file.read_exact(&mut start)).is_ok() && start == *b"#!"
 }

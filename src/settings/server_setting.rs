@@ -52,15 +52,20 @@ impl FromStr for ServerSetting {
         // Parsed tables borrow their text.
         let table = DeTable::parse(text.to_owned().leak()).map_err(|_| form)?.into_inner();
         let [(path, value)] = &layers::paths(&table)[..] else { return Err(form.into()) };
-        if !ServerSetting::has_key(path) {
+        let mut path = path.clone();
+        let mut value: Value = layers::read((*value).clone()).map_err(|_| form)?;
+        if matches!(&path[..], [.., table, _, key] if table == "env" && key == "env") {
+            path.pop();
+            value = serde_json::json!({ "env": value });
+        }
+        if !ServerSetting::has_key(&path) {
             return Err(format!("the key must be {KEYS}; set others in a campaign file"));
         }
         if text.contains(MARK) {
             return Err(format!("a secret was left out here: replace `{MARK}`"));
         }
-        let value = layers::read((*value).clone()).map_err(|_| form)?;
-        check(path, &value)?;
-        Ok(ServerSetting { path: path.clone(), value })
+        check(&path, &value)?;
+        Ok(ServerSetting { path, value })
     }
 }
 
@@ -72,6 +77,7 @@ pub(super) fn check(path: &[String], value: &Value) -> Result<(), &'static str> 
         words if path[1] == "client" => {
             words.map(drop).ok_or(r#"expected a list of forms, such as ["upsert"]"#)
         }
+        _ if path[path.len() - 2] == "env" && value["env"].is_string() => Ok(()),
         _ if !is_command => value.as_str().map(drop).ok_or("expected a string: put numbers in quotes"),
         None => Err(r#"each command is a list of strings, such as ["...", "-v"]"#),
         Some(words) if words.iter().skip(1).any(|word| word == INHERITED) => {
@@ -83,6 +89,9 @@ pub(super) fn check(path: &[String], value: &Value) -> Result<(), &'static str> 
 
 impl fmt::Display for ServerSetting {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some(variable) = self.value.get("env") {
+            return write!(f, "{}={{env={variable}}}", toml_text::dotted(&self.path));
+        }
         // Strings and lists in JSON are TOML too, and stay on one line.
         write!(f, "{}={}", toml_text::dotted(&self.path), self.value)
     }

@@ -18,8 +18,10 @@ command = ["sh", "-c", 'echo "<b>up</b> with $DB_PASSWORD in $PWD"; exec "$@"', 
     let (code, said) = store.run("test db.toml --seed 1 --name db");
     assert_eq!(code, Some(1), "{said}");
     assert_eq!(store.run("report --bundle store/latest -o db.toml").0, Some(254), "no file is replaced");
-    let said = "db-1.tar.gz\nnote: campaign/campaign.toml: a secret or local path was replaced\n";
-    assert_eq!(store.run("report --bundle store/latest"), (Some(0), said.into()));
+    let (code, said) = store.run("report --bundle store/latest");
+    assert!(code == Some(0) && said.starts_with("db-1.tar.gz\npacked: "), "{said}");
+    let notes = Vec::from_iter(said.lines().filter(|line| line.starts_with("note: ")));
+    assert_eq!(notes, ["note: campaign/campaign.toml: a secret or local path was replaced"]);
 
     let archive = || GzDecoder::new(fs::File::open(store.0.join("db-1.tar.gz")).unwrap());
     let all = io::read_to_string(archive()).unwrap();
@@ -39,4 +41,53 @@ command = ["sh", "-c", 'echo "<b>up</b> with $DB_PASSWORD in $PWD"; exec "$@"', 
     fs::write(vendor.0.join("db-1/campaign/campaign.toml"), campaign).unwrap();
     let (code, said) = vendor.run("test db-1/campaign/campaign.toml");
     assert_eq!(code, Some(1), "{said}");
+}
+
+#[test]
+fn a_bundle_has_only_the_named_scripts_and_what_the_user_adds() {
+    let store = Store::new("bundle-files");
+    let check = "cd {campaign}/app && sh check.sh rows.csv .kube/config.yml";
+    let campaign = format!(
+        "sim = true\ntime-limit = '1s'\n[[checker]]\nname = 'own'\ncommand = ['sh', '-c', '{check}']"
+    );
+    fs::create_dir_all(store.0.join("app/.kube")).unwrap();
+    for (name, text) in [
+        ("db.toml", campaign.as_str()),
+        ("app/check.sh", "true $PWD/main.py production.yml # deploy.py"),
+        ("app/main.py", "import web\ndeploy = 1"),
+        ("app/web.py", ""),
+        ("app/deploy.py", ""),
+        ("app/production.yml", ""),
+        ("app/rows.csv", ""),
+        ("app/.kube/config.yml", ""),
+    ] {
+        fs::write(store.0.join(name), text).unwrap();
+    }
+    store.run("test db.toml");
+    let packed = |archive: &str, flags: &str| {
+        let (_, said) = store.run(&format!("report --bundle store/latest -o {archive}{flags}"));
+        let printed = Vec::from_iter(said.lines().filter_map(|line| line.strip_prefix("packed: ")));
+        let file = fs::File::open(store.0.join(archive)).expect(&said);
+        assert_eq!(tar::Archive::new(GzDecoder::new(file)).entries().unwrap().count(), printed.len());
+        Vec::from_iter(printed.iter().filter_map(|path| path.strip_prefix("campaign/app/"))).join(" ")
+    };
+    assert_eq!(packed("a.tgz", ""), "check.sh main.py web.py");
+    assert_eq!(packed("b.tgz", " --include app/rows.csv"), "check.sh main.py rows.csv web.py");
+}
+
+#[test]
+fn no_command_prints_a_secret_of_its_flags() {
+    let store = Store::new("secret-flags");
+    for words in [
+        "plan --system etcd --set cluster.env.DB_PASSWORD='hunter2'",
+        "plan --system etcd --set cluster.env.DB_PASSWORD=hunter2",
+        "plan --system etcd --set cluster.env.DB_PASSWORD='hunter' --explain",
+        "plan --system etcd --set cluster.env.DB_PASSWORD='hunter'",
+        "plan --system redis --at redis://:hunter2@127.0.0.1:1",
+    ] {
+        let (_, said) = store.run(words);
+        assert!(said.contains("[redacted]") && !said.contains("hunter"), "{words}: {said}");
+    }
+    let (code, said) = store.run("plan --system etcd --set cluster.env.DB_PASSWORD={env='PATH'}");
+    assert!(code == Some(0) && said.contains(r#"DB_PASSWORD={env=\"PATH\"}"#), "{said}");
 }

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `issue` | writes the bug report |
 //! | `sources` | collects the campaign and its files, for use on another machine |
+//! | `used` | finds those files |
 //! | `scrub` | removes secrets and local paths |
 //!
 //! Only text is packed, because nothing else can be searched for secrets.
@@ -11,6 +12,7 @@
 mod issue;
 mod scrub;
 mod sources;
+mod used;
 
 use crate::check::verdicts;
 use crate::files::file;
@@ -34,12 +36,14 @@ const RECORDS: [&str; 4] = [file::HISTORY, file::VERDICTS, "report/index.html", 
 /// An archive that was written.
 pub(crate) struct Bundle {
     pub path: PathBuf,
+    /// Every file in it.
+    pub packed: Vec<PathBuf>,
     /// The files that it lacks or has in a changed form, each with the reason.
     pub remarks: Vec<String>,
 }
 
-/// Packs the trial in `directory`, which has its report. An existing file is never replaced.
-pub(crate) fn write(directory: &Path, output: Option<&Path>) -> Result<Bundle, String> {
+/// Packs the trial in `directory`, which has its report, and the `included` files. An existing file is never replaced.
+pub(crate) fn write(directory: &Path, output: Option<&Path>, included: &[PathBuf]) -> Result<Bundle, String> {
     let directory = &directory.canonicalize().map_err(|why| format!("{}: {why}", directory.display()))?;
     let plan = verdicts::plan(directory)
         .map_err(|why| format!("only a trial that Elenchus ran can be bundled: {why}"))?;
@@ -49,14 +53,20 @@ pub(crate) fn write(directory: &Path, output: Option<&Path>) -> Result<Bundle, S
         return Err(format!("{} exists: remove it, or choose another file with --output", path.display()));
     }
     let mut sources = Sources::of(&plan, directory);
+    included.iter().try_for_each(|path| sources.include(path))?;
+    for (name, why) in &sources.left_out {
+        sources.remarks.push(format!("campaign/{}: left out: {why}", name.display()));
+    }
     let scrubber = Scrubber::new(&plan, directory, &sources)?;
     let mut content = Content::of(&Folder::read(directory).map_err(|why| why.to_string())?);
     content.excerpts = log_lines::excerpts(&content, directory);
 
+    let mut packed = Vec::new();
     let mut pack = || -> io::Result<()> {
         let unfinished = tempfile::NamedTempFile::new_in(std::path::absolute(&path)?.with_file_name(""))?;
         let mut archive = tar::Builder::new(GzEncoder::new(unfinished, Compression::default()));
         let mut add = |path: &Path, text: &str| {
+            packed.push(path.to_owned());
             let mut header = tar::Header::new_gnu();
             header.set_size(text.len() as u64);
             header.set_mode(if text.starts_with("#!") { 0o755 } else { 0o644 });
@@ -79,7 +89,7 @@ pub(crate) fn write(directory: &Path, output: Option<&Path>) -> Result<Bundle, S
             let name = if is_compressed { path.with_extension("txt") } else { path.clone() };
             match text_of(&directory.join(&path)) {
                 Ok(text) if path.starts_with(file::LOGS) => add(&name, &scrubber.log(&text))?,
-                Ok(text) => add(&name, &scrubber.text(&text))?,
+                Ok(text) => add(&name, &scrubber.record(&path, &text))?,
                 Err(why) => sources.remarks.push(format!("{}: left out: {why}", path.display())),
             }
         }
@@ -87,7 +97,7 @@ pub(crate) fn write(directory: &Path, output: Option<&Path>) -> Result<Bundle, S
         Ok(archive.into_inner()?.finish()?.persist_noclobber(&path).map(drop)?)
     };
     pack().map_err(|why| format!("cannot write {}: {why}", path.display()))?;
-    Ok(Bundle { path, remarks: sources.remarks })
+    Ok(Bundle { path, packed, remarks: sources.remarks })
 }
 
 /// The regular files at or below `path`, which is relative to `root`. Links could lead anywhere.

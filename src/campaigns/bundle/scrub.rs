@@ -19,6 +19,16 @@ static FALLBACK: LazyLock<Regex> = LazyLock::new(|| {
     Regex::new(r#"(?i-u:env).*(?:,|\|\||\?\?| or) *["']([^"']+)["']"#).expect("the expression is valid")
 });
 
+/// In JSON, HTML and code, the first group of each match is free text. Only there is a password removed that is also
+/// an ordinary word or number.
+static FREE_TEXT: LazyLock<[Regex; 3]> = LazyLock::new(|| {
+    let json =
+        r#""(?:f|type|phase|checker|validity|class)": ?"[^"\\]*"|"(?:[^"\\]|\\.)*":|"((?:[^"\\]|\\.)*)""#;
+    let html = r"(?s)<script.*?</script>|<style.*?</style>|<[^>]*>|([^<]+)";
+    let code = r#"\[["'][a-z]*["']\]|["'][a-z]*["']:|("[^"\n]*"|'[^'\n]*')"#;
+    [json, html, code].map(|pattern| Regex::new(pattern).expect("the expression is valid"))
+});
+
 pub(super) struct Scrubber {
     secrets: Secrets,
     /// The trial's directory, then any other local one. The group of each is the path.
@@ -37,7 +47,7 @@ impl Scrubber {
             })?;
         }
         for (path, text) in &sources.files {
-            for line in text.lines() {
+            for line in statements(path, text).map(str::trim_end) {
                 match fallback(path, line) {
                     Some(secret) => lines.push(format!("secret='{}'", &line[secret])),
                     None => lines.extend((without_secret(path, line) != line).then(|| line.to_owned())),
@@ -59,8 +69,37 @@ impl Scrubber {
 
     /// Removes local paths, and the secrets whose values are known.
     pub fn text(&self, text: &str) -> String {
-        let (text, mut clean, mut done) = (self.secrets.hide(text), String::new(), 0);
-        for found in self.paths.captures_iter(&text) {
+        self.without_paths(&self.secrets.hide(text))
+    }
+
+    /// The same for a file whose syntax must stay whole.
+    pub fn record(&self, path: &Path, text: &str) -> String {
+        let unmistakable = self.secrets.unmistakable();
+        if unmistakable == self.secrets {
+            return self.text(text);
+        }
+        let [json, html, code] = &*FREE_TEXT;
+        let free_text = match path.extension().and_then(|extension| extension.to_str()) {
+            Some("json" | "jsonl") => json,
+            Some("html") => html,
+            _ if is_code(path) || path == Path::new("campaign.toml") => code,
+            _ => return self.text(text),
+        };
+        let text = unmistakable.hide(text);
+        let mut clean = String::new();
+        let mut done = 0;
+        for free in free_text.captures_iter(&text).filter_map(|found| found.get_group(1)) {
+            clean += &text[done..free.start];
+            clean += &self.secrets.hide(&text[free.range()]);
+            done = free.end;
+        }
+        self.without_paths(&(clean + &text[done..]))
+    }
+
+    fn without_paths(&self, text: &str) -> String {
+        let mut clean = String::new();
+        let mut done = 0;
+        for found in self.paths.captures_iter(text) {
             let Some(path) = found.get_group(1) else { continue };
             let is_trial = found.pattern().is_some_and(|pattern| pattern.as_usize() == 0);
             clean.extend([&text[done..path.start], if is_trial { "[trial]" } else { "[local]" }]);
@@ -78,8 +117,14 @@ impl Scrubber {
 
     /// The same for a file of the campaign, which should still work afterwards.
     pub fn source(&self, path: &Path, text: &str) -> String {
-        self.text(&String::from_iter(text.split_inclusive('\n').map(|line| without_secret(path, line))))
+        self.record(path, &String::from_iter(statements(path, text).map(|line| without_secret(path, line))))
     }
+}
+
+/// The parts of a file that are searched on their own: its lines, except in YAML, where a value may be below its key.
+fn statements<'t>(path: &Path, text: &'t str) -> impl Iterator<Item = &'t str> {
+    let is_yaml = path.extension().is_some_and(|extension| extension == "yml" || extension == "yaml");
+    text.split_inclusive(move |c| c == '\n' && !is_yaml)
 }
 
 fn is_code(path: &Path) -> bool {
@@ -139,5 +184,19 @@ mod tests {
         assert_eq!(fallback, "password = os.getenv('PW', '[redacted]')");
         let code = "token = next(it)\nPASSWORD = 'x'\n";
         assert_eq!(scrubber.source("a.py".as_ref(), code), "token = next(it)\nPASSWORD = '[redacted]'\n");
+    }
+
+    #[test]
+    fn a_password_that_is_an_ordinary_word_breaks_no_file() {
+        let secrets = Secrets::default().with_those_in(vec!["password=value token=12345".into()]);
+        let scrubber = Scrubber { secrets, paths: paths("/a/b/c".as_ref(), [].into_iter()).unwrap() };
+        for (name, text) in [
+            ("history.jsonl", r#"{"time":12345,"value":1,"error":"bad SECRET"}"#),
+            ("index.html", "<input value=1>bad SECRET<script>let value = 1</script>"),
+            ("client.py", "value = login(row['value'], 'SECRET')"),
+        ] {
+            let clean = scrubber.record(name.as_ref(), &text.replace("SECRET", "value"));
+            assert_eq!(clean, text.replace("SECRET", MARK));
+        }
     }
 }

@@ -1,19 +1,21 @@
 //! The campaign of a trial and the files that it uses, as one directory that works on another machine.
 
+use super::used::{Used, is_allowed};
 use super::{files_in, text_of};
-use crate::campaigns::identity::{self, replaced};
+use crate::campaigns::identity::replaced;
 use crate::files::programs;
 use crate::plan::{SETTINGS, TrialSpec};
 use crate::settings::source::STORED_HEADER;
 use crate::settings::toml_text;
 use serde_json::{Value, json};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 /// Files in these directories are installed, and their paths say nothing about the user.
 const INSTALLED: [&str; 6] = ["/usr", "/bin", "/sbin", "/lib", "/etc", "/dev"];
 /// A file with one of these in its name may consist of nothing but a secret.
-const SECRET_NAMES: [&str; 8] = ["pass", "secret", "token", "credential", ".env", ".key", "keyfile", "netrc"];
+const SECRET_NAMES: [&str; 10] =
+    ["kubeconfig", "userlist", "pass", "secret", "token", "credential", ".env", ".key", "keyfile", "netrc"];
 
 #[derive(Default)]
 pub(super) struct Sources {
@@ -23,6 +25,8 @@ pub(super) struct Sources {
     pub files: BTreeMap<PathBuf, String>,
     /// The local directories that the files are from.
     pub roots: Vec<PathBuf>,
+    /// The files that it lacks, each with the reason.
+    pub left_out: BTreeMap<PathBuf, String>,
     pub remarks: Vec<String>,
 }
 
@@ -41,11 +45,13 @@ impl Sources {
         files_in(&system, "".as_ref()).iter().for_each(|name| sources.add(&system.join(name), name));
         // The way to log in to hosts is the user's own.
         settings.get_mut("cluster").and_then(Value::as_object_mut).map(|cluster| cluster.remove("ssh"));
-        let mut used = BTreeSet::from_iter(identity::files_of(plan, directory));
-        // The plan has the contents of these, and not their names.
-        used.extend(
-            included(&settings).into_iter().flat_map(|name| Path::new(&own).join(name).canonicalize()),
-        );
+        let Used { files: used, directories, .. } = Used::by(&settings, Path::new(&own));
+        for name in directories.iter().filter(|it| !it.starts_with(directory)).filter_map(|it| it.file_name())
+        {
+            sources
+                .remarks
+                .push(format!("{}/: only the files that commands name are packed", name.display()));
+        }
         let bindir = binary.as_deref().and_then(|binary| Path::new(binary).parent());
         let elsewhere =
             used.iter().filter(|path| !path.starts_with(&own) && text.contains(&*path.to_string_lossy()));
@@ -58,6 +64,10 @@ impl Sources {
         let began = modified(&directory.join(SETTINGS));
         for path in used.iter().filter(|path| !path.starts_with(directory)) {
             if let Some(name) = sources.roots.iter().find_map(|root| path.strip_prefix(root).ok()) {
+                if !is_allowed(path) {
+                    sources.leave_out(name, "it is no script or configuration file");
+                    continue;
+                }
                 if modified(path) > began {
                     sources
                         .remarks
@@ -84,25 +94,45 @@ impl Sources {
         Sources { settings, ..sources }
     }
 
+    /// Adds a file that the user asks for, or the files of such a directory.
+    pub fn include(&mut self, path: &Path) -> Result<(), String> {
+        let refusal = |why: String| format!("--include {}: {why}", path.display());
+        let path = path.canonicalize().map_err(|why| refusal(why.to_string()))?;
+        let below_root = self.roots.iter().find_map(|root| path.strip_prefix(root).ok());
+        let name = below_root.unwrap_or(path.file_name().unwrap_or_default().as_ref());
+        if path.is_dir() {
+            files_in(&path, "".as_ref()).iter().for_each(|file| self.add(&path.join(file), &name.join(file)));
+            return Ok(());
+        }
+        self.read(&path, name).map_err(refusal)
+    }
+
     fn add(&mut self, path: &Path, name: &Path) {
         let lower = name.to_string_lossy().to_lowercase();
-        let text = match SECRET_NAMES.iter().any(|word| lower.contains(word)) {
-            true => Err("its name suggests a secret".to_owned()),
-            false => text_of(path).map_err(|why| why.to_string()),
-        };
-        let why = match text {
-            Ok(text) if *self.files.entry(name.into()).or_insert(text.clone()) == text => return,
-            Ok(_) => "another file has that name".into(),
-            Err(why) => why,
-        };
-        self.remarks.push(format!("campaign/{}: left out: {why}", name.display()));
+        if SECRET_NAMES.iter().any(|word| lower.contains(word)) {
+            self.leave_out(name, "its name suggests a secret");
+        } else if lower.split('/').any(|part| part.starts_with('.')) {
+            self.leave_out(name, "it is hidden");
+        } else if let Err(why) = self.read(path, name) {
+            self.leave_out(name, &why);
+        }
     }
-}
 
-/// The values of all keys `file`.
-fn included(settings: &Value) -> Vec<&str> {
-    let nested = settings.as_object().into_iter().flatten().flat_map(|(_, value)| included(value));
-    nested.chain(settings["file"].as_str()).collect()
+    fn read(&mut self, path: &Path, name: &Path) -> Result<(), String> {
+        if !path.is_file() {
+            return Err("it is not a regular file".into());
+        }
+        let text = text_of(path).map_err(|why| why.to_string())?;
+        if *self.files.entry(name.into()).or_insert(text.clone()) != text {
+            return Err("another file has that name".into());
+        }
+        self.left_out.remove(name);
+        Ok(())
+    }
+
+    fn leave_out(&mut self, name: &Path, why: &str) {
+        self.left_out.insert(name.into(), why.into());
+    }
 }
 
 pub(super) fn is_installed(path: &Path) -> bool {

@@ -19,7 +19,6 @@ use super::scheduler::Trials;
 use crate::plan::TrialSpec;
 use crate::store::results::{self, Drawn, Ending, Row, Rows, Shard};
 use elenchus_core::random::Seed;
-use elenchus_report::secrets::Secrets;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
@@ -85,7 +84,6 @@ impl Trials for Hunt<'_> {
 
     fn ended(&mut self, row: &mut Row, earlier: &Rows) {
         row.drawn = self.running.remove(&row.trial).unwrap_or_default();
-        row.again = Secrets::default().hide_in_command(&row.again);
         row.spent_ms = u64::try_from(self.budget.spent().as_millis()).ok();
         self.retention.admit(row, earlier);
     }

@@ -43,7 +43,7 @@ pub(super) struct Files {
     /// The texts that have been searched, without their paths. Most are the same in every trial.
     portable: BTreeMap<String, String>,
     programs: BTreeSet<String>,
-    pub read: BTreeSet<PathBuf>,
+    read: BTreeSet<PathBuf>,
     sums: BTreeMap<String, BTreeSet<String>>,
     /// Why there may be more.
     pub unseen: Option<&'static str>,
@@ -239,7 +239,7 @@ impl Files {
 }
 
 /// The words of a text that may be paths, except those that output is redirected to.
-fn words(text: &str) -> Vec<String> {
+pub(in crate::campaigns) fn words(text: &str) -> Vec<String> {
     let mut found = Vec::new();
     for line in without_comments(text) {
         let mut is_output = false;

@@ -9,10 +9,10 @@ use super::hunt::Space;
 use crate::plan::{Testbed, TrialSpec, this_build};
 use crate::store::results::Identity;
 use files::Files;
-pub(super) use files::replaced;
+pub(super) use files::{replaced, words};
 use serde_json::Value;
 use sha1_smol::Sha1;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 /// The parts of a plan that can name files.
 const WITH_PATHS: [&str; 5] = ["cluster", "checkers", "command-faults", "server", "requires"];
@@ -81,14 +81,6 @@ pub fn of_hunt(space: &Space<'_>, store: &Path) -> Result<Subject, String> {
         serde_json::json!([settings, space.faults, space.scenarios, events, space.may_require_recovery()]);
     subject.identity.insert("what varies".into(), short(&Sha1::from(drawn.to_string())));
     Ok(subject)
-}
-
-/// The files and programs that the commands of a trial in this `directory` use.
-pub(super) fn files_of(trial: &TrialSpec, directory: &Path) -> Vec<PathBuf> {
-    let (mut files, mut plan) = (Files::new(trial, directory), serde_json::json!(trial));
-    plan.pointer_mut("/cluster/ssh").map(Value::take);
-    WITH_PATHS.into_iter().for_each(|key| files.make_portable(key, &mut plan[key]));
-    files.read.into_iter().filter(|path| path.is_file()).collect()
 }
 
 fn short(sum: &Sha1) -> String {
