@@ -1,5 +1,6 @@
 //! The trials of a campaign (workloads × nemeses × seeds), and the results of earlier runs.
 
+use super::identity::{Subject, has_newer_program};
 use super::scheduler::Trials;
 use crate::files::{Store, is_trial};
 use crate::plan::planner::swarm::DEPTH;
@@ -12,6 +13,7 @@ use crate::store::search::coverage_log::COVERAGE;
 use elenchus_report::secrets::Secrets;
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::time::UNIX_EPOCH;
 
 /// What differs between the trials of a campaign.
 pub struct Matrix<'a> {
@@ -70,11 +72,12 @@ pub fn head(trials: &[TrialSpec], search: Search, identity: Identity) -> Head {
 }
 
 /// The directory of a campaign or a shard: that of the run which it continues, or a new one beside the earlier runs.
-/// Heals what those have left. `unseen` says why a finished run proves nothing about the system as it is now.
+/// Heals what those have left. With `must_resume`, the user vouches that a finished run still holds.
 pub fn directory(
     store: &Store,
     (head, seed, shard): (&Head, u64, Shard),
-    unseen: Option<&str>,
+    subject: &Subject,
+    must_resume: bool,
 ) -> Result<PathBuf, String> {
     let kind = if head.budget.is_some() { "hunt" } else { "campaign" };
     let mut runs = (1..).map(|run| {
@@ -94,17 +97,27 @@ pub fn directory(
     for run in earlier.into_iter().rev() {
         let (found, rows) = results::read(&run).map_err(|error| error.to_string())?;
         let done = rows.values().filter(|row| row.end != Ending::Broken).count();
-        match (found.difference(head), unseen) {
+        let is_finished = done >= head.planned(shard, &rows);
+        let doubt = if is_finished && !must_resume { doubt(subject, &run, shard) } else { None };
+        match (found.difference(head), doubt) {
             (Some(what), _) => {
                 reason
                     .get_or_insert(format!("{} has the results of another campaign: {what}", run.display()));
             }
-            (None, Some(why)) if done >= head.planned(shard, &rows) => {
-                reason =
-                    Some(format!("{} is finished, but the system may have changed: {why}", run.display()));
+            (None, Some(why)) => {
+                reason = Some(format!(
+                    "{} is finished, but the system may have changed: {why} (--resume keeps its results)",
+                    run.display()
+                ));
                 break;
             }
             (None, _) => {
+                if is_finished && !must_resume && subject.own_program.is_some() {
+                    message!(
+                        "warning: this shard is finished, and is taken to be requeued; if you have changed a package \
+                         or a variable since, use another --seed"
+                    );
+                }
                 if found.identity.is_empty() {
                     message!(
                         "warning: an earlier release began {}, and did not record its files and programs; if \
@@ -125,6 +138,20 @@ pub fn directory(
     }
     reason.into_iter().for_each(|reason| message!("{reason}; starting afresh beside it"));
     Ok(fresh)
+}
+
+/// Why the finished `run` may prove nothing about the system as it is now.
+fn doubt(subject: &Subject, run: &Path, shard: Shard) -> Option<&'static str> {
+    let Some(directories) = subject.own_program.as_ref().filter(|_| subject.unseen.is_none()) else {
+        return subject.unseen;
+    };
+    if shard == Shard::WHOLE {
+        return Some("not all inputs of your own program are known");
+    }
+    // A scheduler may requeue a shard just as it ends.
+    let ended = run.join(RESULTS).metadata().and_then(|results| results.modified()).unwrap_or(UNIX_EPOCH);
+    let has_changed = directories.iter().any(|directory| has_newer_program(directory, ended));
+    has_changed.then_some("a program in the campaign's directory, or a library, is newer")
 }
 
 /// The trials of a campaign or a shard that have no result yet.

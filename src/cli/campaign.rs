@@ -6,7 +6,7 @@ use super::publisher::Publisher;
 use super::{PlanArgs, StoreArgs, broken, interrupt, summary, test, usage};
 use crate::campaigns::campaign::{self, Matrix, Pending, Todo};
 use crate::campaigns::examine::Keep;
-use crate::campaigns::identity::{self, Subject};
+use crate::campaigns::identity;
 use crate::campaigns::scheduler::{self, Options, Stop};
 use crate::cli::exit::Exit;
 use crate::plan::TrialSpec;
@@ -57,6 +57,9 @@ pub struct CampaignArgs {
     /// combines their results.
     #[arg(long, value_name = "I/N")]
     shard: Option<Shard>,
+    /// Keep the results of a finished run, although the system may have changed
+    #[arg(long)]
+    resume: bool,
     /// How trials are chosen
     #[arg(long, value_enum, default_value = "random")]
     search: Search,
@@ -81,10 +84,11 @@ pub fn run(args: &CampaignArgs, registry: &Registry) -> Ended {
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     let jobs = jobs(args.jobs.unwrap_or(if simulated { cores } else { 1 }), first).map_err(usage)?;
     let shard = args.shard.unwrap_or(Shard::WHOLE);
-    let Subject { identity, unseen } = identity::of(&trials, &args.store.store).map_err(usage)?;
-    let head = campaign::head(&trials, args.search, identity);
+    let subject = identity::of(&trials, &args.store.store).map_err(usage)?;
+    let head = campaign::head(&trials, args.search, subject.identity.clone());
     let folder =
-        campaign::directory(&args.store.store(), (&head, first.seed.0, shard), unseen).map_err(usage)?;
+        campaign::directory(&args.store.store(), (&head, first.seed.0, shard), &subject, args.resume)
+            .map_err(usage)?;
     let interrupted = interrupted(has_seed, &folder, first.seed.0);
     let publisher = Arc::new(Publisher::new(&folder, &args.ci));
     if simulated {
@@ -182,6 +186,9 @@ fn plan(args: &CampaignArgs, registry: &Registry) -> Result<(Vec<TrialSpec>, boo
     let file = setup.campaign();
     if args.shard.is_some() && file.seed.is_none() {
         return Err("--shard: give every shard of the campaign the same --seed".into());
+    }
+    if args.resume && file.seed.is_none() {
+        return Err("--resume: give the --seed of the earlier run".into());
     }
     if args.search != Search::Random && !file.testbed().can().replay {
         let search =

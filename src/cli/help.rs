@@ -11,7 +11,7 @@ const WORKLOAD_OPTIONS: &str = "Workload options";
 
 /// The groups of the commands that describe a trial. Each also has the keys that are declared in it.
 const TRIAL_GROUPS: Groups = &[
-    ("Campaign", "budget count workloads nemeses jobs shard stop-at-first keep max-size"),
+    ("Campaign", "budget count workloads nemeses jobs shard resume stop-at-first keep max-size"),
     ("Search", "search"),
     ("System", "variant expected binary set"),
     ("Workload", ""),

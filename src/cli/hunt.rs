@@ -7,7 +7,7 @@ use super::{Ended, PlanArgs, StoreArgs, broken, summary, test, usage};
 use crate::campaigns::campaign::{self, Pending};
 use crate::campaigns::examine::Keep;
 use crate::campaigns::hunt::{Budget, Hunt, Retention, Space};
-use crate::campaigns::identity::{self, Subject};
+use crate::campaigns::identity;
 use crate::campaigns::scheduler::{self, Options};
 use crate::plan::TrialSpec;
 use crate::registry::Registry;
@@ -43,6 +43,9 @@ pub struct HuntArgs {
     /// Each shard has the whole budget. All need the same --seed; `elenchus merge` combines their results.
     #[arg(long, value_name = "I/N")]
     shard: Option<Shard>,
+    /// Keep the results of a finished run, although the system may have changed
+    #[arg(long)]
+    resume: bool,
     /// Disk space for finished trials
     ///
     /// The first trial of each finding is kept even beyond it.
@@ -63,11 +66,11 @@ pub fn run(args: &HuntArgs, registry: &Registry) -> Ended {
     let space = Space::new(&setup, (&args.plan.campaign, &args.plan.selection), base).map_err(usage)?;
     let (base, shard) = (&space.base, args.shard.unwrap_or(Shard::WHOLE));
     let jobs = jobs(args.jobs.unwrap_or_else(|| default_jobs(base)), base).map_err(usage)?;
-    let Subject { identity, unseen } = identity::of_hunt(&space, &args.store.store).map_err(usage)?;
-    let head = campaign::head(std::slice::from_ref(base), Search::Random, identity);
+    let subject = identity::of_hunt(&space, &args.store.store).map_err(usage)?;
+    let head = campaign::head(std::slice::from_ref(base), Search::Random, subject.identity.clone());
     let head = Head { trials: 0, budget: Some(args.budget), ..head };
-    let folder =
-        campaign::directory(&args.store.store(), (&head, base.seed.0, shard), unseen).map_err(usage)?;
+    let folder = campaign::directory(&args.store.store(), (&head, base.seed.0, shard), &subject, args.resume)
+        .map_err(usage)?;
     let mut pending = Pending::open(&folder, base, &head).map_err(usage)?;
     let retention = Retention { folder: &folder, bytes_max: args.max_size.0 as u64 };
     retention.sweep(&pending.results.rows);
@@ -126,6 +129,8 @@ fn check(args: &HuntArgs, campaign: &Campaign) -> Result<(), &'static str> {
         "--test-count: a hunt runs trials until its --budget is spent"
     } else if campaign.leave_running {
         "--leave-running: a hunt stops each cluster; rerun one of its trials with `test`"
+    } else if args.resume && campaign.seed.is_none() {
+        "--resume: give the --seed of the earlier run"
     } else if args.shard.is_some() && campaign.seed.is_none() {
         "--shard: give every shard of the hunt the same --seed"
     } else {

@@ -183,3 +183,154 @@ fn what_is_made_for_sharing_hides_the_secrets_of_the_campaign() {
     }
     assert!(shared >= 7, "{shared}");
 }
+
+/// A short trial of one node, without a leader probe.
+fn alone(top: &str, cluster: &str) -> String {
+    let top = format!("nodes = 1\ntime-limit = '1s'\nseed = 1\n{top}");
+    campaign(&top, &format!("ready.tcp = '{{ip}}:{{port.client}}'\n{cluster}"))
+}
+
+#[test]
+fn a_finished_campaign_of_the_users_program_runs_again_unless_it_is_resumed() {
+    let _turn = turn();
+    let store = Store::new("own-program");
+    let library = Store::new("own-library");
+    let campaign = alone("nemesis = 'none'", &format!("env.PYTHONPATH = '{}'", library.0.display()));
+    let has_resumed = |flags: &str| {
+        let (_, said) = run(&store, &format!("campaign --count 1{flags}"), &campaign)?;
+        Some(said.contains("1 already done"))
+    };
+    for (flags, expected) in
+        [("", false), (" --resume", true), ("", false), (" --shard 1/2", false), (" --shard 1/2", true)]
+    {
+        let Some(has_resumed) = has_resumed(flags) else { return };
+        assert_eq!(has_resumed, expected, "{flags}");
+    }
+    for directory in [&store.0, &library.0] {
+        std::fs::write(directory.join("plugin.py"), "").expect("our own directory");
+        assert_eq!(has_resumed(" --shard 1/2"), Some(false));
+    }
+}
+
+/// The same trial, whose node or client runs this script first.
+fn after_script(campaign: &str, program: &str, script: &str) -> String {
+    let start = format!(r#""python3", "{}/examples/python-client/{program}.py""#, env!("CARGO_MANIFEST_DIR"));
+    campaign.replace(&start, &format!(r#""sh", "-c", '{script}; exec "$@"', "sh", {start}"#))
+}
+
+#[test]
+fn a_node_that_exits_during_the_start_is_an_error_whoever_answers() {
+    let _turn = turn();
+    let store = Store::new("early-exit");
+    let answered = campaign("nodes = 1\nnemesis = 'none'", "ready.command = ['sleep', '1']");
+    let Some((code, said)) = run(&store, "test", &after_script(&answered, "store", "exit 3")) else { return };
+    assert!(code == Some(255) && said.contains("did not come up: n1 exited"), "{said}");
+}
+
+#[test]
+fn the_main_phase_waits_for_its_clients() {
+    let _turn = turn();
+    let store = Store::new("slow-clients");
+    let quiet = alone("nemesis = 'none'\ntimeout = '1s'", "");
+    // The first client prepares the workload.
+    let slow = after_script(&quiet, "client", "mkdir {dir}/first || sleep 3");
+    let Some((_, said)) = run(&store, "test --store .", &slow) else { return };
+    let first =
+        events(&store.latest()).into_iter().find(|it| it["process"].is_number() && it["type"] != "invoke");
+    let first = first.expect(&said);
+    assert!(first["type"] == "ok" || first["error"][0] == "refused", "{first}");
+    let broken = after_script(&quiet, "client", "mkdir {dir}/first || exit 1");
+    let (code, said) = run(&store, "test", &broken).expect("it ran before");
+    assert!(code == Some(255) && said.contains("1 of 1 clients did not open"), "{said}");
+}
+
+#[test]
+fn the_final_reads_wait_until_a_restarted_node_is_ready() {
+    let _turn = turn();
+    let store = Store::new("slow-restart");
+    let killed = alone("schedule = [{ at = '500ms', for = '200ms', fault.kill.nodes = 'n1' }]", "");
+    let Some((_, said)) =
+        run(&store, "test --store .", &after_script(&killed, "store", "mkdir first || sleep 4"))
+    else {
+        return;
+    };
+    let events = events(&store.latest());
+    let final_phase = events.iter().skip_while(|event| event["value"]["phase"] != "final");
+    let kinds = Vec::from_iter(final_phase.filter(|event| event["f"] == "read").map(|event| &event["type"]));
+    assert!(!kinds.is_empty() && kinds.iter().all(|kind| *kind != "fail"), "{said}");
+}
+
+#[test]
+fn a_crash_for_lack_of_our_disk_space_or_files_is_no_violation() {
+    let _turn = turn();
+    let store = Store::new("shortage");
+    let campaign = alone("nemesis = 'none'\non-crash = 'fail'", "");
+    let Some((_, said)) = run(&store, "test --store .", &campaign) else { return };
+    let trial = store.latest();
+    let history = std::fs::read_to_string(trial.join("history.jsonl")).expect(&said);
+    let mut exit = events(&trial).pop().expect(&said);
+    exit["f"] = "exit".into();
+    exit["value"] = serde_json::json!({ "node": "n1", "status": "exited with code 1" });
+    exit.get_mut("index").into_iter().for_each(|index| *index = (index.as_u64().unwrap() + 1).into());
+    std::fs::write(trial.join("history.jsonl"), format!("{history}{exit}\n")).unwrap();
+    for (log, expected) in
+        [("Segmentation fault", 1), ("fallocate: No space left on device", 2), ("too many open files", 2)]
+    {
+        std::fs::write(trial.join("logs/n1/output.log"), log).unwrap();
+        let (code, said) = store.run("check latest");
+        assert!(code == Some(expected) && said.contains("not proven") == (expected == 2), "{said}");
+    }
+}
+
+#[test]
+fn the_usual_limit_on_open_files_is_raised() {
+    let script = "test $(ulimit -Hn) -gt 8192 || exit 9; ulimit -Sn 1024; exec \"$0\" doctor --sim";
+    let output =
+        std::process::Command::new("sh").args(["-c", script, crate::common::program()]).output().unwrap();
+    if output.status.code() == Some(9) || !cfg!(target_os = "linux") {
+        return skip("open-files", "the hard limit is low");
+    }
+    let said = crate::common::text(&output.stdout);
+    assert!(said.lines().any(|line| line.contains("open files") && line.contains("up to")), "{said}");
+}
+
+#[test]
+fn doctor_points_out_placeholders_in_a_file_that_is_copied_unchanged() {
+    let store = Store::new("unfilled");
+    let campaign = alone("nemesis = 'none'", "files.'server.conf' = { file = 'server.conf' }");
+    for (text, is_named) in [("listen {ip}", true), ("listen ${ip}", false)] {
+        std::fs::write(store.0.join("server.conf"), text).unwrap();
+        let Some((_, said)) = run(&store, "doctor", &campaign) else { return };
+        assert_eq!(said.contains("`{ip}` in server.conf"), is_named, "{said}");
+    }
+}
+
+#[test]
+fn a_client_that_counts_the_nodes_needs_all_addresses() {
+    let store = Store::new("one-address");
+    let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let campaign = format!(
+        "[cluster]\nexternal = true\nstart-timeout = '300ms'\naddresses.n1 = '{}'\n\
+         client = {{ kind = 'exec', command = ['false', '{{count}}'] }}",
+        silent.local_addr().unwrap()
+    );
+    let Some((_, said)) = run(&store, "test", &campaign) else { return };
+    assert!(said.contains("may not be replicated; list all servers"), "{said}");
+}
+
+#[test]
+fn without_namespaces_the_remedy_fits_the_campaign() {
+    let store = Store::new("no-namespaces");
+    std::fs::write(store.0.join("campaign.toml"), alone("nemesis = 'none'", "")).unwrap();
+    // The limit applies only inside the new user namespace.
+    let script =
+        "echo 0 >/proc/sys/user/max_net_namespaces && echo limited && exec \"$0\" test campaign.toml";
+    let mut unshare = std::process::Command::new("unshare");
+    unshare.args(["--user", "--map-root-user", "sh", "-c", script, crate::common::program()]);
+    let output = unshare.current_dir(&store.0).output().ok();
+    let Some(output) = output.filter(|it| it.stdout.starts_with(b"limited") && is_here("python3")) else {
+        return skip("namespaces", "the kernel grants no user namespace");
+    };
+    let said = crate::common::text(&output.stderr);
+    assert!(said.contains("sysctl") && !said.contains("--isolation proxy"), "{said}");
+}

@@ -12,7 +12,9 @@ use sha1_smol::Sha1;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io::{self, Read};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+use std::time::SystemTime;
 
 /// The most files that are read, and the largest that is searched for the names of others.
 const FILES_MAX: usize = 10_000;
@@ -30,6 +32,8 @@ const WRAPPERS: &str =
 /// Programs that differ between machines, and are not what is tested.
 const UTILITIES: &str = "awk basename cat chmod chown cp cut date dir dirname echo expr false find grep head id kill \
     ln ls mkdir mv printf ps pwd readlink rm rmdir sed seq sleep sort tail tee test touch tr true uname wc which xargs";
+/// The extensions of source code and libraries.
+const CODE: &str = "py sh js mjs cjs ts rb pl lua php go rs java clj exs class jar beam dll so";
 /// Programs that read sources which no command names.
 const BUILD_TOOLS: &str = "cargo dotnet go gradle lein make mix mvn npm npx sbt";
 
@@ -169,6 +173,7 @@ impl Files {
                     || word.contains('=')
                     || word.starts_with(|c: char| c == '-' || c.is_ascii_digit())
             };
+            self.add_module(command);
             let word = command.split_whitespace().find(|word| !is_prefix(word)).unwrap_or_default();
             let program = word.trim_matches(['\'', '"', ')']);
             let is_name =
@@ -180,6 +185,21 @@ impl Files {
                 self.unseen = Some("a command builds a program");
             }
             locate(program, Path::new("")).into_iter().for_each(|path| self.add(&path, program));
+        }
+    }
+
+    /// Reads the module of `python -m NAME`, if it is in the campaign's directory.
+    fn add_module(&mut self, command: &str) {
+        let mut words = command.split_whitespace().skip_while(|word| *word != "-m");
+        let package = words.nth(1).and_then(|module| module.split('.').next()).filter(|it| !it.is_empty());
+        if let Some((package, root)) =
+            package.zip(self.roots.get("{campaign}")).filter(|_| command.contains("python"))
+        {
+            let path = Path::new(root).join(package);
+            self.add(&path.with_extension("py"), package);
+            if ["__init__.py", "__main__.py"].iter().any(|name| path.join(name).is_file()) {
+                self.add(&path, package);
+            }
         }
     }
 
@@ -236,6 +256,28 @@ impl Files {
             }
         }
     }
+}
+
+/// Whether source code or a program below `directory` was modified after `time`.
+pub(in crate::campaigns) fn has_newer_program(directory: &Path, time: SystemTime) -> bool {
+    let mut pending = vec![directory.to_owned()];
+    for _ in 0..FILES_MAX {
+        let Some(directory) = pending.pop() else { break };
+        for entry in fs::read_dir(directory).into_iter().flatten().flatten() {
+            let path = entry.path();
+            let Ok(data) = entry.metadata() else { continue };
+            let is_code = is_in(CODE, &path.extension().unwrap_or_default().to_string_lossy());
+            if data.is_dir() && !is_volatile(&path) && !crate::files::is_trial(&path) {
+                pending.push(path);
+            } else if data.is_file()
+                && (is_code || data.mode() & 0o111 != 0)
+                && data.modified().is_ok_and(|at| at > time)
+            {
+                return true;
+            }
+        }
+    }
+    false
 }
 
 /// The words of a text that may be paths, except those that output is redirected to.
