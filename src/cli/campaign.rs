@@ -179,6 +179,14 @@ fn plan(args: &CampaignArgs, registry: &Registry) -> Result<(Vec<TrialSpec>, boo
     if args.plan.campaign.test_count.is_some() {
         return Err("--test-count: use --count to set the number of seeds in a campaign".into());
     }
+    let flags = &args.plan.campaign;
+    if !args.workloads.is_empty() && flags.workload.as_ref().is_some_and(|one| !args.workloads.contains(one))
+    {
+        return Err("--workload: --workloads replaces it, so list it there".into());
+    }
+    if !args.nemeses.is_empty() && flags.nemesis.as_ref().is_some_and(|one| !args.nemeses.contains(one)) {
+        return Err("--nemesis: --nemeses replaces it, so give it as one of those".into());
+    }
     if args.count == 0 {
         return Err("--count must be at least 1".into());
     }

@@ -11,6 +11,22 @@ use clap::Args;
 use elenchus_reference::protocols::{self, Protocol};
 use std::path::PathBuf;
 
+/// The flags of a campaign that can change the messages.
+pub(super) const USED: [&str; 12] = [
+    "--system",
+    "--variant",
+    "--sim",
+    "--vary",
+    "--nodes",
+    "--workload",
+    "--seed",
+    "--timeout",
+    "--protocol",
+    "--protocol-options",
+    "--quorums",
+    "--bug",
+];
+
 /// Arguments of `diagram`.
 #[derive(Debug, Args)]
 pub struct DiagramArgs {
@@ -23,6 +39,7 @@ pub struct DiagramArgs {
 
 /// Simulates a cluster without faults, and draws one operation of a client of its first node.
 pub fn run(args: &DiagramArgs, registry: &Registry) -> Ended {
+    args.plan.refuse_flags_except(&USED, "has no effect on a diagram of one operation without faults")?;
     let mut one = args.plan.clone();
     one.campaign.sim = true;
     one.campaign.test_count = None;

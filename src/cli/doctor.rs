@@ -71,6 +71,7 @@ pub fn run(args: &DoctorArgs, registry: &Registry) -> Ended {
         .iter()
         .flat_map(|cluster| needs::unchecked(cluster, testbed, has_requires))
         .collect();
+    unchecked.extend(campaign.cluster.iter().flat_map(|cluster| needs::unfilled(cluster, &campaign.folder)));
     let is_known = campaign.server.as_ref().is_some_and(|server| server.system.is_some());
     if is_known && campaign.about.as_ref().is_some_and(|about| about.tested.is_empty()) {
         unchecked.push(format!("whether the entry works; it was {}", status::UNTESTED));

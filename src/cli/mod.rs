@@ -13,6 +13,8 @@ pub(crate) mod embedded;
 pub mod exit;
 mod expected;
 mod faults;
+#[cfg(test)]
+mod flag_tests;
 mod gallery;
 mod heal;
 mod help;
@@ -368,6 +370,16 @@ impl PlanArgs {
     /// The campaign with its flags applied.
     fn setup<'a>(&'a self, registry: &'a Registry, reach: Reach) -> Result<Setup<'a>, String> {
         Setup::new(registry, self.file.as_deref(), (&self.campaign, &self.selection), reach)
+    }
+
+    /// Refuses the first given flag that is not among the `used` ones.
+    fn refuse_flags_except(&self, used: &[&str], why: &str) -> Result<(), Exit> {
+        let keys = self.campaign.given().into_iter().map(|(key, _)| format!("--{key}"));
+        let mut flags = keys.chain(self.selection.flags().into_iter().map(|(flag, _)| flag.to_owned()));
+        match flags.find(|flag| !used.contains(&flag.as_str())) {
+            Some(flag) => Err(usage(format!("{flag}: {why}"))),
+            None => Ok(()),
+        }
     }
 
     /// The plan, for which nothing needs to be installed.

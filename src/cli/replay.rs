@@ -37,7 +37,22 @@ pub fn run(args: &ReplayArgs, registry: &Registry) -> Ended {
     if let Some(path) = args.plan.file.as_ref().filter(|path| sql::applies(path)) {
         return sql::run(args, path, registry);
     }
+    let is_stored = args
+        .plan
+        .file
+        .as_deref()
+        .is_some_and(|path| path.is_dir() || is_json(path) || replay::is_script(path));
+    if is_stored {
+        let why = "a stored trial or plan is replayed as it is; to change it, pass its settings.toml instead";
+        args.plan.refuse_flags_except(&["--sim"], why)?;
+    }
+    if args.plan.campaign.test_count.is_some_and(|count| count != 1) {
+        return Err(usage("--test-count: `replay` runs one trial; use `test --sim` for several"));
+    }
     if let Some(path) = args.plan.file.as_ref().filter(|path| replay::is_script(path)) {
+        if args.run_checkers {
+            return Err(usage("--run-checkers: a script is checked only for its own violation"));
+        }
         return run_script(path, registry);
     }
     let (plan, stored) = source(args, registry).map_err(usage)?;
@@ -47,7 +62,6 @@ pub fn run(args: &ReplayArgs, registry: &Registry) -> Ended {
             plan.again
         )));
     }
-    let is_stored = args.plan.file.as_deref().is_some_and(|path| path.is_dir() || is_json(path));
     repeat(registry, &plan, stored, args.run_checkers || !is_stored).map_err(broken)
 }
 

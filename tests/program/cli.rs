@@ -443,3 +443,11 @@ fn consensus_traces_of_several_nodes_are_judged_together() {
     refused(&["check-trace", folder.join("empty").to_str().unwrap()], &["has no trace"]);
     refused(&["test", "--system", "memory", "--trace", "all"], &["trace: only the nodes of the bundled"]);
 }
+
+#[test]
+fn a_flag_that_another_one_would_replace_is_refused() {
+    for flags in [["--workload=set", "--workloads=counter"], ["--nemesis=kill", "--nemeses=pause"]] {
+        crate::common::refused(&[&["campaign", "--sim"], &flags[..]].concat(), &["replaces it"]);
+    }
+    crate::common::refused(&["replay", "--test-count=2"], &["runs one trial"]);
+}

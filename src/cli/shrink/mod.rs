@@ -115,6 +115,9 @@ fn describe(plan: &TrialSpec) -> String {
 fn source(args: &ShrinkArgs, registry: &Registry) -> Result<(TrialSpec, PathBuf), String> {
     let folder = &args.folder;
     if folder.is_file() {
+        if args.keep.is_some() {
+            return Err("--keep: a script has only one violation; shrink its trial to keep another".into());
+        }
         let plan = script(folder)?;
         let beside = folder.parent().unwrap_or(Path::new(".")).join(file::SHRUNK);
         return Ok((plan, args.out.clone().unwrap_or(beside)));

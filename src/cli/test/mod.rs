@@ -40,7 +40,7 @@ pub struct TestArgs {
     pub(super) store: StoreArgs,
     /// Run every variant of the system, and compare each verdict with the documented one
     #[arg(long, conflicts_with_all = KEYS.iter().filter(|key| key.effect == Effect::Subject).map(|key| &*key.name))]
-    #[arg(conflicts_with_all = ["test-count", "leave-running", "junit", "summary"])]
+    #[arg(conflicts_with_all = ["test-count", "leave-running", "junit", "summary", "verbose"])]
     expected: bool,
     /// Print one JSON object per trial instead of text
     #[arg(long)]

@@ -9,6 +9,7 @@ use elenchus_core::host::IsolationRequest;
 use elenchus_core::process::NodeId;
 use elenchus_host::local::vdso;
 use elenchus_nemeses::FaultName;
+use elenchus_systems::described::description::Content;
 use elenchus_systems::described::description::{ClusterDescription, Ready, RoleDescription, Secret};
 use std::collections::BTreeSet;
 use std::fs::File;
@@ -276,6 +277,25 @@ fn connection(node: &str, address: &str) -> Finding {
             Finding::missing(what, error.to_string(), remedy)
         }
     }
+}
+
+/// The configuration files that seem to have placeholders, although they are copied unchanged.
+pub(crate) fn unfilled(description: &ClusterDescription, folder: &Path) -> Vec<String> {
+    let remark = |(name, content): (String, Content)| {
+        let text = match content {
+            Content::File { file } => std::fs::read_to_string(folder.join(file)).ok()?,
+            Content::Copy { copy } => copy,
+            Content::Text(_) => return None,
+        };
+        // Shells and Python have their own use for braces.
+        let text = text.replace("${", "");
+        let starts = ["{node}", "{index}", "{ip}", "{dir}", "{data}", "{port.", "{peers"];
+        let found = starts.into_iter().find(|start| text.contains(start) && !name.ends_with(".py"))?;
+        Some(format!(
+            "`{found}` in {name}, which `file` copies unchanged; to fill it, write the text into `files`"
+        ))
+    };
+    description.sections().into_iter().flat_map(|(_, section)| section.files).filter_map(remark).collect()
 }
 
 #[cfg(test)]

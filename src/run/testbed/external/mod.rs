@@ -23,6 +23,7 @@ use control::ExternalMachines;
 use elenchus_core::client::Connector;
 use elenchus_core::system::System;
 use elenchus_host::signals::Listening;
+use elenchus_systems::described::description::ClusterDescription;
 use std::rc::Rc;
 
 /// Printed when a second Ctrl-C ends the process, and when faults cannot be undone in the end.
@@ -42,6 +43,7 @@ impl RunningTestbed for External {
 
     fn provision(&mut self, trial: &mut Trial<'_>) -> Result<bool, Failed> {
         let description = trial.description()?;
+        warn_of_few_replicas(&description, trial.plan.nodes.len());
         let system = described::external(&description, &trial.plan, trial.folder).map_err(Failed::Setup)?;
         let system = Rc::new(trial.adopt(system)?);
         let commands =
@@ -104,5 +106,17 @@ impl RunningTestbed for External {
         let Some(first) = errors.first() else { return Ok(()) };
         let error = std::io::Error::other(format!("{HEAL_LATER} ({first})"));
         Err(Failed::Folder { path: trial.folder.into(), error })
+    }
+}
+
+/// A client may ask for one replica per node, as that of NATS does, and we know only the nodes that the user has listed.
+fn warn_of_few_replicas(description: &ClusterDescription, nodes: usize) {
+    let counts_nodes =
+        description.client.program().is_some_and(|it| it.command.iter().any(|word| word.contains("{count}")));
+    if counts_nodes && nodes < 3 && crate::run::launch::previous_isolation().is_none() {
+        message!(
+            "warning: the client takes the number of addresses ({nodes}) for the size of the cluster, so its data may \
+             not be replicated; list all servers"
+        );
     }
 }
