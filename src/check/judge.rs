@@ -98,6 +98,7 @@ pub(super) fn judge_trial(watchdog: &mut Watchdog, folder: &Path, asked: &Job) -
         verdicts::describe_power_failures(folder, &plan, verdicts);
         super::down_nodes::describe(folder, verdicts);
         verdicts.extend(super::log_patterns::verdict(folder, &plan, job.timeout));
+        super::programs::free_names(&plan, verdicts);
         verdicts.extend(super::programs::verdicts(folder, &plan, asked.run_checkers));
         verdicts::discount_unfit(verdicts);
         super::mishaps::discount(folder, &plan, verdicts);

@@ -18,16 +18,34 @@ pub struct WorkloadEntry {
     pub about: &'static str,
     pub(super) info: WorkloadInfo,
     make: Make,
+    is_built_in: bool,
 }
 
 impl WorkloadEntry {
+    /// The name that means something else in the other workload.
+    fn clash_with(&self, other: &WorkloadEntry) -> Option<String> {
+        if self.name == other.name {
+            return Some(format!("the workload `{}`", self.name));
+        }
+        let mut options = self.info.options.iter();
+        let option = options
+            .find(|own| other.info.option(own.spec().name).is_some_and(|it| !std::ptr::addr_eq(it, **own)))?;
+        Some(format!("the option `{}`", option.spec().name))
+    }
+
     fn of<W: Workload>(kind: &'static WorkloadKind<W>) -> WorkloadEntry {
         let info = kind.info();
-        WorkloadEntry { name: info.name, about: info.about, info, make: Make::Kind(kind) }
+        WorkloadEntry { name: info.name, about: info.about, info, make: Make::Kind(kind), is_built_in: false }
     }
 
     pub(crate) fn released(name: &'static str, about: &'static str, make: ReleasedWorkload) -> WorkloadEntry {
-        WorkloadEntry { name, about, info: WorkloadInfo::new(name, about), make: Make::Released(make) }
+        WorkloadEntry {
+            name,
+            about,
+            info: WorkloadInfo::new(name, about),
+            make: Make::Released(make),
+            is_built_in: false,
+        }
     }
 }
 
@@ -58,7 +76,7 @@ pub(super) fn builtin() -> Vec<WorkloadEntry> {
     struct Entries(Vec<WorkloadEntry>);
     impl KindList for Entries {
         fn add<W: Workload>(&mut self, kind: &'static WorkloadKind<W>) {
-            self.0.push(WorkloadEntry::of(kind));
+            self.0.push(WorkloadEntry { is_built_in: true, ..WorkloadEntry::of(kind) });
         }
     }
     let mut entries = Entries(Vec::new());
@@ -72,29 +90,20 @@ impl Registry {
     /// Options share their names with the flags and keys of Elenchus. Begin yours with the workload's name, so that
     /// those of a later version do not clash with them.
     ///
-    /// It replaces one of Maelstrom's workloads that has its name.
+    /// It replaces a built-in workload that has its name, or another option with the name of one of its own.
     ///
     /// # Panics
-    /// When there is another workload of that name, or another option with the name of one of its options.
+    /// When such a workload was added before.
     pub fn with_workload<W: Workload>(self, kind: &'static WorkloadKind<W>) -> Registry {
         self.with_entry(WorkloadEntry::of(kind))
     }
 
     pub(crate) fn with_entry(mut self, entry: WorkloadEntry) -> Registry {
-        let name = entry.name;
-        self.workloads.retain(|known| known.name != name || known.info.maelstrom.is_none());
-        assert!(
-            self.workloads.iter().all(|known| known.name != name),
-            "the workload `{name}` is registered twice"
-        );
-        for option in entry.info.options {
-            let name = option.spec().name;
-            let mut namesakes = self.workload_infos().filter_map(|known| known.option(name));
-            assert!(
-                namesakes.all(|known| std::ptr::addr_eq(known, *option)),
-                "the option `{name}` is registered twice"
-            );
-        }
+        self.workloads.retain(|known| {
+            let Some(clash) = known.clash_with(&entry) else { return true };
+            assert!(known.is_built_in, "{clash} is registered twice");
+            false
+        });
         crate::settings::workloads::install(entry.info);
         self.workloads.push(entry);
         self

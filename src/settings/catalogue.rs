@@ -13,6 +13,34 @@ use tempfile::TempDir;
 pub(crate) const ALSO_TESTS: [(&str, &str); 3] =
     [("redis", "valkey"), ("mysql", "mariadb"), ("postgres", "postgresql")];
 
+/// The variants that came with their entries, and whose names were therefore never free. No row may grow.
+const FIRST_VARIANTS: &[(&str, &str)] = &[
+    ("cockroachdb", "bank read-committed register write-skew"),
+    ("consul", "default-reads delayed-heartbeats fenced-locks locks scenarios stale-reads transactions"),
+    ("etcd", "fenced-locks locks no-fsync power scenarios serializable-reads set transactions watch"),
+    ("galera", "lost-update read-committed stale-reads"),
+    ("mongodb", "local-reads scenarios transactions w1"),
+    ("mysql", "crash lost-update read-committed read-uncommitted repeatable-read"),
+    ("postgres", "non-repeatable-read read-committed read-uncommitted repeatable-read write-skew"),
+    ("redis", "everysec power sentinel transactions"),
+    ("tidb", "bank pessimistic read-committed register write-skew"),
+    ("tikv", "clock-skew moving-leaders register"),
+    ("yugabytedb", "bank read-committed repeatable-read write-skew"),
+    ("zookeeper", "diff-sync fenced-locks locks plain-reads scenarios sequential transactions"),
+    ("nats", "damage direct-gets kv monotonic-reads power split-brain"),
+    ("patroni", "asynchronous etcd3 predicates replica-reads"),
+    ("rabbitmq", "backlog ordered power transient"),
+    ("s3", "counter listing"),
+    ("seaweedfs", "listing long-pause store-crash versioned versioned-crash"),
+];
+
+/// Whether a user's table of this name extends the entry's variant. Otherwise it replaces that, since it may be older.
+pub(super) fn is_extended(system: &str, variant: &str) -> bool {
+    FIRST_VARIANTS
+        .iter()
+        .any(|(entry, names)| *entry == system && names.split(' ').any(|name| name == variant))
+}
+
 /// The known system of this name.
 pub(crate) fn named(name: &str) -> Option<&'static Entry> {
     ENTRIES.iter().find(|entry| entry.name == name)

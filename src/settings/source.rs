@@ -213,6 +213,10 @@ impl Source {
                     };
                     return Err(self.invalid((key.span().start, format!("variant.{name}: {what}"))));
                 }
+                let system = self.entry.as_ref().map_or("", Unpacked::name);
+                layers::retain(&mut self.variants, |name| {
+                    !variants.contains_key(name) || catalogue::is_extended(system, name)
+                });
                 layers::merge(&mut self.variants, variants);
             }
             _ => {

@@ -36,7 +36,8 @@ pub(crate) fn checks_levels(name: &str) -> bool {
 
 /// The option of this name, whichever workloads have it.
 pub(crate) fn option(name: &str) -> Option<&'static dyn AnyOption> {
-    KNOWN.all().iter().find_map(|workload| workload.option(name))
+    // A user's workload comes after the built-in ones.
+    KNOWN.all().iter().rev().find_map(|workload| workload.option(name))
 }
 
 /// Whether `key` is an option that only tunes the load, and only of other workloads than this one.
@@ -51,7 +52,7 @@ pub(crate) fn options() -> Vec<&'static dyn AnyOption> {
     let mut options: Vec<&dyn AnyOption> = Vec::new();
     for option in KNOWN.all().iter().flat_map(|workload| workload.options) {
         if options.iter().all(|known| known.spec().name != option.spec().name) {
-            options.push(*option);
+            options.extend(self::option(option.spec().name));
         }
     }
     options

@@ -45,6 +45,7 @@ mod log_patterns;
 mod logging;
 mod long_trials;
 mod maelstrom;
+mod names;
 mod old_keys;
 mod output;
 mod own_files;

@@ -32,6 +32,15 @@ pub(super) fn verdicts(folder: &Path, plan: &TrialSpec, may_run: bool) -> Vec<Ve
     plan.checkers.iter().map(verdict).collect()
 }
 
+/// Renames the built-in verdicts whose names the campaign's programs have. They still count.
+pub(super) fn free_names(plan: &TrialSpec, built_in: &mut [Verdict]) {
+    for verdict in built_in {
+        if plan.checkers.iter().any(|program| program.name == verdict.checker) {
+            verdict.checker.insert_str(0, "built-in-");
+        }
+    }
+}
+
 fn not_run(folder: &Path, program: &CheckerProgram) -> String {
     let stored = files::read_json::<Verdicts>(&folder.join(file::VERDICTS)).ok();
     let stored = stored.into_iter().flat_map(|all| all.verdicts).find(|one| one.checker == program.name);

@@ -3,15 +3,13 @@
 use super::Impossible;
 use crate::files::programs::locate;
 use crate::plan::{CheckerProgram, NAME_RULE, TrialSpec, is_name};
-use crate::registry::Registry;
 use crate::settings::Campaign;
 use crate::settings::custom::CheckerTable;
-use elenchus_checkers::consistency;
 use std::path::Path;
 use toml::Spanned;
 
-/// The names of built-in verdicts, besides those of consistency conditions.
-const RESERVED: [&str; 30] = [
+/// The names that were never free. This list must not grow: any other built-in verdict gives way to the user's.
+const RESERVED: [&str; 28] = [
     "availability",
     "bank",
     "check",
@@ -20,7 +18,6 @@ const RESERVED: [&str; 30] = [
     "crashes",
     "durability",
     "evidence",
-    "exercised",
     "faults",
     "fencing-tokens",
     "final-operations",
@@ -37,7 +34,6 @@ const RESERVED: [&str; 30] = [
     "set-full",
     "sql-sessions",
     "stats",
-    "stored-values",
     "total-queue",
     "trial",
     "watch",
@@ -45,28 +41,18 @@ const RESERVED: [&str; 30] = [
 ];
 
 /// The programs of the campaign, which must exist on this machine.
-pub(super) fn programs(
-    registry: &Registry,
-    campaign: &Campaign,
-    plan: &TrialSpec,
-) -> Result<Vec<CheckerProgram>, Impossible> {
+pub(super) fn programs(campaign: &Campaign, plan: &TrialSpec) -> Result<Vec<CheckerProgram>, Impossible> {
     if campaign.checker.is_empty() {
         return Ok(Vec::new());
     }
-    // A workload written in Rust may have checkers of any name.
-    let of_workload = registry.workload_of(plan, "").map_or_else(Vec::new, |workload| workload.checkers());
-    let is_built_in = |name: &str| {
-        RESERVED.contains(&name)
-            || consistency::named(name).is_some()
-            || of_workload.iter().any(|checker| checker.name() == name)
-    };
+
     let mut programs: Vec<CheckerProgram> = Vec::new();
     for table in &campaign.checker {
         let name = table.name.get_ref();
         if !is_name(name) {
             return Err(refuse(&table.name, format!("`{name}` is not a valid name: use {NAME_RULE}")));
         }
-        if is_built_in(name) {
+        if RESERVED.contains(&name.as_str()) {
             return Err(refuse(&table.name, format!("`{name}` is a built-in checker; choose another name")));
         }
         if programs.iter().any(|program| program.name == *name) {

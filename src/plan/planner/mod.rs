@@ -239,7 +239,7 @@ impl TrialSpec {
         plan.drawn = long_fault::faults(&plan).or(plan.drawn.take());
         cluster::check_names(&plan)?;
         workload::capable(registry, &plan)?;
-        plan.checkers = checkers::programs(registry, campaign, &plan)?;
+        plan.checkers = checkers::programs(campaign, &plan)?;
         if let Some(workload) = registry.workload_of(&plan, "") {
             plan.waits = workload.waits();
             plan.writes = workload.writes().map(|writes| writes.into_iter().map(str::to_owned).collect());

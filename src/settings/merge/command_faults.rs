@@ -7,6 +7,8 @@ use serde_json::{Value, json};
 use toml::Spanned;
 use toml::de::DeValue;
 
+/// The keys whose tables define command faults.
+const DEFINITIONS: [&str; 2] = ["nemesis", "fault"];
 /// The keys whose values name faults.
 const USES: [&str; 3] = ["nemesis", "schedule", "scenario"];
 
@@ -47,14 +49,14 @@ pub(super) fn rename_clashing(table: &mut Table, flags: &Campaign) -> Campaign {
     let mut flags = flags.clone();
     for name in FaultKind::builtin().filter(|kind| matches!(kind, FaultKind::Other { .. })).map(String::from)
     {
-        if layers::get(table, &format!("nemesis.{name}.inject")).is_some() {
+        if DEFINITIONS.iter().any(|key| layers::get(table, &format!("{key}.{name}.inject")).is_some()) {
             let word = |word: &str| if word.trim() == name { format!("own-{name}") } else { word.into() };
             let list = |text: &str| Vec::from_iter(text.split(',').map(word)).join(",");
-            for key in USES {
+            for key in USES.into_iter().chain(["fault"]) {
                 table
                     .get_mut(key)
                     .into_iter()
-                    .for_each(|value| rename(value.get_mut(), &list, key == "nemesis"));
+                    .for_each(|value| rename(value.get_mut(), &list, DEFINITIONS.contains(&key)));
             }
             flags.nemesis = flags.nemesis.map(|faults| list(&faults.to_string()).parse().unwrap_or(faults));
         }
@@ -62,14 +64,14 @@ pub(super) fn rename_clashing(table: &mut Table, flags: &Campaign) -> Campaign {
     flags
 }
 
-/// The tables of `nemesis` are left as they are, because they hold commands.
-fn rename(value: &mut DeValue<'static>, new: &dyn Fn(&str) -> String, is_nemesis: bool) {
+/// The tables that define faults are left as they are, because they hold commands.
+fn rename(value: &mut DeValue<'static>, new: &dyn Fn(&str) -> String, has_definitions: bool) {
     match value {
         DeValue::String(text) => *text = new(text).into(),
         DeValue::Array(items) => items.iter_mut().for_each(|item| rename(item.get_mut(), new, false)),
         DeValue::Table(table) => {
             for (key, mut inner) in std::mem::take(table) {
-                if !(is_nemesis && inner.get_ref().is_table()) {
+                if !(has_definitions && inner.get_ref().is_table()) {
                     rename(inner.get_mut(), new, false);
                 }
                 table.insert(Spanned::new(key.span(), new(key.get_ref()).into()), inner);
