@@ -9,6 +9,7 @@ use elenchus_core::budget::Budget;
 use elenchus_core::checker::Checker;
 use elenchus_core::event::{Index, Kind};
 use elenchus_core::fault_log;
+use elenchus_core::figure;
 use elenchus_core::history::{History, Malformed};
 use elenchus_core::sorting::CollectMap;
 use elenchus_core::time::Time;
@@ -78,7 +79,7 @@ impl Checker for Availability {
         let validity = if all.ok == 0 { Validity::Unknown } else { Validity::Valid };
         Ok(Verdict::new(NAME, validity, why)
             .with_figure("ok_fraction", fraction)
-            .with_figure("operations", all.all())
+            .with(figure::OPERATIONS, all.all())
             .with_figure("without_faults", figures(&healthy))
             .with_figure("during", during)
             .with_figure("longest_gap_ms", gap.as_millis() as u64)

@@ -8,6 +8,7 @@ use elenchus_core::budget::Budget;
 use elenchus_core::checker::Checker;
 use elenchus_core::fault::Target;
 use elenchus_core::fault_log::{self, Noted, Span};
+use elenchus_core::figure;
 use elenchus_core::history::{History, Malformed};
 use elenchus_core::process::NodeId;
 use elenchus_core::time::Time;
@@ -72,7 +73,7 @@ impl Checker for Crashes {
                 context: Vec::new(),
             }];
         }
-        Ok(verdict.with_figure("crashes", crashes.iter().map(Crash::figure).collect::<Vec<_>>()))
+        Ok(verdict.with(figure::CRASHES, crashes.iter().map(Crash::figure).collect::<Vec<_>>()))
     }
 }
 

@@ -18,6 +18,7 @@ use elenchus_core::budget::Budget;
 use elenchus_core::checker::Checker;
 use elenchus_core::event::{Index, Kind};
 use elenchus_core::fault_log;
+use elenchus_core::figure;
 use elenchus_core::history::{EventRef, History, Malformed};
 use elenchus_core::time::Time;
 use elenchus_core::verdict::{Validity, Verdict};
@@ -112,8 +113,8 @@ impl Checker for Evidence {
             false => Verdict::new(NAME, Validity::Unknown, missing.join("; ")),
         };
         Ok(verdict
-            .with_figure("requested", requested)
-            .with_figure("invoked", measured.invoked)
+            .with(figure::REQUESTED, requested)
+            .with(figure::INVOKED, measured.invoked)
             .with_figure("answered", measured.answered)
             .with_figure("answered_after_faults", measured.answered_after_faults)
             .with_figure("longest_silence_ms", silence.as_millis() as u64))
@@ -313,5 +314,21 @@ mod tests {
     fn an_operation_must_be_answered_after_the_last_fault() {
         check(None, [reads(0, 9, Kind::Ok), kill(8, 10).to_vec()].concat(), &["after the last fault"]);
         check(None, [reads(0, 12, Kind::Ok), kill(8, 10).to_vec()].concat(), &[]);
+    }
+
+    #[test]
+    fn a_slow_machine_need_not_approach_a_high_rate() {
+        let validity = |answered: u64, invoked: u64, share| {
+            let ended = |n| if n < answered { Kind::Ok } else { Kind::Fail };
+            let events = (0..invoked).flat_map(|n| call(0, "read", 2 * n, 2 * n + 1, ended(n)));
+            let evidence = Evidence::new(Some(20_000))
+                .with_limits(share, SILENCE_MAX)
+                .with_time_limit(Duration::from_secs(10));
+            evidence.check(&history(events), &Budget::unlimited()).expect("a verdict").validity
+        };
+        assert_eq!(validity(70, 100, OK_SHARE_MIN), Validity::Valid);
+        assert_eq!(validity(40, 100, OK_SHARE_MIN), Validity::Unknown);
+        assert_eq!(validity(70, 2_000, OK_SHARE_MIN), Validity::Unknown);
+        assert_eq!(validity(70, 100, 0.06), Validity::Unknown, "the user has asked for more");
     }
 }

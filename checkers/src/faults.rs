@@ -10,6 +10,7 @@ use elenchus_core::event::{Index, Kind};
 use elenchus_core::fault::{Fault, Proof};
 use elenchus_core::fault_log::{self, Span};
 use elenchus_core::fault_spec::{FaultAction, FaultSpec};
+use elenchus_core::figure;
 use elenchus_core::history::{History, Malformed};
 use elenchus_core::process::NodeId;
 use elenchus_core::sorting::CollectMap;
@@ -160,7 +161,7 @@ impl Checker for Faults {
             verdict = verdict.with_figure("failed", failures.len());
         }
         if let Some(warning) = self.unnoticed_kill(history, &spans) {
-            verdict = verdict.with_figure("warnings", vec![warning]);
+            verdict = verdict.with(figure::WARNINGS, vec![warning]);
         }
         let by_kind: Map<_, _> =
             kinds.iter().map(|(kind, spans)| ((*kind).to_owned(), figures(spans, history))).collect_map();
@@ -171,9 +172,9 @@ impl Checker for Faults {
         let verdict =
             if unhealed.is_empty() { verdict } else { verdict.with_figure(UNHEALED_FIGURE, unhealed.len()) };
         Ok(verdict
-            .with_figure("injected", spans.len())
+            .with(figure::INJECTED, spans.len())
             .with_figure("hit", hit)
-            .with_figure("by_kind", by_kind))
+            .with(figure::BY_KIND, by_kind.into()))
     }
 }
 
@@ -430,5 +431,33 @@ mod tests {
         assert_eq!(twice.validity, Validity::Unknown);
         assert!(twice.why.contains("fault 2 of the schedule (kill)"), "{}", twice.why);
         assert_eq!(judged(vec![no_node()]).validity, Validity::Unknown);
+    }
+
+    #[test]
+    fn a_fault_has_not_hit_if_no_request_was_sent() {
+        let mut unsent = call(0, "read", 5, 25, Kind::Fail);
+        let error = elenchus_core::unsent::Unsent::Starting.error("n1", "slow");
+        unsent[1].error = Some(elenchus_core::value::Value::str(&error));
+        for (from, until, expected) in [
+            (1, 2, Validity::Unknown),
+            (21, 22, Validity::Unknown),
+            (1, 30, Validity::Valid),
+            (12, 13, Validity::Valid),
+        ] {
+            let events = [&kill(true)[..], &unsent, &call(1, "read", from, until, Kind::Info)].concat();
+            assert_eq!(check(&["kill"], events).validity, expected, "{from} to {until}");
+        }
+    }
+
+    #[test]
+    fn a_failed_injection_has_not_hit_and_a_failed_healing_is_counted() {
+        let with = |at: usize, entry: fault_log::Entry| {
+            let mut events = kill(true);
+            events[at] = entry.into_event(events[at].time);
+            check(&[], events.into_iter().chain(call(0, "read", 5, 15, Kind::Ok)).collect())
+        };
+        let error = Err("timed out".into());
+        assert_eq!(with(1, encode_injected(FaultId(1), "kill", &error)).validity, Validity::Unknown);
+        assert_eq!(with(2, encode_healed(FaultId(1), "kill", &error)).figures[UNHEALED_FIGURE], 1);
     }
 }

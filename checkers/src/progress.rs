@@ -12,6 +12,7 @@ use crate::exhibits::{count, span};
 use elenchus_core::budget::Budget;
 use elenchus_core::checker::Checker;
 use elenchus_core::event::{Index, Kind};
+use elenchus_core::figure;
 use elenchus_core::history::{History, Malformed};
 use elenchus_core::process::NodeId;
 use elenchus_core::time::Time;
@@ -129,7 +130,12 @@ impl Progress {
                 && !overdue
                     .any(|call| silence::node_of(&history.event(*call), &self.slot_nodes) == Some(*node))
         };
-        self.doubt.clone().or_else(|| {
+        // The bundled nodes, which forward writes, accept any value.
+        let is_rejected =
+            self.needs_every_node && crate::trial::rejects_all_values(history, self.writes.as_deref());
+        let rejection =
+            is_rejected.then(|| "no write ever succeeded, so the store may reject these values".into());
+        self.doubt.clone().or(rejection).or_else(|| {
             let untried = period.clients.iter().filter(|_| self.needs_every_node).find(is_untried)?;
             Some(format!("too few writes were sent to {untried}, which may be the leader (raise --rate)"))
         })
@@ -186,7 +192,7 @@ impl Progress {
         let warnings: Vec<String> =
             described().map(|stall| format!("no progress: {}", self.sentence(history, stall))).collect();
         let validity = if self.is_required { Validity::Unknown } else { Validity::Valid };
-        Verdict::new(NAME, validity, why).with_figure("warnings", warnings)
+        Verdict::new(NAME, validity, why).with(figure::WARNINGS, warnings)
     }
 
     /// Whether the history shows anything about progress. If not, the verdict is `unknown`.

@@ -14,6 +14,7 @@ use answers::{Answer, Healing, NodeAnswers};
 use elenchus_core::budget::Budget;
 use elenchus_core::checker::Checker;
 use elenchus_core::event::{Index, Kind};
+use elenchus_core::figure;
 use elenchus_core::history::{History, Malformed};
 use elenchus_core::process::NodeId;
 use elenchus_core::sorting::CollectMap;
@@ -290,7 +291,7 @@ impl Checker for Recovery {
                 format!("not proven, because {doubt}: {}", verdict.why),
             );
         }
-        let verdict = verdict.with_figure("first_ok_ms", first_ok.collect_map::<Map<_, _>>());
+        let verdict = verdict.with(figure::FIRST_OK_MS, first_ok.collect_map::<Map<_, _>>());
         Ok(match probe {
             Some(Probe::Accepted { at, .. }) => verdict.with_figure("write_ok_ms", millis(at)),
             _ => verdict,

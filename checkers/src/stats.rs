@@ -6,6 +6,7 @@ use crate::trial::{Placement, Tally, ended, error_text, quoted, working_calls};
 use elenchus_core::budget::Budget;
 use elenchus_core::checker::Checker;
 use elenchus_core::event::Kind;
+use elenchus_core::figure;
 use elenchus_core::history::{History, Malformed};
 use elenchus_core::process::NodeId;
 use elenchus_core::sorting::{CollectMap, OrderBy};
@@ -82,7 +83,7 @@ impl Checker for Stats {
                 most.map(|(error, count)| json!({ "error": error, "count": count })).collect();
             verdict = verdict.with_figure("errors", most);
         }
-        verdict = verdict.with_figure("by_f", figures(&by_f));
+        verdict = verdict.with_figure(figure::BY_F.name(), figures(&by_f));
         if !by_node.is_empty() {
             let nodes = self.placement.nodes.iter().zip(&by_node);
             let by_node: Map<_, _> =

@@ -2,6 +2,7 @@
 
 use elenchus_core::event::{Index, Kind};
 use elenchus_core::fault_log;
+use elenchus_core::figure;
 use elenchus_core::history::{EventRef, History};
 use elenchus_core::process::{NodeId, Process};
 use elenchus_core::sorting::CollectMap;
@@ -147,7 +148,8 @@ impl Tally {
     }
 
     pub(crate) fn figures(&self) -> Map<String, Json> {
-        let pairs = [("ok", json!(self.ok)), ("fail", json!(self.fail)), ("info", json!(self.info))];
+        let pairs = [(figure::OK, self.ok), (figure::FAIL, self.fail), (figure::INFO, self.info)]
+            .map(|(figure, count)| (figure.name(), json!(count)));
         pairs.into_iter().map(|(name, figure)| (name.to_owned(), figure)).collect_map()
     }
 }

@@ -5,6 +5,7 @@
 
 use crate::evidence::OBSERVED_SHARE_MIN;
 use elenchus_core::event::Index;
+use elenchus_core::figure;
 use elenchus_core::model::Model;
 use elenchus_core::operation::Operation;
 use elenchus_core::outcome::{Failure, Outcome};
@@ -101,7 +102,7 @@ impl Coverage {
     /// Adds the counts to the verdict as figures.
     pub(crate) fn add_figures(&self, verdict: Verdict) -> Verdict {
         verdict
-            .with_figure("operations", self.ok + self.fail + self.info)
+            .with_figure(figure::OPERATIONS.name(), self.ok + self.fail + self.info)
             .with_figure("ok", self.ok)
             .with_figure("fail", self.fail)
             .with_figure("refused", self.refused)

@@ -40,6 +40,8 @@ pub mod event;
 pub mod fault;
 pub mod fault_log;
 pub mod fault_spec;
+#[doc(hidden)]
+pub mod figure;
 pub mod format;
 pub mod generator;
 pub mod history;

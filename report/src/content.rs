@@ -18,6 +18,7 @@ use elenchus_checkers::revisions::Chart;
 use elenchus_checkers::transactions::witness::{self, Witness};
 use elenchus_core::event::Index;
 use elenchus_core::fault_log;
+use elenchus_core::figure;
 use elenchus_core::sorting::{CollectMap, OrderBy};
 use elenchus_core::store::sql_sessions;
 use elenchus_core::time::Time;
@@ -351,7 +352,8 @@ fn remarks(folder: &Folder, operations: &Operations, drawn: usize, timed: bool) 
             remarks.push(format!("The trial did not complete: it was {how}{why}."));
         }
     }
-    let warnings = folder.verdicts.iter().filter_map(|verdict| verdict.figures.get("warnings")?.as_array());
+    let warnings =
+        folder.verdicts.iter().filter_map(|verdict| verdict.figures.get(figure::WARNINGS.name())?.as_array());
     let warnings = warnings.flatten().filter_map(|warning| warning.as_str());
     remarks.extend(warnings.map(|warning| format!("Warning: {warning}.")));
     remarks.extend(folder.trial.entry("not_run").map(|what| format!("Not run: {what}.")));

@@ -44,7 +44,7 @@ impl Repro {
     pub fn read(folder: &Path) -> Option<Repro> {
         let text = encoding::decode_text(std::fs::read(folder.join(REPRO)).ok()?).ok()?;
         let field = |name, missing| shorten(header_field(&text, name).unwrap_or(missing), LINE_CHARS_MAX);
-        Some(Repro { anomaly: field("Anomaly", "an anomaly"), status: field("Status", "not checked") })
+        Some(Repro { anomaly: field("Anomaly", "an anomaly"), status: field("Status", NOT_CHECKED) })
     }
 }
 
@@ -120,3 +120,6 @@ pub(crate) fn render(sql: &Sql) -> Markup {
         }
     }
 }
+
+/// The status of a script that has not run. It is part of the file's format.
+pub const NOT_CHECKED: &str = "not checked";

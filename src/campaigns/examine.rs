@@ -14,6 +14,7 @@ use crate::store::listing::kinds_that_hit;
 use crate::store::remove::{Kept, Part, remove};
 use crate::store::results::{Ending, Found, Row, UNNAMED};
 use elenchus_checkers::progress;
+use elenchus_core::figure;
 use elenchus_core::verdict::{Validity, Verdict};
 use std::collections::BTreeMap;
 use std::fs;
@@ -92,7 +93,9 @@ pub fn examine(
     if keep == Keep::Nothing || (row.end == Ending::Valid && keep == Keep::Bad) {
         // Its seed or its plan is enough to run it again.
         let _ = remove(folder, Part::Whole);
-    } else if let Err(e) = judge.report(&folder.canonicalize().unwrap_or_else(|_| folder.into())) {
+    } else if let Err(e) = judge.report(&folder.canonicalize().unwrap_or_else(|_| folder.into()))
+        && folder.join(file::HISTORY).exists()
+    {
         message!("elenchus: {}: cannot build the report: {e}", folder.display());
     }
     row.ms = u64::try_from(began.elapsed().as_millis()).unwrap_or(u64::MAX);
@@ -164,27 +167,25 @@ fn summarize(row: &mut Row, verdicts: &Verdicts) {
         Validity::Unknown => Ending::Unknown,
         Validity::Invalid => Ending::Invalid,
     };
-    let figure = |checker: &str, name: &str| {
-        let verdict = verdicts.verdicts.iter().find(|verdict| verdict.checker == checker)?;
-        verdict.figures.get(name)
-    };
-    let number = |checker, name| figure(checker, name).and_then(serde_json::Value::as_u64);
-    row.operations = number("availability", "operations").unwrap_or(0);
-    row.ok = number("stats", "ok").unwrap_or(0);
-    row.terms = number("consensus", "terms");
-    row.hit = kinds_that_hit(figure("faults", "by_kind"));
-    let points = figure("faults", crash_points::FIGURE).cloned().unwrap_or_default();
-    row.crash_points = serde_json::from_value(points).unwrap_or_default();
-    for run in figure("faults", "scenarios").and_then(serde_json::Value::as_array).into_iter().flatten() {
+    let named = |checker: &str| verdicts.verdicts.iter().find(|verdict| verdict.checker == checker);
+    let faults = named("faults");
+    // A checker that was stopped has no figures.
+    row.operations = named("availability").and_then(|it| figure::OPERATIONS.of(it)).unwrap_or(0);
+    row.ok = named("stats").and_then(|it| figure::OK.of(it)).unwrap_or(0);
+    row.terms = named("consensus").and_then(|it| figure::TERMS.of(it));
+    row.hit = kinds_that_hit(faults.and_then(|it| figure::BY_KIND.of(it)).as_ref());
+    row.crash_points =
+        faults.and_then(|it| figure::Figure::new(crash_points::FIGURE).of(it)).unwrap_or_default();
+    for run in faults.and_then(|it| figure::SCENARIOS.of(it)).into_iter().flatten() {
         *row.scenarios.entry(run["name"].as_str().unwrap_or_default().into()).or_default() |=
             run["missed"].is_null();
     }
     if row.end == Ending::Valid {
-        row.has_stall = figure(progress::NAME, "warnings").is_some();
-        let warnings = figure(progress::NAME, "warnings").or_else(|| figure("faults", "warnings"));
-        row.why.extend(
-            warnings.and_then(|warnings| warnings[0].as_str()).map(|warning| format!("warning: {warning}")),
-        );
+        let warning = |verdict: &Verdict| figure::WARNINGS.of(verdict)?.into_iter().next();
+        let stall = named(progress::NAME).and_then(warning);
+        row.has_stall = stall.is_some();
+        row.why
+            .extend(stall.or_else(|| faults.and_then(warning)).map(|warning| format!("warning: {warning}")));
         return;
     }
     let decided = verdicts.verdicts.iter().filter(|v| v.validity == verdicts.validity);
@@ -207,6 +208,6 @@ fn summarize(row: &mut Row, verdicts: &Verdicts) {
 
 /// When a verdict's first anomaly became visible.
 fn first_seen(verdict: &Verdict) -> Option<u64> {
-    let traced = verdict.figures.get("first_ns").and_then(serde_json::Value::as_u64);
+    let traced = figure::FIRST_NS.of(verdict);
     verdict.anomalies.iter().filter_map(seen_at).map(|at| at.0).chain(traced).min()
 }

@@ -2,6 +2,7 @@
 
 use super::process::watchdog::{Answer, Outcome};
 use super::recorded::manifest::Row;
+use elenchus_core::figure;
 use elenchus_core::verdict::{Validity, Verdict};
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -73,7 +74,8 @@ impl Checked<'_> {
     /// The names of the anomalies that were found.
     pub fn anomalies(&self) -> BTreeSet<&str> {
         let verdicts = self.verdicts().iter();
-        let counted = verdicts.clone().filter_map(|verdict| verdict.figures.get("anomalies")?.as_object());
+        let counted =
+            verdicts.clone().filter_map(|verdict| verdict.figures.get(figure::ANOMALIES.name())?.as_object());
         let listed = verdicts.flat_map(|verdict| &verdict.anomalies).map(|anomaly| &anomaly.class);
         counted.flat_map(|counts| counts.keys()).chain(listed).map(String::as_str).collect()
     }

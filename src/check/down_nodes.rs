@@ -3,6 +3,7 @@
 use crate::files::file;
 use crate::files::logs::{Escapes, Lines, Pattern};
 use elenchus_checkers::recovery;
+use elenchus_core::figure;
 use elenchus_core::process::NodeId;
 use elenchus_core::verdict::{Validity, Verdict};
 use elenchus_report::secrets::Secrets;
@@ -19,10 +20,10 @@ const QUOTED_MAX: usize = 3;
 const CHARS_MAX: usize = 400;
 
 pub(super) fn describe(folder: &Path, verdicts: &mut [Verdict]) -> Option<()> {
-    let crashes = verdicts.iter().find_map(|verdict| verdict.figures.get("crashes")?.as_array())?.clone();
+    let crashes = verdicts.iter().find_map(|verdict| figure::CRASHES.of(verdict))?;
     let recovery =
         verdicts.iter_mut().find(|it| it.checker == recovery::NAME && it.validity != Validity::Valid)?;
-    let answers = recovery.figures.get("first_ok_ms")?;
+    let answers = figure::FIRST_OK_MS.of(recovery)?;
     let (node, status) = crashes.iter().rev().find_map(|crash| {
         let node = NodeId::new(crash["node"].as_str()?);
         (answers.get(node.node().as_str())? == &Value::Null).then_some((node, crash["status"].as_str()?))

@@ -4,6 +4,7 @@ use elenchus_checkers::Faults;
 use elenchus_core::budget::Budget;
 use elenchus_core::checker::Checker;
 use elenchus_core::fault_log::{self, Noted, Span};
+use elenchus_core::figure;
 use elenchus_core::history::{History, Malformed};
 use elenchus_core::sorting::CollectMap;
 use elenchus_core::verdict::{Validity, Verdict};
@@ -49,15 +50,15 @@ impl Checker for WithScenarios {
             names => Some(format!("requested, but never ran with all steps: {}", names.join(", "))),
         };
         let needs_time = lacking.iter().any(|name| runs.iter().all(|run| run.name != *name))
-            || runs
-                .last()
-                .is_none_or(|run| run.missed.as_ref().is_some_and(|why| why.ends_with("trial ended")));
+            || runs.last().is_none_or(|run| {
+                run.missed.as_ref().is_some_and(|why| why.ends_with(elenchus_nemeses::scenario::TRIAL_ENDED))
+            });
         let mut parts = Vec::new();
         if let Some(why) = unknown {
             verdict.validity = verdict.validity.max(Validity::Unknown);
             parts.push(why + if needs_time { " (try a longer --time-limit)" } else { "" });
         }
-        parts.extend((verdict.figures.get("injected") != Some(&json!(0))).then_some(verdict.why.clone()));
+        parts.extend((figure::INJECTED.of(&verdict) != Some(0)).then_some(verdict.why.clone()));
         parts.extend((!runs.is_empty()).then(|| format!("scenarios: {}", summary(&runs))));
         let left_out: Vec<&str> = plan.left_out.iter().map(|(name, _)| name.as_str()).collect();
         parts.extend(
@@ -67,7 +68,9 @@ impl Checker for WithScenarios {
             verdict.why = parts.join("; ");
         }
         let left_out: BTreeMap<_, _> = plan.left_out.iter().cloned().collect_map();
-        Ok(verdict.with_figure("scenarios", json!(runs)).with_figure("scenarios_left_out", json!(left_out)))
+        Ok(verdict
+            .with_figure(figure::SCENARIOS.name(), json!(runs))
+            .with_figure("scenarios_left_out", json!(left_out)))
     }
 }
 

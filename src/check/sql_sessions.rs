@@ -5,6 +5,7 @@ use crate::files::{SqlServers, file, read_json};
 use crate::plan::TrialSpec;
 use crate::settings::workloads;
 use elenchus_checkers::transactions::{Level, Order, named};
+use elenchus_core::figure;
 use elenchus_core::store::sql_sessions::{CHECKER, WARNING};
 use elenchus_core::verdict::{Validity, Verdict};
 use elenchus_systems::sql::ServerInfo;
@@ -60,7 +61,7 @@ fn of(servers: &[ServerInfo], plan: &TrialSpec) -> Option<Verdict> {
             why + WARNING + warning
         });
     let verdict = Verdict::new(CHECKER, Validity::Valid, why).with_figure("servers", json!(servers));
-    Some(verdict.with_figure("warnings", warnings))
+    Some(verdict.with(figure::WARNINGS, warnings))
 }
 
 /// What the routing and the isolation level have left untested.

@@ -17,6 +17,7 @@ use elenchus_checkers::{
 use elenchus_core::checker::Checker;
 use elenchus_core::fault::{UNFIT, liars_max};
 use elenchus_core::fault_log;
+use elenchus_core::figure;
 use elenchus_core::history::{History, Malformed};
 use elenchus_core::process::NodeId;
 use elenchus_core::store::history_file::HistoryError;
@@ -361,7 +362,7 @@ pub fn discount_unfit(verdicts: &mut [Verdict]) {
 pub(super) fn drop_advice_unless_valid(verdicts: &mut [Verdict]) {
     if Verdict::merge(verdicts) != Validity::Valid {
         for verdict in verdicts.iter_mut().filter(|verdict| verdict.checker == exercised::NAME) {
-            verdict.figures.remove("warnings");
+            verdict.figures.remove(figure::WARNINGS.name());
         }
     }
 }

@@ -56,6 +56,7 @@ use crate::exhibits::count;
 use ballots::Ballots;
 use broadcast::Broadcast;
 use certificates::Certificates;
+use elenchus_core::figure;
 use elenchus_core::trace::{Line, name};
 use elenchus_core::verdict::{Anomaly, Validity, Verdict};
 use group::Group;
@@ -418,7 +419,7 @@ impl Examined {
         [
             ("lines", self.lines),
             ("nodes", self.nodes),
-            ("terms", self.terms),
+            (figure::TERMS.name(), self.terms),
             ("leaders", self.leaders),
             ("elections", self.elections),
             ("commits", self.commits),

@@ -12,6 +12,7 @@ use counts::Counts;
 use elenchus_core::budget::Budget;
 use elenchus_core::checker::Checker;
 use elenchus_core::fault_log::{self, Noted};
+use elenchus_core::figure;
 use elenchus_core::generator::OptionalRequest;
 use elenchus_core::history::{History, Malformed};
 use elenchus_core::verdict::{Validity, Verdict};
@@ -107,6 +108,6 @@ impl Checker for Exercised {
             .with_figure("writes_read_back", counts.read_back)
             .with_figure("leader_changes", leader_changes);
         let warnings = self.warnings(&counts, &notes);
-        Ok(if warnings.is_empty() { verdict } else { verdict.with_figure("warnings", warnings) })
+        Ok(if warnings.is_empty() { verdict } else { verdict.with(figure::WARNINGS, warnings) })
     }
 }

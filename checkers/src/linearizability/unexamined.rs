@@ -5,6 +5,7 @@
 //! and a warning is added to it. The verdict itself does not change.
 
 use elenchus_core::event::Index;
+use elenchus_core::figure;
 use elenchus_core::history::History;
 use elenchus_core::operation::Operation;
 use elenchus_core::outcome::Outcome;
@@ -63,7 +64,7 @@ impl Unexamined {
             shortened(completion.value),
             completion.f
         );
-        verdict.with_figure("answers_unexamined", self.count)
+        verdict.with(figure::ANSWERS_UNEXAMINED, self.count)
     }
 }
 

@@ -9,6 +9,7 @@ use crate::transactions::{self, Answers, Isolation, LEVELS, Objects, Step, Trans
 use crate::{check_all, exhibits, lint};
 use elenchus_core::budget::Budget;
 use elenchus_core::checker::Checker;
+use elenchus_core::figure;
 use elenchus_core::history::History;
 use elenchus_core::operation::Operation;
 use elenchus_core::outcome::{Failure, Outcome};
@@ -184,7 +185,7 @@ fn unless(gap: Option<String>, verdict: Verdict) -> Verdict {
         _ if verdict.validity == Validity::Invalid => return verdict,
         Some(why) if verdict.validity == Validity::Valid || why == verdict.why => why,
         Some(why) => format!("{}; {why}", verdict.why),
-        None if verdict.figures.contains_key("answers_unexamined") => {
+        None if figure::ANSWERS_UNEXAMINED.of(&verdict).is_some() => {
             format!("{}. Leave these results out, or check them with your own model", verdict.why)
         }
         None => return verdict,

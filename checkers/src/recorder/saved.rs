@@ -1,6 +1,7 @@
 //! Recorded operations as a history, and the file that a failed assertion leaves.
 
 use elenchus_core::event::{Event, Index, Kind};
+use elenchus_core::figure;
 use elenchus_core::format::{Recording, jsonl};
 use elenchus_core::history::History;
 use elenchus_core::operation::Operation;
@@ -87,7 +88,7 @@ pub(super) fn save(history: &History, model: Option<&str>, verdict: &Verdict) ->
 pub fn saved_verdict(recording: &Recording) -> Option<Verdict> {
     let (_, saved) = recording.header.as_ref()?.extra.iter().find(|(name, _)| name == VERDICT)?;
     let (mut verdict, history) = (plain::from_value::<Verdict>(saved).ok()?, &recording.history);
-    let is_whole = verdict.figures.get("operations") == Some(&history.invocations().count().into());
+    let is_whole = figure::OPERATIONS.of(&verdict) == Some(history.invocations().count() as u64);
     let mut shown = verdict.anomalies.iter().flat_map(|it| it.operations.iter().chain(&it.context));
     let is_unmoved =
         shown.all(|it| (it.call as usize) < history.len() && history.partner(it.call) == it.done);

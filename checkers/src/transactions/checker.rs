@@ -15,6 +15,7 @@ use crate::exhibits::count;
 use crate::models::initial_values::InitialValues;
 use elenchus_core::budget::Budget;
 use elenchus_core::checker::Checker;
+use elenchus_core::figure;
 use elenchus_core::history::{History, Malformed};
 use elenchus_core::sorting::CollectMap;
 use elenchus_core::value::Value;
@@ -178,9 +179,14 @@ impl Isolation {
         )
     }
 
+    /// Whether the transactions could have shown an anomaly.
+    fn is_checked(&self, all: &Transactions<'_>, examined: &Examined) -> bool {
+        vacuous(all).is_none() && (examined.has_read || !self.is_trial)
+    }
+
     /// For each level `violated`, `holds` or `not-checked`.
     fn statuses(&self, all: &Transactions<'_>, examined: &Examined) -> Map<String, serde_json::Value> {
-        let is_checked = vacuous(all).is_none() && (examined.has_read || !self.is_trial);
+        let is_checked = self.is_checked(all, examined);
         let status =
             |level: &Level| match (examined.is_ruled_out(level), is_checked && examined.is_holding(level)) {
                 (true, _) => "violated",
@@ -307,13 +313,20 @@ impl Checker for Isolation {
             .with_figure("cycles", cycles)
             .with_figure("transactions", transactions)
             .with_figure("keys", keys)
-            .with_figure("anomalies", json!(class_counts))
+            .with_figure(figure::ANOMALIES.name(), json!(class_counts))
             .with_figure("cycle_counts", json!(cycle_counts))
             .with_figure("ruled_out", examined.weakest_ruled_out())
             .with_figure("possible", possible)
             .with_figure("requested", requested.collect::<Vec<_>>())
             .with_figure("levels", self.statuses(&all, &examined))
             .with_figure(witness::FIGURE, json!(witnesses));
+        if validity == Validity::Unknown
+            && anomalies.is_empty()
+            && !all.all.is_empty()
+            && !self.is_checked(&all, &examined)
+        {
+            verdict = verdict.with(figure::REASON, figure::Reason::NothingChecked);
+        }
         verdict.figures.extend(self.has_rows.then(|| ("predicates".into(), true.into())));
         verdict.class = anomalies.first().map(|anomaly| anomaly.class.clone());
         verdict.anomalies = anomalies;

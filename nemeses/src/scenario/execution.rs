@@ -281,7 +281,7 @@ impl Execution {
     /// The last note, also of a scenario that the end of the trial cuts short.
     pub(super) fn end_note(&mut self) -> Note {
         if !self.is_ending {
-            self.miss("the trial ended");
+            self.miss(super::TRIAL_ENDED);
         }
         let faults: Vec<String> = self.injected.iter().map(|id| id.0.to_string()).collect();
         let missed = self.missed.clone().map(|why| ("missed", why));

@@ -7,6 +7,7 @@ use crate::check::job::Job;
 use elenchus_checkers::Stats;
 use elenchus_core::budget::Budget;
 use elenchus_core::checker::Checker;
+use elenchus_core::figure;
 use elenchus_core::verdict::{Validity, Verdict};
 use elenchus_workloads::maelstrom::{Challenge, Placement};
 use std::borrow::Cow;
@@ -47,13 +48,13 @@ pub(super) fn operations(job: &Job, input: &Input) -> Option<Verdict> {
     let history = &input.recording.history;
     let mut stats = Stats::new(Vec::new(), 0).check(history, &Budget::unlimited()).ok()?;
     // A consumer is replaced by an operation that never succeeds.
-    let by_f = stats.figures["by_f"].as_object()?.iter();
+    let by_f = figure::BY_F.of(&stats)?;
     let never: Vec<&str> =
-        by_f.filter(|(f, tally)| *f != "crash" && tally["ok"] == 0).map(|(f, _)| &**f).collect();
+        by_f.iter().filter(|(f, tally)| *f != "crash" && tally.ok == 0).map(|(f, _)| &**f).collect();
     (stats.validity, stats.why) = match &never[..] {
         [] => (
             Validity::Valid,
-            format!("{} of {} operations succeeded", stats.figures["ok"], history.invocations().count()),
+            format!("{} of {} operations succeeded", figure::OK.of(&stats)?, history.invocations().count()),
         ),
         _ => (
             Validity::Unknown,

@@ -5,6 +5,7 @@ use crate::check::process::watchdog::Answer;
 use crate::files::is_trial;
 use crate::terminal::{self, shortened};
 use elenchus_checkers::without_name;
+use elenchus_core::figure;
 use elenchus_core::verdict::{Anomaly, Exhibit, Validity, Verdict};
 use elenchus_report::validity_name;
 use serde_json::{Map, Value, json};
@@ -64,7 +65,7 @@ pub fn result(checked: &Checked<'_>, drawn: Option<usize>, style: Style) {
 
 /// The warnings of a verdict, which may be valid.
 pub fn warnings(verdict: &Verdict) -> impl Iterator<Item = &str> {
-    let all = verdict.figures.get("warnings").and_then(Value::as_array);
+    let all = verdict.figures.get(figure::WARNINGS.name()).and_then(Value::as_array);
     all.into_iter().flatten().filter_map(Value::as_str)
 }
 

@@ -4,6 +4,7 @@ use crate::plan::TrialSpec;
 use elenchus_core::budget::Budget;
 use elenchus_core::checker::Checker;
 use elenchus_core::event::Event;
+use elenchus_core::figure;
 use elenchus_core::generator::{Action, Context, Next};
 use elenchus_core::history::History;
 use elenchus_core::random::Seed;
@@ -68,7 +69,9 @@ fn fit(checkers: &[Box<dyn Checker>], events: Vec<Event>) -> Fit {
             Ok(verdict) if verdict.validity == Validity::Valid => {}
             Ok(verdict) if verdict.validity == Validity::Invalid => return Fit::No(verdict.why),
             // A trial reports this as `unknown`, but it is the client's mistake.
-            Ok(verdict) if verdict.why.contains("does not fit the model") => return Fit::No(verdict.why),
+            Ok(verdict) if figure::REASON.of(&verdict) == Some(figure::Reason::UnfitResponse) => {
+                return Fit::No(verdict.why);
+            }
             Ok(verdict) => fit = Fit::Undecided(verdict.why),
             Err(malformed) => return Fit::No(malformed.to_string()),
         }

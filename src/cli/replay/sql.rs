@@ -169,8 +169,11 @@ fn is_elsewhere(args: &ReplayArgs) -> Result<bool, String> {
 
 /// Writes the script of a trial that has none, or that could not run it. An edited one is kept.
 fn derive(registry: &Registry, folder: &Path, is_elsewhere: bool) -> Result<(), Exit> {
-    let not_checked =
-        || Repro::read(folder).map(|repro| repro.status).filter(|status| status.starts_with("not checked"));
+    let not_checked = || {
+        Repro::read(folder)
+            .map(|repro| repro.status)
+            .filter(|status| status.starts_with(elenchus_report::sql::NOT_CHECKED))
+    };
     let exists = folder.join(REPRO).exists();
     let plan = verdicts::plan(folder).ok().filter(|_| !exists || not_checked().is_some());
     let Some(plan) = plan else { return Ok(()) };

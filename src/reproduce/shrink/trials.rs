@@ -11,6 +11,7 @@ use crate::registry::{ErasedWorkload, Registry};
 use crate::run::ScriptRun;
 use elenchus_checkers::{check_all, consensus};
 use elenchus_core::budget::Budget;
+use elenchus_core::figure;
 use elenchus_core::format::jsonl;
 use elenchus_core::time::Time;
 use elenchus_core::verdict::{Anomaly, Validity, Verdict};
@@ -62,7 +63,7 @@ fn judge(
     let mut verdicts = judged.map_err(|malformed| malformed.to_string())?;
     let mut traced = rehearsal.findings.verdict();
     if let Some(at) = rehearsal.broken_at {
-        traced = traced.with_figure("first_ns", at.0);
+        traced = traced.with(figure::FIRST_NS, at.0);
     }
     verdicts.push(traced);
     Ok(verdicts)

@@ -121,7 +121,8 @@ impl Draft {
     pub fn is_pending(&self, folder: &Path) -> bool {
         let path = folder.join(REPRO);
         let status = Repro::read(folder).map(|repro| repro.status).unwrap_or_default();
-        let why = status.strip_prefix("not checked: ").unwrap_or_default();
+        let why =
+            status.strip_prefix(&format!("{}: ", elenchus_report::sql::NOT_CHECKED)).unwrap_or_default();
         !path.exists()
             || text_file::read(&path).is_ok_and(|text| text == self.text(&Status::NotChecked(why.into())))
     }

@@ -57,7 +57,7 @@ impl Status {
             Status::Confirmed => ("confirmed", None),
             Status::ConfirmedBy(why) => ("confirmed", Some(why)),
             Status::NotReproduced(why) | Status::OtherResults(why) => ("not reproduced", Some(why)),
-            Status::NotChecked(why) => ("not checked", Some(why)),
+            Status::NotChecked(why) => (elenchus_report::sql::NOT_CHECKED, Some(why)),
         }
     }
 }

@@ -13,6 +13,7 @@ use crate::run::startup::SystemConnector;
 use crate::run::{Failed, launch};
 use elenchus_checkers::recovery::RECOVERY_TIME_MAX;
 use elenchus_core::client::Connector;
+use elenchus_core::figure;
 use elenchus_core::outcome::Cause;
 use elenchus_core::process::NodeId;
 use elenchus_core::quantity::Span;
@@ -217,7 +218,8 @@ fn complete(description: &mut ClusterDescription) {
 /// Applies what only pods add to the meaning of verdicts.
 pub(super) fn review(folder: &Path, verdicts: &mut [Verdict]) {
     // Its only warning is that of kills which no client noticed. Here the user chooses what a kill hits.
-    let is_unnoticed = |it: &&mut Verdict| it.checker == "faults" && it.figures.contains_key("warnings");
+    let is_unnoticed =
+        |it: &&mut Verdict| it.checker == "faults" && it.figures.contains_key(figure::WARNINGS.name());
     for verdict in verdicts.iter_mut().filter(is_unnoticed).filter(|it| it.validity == Validity::Valid) {
         verdict.validity = Validity::Unknown;
         verdict.why +=

@@ -14,6 +14,7 @@ use crate::run::startup::prepare;
 use crate::run::testbed::bundled::client_limit;
 use elenchus_checkers::consensus::{Consensus, Findings};
 use elenchus_checkers::states::States;
+use elenchus_core::figure;
 use elenchus_core::process::NodeId;
 use elenchus_core::time::Time;
 use elenchus_core::trace::{Line, json};
@@ -305,7 +306,7 @@ impl TraceObserver {
         let verdict = std::mem::take(&mut self.consensus).finish().verdict();
         self.files.clear();
         match self.broken_at {
-            Some(at) => verdict.with_figure("first_ns", at.0),
+            Some(at) => verdict.with(figure::FIRST_NS, at.0),
             None => verdict,
         }
     }

@@ -11,6 +11,7 @@ use elenchus_checkers::transactions::{self, Isolation, Objects};
 use elenchus_core::budget::Budget;
 use elenchus_core::checker::{Checker, Unwatched, Watch};
 use elenchus_core::event::{Event, Kind};
+use elenchus_core::figure;
 use elenchus_core::history::{History, Malformed};
 use elenchus_core::model::Model as _;
 use elenchus_core::plain::from_json;
@@ -248,11 +249,12 @@ impl Checker for Lenient {
         budget: &Budget,
         watch: &dyn Watch,
     ) -> Result<Verdict, Malformed> {
-        let why = match self.0.as_ref().map(|checker| checker.check_watched(history, budget, watch)) {
-            Ok(Ok(verdict)) => return Ok(verdict),
-            Ok(Err(malformed)) => format!("a client response does not fit the model: {malformed}"),
-            Err(why) => format!("the plan's model cannot be used: {why}"),
-        };
-        Ok(Verdict::new(self.name(), Validity::Unknown, why))
+        let unknown = |why| Verdict::new(self.name(), Validity::Unknown, why);
+        Ok(match self.0.as_ref().map(|checker| checker.check_watched(history, budget, watch)) {
+            Ok(Ok(verdict)) => verdict,
+            Ok(Err(malformed)) => unknown(format!("a client response does not fit the model: {malformed}"))
+                .with(figure::REASON, figure::Reason::UnfitResponse),
+            Err(why) => unknown(format!("the plan's model cannot be used: {why}")),
+        })
     }
 }

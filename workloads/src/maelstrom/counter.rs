@@ -1,6 +1,7 @@
 //! The checkers of `g-counter` and `pn-counter`.
 
 use crate::recorded::{ANOMALIES_MAX, Op, Recorded, count, verdict};
+use elenchus_core::figure;
 use elenchus_core::verdict::{Validity, Verdict};
 
 /// The most ranges of acceptable values. Only large indeterminate additions make many.
@@ -71,7 +72,11 @@ pub(super) fn sum(name: &str, recorded: &Recorded<'_>) -> Verdict {
         _ if !recorded.has_update() => Err("no addition succeeded, so nothing was checked".into()),
         reads => Ok(format!("{} returned {expected}", count(reads, "final read"))),
     };
-    verdict(name, anomalies.collect(), wrong.len(), otherwise)
+    let mut verdict = verdict(name, anomalies.collect(), wrong.len(), otherwise);
+    if verdict.validity == Validity::Unknown {
+        verdict = verdict.with(figure::REASON, figure::Reason::NothingChecked);
+    }
+    verdict
         .with_figure("final_reads", finals.iter().map(|(_, value)| *value).collect::<Vec<_>>())
         .with_figure("acceptable", serde_json::json!(ranges))
 }

@@ -33,6 +33,7 @@ use elenchus_checkers::transactions::{self, Anomaly, CycleKind, Isolation, Level
 use elenchus_core::LocalFuture;
 use elenchus_core::checker::Checker;
 use elenchus_core::client::{Capability, Client};
+use elenchus_core::figure;
 use elenchus_core::generator::{Boxed, Compose, each_slot, repeat, sequence, sleep};
 use elenchus_core::outcome::Outcome;
 use elenchus_core::value::Value;
@@ -173,9 +174,9 @@ pub fn is_stricter(challenge: Challenge, level: Option<&Level>, verdict: &Verdic
             || verdict.checker == "counter" && is_vacuous(verdict);
     }
     let Some(level) = level else { return false };
-    let found = verdict.figures.get("anomalies").and_then(|counts| counts.as_object());
-    let mut found =
-        found.into_iter().flat_map(|counts| counts.keys()).filter_map(|name| Anomaly::named(name));
+    // Without its figures, the checker has crashed or was stopped.
+    let Some(counts) = figure::ANOMALIES.of(verdict) else { return false };
+    let mut found = counts.keys().filter_map(|name| Anomaly::named(name));
     let is_reported = |anomaly| match anomaly {
         // Elle calls both `internal`.
         Anomaly::MissedOwnWrite | Anomaly::FutureRead => level.excludes(Anomaly::Internal),
@@ -184,13 +185,12 @@ pub fn is_stricter(challenge: Challenge, level: Option<&Level>, verdict: &Verdic
     };
     match verdict.validity {
         Validity::Invalid => !found.any(is_reported),
-        // Without its figures, the checker has crashed or was stopped.
-        _ => verdict.figures.contains_key("transactions") && challenge == RwRegister || is_vacuous(verdict),
+        _ => challenge == RwRegister || is_vacuous(verdict),
     }
 }
 
 fn is_vacuous(verdict: &Verdict) -> bool {
-    verdict.why.ends_with("so nothing was checked")
+    figure::REASON.of(verdict) == Some(figure::Reason::NothingChecked)
 }
 
 static CONVERGING: &[&dyn AnyOption] = &[&FINAL_WAIT];

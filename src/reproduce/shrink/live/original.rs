@@ -9,6 +9,7 @@ use crate::reproduce::shrink::from_trial;
 use elenchus_core::fault::{Cut, Link, Shape, Target};
 use elenchus_core::fault_log;
 use elenchus_core::fault_spec::FaultSpec;
+use elenchus_core::figure;
 use elenchus_core::history::History;
 use elenchus_core::process::NodeId;
 use elenchus_core::time::Time;
@@ -47,7 +48,7 @@ impl Original {
         let first = anomalies
             .filter_map(|it| Some((crate::reproduce::shrink::seen_at(it)?, it)))
             .min_by_key(|(at, _)| *at);
-        let traced = verdict.and_then(|verdict| verdict.figures.get("first_ns")?.as_u64().map(Time));
+        let traced = verdict.and_then(|verdict| figure::FIRST_NS.of(verdict).map(Time));
         let seen_ms = first.map(|(at, _)| at).or(traced).map_or(limit_ms, millis).min(limit_ms);
 
         // A final read only reveals a lost write. The faults that matter are near the write.

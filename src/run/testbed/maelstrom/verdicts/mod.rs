@@ -12,6 +12,7 @@ use crate::files::read_json;
 use crate::plan::TrialSpec;
 use crate::run::testbed::maelstrom::record::{NetworkRecord, Problem, RECORD};
 use crate::settings::maelstrom::MaelstromSpec;
+use elenchus_core::figure;
 use elenchus_core::verdict::{Validity, Verdict};
 use elenchus_workloads::maelstrom::{Challenge, NOTES, is_stricter};
 use serde_json::{Value, json};
@@ -33,7 +34,7 @@ pub(in crate::run::testbed) fn review(folder: &Path, plan: &TrialSpec, verdicts:
     let is_whole = verdicts.iter().all(|verdict| verdict.checker != "trial");
     let mut invoked = 0;
     if let Some(stats) = verdicts.iter_mut().find(|verdict| verdict.checker == "stats") {
-        invoked = total(&json!(stats.figures));
+        invoked = figure::Outcomes::of(stats).map_or(0, figure::Outcomes::total);
         let operations = operations(stats, spec.availability, is_whole);
         // The new verdict has the same reason.
         stats.validity = Validity::Valid;
@@ -63,7 +64,7 @@ pub(in crate::run::testbed) fn review(folder: &Path, plan: &TrialSpec, verdicts:
 /// Adds a note if clients sent fewer requests than `--rate` asks for, by more than chance explains.
 fn note_overload(evidence: &mut Verdict) {
     let [Some(requested), Some(sent)] =
-        ["requested", "invoked"].map(|name| evidence.figures.get(name)?.as_f64())
+        [figure::REQUESTED, figure::INVOKED].map(|figure| figure.of(evidence).map(|count| count as f64))
     else {
         return;
     };
@@ -84,7 +85,7 @@ pub(crate) fn remarks(verdict: &Verdict) -> impl Iterator<Item = &str> {
 
 fn to_note(verdict: &mut Verdict) {
     let why = std::mem::replace(&mut verdict.why, "see the warning, which counts only with --strict".into());
-    verdict.figures.insert("warnings".into(), json!([format!("{}: {why}", verdict.checker)]));
+    verdict.figures.insert(figure::WARNINGS.name().into(), json!([format!("{}: {why}", verdict.checker)]));
     verdict.figures.insert(STRICT_FIGURE.into(), json!(verdict.validity));
     (verdict.validity, verdict.class, verdict.anomalies) = (Validity::Valid, None, Vec::new());
 }
@@ -96,9 +97,11 @@ pub(crate) fn total(tally: &Value) -> u64 {
 
 /// Every function must succeed at least once, and as many operations as `--availability` asks for.
 pub(crate) fn operations(stats: &Verdict, availability: Option<f64>, is_whole: bool) -> Verdict {
-    let figures = json!(stats.figures);
-    let (all, ok) = (total(&figures), figures["ok"].as_u64().unwrap_or(0));
-    let fraction = if all == 0 { 1.0 } else { ok as f64 / all as f64 };
+    let Some(outcomes) = figure::Outcomes::of(stats) else {
+        return Verdict::new(OPERATIONS, Validity::Unknown, stats.why.clone());
+    };
+    let all = outcomes.total();
+    let fraction = if all == 0 { 1.0 } else { outcomes.ok as f64 / all as f64 };
     let is_available = availability.is_none_or(|least| fraction >= least);
     let (class, why) = match availability {
         _ if all > 0 && stats.validity != Validity::Valid => (Some("never-succeeded"), stats.why.clone()),

@@ -1,0 +1,93 @@
+//! The figures of a verdict that later stages decide by.
+//!
+//! [`Verdict`] is released and cannot gain fields. So a checker and its readers share one constant, which has the
+//! figure's name and type, and no reader depends on the wording of a sentence.
+
+use crate::verdict::Verdict;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value, json};
+use std::collections::BTreeMap;
+use std::marker::PhantomData;
+
+/// A figure whose value is a `T`.
+pub struct Figure<T>(&'static str, PhantomData<T>);
+
+impl<T: DeserializeOwned> Figure<T> {
+    pub const fn new(name: &'static str) -> Figure<T> {
+        Figure(name, PhantomData)
+    }
+
+    pub const fn name(&self) -> &'static str {
+        self.0
+    }
+
+    /// Its value in this verdict.
+    pub fn of(&self, verdict: &Verdict) -> Option<T> {
+        T::deserialize(verdict.figures.get(self.0)?).ok()
+    }
+}
+
+impl Verdict {
+    /// The same verdict with this figure.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with<T: Serialize>(self, figure: Figure<T>, value: T) -> Verdict {
+        self.with_figure(figure.0, json!(value))
+    }
+}
+
+/// Why a verdict is `unknown`, if a later stage treats that case differently.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Reason {
+    /// Too little succeeded for any check to fail.
+    NothingChecked,
+    /// A client's response does not fit the model.
+    UnfitResponse,
+}
+
+/// How many operations had each outcome.
+#[derive(Clone, Copy, Debug, Deserialize)]
+pub struct Outcomes {
+    pub ok: u64,
+    pub fail: u64,
+    pub info: u64,
+}
+
+impl Outcomes {
+    /// Those of all operations, in the verdict of `stats`.
+    pub fn of(stats: &Verdict) -> Option<Outcomes> {
+        Some(Outcomes { ok: OK.of(stats)?, fail: FAIL.of(stats)?, info: INFO.of(stats)? })
+    }
+
+    pub fn total(self) -> u64 {
+        self.ok + self.fail + self.info
+    }
+}
+
+pub const REASON: Figure<Reason> = Figure::new("unknown_reason");
+pub const WARNINGS: Figure<Vec<String>> = Figure::new("warnings");
+/// When a violation in the traces became visible.
+pub const FIRST_NS: Figure<u64> = Figure::new("first_ns");
+
+// Of `stats`, `availability` and `evidence`.
+pub const OK: Figure<u64> = Figure::new("ok");
+pub const FAIL: Figure<u64> = Figure::new("fail");
+pub const INFO: Figure<u64> = Figure::new("info");
+pub const BY_F: Figure<BTreeMap<String, Outcomes>> = Figure::new("by_f");
+pub const OPERATIONS: Figure<u64> = Figure::new("operations");
+pub const REQUESTED: Figure<u64> = Figure::new("requested");
+pub const INVOKED: Figure<u64> = Figure::new("invoked");
+
+// Of `faults`, `crashes` and `recovery`.
+pub const INJECTED: Figure<usize> = Figure::new("injected");
+pub const BY_KIND: Figure<Value> = Figure::new("by_kind");
+pub const SCENARIOS: Figure<Vec<Value>> = Figure::new("scenarios");
+pub const CRASHES: Figure<Vec<Value>> = Figure::new("crashes");
+pub const FIRST_OK_MS: Figure<Map<String, Value>> = Figure::new("first_ok_ms");
+
+// Of `isolation`, `linearizability` and `consensus`.
+pub const ANOMALIES: Figure<BTreeMap<String, usize>> = Figure::new("anomalies");
+pub const ANSWERS_UNEXAMINED: Figure<usize> = Figure::new("answers_unexamined");
+pub const TERMS: Figure<u64> = Figure::new("terms");
