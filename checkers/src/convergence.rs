@@ -8,7 +8,7 @@
 //! returned its value before and after the other did.
 
 use crate::exhibits::count;
-use crate::trial::{Call, Placement, calls_after, final_phase};
+use crate::trial::{Call, Placement, calls_after, final_reads};
 use elenchus_core::budget::Budget;
 use elenchus_core::checker::Checker;
 use elenchus_core::event::{Index, Kind};
@@ -96,7 +96,7 @@ impl Convergence {
     }
 
     fn diverged<'h>(&'h self, history: &'h History) -> Vec<Diverged<'h>> {
-        let Some((phase, healed)) = final_phase(history) else { return Vec::new() };
+        let Some((phase, healed)) = final_reads(history) else { return Vec::new() };
         let mut keys: BTreeMap<Value, BTreeMap<usize, Answers<'h>>> = BTreeMap::new();
         let disputed = self.disputed(history, phase);
         for read in calls_after(history, phase).take_while(|_| !disputed.is_empty()) {

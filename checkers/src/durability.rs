@@ -16,7 +16,7 @@ pub use write_log::WriteLog;
 use crate::convergence::CONVERGENCE_TIME_MAX;
 use crate::exhibits::{count, span};
 use crate::transactions::{Answers, Objects, Step, TransactionVocabulary};
-use crate::trial::{Placement, final_phase};
+use crate::trial::{Placement, final_reads};
 use elenchus_core::budget::Budget;
 use elenchus_core::checker::Checker;
 use elenchus_core::event::Index;
@@ -219,7 +219,7 @@ impl Checker for Durability {
 
     fn check(&self, history: &History, budget: &Budget) -> Result<Verdict, Malformed> {
         let unknown = |why: &str| Ok(Verdict::new(NAME, Validity::Unknown, why));
-        let Some((phase, began)) = final_phase(history) else {
+        let Some((phase, began)) = final_reads(history) else {
             return unknown("the trial ended before its final reads, so durability was not checked");
         };
         let Some((writes, reads)) = self.collect(history, phase, budget)? else {

@@ -18,9 +18,14 @@ use elenchus_core::verdict::{Anomaly, Validity, Verdict};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-const NAME: &str = "lease";
+pub(crate) const NAME: &str = "lease";
 /// The server's clock may run faster than ours by one part in so many.
 const DRIFT: u32 = 100;
+
+/// A new leader may start a TTL afresh. A lease is overdue this long after twice its TTL.
+const EXPIRY_GRACE: Duration = Duration::from_secs(30);
+/// Requests over a network take longer than this.
+const LATENCY_MIN: Duration = Duration::from_micros(100);
 
 pub struct Leases;
 
@@ -29,6 +34,8 @@ pub struct Leases;
 struct Life<'h> {
     /// The acknowledged grant and renewals, with their TTLs.
     promises: Vec<(&'h Operation, Duration)>,
+    /// When the last grant or renewal that did not fail was sent.
+    extended: Time,
     /// The revocations that did not fail.
     revocations: Vec<&'h Operation>,
     /// The reads that found all keys, none, and anything else.
@@ -97,6 +104,19 @@ impl<'h> Life<'h> {
         Some(anomaly("early-expiry", sentence, read, proof))
     }
 
+    /// Whether the keys were still there long after they should have expired, and were never seen to.
+    fn is_overdue(&self) -> bool {
+        let ttl = self.promises.iter().map(|(_, ttl)| *ttl).max();
+        let age = self.present.last().map(|read| read.called.since(self.extended));
+        self.death().is_none() && age.zip(ttl).is_some_and(|(age, ttl)| age > 2 * ttl + EXPIRY_GRACE)
+    }
+
+    /// Whether it was seen to expire within a hundredth of its TTL; `None` if it was not seen to expire.
+    fn is_fleeting(&self) -> Option<bool> {
+        let (_, ttl) = self.promises.last()?;
+        Some(self.expiry()?.ended?.since(self.extended) < *ttl / 100)
+    }
+
     fn overlaps(&self, (from, until): (Time, Time)) -> bool {
         self.promises.first().is_some_and(|(grant, _)| grant.called <= until)
             && self.death().and_then(|death| death.ended).is_none_or(|gone| from <= gone)
@@ -118,6 +138,11 @@ fn lives(operations: &[Operation]) -> Result<BTreeMap<&[Key], Life<'_>>, Malform
             lives.insert(&lease.keys, Life::default());
         }
         let life = lives.get_mut(&lease.keys[..]).ok_or_else(|| malformed("the keys of an earlier grant"))?;
+        if matches!(operation.op, Op::Grant(_) | Op::Renew(_))
+            && !matches!(operation.outcome, Outcome::Fail(_))
+        {
+            life.extended = operation.called;
+        }
         match &operation.outcome {
             Outcome::Ok(Reply::Granted(Granted { ttl_ms, .. }) | Reply::Renewed(ttl_ms)) if *ttl_ms > 0 => {
                 life.promises.push((operation, Duration::from_millis(*ttl_ms)));
@@ -134,6 +159,23 @@ fn lives(operations: &[Operation]) -> Result<BTreeMap<&[Key], Life<'_>>, Malform
         }
     }
     Ok(lives)
+}
+
+/// Why the times of a history cannot be compared with TTLs, if so.
+fn unusable_times(
+    history: &History,
+    operations: &[Operation],
+    lives: &BTreeMap<&[Key], Life<'_>>,
+) -> Option<&'static str> {
+    if !history.bears_times() || operations.iter().any(|it| it.ended.is_some_and(|ended| ended < it.called)) {
+        return Some("some events have no time, so TTLs were not checked");
+    }
+    let latencies = Vec::from_iter(operations.iter().filter_map(|it| Some(it.ended?.since(it.called))));
+    let fleeting = Vec::from_iter(lives.values().filter_map(Life::is_fleeting));
+    let are_instant = 2 * latencies.iter().filter(|it| **it < LATENCY_MIN).count() > latencies.len();
+    let are_fleeting = 2 * fleeting.iter().filter(|it| **it).count() > fleeting.len();
+    (final_phase(history).is_none() && are_instant && are_fleeting)
+        .then_some("the times do not seem to be nanoseconds, so TTLs were not checked")
 }
 
 /// When clocks may have been wrong: from the start of each injection until its healing had succeeded.
@@ -153,11 +195,15 @@ impl Checker for Leases {
     fn check(&self, history: &History, _budget: &Budget) -> Result<Verdict, Malformed> {
         let operations = history.operations(&Coordination)?;
         let (lives, clock_faults) = (lives(&operations)?, clock_faults(history));
+        let unusable_times = unusable_times(history, &operations, &lives);
+        let overdue = lives.values().filter(|life| life.is_overdue()).count();
         let mut anomalies: Vec<Anomaly> = Vec::new();
         let [mut granted, mut renewals, mut expired, mut excused, mut remaining] = [0; 5];
         for (keys, life) in &lives {
             let is_excused = clock_faults.iter().any(|fault| life.overlaps(*fault));
-            let found = life.check_keys(keys).or_else(|| life.check_ttl(keys).filter(|_| !is_excused));
+            let found = life
+                .check_keys(keys)
+                .or_else(|| life.check_ttl(keys).filter(|_| !is_excused && unusable_times.is_none()));
             anomalies.extend(found.filter(|new| anomalies.iter().all(|old| old.class != new.class)));
             if !life.promises.is_empty() {
                 granted += 1;
@@ -168,7 +214,7 @@ impl Checker for Leases {
             }
         }
         let doubts = [
-            (!history.bears_times(), "the history has no times, so TTLs were not checked".into()),
+            (unusable_times.is_some(), unusable_times.unwrap_or_default().into()),
             (granted == 0, crate::vacuity::no_update("grant")),
             (
                 renewals == 0,
@@ -182,6 +228,7 @@ impl Checker for Leases {
                 remaining > 0 && final_phase(history).is_some(),
                 format!("{} had not been seen to expire when the trial ended", count(remaining, "lease")),
             ),
+            (overdue > 0, format!("{} far outlived the TTL, and may never expire", count(overdue, "lease"))),
         ];
         let mut kept = format!(
             "{} with {} lasted as promised, and {expired} expired",

@@ -1,5 +1,6 @@
 //! Helpers shared by the checkers of whole trials: client operations, their outcomes, and their nodes.
 
+use elenchus_core::access::Access;
 use elenchus_core::event::{Index, Kind};
 use elenchus_core::fault_log;
 use elenchus_core::figure;
@@ -7,6 +8,7 @@ use elenchus_core::history::{EventRef, History};
 use elenchus_core::process::{NodeId, Process};
 use elenchus_core::sorting::CollectMap;
 use elenchus_core::value::Value;
+use elenchus_core::world::READY_NOTE;
 use serde_json::{Map, Value as Json, json};
 
 /// A client operation, without its values.
@@ -41,6 +43,31 @@ pub(crate) fn calls_after(history: &History, position: Index) -> impl Iterator<I
 /// The faults whose healing starts their nodes.
 pub(crate) const RESTARTING: [&str; 7] =
     ["kill", "power", "disk", "damage", "resources", "crash-point", "delete-pod"];
+
+/// As [`final_phase`], but with the time at which the nodes were ready. Replicas get their time from then on.
+pub(crate) fn final_reads(history: &History) -> Option<fault_log::Mark> {
+    let (index, began) = final_phase(history)?;
+    let ready = history.nemesis_events().find(|event| event.index > index && event.f == READY_NOTE);
+    Some((index, ready.map_or(began, |event| event.time)))
+}
+
+/// Whether a trial tried to store values and never could, although other operations worked. The store may just
+/// reject ours, for example for their size. A successful delete says nothing about that.
+pub(crate) fn rejects_all_values(history: &History, writes: Option<&[String]>) -> bool {
+    let mut has_tried = false;
+    let mut has_worked = false;
+    for call in history.invocations() {
+        let value = history.uncached_value(call);
+        let stored = value.as_items().and_then(|items| items.last()).unwrap_or(&value);
+        let is_write = Access::of(history.event_without_value(call).f, &value, writes) == Access::Write;
+        match (is_write && !stored.is_nil(), ended(history, call) == Kind::Ok) {
+            (true, true) => return false,
+            (true, false) => has_tried = true,
+            (false, is_ok) => has_worked |= is_ok,
+        }
+    }
+    has_tried && has_worked
+}
 
 /// How the operation with this call ended; without a completion it is indeterminate.
 pub(crate) fn ended(history: &History, call: Index) -> Kind {

@@ -69,6 +69,8 @@ pub struct History {
     span: (Time, Time),
     packed: Box<Packed>,
     is_untimed: bool,
+    /// Whether a client's event has its position instead of a time, although others have real ones.
+    lacks_some_times: bool,
     has_late_keys: bool,
 }
 
@@ -416,7 +418,7 @@ impl History {
     pub fn bears_times(&self) -> bool {
         const DISTANCE_MIN: u64 = 4;
         let length = self.span.1.0.saturating_sub(self.span.0.0);
-        length / DISTANCE_MIN > self.times.len() as u64
+        length / DISTANCE_MIN > self.times.len() as u64 && !self.lacks_some_times
     }
 
     /// The operation of a client that is invoked at this position, as [`History::operations`] has it.

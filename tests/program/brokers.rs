@@ -16,13 +16,7 @@ fn trial(workload: &str, bug: &str, flags: &str, code: i32) -> Option<(Store, St
     let campaign = example(&format!("{workload}.toml"))
         .replace("journal\", \"no-bug\"", &format!("journal\", \"{bug}\""));
     fs::write(store.0.join("campaign.toml"), campaign).unwrap();
-    // With this bug, a release removes messages too, so that they are lost whatever the faults meet.
-    let drops = "if op == \"acknowledge\" or bug == \"drop-unacknowledged\" else";
-    fs::write(
-        store.0.join("broker.py"),
-        example("broker.py").replace("if op == \"acknowledge\" else", drops),
-    )
-    .unwrap();
+    fs::write(store.0.join("broker.py"), example("broker.py")).unwrap();
     let (exit, said) = store.run(&format!("test campaign.toml --store . {flags}"));
     if said.contains("no isolation") {
         skip("namespaces", "the kernel grants no namespaces");

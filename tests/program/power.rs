@@ -68,13 +68,10 @@ fn full_only_etcd_without_fsync_loses_acknowledged_writes() {
                 sentence.starts_with("write lost to a power failure") && sentence.contains("was acknowledged")
             });
             assert!(lost, "{}", text(&output.stdout));
-            // The terminal shows only the first key, whose sentence names no write if the key is deleted later.
-            if text(&output.stdout).contains("was acknowledged") {
-                return;
-            }
+            return assert!(text(&output.stdout).contains("was acknowledged"), "{}", text(&output.stdout));
         }
     }
-    panic!("none of three trials showed a lost write on the terminal");
+    panic!("nothing was lost in three trials");
 }
 
 #[test]

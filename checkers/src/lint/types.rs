@@ -53,7 +53,9 @@ const COMPARED_MAX: usize = 1 << 12;
 /// Finds a value that was read according to the evidence of an invalid verdict, that no operation wrote, and
 /// that was written as another type.
 pub fn type_mismatch(history: &History, verdict: &Verdict) -> Option<TypeMismatch> {
-    if verdict.validity != Validity::Invalid {
+    // These checkers refuse a field of the wrong type, and a lease's id may resemble a key.
+    let is_typed = [crate::leases::NAME, crate::revisions::NAME].contains(&verdict.checker.as_str());
+    if verdict.validity != Validity::Invalid || is_typed {
         return None;
     }
     let mut exhibits: Vec<_> = verdict.anomalies.iter().flat_map(|anomaly| &anomaly.operations).collect();

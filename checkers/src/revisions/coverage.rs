@@ -7,6 +7,7 @@ use crate::exhibits::count;
 use elenchus_core::coordination::{Commit, Message, Op, Range, Revision};
 use elenchus_core::outcome::{Failure, Outcome};
 use elenchus_core::verdict::{Validity, Verdict};
+use std::collections::BTreeSet;
 
 /// Whether an operation is an attempt at something, and how many of it the operation achieved.
 type Measure = fn(&Operation) -> (bool, usize);
@@ -73,6 +74,7 @@ pub(super) fn verdict(log: &Log<'_>, watches: &[Watch<'_>], has_final_phase: boo
         None => missing.insert(0, crate::vacuity::no_update("write")),
     }
     missing.extend(evaded(log, watches));
+    missing.extend(silent(log, watches));
     if !missing.is_empty() {
         return Verdict { why: missing.join("; "), ..verdict };
     }
@@ -100,6 +102,33 @@ fn unseen(log: &Log<'_>, watches: &[Watch<'_>], revision: Revision) -> Option<St
             watches.is_empty() || watches.iter().any(|it| is_here(it.open) && it.delivered >= revision);
         (!has_arrived)
             .then(|| format!("no watch{place} reached revision {revision}: its events are late or lost"))
+    })
+}
+
+/// Servers have separate code for watches that must catch up, and for those that must wait. One of them may be late,
+/// but if none of a kind ever fires, that code was not checked.
+fn silent(log: &Log<'_>, watches: &[Watch<'_>]) -> Option<String> {
+    const STREAMS_MIN: usize = 5;
+    // By how far a watch starts ahead of its server. A recent revision may still be in a buffer.
+    let kinds = [("a past", i64::MIN..=-8), ("the next", 1..=1), ("a future", 2..=i64::MAX)];
+    let was_due = |watch: &&Watch<'_>| {
+        let first = log.entries.range(watch.start..).next();
+        !watch.is_compacted
+            && first
+                .is_some_and(|(_, entry)| entry.proof().into_iter().any(|it| it.precedes(watch.last_poll)))
+    };
+    kinds.into_iter().find_map(|(name, distances)| {
+        let own =
+            || watches.iter().filter(|watch| distances.contains(&watch.start.saturating_sub(watch.created)));
+        if own().any(|watch| watch.delivered > 0) {
+            return None;
+        }
+        let streams = BTreeSet::from_iter(own().filter(was_due).map(|watch| watch.open.call)).len();
+        (streams >= STREAMS_MIN).then(|| {
+            format!(
+                "no watch from {name} revision delivered an event, although one was due on {streams} streams"
+            )
+        })
     })
 }
 

@@ -10,7 +10,7 @@ use elenchus_core::verdict::Exhibit;
 use rustc_hash::FxHashMap;
 
 /// The classes of violations, the worst first.
-const CLASSES: [&str; 7] = [
+const CLASSES: [&str; 8] = [
     "missed-event",
     "missed-first-event",
     "reordered-event",
@@ -18,12 +18,17 @@ const CLASSES: [&str; 7] = [
     "split-revision",
     "event-before-start",
     "early-progress",
+    "stale-progress",
 ];
 
 /// A watch that the server has created.
 pub(super) struct Watch<'h> {
     pub open: &'h Operation,
     pub start: Revision,
+    /// The server's revision when it was created.
+    pub created: Revision,
+    /// The last operation on its stream.
+    pub last_poll: &'h Operation,
     /// Its events and progress notifications until it ended, each with its poll.
     pub messages: Vec<(&'h Operation, &'h Message)>,
     /// The highest revisions of its events and of its progress notifications.
@@ -74,6 +79,9 @@ pub(super) fn collect(operations: &[Operation]) -> Result<Vec<Watch<'_>>, Malfor
             );
         }
         let Op::PollStream(poll) = &operation.op else { continue };
+        if let Some((_, _, created)) = streams.get(&(operation.process, poll.stream)) {
+            created.iter().flatten().for_each(|at: &usize| all[*at].last_poll = operation);
+        }
         let malformed = |what: &str| Malformed { index: operation.done, what: format!("expected {what}") };
         for message in messages(operation).iter().filter(|message| !matches!(message, Message::Closed(_))) {
             let stream = streams.get_mut(&(operation.process, poll.stream));
@@ -88,6 +96,8 @@ pub(super) fn collect(operations: &[Operation]) -> Result<Vec<Watch<'_>>, Malfor
                     all.push(Watch {
                         open,
                         start,
+                        created: revision,
+                        last_poll: operation,
                         messages: Vec::new(),
                         delivered: 0,
                         promised: 0,
@@ -113,7 +123,7 @@ pub(super) fn check<'h>(log: &Log<'h>, watches: &[Watch<'h>]) -> Vec<Violation<'
         // Early progress loses no event, so the watch is checked beyond it.
         let mut early = None;
         let last = follow(log, watch, &mut early).err();
-        for violation in last.into_iter().chain(early) {
+        for violation in last.into_iter().chain(early).chain(stale_progress(watch)) {
             let (who, start) = (log.checker.who(watch.open), watch.start);
             let sentence = format!("the watch on {who} from revision {start} {}", violation.sentence);
             all.push(Violation { sentence, watch: Some(at), ..violation }.given([watch.open]));
@@ -161,6 +171,27 @@ fn follow<'h>(
         }
     }
     Ok(())
+}
+
+/// A client resumes after the revision of a progress notification, so one that goes back makes it see events twice.
+fn stale_progress<'h>(watch: &Watch<'h>) -> Option<Violation<'h>> {
+    let mut reached = 0;
+    let mut reached_by = watch.open;
+    for &(poll, message) in &watch.messages {
+        let revision = match *message {
+            Message::Progress(revision) if revision < reached => {
+                let sentence = format!("reported progress up to {revision} after it had reached {reached}");
+                return Some(Violation::new("stale-progress", poll, reached, sentence).given([reached_by]));
+            }
+            Message::Progress(revision) => revision,
+            _ => message.changes().last().map_or(0, |change| change.revision),
+        };
+        if revision > reached {
+            reached = revision;
+            reached_by = poll;
+        }
+    }
+    None
 }
 
 fn gap<'h>(

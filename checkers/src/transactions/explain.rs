@@ -257,6 +257,11 @@ impl Explainer<'_, '_> {
             Anomaly::IncompatibleOrder => {
                 format!("{did} and {other} read {its}: neither is a prefix of the other")
             }
+            Anomaly::AbortedRead if self.ended_before(steps[0], steps[1]) => {
+                format!(
+                    "{did}, although {other} {wrote} {its} only afterwards, in a transaction that aborted"
+                )
+            }
             Anomaly::AbortedRead => {
                 format!("{did}, although {other} had {written} {its} in a transaction that aborted")
             }
@@ -389,8 +394,26 @@ impl Explainer<'_, '_> {
         };
         let read = (append..all.steps.len() as u32).chain((0..append).rev()).find(has_seen)?;
         let process = all.all[all.transaction_of(read) as usize].process;
+        let has_later = |read: u32| {
+            let step = &all.steps[read as usize];
+            !step.is_write
+                && step.key == key
+                && all.is_committed(all.transaction_of(read))
+                && all.list(read).contains(all.steps[later as usize].value)
+        };
+        let is_lost = self.ended_before(later, append) && !(0..all.steps.len() as u32).any(has_later);
         let [read, later] = [read, later].map(|step| self.value(step, None));
-        Some(format!(" (process {process} read `{read}`, without `{later}`)"))
+        let loss =
+            if is_lost { ", which was acknowledged and never read, so it seems to be lost" } else { "" };
+        Some(format!(" (process {process} read `{read}`, without `{later}`{loss})"))
+    }
+
+    /// Whether the transaction of one step had committed before that of another began.
+    fn ended_before(&self, step: u32, other: u32) -> bool {
+        let [first, second] = [step, other].map(|step| self.all.transaction_of(step));
+        self.all.is_timed
+            && self.all.is_committed(first)
+            && self.all.all[first as usize].done < self.all.all[second as usize].call
     }
 
     fn earlier(&self, (a, first): (u32, &str), (b, second): (u32, &str)) -> String {

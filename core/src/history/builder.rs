@@ -65,6 +65,7 @@ impl HistoryBuilder {
                 span: (Time::MAX, Time::ZERO),
                 packed: Box::default(),
                 is_untimed: false,
+                lacks_some_times: false,
                 has_late_keys: false,
             },
             open: Open::default(),
@@ -174,6 +175,8 @@ impl HistoryBuilder {
         };
         let history = &mut self.history;
         history.span = (history.span.0.min(draft.time), history.span.1.max(draft.time));
+        let is_position = draft.time.0 == history.times.len() as u64 && draft.time < history.span.1;
+        history.lacks_some_times |= is_position && !draft.process.is_nemesis();
         history.times.push(draft.time);
         history.processes.push(draft.process);
         history.marks.push(mark);

@@ -139,6 +139,9 @@ impl TrialSpec {
         let options = workload::options(registry, campaign, &workload)?;
         let consistency = workload::consistency(campaign, &workload)?;
         let custom_workload = custom::spec(campaign)?;
+        // The user says whether the answers of a custom workload can be compared, unless they must agree eventually.
+        let is_comparable =
+            custom_workload.as_ref().is_none_or(|spec| spec.is_eventual(consistency.chosen()));
         contradictions(campaign)?;
         let schedule = faults::written(campaign, system, protocol, &nodes, time_limit.0)?;
         let mut plan = TrialSpec {
@@ -183,8 +186,7 @@ impl TrialSpec {
             require_recovery: campaign.require_recovery,
             progress: None,
             on_crash: campaign.on_crash(),
-            // Whether the answers of a custom workload can be compared is for the user to say.
-            converges: campaign.converges.unwrap_or(campaign.converges() && custom_workload.is_none()),
+            converges: campaign.converges.unwrap_or(campaign.converges() && is_comparable),
             ok_min: campaign.ok_min(),
             silence_max: campaign.silence_max(),
             waits: false,

@@ -7,6 +7,7 @@ mod meanings;
 #[path = "../../common/registers.rs"]
 mod registers;
 mod saved;
+mod sentences;
 mod transactions;
 mod unused;
 

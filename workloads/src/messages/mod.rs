@@ -92,6 +92,9 @@ impl Messages {
     }
 
     async fn send(&self, client: &mut dyn Client, op: &Call) -> Outcome<Value> {
+        if op.f == queue::DISCONNECT {
+            return Outcome::info("the workload disconnected this consumer on purpose");
+        }
         let key = Some(Value::str(&format!("{}/{}", self.prefix, Workload::name(self))));
         let unexpected = |what: &str, found: &Value| {
             Outcome::info(format!("the client's answer to `{}` must be {what}, not {}", op.f, json(found)))
@@ -169,7 +172,7 @@ impl Vocabulary for Messages {
     type Ret = Value;
 
     fn encode_op(&self, op: &Call) -> Call {
-        op.clone()
+        Call { f: if op.f == queue::DISCONNECT { queue::RELEASE } else { op.f }, ..op.clone() }
     }
 
     fn encode_ret(&self, _op: &Call, ret: &Value) -> Value {

@@ -292,3 +292,31 @@ fn each_anomaly_of_reads_and_offsets_is_found() {
         ["Valid", "Unknown"]
     );
 }
+
+#[test]
+fn an_indeterminate_commit_excuses_one_return_to_its_offset() {
+    let falls_back = |offset| {
+        format!("0 commit-offset {offset} → ok; 1 read-offset nil → ok 5; 1 read-offset nil → ok 5;")
+    };
+    for (commits, returns, expected) in
+        [(1, 1, "Unknown"), (1, 2, "offset-regression"), (2, 2, "Unknown"), (2, 3, "offset-regression")]
+    {
+        let late = String::from_iter((0..commits).map(|n| format!("{} commit-offset 5 → info;", n + 2)));
+        let lines = format!("{APPENDS}; {late} {}", String::from_iter((10..10 + returns).map(falls_back)));
+        assert_eq!(result(verdict(&LOG, |_| {}, &lines)), expected, "{lines}");
+    }
+}
+
+#[test]
+fn a_log_whose_consumers_get_nothing_is_no_pass() {
+    let whole = format!("final; {} {}", reads(0, &[1, 2, 3], false), reads(1, &[1, 2, 3], false));
+    for (read, more, expected) in [
+        ("0 read 0 → ok [];", "", "Unknown"),
+        ("0 read 0 → fail;", "", "Unknown"),
+        ("0 read 0 → ok [];", "1 read 0 → ok [[10 1]];", "Unknown"),
+        ("0 read 0 → ok [];", "0 read 0 → ok [[10 1]];", "Valid"),
+    ] {
+        let lines = format!("{APPENDS}; {} {more} {whole}", read.repeat(20));
+        assert_eq!(result(verdict(&LOG, |_| {}, &lines)), expected, "{read} {more}");
+    }
+}

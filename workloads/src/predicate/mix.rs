@@ -9,7 +9,7 @@ use elenchus_core::outcome::Outcome;
 use elenchus_core::random::Rng;
 use elenchus_core::rows::{Answers, Predicate, Step};
 
-const ROWS: i64 = 10;
+pub(super) const ROWS: i64 = 10;
 const VALUES: i64 = 100;
 /// It has no factor in common with `VALUES`, so its multiples visit each value once.
 const STRIDE: i64 = 37;
@@ -31,7 +31,11 @@ impl Groups {
     pub const WRITES_MAX: u32 = 24;
 }
 
-fn all_rows(group: i64) -> Predicate {
+pub(super) fn all_values(group: i64) -> Predicate {
+    Predicate { values: Some((group * VALUES, group * VALUES + VALUES - 1)), ..Predicate::default() }
+}
+
+pub(super) fn all_rows(group: i64) -> Predicate {
     Predicate { keys: Some((group * ROWS, group * ROWS + ROWS - 1)), ..Predicate::default() }
 }
 

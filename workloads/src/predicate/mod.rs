@@ -1,5 +1,6 @@
 //! `predicate`: transactions insert, update and delete rows, and read them by ranges and conditions.
 
+mod index;
 mod mix;
 
 use crate::final_reads::{Audit, FinalReads};
@@ -34,19 +35,20 @@ pub(crate) struct Predicates {
     length_max: u32,
     groups: u32,
     level: &'static Level,
-    durability: Option<Durability>,
+    durability: Option<index::WithIndex>,
 }
 
 impl Predicates {
     fn new(setup: &WorkloadSetup<'_>) -> Predicates {
         let level = named(setup.consistency.unwrap_or("strict-serializable")).expect("the planner checks it");
-        let durability = Durability::new(WriteLog::of_rows(level), setup.nodes.to_vec(), setup.concurrency);
+        let rows = Durability::new(WriteLog::of_rows(level), setup.nodes.to_vec(), setup.concurrency);
+        let slot_nodes = setup.nodes.iter().cycle().take(setup.concurrency as usize).cloned().collect();
         Predicates {
             prefix: setup.prefix.into(),
             length_max: setup.get(&MAX_TXN_LENGTH),
             groups: setup.get(&KEY_COUNT),
             level,
-            durability: setup.durability.then_some(durability),
+            durability: setup.durability.then_some(index::WithIndex { rows, slot_nodes }),
         }
     }
 }
@@ -105,11 +107,17 @@ impl Workload for Predicates {
     }
 
     fn final_generator(&self, shape: &Shape) -> Box<dyn Generator<Vec<Step>, Answers>> {
-        let keys = |op: &Vec<Step>| {
-            op.iter().filter(|step| step.predicate().is_none()).filter_map(Step::key).collect()
+        let objects = |op: &Vec<Step>| {
+            let keys = op.iter().filter(|step| step.predicate().is_none()).filter_map(Step::key);
+            keys.flat_map(|key| [Object::Group(key / mix::ROWS), Object::Row(key)]).collect()
         };
-        let reads =
-            FinalReads::new(shape.nodes, [0], keys, |key| vec![Step::Read(*key)], |one, other| one == other);
+        let read = |object: &Object| match *object {
+            Object::Group(group) => index::read(group),
+            Object::Row(key) => vec![Step::Read(key)],
+        };
+        // Replicas are compared row by row. The two queries of a group only have to agree with each other.
+        let agree = |one: &Answers, other: &Answers| one.len() > 1 || one == other;
+        let reads = FinalReads::new(shape.nodes, [Object::Row(0)], objects, read, agree);
         Box::new(match self.durability {
             Some(_) => reads.with_audit(RowWrites(Writes::new(WriteLog::of_rows(self.level)))),
             None => reads,
@@ -129,9 +137,16 @@ impl Workload for Predicates {
     }
 }
 
+/// What a final read covers. Groups come first, since only a missing read of a row is noticed.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Object {
+    Group(i64),
+    Row(i64),
+}
+
 struct RowWrites(Writes);
 
-impl Audit<Vec<Step>, Answers, i64> for RowWrites {
+impl Audit<Vec<Step>, Answers, Object> for RowWrites {
     fn observe(&mut self, event: &Event<Vec<Step>, Answers>) {
         match &event.what {
             What::Invoked(_) => self.0.invoked(event.slot),
@@ -143,7 +158,8 @@ impl Audit<Vec<Step>, Answers, i64> for RowWrites {
         }
     }
 
-    fn lacks_write(&self, key: &i64, answers: &[&Answers]) -> bool {
+    fn lacks_write(&self, object: &Object, answers: &[&Answers]) -> bool {
+        let Object::Row(key) = object else { return answers.iter().any(|it| index::mismatch(it).is_some()) };
         let values =
             answers.iter().copied().flatten().map(|rows| rows.iter().map(|(_, value)| *value).collect());
         self.0.lacks_write(key, &[&values.collect()])

@@ -79,6 +79,7 @@ const ROWS: &[(&str, Form, &str)] = &[
     ("phantom-skew", Constant, "predicate"),
     ("no-gap-locks", Constant, "predicate"),
     ("stale-index", Constant, "predicate"),
+    ("lost-index", Constant, "predicate"),
     ("torn-value", Rare, "register --value-size, queue, log"),
     ("double-grant", Constant, "lock"),
     ("token-reset", Constant, "lock --fencing"),

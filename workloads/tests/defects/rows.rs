@@ -17,7 +17,11 @@ fn apply(rows: &mut Rows, step: &Step, defect: &str) -> Option<Vec<(i64, i64)>> 
         return (old.map(|(value, _)| value) == from).then(Vec::new);
     }
     let predicate = step.predicate()?;
+    let newest = rows.keys().next_back().copied().unwrap_or(0);
     let found = rows.iter().filter(|&(&key, &(value, first))| {
+        if defect == "lost-index" && predicate.values.is_some() && key + 300 < newest {
+            return false;
+        }
         let indexed = if defect == "stale-index" { first } else { value };
         [value, indexed].into_iter().all(|value| predicate.matches(&key.into(), &value.into()))
     });

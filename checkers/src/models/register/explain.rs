@@ -303,25 +303,41 @@ impl<'c, 'h> ObservedValue<'c, 'h> {
     /// The value had been overwritten before it was seen.
     fn overwritten(&self) -> Option<Telling> {
         let guilty = self.case.guilty;
+        // A write that begins after the value was seen explains nothing.
+        let (afterwards, setters): (Vec<&RegisterOperation>, Vec<_>) =
+            self.setters.iter().partition(|setter| guilty.precedes(setter));
         let overwrites = |o: &&&RegisterOperation| {
             o.outcome.is_ok()
                 && would_set(o).is_some_and(|value| value != self.value)
                 && o.precedes(guilty)
-                && self.setters.iter().all(|setter| setter.precedes(o))
+                && setters.iter().all(|setter| setter.precedes(o))
         };
         let latest =
             |of: &[&'h RegisterOperation]| of.iter().filter(overwrites).max_by_key(|o| o.call).copied();
         let later = latest(&self.case.witness).or_else(|| latest(&self.case.operations))?;
+        // A failed write in between is the likelier cause, and `explain_by_possible_values` names it. Not so a failed
+        // delete: most outages have one.
+        let is_suspect = |o: &&RegisterOperation| {
+            would_set(o) == Some(self.value)
+                && later.precedes(o)
+                && !guilty.precedes(o)
+                && matches!(o.outcome, Outcome::Fail(Failure::NotDone(_)))
+        };
+        if !afterwards.is_empty() && !self.value.is_nil() && self.case.operations.iter().any(is_suspect) {
+            return None;
+        }
         let delay =
             later.ended.map_or_else(String::new, |ended| format!("{} ", span(guilty.called.since(ended))));
-        let again = if self.initial && self.setters.is_empty() { "" } else { " again" };
+        let again = if self.initial && setters.is_empty() { "" } else { " again" };
+        let until = if afterwards.is_empty() { "" } else { " until later" };
+        let rewritten = afterwards.iter().map(|setter| setter.call).min().unwrap_or(u32::MAX);
         let mut sentence = format!(
-            "{}, {delay}after {} was acknowledged; no operation wrote `{}`{again}",
+            "{}, {delay}after {} was acknowledged; no operation wrote `{}`{again}{until}",
             what_happened(self.case),
             self.name(later),
             self.value,
         );
-        let class = match (self.persists(later), self.was_seen(would_set(later)?)) {
+        let class = match (self.persists(later, rewritten), self.was_seen(would_set(later)?)) {
             (false, _) => "stale-read",
             (true, false) => {
                 sentence.push_str("; the acknowledged value was never seen, so it was lost");
@@ -333,7 +349,7 @@ impl<'c, 'h> ObservedValue<'c, 'h> {
                 "reappeared"
             }
             (true, true) => {
-                let undone = match self.setters.as_slice() {
+                let undone = match setters.as_slice() {
                     [] => String::new(),
                     [setter] => format!(", or {} took effect twice", self.name(setter)),
                     _ => format!(", or an operation that set `{}` took effect twice", self.value),
@@ -381,8 +397,8 @@ impl<'c, 'h> ObservedValue<'c, 'h> {
 
     /// Whether the whole system holds the old value after `later`, and not only one node: a cas replaced it,
     /// or three processes read it before the next operation that changes the register.
-    fn persists(&self, later: &RegisterOperation) -> bool {
-        let after = || self.case.operations.iter().filter(|o| later.precedes(o));
+    fn persists(&self, later: &RegisterOperation, rewritten: u32) -> bool {
+        let after = || self.case.operations.iter().filter(|o| later.precedes(o) && o.done < rewritten);
         if after().any(|o| replaces(o, self.value)) {
             return true;
         }

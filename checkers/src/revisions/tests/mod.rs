@@ -121,6 +121,8 @@ fn each_violation_of_a_watch_has_its_class() {
         (1, "[0,1,2] [1,1,2]", "split-revision"),
         (4, "[0,null,3]", "event-before-start"),
         (4, "4 [1,2,4]", "early-progress"),
+        (4, "[1,2,4] 3", "stale-progress"),
+        (4, "3 2", "stale-progress"),
     ] {
         assert_eq!(word(watched(start, messages)), expected, "{messages}");
     }
@@ -195,5 +197,19 @@ fn a_clock_fault_excuses_only_an_early_expiry() {
         let history =
             History::seal([inject].into_iter().chain(lease(letters).events().map(|it| it.to_event())));
         assert_eq!(word(Leases.check(&history.unwrap(), &Budget::unlimited()).unwrap()), expected);
+    }
+}
+
+#[test]
+fn watches_from_the_future_that_never_fire_are_no_pass() {
+    let open = "open-stream {'stream':0,'watches':[3,4],'wait_ms':1} -> null";
+    let poll = "poll-stream {'stream':0,'progress':false,'limit':9,'wait_ms':1} -> [{'created':{'watch':0,'revision':2}},\
+                {'created':{'watch':1,'revision':2}},{'events':{'watch':0,'changes':[[0,null,3],[1,2,4]]}}";
+    for (more, expected) in
+        [("", Validity::Unknown), (",{'events':{'watch':1,'changes':[[1,2,4]]}}", Validity::Valid)]
+    {
+        let poll = format!("{poll}{more}]");
+        let verdict = check(&history(&[&WRITES[..], &[LIST], &[open, &poll].repeat(5)].concat()));
+        assert_eq!(verdict.validity, expected, "{}", verdict.why);
     }
 }

@@ -49,14 +49,19 @@ fn entries(writes: &Writes<'_>, op: &Op, reply: &Snapshot) -> Option<Vec<Change>
 
 fn is_complete(writes: &Writes<'_>, messages: &[Message]) -> bool {
     let mut next = 0;
-    messages.iter().all(|message| match message {
-        Message::Created { revision, .. } => std::mem::replace(&mut next, revision + 1) == 0,
-        Message::Progress(revision) => events(writes, next, *revision).is_empty(),
-        _ => message.changes().last().is_none_or(|last| {
-            events(writes, std::mem::replace(&mut next, last.revision + 1), last.revision)
-                == message.changes()
-        }),
-    })
+    let reached = |message: &Message| match message {
+        Message::Progress(revision) => Some(*revision),
+        _ => message.changes().last().map(|change| change.revision),
+    };
+    messages.iter().filter_map(reached).is_sorted()
+        && messages.iter().all(|message| match message {
+            Message::Created { revision, .. } => std::mem::replace(&mut next, revision + 1) == 0,
+            Message::Progress(revision) => events(writes, next, *revision).is_empty(),
+            _ => message.changes().last().is_none_or(|last| {
+                events(writes, std::mem::replace(&mut next, last.revision + 1), last.revision)
+                    == message.changes()
+            }),
+        })
 }
 
 /// Whether the history is right if its first operations write at these revisions, and the others at any.

@@ -205,7 +205,10 @@ fn an_append_that_was_never_read_is_ordered_by_a_read_without_it() {
         "2 ok [[:r :a [1]]]",
         "3 ok [[:r :b [2]]]",
     ];
-    for words in ["`1` (process 2 read `[1]`, without `2`)", "`2` (process 3 read `[2]`, without `1`)"] {
+    for words in [
+        "`1` (process 2 read `[1]`, without `2`)",
+        "`2` (process 3 read `[2]`, without `1`, which was acknowledged",
+    ] {
         expect(&check(&history, "read-uncommitted"), Validity::Invalid, words);
     }
 }

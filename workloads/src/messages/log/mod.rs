@@ -27,6 +27,7 @@ use elenchus_core::sorting::OrderBy;
 use elenchus_core::value::Value;
 use elenchus_core::verdict::Verdict;
 use rules::{Key, Step};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 pub(super) const APPEND: &str = "append-message";
@@ -87,6 +88,30 @@ fn check_append_order<'r, 'h>(findings: &mut Findings<'r, 'h>) {
     }
 }
 
+/// The final reads go to the replicas, so they pass a log that gives its consumers nothing.
+fn check_consumers(recorded: &Recorded<'_>) -> Result<(), String> {
+    /// Fewer reads may all have been early.
+    const READS_MIN: usize = 20;
+    /// A replica that is silent for less time may only be lagging.
+    const LAG_MAX: Duration = Duration::from_secs(1);
+    let reads = Vec::from_iter(recorded.ops.iter().filter(|op| op.call.f == READ && !op.is_final));
+    let has_message =
+        |read: &&Op<'_>| read.ok().is_some_and(|done| rules::messages(done.value).next().is_some());
+    let is_silent = |reads: &[&Op<'_>]| reads.len() >= READS_MIN && !reads.iter().any(has_message);
+    let mut answered: BTreeMap<String, Vec<&Op<'_>>> = BTreeMap::new();
+    for read in reads.iter().filter(|read| read.ok().is_some()) {
+        answered.entry(recorded.node(read).to_string()).or_default().push(read);
+    }
+    let outlasts_lag =
+        |reads: &[&Op<'_>]| reads[reads.len() - 1].call.time.since(reads[0].call.time) > LAG_MAX;
+    let place = match answered.iter().find(|(_, reads)| is_silent(reads) && outlasts_lag(reads)) {
+        Some((node, _)) => format!(" on {node}"),
+        None if is_silent(&reads) => String::new(),
+        None => return Ok(()),
+    };
+    Err(format!("no read{place} returned a message before the final phase, so consumers were not checked"))
+}
+
 pub(super) fn check(name: &str, recorded: &Recorded<'_>, settings: Settings, timeout: Duration) -> Verdict {
     let mut findings = Findings::new(recorded);
     let logs = rules::collect(&mut findings, steps);
@@ -113,5 +138,6 @@ pub(super) fn check(name: &str, recorded: &Recorded<'_>, settings: Settings, tim
         reads => Ok(format!("the committed offset never went back in {}", count(reads, "read"))),
     };
     let (whole, losses) = replicas::check(&mut findings, log, settings, timeout);
+    let whole = whole.and_then(|whole| check_consumers(recorded).map(|()| whole));
     losses.add_to(findings.headline(name, whole.and_then(|whole| Ok(format!("{whole}; {}", offsets?)))))
 }

@@ -1,6 +1,6 @@
 //! The operations on a queue: traffic while faults are injected, and the final drain.
 
-use super::{ACKNOWLEDGE, Guarantee, PUBLISH, RECEIVE, RELEASE, note};
+use super::{ACKNOWLEDGE, DISCONNECT, Guarantee, PUBLISH, RECEIVE, RELEASE, note};
 use crate::messages::ending::{Answer, PAUSE, Quiet};
 use crate::messages::{call, items};
 use elenchus_checkers::recovery::RECOVERY_TIME_MAX;
@@ -22,6 +22,10 @@ const DRAIN_BATCH: i64 = 100;
 /// One message in so many is held and then released, so that faults meet unacknowledged deliveries.
 const HELD_ONE_IN: i64 = 16;
 const HOLD: Duration = Duration::from_secs(2);
+/// Now and then a consumer disconnects instead. The pause doubles within these bounds, since a client may be slow to
+/// start again.
+const DISCONNECT_PAUSE_MIN: Duration = Duration::from_secs(1);
+const DISCONNECT_PAUSE_MAX: Duration = Duration::from_secs(16);
 /// The most messages that the drain publishes to see every operation succeed.
 const PUBLISHED_MAX: u32 = 5;
 
@@ -135,11 +139,21 @@ impl Progress {
 pub(in crate::messages) struct Traffic {
     rng: Rng,
     progress: Progress,
+    disconnect_at: Time,
+    disconnect_pause: Duration,
 }
 
 impl Traffic {
     pub fn new(guarantee: Guarantee, rng: Rng, shape: &Shape) -> Traffic {
-        Traffic { rng, progress: Progress::new(guarantee, shape) }
+        let progress = Progress::new(guarantee, shape);
+        Traffic { rng, progress, disconnect_at: Time::ZERO, disconnect_pause: DISCONNECT_PAUSE_MIN }
+    }
+
+    /// Ends a consumer that holds messages, if it is time for that.
+    fn disconnect(&self, slot: Slot, now: Time) -> Option<Call> {
+        let held = &self.progress.consumers[slot.0 as usize].to_release;
+        (self.disconnect_at <= now && !held.is_empty())
+            .then(|| call(DISCONNECT, Value::vector(held.iter().cloned())))
     }
 }
 
@@ -148,7 +162,8 @@ impl Generator<Call, Value> for Traffic {
         let Some(slot) = cx.pick() else { return Next::Wait(None) };
         let (depth, backlog) =
             (self.progress.counts[Stage::Confirmed as usize], self.progress.guarantee.backlog);
-        let op = self.progress.settle(slot, cx.now).unwrap_or_else(|| {
+        let owed = self.progress.settle(slot, cx.now).or_else(|| self.disconnect(slot, cx.now));
+        let op = owed.unwrap_or_else(|| {
             if depth < backlog {
                 self.progress.publish(FILL_BATCH)
             } else if self.rng.chance(1, if depth < backlog + DEPTH { 4 } else { 2 }) {
@@ -162,6 +177,10 @@ impl Generator<Call, Value> for Traffic {
 
     fn update(&mut self, _cx: &mut Context, event: &Event<Call, Value>) {
         self.progress.update(event, false);
+        if matches!(&event.what, What::Invoked(op) if op.f == DISCONNECT) {
+            self.disconnect_at = event.time + self.disconnect_pause;
+            self.disconnect_pause = DISCONNECT_PAUSE_MAX.min(2 * self.disconnect_pause);
+        }
     }
 }
 

@@ -26,6 +26,8 @@ pub(super) const PUBLISH: &str = "publish";
 pub(super) const RECEIVE: &str = "receive";
 pub(super) const ACKNOWLEDGE: &str = "acknowledge";
 pub(super) const RELEASE: &str = "release";
+/// Hands messages back by ending the client. The history has it as an indeterminate `release`.
+pub(super) const DISCONNECT: &str = "disconnect";
 pub(super) const FUNCTIONS: [&str; 4] = [PUBLISH, RECEIVE, ACKNOWLEDGE, RELEASE];
 
 pub(super) static DELIVERY: WorkloadOption<Delivery> =
