@@ -13,8 +13,8 @@
 //! **Limits of the detection.** A crash during a write and a disk that later lost or changed the last record
 //! look the same. `recover` assumes a crash, cuts the record off and reports it. If the record had been
 //! acknowledged, this server now breaks its promises, as it does when the file is cut between two records or
-//! replaced by an older copy. A majority of the cluster still has the data; a second such server may lose
-//! committed entries. The alternative, to reject every incomplete record, would stop healthy servers after
+//! replaced by an older copy. One such server can lose committed entries, by electing a leader that never had
+//! them. The alternative, to reject every incomplete record, would stop healthy servers after
 //! each power failure.
 
 pub(crate) mod record;

@@ -17,6 +17,7 @@
 //! The module `acceptor` holds the promises, `leader` what a leader adds to them.
 
 mod acceptor;
+mod contact;
 mod leader;
 mod registration;
 
@@ -27,7 +28,7 @@ use acceptor::{Accepted, Acceptor};
 use elenchus_core::trace::{Line, Role as TraceRole, TraceMessage, name};
 use leader::{Leader, Preparation};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 #[allow(deprecated)]
 pub use crate::released::multi_paxos::Mistake;
@@ -103,6 +104,9 @@ pub struct MultiPaxos {
     role: Role,
     /// When the node tries to lead, if no leader is heard until then.
     election_at: Tick,
+    /// The other nodes that it has heard lately, and for how many heartbeats those were no quorum.
+    contacts: BTreeSet<Peer>,
+    quiet: u32,
 }
 
 #[derive(Debug)]
@@ -127,6 +131,8 @@ impl MultiPaxos {
             ask_at: Tick(0),
             role: Role::Follower { leader: None },
             election_at: Tick(0),
+            contacts: BTreeSet::new(),
+            quiet: 0,
         }
     }
 
@@ -155,6 +161,7 @@ impl MultiPaxos {
         let ballot = self.acceptor.promised.next_of(node.me(), node.peers().count());
         self.promise(ballot, node);
         self.role = Role::Candidate(Preparation::new(ballot));
+        self.listen_afresh();
         let line =
             Line { term: Some(ballot.0), ..self.line(name::BECOME_CANDIDATE, TraceRole::Candidate, node) };
         node.trace(line);
@@ -239,6 +246,7 @@ impl Core for MultiPaxos {
     }
 
     fn receive(&mut self, from: Peer, message: Message, node: &mut Node<Self>) {
+        self.contacts.extend((from != node.me()).then_some(from));
         match message {
             Message::Prepare { ballot, from: first } => self.prepare(from, ballot, first, node),
             Message::Promise { ballot, kept, accepted } => self.promised(from, ballot, kept, accepted, node),
@@ -254,6 +262,9 @@ impl Core for MultiPaxos {
                     self.heard(from, ballot, node);
                     self.learn(from, ballot, next, node);
                 }
+            }
+            Message::Missing { from: contact::PING } => {
+                node.send(from, Message::Values { first: contact::PING, values: Vec::new() })
             }
             Message::Missing { from: slot } => self.help(from, slot, node),
             // These may have been chosen in a higher ballot. The leader's next `Chosen` would cover their slots,
@@ -286,7 +297,8 @@ impl Core for MultiPaxos {
 
     fn wake(&mut self, node: &mut Node<Self>) {
         match &self.role {
-            Role::Leader(_) => self.remind(node),
+            Role::Leader(_) => self.keep_leading(node),
+            Role::Candidate(_) if node.now() >= self.election_at => self.campaign_again(node),
             _ if node.now() >= self.election_at => self.campaign(node),
             _ => node.wake_at(self.election_at),
         }
@@ -343,6 +355,8 @@ impl Core for MultiPaxos {
             Message::Accepted { ballot, slot } => ("Accepted", Some(ballot.0), Some(*slot)),
             Message::Refused { promised } => ("Refused", Some(promised.0), None),
             Message::Chosen { ballot, next } => ("Chosen", Some(ballot.0), Some(*next - 1)),
+            Message::Missing { from: contact::PING } => ("Ping", None, None),
+            Message::Values { first: contact::PING, .. } => ("Pong", None, None),
             Message::Missing { from } => ("Missing", None, Some(*from)),
             Message::Values { first, .. } => ("Values", None, Some(*first)),
             Message::Snapshot { next, .. } => ("Snapshot", None, Some(*next - 1)),

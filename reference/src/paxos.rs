@@ -36,6 +36,12 @@ const PAUSE: Duration = Duration::from_millis(60);
 /// The most times that it grows.
 const GROWS_MAX: u32 = 8;
 
+/// Once its own ballot is durable, a proposer waits for two more syncs, each of which may wait for an earlier one.
+const SYNCS: u32 = 4;
+
+/// A longer sync, or a pause of the node, says nothing about the next one.
+const SYNC_MAX: Duration = Duration::from_secs(5);
+
 /// A mistake that can be switched on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mistake {
@@ -117,6 +123,9 @@ struct Proposer {
     proposed: Option<(Proposed, BTreeMap<Peer, Ballot>)>,
     attempts: u32,
     retry_at: Tick,
+    /// When its ballot began, and how long that took to become durable.
+    began: Tick,
+    sync: Duration,
 }
 
 impl Paxos {
@@ -134,10 +143,8 @@ impl Paxos {
         self.store_promise(key, node);
         let Some(proposer) = self.proposers.get_mut(key) else { return };
         proposer.attempts += 1;
-        // If messages are lost.
-        let pause = node.heartbeat() * proposer.attempts.min(GROWS_MAX);
-        let pause = node.rng().duration(pause, 2 * pause);
-        proposer.retry_at = node.after(pause);
+        proposer.began = node.now();
+        proposer.retry_at = node.after(SYNC_MAX * SYNCS);
         proposer.ballot = ballot;
         proposer.clients.append(&mut proposer.late);
         proposer.promises.clear();
@@ -147,6 +154,16 @@ impl Paxos {
         for to in node.peers() {
             node.send_when_stored(to, Message { key: key.to_owned(), body: Body::Prepare { ballot } });
         }
+    }
+
+    /// Starts the timer for lost messages, when the first ones leave. It allows for disks as slow as this node's.
+    fn await_answers(&mut self, key: &str, ballot: Ballot, node: &mut Node<Self>) {
+        let Some(proposer) = self.proposers.get_mut(key).filter(|it| it.ballot == ballot) else { return };
+        proposer.sync = Duration::from_nanos(node.now().0.saturating_sub(proposer.began.0)).min(SYNC_MAX);
+        let pause = node.heartbeat() * proposer.attempts.min(GROWS_MAX);
+        let pause = node.rng().duration(pause, 2 * pause) + proposer.sync * SYNCS;
+        proposer.retry_at = node.after(pause);
+        self.set_timer(node);
     }
 
     fn store_promise(&self, key: &str, node: &mut Node<Self>) {
@@ -232,6 +249,9 @@ impl Core for Paxos {
         let reply = |body| Message { key: key.clone(), body };
         match body {
             Body::Prepare { ballot } => {
+                if from == node.me() {
+                    self.await_answers(&key, ballot, node);
+                }
                 let acceptor = self.acceptors.entry(key.clone()).or_default();
                 if ballot < acceptor.promised {
                     return node.send(from, reply(Body::Refused { promised: acceptor.promised }));
@@ -310,7 +330,8 @@ impl Core for Paxos {
                     && promised > proposer.ballot
                 {
                     let pause = PAUSE * proposer.attempts.min(GROWS_MAX);
-                    let pause = node.rng().duration(Duration::ZERO, pause);
+                    // The other proposer needs time to finish.
+                    let pause = node.rng().duration(Duration::ZERO, pause) + proposer.sync * SYNCS;
                     proposer.retry_at = proposer.retry_at.min(node.after(pause));
                 }
             }
@@ -360,6 +381,8 @@ impl Core for Paxos {
                 proposed: None,
                 attempts: 0,
                 retry_at: Tick(0),
+                began: Tick(0),
+                sync: Duration::ZERO,
             };
             self.proposers.insert(key.clone(), proposer);
             self.prepare(&key, node);

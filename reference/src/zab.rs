@@ -143,6 +143,8 @@ pub struct Zab {
     patience_until: Tick,
     /// What the leader had proposed at its last ping.
     pinged: Zxid,
+    /// The nodes that it has heard while looking for a leader, each with the round of its last message.
+    heard: BTreeMap<Peer, u32>,
 }
 
 #[derive(Debug)]
@@ -196,6 +198,7 @@ impl Zab {
             role: Role::Looking { votes: BTreeMap::new(), rounds: 0 },
             patience_until: Tick(0),
             pinged: Zxid::default(),
+            heard: BTreeMap::new(),
         }
     }
 
@@ -288,6 +291,9 @@ impl Core for Zab {
     }
 
     fn receive(&mut self, from: Peer, message: Message, node: &mut Node<Self>) {
+        if let Role::Looking { rounds, .. } = self.role {
+            self.heard.insert(from, rounds);
+        }
         match message {
             Message::Vote(history) => self.voted(from, history, node),
             Message::FollowerInfo { accepted } => self.follower_found(from, accepted, node),
@@ -385,6 +391,7 @@ impl Core for Zab {
     fn describe(message: &Message, traced: TraceMessage) -> TraceMessage {
         let place = |zxid: &Zxid| (Some(zxid.epoch), Some(zxid.counter));
         let (kind, (term, index)) = match message {
+            _ if *message == election::hello() => ("Hello", (None, None)),
             Message::Vote(History { last, .. }) => ("Vote", place(last)),
             Message::FollowerInfo { accepted } => ("FollowerInfo", (Some(*accepted), None)),
             Message::NewEpoch { epoch } => ("NewEpoch", (Some(*epoch), None)),

@@ -8,11 +8,19 @@ use std::collections::BTreeMap;
 
 /// How often a node votes before it decides without the votes of all nodes.
 const ROUNDS: u32 = 2;
+/// For how many rounds a message shows that its sender can be heard.
+const HEARD_ROUNDS: u32 = 10;
+
+/// Shows that a node is there, without a vote. The released `Message` cannot grow, so it is a commit of nothing.
+pub(super) fn hello() -> Message {
+    Message::Commit { epoch: 0, committed: Zxid::default() }
+}
 
 impl Zab {
     /// Leaves the leader, or the office, and looks for a leader.
     pub(super) fn look(&mut self, node: &mut Node<Self>) {
         self.role = Role::Looking { votes: BTreeMap::new(), rounds: 0 };
+        self.heard.clear();
         let line = self.line(name::BECOME_CANDIDATE, TraceRole::Candidate, node);
         node.trace(line);
         self.vote(node);
@@ -26,7 +34,10 @@ impl Zab {
         if *rounds > ROUNDS && votes.len() + 1 >= node.majority() {
             return self.decide(node);
         }
-        node.send_to_others(&Message::Vote(own));
+        // A node that cannot hear a quorum must not stand, or the others would follow it again and again.
+        let heard = self.heard.values().filter(|round| *rounds - **round <= HEARD_ROUNDS).count();
+        let stands = *rounds <= ROUNDS || heard + 1 >= node.majority() || self.has(Flaw::ElectionLivelock);
+        node.send_to_others(&if stands { Message::Vote(own) } else { hello() });
         let next = node.after(node.heartbeat());
         node.wake_at(next);
     }

@@ -35,7 +35,8 @@ fn stale_leader_is_helped(
     let in_minority = |node| node == stale || node == follower;
     let same_side = |message: &Message| in_minority(message.from) == in_minority(message.to);
     let write = cluster.put(follower, "x", 11);
-    cluster.run(5_000, same_side);
+    // Long enough for an election, but not for the stale leader to step down.
+    cluster.run(4_000, same_side);
     let other = cluster.put(writer, "y", 12);
     cluster.run(20, same_side);
     assert!(cluster.leads(stale) && cluster.is_done(other) && !cluster.is_done(write));

@@ -1,5 +1,6 @@
 //! Simulated trials.
 
+mod liveness;
 mod shrink;
 mod swarm;
 

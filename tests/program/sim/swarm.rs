@@ -45,8 +45,8 @@ fn a_late_message_is_in_the_story_of_a_broken_promise() {
     let folder = Folder::new("swarm-story");
     let trial =
         "--protocol zab --bug zab-ignores-promise --workload bank --nodes 3 --rate 100 --time-limit 10s";
-    let (code, said) =
-        folder.run(&format!("test --sim --vary --swarm --nemesis all,scenarios {trial} --seed 117"));
+    let (code, said) = folder
+        .run(&format!("test --sim --vary --swarm --nemesis all,scenarios {trial} --seed 556706042649344"));
     assert_eq!(code, Some(1), "{said}");
     let (code, said) = folder.run("shrink store/latest --runs 300 --jobs 1 --time 600s --out small");
     assert_eq!(code, Some(0), "{said}");
