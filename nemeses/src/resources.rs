@@ -37,7 +37,7 @@ pub(crate) const KIND: Definition = Definition {
     },
     support: |place| match place {
         Place::Simulation => Err("CPU time and memory are not simulated"),
-        Place::Local { is_root: false } => Err("cgroups need root"),
+        Place::Local { is_root: false } => Ok("a cgroup for the node's processes, if yours is delegated"),
         Place::Bundled | Place::Local { .. } | Place::Hosts => Ok("a cgroup for the node's processes"),
         Place::Units => Err("the nodes are systemd units, whose cgroups are managed by systemd"),
         Place::Compose => Ok("the engine limits the container's cgroup"),

@@ -98,6 +98,9 @@ pub struct ServeArgs {
     /// Keep other trials off this host, and fail if one is running
     #[arg(long)]
     lock_host: bool,
+    /// Enable the cgroup controllers for CPU and memory limits
+    #[arg(long)]
+    limit_resources: bool,
 }
 
 /// How links are cut.
@@ -168,6 +171,7 @@ fn serve(args: ServeArgs) -> Ended {
         lease,
         host_clock: args.clock == Clock::Host,
         locks_host: args.lock_host,
+        limits_resources: args.limit_resources,
         filter: match args.filter {
             Filter::Auto => FilterRequest::Auto,
             Filter::Nftables => FilterRequest::Nftables,

@@ -27,7 +27,12 @@ pub fn scenario(name: &str, folder: &str) -> ExitCode {
     }
     let (_, play) = SCENARIOS.iter().find(|(known, _)| *known == name).expect("a scenario of this name");
     let nodes = NodeId::numbered(3);
-    let request = TestbedRequest { isolation: IsolationRequest::Namespaces, nodes: &nodes, port_base: None };
+    let request = TestbedRequest {
+        isolation: IsolationRequest::Namespaces,
+        nodes: &nodes,
+        limits_resources: false,
+        port_base: None,
+    };
     let ended = run_trial(request, Path::new(folder), |testbed| {
         play(testbed, Path::new(folder));
         0

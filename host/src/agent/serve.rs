@@ -43,6 +43,8 @@ pub struct Options {
     pub filter: FilterRequest,
     /// Whether it keeps other trials off the host.
     pub locks_host: bool,
+    /// Whether the trial may limit the resources of its nodes.
+    pub limits_resources: bool,
 }
 
 /// Printed when the agent accepts connections.
@@ -151,6 +153,11 @@ fn run_agent(folder: Folder, mut lock: Lock, options: &Options, mut context: Age
         let running = lock.record().map_err(|e| format!("agent.lock: {e}"))?;
         let faults = FaultList::create(&folder.faults()).map_err(list_error)?;
         let listener = bind_socket().map_err(|e| format!("the agent's socket: {e}"))?;
+        if options.limits_resources
+            && let Err(error) = crate::local::resources::controllers::enable(context.journal.token())
+        {
+            note(&error);
+        }
         let hello = hello(&running, options);
         let clock = options.host_clock.then(|| HostClock::new(Rc::new(KernelClocks), Arc::new(Systemd)));
         let (supervisor, journal) = (context.line, context.journal.clone());

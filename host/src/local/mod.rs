@@ -90,6 +90,8 @@ pub struct TestbedRequest<'a> {
     /// The first of the consecutive ports that nodes listen on where the proxy isolates them; `None`: free
     /// ports.
     pub port_base: Option<u16>,
+    /// Whether the trial may limit their CPU time or memory.
+    pub limits_resources: bool,
 }
 
 /// How a trial's processes ended.

@@ -14,7 +14,7 @@
 //! threads; a later fork could copy a lock that another thread holds.
 
 use super::interrupts::Interrupts;
-use super::isolation::{Isolation, IsolationRequest, Refusal, SetupMethod, describe};
+use super::isolation::{Isolation, Refusal, SetupMethod, describe};
 use super::journal::{Journal, Role};
 use super::namespaces::{Identity, NODES_MAX};
 use super::processes::{self, Process};
@@ -59,6 +59,10 @@ pub fn run_trial(
 ) -> Result<TrialExit, HostError> {
     check(request.nodes)?;
     let journal = Journal::create(folder).map_err(HostError::io("the journal"))?;
+    if request.limits_resources {
+        // A limit that needs them reports the error.
+        let _ = resources::controllers::enable(journal.token());
+    }
     let signals = Signals::take().map_err(HostError::io("signals"))?;
     let mut outer = Outer { request, journal: Arc::new(journal), signals, body: Some(body), interrupts: 0 };
     let mut refused = vec![];
@@ -75,6 +79,7 @@ pub fn run_trial(
             Err(refusal) => refused.push((*method, refusal)),
         }
     }
+    resources::sweep(outer.journal.token()).map_err(HostError::io("cgroups"))?;
     outer.journal.done().map_err(HostError::io("the journal"))?;
     Err(HostError::Refused(describe(&refused)))
 }

@@ -77,11 +77,12 @@ impl SshTestbed {
 
     /// Installs the helper where it is missing, and starts the agents. Returns a report, a line for each
     /// host.
-    pub async fn start_agents(&self) -> Result<Vec<String>, HostsError> {
+    pub async fn start_agents(&self, limits_resources: bool) -> Result<Vec<String>, HostsError> {
         let started = on_all_hosts(&self.hosts, |host| {
             let agent = AgentSetup {
                 folder: self.folder.clone(),
                 helper: self.helper.clone(),
+                limits_resources,
                 clock: if self.host_clock { "host" } else { "processes" },
             };
             async move { agent.start(&host).await }
@@ -335,6 +336,7 @@ struct AgentSetup {
     folder: String,
     helper: Helper,
     clock: &'static str,
+    limits_resources: bool,
 }
 
 impl AgentSetup {
@@ -344,11 +346,12 @@ impl AgentSetup {
         let output = host.run(Purpose::Work, &command, ANSWER_MAX).await?;
         host.expect(&output, "create the trial directory")?;
         let serve = format!(
-            "{} agent serve --lock-host --folder {} --node {} --clock {}",
+            "{} agent serve --lock-host --folder {} --node {} --clock {}{}",
             quoted(&self.helper.path),
             quoted(&agent_folder(&self.folder)),
             quoted(host.node().as_str()),
-            self.clock
+            self.clock,
+            if self.limits_resources { " --limit-resources" } else { "" }
         );
         let output = host.run_as_root(Purpose::Work, &serve, ANSWER_MAX).await?;
         host.expect(&output, "start the agent")?;

@@ -33,7 +33,12 @@ pub fn trial(scenario: &str, isolation: &str, folder: &str) -> ExitCode {
     let scenario = if ["refused", "threads"].contains(&scenario) { "nothing" } else { scenario };
     let outside = (mounts(), network());
     let nodes = NodeId::numbered(2);
-    let wish = TestbedRequest { isolation: isolation.parse().unwrap(), nodes: &nodes, port_base: None };
+    let wish = TestbedRequest {
+        isolation: isolation.parse().unwrap(),
+        nodes: &nodes,
+        limits_resources: false,
+        port_base: None,
+    };
     let ended = run_trial(wish, folder, |ground| {
         println!("isolation: {}", ground.isolation);
         scenarios::play(scenario, ground, folder)

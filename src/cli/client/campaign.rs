@@ -164,7 +164,12 @@ fn on_local_testbed(
         };
         i32::from(exit.code())
     };
-    let wish = TestbedRequest { isolation: plan.isolation, nodes: &plan.nodes, port_base: plan.port_base };
+    let wish = TestbedRequest {
+        isolation: plan.isolation,
+        nodes: &plan.nodes,
+        limits_resources: false,
+        port_base: plan.port_base,
+    };
     Some(match local::run_trial(wish, folder, body) {
         Ok(ended) => match ended.controller {
             Some(Status::Exited(0)) => Exit::Valid,

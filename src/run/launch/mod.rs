@@ -88,8 +88,12 @@ pub(crate) fn on_testbed(
             1
         }
     };
-    let request =
-        TestbedRequest { isolation: trial.isolation, nodes: &trial.nodes, port_base: trial.port_base };
+    let request = TestbedRequest {
+        isolation: trial.isolation,
+        nodes: &trial.nodes,
+        limits_resources: trial.has_fault(elenchus_nemeses::FaultName::Resources),
+        port_base: trial.port_base,
+    };
     let ended = local::run_trial(request, folder, body).map_err(|error| with_remedy(&error, trial))?;
     if !ended.left.is_empty() {
         message!("elenchus: cannot kill the processes {:?}; run `elenchus heal` later", ended.left);

@@ -23,7 +23,7 @@ use elenchus_host::agent::AgentMachines;
 use elenchus_host::local::journal::Journal;
 use elenchus_host::signals::Listening;
 use elenchus_host::ssh::{HostedInstance, HostsError, SshTestbed};
-use elenchus_nemeses::FaultKind;
+use elenchus_nemeses::{FaultKind, FaultName};
 use elenchus_systems::described::description::ClusterDescription;
 use elenchus_systems::described::{DescribedSystem, Placement};
 use std::error::Error;
@@ -74,7 +74,8 @@ impl RunningTestbed for Ssh {
         let hosts = reach(&trial.plan.nodes, &description, trial.folder);
         let Some(hosts) = unless_stopped(runtime, &mut stop, hosts)? else { return Ok(false) };
         let hosts = self.hosts.insert(Rc::new(hosts));
-        let Some(lines) = unless_stopped(runtime, &mut stop, hosts.start_agents())? else {
+        let started = hosts.start_agents(trial.plan.has_fault(FaultName::Resources));
+        let Some(lines) = unless_stopped(runtime, &mut stop, started)? else {
             return Ok(false);
         };
         lines.iter().for_each(|line| trial.setup.line(line));

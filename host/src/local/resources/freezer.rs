@@ -79,15 +79,10 @@ pub(super) fn thaw(group: &Path) -> io::Result<()> {
     if file.exists() { write(&file, "0") } else { Ok(()) }
 }
 
-/// The hierarchy in which groups can be frozen: the first place in it that this user may write to.
+/// The hierarchy in which groups can be frozen.
 pub(super) fn find_hierarchy() -> Result<Hierarchy, CgroupError> {
     let (mounts, own) = hierarchy::read_layout()?;
-    let hierarchy = hierarchy::unified(&mounts, &own)?;
-    let parent = hierarchy.places().into_iter().find(|place| super::check_writable(place).is_ok());
-    Ok(match parent {
-        Some(parent) => Hierarchy { parent, ..hierarchy },
-        None => hierarchy,
-    })
+    hierarchy::unified(&mounts, &own)
 }
 
 /// Whether this user may freeze processes here: returns where, or what is missing. Changes nothing.

@@ -7,6 +7,9 @@ use nix::errno::Errno;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
+/// The leaf that holds the processes of the caller's cgroup while controllers are enabled there.
+pub(super) const CALLERS: &str = "elenchus.callers";
+
 /// Why cgroups cannot be created.
 #[derive(Debug, thiserror::Error)]
 pub enum CgroupError {
@@ -27,16 +30,16 @@ pub enum CgroupError {
     /// This process is in no group of the v2 hierarchy.
     #[error("this process is not in any v2 cgroup")]
     NotInUnified,
-    /// The parent group does not enable a controller for its children.
-    #[error("{} does not enable the `{}` controller", path.display(), controller.as_str())]
-    NotEnabled {
-        /// The group, or its `cgroup.subtree_control`.
+    /// The caller's cgroup lacks a controller, and this user cannot enable it.
+    #[error("the `{}` controller is not delegated to {}", controller.as_str(), path.display())]
+    NotDelegated {
+        /// The group.
         path: PathBuf,
         /// The controller.
         controller: Controller,
     },
     /// This user may not write to the parent group.
-    #[error("{}: {}; only root can create cgroups there", parent.display(), errno.desc())]
+    #[error("{}: {}; run as root, or in a delegated cgroup", parent.display(), errno.desc())]
     NotWritable {
         /// The group.
         parent: PathBuf,
@@ -55,6 +58,8 @@ pub enum Controller {
 }
 
 impl Controller {
+    pub(super) const ALL: [Controller; 2] = [Controller::Cpu, Controller::Memory];
+
     /// Its name in kernel files.
     pub fn as_str(self) -> &'static str {
         match self {
@@ -78,56 +83,35 @@ pub enum Version {
 pub struct Hierarchy {
     /// Their version.
     pub version: Version,
-    /// The directory in which a new group is created.
+    /// The caller's cgroup. New groups are created in it, so that its limits cover the nodes.
     pub parent: PathBuf,
     /// The group that processes came from and return to.
     pub home: PathBuf,
 }
 
-impl Hierarchy {
-    /// The directories in which a group of version 2 could be created, in order of preference. Users other
-    /// than root have write permission only where a part of the hierarchy was delegated to them: then beside
-    /// their own group, or in it.
-    pub(super) fn places(&self) -> Vec<PathBuf> {
-        let mut places = vec![self.parent.clone()];
-        if self.home != self.parent {
-            places.extend(self.home.parent().map(Path::to_path_buf));
-            places.push(self.home.clone());
-        }
-        places.dedup();
-        places
-    }
-}
-
 /// The hierarchy of a controller, from the text of `/proc/mounts` and `/proc/self/cgroup`; an error contains
-/// what is missing. `enabled` returns the controllers that a version 2 group enables for its children.
-pub fn find(
-    controller: Controller,
-    mounts: &str,
-    own: &str,
-    enabled: impl Fn(&Path) -> String,
-) -> Result<Hierarchy, CgroupError> {
+/// what is missing.
+pub fn find(controller: Controller, mounts: &str, own: &str) -> Result<Hierarchy, CgroupError> {
     let name = controller.as_str();
     if let Some(mount) = mount(mounts, "cgroup", |options| options.split(',').any(|option| option == name)) {
         let place = place(own, |controllers| controllers.split(',').any(|one| one == name));
         let home = under(&mount, place.ok_or(CgroupError::NotInHierarchy(controller))?);
         return Ok(Hierarchy { version: Version::One, parent: home.clone(), home });
     }
-    let unified = unified(mounts, own)?;
-    // A group that contains processes cannot enable controllers for its children, except the root group: so
-    // new groups are created there.
-    if enabled(&unified.parent).split_whitespace().any(|one| one == name) {
-        return Ok(unified);
-    }
-    Err(CgroupError::NotEnabled { path: unified.parent.join("cgroup.subtree_control"), controller })
+    unified(mounts, own)
 }
 
 /// The hierarchy of version 2, whose groups can always be frozen, from the text of `/proc/mounts` and
 /// `/proc/self/cgroup`; an error contains what is missing.
 pub fn unified(mounts: &str, own: &str) -> Result<Hierarchy, CgroupError> {
-    let parent = mount(mounts, "cgroup2", |_| true).ok_or(CgroupError::NotMounted)?;
-    let home = under(&parent, place(own, str::is_empty).ok_or(CgroupError::NotInUnified)?);
+    let home = under(&unified_root(mounts)?, place(own, str::is_empty).ok_or(CgroupError::NotInUnified)?);
+    let parent = home.parent().filter(|_| home.ends_with(CALLERS)).unwrap_or(&home).to_owned();
     Ok(Hierarchy { version: Version::Two, parent, home })
+}
+
+/// Where the hierarchy of version 2 is mounted.
+pub(super) fn unified_root(mounts: &str) -> Result<PathBuf, CgroupError> {
+    mount(mounts, "cgroup2", |_| true).ok_or(CgroupError::NotMounted)
 }
 
 /// The text of `/proc/mounts` and of `/proc/self/cgroup`.
@@ -171,7 +155,7 @@ mod tests {
     #[test]
     fn in_version_one_each_controller_has_its_own_path() {
         let own = "4:memory:/jobs/a:b\n1:cpu,cpuacct:/\n0::/\n";
-        let found = |controller| find(controller, ONE, own, |_| String::new()).expect("it is there");
+        let found = |controller| find(controller, ONE, own).expect("it is there");
         assert_eq!(found(Controller::Cpu).parent, PathBuf::from("/sys/fs/cgroup/cpu,cpuacct"));
         let memory = found(Controller::Memory);
         assert_eq!(memory.home, PathBuf::from("/sys/fs/cgroup/memory/jobs/a:b"));
@@ -179,25 +163,17 @@ mod tests {
     }
 
     #[test]
-    fn in_version_two_groups_are_created_where_the_controller_is_enabled() {
-        let own = "0::/user.slice/session-1.scope\n";
-        let found = find(Controller::Cpu, TWO, own, |_| "cpuset cpu io memory".into()).expect("it is there");
-        assert_eq!((found.version, found.parent), (Version::Two, PathBuf::from("/sys/fs/cgroup")));
-        assert_eq!(found.home, PathBuf::from("/sys/fs/cgroup/user.slice/session-1.scope"));
-        let refused = find(Controller::Cpu, TWO, own, |_| "cpuset io".into());
-        assert!(refused.expect_err("not enabled").to_string().contains("`cpu`"));
+    fn in_version_two_groups_are_created_in_the_callers_cgroup() {
+        for own in ["0::/user.slice/session-1.scope\n", "0::/user.slice/session-1.scope/elenchus.callers\n"] {
+            let found = find(Controller::Cpu, TWO, own).expect("it is there");
+            assert_eq!(found.parent, PathBuf::from("/sys/fs/cgroup/user.slice/session-1.scope"));
+        }
     }
 
     #[test]
     fn the_unified_hierarchy_is_found_beside_those_of_version_one() {
         let found = unified(ONE, "4:memory:/jobs\n0::/user/me\n").expect("it is there");
-        assert_eq!(found.parent, PathBuf::from("/sys/fs/cgroup/unified"));
-        assert_eq!(found.home, PathBuf::from("/sys/fs/cgroup/unified/user/me"));
-        let places =
-            ["", "/user", "/user/me"].map(|place| PathBuf::from(format!("/sys/fs/cgroup/unified{place}")));
-        assert_eq!(found.places(), places);
-        let top = unified(ONE, "0::/\n").expect("it is there");
-        assert_eq!(top.places(), [PathBuf::from("/sys/fs/cgroup/unified")]);
+        assert_eq!(found.parent, PathBuf::from("/sys/fs/cgroup/unified/user/me"));
         for (mounts, own) in [("", ""), (TWO, "1:cpu:/"), ("cgroup /x cgroup rw,freezer 0 0", "0::/")] {
             assert!(unified(mounts, own).is_err(), "{mounts:?} {own:?}");
         }
@@ -206,7 +182,7 @@ mod tests {
     #[test]
     fn a_machine_without_control_groups_is_an_error() {
         for (mounts, own) in [("", ""), ("x", "y"), (ONE, ""), (TWO, "0:"), ("a b cgroup", "1:cpu:/")] {
-            assert!(find(Controller::Cpu, mounts, own, |_| String::new()).is_err(), "{mounts:?} {own:?}");
+            assert!(find(Controller::Cpu, mounts, own).is_err(), "{mounts:?} {own:?}");
         }
     }
 }

@@ -7,6 +7,7 @@
 //! In version 2 a process is in one group only. So a limit and a [`freezer::Freeze`] of one node share a
 //! group there.
 
+pub(crate) mod controllers;
 pub mod freezer;
 #[cfg(target_os = "linux")]
 pub(crate) mod groups;
@@ -42,18 +43,15 @@ pub struct Restriction {
 impl Restriction {
     /// Limits these processes of `node`, in the trial with this token.
     pub fn impose(token: &str, node: &str, pids: &[i32], limit: Limit) -> io::Result<Restriction> {
+        // Usually that was done before the trial. If it failed then, this reports why.
+        controllers::enable(token)?;
         let hierarchy = find_hierarchy(controller(limit)).map_err(io::Error::other)?;
         Restriction::impose_in(hierarchy, &group_name(token, node), pids, limit)
     }
 
     fn impose_in(hierarchy: Hierarchy, name: &str, pids: &[i32], limit: Limit) -> io::Result<Restriction> {
         let group = hierarchy.parent.join(name);
-        match fs::create_dir(&group) {
-            Err(error) if error.kind() != io::ErrorKind::AlreadyExists => {
-                return Err(with_path(&group, error));
-            }
-            _ => {}
-        }
+        create(&group)?;
         let mut restriction = Restriction { hierarchy, limit, group, earlier: 0, killed: BTreeSet::new() };
         restriction.earlier = restriction.times_applied().unwrap_or(0);
         let imposed = restriction.limit().and_then(|()| restriction.add_processes(pids));
@@ -112,7 +110,23 @@ impl Restriction {
         Ok(times_applied)
     }
 
+    /// With swap, a node over its memory limit would only be slow.
+    fn allow_swap(&self, is_allowed: bool) -> io::Result<()> {
+        let name =
+            if self.hierarchy.version == Version::One { "memory.swappiness" } else { "memory.swap.max" };
+        let file = self.group.join(name);
+        if controller(self.limit) != Controller::Memory || !file.exists() {
+            return Ok(());
+        }
+        match (is_allowed, self.hierarchy.version) {
+            (false, _) => write(&file, "0"),
+            (true, Version::One) => write(&file, &read(&self.hierarchy.parent.join(name))?),
+            (true, Version::Two) => write(&file, "max"),
+        }
+    }
+
     fn unlimit(&self) -> io::Result<()> {
+        self.allow_swap(true)?;
         let put = |file: &str, text: &str| write(&self.group.join(file), text);
         match (self.limit, self.hierarchy.version) {
             (Limit::Cpu { .. }, Version::One) => put("cpu.cfs_quota_us", "-1"),
@@ -123,6 +137,7 @@ impl Restriction {
     }
 
     fn limit(&mut self) -> io::Result<()> {
+        self.allow_swap(false)?;
         let put = |file: &str, text: String| write(&self.group.join(file), &text);
         match (self.limit, self.hierarchy.version) {
             (Limit::Cpu { percent }, version) => {
@@ -170,9 +185,12 @@ fn group_name(token: &str, instance: &str) -> String {
 /// nothing.
 pub fn probe() -> Result<String, CgroupError> {
     let mut ways = Vec::new();
-    for controller in [Controller::Cpu, Controller::Memory] {
+    for controller in Controller::ALL {
         let hierarchy = find_hierarchy(controller)?;
         check_writable(&hierarchy.parent)?;
+        if hierarchy.version == Version::Two {
+            controllers::lacking(&hierarchy.parent, controller)?;
+        }
         ways.push(format!("{} in {}", controller.as_str(), hierarchy.parent.display()));
     }
     Ok(ways.join(", "))
@@ -189,22 +207,37 @@ fn check_writable(parent: &Path) -> Result<(), CgroupError> {
 /// Removes the groups that a trial with this token left behind, and kills the processes in them, which belong
 /// to its nodes.
 pub fn sweep(token: &str) -> io::Result<usize> {
-    let mut swept = 0;
     let prefix = format!("{PREFIX}{token}-");
-    for hierarchy in
-        [find_hierarchy(Controller::Cpu), find_hierarchy(Controller::Memory), freezer::find_hierarchy()]
-            .into_iter()
-            .flatten()
-    {
-        for entry in fs::read_dir(&hierarchy.parent).into_iter().flatten().flatten() {
-            if entry.file_name().to_string_lossy().starts_with(&prefix) {
-                freezer::thaw(&entry.path())?;
-                remove(&entry.path())?;
-                swept += 1;
-            }
+    let of_version_one =
+        Controller::ALL.into_iter().flat_map(find_hierarchy).filter(|it| it.version == Version::One);
+    // `heal` may run in another cgroup than the trial did.
+    let unified = hierarchy::read_layout().and_then(|(mounts, _)| hierarchy::unified_root(&mounts));
+    let mut pending = Vec::from_iter(of_version_one.map(|hierarchy| hierarchy.parent).chain(unified));
+    let mut swept = 0;
+    while let Some(parent) = pending.pop() {
+        let entries = fs::read_dir(&parent).into_iter().flatten().flatten();
+        let groups = entries.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()));
+        let (own, others): (Vec<_>, Vec<_>) =
+            groups.partition(|it| it.file_name().to_string_lossy().starts_with(&prefix));
+        for group in own.iter().map(fs::DirEntry::path) {
+            freezer::thaw(&group)?;
+            remove(&group)?;
+            swept += usize::from(!group.ends_with(group_name(token, controllers::CLAIM)));
         }
+        if !own.is_empty() && parent.join(hierarchy::CALLERS).exists() {
+            controllers::restore(&parent)?;
+        }
+        pending.extend(others.iter().map(fs::DirEntry::path));
     }
     Ok(swept)
+}
+
+/// Creates a group, unless it exists.
+fn create(group: &Path) -> io::Result<()> {
+    match fs::create_dir(group) {
+        Err(error) if error.kind() != io::ErrorKind::AlreadyExists => Err(with_path(group, error)),
+        _ => Ok(()),
+    }
 }
 
 /// Kills all processes in the group, and removes it.
@@ -249,17 +282,7 @@ fn controller(limit: Limit) -> Controller {
 
 fn find_hierarchy(controller: Controller) -> Result<Hierarchy, CgroupError> {
     let (mounts, own) = hierarchy::read_layout()?;
-    let enabled = |group: &Path| fs::read_to_string(group.join("cgroup.subtree_control")).unwrap_or_default();
-    let found = hierarchy::find(controller, &mounts, &own, enabled)?;
-    if found.version == Version::One {
-        return Ok(found);
-    }
-    // In version 2 a process is in one group only, so the same group is frozen and limited.
-    let parent = freezer::find_hierarchy()?.parent;
-    match enabled(&parent).split_whitespace().any(|one| one == controller.as_str()) {
-        true => Ok(Hierarchy { parent, ..found }),
-        false => Err(CgroupError::NotEnabled { path: parent, controller }),
-    }
+    hierarchy::find(controller, &mounts, &own)
 }
 
 /// Moves all processes back to `home` and removes the group.
@@ -350,6 +373,23 @@ mod tests {
         assert!(max().starts_with("max 100000") && group.exists(), "{}", max());
     }
 
+    #[test]
+    fn a_node_cannot_swap_while_its_memory_is_limited() {
+        let folder = tempfile::tempdir().unwrap();
+        let group = folder.path().join("n1");
+        fs::create_dir(&group).unwrap();
+        for file in ["memory.max", "memory.swap.max", "memory.events", "cgroup.procs"] {
+            fs::write(group.join(file), "").unwrap();
+        }
+        let parent = folder.path().to_owned();
+        let hierarchy = Hierarchy { version: Version::Two, parent: parent.clone(), home: parent };
+        let swap = || fs::read_to_string(group.join("memory.swap.max")).unwrap();
+        let limit = Restriction::impose_in(hierarchy, "n1", &[], Limit::Memory { mib: 64 }).unwrap();
+        assert_eq!(swap(), "0");
+        limit.lift(true).unwrap();
+        assert_eq!(swap(), "max");
+    }
+
     /// A process that uses CPU time until it is killed.
     struct Spinner(std::process::Child);
 
@@ -388,6 +428,7 @@ mod tests {
         assert!(times_applied > 2, "only {times_applied} times");
         assert!(restriction.lift(false).expect("lifted") >= times_applied);
         assert!(!restriction.group.exists());
+        assert_eq!(sweep(&token).expect("swept"), 0);
         assert_eq!(restriction.lift(false).expect("again"), 0);
     }
 
