@@ -60,7 +60,9 @@ pub(crate) fn create(path: &Path, bytes: &[u8]) -> io::Result<()> {
 
 /// The entry that this one builds on, with the key `system`.
 pub(crate) fn parent(entry: &Entry) -> Option<&'static Entry> {
-    let table = toml::de::DeTable::parse(entry.campaign()).ok()?;
+    // The key precedes all tables. Parsing those too would take a fifth of the time for planning.
+    let top = entry.campaign().split("\n[").next()?;
+    let table = toml::de::DeTable::parse(top).ok()?;
     named(table.get_ref().get("system")?.get_ref().as_str()?)
 }
 

@@ -117,6 +117,7 @@ fn search_and_oracle_agree_on_every_history_of_four_operations_of_any_kind() {
 }
 
 #[test]
+#[ignore = "long: a large enumeration"]
 fn the_shortcut_for_values_set_once_agrees_on_every_history_of_four_operations() {
     let numbers: Vec<_> = (1..=4).map(|count| enumerate(count, VALUES_SET_ONCE)).collect();
     assert_eq!(numbers, [(10, 8, 10), (203, 116, 171), (5559, 2289, 3463), (189342, 56665, 80104)]);

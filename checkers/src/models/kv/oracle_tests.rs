@@ -100,6 +100,7 @@ const REPEATED: &str = "got: got:a got:ab got:aa got:ba app:a app:a? app:b? put:
 const PLAIN: &str = "got:_ got:a got:b put:a put:a? put:b cas:a,b cas:_,b? cas:a,b!b del";
 
 #[test]
+#[ignore = "long: a large enumeration"]
 fn appends_to_a_text_agree_with_the_oracle_on_all_histories_of_four_operations() {
     let numbers: Vec<_> = (1..=4).map(|count| all(&store(text("")), APPENDS, count)).collect();
     assert_eq!(

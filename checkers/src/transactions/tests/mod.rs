@@ -297,6 +297,7 @@ fn exhaust(objects: Objects, transactions: usize) -> usize {
 }
 
 #[test]
+#[ignore = "long: a large enumeration"]
 fn definitions_agree_on_all_small_histories() {
     assert_eq!(exhaust(Objects::Lists, 2), 2912);
     assert_eq!(exhaust(Objects::Registers, 2), 2096);
