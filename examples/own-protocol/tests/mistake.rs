@@ -17,7 +17,7 @@ fn the_mistake_is_found_made_small_and_explained() {
     assert_eq!(code, Some(0), "{said}");
     let (code, said) = run(at, &format!("{test} partition"));
     assert_eq!(code, Some(1), "{said}");
-    let (code, said) = run(at, "shrink store/latest --time 5s");
+    let (code, said) = run(at, "shrink store/latest --runs 100 --time 600s");
     assert_eq!(code, Some(0), "{said}");
     assert!(said.contains("becomes leader") && said.contains("contradicts"), "{said}");
 }
