@@ -170,6 +170,12 @@ pub trait Client {
         Box::pin(async { Outcome::not_done("this client does not support custom operations") })
     }
 
+    /// The node that answered the last request, if the client knows it. A driver may send a request to the leader,
+    /// whose answer says nothing about the client's own node.
+    fn answered_by(&self) -> Option<NodeId> {
+        None
+    }
+
     /// Transactions in which a request may depend on the answers to earlier ones, if the system has them.
     fn interactive(&mut self) -> Option<&mut dyn Interactive> {
         None

@@ -3,6 +3,7 @@
 //! [`Verdict`] is released and cannot gain fields. So a checker and its readers share one constant, which has the
 //! figure's name and type, and no reader depends on the wording of a sentence.
 
+use crate::verdict::Validity;
 use crate::verdict::Verdict;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -35,6 +36,53 @@ impl Verdict {
     pub fn with<T: Serialize>(self, figure: Figure<T>, value: T) -> Verdict {
         self.with_figure(figure.0, json!(value))
     }
+
+    /// Why it is no clean pass, although it does not fail its trial.
+    #[doc(hidden)]
+    pub fn caveat(&self) -> Option<Caveat> {
+        let has_items =
+            |name| self.figures.get(name).and_then(Value::as_array).is_some_and(|it| !it.is_empty());
+        if self.validity != Validity::Valid {
+            None
+        } else if has_items(ACCEPTED.0) {
+            Some(Caveat::Accepted)
+        } else if has_items(CRASHES.0) || has_items(TRACES.0) {
+            Some(Caveat::Warning)
+        } else {
+            (UNCHECKED.of(self) == Some(true)).then_some(Caveat::Skipped)
+        }
+    }
+}
+
+/// What people are shown instead of `valid`. Stored verdicts and exit codes have only three results.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Caveat {
+    /// Nothing was checked, and the campaign did not require it.
+    Skipped,
+    /// A crash or a failed assertion that does not count as a violation.
+    Warning,
+    /// A violation whose signature the campaign accepts.
+    Accepted,
+}
+
+impl Caveat {
+    pub fn word(self) -> &'static str {
+        match self {
+            Caveat::Skipped => "skipped",
+            Caveat::Warning => "warning",
+            Caveat::Accepted => "accepted",
+        }
+    }
+}
+
+/// What a program printed about one failure.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Trace {
+    pub signature: String,
+    /// Where it is from, such as `logs/n1/output.log:17`.
+    pub source: String,
+    pub lines: Vec<String>,
 }
 
 /// Why a verdict is `unknown`, if a later stage treats that case differently.
@@ -68,6 +116,14 @@ impl Outcomes {
 
 pub const REASON: Figure<Reason> = Figure::new("unknown_reason");
 pub const WARNINGS: Figure<Vec<String>> = Figure::new("warnings");
+pub const UNCHECKED: Figure<bool> = Figure::new("unchecked");
+/// The signature of each anomaly, if they have separate causes that their classes do not tell apart.
+pub const SIGNATURES: Figure<Vec<String>> = Figure::new("signatures");
+/// The signatures of the violations that the campaign accepts.
+pub const ACCEPTED: Figure<Vec<String>> = Figure::new("accepted_signatures");
+pub const TRACES: Figure<Vec<Trace>> = Figure::new("stack_traces");
+/// Whether a workload's checker has compared answers that each node gave itself.
+pub const COMPARED_REPLICAS: Figure<bool> = Figure::new("compared_replicas");
 /// When a violation in the traces became visible.
 pub const FIRST_NS: Figure<u64> = Figure::new("first_ns");
 

@@ -540,3 +540,15 @@ fn kind_of(mark: u8) -> Kind {
 fn some(position: u32) -> Option<u32> {
     (position != NONE).then_some(position)
 }
+
+/// The field of a completion with the node that gave the answer.
+#[doc(hidden)]
+pub const ANSWERED_BY: &str = "node";
+
+impl<'h> EventRef<'h> {
+    /// The node that gave this answer, if the client has said so.
+    #[doc(hidden)]
+    pub fn answered_by(&self) -> Option<&'h str> {
+        self.extra.iter().find(|(name, _)| &**name == ANSWERED_BY)?.1.as_text()
+    }
+}

@@ -2,9 +2,11 @@
 //!
 //! The same event loop, generators, schedules and checkers are used in every world.
 
+use crate::LocalFuture;
 use crate::fault::{Fault, FaultId, Proof};
 use crate::fault_spec::FaultSpec;
 use crate::outcome::{Cause, Outcome};
+use crate::process::NodeId;
 use crate::process::{Process, Slot};
 use crate::time::Time;
 
@@ -68,6 +70,16 @@ pub trait World<O, R> {
         false
     }
 
+    /// Runs a task beside the clients, and ends the current [`World::wait`] when it is done. A simulation drops it.
+    #[doc(hidden)]
+    fn spawn(&mut self, _task: LocalFuture<'static, ()>) {}
+
+    /// The node that answered the slot's last operation, if its client has said so.
+    #[doc(hidden)]
+    fn answered_by(&self, _slot: Slot) -> Option<NodeId> {
+        None
+    }
+
     /// Waits for the next event, or until this time, when it returns [`Wake::Timeout`]; `None`: without a
     /// limit.
     fn wait(&mut self, until: Option<Time>) -> Wake<R>;
@@ -79,3 +91,11 @@ pub trait World<O, R> {
 pub const READY_NOTE: &str = "nodes-ready";
 #[doc(hidden)]
 pub const NOT_READY_FIELD: &str = "except";
+
+/// The note before the audit starts the instance in its field `node` again.
+#[doc(hidden)]
+pub const FINAL_RESTART_NOTE: &str = "final-restart";
+
+/// The note before the final reads are repeated on the restarted nodes.
+#[doc(hidden)]
+pub const REREAD_NOTE: &str = "reread";
