@@ -20,6 +20,7 @@ use crate::trial::{Placement, final_reads};
 use elenchus_core::budget::Budget;
 use elenchus_core::checker::Checker;
 use elenchus_core::event::Index;
+use elenchus_core::fault_log;
 use elenchus_core::history::{History, Malformed};
 use elenchus_core::operation::Operation;
 use elenchus_core::outcome::Outcome;
@@ -27,7 +28,9 @@ use elenchus_core::process::NodeId;
 use elenchus_core::sorting::OrderBy;
 use elenchus_core::time::Time;
 use elenchus_core::verdict::{Anomaly, Exhibit, Validity, Verdict};
+use elenchus_core::world::REREAD_NOTE;
 use std::collections::BTreeMap;
+use std::ops::Range;
 use write_log::Write;
 
 /// The checker's name in verdicts.
@@ -82,11 +85,12 @@ impl Durability {
         }
     }
 
-    /// The writes before the final phase and the reads in it; `None` if the time ran out.
+    /// The writes before the final phase and the reads in one `round` of it; `None` if the time ran out.
     fn collect(
         &self,
         history: &History,
         phase: Index,
+        round: Range<Index>,
         budget: &Budget,
     ) -> Result<Option<(WriteLog, Reads)>, Malformed> {
         let (mut writes, mut reads) = (self.empty.clone(), Reads::new());
@@ -101,7 +105,9 @@ impl Durability {
             let Operation { op, outcome, done, process, .. } = self.operation(history, call)?;
             if call < phase {
                 writes.record(&op, &outcome, call, done);
-            } else if let (Outcome::Ok(answers), Some(node)) = (outcome, self.placement.node_of(process)) {
+            } else if let (Outcome::Ok(answers), Some(node)) = (outcome, self.placement.node_of(process))
+                && round.contains(&call)
+            {
                 for (step, answer) in op.iter().zip(answers) {
                     let Step::Read(key) = step else { continue };
                     let of_key = reads.entry(*key).or_default();
@@ -218,11 +224,33 @@ impl Checker for Durability {
     }
 
     fn check(&self, history: &History, budget: &Budget) -> Result<Verdict, Malformed> {
-        let unknown = |why: &str| Ok(Verdict::new(NAME, Validity::Unknown, why));
         let Some((phase, began)) = final_reads(history) else {
-            return unknown("the trial ended before its final reads, so durability was not checked");
+            let why = "the trial ended before its final reads, so durability was not checked";
+            return Ok(Verdict::new(NAME, Validity::Unknown, why));
         };
-        let Some((writes, reads)) = self.collect(history, phase, budget)? else {
+        let reread = fault_log::notes(history).into_iter().find(|note| note.f == REREAD_NOTE);
+        let end = reread.as_ref().map_or(Index::MAX, |note| note.index);
+        let verdict = self.check_round(history, phase, phase..end, began, budget)?;
+        // A write that was still there in the first round may be gone after the final restart.
+        match reread.filter(|_| verdict.validity == Validity::Valid) {
+            Some(note) => self.check_round(history, phase, end..Index::MAX, note.time, budget),
+            None => Ok(verdict),
+        }
+    }
+}
+
+impl Durability {
+    /// Checks one `round` of final reads, which `began` at this time.
+    fn check_round(
+        &self,
+        history: &History,
+        phase: Index,
+        round: Range<Index>,
+        began: Time,
+        budget: &Budget,
+    ) -> Result<Verdict, Malformed> {
+        let unknown = |why: &str| Ok(Verdict::new(NAME, Validity::Unknown, why));
+        let Some((writes, reads)) = self.collect(history, phase, round, budget)? else {
             return unknown("the time limit was reached (--check-timeout)");
         };
         let mut found =

@@ -31,7 +31,7 @@ pub use ranges::REPLICA_NOTE;
 /// The checker's name in verdicts.
 pub const NAME: &str = "progress";
 /// The name of the figure that is present if the trial could not have shown a stall.
-pub const UNCHECKED_FIGURE: &str = "unchecked";
+pub const UNCHECKED_FIGURE: &str = elenchus_core::figure::UNCHECKED.name();
 const CLASS: &str = "no-progress";
 /// The most stalls that are described; the figures list all.
 const DESCRIBED_MAX: usize = 3;

@@ -131,8 +131,15 @@ impl Recovery {
         let recovered = self.placement.nodes.iter().zip(answers);
         let recovered = recovered.filter_map(|(node, answers)| Some((node, answers.recovered(healing)?)));
         let (node, last) = recovered.max_by_key(|(_, answer)| answer.at).expect("every node answered");
-        let nodes =
-            if self.placement.without_client().is_some() { "every node with a client" } else { "every node" };
+        let forwarded = self.placement.nodes.iter().zip(answers).filter(|(_, answers)| !answers.has_own);
+        let forwarded = Vec::from_iter(forwarded.map(|(node, _)| node.as_str())).join(", ");
+        let nodes = if !forwarded.is_empty() {
+            &format!("other nodes served the clients of {forwarded}; the cluster")
+        } else if self.placement.without_client().is_some() {
+            "every node with a client"
+        } else {
+            "every node"
+        };
         let within = format!("{nodes} answered within {}", span(healing.until(last.at)));
         if !healing.had_faults {
             format!("{within} of the start of the final reads")

@@ -68,6 +68,8 @@ pub(super) struct Answer {
 pub(super) struct NodeAnswers {
     after_healing: Option<Answer>,
     pub in_final_phase: Option<Answer>,
+    /// Whether any of its clients' final answers may be its own, and not that of another node.
+    pub has_own: bool,
 }
 
 impl NodeAnswers {
@@ -105,6 +107,8 @@ pub(super) fn by_node(
         }
         if call.invocation.index > healing.final_phase.0 {
             keep_first(&mut answers[node].in_final_phase);
+            answers[node].has_own |=
+                done.answered_by().is_none_or(|name| name == placement.nodes[node].as_str());
         }
     }
     answers

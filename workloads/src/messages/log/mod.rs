@@ -23,6 +23,7 @@ pub(super) use generator::{FinalReads, Traffic};
 use crate::WorkloadSetup;
 use crate::recorded::{Findings, Op, Recorded, count, json, precedes};
 use elenchus_core::coordination::Extension;
+use elenchus_core::figure;
 use elenchus_core::sorting::OrderBy;
 use elenchus_core::value::Value;
 use elenchus_core::verdict::Verdict;
@@ -139,5 +140,7 @@ pub(super) fn check(name: &str, recorded: &Recorded<'_>, settings: Settings, tim
     };
     let (whole, losses) = replicas::check(&mut findings, log, settings, timeout);
     let whole = whole.and_then(|whole| check_consumers(recorded).map(|()| whole));
-    losses.add_to(findings.headline(name, whole.and_then(|whole| Ok(format!("{whole}; {}", offsets?)))))
+    losses
+        .add_to(findings.headline(name, whole.and_then(|whole| Ok(format!("{whole}; {}", offsets?)))))
+        .with(figure::COMPARED_REPLICAS, replicas::has_own_answers(recorded))
 }

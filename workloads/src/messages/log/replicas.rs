@@ -206,12 +206,20 @@ impl<'k, 'r, 'h> Comparison<'k, 'r, 'h> {
             format!("the final reads of {others} did not reach the end of the log, so messages may be lost")
         } else {
             let all = count(self.known.len(), "message");
+            let from = if has_own_answers(self.recorded) { "of" } else { "sent to" };
             return Ok(format!(
-                "the final reads of {} returned all {all}, in one order",
+                "the final reads {from} {} returned all {all}, in one order",
                 self.names(is_whole)
             ));
         })
     }
+}
+
+/// Whether the client has said that each final read was answered by its own node. Drivers silently fall back to the
+/// leader.
+pub(super) fn has_own_answers(recorded: &Recorded<'_>) -> bool {
+    let mut reads = recorded.ops.iter().filter(|op| op.is_final && op.call.f == READ);
+    reads.all(|op| op.ok().is_none_or(|done| done.answered_by() == Some(&recorded.node(op))))
 }
 
 /// Returns what was verified, or why that is unknown.
