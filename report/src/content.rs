@@ -19,6 +19,7 @@ use elenchus_checkers::transactions::witness::{self, Witness};
 use elenchus_core::event::Index;
 use elenchus_core::fault_log;
 use elenchus_core::figure;
+use elenchus_core::figure::Caveat;
 use elenchus_core::sorting::{CollectMap, OrderBy};
 use elenchus_core::store::sql_sessions;
 use elenchus_core::time::Time;
@@ -283,15 +284,18 @@ fn why(validity: Validity, verdicts: &[Verdict], enabled_bugs: Option<String>) -
     match (validity, worst.as_slice()) {
         (_, []) if verdicts.is_empty() => "No checker ran.".to_owned(),
         (Validity::Valid, all) => {
-            let crashes = all.iter().find(|verdict| verdict.checker == "crashes");
-            let crashes = crashes.map_or_else(String::new, |verdict| format!(" However, {}.", verdict.why));
-            let checkers = counted(all.len() as u64, "checker");
+            let notable =
+                all.iter().filter(|verdict| verdict.caveat().is_some_and(|it| it != Caveat::Skipped));
+            let crashes = String::from_iter(notable.map(|verdict| format!(" However, {}.", verdict.why)));
+            let passed = all.iter().filter(|verdict| verdict.caveat().is_none());
+            let checkers = counted(passed.count() as u64, "checker");
             let missed = enabled_bugs.map(|bugs| format!(" Bugs enabled but not detected: {bugs}."));
             let missed = missed.unwrap_or_default();
             format!("{checkers} checked this history and found no violation.{crashes}{missed}")
         }
         (_, [first, ..]) => {
-            let crashes = verdicts.iter().find(|v| v.checker == "crashes" && v.checker != first.checker);
+            let crashes =
+                verdicts.iter().find(|v| figure::CRASHES.of(v).is_some() && v.checker != first.checker);
             let crashes =
                 crashes.map_or_else(String::new, |verdict| format!(". In addition, {}", verdict.why));
             let beyond = beyond_assumptions(verdicts).filter(|_| first.checker != "faults");

@@ -6,6 +6,7 @@ use elenchus_core::fault_log::{Noted, Span};
 use elenchus_core::fault_spec::FaultSpec;
 use elenchus_core::process::NodeId;
 use elenchus_core::time::Time;
+use elenchus_core::world::{FINAL_RESTART_NOTE, REREAD_NOTE};
 use elenchus_core::world::{NOT_READY_FIELD, READY_NOTE};
 
 /// A fault, as a row of a table.
@@ -124,6 +125,8 @@ fn words(note: &Noted) -> String {
             Some(nodes) => format!("the nodes are ready, except {}", nodes.replace(' ', ", ")),
             None => "the nodes are ready".into(),
         },
+        (FINAL_RESTART_NOTE, Some(node), ..) => format!("the audit restarts {node}"),
+        (REREAD_NOTE, ..) => "the restarted nodes are read again".into(),
         ("violation", ..) => "the checker reported a violation".into(),
         ("phase", _, _, Some(phase)) => format!("the {phase} phase begins"),
         ("probe", Some(node), _, _) => match field("error").filter(|_| field("ok-ns").is_none()) {

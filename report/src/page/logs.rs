@@ -1,7 +1,8 @@
-//! What the nodes logged around the anomaly.
+//! What the nodes logged: their stack traces, and the lines around the anomaly.
 
 use crate::content::Content;
 use crate::escape::Visible;
+use elenchus_core::figure::TRACES;
 use maud::{Markup, html};
 
 /// Nothing if there are no excerpts.
@@ -24,6 +25,24 @@ pub fn render(content: &Content) -> Markup {
                                 (Visible(line)) "\n"
                             }
                         }
+                    }
+                }
+            }
+        }
+    }
+}
+
+/// What was printed about each crash or failed assertion; nothing if there was none.
+pub fn traces(content: &Content) -> Markup {
+    let traces = Vec::from_iter(content.verdicts.iter().filter_map(|verdict| TRACES.of(verdict)).flatten());
+    html! {
+        @if !traces.is_empty() {
+            section #traces {
+                h2 { "Failure output" }
+                @for (number, trace) in traces.iter().enumerate() {
+                    details open[number == 0] {
+                        summary { code { (Visible(&trace.signature)) } " " (Visible(&trace.source)) }
+                        pre { @for line in &trace.lines { (Visible(line.replace('\t', "    "))) "\n" } }
                     }
                 }
             }

@@ -12,7 +12,7 @@
 //! | `witness` | the dependencies and the graph of an anomaly of transactions |
 //! | `isolation` | the classes of anomalies, and the isolation levels |
 //! | `diagram` | the causes of a shrunk violation |
-//! | `logs` | what the nodes logged around the anomaly |
+//! | `logs` | stack traces, and what the nodes logged around the anomaly |
 //! | `charts` | plots of latency, rates and open operations |
 //! | `timeline` | the interactive timeline |
 //! | `scenarios` | the scenarios that ran, and those that were left out |
@@ -67,6 +67,7 @@ pub fn render(content: &Content, pictures: &[String], failures: &[MissingPicture
                     // This section applies `Visible` itself, because its SQL has line breaks.
                     (anomaly::render(content))
                     (diagram::render(content))
+                    (logs::traces(content))
                     (logs::render(content))
                     (Visible(isolation::render(content)))
                     (Visible(verdict::checkers(content)))

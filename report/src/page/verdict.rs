@@ -7,6 +7,7 @@ use crate::content::Content;
 use crate::escape::shorten;
 use crate::scale::counted;
 use elenchus_checkers::transactions::witness::FIGURE;
+use elenchus_core::figure::{Caveat, TRACES};
 use elenchus_core::verdict::{Validity, Verdict};
 use maud::{Markup, display, html};
 
@@ -20,6 +21,7 @@ pub fn render(content: &Content, failures: &[MissingPicture]) -> Markup {
                     (sign(content.validity))
                     span {
                         (word(content.validity))
+                        @if has_warnings(content) { ", with warnings" }
                         @if let Some((shown, ..)) = &headline { ": " (shorten(&shown.name(), NAME_CHARS_MAX)) }
                     }
                 }
@@ -46,6 +48,11 @@ pub fn render(content: &Content, failures: &[MissingPicture]) -> Markup {
     }
 }
 
+fn has_warnings(content: &Content) -> bool {
+    let mut caveats = content.verdicts.iter().filter_map(Verdict::caveat);
+    content.validity == Validity::Valid && caveats.any(|caveat| caveat != Caveat::Skipped)
+}
+
 /// The verdict of each checker.
 pub fn checkers(content: &Content) -> Markup {
     // The proof of an anomaly of transactions is above.
@@ -62,7 +69,10 @@ pub fn checkers(content: &Content) -> Markup {
         @for verdict in &content.verdicts {
             tr {
                 th scope="row" { (verdict.checker) }
-                td class={ "word " (name(verdict.validity)) } { (name(verdict.validity)) }
+                @match verdict.caveat() {
+                    Some(caveat) => td.word.unknown { (caveat.word()) },
+                    None => td class={ "word " (name(verdict.validity)) } { (name(verdict.validity)) },
+                }
                 td.wide {
                     (prose(&shorten(&reason(verdict), WORDS_MAX)))
                     @if let Some(class) = &verdict.class {
@@ -87,7 +97,7 @@ pub fn checkers(content: &Content) -> Markup {
 
 /// The figures of a verdict, collapsed.
 fn figures(verdict: &Verdict) -> Markup {
-    let shown = || verdict.figures.iter().filter(|(name, _)| *name != FIGURE);
+    let shown = || verdict.figures.iter().filter(|(name, _)| *name != FIGURE && *name != TRACES.name());
     let rows = html! {
         @for (name, figure) in shown() {
             @let text = figure.as_str().map_or_else(|| figure.to_string(), str::to_owned);
