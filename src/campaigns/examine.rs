@@ -1,8 +1,10 @@
 //! Runs one of many trials, judges it, and summarises it as a row of results.
 
+use crate::check::audit::{self, down_nodes};
 use crate::check::judge::Judge;
+use crate::check::signature;
 use crate::check::verdicts::Verdicts;
-use crate::check::{crash_points, down_nodes, log_patterns};
+use crate::check::{crash_points, log_patterns};
 use crate::files::lock::Running;
 use crate::files::{self, Coverage, file};
 use crate::plan::TrialSpec;
@@ -15,6 +17,7 @@ use crate::store::remove::{Kept, Part, remove};
 use crate::store::results::{Ending, Found, Row, UNNAMED};
 use elenchus_checkers::progress;
 use elenchus_core::figure;
+use elenchus_core::figure::Caveat;
 use elenchus_core::verdict::{Validity, Verdict};
 use std::collections::BTreeMap;
 use std::fs;
@@ -75,6 +78,9 @@ pub fn examine(
         drawn: BTreeMap::new(),
         spent_ms: None,
         has_stall: false,
+        has_caveat: false,
+        accepted: Vec::new(),
+        audited: BTreeMap::new(),
         has_node_down: false,
         terms: None,
         lacks_progress: false,
@@ -86,7 +92,9 @@ pub fn examine(
         Err(why) => row.why = why,
     }
     if !row.why.is_empty() {
-        row.why = crate::check::report::secrets::Secrets::of_trial(folder).hide(&row.why);
+        let secrets = crate::check::report::secrets::Secrets::of_trial(folder);
+        let separate = row.found.iter_mut().filter_map(|found| found.why.as_mut());
+        separate.chain([&mut row.why]).for_each(|why| *why = secrets.hide(why));
     }
     row.reached = files::read_json(&folder.join(file::STATES)).unwrap_or_default();
     row.states = row.reached.states.len();
@@ -180,6 +188,10 @@ fn summarize(row: &mut Row, verdicts: &Verdicts) {
         *row.scenarios.entry(run["name"].as_str().unwrap_or_default().into()).or_default() |=
             run["missed"].is_null();
     }
+    verdicts.verdicts.iter().for_each(|verdict| summarize_audit(row, verdict));
+    if row.has_caveat {
+        return;
+    }
     if row.end == Ending::Valid {
         let warning = |verdict: &Verdict| figure::WARNINGS.of(verdict)?.into_iter().next();
         let stall = named(progress::NAME).and_then(warning);
@@ -194,15 +206,43 @@ fn summarize(row: &mut Row, verdicts: &Verdicts) {
         let class = verdict.class.clone().unwrap_or_else(|| UNNAMED.into());
         row.has_node_down |= verdict.figures.contains_key(down_nodes::FIGURE);
         let first_ns = first_seen(verdict);
-        let found = |class, why| Found { checker: verdict.checker.clone(), class, first_ns, why };
-        if verdict.checker == elenchus_checkers::revisions::NAME && verdict.anomalies.len() > 1 {
-            row.found.extend(
-                verdict.anomalies.iter().map(|it| found(it.class.clone(), Some(it.sentence.clone()))),
-            );
-        } else {
-            row.found.push(found(class, None));
+        let whole = Found { checker: verdict.checker.clone(), class, first_ns, why: None, signature: None };
+        let separate = signature::separate(verdict);
+        if separate.is_empty() {
+            row.found.push(whole.clone());
         }
+        row.found.extend(separate.into_iter().map(|(signature, anomaly)| Found {
+            class: anomaly.class.clone(),
+            why: Some(anomaly.sentence.clone()),
+            signature: Some(signature).filter(|it| *it != format!("{}/{}", verdict.checker, anomaly.class)),
+            ..whole.clone()
+        }));
         row.first_ns = [row.first_ns, first_ns].into_iter().flatten().min();
+    }
+}
+
+/// Notes what a verdict has skipped, reached or let pass.
+fn summarize_audit(row: &mut Row, verdict: &Verdict) {
+    for (event, is_reached) in audit::EVENTS.of(verdict).unwrap_or_default() {
+        *row.events.entry(event).or_default() |= is_reached;
+    }
+    for signature in figure::ACCEPTED.of(verdict).unwrap_or_default() {
+        if !row.accepted.contains(&signature) {
+            row.accepted.push(signature);
+        }
+    }
+    let caveat = verdict.caveat();
+    let is_skipped = caveat == Some(Caveat::Skipped);
+    // A trial that fails skips what would only repeat that.
+    if audit::CHECKERS.contains(&&*verdict.checker) && (!is_skipped || row.end == Ending::Valid) {
+        row.audited.insert(verdict.checker.clone(), is_skipped.then(|| verdict.why.clone()));
+    }
+    if row.end == Ending::Valid
+        && caveat == Some(Caveat::Warning)
+        && audit::EXPECTED.of(verdict) != Some(true)
+    {
+        row.has_caveat = true;
+        row.why = format!("{}: {}", verdict.checker, verdict.why);
     }
 }
 

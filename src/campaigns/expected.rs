@@ -1,8 +1,11 @@
 //! Compares the trials of a variant with the verdict that its campaign documents.
 
+use crate::check::signature;
 use crate::settings::about::{About, Expect, Variant};
 use crate::settings::containers::OWN_SETTINGS;
 use crate::settings::versions::{Versions, version_in};
+use elenchus_core::figure;
+use elenchus_core::verdict::Anomaly;
 use elenchus_core::verdict::{Validity, Verdict};
 use serde::Serialize;
 use std::collections::BTreeSet;
@@ -18,12 +21,10 @@ pub(crate) enum Seen {
 }
 
 impl Seen {
-    /// The violations among these verdicts.
-    pub fn invalid(verdicts: &[Verdict]) -> Seen {
+    /// The violations among these verdicts, by the names that the variant has for them.
+    pub fn invalid(verdicts: &[Verdict], variant: &Variant) -> Seen {
         let invalid = verdicts.iter().filter(|verdict| verdict.validity == Validity::Invalid);
-        let classes =
-            |v: &Verdict| v.class.iter().chain(v.anomalies.iter().map(|it| &it.class)).cloned().collect();
-        Seen::Invalid(invalid.map(|verdict| (verdict.checker.clone(), classes(verdict))).collect())
+        Seen::Invalid(invalid.map(|verdict| (verdict.checker.clone(), names(verdict, variant))).collect())
     }
 
     pub fn word(&self) -> &'static str {
@@ -34,6 +35,32 @@ impl Seen {
             Seen::Broken(_) => "broken",
         }
     }
+}
+
+/// A name for each violation of a verdict. A variant may name one by its class, or by a part of its signature.
+fn names(verdict: &Verdict, variant: &Variant) -> BTreeSet<String> {
+    let name = |signature: &str, class: &str| {
+        let (checker, rest) = signature.split_once('/').unwrap_or(("", signature));
+        // A node that is down has the signature of its crash.
+        let is_cause = |name: &str| name == checker && checker != verdict.checker;
+        let own = variant
+            .names()
+            .find(|name| *name == class || is_cause(name) || signature::is_named(signature, name));
+        own.map_or(rest, String::as_str).to_owned()
+    };
+    if figure::SIGNATURES.of(verdict).is_some() {
+        return signature::separate(verdict)
+            .iter()
+            .map(|(signature, Anomaly { class, .. })| name(signature, class))
+            .collect();
+    }
+    let accepted = figure::ACCEPTED.of(verdict).unwrap_or_default();
+    let classes = verdict.class.iter().chain(verdict.anomalies.iter().map(|it| &it.class));
+    let signed = classes.map(|class| (format!("{}/{class}", verdict.checker), class));
+    signed
+        .filter(|(signature, _)| !accepted.contains(signature))
+        .map(|(signature, class)| name(&signature, class))
+        .collect()
 }
 
 /// The result of a variant.

@@ -1,5 +1,6 @@
 //! Confirms a result that other trials on this machine may have caused, by running its trial again alone.
 
+use crate::check::audit::RESTART;
 use crate::store::remove::{Part, remove};
 use crate::store::results::{Ending, Row};
 use elenchus_checkers::{progress, recovery};
@@ -14,7 +15,7 @@ pub(super) fn may_be_load(row: &Row) -> bool {
         Ending::Broken => true,
         Ending::Invalid if row.has_node_down => false,
         Ending::Invalid => {
-            row.found.iter().all(|found| [progress::NAME, recovery::NAME].contains(&&*found.checker))
+            row.found.iter().all(|found| [progress::NAME, recovery::NAME, RESTART].contains(&&*found.checker))
         }
     }
 }

@@ -96,7 +96,7 @@ pub(super) fn judge_trial(watchdog: &mut Watchdog, folder: &Path, asked: &Job) -
         verdicts.extend(verdicts::unwiped(folder));
         verdicts.extend(crate::check::sql_sessions::verdict(folder, &plan));
         verdicts::describe_power_failures(folder, &plan, verdicts);
-        super::down_nodes::describe(folder, verdicts);
+        super::audit::review(folder, &plan, job.timeout, verdicts);
         verdicts.extend(super::log_patterns::verdict(folder, &plan, job.timeout));
         super::programs::free_names(&plan, verdicts);
         verdicts.extend(super::programs::verdicts(folder, &plan, asked.run_checkers));
@@ -104,6 +104,7 @@ pub(super) fn judge_trial(watchdog: &mut Watchdog, folder: &Path, asked: &Job) -
         super::mishaps::discount(folder, &plan, verdicts);
         verdicts::drop_advice_unless_valid(verdicts);
         crate::run::testbed::review(folder, &plan, verdicts);
+        verdicts.iter_mut().for_each(|verdict| super::signature::accept(&plan.accept, verdict));
         for verdict in verdicts.iter() {
             log::debug!("{}: {:?}", verdict.checker, verdict.validity);
         }

@@ -11,8 +11,7 @@ use elenchus_nemeses::FaultName;
 use std::path::Path;
 
 /// The checkers that expect the nodes to keep working. No shortage excuses a wrong answer.
-const OF_LIVENESS: [&str; 5] =
-    ["recovery", "progress", "convergence", "crashes", super::log_patterns::CHECKER];
+const OF_LIVENESS: [&str; 4] = ["recovery", "progress", "convergence", super::log_patterns::CHECKER];
 
 /// The C library's text for an error, in lower case, and what to do about it.
 type Shortage = (&'static str, &'static str);
@@ -25,8 +24,10 @@ const DISK_SPACE: [Shortage; 2] = [
 
 /// Changes those verdicts from `invalid` to `unknown` if the testbed let the nodes down.
 pub(super) fn discount(folder: &Path, plan: &TrialSpec, verdicts: &mut [Verdict]) {
-    let is_doubtful =
-        |it: &Verdict| it.validity == Validity::Invalid && OF_LIVENESS.contains(&it.checker.as_str());
+    let is_own = |name: &str| plan.checkers.iter().any(|program| program.name == name);
+    let is_of_liveness =
+        |name: &str| OF_LIVENESS.contains(&name) || super::audit::CHECKERS.contains(&name) && !is_own(name);
+    let is_doubtful = |it: &Verdict| it.validity == Validity::Invalid && is_of_liveness(&it.checker);
     if plan.testbed().can().virtual_time || !verdicts.iter().any(is_doubtful) {
         return;
     }

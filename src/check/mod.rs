@@ -15,8 +15,9 @@
 //! | `nodes` | notes the nodes of the operations in a counterexample |
 //! | `programs` | runs the checker programs of a campaign |
 //! | [`trace`], `growing_traces` | check consensus traces |
-//! | `log_patterns` | searches the nodes' logs |
-//! | `down_nodes` | quotes the errors of a node that did not recover because it had exited |
+//! | `log_files`, `log_patterns` | list the nodes' logs; search them |
+//! | `audit` | finds crashes, races, failed assertions and diverged replicas |
+//! | `signature` | names each violation, and accepts the known ones |
 //! | `recorded` | reads a history without a plan, and chooses its model |
 //! | [`extra_models`] | lets tests add models |
 //! | [`report`] | writes the HTML and PNG report |
@@ -24,15 +25,16 @@
 //! | `process` | runs and supervises the child process |
 
 pub(crate) mod agreement;
+pub(crate) mod audit;
 pub(crate) mod batch;
 mod conditional_writes;
 pub(crate) mod crash_points;
 pub(crate) mod dot_file;
-pub(crate) mod down_nodes;
 pub mod extra_models;
 mod growing_traces;
 pub(crate) mod job;
 pub(crate) mod judge;
+mod log_files;
 pub(crate) mod log_patterns;
 mod mishaps;
 mod nodes;
@@ -41,6 +43,7 @@ pub(crate) mod programs;
 pub(crate) mod recorded;
 pub mod report;
 mod scenarios;
+pub(crate) mod signature;
 pub(crate) mod sql_sessions;
 pub mod trace;
 pub mod verdicts;

@@ -137,7 +137,7 @@ fn run_variant(
     for (number, trial) in (1..).zip(&plan.trials) {
         let folder = test::prepare(&store, &plan, trial, setup.source.text(), &time)?;
         message!("{}: trial {number} of {}, {}", row.variant, plan.trials.len(), folder.display());
-        let ending = run_trial(args, registry, trial, &folder);
+        let ending = run_trial(args, registry, trial, variant, &folder);
         let again = format!("{}{}", trial.again, args.store.as_flag());
         let record = files::read_json::<TrialRecord>(&folder.join(file::TRIAL));
         row.trials.push(TrialRow { verdict: ending.word(), folder, seed: trial.seed.0, again });
@@ -173,12 +173,19 @@ fn run_variant(
     Ok(false)
 }
 
-fn run_trial(args: &TestArgs, registry: &Registry, trial: &TrialSpec, folder: &Path) -> Seen {
+fn run_trial(
+    args: &TestArgs,
+    registry: &Registry,
+    trial: &TrialSpec,
+    variant: &Variant,
+    folder: &Path,
+) -> Seen {
     match test::one(registry, trial, folder, &args.store, Style::Quiet) {
         (Exit::Valid, _) => Seen::Valid,
         (Exit::Invalid, _) => {
             let verdicts = files::read_json::<Verdicts>(&folder.join(file::VERDICTS));
-            verdicts.map_or_else(|why| Seen::Broken(why.to_string()), |all| Seen::invalid(&all.verdicts))
+            verdicts
+                .map_or_else(|why| Seen::Broken(why.to_string()), |all| Seen::invalid(&all.verdicts, variant))
         }
         (Exit::Unknown, _) => Seen::Unknown(test::why(folder, Exit::Unknown, None)),
         (exit, trouble) => Seen::Broken(trouble.unwrap_or_else(|| test::why(folder, exit, None))),

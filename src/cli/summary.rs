@@ -21,6 +21,9 @@ pub(super) fn print(rows: &Rows, was_printed: impl Fn(&Row) -> bool) {
         let checkers: Vec<&str> = row.found.iter().map(|found| found.checker.as_str()).collect();
         let short = format!("{} (see above)", checkers.join(", "));
         print_row(row, if was_printed(row) && !checkers.is_empty() { &short } else { &row.why });
+        if row.end == Ending::Invalid {
+            terminal::wrapped("  signature: ", &Vec::from_iter(row.findings().into_keys()).join(", "));
+        }
         output!("  {}", row.again);
     }
     if bad.len() > LISTED_MAX {
@@ -73,5 +76,10 @@ pub(super) fn is_notable(row: &Row) -> bool {
 
 /// Prints the verdict and the seed of a trial, with a reason.
 pub(super) fn print_row(row: &Row, reason: &str) {
-    terminal::verdict(row.end, ["", &format!("{:?}", row.end), " "], &format!("seed {}: {reason}", row.seed));
+    let (style, word) = if row.has_caveat {
+        (Ending::Unknown, "Warning".into())
+    } else {
+        (row.end, format!("{:?}", row.end))
+    };
+    terminal::verdict(style, ["", &word, " "], &format!("seed {}: {reason}", row.seed));
 }

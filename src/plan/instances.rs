@@ -14,6 +14,11 @@ impl TrialSpec {
         self.cluster.as_ref().map_or_else(|| self.nodes.clone(), |cluster| cluster.client_nodes(&self.nodes))
     }
 
+    /// Those of them that have a slot.
+    pub(crate) fn served_nodes(&self) -> Vec<NodeId> {
+        self.client_nodes().into_iter().take(self.concurrency as usize).collect()
+    }
+
     /// The instances that clients connect to.
     pub(crate) fn client_instances(&self) -> Vec<NodeId> {
         let has_clients =

@@ -2,6 +2,7 @@
 //!
 //! The module `planner` makes plans from campaigns.
 
+mod audit;
 mod build;
 mod checker;
 mod faults;
@@ -19,6 +20,7 @@ mod testbed;
 mod workload_options;
 
 pub use crate::settings::{CommandFault, Tolerates};
+pub(crate) use audit::AuditSpec;
 pub(crate) use build::this_build;
 pub(crate) use checker::{CheckerProgram, NAME_RULE, is_name};
 pub(crate) use faults::{delete_pod, roles};
@@ -251,6 +253,12 @@ pub struct TrialSpec {
     /// What a node that ends by itself means.
     #[serde(default)]
     pub on_crash: OnCrash,
+    /// The audit of the nodes. Absent in plans of earlier versions.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) audit: Option<AuditSpec>,
+    /// The signatures of the violations that do not count.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) accept: Vec<String>,
     /// Whether all nodes must answer alike in the end.
     #[serde(default = "converges")]
     pub converges: bool,

@@ -6,9 +6,11 @@
 use super::probe::{ProbeWrite, SentWrites};
 use elenchus_core::LocalFuture;
 use elenchus_core::checker::Checker;
+use elenchus_core::client::Response;
 use elenchus_core::client::{Capability, Client, Request};
 use elenchus_core::generator::{Action, Context, Event, Generator, Next, OptionalRequest, What};
 use elenchus_core::outcome::{Cause, Outcome};
+use elenchus_core::process::NodeId;
 use elenchus_core::value::Value;
 use elenchus_core::workload::{Call, Shape, Vocabulary, Workload};
 use std::any::Any;
@@ -22,6 +24,16 @@ pub(super) type AnyWorkload = dyn Probing;
 pub(super) trait Probing: Workload<Op = Opaque, Ret = Opaque> {
     /// The write of the recovery probe; `None` if the client is not known to serve any.
     fn probe_write(&self) -> Option<ProbeWrite>;
+
+    /// The keys to which the workload has sent writes.
+    fn written_keys(&self) -> Vec<String>;
+}
+
+/// The result of a probe that is a peek.
+#[derive(Debug, PartialEq)]
+pub(super) struct Peeked {
+    pub response: Response,
+    pub answered_by: Option<NodeId>,
 }
 
 /// A request of the recovery probe, which goes straight to the client.
@@ -52,7 +64,7 @@ impl Opaque {
         Opaque::new(ProbeRequest(request))
     }
 
-    /// The contents, if they have this type. The result of a probe is a `Response`.
+    /// The contents, if they have this type. The result of a probe is a `Response`, or [`Peeked`].
     pub fn get<T: Any>(&self) -> Option<&T> {
         (&*self.0 as &dyn Any).downcast_ref()
     }
@@ -74,6 +86,10 @@ pub(super) struct Untyped<W>(pub W, pub SentWrites);
 impl<W: Workload> Probing for Untyped<W> {
     fn probe_write(&self) -> Option<ProbeWrite> {
         self.1.best(self.0.needs())
+    }
+
+    fn written_keys(&self) -> Vec<String> {
+        self.1.keys()
     }
 }
 
@@ -118,6 +134,11 @@ impl<W: Workload> Workload for Untyped<W> {
     fn call<'a>(&'a self, client: &'a mut dyn Client, op: &'a Opaque) -> LocalFuture<'a, Outcome<Opaque>> {
         Box::pin(async move {
             match op.get() {
+                Some(ProbeRequest(peek @ Request::Peek { .. })) => {
+                    let outcome = client.call(peek).await;
+                    outcome
+                        .map(|response| Opaque::new(Peeked { response, answered_by: client.answered_by() }))
+                }
                 Some(ProbeRequest(request)) => client.call(request).await.map(Opaque::new),
                 None => self.0.call(&mut self.1.watching(client), op.typed()).await.map(Opaque::new),
             }

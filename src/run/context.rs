@@ -2,6 +2,7 @@
 
 use super::Failed;
 use super::any_workload::AnyWorkload;
+use super::audit::Servers;
 use super::commands::UndoJournal;
 use super::event_loop::{End, Log};
 use crate::files::{self, SqlServers, TrialEnd, TrialRecord, file, utc};
@@ -36,6 +37,8 @@ pub(super) struct Trial<'t> {
     pub undo: Rc<UndoJournal>,
     /// Why the main phase ended before its time limit.
     pub early_end: OnceCell<String>,
+    /// What the audit examines, once it runs.
+    pub servers: Option<Servers>,
 }
 
 /// How the nodes are isolated from each other, and why so.
@@ -68,6 +71,7 @@ impl<'t> Trial<'t> {
             proxy,
             undo,
             early_end: OnceCell::new(),
+            servers: None,
         };
         trial.keep_record()?;
         Ok(trial)

@@ -34,7 +34,7 @@ pub(crate) struct EarlierLogs {
 }
 
 impl EarlierLogs {
-    /// `None` without log patterns: copying delays restarts, and nothing else depends on it.
+    /// `None` unless a line of the logs can fail the trial, because copying delays restarts.
     pub fn new(
         plan: &TrialSpec,
         system: Rc<dyn System>,
@@ -43,7 +43,7 @@ impl EarlierLogs {
     ) -> Option<Rc<EarlierLogs>> {
         let (directory, fetch) = (folder.join(file::LOGS), Box::new(fetch));
         let (copies, failures) = Default::default();
-        (!plan.log_patterns.is_empty())
+        (!plan.log_patterns.is_empty() || plan.has_strict_audit())
             .then(|| Rc::new(EarlierLogs { system, directory, fetch, copies, failures }))
     }
 

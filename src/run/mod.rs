@@ -11,7 +11,8 @@
 //! | `phases`, [`script_generator`] | what clients and nemesis do, drawn or written out |
 //! | `early`, `headroom`, `mishap` | reasons to end early: a violation, too little disk space or memory, a lost host |
 //! | `log_lines` | finds the log lines that scenarios wait for |
-//! | `probe` | tries a write after the final reads |
+//! | `final_operations`, `probe` | send the final reads; try a write after them |
+//! | `audit` | then compares the replicas, restarts the nodes, and looks for those that are down |
 //! | [`event_loop`] | invokes operations and faults and records all events |
 //! | [`live`] | clients, nodes and faults in real time |
 //! | [`sim`] | the same in simulated time |
@@ -25,6 +26,7 @@
 //! | `interrupt`, [`progress`], `context` | Ctrl-C, the line on the terminal, what all of these share |
 
 mod any_workload;
+pub(crate) mod audit;
 pub mod client_check;
 pub(crate) mod commands;
 pub(crate) mod compose;
@@ -34,6 +36,7 @@ pub mod doctor;
 mod earlier_logs;
 pub(crate) mod early;
 pub mod event_loop;
+mod final_operations;
 mod headroom;
 mod host_ports;
 mod interrupt;
@@ -124,6 +127,8 @@ fn run(
     log::info!("stopping the nodes and collecting their logs");
     let collected = testbed.collect(&mut trial, matches!(end, Ok(End::Completed)));
     log::debug!("releasing the testbed");
+    // The testbed must be the last owner of its machines.
+    trial.servers = None;
     testbed.release(&mut trial);
     // Only now the logs in the trial's folder are complete.
     drop(testbed);

@@ -1,23 +1,22 @@
-//! What happens in a trial: a main phase with operations and faults, then, with all faults healed, the last operations
-//! and the recovery probe.
+//! What happens in a trial: a main phase with operations and faults, then, with all faults healed, the last operations,
+//! the recovery probe and the audit.
 
 use super::any_workload::{AnyWorkload, Opaque};
+use super::audit::Auditor;
 use super::context::{Trial, header};
 use super::event_loop::{Alarm, End, Limits, Log, ReadRetries, Runner, Silent};
+use super::final_operations::FinalOperations;
+use super::probe::Probed;
 use super::progress::Progress;
 use super::script_generator::ScriptGenerator;
 use super::{Failed, probe};
 use crate::files::file;
 use crate::plan::TrialSpec;
 use crate::plan::script::Script;
-use elenchus_checkers::durability;
-use elenchus_core::generator::{Boxed, Compose, Context, Event, Generator, Next, What, sleep};
-use elenchus_core::time::Time;
+use elenchus_core::generator::{Boxed, Compose, Context, Event, Generator, Next, sleep};
 use elenchus_core::workload::Shape;
 use elenchus_core::world::{Note, World};
 use elenchus_host::local::IsolationMode;
-use std::cell::RefCell;
-use std::rc::Rc;
 use std::time::Duration;
 
 /// Carries out both phases and writes the history.
@@ -51,8 +50,8 @@ fn drive_drawn(trial: &Trial<'_>, log: Log, world: &mut dyn World<Opaque, Opaque
     } else if probe::try_optional(&mut runner, optional, &trial.record.prefix)? == End::Interrupted {
         return Ok(End::Interrupted);
     }
-    let end =
-        drive_to_end(&mut runner, main_generator(trial, &shape), &**workload, plan, &trial.record.prefix)?;
+    let main = main_generator(trial, &shape);
+    let end = drive_to_end(&mut runner, main, &**workload, plan, &trial.record.prefix, Auditor::of(trial))?;
     let lost_host = runner.lost_host.take();
     drop(runner);
     progress.finish();
@@ -61,47 +60,47 @@ fn drive_drawn(trial: &Trial<'_>, log: Log, world: &mut dyn World<Opaque, Opaque
     Ok(End::Completed)
 }
 
-/// Runs the main phase, heals all faults, and runs the last operations of the workload and the recovery probe.
+/// Runs the main phase, heals all faults, and runs the last operations of the workload, the recovery probe and the audit.
 fn drive_to_end(
     runner: &mut Runner<'_, AnyWorkload>,
     main: Boxed<Opaque, Opaque>,
     workload: &AnyWorkload,
     plan: &TrialSpec,
     prefix: &str,
+    auditor: Option<Auditor<'_>>,
 ) -> Result<End, Failed> {
-    let last = Rc::new(RefCell::new(workload.final_generator(&shape(plan))));
-    let end = runner.run(&mut Observed { active: main, observer: last.clone() })?;
+    let final_operations = || FinalOperations::new(workload, plan, &shape(plan));
+    let mut last = final_operations();
+    let mut reread = auditor.as_ref().is_some_and(Auditor::rereads).then(final_operations);
+    let observers = [&mut last].into_iter().chain(&mut reread).collect();
+    let end = runner.run(&mut Observed { active: main, observers })?;
     log::info!("healing all faults");
     runner.heal_all()?;
     if end == End::Interrupted {
         return Ok(end);
     }
     runner.note(&final_phase())?;
+    if let Some(auditor) = &auditor {
+        auditor.revive(runner)?;
+    }
     runner.await_readiness()?;
     log::info!("sending the final operations");
-    let (began, limit) = (runner.now(), plan.final_limit.0);
-    let last = Shared(last).time_limit(limit.saturating_add(overtime(workload, plan)));
-    let end = runner.run(&mut UntilFailure { child: last, after: began + limit, has_failed: false })?;
-    if end == End::Interrupted || !plan.recovery_probe {
-        return Ok(end);
+    let began = runner.now();
+    if last.run(runner)? == End::Interrupted {
+        return Ok(End::Interrupted);
     }
-    log::debug!("checking that the nodes accept writes again");
-    let nodes = plan.client_nodes();
-    let nodes = &nodes[..nodes.len().min(plan.concurrency as usize)];
-    Ok(probe::run(runner, workload.probe_write(), nodes, prefix, began)?)
-}
-
-/// How long the final reads may continue after their limit, as long as they succeed. These workloads read
-/// every written key from every node, and a long trial writes more keys than can be read within a fixed time.
-fn overtime(workload: &AnyWorkload, plan: &TrialSpec) -> Duration {
-    let checks_durability = workload.checkers().iter().any(|checker| checker.name() == durability::NAME);
-    let retires_keys = plan.custom_workload.is_none()
-        && ["register", "set", "counter", "decide", "queue", "log"].contains(&plan.workload.as_str());
-    plan.time_limit.0.saturating_mul(if checks_durability || retires_keys {
-        plan.client_nodes().len() as u32
+    let probed = if plan.recovery_probe {
+        log::debug!("checking that the nodes accept writes again");
+        probe::run(runner, workload.probe_write(), &plan.served_nodes(), prefix, began)?
     } else {
-        0
-    })
+        Probed::Passed
+    };
+    let has_recovered = match probed {
+        Probed::Interrupted => return Ok(End::Interrupted),
+        Probed::Failed(_) => false,
+        Probed::Passed => last.is_finished,
+    };
+    auditor.map_or(Ok(End::Completed), |auditor| auditor.run(runner, has_recovered, reread))
 }
 
 /// Each operation and each fault happens at the time that the script gives. A trial that is interrupted ends at once.
@@ -119,7 +118,7 @@ pub(super) fn drive_scripted(
         .with_read_retries(read_retries(plan));
     if script.ends_with_workload() {
         // A simulated cluster starts empty, so its keys have no prefix.
-        return drive_to_end(&mut runner, Box::new(main), workload, plan, "");
+        return drive_to_end(&mut runner, Box::new(main), workload, plan, "", None);
     }
     let end = runner.run(&mut main)?;
     if end == End::Interrupted {
@@ -169,49 +168,20 @@ fn main_generator(trial: &Trial<'_>, shape: &Shape) -> Boxed<Opaque, Opaque> {
     }
 }
 
-/// A generator, and another one that sees all events for later use.
-struct Observed<O, R> {
-    active: Boxed<O, R>,
-    observer: Rc<RefCell<Boxed<O, R>>>,
+/// A generator, and the final operations, which see all events for later use.
+struct Observed<'f> {
+    active: Boxed<Opaque, Opaque>,
+    observers: Vec<&'f mut FinalOperations>,
 }
 
-impl<O, R> Generator<O, R> for Observed<O, R> {
-    fn next(&mut self, cx: &mut Context) -> Next<O> {
+impl Generator<Opaque, Opaque> for Observed<'_> {
+    fn next(&mut self, cx: &mut Context) -> Next<Opaque> {
         self.active.next(cx)
     }
-    fn update(&mut self, cx: &mut Context, event: &Event<O, R>) {
+
+    fn update(&mut self, cx: &mut Context, event: &Event<Opaque, Opaque>) {
         self.active.update(cx, event);
-        self.observer.borrow_mut().update(cx, event);
-    }
-}
-
-/// A generator with a second owner.
-struct Shared<O, R>(Rc<RefCell<Boxed<O, R>>>);
-
-impl<O, R> Generator<O, R> for Shared<O, R> {
-    fn next(&mut self, cx: &mut Context) -> Next<O> {
-        self.0.borrow_mut().next(cx)
-    }
-    fn update(&mut self, cx: &mut Context, event: &Event<O, R>) {
-        self.0.borrow_mut().update(cx, event);
-    }
-}
-
-/// A generator that ends at the first operation that does not succeed after a given time.
-struct UntilFailure<G> {
-    child: G,
-    after: Time,
-    has_failed: bool,
-}
-
-impl<O, R, G: Generator<O, R>> Generator<O, R> for UntilFailure<G> {
-    fn next(&mut self, cx: &mut Context) -> Next<O> {
-        if self.has_failed { Next::Done } else { self.child.next(cx) }
-    }
-    fn update(&mut self, cx: &mut Context, event: &Event<O, R>) {
-        let is_failure = matches!(&event.what, What::Done(_, outcome) if !outcome.is_ok());
-        self.has_failed |= is_failure && event.time >= self.after;
-        self.child.update(cx, event);
+        self.observers.iter_mut().for_each(|observer| observer.observe(cx, event));
     }
 }
 

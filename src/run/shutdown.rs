@@ -1,6 +1,6 @@
 //! Stops the nodes of a trial, by their system's own command if it has one, and keeps their logs.
 //!
-//! The history is complete by then. A failure here is a line of `setup.log`; only log patterns depend on it.
+//! The history is complete by then. A failure here is a line of `setup.log`; only the checks of logs depend on it.
 
 use crate::files::{CollectedLogs, file};
 use crate::plan::TrialSpec;
@@ -9,6 +9,7 @@ use crate::run::live::LiveCluster;
 use elenchus_core::process::NodeId;
 use elenchus_core::system::System;
 use elenchus_host::logs::{KEPT_MAX, fresh};
+use std::collections::BTreeMap;
 use std::fs;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
@@ -68,12 +69,20 @@ pub struct Collector {
     nodes: Vec<NodeId>,
     folder: PathBuf,
     earlier: Option<Rc<EarlierLogs>>,
+    /// Further files of each node, which need not exist.
+    pub(super) optional: BTreeMap<NodeId, Vec<PathBuf>>,
 }
 
 impl Collector {
     /// A collector for the trial in `folder`.
     pub fn new(system: Rc<dyn System>, nodes: &[NodeId], folder: &Path) -> Collector {
-        Collector { system, nodes: nodes.to_vec(), folder: folder.into(), earlier: None }
+        Collector {
+            system,
+            nodes: nodes.to_vec(),
+            folder: folder.into(),
+            earlier: None,
+            optional: BTreeMap::new(),
+        }
     }
 
     /// The copies from before restarts, which the cluster must ask for, if the plan needs them.
@@ -90,7 +99,11 @@ impl Collector {
 
     fn collect(&self) -> Vec<String> {
         let logs = self.folder.join(file::LOGS);
-        let keep = |node: &NodeId| keep_all(node, &self.system.logs(node), &logs.join(node.as_str()));
+        let keep = |node: &NodeId| {
+            let mut paths = self.system.logs(node);
+            paths.extend(self.optional.get(node).into_iter().flatten().filter(|path| path.exists()).cloned());
+            keep_all(node, &paths, &logs.join(node.as_str()))
+        };
         let mut lines: Vec<String> = self.nodes.iter().flat_map(keep).collect();
         lines.extend(self.earlier.iter().flat_map(|earlier| earlier.finish()));
         lines

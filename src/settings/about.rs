@@ -84,7 +84,12 @@ impl Variant {
 
     /// Whether a checker or a class of anomalies of this name may be found.
     pub fn allows(&self, name: &String) -> bool {
-        self.anomaly.iter().chain(&self.also).any(|names| names.all().contains(name))
+        self.names().any(|own| own == name)
+    }
+
+    /// Those of `anomaly`, then those of `also`.
+    pub fn names(&self) -> impl Iterator<Item = &String> {
+        self.anomaly.iter().chain(&self.also).flat_map(Names::all)
     }
 }
 

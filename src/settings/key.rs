@@ -32,7 +32,7 @@ macro_rules! keys {
         }
 
         /// The keys that have a flag, in the order of the help.
-        pub(crate) static KEYS: LazyLock<Vec<Key>> = LazyLock::new(|| vec![$($(
+        pub(crate) static KEYS: LazyLock<Vec<Key>> = LazyLock::new(|| Key::unshadowed(vec![$($(
             Key {
                 get: |campaign| campaign.$field.given(),
                 take: |campaign, matches, name| campaign.$field = Shape::take(matches, name),
@@ -42,7 +42,7 @@ macro_rules! keys {
             .parser(keys!(@parser $($type)? $(, $parser)?))
             $(.usually($default))?
             $(.$method($argument))*,
-        )+)+]);
+        )+)+]));
     };
     (@accessor $field:ident $type:ty, $default:literal) => {
         pub(crate) fn $field(&self) -> $type {
@@ -56,6 +56,9 @@ macro_rules! keys {
     (@parser $type:ty, $parser:path) => { $parser };
 }
 pub(super) use keys;
+
+/// The keys that came after users could name the options of their workloads, and that give way to those.
+pub(super) const LATER: [&str; 3] = ["audit", "final-restart", "accept"];
 
 /// A top-level key of a campaign, which is also a flag.
 pub(crate) struct Key {
@@ -131,6 +134,12 @@ impl Key {
 
     pub(super) fn effect(self, effect: Effect) -> Key {
         Key { effect, ..self }
+    }
+
+    /// These keys, without the later ones whose names the options of a user's workload have.
+    pub(super) fn unshadowed(mut keys: Vec<Key>) -> Vec<Key> {
+        keys.retain(|key| !LATER.contains(&&*key.name) || workloads::option(&key.name).is_none());
+        keys
     }
 
     pub(super) fn named(name: &str) -> Option<&'static Key> {

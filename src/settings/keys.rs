@@ -145,7 +145,19 @@ keys! {
         pub progress_within: Option<Span>, value("DURATION"), derived("15s; in a simulation, from its timeouts"),
             see("progress.md#the-bound");
 
+        /// Whether crashes, data races and failed assertions are violations
+        ///
+        /// `false` also turns off the comparison of replicas and the final restart.
+        pub(crate) audit: Option<bool>, value("BOOL"), derived("true in hunts and with `[cluster.audit]`"),
+            see("../guides/audit.md");
+        /// Nodes or roles that the audit restarts and reads again, or `all` or `none`
+        pub(crate) final_restart: Vec<String>, value("NAMES"), derived("those that the faults may kill"),
+            see("../guides/audit.md#the-final-restart");
+        /// Signatures of known findings, which are shown but do not fail the trial
+        pub(crate) accept: Vec<String>, value("SIGNATURES"), see("../guides/audit.md#signatures");
         /// What to do when a node exits unexpectedly
+        ///
+        /// It applies to every exit, and overrides --audit.
         pub on_crash: Option<OnCrash> = "report", value("ACTION");
 
         /// Whether the nodes must converge after healing

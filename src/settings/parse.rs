@@ -10,8 +10,11 @@ use toml::Spanned;
 use toml::de::DeTable;
 
 impl Campaign {
-    /// Whether a campaign has a top-level key of this name, other than the options of workloads.
+    /// Whether a top-level key has this name, so that no option of a workload can have it.
     pub(crate) fn has_key(name: &str) -> bool {
+        if super::key::LATER.contains(&name) {
+            return false;
+        }
         let table = MapDeserializer::<_, value::Error>::new([(name, ())].into_iter());
         name == "unset"
             || !Campaign::deserialize(table).is_err_and(|it| it.to_string().starts_with("unknown field"))

@@ -11,6 +11,7 @@
 pub(crate) mod options;
 pub(crate) mod protocol;
 
+use crate::antithesis;
 use elenchus_core::LocalFuture;
 use elenchus_core::client::{Capability, Client, Connector, Request, Response};
 use elenchus_core::outcome::{Cause, Outcome};
@@ -19,7 +20,9 @@ use elenchus_core::unsent::Unsent;
 use elenchus_core::value::Value;
 use elenchus_core::workload::Call;
 use std::collections::BTreeMap;
+use std::io::Write;
 use std::path::PathBuf;
+use std::process::ExitStatus;
 use std::process::Stdio;
 use std::sync::Arc;
 use std::time::Duration;
@@ -49,14 +52,26 @@ pub struct Program {
     pub log: Option<PathBuf>,
 }
 
+/// What Elenchus adds to the log of a client program that has failed, before its exit status. Only this shows a fatal
+/// signal, and that an exception was not caught.
+#[doc(hidden)]
+pub const EXIT_LINE: &str = "elenchus: the client failed: ";
+
 impl Program {
+    fn log_exit(&self, status: ExitStatus) {
+        let Some(path) = self.log.as_ref().filter(|_| !status.success()) else { return };
+        let log = std::fs::OpenOptions::new().append(true).open(path);
+        // The operation's error has the status too.
+        let _ = log.and_then(|mut log| log.write_all(format!("{EXIT_LINE}{status}\n").as_bytes()));
+    }
+
     /// Adds the last line of its standard error to the reason why it did not open.
     fn with_last_output(&self, why: &Cause) -> Cause {
         let Some(path) = &self.log else { return why.clone() };
         let output = std::fs::read(path).unwrap_or_default();
         let output =
             String::from_utf8_lossy(&output[output.len().saturating_sub(LAST_OUTPUT_MAX)..]).into_owned();
-        match output.lines().rfind(|line| !line.trim().is_empty()) {
+        match output.lines().rfind(|line| !line.trim().is_empty() && !line.starts_with(EXIT_LINE)) {
             Some(last) => format!("{why}; its last output: {} ({})", last.trim(), path.display()).into(),
             None => why.clone(),
         }
@@ -135,6 +150,7 @@ pub struct ExecClient {
     output: Lines<BufReader<ChildStdout>>,
     /// The number of requests that were sent.
     sent: u64,
+    answered_by: Option<NodeId>,
 }
 
 impl ExecClient {
@@ -144,7 +160,15 @@ impl ExecClient {
         let mut child = start(program)?;
         let input = child.stdin.take().expect("it is piped");
         let output = BufReader::new(child.stdout.take().expect("it is piped")).lines();
-        let mut client = ExecClient { program: program.clone(), process, child, input, output, sent: 0 };
+        let mut client = ExecClient {
+            program: program.clone(),
+            process,
+            child,
+            input,
+            output,
+            sent: 0,
+            answered_by: None,
+        };
         let answer = client.exchange(protocol::open(&program.node, process)).await;
         protocol::opened(&answer.map_err(|error| program.with_last_output(&error))?)?;
         Ok(client)
@@ -163,6 +187,7 @@ impl ExecClient {
     ) -> Outcome<R> {
         // This request was not sent yet, so a new process can execute it.
         if let Ok(Some(status)) = self.child.try_wait() {
+            self.program.log_exit(status);
             match ExecClient::open(&self.program, self.process).await {
                 Ok(client) => *self = client,
                 Err(why) => {
@@ -173,7 +198,10 @@ impl ExecClient {
             }
         }
         match self.exchange(request).await {
-            Ok(line) => decode(&line, self.sent).unwrap_or_else(Outcome::Info),
+            Ok(line) => {
+                self.answered_by = protocol::answered_by(&line, &self.program.node);
+                decode(&line, self.sent).unwrap_or_else(Outcome::Info)
+            }
             Err(why) => Outcome::Info(why),
         }
     }
@@ -206,7 +234,10 @@ impl ExecClient {
         // A program that closes its output usually ends at the same time.
         let limit = Duration::from_millis(200);
         let how = match tokio::time::timeout(limit, self.child.wait()).await {
-            Ok(Ok(status)) => format!("the client exited: {status}"),
+            Ok(Ok(status)) => {
+                self.program.log_exit(status);
+                format!("the client exited: {status}")
+            }
             _ => format!("the client is broken: {seen}"),
         };
         how.into()
@@ -214,6 +245,10 @@ impl ExecClient {
 }
 
 impl Client for ExecClient {
+    fn answered_by(&self) -> Option<NodeId> {
+        self.answered_by.clone()
+    }
+
     fn call<'a>(&'a mut self, request: &'a Request) -> LocalFuture<'a, Outcome<Response>> {
         Box::pin(self.perform(request))
     }
@@ -240,6 +275,9 @@ pub(crate) fn start(program: &Program) -> Result<Child, Cause> {
         None => Stdio::inherit(),
     };
     let mut command = Command::new(file);
+    if let Some(log) = program.log.as_ref().and_then(|log| std::path::absolute(log).ok()) {
+        command.env(antithesis::VARIABLE, log.with_file_name(antithesis::fresh_name()));
+    }
     command.args(arguments).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(log).kill_on_drop(true);
     // Ctrl-C in a terminal must not end the clients: the trial still waits for their last answers.
     command.process_group(0);

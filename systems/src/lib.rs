@@ -22,6 +22,8 @@
 //! | [`simulated`] | the bundled cluster's nodes in virtual time |
 
 #[cfg(unix)]
+#[doc(hidden)]
+pub mod antithesis;
 pub mod bundled;
 #[doc(hidden)]
 pub mod catalogue;

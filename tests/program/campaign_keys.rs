@@ -26,6 +26,7 @@ const NOT_IN_PLANS: &[(&str, &str)] = &[
     ("[cluster]", "restart"),
     ("[cluster]", "private-tmp"),
     ("[cluster.leader]", "timeout"),
+    ("[cluster.audit]", "timeout"),
     ("[cluster.ssh]", "known-hosts"),
     ("[cluster.ssh]", "folder"),
     ("[cluster.control]", "timeout"),
@@ -104,6 +105,7 @@ fn campaigns(heading: &str) -> Vec<String> {
         "[cluster.client.OPERATION]" => http + get,
         "[nemesis.NAME]" => format!("{etcd}{leader}[nemesis.own]\ninject = 'true'\n"),
         "[cluster]" => etcd,
+        "[cluster.audit]" => etcd + "[cluster.audit]\n",
         "[cluster.leader]" => etcd + leader,
         "[cluster.role.NAME]" => "[cluster]\nclient.kind = 'etcd'\n\
             role.db = { command = ['db'], ports = { client = 1 }, clients = true }\n\

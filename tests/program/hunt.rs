@@ -103,9 +103,9 @@ fn full_only_a_node_that_cannot_start_again_is_a_finding() {
         ]
     "#;
     fs::write(store.0.join("down.toml"), campaign).expect("it is written");
-    let said = expect(&store, "hunt down.toml --budget 1s", 1, "recovery/node-down");
+    let said = expect(&store, "hunt down.toml --budget 1s", 1, "crashes/exit-");
     for part in
-        ["after logging `fatal: stale lock`", "each log event: started", "never reached: rewrote its AOF"]
+        ["with the message `fatal: stale lock`", "each log event: started", "never reached: rewrote its AOF"]
     {
         assert!(said.contains(part), "{said}");
     }

@@ -73,7 +73,7 @@ fn another_class_does_not_count_and_a_spent_budget_is_reported() {
     let said = expect(&store, &format!("{SHRINK} --budget 1ms"), 2, "nothing was run");
     assert!(said.contains("the budget ran out"), "{said}");
     let said = expect(&store, &format!("{SHRINK} --repeat 1"), 2, "mine/odd: did not reproduce in 3 runs");
-    assert!(said.contains("another violation: even") && !said.contains("budget"), "{said}");
+    assert!(said.contains("another violation: mine/even") && !said.contains("budget"), "{said}");
     assert!(!store.0.join("store/latest/shrunk/shrunk.toml").exists());
     expect(&store, &format!("{SHRINK} --keep mine --repeat 1"), 0, "reproduced in 1 of 1 run");
 }

@@ -2,9 +2,11 @@
 
 use super::scrub::Scrubber;
 use super::sources::Sources;
+use crate::check::signature;
 use crate::plan::TrialSpec;
 use crate::settings::toml_text;
 use crate::store::results::{self, Ending, Row};
+use elenchus_core::figure;
 use elenchus_core::verdict::Validity;
 use elenchus_report::Content;
 use elenchus_report::escape::shorten;
@@ -38,6 +40,8 @@ impl Page<'_> {
     }
 }
 
+const TRACES_MAX: usize = 3;
+
 pub(super) fn markdown(
     (plan, directory): (&TrialSpec, &Path),
     content: &Content,
@@ -49,13 +53,17 @@ pub(super) fn markdown(
     let worst = Vec::from_iter(content.verdicts.iter().filter(|it| it.validity == content.validity));
     let what = match content.validity {
         Validity::Invalid => {
-            first.map(|it| it.name()).or(worst.first().map(|it| format!("the {} check fails", it.checker)))
+            let fingerprinted = worst.first().filter(|it| figure::SIGNATURES.of(it).is_some());
+            let signature = fingerprinted.and_then(|it| signature::of(it).into_iter().next());
+            signature
+                .or(first.map(|it| it.name()))
+                .or(worst.first().map(|it| format!("the {} check fails", it.checker)))
         }
         Validity::Unknown => Some("an inconclusive trial".into()),
         Validity::Valid => Some("no violation found".into()),
     };
     let title = scrubber.text(&format!("{}: {}", plan.name, what.unwrap_or_default()));
-    page.say(&format!("# {}", title.replace(|c: char| !c.is_alphanumeric() && !"-():".contains(c), " ")));
+    page.say(&format!("# {}", title.replace(|c: char| !c.is_alphanumeric() && !"-():/".contains(c), " ")));
     let facts = content.facts.iter().map(|(name, value)| format!("{name}: {value}"));
     page.quote(
         "## Version and setup",
@@ -97,6 +105,12 @@ pub(super) fn markdown(
         "These operations show it. A process is one client, and times count from the start of the trial:",
         operations,
     );
+
+    page.quote("The signatures of the findings:", signature::of_trial(&content.verdicts));
+    for trace in content.verdicts.iter().filter_map(|it| figure::TRACES.of(it)).flatten().take(TRACES_MAX) {
+        let heading = format!("{} ({})", trace.signature, trace.source);
+        page.quote("The output of a failure:", [heading].into_iter().chain(trace.lines));
+    }
 
     page.say("## Faults");
     let seen =

@@ -194,6 +194,7 @@ mod tests {
             .iter()
             .map(|(checker, ns)| Found {
                 why: None,
+                signature: None,
                 checker: (*checker).into(),
                 class: format!("{checker}-class"),
                 first_ns: Some(*ns),

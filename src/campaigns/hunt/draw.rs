@@ -58,10 +58,11 @@ pub(super) fn trial(space: &Space<'_>, seed: Seed, rows: &Rows) -> Result<(Trial
             !choice.faults.contains(kind) && choice.change(&mut accept, |next| next.faults.push(kind.clone()))
         });
     }
-    // A trial of `revisions` reports several anomalies, and the frequent ones come first.
+    // A trial of `revisions` reports several anomalies, and the frequent ones come first. An accepted one must not end it.
     choice.fails_fast = plan.testbed().can().fail_fast.is_ok()
         && !plan.testbed().can().virtual_time
-        && plan.workload != "revisions";
+        && plan.workload != "revisions"
+        && plan.accept.is_empty();
     plan = space.plan(&choice, seed)?;
     // A node may refuse to start with damaged files.
     let mut beyond =

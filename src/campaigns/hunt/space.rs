@@ -11,6 +11,7 @@ use crate::store::results::{Ending, Rows};
 use elenchus_core::random::Seed;
 use elenchus_nemeses::FaultKind;
 use serde_json::{Map, Value, json};
+use std::collections::BTreeSet;
 
 /// Workloads that test the same guarantee with the same requests. A campaign's workload stands for those after it.
 /// `long-fork` is not among them, because it forbids long forks at any isolation level.
@@ -32,6 +33,8 @@ pub(crate) struct Space<'a> {
     pub scenarios: Vec<String>,
     /// What a known system lists and is not possible here, each with the reason.
     pub left_out: Vec<String>,
+    /// What the campaign's faults may kill. The audit restarts it even in a trial that has drawn other faults.
+    final_restart: Vec<String>,
 }
 
 /// The settings of one trial.
@@ -53,7 +56,17 @@ impl<'a> Space<'a> {
         base: TrialSpec,
     ) -> Result<Space<'a>, String> {
         let (settings, faults, scenarios, left_out) = Default::default();
-        let mut space = Space { setup, flags, selection, base, settings, faults, scenarios, left_out };
+        let mut space = Space {
+            setup,
+            flags,
+            selection,
+            base,
+            settings,
+            faults,
+            scenarios,
+            left_out,
+            final_restart: Vec::new(),
+        };
         let (vary, given) = (setup.vary(), Map::from_iter(flags.given()));
         let mut all = space.defaults();
         all.retain(|it| !vary.fixed.contains(&it.key()) && vary.listed.iter().all(|own| own.path != it.path));
@@ -73,7 +86,21 @@ impl<'a> Space<'a> {
         }
         space.scenarios = space.tolerated_scenarios();
         space.faults.retain(|kind| *kind != FaultKind::Scenarios);
+        space.final_restart = space.killed_roles();
         Ok(space)
+    }
+
+    /// The roles that the drawn faults may kill; `all` in a cluster without roles.
+    fn killed_roles(&self) -> Vec<String> {
+        let restarted = |faults| {
+            let plan = self.plan(&Choice { faults, ..Choice::default() }, self.base.seed);
+            plan.ok().and_then(|plan| plan.audit).unwrap_or_default().restart
+        };
+        let scheduled = restarted(Vec::new());
+        let drawn = self.faults.iter().flat_map(|kind| restarted(vec![kind.clone()]));
+        let roles =
+            drawn.filter(|it| !scheduled.contains(it)).map(|it| it.role().unwrap_or("all").to_owned());
+        BTreeSet::from_iter(roles).into_iter().collect()
     }
 
     /// What varies in any campaign. A value that is listed twice is twice as likely.
@@ -229,6 +256,10 @@ impl<'a> Space<'a> {
         flags.time_limit = choice.time_limit.or(flags.time_limit);
         flags.fail_fast |= choice.fails_fast && !self.setup.campaign().sets("fail-fast");
         flags.require_recovery |= choice.requires_recovery;
+        if self.base.audit.as_ref().is_some_and(|audit| !audit.strict) {
+            flags.audit = Some(true);
+        }
+        flags.final_restart.extend_from_slice(&self.final_restart);
         let mut plan = self.setup.replan(&flags, &selection)?;
         plan.compress_traces |= plan.has_idle_traces() && !self.setup.campaign().sets("compress-traces");
         if plan.consistency != self.base.consistency {

@@ -41,6 +41,10 @@ pub fn of(trials: &[TrialSpec], store: &Path) -> Result<Subject, String> {
         for local in ["/again", "/build", "/cluster/ssh"] {
             plan.pointer_mut(local).map(Value::take);
         }
+        // A campaign that an earlier release began resumes, unless it now asks for an audit.
+        if let Some(keys) = plan.as_object_mut().filter(|_| !trial.has_strict_audit()) {
+            keys.remove("audit");
+        }
         for key in WITH_PATHS {
             plan.get_mut(key).into_iter().for_each(|value| files.make_portable(key, value));
         }

@@ -6,25 +6,26 @@
 #[cfg(test)]
 mod tests;
 
+use super::log_files::{LogFile, LogFiles};
+use super::signature;
 use crate::files::logs::{Escapes, Lines, LongLine, PIECE_MAX, Pattern, Undecided};
-use crate::files::{CollectedLogs, file, read_json};
 use crate::plan::TrialSpec;
 use elenchus_core::budget::Budget;
+use elenchus_core::figure;
 use elenchus_core::process::NodeId;
 use elenchus_core::sorting::CollectMap;
 use elenchus_core::verdict::{Anomaly, Validity, Verdict};
-use elenchus_host::logs::CLIENT_LOG;
 use serde::Serialize;
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::Duration;
 
 pub(super) const CHECKER: &str = "log-patterns";
 const CLASS: &str = "log-pattern";
 
-/// How many matches are listed. Each is the first of one pattern in one file.
+/// How many matches are listed, besides the first of each pattern. Each is the first of one pattern in one file.
 const LISTED_MAX: usize = 20;
 /// How many characters of a matching line are shown, and how many of them follow the match at most
 /// if its beginning has to be cut.
@@ -46,6 +47,7 @@ pub(crate) fn events(folder: &Path, plan: &TrialSpec) -> BTreeMap<String, bool> 
 }
 
 fn check(folder: &Path, nodes: &[NodeId], patterns: &[String], time: Duration) -> Verdict {
+    let LogFiles { files, gaps } = LogFiles::of(folder, nodes);
     let mut search = Search {
         folder,
         patterns: Vec::new(),
@@ -54,10 +56,7 @@ fn check(folder: &Path, nodes: &[NodeId], patterns: &[String], time: Duration) -
         lines: 0,
         matches: 0,
         listed: Vec::new(),
-        gaps: match read_json::<CollectedLogs>(&CollectedLogs::path(folder)) {
-            Ok(collected) => collected.failures,
-            Err(error) => vec![format!("the logs were not collected: {error}")],
-        },
+        gaps,
     };
     for text in patterns {
         match Pattern::new(text) {
@@ -66,7 +65,7 @@ fn check(folder: &Path, nodes: &[NodeId], patterns: &[String], time: Duration) -
         }
     }
     for node in nodes {
-        search.node(node);
+        search.node(node, &files);
     }
     search.verdict()
 }
@@ -94,34 +93,16 @@ struct Match {
 }
 
 impl Search<'_> {
-    fn node(&mut self, node: &NodeId) {
-        let directory = Path::new(file::LOGS).join(node.as_str());
-        let (mut pending, files_before) = (vec![directory.clone()], self.files);
-        while let Some(path) = pending.pop() {
-            let is_directory = self.folder.join(&path).symlink_metadata().is_ok_and(|data| data.is_dir());
-            let searched = if is_directory {
-                self.entries(&path).map(|entries| pending.extend(entries.into_iter().rev()))
-            } else if path == directory.join(CLIENT_LOG) {
-                Ok(())
-            } else {
-                self.file(node, &path)
-            };
-            if let Err(error) = searched {
+    fn node(&mut self, node: &NodeId, files: &[LogFile]) {
+        let files_before = self.files;
+        for LogFile { path, .. } in files.iter().filter(|log| log.is_of(node)) {
+            if let Err(error) = self.file(node, path) {
                 self.gaps.push(format!("{}: {error}", path.display()));
             }
         }
         if self.files == files_before {
             self.gaps.push(format!("{node} has no log"));
         }
-    }
-
-    /// The entries of a directory, sorted, so that the verdict is the same on every machine.
-    fn entries(&self, directory: &Path) -> io::Result<Vec<PathBuf>> {
-        let entries = self.folder.join(directory).read_dir()?;
-        let mut paths =
-            entries.map(|entry| Ok(directory.join(entry?.file_name()))).collect::<io::Result<Vec<_>>>()?;
-        paths.sort();
-        Ok(paths)
     }
 
     fn file(&mut self, node: &NodeId, path: &Path) -> io::Result<()> {
@@ -152,7 +133,10 @@ impl Search<'_> {
                     Err(Undecided) => undecided = undecided.or(Some(line)),
                     Ok(Some((text, end))) => {
                         self.matches += 1;
-                        if !std::mem::replace(&mut is_listed[index], true) && self.listed.len() < LISTED_MAX {
+                        if !std::mem::replace(&mut is_listed[index], true)
+                            && (self.listed.len() < LISTED_MAX
+                                || self.listed.iter().all(|it| it.pattern != pattern.text))
+                        {
                             let (node, file) = (node.clone(), path.display().to_string());
                             let (pattern, text) = (pattern.text.clone(), excerpt(text, end));
                             self.listed.push(Match { node, file, line, pattern, text });
@@ -202,7 +186,8 @@ impl Search<'_> {
             .with_figure("not_searched", gaps);
         verdict.class = (validity == Validity::Invalid).then(|| CLASS.into());
         verdict.anomalies = listed.iter().map(Match::anomaly).collect();
-        verdict
+        let signatures = Vec::from_iter(listed.iter().map(|it| signature::new(CHECKER, CLASS, &it.pattern)));
+        if signatures.is_empty() { verdict } else { verdict.with(figure::SIGNATURES, signatures) }
     }
 }
 

@@ -1,4 +1,5 @@
 use super::*;
+use crate::files::CollectedLogs;
 use flate2::{Compression, write::GzEncoder};
 use ruzstd::encoding::{CompressionLevel, compress_to_vec};
 use std::fs;

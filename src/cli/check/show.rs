@@ -6,6 +6,7 @@ use crate::files::is_trial;
 use crate::terminal::{self, shortened};
 use elenchus_checkers::without_name;
 use elenchus_core::figure;
+use elenchus_core::figure::Caveat;
 use elenchus_core::verdict::{Anomaly, Exhibit, Validity, Verdict};
 use elenchus_report::validity_name;
 use serde_json::{Map, Value, json};
@@ -94,12 +95,14 @@ fn warn(checked: &Checked<'_>, shown_max: usize) {
 fn line(checked: &Checked<'_>, verdicts: &[Verdict]) {
     let validity = Verdict::merge(verdicts);
     let why = verdicts.iter().find(|verdict| verdict.validity == validity).map_or("", |v| &v.why);
-    print_line(checked, validity, why);
+    print_line(checked, validity, None, why);
 }
 
-fn print_line(checked: &Checked<'_>, validity: Validity, text: &str) {
+fn print_line(checked: &Checked<'_>, validity: Validity, caveat: Option<Caveat>, text: &str) {
+    let (style, word) =
+        caveat.map_or((validity, validity_name(validity)), |it| (Validity::Unknown, it.word()));
     let (path, remark) = (format!("{}: ", checked.path().display()), format!("{}: ", remark(checked)));
-    terminal::verdict(validity, [&path, validity_name(validity), &remark], text);
+    terminal::verdict(style, [&path, word, &remark], text);
 }
 
 /// The format and the model, as far as they were detected and not given. A trial's plan states both.
@@ -136,7 +139,7 @@ fn remark(checked: &Checked<'_>) -> String {
 }
 
 fn print_verdict(checked: &Checked<'_>, verdict: &Verdict) {
-    print_line(checked, verdict.validity, &format!("{}: {}", verdict.checker, verdict.why));
+    print_line(checked, verdict.validity, verdict.caveat(), &format!("{}: {}", verdict.checker, verdict.why));
     for anomaly in &verdict.anomalies {
         // The reason of a verdict is often the sentence of its first anomaly.
         let sentence = Some(anomaly.sentence.as_str()).filter(|sentence| !verdict.why.contains(sentence));

@@ -31,7 +31,7 @@ pub struct ShrinkArgs {
     /// Parallel simulated trials [default: the number of cores]
     #[arg(long, short = 'j', value_name = "N")]
     jobs: Option<usize>,
-    /// Violation to preserve, as CHECKER or CHECKER/CLASS
+    /// Violation to preserve, by signature or checker
     ///
     /// [default: the first invariant that was violated, or the first checker's finding]
     #[arg(long, value_name = "NAME")]

@@ -6,6 +6,7 @@ use super::ci::CiArgs;
 use super::{PlanArgs, StoreArgs, broken, check, expected, fresh_seed, usage};
 use crate::check::judge::Judge;
 use crate::check::report::index;
+use crate::check::signature;
 use crate::check::verdicts::{self, Verdicts};
 use crate::cli::exit::Exit;
 use crate::files::lock::Running;
@@ -23,6 +24,7 @@ use crate::store::results::Ending;
 use crate::store::results::junit::TestCase;
 use crate::terminal;
 use clap::Args;
+use elenchus_core::figure::Caveat;
 use elenchus_core::verdict::{Validity, Verdict};
 pub(super) use show::{is_routine, print_left_out, print_plan, print_server, print_verdicts, untriggered};
 use std::path::{Path, PathBuf};
@@ -126,6 +128,7 @@ pub fn run(args: &TestArgs, registry: &Registry) -> Exit {
             end: exit.into(),
             why: secrets.hide(&why(&folder, exit, error)),
             remark: secrets.hide(&remarks(&folder)),
+            signatures: verdicts().map(|all| signature::of_trial(&all.verdicts)).unwrap_or_default(),
             seconds: began.elapsed().as_secs_f64(),
         });
         ran.push(folder);
@@ -171,11 +174,15 @@ fn attempts(args: &TestArgs, setup: &Setup<'_>) -> usize {
     if campaign.bug.is_empty() || is_fixed { 1 } else { BUG_ATTEMPTS }
 }
 
+fn lets_failure_pass(verdict: &Verdict) -> bool {
+    matches!(verdict.caveat(), Some(Caveat::Warning | Caveat::Accepted))
+}
+
 /// The crashes and warnings of a trial; empty if there are none.
 fn remarks(folder: &Path) -> String {
     let verdicts = files::read_json::<Verdicts>(&folder.join(file::VERDICTS));
     let verdicts = verdicts.map_or_else(|_| Vec::new(), |verdicts| verdicts.verdicts);
-    let crashes = verdicts.iter().filter(|v| v.checker == "crashes").map(|v| v.why.clone());
+    let crashes = verdicts.iter().filter(|v| lets_failure_pass(v)).map(|v| v.why.clone());
     let warnings = verdicts.iter().flat_map(check::warnings).map(|warning| format!("warning: {warning}"));
     crashes.chain(warnings).collect::<Vec<_>>().join("; ")
 }
@@ -184,7 +191,7 @@ fn remarks(folder: &Path) -> String {
 pub(super) fn why(folder: &Path, exit: Exit, error: Option<String>) -> String {
     match files::read_json::<Verdicts>(&folder.join(file::VERDICTS)) {
         Ok(verdicts) => {
-            let is_decisive = |v: &&Verdict| v.validity == verdicts.validity || v.checker == "crashes";
+            let is_decisive = |v: &&Verdict| v.validity == verdicts.validity || lets_failure_pass(v);
             let decided = verdicts.verdicts.iter().filter(is_decisive);
             decided.map(|v| format!("{}: {}", v.checker, v.why)).collect::<Vec<_>>().join("; ")
         }
@@ -267,9 +274,7 @@ pub(super) fn one(
         let _ = remove(folder, Part::Data);
     }
     match style {
-        Style::Text { if_valid, .. } => {
-            show::print_closing(trial, folder, verdicts.validity, store, if_valid)
-        }
+        Style::Text { if_valid, .. } => show::print_closing(trial, folder, &verdicts, store, if_valid),
         Style::Json => show::print_json(trial, folder, &verdicts),
         Style::Quiet => {}
     }

@@ -1,5 +1,6 @@
 //! Prints a trial: what is tested, the verdicts, and where the report is.
 
+use crate::check::signature;
 use crate::check::verdicts::Verdicts;
 use crate::cli::{StoreArgs, check};
 use crate::files::file;
@@ -9,7 +10,9 @@ use crate::reproduce::sql::{REPRO, Repro};
 use crate::run::setup::{Setup, status};
 use crate::terminal;
 use elenchus_checkers::exercised;
+use elenchus_core::figure::Caveat;
 use elenchus_core::store::sql_sessions;
+use elenchus_core::verdict::Anomaly;
 use elenchus_core::verdict::{Validity, Verdict};
 use std::path::Path;
 
@@ -100,12 +103,12 @@ pub(in crate::cli) fn print_verdicts(verdicts: &[Verdict], is_terse: bool) {
         verdicts.iter().partition(|verdict| is_terse && is_folded(verdict));
     for verdict in shown {
         let why = sql_sessions::parts(verdict).map_or(verdict.why.as_str(), |(summary, _)| summary);
-        print_line(verdict.validity, &verdict.checker, why);
+        print_line(verdict.validity, verdict.caveat(), &verdict.checker, why);
     }
     if !folded.is_empty() {
         let names: Vec<&str> = folded.iter().map(|verdict| verdict.checker.as_str()).collect();
         let text = format!("{} (see --verbose)", names.join(", "));
-        print_line(Validity::Valid, &format!("{} more", names.len()), &text);
+        print_line(Validity::Valid, None, &format!("{} more", names.len()), &text);
     }
     for warning in verdicts.iter().flat_map(check::warnings) {
         output!();
@@ -113,7 +116,10 @@ pub(in crate::cli) fn print_verdicts(verdicts: &[Verdict], is_terse: bool) {
     }
     let anomalies =
         verdicts.iter().flat_map(|verdict| verdict.anomalies.iter().map(move |one| (verdict, one)));
-    for (verdict, anomaly) in anomalies.take(3) {
+    let is_new = |(verdict, anomaly): &(&Verdict, &Anomaly)| {
+        !anomaly.operations.is_empty() || !verdict.why.contains(&anomaly.sentence)
+    };
+    for (verdict, anomaly) in anomalies.filter(is_new).take(3) {
         output!();
         if !verdict.why.contains(&anomaly.sentence) {
             terminal::wrapped("", &anomaly.sentence);
@@ -122,6 +128,11 @@ pub(in crate::cli) fn print_verdicts(verdicts: &[Verdict], is_terse: bool) {
         }
         check::print_operations(verdict, anomaly);
     }
+    let signatures = signature::of_trial(verdicts);
+    if !signatures.is_empty() {
+        output!();
+        terminal::wrapped("signature: ", &signatures.join(", "));
+    }
 }
 
 /// Whether the terse form may leave out this verdict's reason.
@@ -129,23 +140,26 @@ pub(in crate::cli) fn is_routine(verdict: &Verdict) -> bool {
     verdict.validity == Validity::Valid && STATISTICS.contains(&verdict.checker.as_str())
 }
 
-fn print_line(validity: Validity, checker: &str, why: &str) {
+fn print_line(validity: Validity, caveat: Option<Caveat>, checker: &str, why: &str) {
     let word = match validity {
         Validity::Valid => "valid",
         Validity::Unknown => "unknown",
         Validity::Invalid => "INVALID",
     };
-    terminal::verdict(validity, [&" ".repeat(8 - word.len()), word, &format!("  {checker:16} ")], why);
+    let (style, word) = caveat.map_or((validity, word), |caveat| (Validity::Unknown, caveat.word()));
+    terminal::verdict(style, [&" ".repeat(8 - word.len()), word, &format!("  {checker:16} ")], why);
 }
 
 /// Prints the path of the report. The last line names the verdict, for people and for `grep`.
 pub(super) fn print_closing(
     trial: &TrialSpec,
     folder: &Path,
-    validity: Validity,
+    verdicts: &Verdicts,
     store: &StoreArgs,
     if_valid: &[String],
 ) {
+    let validity = verdicts.validity;
+    let has = |caveat| verdicts.verdicts.iter().any(|verdict| verdict.caveat() == Some(caveat));
     output!("\n{}", folder.join(file::REPORT).join("index.html").display());
     if let Some(Repro { anomaly, status }) = Repro::read(folder) {
         output!("{}", folder.join(REPRO).display());
@@ -160,6 +174,10 @@ pub(super) fn print_closing(
         terminal::wrapped("not run: ", what);
     }
     let (word, meaning) = match validity {
+        Validity::Valid if has(Caveat::Accepted) => {
+            ("Valid", "no new violation found; see the accepted ones above.")
+        }
+        Validity::Valid if has(Caveat::Warning) => ("Valid", "no violation found. See the warning above."),
         Validity::Valid => ("Valid", "no violation found."),
         Validity::Unknown => ("Unknown", "something could not be checked; see above."),
         Validity::Invalid => ("Invalid", "a violation was found."),
@@ -197,6 +215,7 @@ pub(super) fn print_json(trial: &TrialSpec, folder: &Path, verdicts: &Verdicts) 
         "again": trial.again,
         "validity": verdicts.validity,
         "verdicts": verdicts.verdicts,
+        "signatures": signature::of_trial(&verdicts.verdicts),
     });
     if let Some(server) = &trial.server {
         line["server"] = serde_json::json!(server);

@@ -14,6 +14,7 @@ pub(crate) const PIECE_MAX: usize = 1 << 20;
 pub(crate) struct Lines {
     source: Box<dyn BufRead>,
     buffer: Vec<u8>,
+    offset: u64,
 }
 
 /// A line or a part of one, without the line ending. Invalid UTF-8 is replaced by U+FFFD, so that `.`
@@ -21,6 +22,8 @@ pub(crate) struct Lines {
 pub(crate) struct Piece<'l> {
     pub text: Cow<'l, str>,
     pub ends_line: bool,
+    /// The number of bytes up to its end.
+    pub end: u64,
 }
 
 /// The text of a log file.
@@ -47,12 +50,12 @@ pub(crate) fn decompressed(path: &Path) -> io::Result<Box<dyn BufRead>> {
 
 impl Lines {
     pub fn open(path: &Path) -> io::Result<Lines> {
-        Ok(Lines { source: decompressed(path)?, buffer: Vec::new() })
+        Ok(Lines { source: decompressed(path)?, buffer: Vec::new(), offset: 0 })
     }
 
     /// The next piece; `None` at the end of the file.
     pub fn next_piece(&mut self) -> io::Result<Option<Piece<'_>>> {
-        let Lines { source, buffer } = self;
+        let Lines { source, buffer, offset } = self;
         buffer.clear();
         if source.take(PIECE_MAX as u64).read_until(b'\n', buffer)? == 0 {
             return Ok(None);
@@ -67,7 +70,11 @@ impl Lines {
         }
         let line = buffer.strip_suffix(b"\n").map(|line| line.strip_suffix(b"\r").unwrap_or(line));
         let ends_line = line.is_some() || source.fill_buf()?.is_empty();
-        Ok(Some(Piece { text: String::from_utf8_lossy(line.unwrap_or(buffer)), ends_line }))
+        *offset += buffer.len() as u64;
+        let bytes = line.unwrap_or(buffer);
+        // The strict check is several times as fast on ASCII.
+        let text = str::from_utf8(bytes).map_or_else(|_| String::from_utf8_lossy(bytes), Cow::Borrowed);
+        Ok(Some(Piece { text, ends_line, end: *offset }))
     }
 }
 

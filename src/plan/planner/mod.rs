@@ -14,12 +14,14 @@
 //! | `log_patterns` | whether the log patterns are valid, and there are logs to search |
 //! | `protocol` | the protocol of the bundled cluster, its quorums and bugs |
 //! | `custom`, `checkers` | the workload that the campaign describes, and its checker programs |
+//! | `audit` | how strict the audit is, which nodes it restarts, and which findings are accepted |
 //! | `progress` | whether progress is checked, and with which bound |
 //! | `long_fault` | the fault that outlasts that bound |
 //! | `long_trial` | the defaults that grow with the time limit |
 //! | `simulation` | the simulated network |
 //! | `swarm` | the subset of the faults that a seed enables, and the sizes of a series of such trials |
 
+mod audit;
 mod checkers;
 mod cluster;
 mod command_faults;
@@ -186,6 +188,8 @@ impl TrialSpec {
             require_recovery: campaign.require_recovery,
             progress: None,
             on_crash: campaign.on_crash(),
+            audit: None,
+            accept: audit::accepted(campaign)?,
             converges: campaign.converges.unwrap_or(campaign.converges() && is_comparable),
             ok_min: campaign.ok_min(),
             silence_max: campaign.silence_max(),
@@ -230,6 +234,7 @@ impl TrialSpec {
         }
         let kills = || faults::check_kind(campaign, system, protocol, &FaultName::Kill.into());
         plan.command_faults = command_faults::used(campaign, &plan, kills)?;
+        plan.audit = audit::spec(campaign, &plan, kills)?;
         if let Some(cluster) = plan.cluster.as_ref().filter(|_| plan.disrupts_connections()) {
             cluster
                 .client

@@ -1,15 +1,19 @@
 //! Writes an invalid trial out as a script, and selects the violation that a smaller script must show.
 
 use super::trials::ScriptedRun;
+use crate::check::audit::down_nodes;
+use crate::check::signature;
 use crate::check::verdicts::{self, Verdicts};
 use crate::files::{self, file};
 use crate::plan::TrialSpec;
 use crate::plan::script::{Script, ViolationKind};
 use crate::registry::Registry;
 use elenchus_checkers::consensus;
+use elenchus_core::figure;
 use elenchus_core::format::jsonl;
 use elenchus_core::sorting::OrderBy;
 use elenchus_core::verdict::Validity;
+use elenchus_core::verdict::Verdict;
 use std::path::Path;
 
 /// The plan of a trial's folder, with the trial written out as a script. `keep` is the violation that must
@@ -29,7 +33,7 @@ pub fn script_of_trial(registry: &Registry, folder: &Path, keep: Option<&str>) -
     let programs = std::mem::take(&mut plan.checkers);
     let is_program = |name: &str| programs.iter().any(|program| program.name == name);
     verdicts.verdicts.order_by_key(|verdict| is_program(&verdict.checker));
-    let violation = violation(&verdicts, keep)?;
+    let (violation, _) = violation(&verdicts, keep)?;
     if is_program(&violation.checker) {
         let name = violation.checker;
         return Err(format!(
@@ -67,8 +71,11 @@ fn first_broken(registry: &Registry, plan: &mut TrialSpec) -> Result<(), String>
     Ok(())
 }
 
-/// Selects the violation that must stay.
-pub(super) fn violation(verdicts: &Verdicts, wish: Option<&str>) -> Result<ViolationKind, String> {
+/// Selects the violation that must stay, with its signature if its class does not identify it.
+pub(super) fn violation(
+    verdicts: &Verdicts,
+    wish: Option<&str>,
+) -> Result<(ViolationKind, Option<String>), String> {
     let invalid = || verdicts.verdicts.iter().filter(|verdict| verdict.validity == Validity::Invalid);
     let (checker, class) = match wish {
         None => (None, None),
@@ -91,12 +98,39 @@ pub(super) fn violation(verdicts: &Verdicts, wish: Option<&str>) -> Result<Viola
             }
         });
     };
-    let classes = || verdict.anomalies.iter().map(|anomaly| &anomaly.class).chain(&verdict.class);
-    let class = match class {
-        Some(class) if classes().any(|known| known == class) => class.to_owned(),
-        Some(class) => return Err(format!("--keep: {} found no `{class}`", verdict.checker)),
-        // Smaller trials are compared by the classes of their anomalies first.
-        None => classes().next().cloned().unwrap_or_default(),
+    let found = match figure::SIGNATURES.of(verdict) {
+        Some(_) => by_signature(verdict, class),
+        None => by_class(verdict, class).map(|class| (class, None)),
     };
-    Ok(ViolationKind { checker: verdict.checker.clone(), class })
+    let (class, signature) = found.ok_or_else(|| {
+        let signatures = signature::of_trial(&verdicts.verdicts).join(", ");
+        format!(
+            "--keep: {} found no `{}`; the trial has {signatures}",
+            verdict.checker,
+            class.unwrap_or_default()
+        )
+    })?;
+    Ok((ViolationKind { checker: verdict.checker.clone(), class }, signature))
+}
+
+/// The class and the signature of the first violation that has this name.
+fn by_signature(verdict: &Verdict, name: Option<&str>) -> Option<(String, Option<String>)> {
+    // A node that is down may have the signature of its crash.
+    let name = name
+        .filter(|name| *name != down_nodes::NODE_DOWN || !verdict.figures.contains_key(down_nodes::FIGURE));
+    let (signature, anomaly) = signature::separate(verdict).into_iter().find(|(signature, anomaly)| {
+        name.is_none_or(|name| anomaly.class == name || signature::is_named(signature, name))
+    })?;
+    Some((anomaly.class.clone(), Some(signature)))
+}
+
+fn by_class(verdict: &Verdict, name: Option<&str>) -> Option<String> {
+    let accepted = figure::ACCEPTED.of(verdict).unwrap_or_default();
+    // Smaller trials are compared by the classes of their anomalies first.
+    let classes = verdict.anomalies.iter().map(|anomaly| &anomaly.class).chain(&verdict.class);
+    let mut classes = classes.filter(|class| !accepted.contains(&format!("{}/{class}", verdict.checker)));
+    match name {
+        Some(name) => classes.find(|class| *class == name).cloned(),
+        None => Some(classes.next().cloned().unwrap_or_default()),
+    }
 }

@@ -7,8 +7,10 @@
 use elenchus_core::event::{Index, Kind};
 use elenchus_core::fault_log::Entry;
 use elenchus_core::format::jsonl::{self, Header};
+use elenchus_core::history::ANSWERED_BY;
 use elenchus_core::history::EventRef;
 use elenchus_core::outcome::{Cause, Failure, Outcome};
+use elenchus_core::process::NodeId;
 use elenchus_core::process::Process;
 use elenchus_core::time::Time;
 use elenchus_core::value::Value;
@@ -20,6 +22,7 @@ use std::io::{self, Write};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// How often the log checks that its file still exists.
@@ -90,7 +93,7 @@ impl Log {
 
     /// A client starts an operation.
     pub(super) fn invocation(&mut self, time: Time, process: Process, call: &Call) {
-        self.line(time, process, Kind::Invoke, call, &call.value, None);
+        self.line(self.event(time, process, Kind::Invoke, call));
     }
 
     /// A client's operation ended.
@@ -101,11 +104,18 @@ impl Log {
         vocabulary: &V,
         op: &V::Op,
         outcome: &Outcome<V::Ret>,
+        answered_by: Option<NodeId>,
     ) {
         let call = vocabulary.encode_op(op);
         let (kind, error) = match outcome {
             Outcome::Ok(ret) => {
-                return self.line(time, process, Kind::Ok, &call, &vocabulary.encode_ret(op, ret), None);
+                let value = &vocabulary.encode_ret(op, ret);
+                let node = answered_by.map(|node| (Arc::from(ANSWERED_BY), Value::str(node.as_str())));
+                return self.line(EventRef {
+                    value,
+                    extra: node.as_slice(),
+                    ..self.event(time, process, Kind::Ok, &call)
+                });
             }
             Outcome::Fail(Failure::NotDone(cause)) => (Kind::Fail, Value::str(&stored_error(cause))),
             Outcome::Fail(Failure::Refused(saw)) => {
@@ -114,35 +124,32 @@ impl Log {
             }
             Outcome::Info(cause) => (Kind::Info, Value::str(&stored_error(cause))),
         };
-        self.line(time, process, kind, &call, &call.value, Some(&error));
+        self.line(EventRef { error: Some(&error), ..self.event(time, process, kind, &call) });
     }
 
     /// An event of the nemesis, or an observation.
     pub(super) fn entry(&mut self, time: Time, entry: &Entry) {
         let call = Call { f: entry.f, key: None, value: Value::Nil };
-        self.line(time, Process::NEMESIS, Kind::Info, &call, &entry.value, entry.error.as_ref());
+        let event = self.event(time, Process::NEMESIS, Kind::Info, &call);
+        self.line(EventRef { value: &entry.value, error: entry.error.as_ref(), ..event });
     }
 
-    fn line(
-        &mut self,
-        time: Time,
-        process: Process,
-        kind: Kind,
-        call: &Call,
-        value: &Value,
-        error: Option<&Value>,
-    ) {
-        let line = EventRef {
+    fn event<'c>(&self, time: Time, process: Process, kind: Kind, call: &'c Call) -> EventRef<'c> {
+        let Call { f, key, value } = call;
+        EventRef {
             index: self.index,
             time,
             process,
             kind,
-            f: call.f,
-            key: call.key.as_ref(),
+            f,
+            key: key.as_ref(),
             value,
-            error,
+            error: None,
             extra: &[],
-        };
+        }
+    }
+
+    fn line(&mut self, line: EventRef<'_>) {
         jsonl::write_event(&mut self.buffer, &line);
         self.index += 1;
     }

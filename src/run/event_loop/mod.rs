@@ -39,6 +39,7 @@ use elenchus_nemeses::scenario::LOG_NOTE;
 use elenchus_nemeses::schedule::{FaultSchedule, FaultStep};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
+use tokio::sync::oneshot::error::TryRecvError;
 
 /// The deadlines of the event loop.
 #[derive(Clone, Copy, Debug)]
@@ -338,6 +339,33 @@ impl<'t, V: Vocabulary + ?Sized> Runner<'t, V> {
         self.log.flush().map_err(EventLoopError::Log)
     }
 
+    /// Runs a task in a live world, and records what happens meanwhile. `None`: the trial was interrupted.
+    pub(super) fn await_task<T: 'static>(
+        &mut self,
+        task: impl Future<Output = T> + 'static,
+    ) -> Result<Option<T>, EventLoopError> {
+        let (mut sender, mut receiver) = tokio::sync::oneshot::channel();
+        self.world.spawn(Box::pin(async move {
+            tokio::select! {
+                biased;
+                () = sender.closed() => {}
+                result = task => drop(sender.send(result)),
+            }
+        }));
+        let mut result = Err(TryRecvError::Empty);
+        while !self.is_interrupted && matches!(result, Err(TryRecvError::Empty)) {
+            let now = self.world.now();
+            self.observer.tick(now);
+            match self.world.wait(Some(now + TICK)) {
+                // The end of the task arrives like this, after the notes of everything that it has seen.
+                Wake::Timeout => result = receiver.try_recv(),
+                wake => self.is_interrupted |= self.handle(wake, &mut Nothing)?,
+            }
+        }
+        self.log.flush().map_err(EventLoopError::Log)?;
+        Ok(result.ok())
+    }
+
     /// Records a note, such as the beginning of the final phase.
     pub fn note(&mut self, note: &Note) -> Result<(), EventLoopError> {
         self.log.entry(self.world.now(), &fault_log::encode_note(note));
@@ -522,7 +550,7 @@ impl<'t, V: Vocabulary + ?Sized> Runner<'t, V> {
             schedule.acknowledged_write(now);
         }
         if self.records {
-            self.log.completion(now, process, self.vocabulary, &op, &outcome);
+            self.log.completion(now, process, self.vocabulary, &op, &outcome, self.world.answered_by(slot));
         }
         self.cx.release(slot, if self.records { outcome.is_info() } else { !outcome.is_ok() });
         self.show(slot, process, What::Done(op, outcome), now, generator);

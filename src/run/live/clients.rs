@@ -32,6 +32,7 @@ pub struct Clients<W: Workload + ?Sized> {
 struct ClientHandle<O> {
     orders: UnboundedSender<Order<O>>,
     given_up: Rc<GivenUp>,
+    answered_by: Rc<Cell<Option<NodeId>>>,
 }
 
 enum Order<O> {
@@ -76,7 +77,9 @@ impl<W: Workload + ?Sized> Clients<W> {
         let slots = (0..concurrency).map(|i| {
             let (orders, inbox) = unbounded_channel();
             let given_up = Rc::new(GivenUp::default());
+            let answered_by = Rc::new(Cell::new(None));
             let task = ClientTask {
+                answered_by: answered_by.clone(),
                 slot: Slot(i),
                 node: nodes[i as usize % nodes.len()].clone(),
                 workload: workload.clone(),
@@ -90,7 +93,7 @@ impl<W: Workload + ?Sized> Clients<W> {
                 backoff: BACKOFF_MIN,
             };
             tasks.spawn_local(task.serve(inbox, given_up.clone(), wake.clone()));
-            ClientHandle { orders, given_up }
+            ClientHandle { orders, given_up, answered_by }
         });
         Clients { slots: slots.collect() }
     }
@@ -109,6 +112,11 @@ impl<W: Workload + ?Sized> Clients<W> {
             opened.await.unwrap_or_else(|_| Err("the client has panicked".into()))
         };
         futures_util::future::join_all(self.slots.iter().map(open)).await
+    }
+
+    /// The node that answered the slot's last operation, if its client has said so.
+    pub(super) fn answered_by(&self, slot: Slot) -> Option<NodeId> {
+        self.slots[slot.0 as usize].answered_by.take()
     }
 
     /// Makes the task give up the operation and the connection of this process.
@@ -145,6 +153,7 @@ struct ClientTask<W: Workload + ?Sized> {
     concurrency: u32,
     patience: Patience,
     backoff: Duration,
+    answered_by: Rc<Cell<Option<NodeId>>>,
 }
 
 impl<W: Workload + ?Sized> ClientTask<W> {
@@ -196,7 +205,9 @@ impl<W: Workload + ?Sized> ClientTask<W> {
         }
         self.backoff = BACKOFF_MIN;
         let (_, client) = self.connection.as_mut().expect("it was just opened");
-        self.workload.call(client.as_mut(), op).await
+        let outcome = self.workload.call(client.as_mut(), op).await;
+        self.answered_by.set(client.answered_by());
+        outcome
     }
 
     /// Waits until the slot has a connection.

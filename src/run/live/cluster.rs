@@ -1,7 +1,8 @@
 //! A running cluster: the machines of its nodes, and the system that they belong to.
 
 pub(super) mod crash_points;
-mod exits;
+pub(super) mod exits;
+mod processes;
 mod ready;
 
 use super::leaders;
@@ -15,7 +16,7 @@ use crate::run::log_lines::AwaitedLines;
 use crate::run::private_tmp;
 use elenchus_core::LocalFuture;
 use elenchus_core::cluster::{Cluster, FaultPhase, HeldBack, Lost, ProcessCounts};
-use elenchus_core::crash_point::CRASH_POINT;
+use elenchus_core::crash_point::{CRASH_POINT, CrashPoint};
 use elenchus_core::fault::{
     ClockFault, DiskFault, FAULT_TIMEOUT, FaultId, FileDamage, Lie, Limit, Link, Loss, PacketFault, Proof,
 };
@@ -25,6 +26,7 @@ use elenchus_core::process::NodeId;
 use elenchus_core::system::System;
 use elenchus_host::local;
 use elenchus_host::machines::{Machines, NodeAction, NodeEffect};
+use elenchus_systems::described::DescribedSystem;
 use elenchus_systems::proxy::ConnectionProxy;
 use std::cell::{OnceCell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
@@ -59,9 +61,12 @@ pub struct LiveCluster {
     private_tmp: BTreeMap<NodeId, local::PrivateTmp>,
     restarts: Restarts,
     commands: OnceCell<CommandFaults>,
+    /// The system again, if its output is on other machines.
+    remote: Option<Rc<DescribedSystem>>,
     proxy: Option<Rc<ConnectionProxy>>,
     earlier_logs: Option<Rc<EarlierLogs>>,
     notes: Notes,
+    processes: processes::Processes,
     /// The exit status of each instance that has ended by itself since its last start.
     dead: RefCell<BTreeMap<NodeId, String>>,
     /// The processes that the last kill, pause or power failure of each node affected.
@@ -103,9 +108,11 @@ impl LiveCluster {
             restarts: Restarts::of(plan),
             ready_lines: ready::ReadyLine::of_instances(plan),
             commands: OnceCell::new(),
+            remote: None,
             proxy: None,
             earlier_logs: None,
             notes: Notes::default(),
+            processes: processes::Processes::of(plan),
             dead: RefCell::default(),
             affected: RefCell::default(),
             reached: RefCell::default(),
@@ -124,6 +131,11 @@ impl LiveCluster {
     /// The same cluster, which saves an instance's logs before anything that may overwrite them.
     pub(in crate::run) fn with_earlier_logs(self, earlier_logs: Option<Rc<EarlierLogs>>) -> LiveCluster {
         LiveCluster { earlier_logs, ..self }
+    }
+
+    /// The same cluster, whose output is on the hosts of this system.
+    pub(in crate::run) fn on_hosts(self, system: Rc<DescribedSystem>) -> LiveCluster {
+        LiveCluster { remote: Some(system), ..self }
     }
 
     async fn save_logs(&self, instance: &NodeId) {
@@ -178,7 +190,8 @@ impl LiveCluster {
             self.save_logs(node).await;
         }
         log::debug!("starting {node}");
-        let spawn = self.system.spawn(node);
+        let mut spawn = self.system.spawn(node);
+        self.processes.starts(node, &mut spawn);
         let log = self.log(node);
         let spawn = local::Spawn {
             argv: spawn.argv,
@@ -255,6 +268,7 @@ impl LiveCluster {
         let effect = self.machines.act(node, action).await?;
         if ends_processes {
             self.outdate_output(node);
+            self.processes.ended(node);
         }
         if let NodeEffect::Processes(Some(processes)) | NodeEffect::Lost { processes: Some(processes), .. } =
             &effect
@@ -393,6 +407,7 @@ impl Cluster for LiveCluster {
                 && affected.count > 0
                 && matches!(ended, Some(DiskFault::Full | DiskFault::Failing))
             {
+                self.processes.had_disk_error(node);
                 self.exits_within(node, DISK_ERROR_WAIT).await;
             }
             Ok(affected)
@@ -431,9 +446,14 @@ impl Cluster for LiveCluster {
         fault: Option<FaultSpec>,
     ) -> LocalFuture<'a, Result<HeldBack, Cause>> {
         Box::pin(async move {
+            let point = fault.as_ref().and_then(|fault| fault.mode::<CrashPoint>());
             let effect = self.machines.act(node, NodeAction::Other(kind.into(), fault)).await?;
             if let NodeEffect::CrashPoints { reached, learnt } = &effect {
                 self.record_points(node, reached.as_ref(), learnt);
+            }
+            if kind == CRASH_POINT {
+                let was_reached = matches!(effect, NodeEffect::CrashPoints { reached: Some(_), .. });
+                self.processes.replace_point(node, point, was_reached);
             }
             effect.affected()
         })
@@ -457,6 +477,7 @@ impl Cluster for LiveCluster {
             let _no_restart = self.restarts.begin(node, Change::Kill).await;
             membership.remove(node).await?;
             self.machines.act(node, NodeAction::Kill).await?;
+            self.processes.ended(node);
             self.save_logs(node).await;
             self.machines.wipe(node, membership.state(node)).await
         })

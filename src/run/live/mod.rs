@@ -14,6 +14,7 @@ mod watch;
 
 pub use cluster::LiveCluster;
 pub(crate) use cluster::crash_points::CRASH_POINTS_NOTE;
+pub(super) use cluster::exits::REMOTE_SIZE_LIMIT;
 pub(super) use disks::{data_folders, local_disks};
 #[doc(hidden)]
 pub use elenchus_host::machines::{
@@ -21,6 +22,7 @@ pub use elenchus_host::machines::{
 };
 
 pub(super) use watch::last_lines;
+pub(crate) use watch::{LOG_BYTES_FIELD, UPTIME_FIELD};
 
 use crate::plan::TrialSpec;
 use clients::Clients;
@@ -240,6 +242,18 @@ impl<W: Workload + ?Sized> World<W::Op, W::Ret> for LiveWorld<W> {
         let record = self.recorder();
         self.tasks.spawn_local(async move { record(readiness.after_healing(cluster.as_deref()).await) });
         true
+    }
+
+    fn spawn(&mut self, task: LocalFuture<'static, ()>) {
+        let wake = self.wake.clone();
+        self.tasks.spawn_local(async move {
+            task.await;
+            let _ = wake.send(Wake::Timeout);
+        });
+    }
+
+    fn answered_by(&self, slot: Slot) -> Option<NodeId> {
+        self.clients.answered_by(slot)
     }
 
     fn wait(&mut self, until: Option<Time>) -> Wake<W::Ret> {

@@ -157,11 +157,23 @@ impl Notes {
     }
 }
 
+/// The fields of an `exit` note with the size of the output and the age of the process.
+pub(crate) const LOG_BYTES_FIELD: &str = "log-bytes";
+pub(crate) const UPTIME_FIELD: &str = "uptime-ms";
+
 /// The note about an instance that ended by itself.
-pub fn exit_note(instance: &NodeId, status: String, log: &Path) -> Note {
+pub fn exit_note(
+    instance: &NodeId,
+    status: String,
+    log: &Path,
+    size: Option<u64>,
+    uptime: Option<Duration>,
+) -> Note {
     let mut fields =
         vec![("node", instance.to_string()), ("status", status), ("log", log.display().to_string())];
     fields.extend(last_lines(log).map(|last| ("last", last)));
+    fields.extend(size.map(|size| (LOG_BYTES_FIELD, size.to_string())));
+    fields.extend(uptime.map(|uptime| (UPTIME_FIELD, uptime.as_millis().to_string())));
     Note { f: "exit", fields }
 }
 

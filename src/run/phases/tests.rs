@@ -16,11 +16,13 @@ use elenchus_core::fault::{Fault, FaultId};
 use elenchus_core::format::jsonl::{self, Header};
 use elenchus_core::outcome::Outcome;
 use elenchus_core::process::{Process, Slot};
+use elenchus_core::time::Time;
 use elenchus_core::value::Value;
 use elenchus_core::verdict::Validity::{self, Invalid, Unknown, Valid};
 use elenchus_core::world::Wake;
 use elenchus_workloads::{Pattern, TransactionOptions, Transactions};
 use std::collections::{BTreeMap, VecDeque};
+use std::rc::Rc;
 use std::task::{Poll, Waker};
 
 /// The length of the main phase, in seconds.
@@ -144,7 +146,7 @@ fn trial(after_main: fn(u32, u64) -> State) -> (Vec<(String, Validity)>, String)
     let mut runner = Runner::new(&*workload, &mut store, &mut silent, log, 2, limits(&plan));
     let main =
         workload.generator(&shape(&plan)).delay(Duration::from_millis(10)).time_limit(plan.time_limit.0);
-    drive_to_end(&mut runner, main.boxed(), &*workload, &plan, "t").expect("the trial runs");
+    drive_to_end(&mut runner, main.boxed(), &*workload, &plan, "t", None).expect("the trial runs");
     let history = jsonl::read(&pages.take()).expect("a history").history;
     let trial = RecordedTrial::of("".as_ref(), plan, history);
     let checkers = workload

@@ -25,6 +25,15 @@ const TIME_MIN: Duration = Duration::from_secs(5);
 const PAUSE_MIN: Duration = Duration::from_millis(100);
 const PAUSE_MAX: Duration = Duration::from_secs(1);
 
+/// How a probe ended.
+pub(super) enum Probed {
+    /// A write succeeded, or there was none to try.
+    Passed,
+    /// With the last error.
+    Failed(String),
+    Interrupted,
+}
+
 /// Runs the probe. Slot `i` uses `nodes[i]`, and the final phase began at `final_phase`.
 pub(super) fn run(
     runner: &mut Runner<'_, AnyWorkload>,
@@ -32,16 +41,22 @@ pub(super) fn run(
     nodes: &[NodeId],
     prefix: &str,
     final_phase: Time,
-) -> Result<End, EventLoopError> {
+) -> Result<Probed, EventLoopError> {
     let Some(write) = write else {
         let why = "the workload sent no write, and requires no capability that includes one";
-        return runner.note(&note(vec![("skipped", why.into())])).map(|()| End::Completed);
+        return runner.note(&note(vec![("skipped", why.into())])).map(|()| Probed::Passed);
     };
     let until = (final_phase + RECOVERY_TIME_MAX).max(runner.now() + TIME_MIN);
-    let mut probe = Probe { write, prefix, until, nodes: vec![Attempts::default(); nodes.len()] };
+    let mut probe = Probe {
+        write,
+        stem: &format!("{prefix}/probe"),
+        until,
+        nodes: vec![Attempts::default(); nodes.len()],
+    };
     // Without notes, the checker knows that the cluster did not get its full time.
-    if runner.run_unrecorded(&mut probe)? == End::Interrupted {
-        return Ok(End::Interrupted);
+    let probed = probe.run(runner)?;
+    if matches!(probed, Probed::Interrupted) {
+        return Ok(probed);
     }
     for (node, attempts) in nodes.iter().zip(probe.nodes) {
         let mut fields = vec![
@@ -55,7 +70,18 @@ pub(super) fn run(
         }
         runner.note(&note(fields))?;
     }
-    Ok(End::Completed)
+    Ok(probed)
+}
+
+/// Runs the probe again on so many nodes, without notes. Its keys begin with `stem`.
+pub(super) fn repeat(
+    runner: &mut Runner<'_, AnyWorkload>,
+    write: ProbeWrite,
+    nodes: usize,
+    stem: &str,
+) -> Result<Probed, EventLoopError> {
+    let until = runner.now() + RECOVERY_TIME_MAX;
+    Probe { write, stem, until, nodes: vec![Attempts::default(); nodes] }.run(runner)
 }
 
 fn note(fields: Vec<(&'static str, String)>) -> Note {
@@ -65,10 +91,23 @@ fn note(fields: Vec<(&'static str, String)>) -> Note {
 /// Generates one write at a time on each node.
 struct Probe<'p> {
     write: ProbeWrite,
-    prefix: &'p str,
+    stem: &'p str,
     /// No node is tried again after this time.
     until: Time,
     nodes: Vec<Attempts>,
+}
+
+impl Probe<'_> {
+    fn run(&mut self, runner: &mut Runner<'_, AnyWorkload>) -> Result<Probed, EventLoopError> {
+        if runner.run_unrecorded(self)? == End::Interrupted {
+            return Ok(Probed::Interrupted);
+        }
+        if self.nodes.iter().any(|node| node.accepted.is_some()) {
+            return Ok(Probed::Passed);
+        }
+        let last = self.nodes.iter().filter_map(|node| node.failed.clone()).max();
+        Ok(Probed::Failed(last.map(|(_, error)| error).unwrap_or_default()))
+    }
 }
 
 /// The writes to one node.
@@ -95,7 +134,7 @@ impl Generator<Opaque, Opaque> for Probe<'_> {
             if node.count == 0 || (node.due <= cx.now && !is_over) {
                 (node.count, node.sent) = (node.count + 1, cx.now);
                 // An earlier attempt may still take effect, so each has its own key.
-                let key = format!("{}/probe-{}-{}", self.prefix, slot.0, node.count);
+                let key = format!("{}-{}-{}", self.stem, slot.0, node.count);
                 return Next::Invoke(slot, Action::Client(Opaque::probe(self.write.request(key))));
             }
             wake = wake.min(node.due);

@@ -9,6 +9,7 @@ use elenchus_core::client::{Capability, Client, Interactive, Request, Response};
 use elenchus_core::outcome::Outcome;
 use elenchus_core::value::Value;
 use elenchus_core::workload::Call;
+use std::collections::BTreeSet;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
@@ -90,9 +91,12 @@ impl ProbeWrite {
     }
 }
 
-/// Remembers the best write that a workload has sent.
+/// Remembers the best write that a workload has sent, and the keys of all.
 #[derive(Default)]
-pub(in crate::run) struct SentWrites(Mutex<Option<ProbeWrite>>);
+pub(in crate::run) struct SentWrites {
+    best: Mutex<Option<ProbeWrite>>,
+    keys: Mutex<BTreeSet<String>>,
+}
 
 impl SentWrites {
     /// The same client, whose requests are noted here.
@@ -102,8 +106,12 @@ impl SentWrites {
 
     /// The write to probe with, for a workload that `needs` these capabilities.
     pub fn best(&self, needs: &[Capability]) -> Option<ProbeWrite> {
-        let sent = self.0.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let sent = self.best.lock().unwrap_or_else(PoisonError::into_inner).clone();
         sent.or_else(|| ProbeWrite::offered(needs))
+    }
+
+    pub fn keys(&self) -> Vec<String> {
+        self.keys.lock().unwrap_or_else(PoisonError::into_inner).iter().cloned().collect()
     }
 
     fn note(&self, request: &Request, in_transaction: bool) {
@@ -111,7 +119,17 @@ impl SentWrites {
             return requests.iter().for_each(|request| self.note(request, true));
         }
         let Some(kind) = Kind::of(request) else { return };
-        let mut best = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Request::Put { key, .. }
+        | Request::Append { key, .. }
+        | Request::Publish { key, .. }
+        | Request::Cas { key, .. } = request
+        {
+            let mut keys = self.keys.lock().unwrap_or_else(PoisonError::into_inner);
+            if !keys.contains(key) {
+                keys.insert(key.clone());
+            }
+        }
+        let mut best = self.best.lock().unwrap_or_else(PoisonError::into_inner);
         if best.as_ref().is_none_or(|best| (kind, in_transaction) < (best.kind, best.in_transaction)) {
             *best = Some(ProbeWrite { kind, in_transaction, model: request.clone() });
         }

@@ -106,6 +106,9 @@ impl RunningTestbed for Local {
     fn collect(&mut self, trial: &mut Trial<'_>, completed: bool) -> Result<(), Failed> {
         if let (Some(nodes), Some(world)) = (&self.nodes, &mut self.world) {
             nodes.stop(trial, world, completed);
+            if let Some(logs) = &mut self.logs {
+                logs.optional = nodes.cluster.assertion_files();
+            }
         }
         Ok(())
     }

@@ -2,6 +2,7 @@
 
 use super::described::{check_bucket, set_up_sql, spare_other_data};
 use crate::run::any_workload::AnyWorkload;
+use crate::run::audit::{self, Servers};
 use crate::run::commands::CommandFaults;
 use crate::run::context::{SetupLog, Trial};
 use crate::run::interrupt::Stop;
@@ -33,6 +34,7 @@ impl Nodes {
         mut stop: Stop,
     ) -> Result<bool, Failed> {
         let Nodes { system, described, connector, machines, cluster } = self;
+        trial.servers = Some(Servers::new(&**connector, described.clone(), Some(cluster.clone())));
         let Trial { workload, plan, setup, sql, undo, folder, .. } = trial;
         if let Some(system) = described {
             cluster.define_faults(
@@ -95,5 +97,15 @@ impl Nodes {
             lines
         });
         stopped.iter().for_each(|line| setup.line(line));
+        if let Some(described) = self.described.as_deref().filter(|_| completed) {
+            let checked = world.block_on_interruptible(async |interrupted| {
+                tokio::select! {
+                    checked = audit::check_data(described, plan, folder) => checked,
+                    () = interrupted => Ok(()),
+                }
+            });
+            // The verdict is `unknown` without the results.
+            checked.unwrap_or_else(|why| setup.line(&why));
+        }
     }
 }

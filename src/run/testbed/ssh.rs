@@ -101,6 +101,10 @@ impl RunningTestbed for Ssh {
                 failures.extend(errors.iter().map(|error| format!("cannot collect the journal of {error}")));
             }
             failures.extend(hosts.collect(&**system, &trial.plan.instances(), &logs).await);
+            for (instance, paths) in self.nodes.iter().flat_map(|nodes| nodes.cluster.assertion_files()) {
+                let to = logs.join(instance.as_str());
+                failures.extend(hosts.fetch_existing(instance, paths, to).await);
+            }
             failures.extend(self.earlier_logs.iter().flat_map(|earlier| earlier.finish()));
             failures.iter().for_each(|line| setup.line(line));
             CollectedLogs::write(trial.folder, failures);
@@ -177,7 +181,7 @@ impl Ssh {
                 Box::pin(async move { hosts.fetch_existing(node, paths, to).await })
             });
         let cluster = cluster.map_err(Failed::Setup)?.with_earlier_logs(self.earlier_logs.clone());
-        let cluster = Rc::new(cluster.with_proxy(trial.proxy.clone()));
+        let cluster = Rc::new(cluster.with_proxy(trial.proxy.clone()).on_hosts(described.clone()));
         let nodes = self.nodes.insert(Nodes {
             system,
             described: Some(described),

@@ -1,5 +1,6 @@
 //! What the trials of a campaign found and reached, taken together.
 
+use super::Found;
 use super::{Ending, Row, Rows, UNNAMED};
 use crate::check::crash_points;
 use elenchus_checkers::recovery;
@@ -12,21 +13,27 @@ impl Row {
         match self.found.first() {
             None => end,
             Some(found) if self.end != Ending::Invalid => format!("{end}: {}", found.checker),
-            Some(found) if self.has_node_down && found.checker == recovery::NAME => {
-                "recovery/node-down".into()
-            }
-            Some(found) if found.class == UNNAMED => found.checker.clone(),
-            Some(found) => format!("{}/{}", found.checker, found.class),
+            Some(found) => self.signature_of(found),
+        }
+    }
+
+    fn signature_of(&self, found: &Found) -> String {
+        match &found.signature {
+            Some(signature) => signature.clone(),
+            // The results of earlier releases have no fingerprints.
+            None if self.has_node_down && found.checker == recovery::NAME => "recovery/node-down".into(),
+            None if found.class == UNNAMED => found.checker.clone(),
+            None => format!("{}/{}", found.checker, found.class),
         }
     }
 
     /// The signature and the reason of each separate violation. Most trials have one.
     pub(crate) fn findings(&self) -> BTreeMap<String, &str> {
-        let separate = self
-            .found
-            .iter()
-            .filter_map(|it| Some((format!("{}/{}", it.checker, it.class), it.why.as_deref()?)));
-        [(self.signature(), &*self.why)].into_iter().chain(separate).collect()
+        let separate = self.found.iter().filter_map(|it| Some((self.signature_of(it), it.why.as_deref()?)));
+        // A crash must not hide what a later checker has found.
+        let other = self.found.iter().find(|it| it.why.is_none() && self.end == Ending::Invalid);
+        let whole = [self.signature()].into_iter().chain(other.map(|it| self.signature_of(it)));
+        whole.map(|signature| (signature, &*self.why)).chain(separate).collect()
     }
 }
 
@@ -59,6 +66,34 @@ pub(crate) fn reached(rows: &Rows) -> Vec<String> {
     let scenarios = ["trials that each scenario hit", "scenarios that ran but never hit"];
     let events = ["trials that reached each log event", "log events never reached"];
     let points = crash_points::coverage(rows.values().flat_map(|row| &row.crash_points));
-    [Vec::from_iter(points), lines(|row| &row.scenarios, scenarios), lines(|row| &row.events, events)]
-        .concat()
+    [
+        Vec::from_iter(points),
+        lines(|row| &row.scenarios, scenarios),
+        lines(|row| &row.events, events),
+        accepted(rows),
+        never_audited(rows),
+    ]
+    .concat()
+}
+
+/// A line for each known finding that occurred.
+fn accepted(rows: &Rows) -> Vec<String> {
+    let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
+    rows.values()
+        .flat_map(|row| &row.accepted)
+        .for_each(|signature| *counts.entry(signature).or_default() += 1);
+    counts
+        .iter()
+        .map(|(signature, count)| format!("accepted: {signature} in {count} of {} trials", rows.len()))
+        .collect()
+}
+
+/// A line for each check of the audit that every trial has skipped.
+fn never_audited(rows: &Rows) -> Vec<String> {
+    let mut checks: BTreeMap<&str, Option<&str>> = BTreeMap::new();
+    for (checker, skipped) in rows.values().flat_map(|row| &row.audited) {
+        let reason = checks.entry(checker).or_insert(skipped.as_deref());
+        *reason = reason.filter(|_| skipped.is_some());
+    }
+    checks.into_iter().filter_map(|(checker, why)| Some(format!("skipped: {checker}: {}", why?))).collect()
 }

@@ -98,8 +98,13 @@ impl From<Ending> for Status {
 
 fn entry(head: &Head, row: &Row) -> Entry {
     let anomalies = row.found.iter().filter(|_| row.end == Ending::Invalid);
-    let classes =
-        anomalies.map(|found| if found.class == super::UNNAMED { &found.checker } else { &found.class });
+    let classes = anomalies.map(|found| {
+        found.signature.as_ref().unwrap_or(if found.class == super::UNNAMED {
+            &found.checker
+        } else {
+            &found.class
+        })
+    });
     let kinds = row.nemesis.split('+').filter(|kind| !["none", "swarm"].contains(kind));
     Entry {
         name: head.name.clone(),

@@ -14,6 +14,8 @@ pub struct TestCase {
     pub end: Ending,
     /// The reasons of the verdicts.
     pub why: String,
+    /// The signatures of its violations.
+    pub signatures: Vec<String>,
     /// A note on a valid trial, such as a node that crashed.
     pub remark: String,
     /// How long it took, in seconds.
@@ -31,6 +33,7 @@ impl TestCase {
             end: row.end,
             why: format!("{why}; run it again: {}", secrets.hide_in_command(&row.again)),
             remark: why,
+            signatures: row.findings().into_keys().collect(),
             seconds: row.ms as f64 / 1e3,
         }
     }
@@ -38,7 +41,15 @@ impl TestCase {
     /// The error of a campaign that stopped before all its trials had run.
     pub fn unfinished(campaign: &str, seed: u64, why: &str) -> TestCase {
         let (name, why) = (campaign.to_owned(), why.to_owned());
-        TestCase { name, seed, end: Ending::Broken, why, remark: String::new(), seconds: 0.0 }
+        TestCase {
+            name,
+            seed,
+            end: Ending::Broken,
+            why,
+            signatures: Vec::new(),
+            remark: String::new(),
+            seconds: 0.0,
+        }
     }
 }
 
@@ -68,7 +79,10 @@ pub fn render(cases: &[TestCase]) -> String {
                 writeln!(xml, "><system-out>{remark}</system-out></testcase>")
             }
             // Some CI systems show the attribute, others the text.
-            Ending::Invalid => writeln!(xml, "><failure message=\"{why}\">{why}</failure></testcase>"),
+            Ending::Invalid => {
+                let signatures = escaped(&case.signatures.join(" "));
+                writeln!(xml, "><failure message=\"{why}\" type=\"{signatures}\">{why}</failure></testcase>")
+            }
             _ => writeln!(xml, "><error message=\"{why}\">{why}</error></testcase>"),
         };
     }
@@ -105,13 +119,17 @@ mod tests {
             why: "\"x\" & y".into(),
             remark: String::new(),
             seconds: 1.5,
+            signatures: vec!["set/lost".into()],
         };
         let crashed = TestCase { remark: "n2 ended".into(), ..case(Ending::Valid) };
         assert!(render(&[crashed]).contains("><system-out>n2 ended</system-out></testcase>"));
         let xml = render(&[case(Ending::Valid), case(Ending::Invalid), case(Ending::Unknown)]);
         assert!(xml.contains("tests=\"3\" failures=\"1\" errors=\"1\""), "{xml}");
         let why = "&quot;x&quot; &amp; y";
-        assert!(xml.contains(&format!("<failure message=\"{why}\">{why}</failure>")), "{xml}");
+        assert!(
+            xml.contains(&format!("<failure message=\"{why}\" type=\"set/lost\">{why}</failure>")),
+            "{xml}"
+        );
         assert!(xml.contains("a&lt;b") && !xml.contains("a<b"), "{xml}");
     }
 }

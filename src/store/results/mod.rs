@@ -199,6 +199,15 @@ pub struct Row {
     /// Whether a node did not answer in the end because it had exited.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_node_down: bool,
+    /// Whether its warning is about a crash or a failed assertion, so that it is not shown as valid.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_caveat: bool,
+    /// The signatures of the violations that the campaign accepts.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub accepted: Vec<String>,
+    /// The audit's checks, each with the reason if it was skipped.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub audited: BTreeMap<String, Option<String>>,
     /// Whether its warning is about a stall.
     #[serde(skip)]
     pub has_stall: bool,
@@ -221,6 +230,7 @@ impl Row {
             class: class.into(),
             first_ns: None,
             why: None,
+            signature: None,
         });
         let text = r#"{"trial": 0, "workload": "set", "nemesis": "none", "seed": 1, "end": "valid",
             "operations": 1, "ok": 1, "ms": 1, "again": ""}"#;
@@ -252,6 +262,9 @@ pub struct Found {
     /// Its sentence, if its checker found several with separate causes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub why: Option<String>,
+    /// Its signature, unless that is its checker and its class.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub signature: Option<String>,
 }
 
 /// Results that cannot be read, or that belong to another campaign.

@@ -5,6 +5,7 @@ use super::Node;
 use elenchus_core::client::{Request, Response};
 use elenchus_core::outcome::{Cause, Failure, Outcome};
 use elenchus_core::plain::{parse_json, to_json};
+use elenchus_core::process::NodeId;
 use elenchus_core::process::Process;
 use elenchus_core::value::Value;
 use elenchus_core::watch::{Change, End, Seen};
@@ -137,6 +138,19 @@ fn response(ok: &Json, request: &Request) -> Option<Response> {
         Request::Watch { .. } => Response::Seen(seen(ok)?),
         _ => Response::Done,
     })
+}
+
+/// The node that an answer names as its source. A driver often knows only the address of its `own` node.
+pub(crate) fn answered_by(line: &str, own: &Node) -> Option<NodeId> {
+    const FIELD: &str = "answered_by";
+    // Most clients never say it, and their answers need not be parsed twice.
+    if !line.contains(FIELD) {
+        return None;
+    }
+    let answer: Json = serde_json::from_str(line).ok()?;
+    let name = text(answer.get(FIELD).filter(|name| !name.is_null())?);
+    let is_own = name == own.ip || own.addresses.values().any(|address| *address == name);
+    Some(NodeId::new(if is_own { &own.name } else { &name }))
 }
 
 /// Parses an answer, which must have this id.

@@ -46,6 +46,9 @@ pub(crate) struct HttpOptions {
     /// Appends text to the value of a key; without it, a get and a cas are used.
     #[serde(default)]
     pub append: Option<Operation>,
+    /// Reads a key from the node's own copy.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub peek: Option<Operation>,
 }
 
 /// The request of an operation, and the meaning of its answers.
@@ -131,7 +134,8 @@ pub(super) struct Templates {
 impl ClientOptions for HttpOptions {
     fn capabilities(&self) -> Vec<Capability> {
         let kv = self.get.is_some() && self.put.is_some() && self.cas.is_some();
-        if kv { vec![Capability::Kv, Capability::Append] } else { Vec::new() }
+        let peek = self.peek.as_ref().map(|_| Capability::Peek);
+        if kv { [Capability::Kv, Capability::Append].into_iter().chain(peek).collect() } else { Vec::new() }
     }
 
     fn check(&self) -> Result<(), InvalidDescription> {
@@ -188,6 +192,7 @@ impl HttpOptions {
             ("cas", &self.cas),
             ("delete", &self.delete),
             ("append", &self.append),
+            ("peek", &self.peek),
         ];
         all.into_iter().filter_map(|(name, exchange)| Some((name, exchange.as_ref()?)))
     }
@@ -318,9 +323,9 @@ impl Operation {
         let of_both = [("value", self.value.is_some()), ("base64", self.base64)];
         let unused = |key: &'static str, where_: &str| Err((key, format!("applies to {where_} only")));
         match (operation, first(&of_get), first(&of_cas), first(&of_both)) {
-            ("get", _, Some(key), _) => unused(key, "cas"),
+            ("get" | "peek", _, Some(key), _) => unused(key, "cas"),
             ("cas", Some(key), _, _) => unused(key, "get"),
-            ("get" | "cas", ..) | (_, None, None, None) => Ok(()),
+            ("get" | "peek" | "cas", ..) | (_, None, None, None) => Ok(()),
             (_, Some(key), _, _) => unused(key, "get"),
             (_, _, Some(key), _) => unused(key, "cas"),
             (_, _, _, Some(key)) => unused(key, "get and cas"),

@@ -121,6 +121,10 @@ impl Client for HttpClient {
         Box::pin(async move {
             match request {
                 Request::Get { key } => self.read(key).await.map(|(value, _)| Response::Value(value)),
+                Request::Peek { key } => {
+                    let Some(peek) = self.description.peek.clone() else { return not_described("peek") };
+                    self.read_by(peek, key).await.map(|(value, _)| Response::Value(value))
+                }
                 Request::Put { key, value } => {
                     let put = self.description.put.clone();
                     self.write(put, "put", &[(Variable::Key, &Value::str(key)), (Variable::Value, value)])
@@ -150,6 +154,10 @@ impl HttpClient {
     /// Reads the value of a key and its version. A read that failed is `fail`, whatever the reason.
     async fn read(&mut self, key: &str) -> Outcome<(Value, Option<String>)> {
         let Some(get) = self.description.get.clone() else { return not_described("get") };
+        self.read_by(get, key).await
+    }
+
+    async fn read_by(&mut self, get: Operation, key: &str) -> Outcome<(Value, Option<String>)> {
         let reply = match self.exchange(&get, &[(Variable::Key, &Value::str(key))]).await {
             Ok(reply) => reply,
             Err(RequestError::Unsent(why) | RequestError::Doubt(why)) => return Outcome::not_done(why),

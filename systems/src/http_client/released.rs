@@ -23,7 +23,7 @@ frozen! {
         delete: Option<Exchange>,
         append: Option<Exchange>
     }
-    added {}
+    added { peek: None }
 }
 
 frozen! {

@@ -18,7 +18,7 @@ use std::time::Duration;
 
 /// The keys of a plan that are not those of the original, on purpose.
 const REPLACED: &str = "name again build seed server time-limit leave-running nemesis nemesis-named \
-    nemesis-options nemesis-interval drawn schedule scenarios command-faults";
+    nemesis-options nemesis-interval drawn schedule scenarios command-faults audit";
 
 /// The settings that a candidate replaces, and those that have already had their effect on the plan's `cluster`.
 const REMOVED: &str = "seed test-count time-limit leave-running nemesis nemesis-interval schedule scenario \
@@ -51,6 +51,7 @@ impl<'a> Template<'a> {
         }
         let mut reversed = with(old_stores::required_keys(registry, plan, resolved));
         reversed.keys.extend(old_stores::optional_keys(&comparable(plan), &reversed.planned(registry)?));
+        reversed.keys.extend(audit_keys(plan));
         reversed.compared(registry)
     }
 
@@ -122,10 +123,23 @@ fn edited_settings(
     let mut keys: Map<String, Value> = toml::from_slice(&text).ok()?;
     keys.retain(|key, _| !REMOVED.split(' ').any(|it| it == key));
     keys.extend(resolved.clone());
+    keys.extend(audit_keys(plan));
     // Scenarios change these defaults.
     keys.insert("rto-min".into(), json!(plan.rto_min));
     keys.insert("retry-reads".into(), json!(plan.retry_reads));
     Some(keys.into_iter().filter(|(_, value)| *value != json!([])).collect())
+}
+
+/// The keys that give a candidate the trial's audit. By default, its fewer faults would decide what is restarted.
+fn audit_keys(plan: &TrialSpec) -> Vec<(String, Value)> {
+    let Some(audit) = &plan.audit else { return Vec::new() };
+    let restart = if audit.restart.is_empty() { json!(["none"]) } else { json!(audit.restart) };
+    let keys = [
+        ("audit", json!(true), audit.strict),
+        ("final-restart", restart, plan.requires_audit() || !audit.restart.is_empty()),
+        ("accept", json!(plan.accept), !plan.accept.is_empty()),
+    ];
+    keys.into_iter().filter(|(.., is_needed)| *is_needed).map(|(key, value, _)| (key.into(), value)).collect()
 }
 
 /// The keys that only the plan has in full: with their secrets, and with the paths and users that were found.
@@ -135,7 +149,9 @@ fn resolved_keys(plan: &TrialSpec, out: &Path) -> Result<Map<String, Value>, Str
     let workload = plan.custom_workload.as_ref().map(|spec| custom_workload(spec, out)).transpose()?;
     let mut cluster = json!(plan.cluster);
     if let Value::Object(keys) = &mut cluster {
-        keys.retain(|key, value| key != "campaign" && ![json!([]), json!({})].contains(value));
+        keys.retain(|key, value| {
+            key == "audit" || key != "campaign" && ![json!([]), json!({})].contains(value)
+        });
     }
     let checkers = plan
         .checkers

@@ -2,6 +2,7 @@
 
 use super::candidate::Candidate;
 use crate::check::verdicts::Verdicts;
+use crate::check::{audit, signature};
 use crate::files::{self, file};
 use crate::plan::TrialSpec;
 use crate::plan::script::ViolationKind;
@@ -25,6 +26,8 @@ pub(crate) struct Original {
     pub violation: ViolationKind,
     /// Whether only the same class counts as the same violation.
     keeps_class: bool,
+    /// The signature that a run must have, if the class has many causes.
+    signature: Option<String>,
     /// The faults that it injected, at their real times.
     pub whole: Candidate,
     /// When the violation was first visible; the time limit if only the final checks show it.
@@ -34,9 +37,13 @@ pub(crate) struct Original {
 impl Original {
     /// Reads the trial of this plan. `keep` selects the violation, as `CHECKER` or `CHECKER/CLASS`.
     pub fn read(plan: TrialSpec, directory: &Path, keep: Option<&str>) -> Result<Original, String> {
-        let verdicts: Verdicts = files::read_json(&directory.join(file::VERDICTS))
+        let mut verdicts: Verdicts = files::read_json(&directory.join(file::VERDICTS))
             .map_err(|e| format!("{e}; check the trial first, with `elenchus check`"))?;
-        let violation = from_trial::violation(&verdicts, keep)?;
+        if plan.audit.is_none() {
+            // An earlier release did not record why a node was down.
+            audit::review(directory, &plan, plan.check_timeout.0, &mut verdicts.verdicts);
+        }
+        let (violation, signature) = from_trial::violation(&verdicts, keep)?;
         let path = directory.join(file::HISTORY);
         let history = files::read_history(&path).map_err(|e| format!("{}: {e}", path.display()))?.history;
         let limit_ms = plan.time_limit.0.as_millis() as u64;
@@ -65,11 +72,25 @@ impl Original {
         });
         // This checker's classes describe one violation: a lost write is a stale read, or a value that reappears.
         let keeps_class = keep.map_or(violation.checker != "linearizability", |keep| keep.contains('/'));
-        Ok(Original { whole: Candidate::new(limit_ms, faults), plan, violation, keeps_class, seen_ms })
+        Ok(Original {
+            whole: Candidate::new(limit_ms, faults),
+            plan,
+            violation,
+            keeps_class,
+            signature,
+            seen_ms,
+        })
     }
 
-    /// Whether this verdict has a violation of the same checker and, if that matters, class.
+    /// Whether this verdict has the same signature, or else a violation of the same checker and, if that matters, class.
     pub(super) fn is_reproduced_by(&self, verdict: &Verdict) -> bool {
+        if let Some(signature) = &self.signature {
+            return signature::of(verdict).contains(signature);
+        }
+        // A node that has exited is not the cluster that hung.
+        if verdict.figures.contains_key(audit::down_nodes::FIGURE) {
+            return false;
+        }
         let ViolationKind { checker, class } = &self.violation;
         let has_class = verdict.class.as_deref().unwrap_or_default() == class
             || verdict.anomalies.iter().any(|anomaly| anomaly.class == *class);
@@ -82,7 +103,9 @@ impl Original {
 impl fmt::Display for Original {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let ViolationKind { checker, class } = &self.violation;
-        if class.is_empty() || !self.keeps_class {
+        if let Some(signature) = &self.signature {
+            f.write_str(signature)
+        } else if class.is_empty() || !self.keeps_class {
             f.write_str(checker)
         } else {
             write!(f, "{checker}/{class}")

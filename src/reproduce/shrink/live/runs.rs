@@ -4,6 +4,7 @@ use super::campaign::Template;
 use super::candidate::Candidate;
 use super::original::Original;
 use crate::check::judge::Judge;
+use crate::check::signature;
 use crate::check::verdicts::Verdicts;
 use crate::files::lock::Running;
 use crate::files::{self, Store, file};
@@ -291,10 +292,8 @@ impl<'a> Runs<'a> {
         if let Some(own) = own.filter(|own| own.validity == Validity::Unknown) {
             return (Outcome::Unknown, format!("unknown: {}", own.why));
         }
-        let other = verdicts
-            .iter()
-            .find(|verdict| verdict.validity == Validity::Invalid)
-            .map(|other| format!(" (another violation: {})", other.class.as_ref().unwrap_or(&other.checker)));
+        let other =
+            signature::of_trial(verdicts).first().map(|other| format!(" (another violation: {other})"));
         (Outcome::NotReproduced, format!("not reproduced{}", other.unwrap_or_default()))
     }
 }

@@ -16,6 +16,9 @@ use tokio::time::Instant;
 /// How long the notice of an exit may arrive after an error that the exit has caused.
 const EXIT_NOTICE_WAIT: Duration = Duration::from_millis(500);
 
+/// How long a host may take to report the size of a node's output.
+pub(in crate::run) const REMOTE_SIZE_LIMIT: Duration = Duration::from_secs(2);
+
 impl LiveCluster {
     /// Notices the instances that end by themselves from now on, and restarts those whose settings ask
     /// for that. It must be called in a `LocalSet`, before the first start.
@@ -31,12 +34,37 @@ impl LiveCluster {
                 log::info!("{node} {status}");
                 cluster.outdate_output(&node);
                 cluster.dead.borrow_mut().insert(node.clone(), status.clone());
-                if cluster.is_restarted(&node) {
-                    tokio::task::spawn_local(cluster.clone().restart(node.clone()));
+                let uptime = cluster.processes.ended(&node);
+                let recorded = cluster.clone().record_exit(node, status, uptime);
+                if cluster.remote.is_some() && cluster.notes.is_recording() {
+                    tokio::task::spawn_local(recorded);
+                } else {
+                    recorded.await;
                 }
-                cluster.notes.add(watch::exit_note(&node, status, &cluster.log(&node)));
             }
         });
+    }
+
+    async fn record_exit(self: Rc<Self>, instance: NodeId, status: String, uptime: Option<Duration>) {
+        let size = self.output_size(&instance).await;
+        self.notes.add(watch::exit_note(&instance, status, &self.log(&instance), size, uptime));
+        if self.is_restarted(&instance) {
+            tokio::task::spawn_local(self.restart(instance));
+        }
+    }
+
+    /// The size of the instance's output, by which the last lines of each process are found later.
+    async fn output_size(&self, instance: &NodeId) -> Option<u64> {
+        let path = self.log(instance);
+        let Some(system) = &self.remote else { return Some(path.metadata().ok()?.len()) };
+        // A start-up that fails quotes the exits at once.
+        if !self.notes.is_recording() {
+            return None;
+        }
+        let (host, directory) = system.machine(instance);
+        let count = ["wc", "-c", "--", path.to_str()?].map(str::to_owned);
+        let ran = host.run(&count, directory, REMOTE_SIZE_LIMIT).await.ok()?;
+        String::from_utf8_lossy(&ran.stdout).split_whitespace().next()?.parse().ok()
     }
 
     /// Whether the instance is restarted when it ends by itself.

@@ -2,6 +2,7 @@
 
 use super::{LiveCluster, READY_PAUSE};
 use crate::plan::TrialSpec;
+use elenchus_core::outcome::Cause;
 use elenchus_core::process::NodeId;
 use elenchus_systems::described::description::Ready;
 use std::cell::Cell;
@@ -53,7 +54,13 @@ impl LiveCluster {
         nodes.into_iter().flatten().collect()
     }
 
-    async fn becomes_ready(&self, instance: &NodeId) -> bool {
+    /// Tries the instance's `ready` probe once.
+    pub(in crate::run) async fn probe(&self, instance: &NodeId) -> Result<(), Cause> {
+        self.system.ready(instance).await
+    }
+
+    /// Waits until the instance is ready, or has ended for good.
+    pub(in crate::run) async fn becomes_ready(&self, instance: &NodeId) -> bool {
         while self.died(instance).is_none() || self.is_restarted(instance) {
             // The output of a node on an SSH host is not here.
             let is_printed = |line: &ReadyLine| line.is_in(&self.log(instance)).unwrap_or(true);

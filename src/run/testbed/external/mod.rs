@@ -14,6 +14,7 @@ use super::local::output;
 use super::{NOTHING_LEFT, RunningTestbed, described, listen, ready_or_stopped, runtime};
 use crate::run::Failed;
 use crate::run::any_workload::AnyWorkload;
+use crate::run::audit::Servers;
 use crate::run::commands::CommandFaults;
 use crate::run::context::{Isolation, SetupLog, Trial};
 use crate::run::live::{LiveCluster, LiveWorld};
@@ -54,6 +55,7 @@ impl RunningTestbed for External {
         let logs = self.logs.insert(Collector::new(system.clone(), &trial.plan.nodes, trial.folder));
         trial.record.assumptions = system.assumptions().lines;
         trial.keep_record()?;
+        trial.servers = Some(Servers::new(system.connector(), Some(described.clone()), None));
         let Trial { workload, plan, setup, sql, folder, .. } = trial;
         let connector: Rc<dyn Connector> = Rc::new(SystemConnector(system.clone()));
         let runtime = runtime()?;

@@ -10,9 +10,11 @@
 //! | `images` | the key `image`: programs that run in containers |
 //! | `kubernetes` | `[cluster.kubernetes]`: nodes that are pods |
 //! | `control` | `[cluster.control]`: the commands for faults of an external cluster |
+//! | `audit` | `[cluster.audit]`: how the nodes' state is checked |
 //! | `check`, `check_roles` | find the mistakes that the types of the keys allow |
 //! | `resolve` | what the description takes from outside: files and secrets |
 
+mod audit;
 mod check;
 mod check_roles;
 mod compose;
@@ -29,6 +31,8 @@ mod stages;
 pub use crate::exec::options::Offered;
 #[allow(deprecated)]
 pub use crate::released::{Client, Description, Leader};
+#[doc(hidden)]
+pub use audit::Audit;
 pub use check::InvalidDescription;
 pub use compose::Compose;
 pub use control::{Control, ControlProofs};
@@ -136,6 +140,10 @@ pub struct ClusterDescription {
     /// How members are removed and added, if that is possible.
     #[serde(default)]
     pub membership: Option<Membership>,
+    /// How the nodes' state is checked at the end of a trial.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub audit: Option<Audit>,
     /// The conditions under which the system gives its guarantees, one line each, for the report.
     #[serde(default)]
     pub assumptions: Vec<String>,

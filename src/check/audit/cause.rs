@@ -1,0 +1,176 @@
+//! Reduces what a program printed to the line that matters, and to an identity that is the same in every run.
+
+use super::exits::Status;
+use super::formats::{COMMON_FRAMES, CONSEQUENCES, Layout};
+use super::scan::Report;
+use super::{captured, regex};
+use elenchus_core::process::NodeId;
+use regex_automata::meta::Regex;
+use std::sync::LazyLock;
+
+/// A helper and its caller. With more frames, one bug would have a signature for each path to it.
+const FRAMES: usize = 2;
+/// The crash handler of a C program adds its own frames.
+const C_FRAMES: usize = 6;
+/// The end of a long message is usually data.
+const WORDS_MAX: usize = 24;
+/// How many lines a program may log after the one with its reason to stop.
+const EPILOGUE_LINES: usize = 25;
+
+static COMMON: LazyLock<Regex> = LazyLock::new(|| regex(&[COMMON_FRAMES]));
+static CONSEQUENCE: LazyLock<Regex> = LazyLock::new(|| regex(&[CONSEQUENCES]));
+/// Rust's own messages, which only their line numbers tell apart.
+static GENERIC: LazyLock<Regex> = LazyLock::new(|| {
+    regex(&["^(called `|index out|range |attempt to|assertion `|explicit panic|internal error|not )"])
+});
+static C_FRAME: LazyLock<Regex> =
+    LazyLock::new(|| regex(&[r"\((\w+)\+0x\w+\) ?\[0x\w+\]$", r"^\s*(?:#\d+|@)\s+0x\w+\s+(?:in )?([\w:]+)"]));
+/// A line of a stack trace, or one without words.
+static FILLER: LazyLock<Regex> =
+    LazyLock::new(|| regex(&[r"^\s|^[^a-zA-Z]*$|\[0x\w+\]$|^#\d|^\S+\([^()]*\)$|^Aborted"]));
+static FATAL: LazyLock<Regex> = LazyLock::new(|| {
+    regex(&[concat!(
+        r"\b(FATAL|PANIC|EMER|EMERG|CRIT|CRITICAL|FTL|ASSERTION FAILED)\b|^F\d{4}|^(Caused by: )?(\w+\.)+\w*(Exception|Error)\b",
+        r#"|(?i)(^|^[\d/:.TZ -]+|level\W+|\[)(fatal|panic)\b|\bassert\w*\b.*\bfail"#,
+    )])
+});
+
+/// Why a program failed.
+#[derive(Clone, Debug)]
+pub(super) struct Cause {
+    pub class: &'static str,
+    /// What its fingerprint is made from.
+    pub identity: String,
+    /// The line that matters; empty if there is none.
+    pub quote: String,
+    /// The top frames, or the location.
+    pub place: String,
+    pub is_accident: bool,
+    pub lines: Vec<String>,
+}
+
+impl Cause {
+    /// `None` if the report only follows from something else.
+    pub fn of_report(report: Report, nodes: &[NodeId]) -> Option<Cause> {
+        let Essence { quote, message, place, frames } = Essence::of(&report)?;
+        if CONSEQUENCE.is_match(message) {
+            return None;
+        }
+        // An assertion quotes source code, in which numbers and strings are constant.
+        let is_code = report.format().class == "assertion" && !message.starts_with("Check failed");
+        let message = match is_code {
+            true => message.split(", File: ").next().unwrap_or(message).to_owned(),
+            false => stable(&without_strings(message.split(" [recovered").next().unwrap_or(message)), nodes),
+        };
+        Some(Cause {
+            class: report.format().class,
+            identity: format!("{message}\n{}", frames.join("\n")),
+            quote: quote.into(),
+            place,
+            is_accident: report.format().is_accident,
+            lines: report.lines,
+        })
+    }
+
+    /// The cause of an exit after these `lines`, none of which is a known report.
+    pub fn of_exit(status: Status, lines: Vec<String>, nodes: &[NodeId]) -> Cause {
+        let mut prose = lines.iter().rev().filter(|line| !FILLER.is_match(line));
+        let fatal = prose.clone().take(EPILOGUE_LINES).find(|line| FATAL.is_match(line));
+        // A program says why it exits or aborts. Any other signal comes after an arbitrary line.
+        let last = prose.next().filter(|_| status.is_voluntary());
+        let quote = fatal.or(last).cloned().unwrap_or_default();
+        let frames = lines.iter().filter_map(|line| captured(&C_FRAME, line));
+        let frames = Vec::from_iter(frames.filter(|function| !COMMON.is_match(function)).take(C_FRAMES));
+        Cause {
+            class: if status.is_fatal_signal() { "signal" } else { "exit" },
+            identity: format!("{}\n{}\n{}", status.shell_code(), stable(&quote, nodes), frames.join("\n")),
+            quote,
+            place: frames.first().copied().unwrap_or_default().into(),
+            is_accident: status.is_fatal_signal() && !status.is_voluntary(),
+            lines,
+        }
+    }
+}
+
+pub(super) fn is_fatal(line: &str) -> bool {
+    FATAL.is_match(line)
+}
+
+/// The parts of a report that identify it.
+struct Essence<'r> {
+    quote: &'r str,
+    message: &'r str,
+    place: String,
+    frames: Vec<&'r str>,
+}
+
+impl<'r> Essence<'r> {
+    fn of(report: &'r Report) -> Option<Essence<'r>> {
+        let lines = &report.lines;
+        let function = |line: &'r String| report.function(line).filter(|function| !COMMON.is_match(function));
+        let stacks = lines.split(|line| line.is_empty());
+        let with = |quote: &'r str, message: &'r str, frames: Vec<&'r str>| Essence {
+            quote,
+            message,
+            place: frames.first().copied().unwrap_or_default().into(),
+            frames,
+        };
+        Some(match report.format().layout {
+            Layout::Plain | Layout::Abort | Layout::ClientExit => {
+                let mut tops =
+                    stacks.map(|stack| Vec::from_iter(stack.iter().filter_map(function).take(FRAMES)));
+                with(&lines[0], report.headline(), tops.find(|top| !top.is_empty()).unwrap_or_default())
+            }
+            Layout::Race => {
+                let mut accesses =
+                    Vec::from_iter(stacks.take(2).filter_map(|stack| stack.iter().find_map(function)));
+                accesses.sort_unstable();
+                accesses.dedup();
+                Essence { place: accesses.join(" and "), ..with(&lines[0], report.headline(), accesses) }
+            }
+            Layout::Python | Layout::PythonAtExit => {
+                let ends_stack = |pair: &[String]| pair[0].starts_with(' ') && !pair[1].starts_with(' ');
+                // Of a chain of exceptions, only the last was not caught.
+                let lines =
+                    &lines[lines.iter().rposition(|line| line.starts_with("Traceback ")).unwrap_or(0)..];
+                let end = lines.windows(2).position(ends_stack)? + 1;
+                let frames = lines[..end].iter().rev().filter_map(|line| report.function(line));
+                with(&lines[end], &lines[end], frames.take(FRAMES).collect())
+            }
+            Layout::Rust => {
+                // Before Rust 1.73, the message was in the header.
+                let (message, location) = match report.headline().rsplit_once("', ") {
+                    Some((message, location)) => (message.trim_start_matches('\''), location),
+                    None => (lines.get(1).map_or("", String::as_str), report.headline()),
+                };
+                let with_line = location.rsplit('/').next()?;
+                let frame =
+                    if GENERIC.is_match(message) { with_line } else { with_line.split(':').next()? };
+                Essence { quote: message, message, place: location.into(), frames: vec![frame] }
+            }
+        })
+    }
+}
+
+/// A message without the values that it quotes, unless that is all it has.
+fn without_strings(message: &str) -> String {
+    static STRING: LazyLock<Regex> = LazyLock::new(|| regex(&[r#""[^"]*"|\B'[^']*'"#]));
+    let rest = Vec::from_iter(STRING.split(message).filter_map(|span| message.get(span.range()))).join(" ");
+    if rest.contains(char::is_alphabetic) { rest } else { message.into() }
+}
+
+/// The words of a message, without numbers, addresses, ids, paths, dates and the names of nodes.
+pub(super) fn stable(message: &str, nodes: &[NodeId]) -> String {
+    const CALENDAR: &str =
+        "Mon Tue Wed Thu Fri Sat Sun Jan Feb Mar Apr May Jun Jul Aug Sep Oct Nov Dec AM PM";
+    let is_variable = |word: &str| {
+        word.len() < 2
+            || word.contains(|c: char| c.is_ascii_digit() || c == '/')
+            || word.bytes().all(|byte| byte.is_ascii_hexdigit())
+            || CALENDAR.split(' ').any(|name| name == word)
+            || nodes.iter().any(|node| node.as_str() == word)
+    };
+    let words = message.split(|c: char| !c.is_alphanumeric() && !"_-./".contains(c));
+    let words = words.map(|word| word.trim_matches(['.', '-'])).filter(|word| !is_variable(word));
+    Vec::from_iter(words.take(WORDS_MAX)).join(" ")
+}

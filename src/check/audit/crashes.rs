@@ -1,0 +1,168 @@
+//! The verdict `crashes`: one finding for each cause of an exit, a panic or a race.
+
+use super::failures::{Failure, Failures};
+use super::{Trial, skipped, summary};
+use crate::check::signature::{self, Finding, NOT_SEARCHED};
+use crate::plan::{Testbed, TrialSpec};
+use crate::settings::OnCrash;
+use elenchus_core::figure;
+use elenchus_core::sorting::OrderBy;
+use elenchus_core::verdict::{Validity, Verdict};
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+
+pub(super) const CHECKER: &str = "crashes";
+/// The class of every failure with an exit.
+const EXIT_CLASS: &str = "node-crashed";
+
+impl Failure<'_> {
+    /// What it means for the trial.
+    pub(super) fn validity(&self, plan: &TrialSpec) -> Validity {
+        let Some(audit) = &plan.audit else { return Validity::Valid };
+        match self.exit {
+            Some(_) if plan.on_crash == OnCrash::Fail => Validity::Invalid,
+            _ if self.excuse.is_some() || !audit.strict => Validity::Valid,
+            Some(_) if !audit.strict_exits => Validity::Valid,
+            Some(exit) if exit.status.is_from_outside() => Validity::Unknown,
+            _ => Validity::Invalid,
+        }
+    }
+
+    /// Its message and its top frame, as far as it has them.
+    pub(super) fn evidence(&self, trial: &Trial<'_>) -> String {
+        let quote = Some(&self.cause.quote)
+            .filter(|it| !it.is_empty())
+            .map(|it| format!(" with the message {}", trial.quoted(it)));
+        let place = Some(&self.cause.place).filter(|it| !it.is_empty()).map(|it| format!(" in {it}"));
+        quote.into_iter().chain(place).collect()
+    }
+
+    fn sentence(&self, trial: &Trial<'_>) -> String {
+        let Failure { instance, cause, source, .. } = self;
+        let Some(exit) = self.exit else {
+            let who = if self.is_client { "a client of " } else { "" };
+            let place = if cause.place.is_empty() { String::new() } else { format!(" in {}", cause.place) };
+            return format!("{who}{instance} reported {}{place} ({source})", trial.quoted(&cause.quote));
+        };
+        let when = if exit.during_startup {
+            "during startup".into()
+        } else {
+            format!("after {:.1} s", exit.time.as_secs_f64())
+        };
+        let is_expected = self.excuse.is_some() && self.validity(trial.plan) == Validity::Valid;
+        let manner = if is_expected { "" } else { " unexpectedly" };
+        let restarted = if exit.was_restarted { " and was restarted" } else { "" };
+        let faults = match &exit.faults[..] {
+            _ if is_expected => String::new(),
+            [] if exit.follows_final_restart => ", when the audit had started it again".into(),
+            [] => ", while no fault was active on it".into(),
+            faults => format!(", while `{}` was active on it", faults.join("`, `")),
+        };
+        format!("{instance} exited{manner} {when} ({}){}{restarted}{faults}", exit.how, self.evidence(trial))
+    }
+}
+
+/// The failures with one signature.
+struct Group<'f> {
+    signature: String,
+    validity: Validity,
+    /// The worst first.
+    failures: Vec<&'f Failure<'f>>,
+}
+
+impl<'f> Group<'f> {
+    fn all(failures: &'f [Failure<'f>], plan: &TrialSpec) -> Vec<Group<'f>> {
+        let mut sorted = Vec::from_iter(failures);
+        sorted.order_by_key(|failure| (Reverse(failure.validity(plan)), failure.excuse.is_some()));
+        let mut groups: Vec<Group<'f>> = Vec::new();
+        for failure in sorted {
+            let signature = failure.signature();
+            match groups.iter_mut().find(|group| group.signature == signature) {
+                Some(group) => group.failures.push(failure),
+                None => groups.push(Group {
+                    signature,
+                    validity: failure.validity(plan),
+                    failures: vec![failure],
+                }),
+            }
+        }
+        groups
+    }
+
+    fn sentence(&self, trial: &Trial<'_>) -> String {
+        let first = self.failures[0];
+        let mut sentence = first.sentence(trial);
+        match (self.validity, &first.excuse) {
+            (Validity::Valid, Some(excuse)) => sentence += &format!(", which is expected {excuse}"),
+            (Validity::Unknown, _) => {
+                sentence += "; another process or the OOM killer may have sent that signal"
+            }
+            _ => {}
+        }
+        let count: usize = self.failures.iter().map(|failure| failure.count).sum();
+        if count > 1 {
+            let instances =
+                BTreeSet::from_iter(self.failures.iter().map(|failure| failure.instance.as_str()));
+            sentence += &format!(" ({count} times, on {})", Vec::from_iter(instances).join(", "));
+        }
+        sentence
+    }
+
+    fn finding(&self, trial: &Trial<'_>) -> Finding {
+        let first = self.failures[0];
+        let class = if first.exit.is_some() { EXIT_CLASS } else { first.cause.class };
+        Finding { signature: self.signature.clone(), class: class.into(), sentence: self.sentence(trial) }
+    }
+}
+
+/// `None` if nothing failed, and the campaign did not ask.
+pub(super) fn verdict(trial: &Trial<'_>, failures: &Failures<'_>) -> Option<Verdict> {
+    let is_strict = trial.plan.has_strict_audit();
+    let groups = Group::all(&failures.all, trial.plan);
+    let mut doubts = Vec::from_iter(
+        failures.gaps.iter().filter(|_| is_strict).map(|gap| format!("not all logs were searched: {gap}")),
+    );
+    if groups.is_empty() && doubts.is_empty() {
+        return is_strict.then(|| clean(trial, failures.lines));
+    }
+    let with = |validity| groups.iter().filter(move |group| group.validity == validity);
+    let sentences = |validity| with(validity).map(|group| group.sentence(trial));
+    doubts.extend(sentences(Validity::Unknown));
+    let mut why = summary(&Vec::from_iter(
+        sentences(Validity::Invalid).chain(doubts.clone()).chain(sentences(Validity::Valid)),
+    ));
+    let is_unexcused = with(Validity::Valid).any(|group| group.failures[0].excuse.is_none());
+    if is_unexcused && !is_strict {
+        why += "; with `audit = true`, this is a violation";
+    }
+    let traces = groups.iter().map(|group| {
+        let Failure { source, cause, .. } = group.failures[0];
+        trial.trace(&group.signature, source, &cause.lines)
+    });
+    let validity = if doubts.is_empty() { Validity::Valid } else { Validity::Unknown };
+    let mut verdict = Verdict::new(CHECKER, validity, why)
+        .with(figure::CRASHES, trial.crashes.clone())
+        .with(figure::TRACES, traces.collect())
+        .with(NOT_SEARCHED, doubts)
+        .with(super::EXPECTED, !is_unexcused);
+    if let [only] = Vec::from_iter(with(Validity::Invalid))[..]
+        && let Some(exit) = only.failures[0].exit
+    {
+        verdict = verdict.with(figure::FIRST_NS, exit.time.0);
+    }
+    Some(signature::with_findings(
+        verdict,
+        with(Validity::Invalid).map(|group| group.finding(trial)).collect(),
+    ))
+}
+
+fn clean(trial: &Trial<'_>, lines: u64) -> Verdict {
+    let logs = format!("the logs report no panic, race or failed assertion (lines: {lines})");
+    if trial.plan.testbed() != Testbed::External {
+        Verdict::new(CHECKER, Validity::Valid, format!("no node exited during the trial, and {logs}"))
+    } else if trial.logs.files.iter().any(|log| log.is_of(&log.instance)) {
+        Verdict::new(CHECKER, Validity::Valid, logs)
+    } else {
+        skipped(CHECKER, "not checked: list the log files of an external cluster in `cluster.logs`")
+    }
+}

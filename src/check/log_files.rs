@@ -1,0 +1,82 @@
+//! Lists the logs in a trial's directory.
+
+use crate::files::{CollectedLogs, file, read_json};
+use elenchus_core::process::NodeId;
+use elenchus_host::logs::CLIENT_LOG;
+use elenchus_systems::antithesis;
+use std::io;
+use std::path::{Path, PathBuf};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum LogKind {
+    /// The standard output and error of all processes of an instance.
+    Output,
+    /// A file of `cluster.logs`.
+    Listed,
+    /// The standard error of its client programs.
+    Client,
+    /// The output of an Antithesis SDK.
+    Assertions,
+}
+
+pub(super) struct LogFile {
+    pub instance: NodeId,
+    pub kind: LogKind,
+    /// Relative to the trial's directory.
+    pub path: PathBuf,
+}
+
+pub(super) struct LogFiles {
+    /// In the same order on every machine.
+    pub files: Vec<LogFile>,
+    /// Why some are missing.
+    pub gaps: Vec<String>,
+}
+
+impl LogFiles {
+    pub fn of(folder: &Path, instances: &[NodeId]) -> LogFiles {
+        let gaps = match read_json::<CollectedLogs>(&CollectedLogs::path(folder)) {
+            Ok(collected) => collected.failures,
+            Err(error) => vec![format!("the logs were not collected: {error}")],
+        };
+        let mut logs = LogFiles { files: Vec::new(), gaps };
+        instances.iter().for_each(|instance| logs.add(folder, instance));
+        logs
+    }
+
+    fn add(&mut self, folder: &Path, instance: &NodeId) {
+        let directory = Path::new(file::LOGS).join(instance.as_str());
+        let mut pending = vec![directory.clone()];
+        while let Some(path) = pending.pop() {
+            if folder.join(&path).symlink_metadata().is_ok_and(|data| data.is_dir()) {
+                match entries(folder, &path) {
+                    Ok(entries) => pending.extend(entries.into_iter().rev()),
+                    Err(error) => self.gaps.push(format!("{}: {error}", path.display())),
+                }
+                continue;
+            }
+            let kind = match &path {
+                path if *path == directory.join("output.log") => LogKind::Output,
+                path if *path == directory.join(CLIENT_LOG) => LogKind::Client,
+                path if antithesis::is_output(path) => LogKind::Assertions,
+                _ => LogKind::Listed,
+            };
+            self.files.push(LogFile { instance: instance.clone(), kind, path });
+        }
+    }
+}
+
+impl LogFile {
+    /// Whether it is text that this instance wrote.
+    pub fn is_of(&self, instance: &NodeId) -> bool {
+        self.instance == *instance && matches!(self.kind, LogKind::Output | LogKind::Listed)
+    }
+}
+
+fn entries(folder: &Path, directory: &Path) -> io::Result<Vec<PathBuf>> {
+    let entries = folder.join(directory).read_dir()?;
+    let mut paths =
+        entries.map(|entry| Ok(directory.join(entry?.file_name()))).collect::<io::Result<Vec<_>>>()?;
+    paths.sort();
+    Ok(paths)
+}

@@ -1,0 +1,44 @@
+//! What the audit at the end of a live trial does (`docs/guides/audit.md`).
+
+use super::TrialSpec;
+use elenchus_core::process::NodeId;
+use elenchus_systems::described::description::Audit;
+use serde::{Deserialize, Serialize};
+
+/// The audit of one trial.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+pub(crate) struct AuditSpec {
+    /// Whether races, panics and failed assertions are violations. Campaigns that predate the audit get warnings.
+    pub strict: bool,
+    /// Whether the same holds for exits without an excuse. Otherwise `on-crash` decides.
+    pub strict_exits: bool,
+    /// Whether replicas must agree. `converges` is also off for workloads whose own reads cannot be compared.
+    pub compare: bool,
+    /// The instances that are restarted.
+    pub restart: Vec<NodeId>,
+}
+
+impl TrialSpec {
+    pub(crate) fn has_strict_audit(&self) -> bool {
+        self.audit.as_ref().is_some_and(|audit| audit.strict)
+    }
+
+    /// Whether the audit may wait for the nodes, and make the trial `unknown` if they do not answer.
+    pub(crate) fn requires_audit(&self) -> bool {
+        self.has_strict_audit() || self.require_recovery
+    }
+
+    /// The table `[cluster.audit]`.
+    pub(crate) fn audit_table(&self) -> Option<&Audit> {
+        self.cluster.as_ref()?.audit.as_ref()
+    }
+
+    /// The instances for which the commands of that table run.
+    pub(crate) fn audited_instances(&self) -> Vec<NodeId> {
+        match self.audit_table().and_then(|table| table.role.as_deref()) {
+            Some(role) => self.instances().into_iter().filter(|it| it.role() == Some(role)).collect(),
+            None => self.client_instances(),
+        }
+    }
+}

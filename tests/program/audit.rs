@@ -1,0 +1,239 @@
+//! The audit: nodes that fail without any client noticing.
+
+use crate::common::live::turn;
+use crate::common::needs::lacks_fuse;
+use crate::common::{Store, events, is_here, text};
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+/// Like a driver that talks only to the leader, this client ignores its node: all share one file. Its argument says
+/// how n2 answers peeks.
+const CLIENT: &str = r#"
+import json, sqlite3, sys
+db = sqlite3.connect(sys.argv[0] + ".db", isolation_level=None)
+db.executescript("PRAGMA synchronous = OFF; CREATE TABLE IF NOT EXISTS kv (k PRIMARY KEY, v)")
+for line in sys.stdin:
+    request = json.loads(line)
+    op, key = request["op"], request.get("key")
+    if op == "open":
+        peeks = sys.argv[1] if request["node"] == "n2" else "own"
+    db.execute("BEGIN IMMEDIATE")
+    (held,) = db.execute("SELECT max(v) FROM kv WHERE k = ?", [key]).fetchone()
+    answer = {"ok": -1 if (op, peeks) == ("peek", "wrong") else held}
+    if op == "cas" and held != request["from"]:
+        answer = {"refused": held}
+    elif op in ("put", "cas", "delete"):
+        db.execute("REPLACE INTO kv VALUES (?, ?)", [key, request.get("to", request.get("value"))])
+    db.execute("COMMIT")
+    print(json.dumps({"id": request["id"], "answered_by": "n1" if peeks == "forwarded" else None, **answer}), flush=True)
+"#;
+
+/// n2 leaves a lock behind, and can never start again.
+const STALE_LOCK: &str =
+    "if [ -e data/lock -a {node} = n2 ]; then echo error: reset; echo stale lock $$; exit 3; fi";
+const KILL: &str = "schedule = [{ at = '300ms', for = '300ms', fault.kill.nodes = 'n2' }]";
+
+/// A campaign whose two nodes run `script` and then sleep. `None` without Python.
+fn campaign(script: &str, peeks: &str, keys: &str) -> Option<Store> {
+    if !is_here("python3") {
+        return None;
+    }
+    let store = Store::new("audit");
+    let campaign = format!(
+        "nodes = 2\nconcurrency = 2\nrate = 100\ntime-limit = '2s'\nnemesis = 'none'\n{keys}\n\
+         cluster.command = ['sh', '-c', '{script}; sleep 0.1; touch data/lock; echo up; exec sleep 600']\n\
+         cluster.ready.log = 'up'\ncluster.client.kind = 'exec'\ncluster.client.capabilities = ['kv', 'peek']\n\
+         cluster.client.command = ['python3', '{{campaign}}/client.py', '{peeks}']\n"
+    );
+    fs::write(store.0.join("client.py"), CLIENT).unwrap();
+    fs::write(store.0.join("c.toml"), campaign).unwrap();
+    Some(store)
+}
+
+#[track_caller]
+fn expect(store: &Store, words: &str, code: i32, parts: &[&str]) -> String {
+    let _turn = turn();
+    let (ended, said) = store.run(words);
+    assert!(
+        ended == Some(code) && parts.iter().all(|part| said.contains(part)),
+        "{words}: {ended:?}\n{said}"
+    );
+    said
+}
+
+fn signature(said: &str) -> &str {
+    said.lines().find_map(|line| line.strip_prefix("signature: ")).expect(said)
+}
+
+#[test]
+fn a_dead_follower_is_a_warning_until_recovery_is_required() {
+    let Some(store) = campaign(STALE_LOCK, "own", KILL) else { return };
+    expect(&store, "test c.toml", 0, &["warning  crashes", "skipped  recovery", "skipped  replicas"]);
+    expect(&store, "test c.toml --audit true --on-crash report", 2, &["unknown  recovery"]);
+    let said = expect(&store, "test c.toml --require-recovery", 1, &["with the message `stale lock"]);
+    assert!(signature(&said).starts_with("recovery/node-down-"), "{said}");
+
+    // Another reason to be down is another failure.
+    let plan = store.0.join("store/latest/plan.json");
+    fs::write(&plan, fs::read_to_string(&plan).unwrap().replace("stale lock", "wrong version")).unwrap();
+    let shrink = "shrink store/latest --keep recovery/node-down --runs 1 --repeat 1";
+    expect(&store, shrink, 2, &["not reproduced (another violation: recovery/node-down-"]);
+}
+
+#[test]
+fn the_final_restart_finds_a_crash_that_has_one_signature_everywhere() {
+    let Some(store) = campaign(STALE_LOCK, "own", "final-restart = ['all']") else { return };
+    let said = expect(&store, "test c.toml --audit true --junit junit.xml", 1, &["INVALID  crashes"]);
+    let signature = signature(&said);
+    for file in ["junit.xml", "store/latest/report/index.html"] {
+        assert!(fs::read_to_string(store.0.join(file)).unwrap().contains(signature), "{file}");
+    }
+    expect(&store, "report store/latest --bundle --output b.tgz", 0, &[]);
+    let issue = Command::new("tar")
+        .args(["-xzOf", "b.tgz", "--wildcards", "*/ISSUE.md"])
+        .current_dir(&store.0)
+        .output();
+    assert!(text(&issue.unwrap().stdout).starts_with(&format!("# register: {signature}")));
+    expect(&store, &format!("shrink store/latest --keep {signature} --runs 1 --repeat 1"), 0, &["in 1 of 1"]);
+
+    let found = format!("{signature} in 1 of 1 trials");
+    expect(&store, "hunt c.toml --budget 1s --seed 1 --store hunt", 1, &[&found, "findings: 1;"]);
+    expect(&store, "merge hunt", 1, &[&found]);
+    expect(
+        &store,
+        &format!("hunt c.toml --budget 1s --seed 1 --accept {signature}"),
+        0,
+        &[&format!("accepted: {found}")],
+    );
+
+    let documented = fs::read_to_string(store.0.join("c.toml")).unwrap()
+        + &format!("audit = true\nabout = {{ expect = 'invalid', anomaly = '{signature}' }}");
+    fs::write(store.0.join("c.toml"), documented).unwrap();
+    expect(&store, "test c.toml --expected", 0, &["as documented"]);
+}
+
+#[test]
+fn healthy_nodes_pass_every_step_and_damaged_data_does_not() {
+    let keys = |check| format!("{KILL}\ncluster.audit = {{ digest = 'echo 7 abc', data-check = '{check}' }}");
+    let Some(store) = campaign("true", "own", &keys("test -e {data}/lock")) else { return };
+    let lines = [
+        "valid  crashes",
+        "valid  replicas",
+        "restarted n2, and repeated",
+        "valid  data-check",
+        "skipped  assertions",
+    ];
+    expect(&store, "test c.toml", 0, &lines);
+    for (check, code, line) in
+        [("echo torn page; false", 1, "`torn page`"), ("python3 missing.py", 2, "did not finish")]
+    {
+        expect(&campaign("true", "own", &keys(check)).unwrap(), "test c.toml", code, &[line]);
+    }
+}
+
+#[test]
+fn the_repeated_reads_find_data_that_the_restart_has_lost() {
+    let forget = r#"[ ! -e data/lock ] || python3 -c "import sqlite3; sqlite3.connect(\"{campaign}/client.py.db\").executescript(\"DELETE FROM kv\")""#;
+    let Some(store) = campaign(forget, "own", "final-restart = ['n1']") else { return };
+    expect(&store, "test c.toml", 1, &["INVALID  linearizability"]);
+}
+
+#[test]
+fn a_disk_error_excuses_the_process_that_got_it_and_not_the_next() {
+    let writer = "echo up; if [ -e broken ]; then echo corrupt log; exit 1; fi; while echo x >> data/log; do sleep 0.1; done";
+    for fault in
+        ["disk = { nodes = 'n2', mode = 'failing' }", "crash-point = { nodes = 'n2', mode.action = 'fail' }"]
+    {
+        for (reaction, code, line) in
+            [("exit 1", 0, "expected after an injected disk error"), ("touch broken", 1, "`corrupt log`")]
+        {
+            let keys = format!("audit = true\nschedule = [{{ at = '300ms', for = '1s', fault.{fault} }}]");
+            let Some(store) = campaign(&format!("{writer}; {reaction}"), "own", &keys) else { return };
+            if lacks_fuse("the audit's disk errors", &store.run("plan c.toml").1) {
+                return;
+            }
+            let said = expect(&store, "test c.toml", code, &[line]);
+            assert_eq!(said.contains("which is expected"), code == 0, "{said}");
+        }
+    }
+}
+
+#[test]
+fn an_answer_of_the_leader_says_nothing_about_a_follower() {
+    let Some(store) = campaign("true", "forwarded", "") else { return };
+    expect(
+        &store,
+        "test c.toml --store .",
+        0,
+        &["skipped  replicas", "n1 answered a peek at n2", "served the clients of n2"],
+    );
+    assert!(events(&store.latest()).iter().any(|event| event["process"] == 1 && event["node"] == "n1"));
+}
+
+#[test]
+fn what_the_audit_would_ignore_is_refused() {
+    for (keys, part) in [
+        ("accept = ['crashes']", "not a signature"),
+        ("final-restart = ['n3']", "no node or role `n3`"),
+        ("audit = false\nfinal-restart = ['all']", "has no audit"),
+        ("cluster.audit.expected-exits = ['.*']", "matches the empty string"),
+        ("cluster.audit.digest = 'hash {port.admin}'", "audit.digest"),
+        ("cluster.audit.role = 'store'", "no node has this role"),
+    ] {
+        let Some(store) = campaign("true", "own", keys) else { return };
+        let (code, said) = store.run("plan c.toml");
+        assert!(code == Some(254) && said.contains(part), "{keys}: {said}");
+    }
+}
+
+#[test]
+#[ignore = "waits 30 s: the gate runs it"]
+fn gate_only_peeks_find_a_follower_with_other_data() {
+    let Some(store) = campaign("true", "wrong", "") else { return };
+    let (code, said) = store.run("test c.toml");
+    assert_eq!((code, signature(&said)), (Some(1), "replicas/diverged-replicas"));
+}
+
+/// Builds `examples/go-service` in a store. `None` without Go.
+fn go_service(flags: &[&str]) -> Option<Store> {
+    if !is_here("go") || !is_here("curl") {
+        return None;
+    }
+    let _turn = turn();
+    let store = Store::new("go-service");
+    let example = Path::new(env!("CARGO_MANIFEST_DIR")).join("examples/go-service");
+    let built = Command::new("go")
+        .args(["build", "-buildvcs=false", "-o"])
+        .arg(&store.0)
+        .args(flags)
+        .env("CGO_ENABLED", "1")
+        .current_dir(&example)
+        .output()
+        .unwrap();
+    assert!(built.status.success(), "{}", text(&built.stderr));
+    fs::copy(example.join("campaign.toml"), store.0.join("c.toml")).unwrap();
+    Some(store)
+}
+
+#[test]
+#[ignore = "builds a Go program: the gate runs it"]
+fn gate_only_the_go_service_passes_unless_it_has_a_defect() {
+    let Some(store) = go_service(&[]) else { return };
+    let test = "test c.toml --nemesis none --final-restart all --time-limit 2s";
+    expect(&store, test, 0, &["same digest", "same value for every key", "events reached: 1 of 1"]);
+    expect(&store, &format!("{test} --variant assertion"), 1, &["signature: assertions/always-"]);
+    expect(
+        &store,
+        &format!("{test} --variant bad-value"),
+        1,
+        &["after the final restart, the replicas have different"],
+    );
+}
+
+#[test]
+#[ignore = "slow: .ci/full runs it"]
+fn full_only_each_variant_of_the_go_service_is_as_documented() {
+    let Some(store) = go_service(&["-race"]) else { return };
+    expect(&store, "test c.toml --expected", 0, &[]);
+}
