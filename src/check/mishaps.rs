@@ -1,6 +1,6 @@
 //! Keeps a system from being blamed for what its testbed lacked: disk space, memory, open files or a host.
 
-use crate::files::logs::Lines;
+use crate::files::logs::{Lines, Pattern};
 use crate::files::{self, file};
 use crate::plan::TrialSpec;
 use crate::run::mishap::Mishap;
@@ -57,11 +57,16 @@ fn reported(folder: &Path, plan: &TrialSpec, history: &History) -> Option<String
     if !spans.iter().any(|span| may_fill_disk(&span.fault)) {
         shortages.extend(DISK_SPACE);
     }
+    // The first letter is a capital in C, but not in Go.
+    let errors = Vec::from_iter(shortages.iter().map(|(error, _)| &error[1..]));
+    let any = Pattern::new(&errors.join("|")).ok()?;
     let search = |who: &str, path: &Path| {
         let mut lines = Lines::open(path).ok()?;
         while let Some(piece) = lines.next_piece().ok()? {
-            let line = piece.text.to_ascii_lowercase();
-            if let Some((error, advice)) = shortages.iter().find(|(error, _)| line.contains(error)) {
+            let Some(end) = any.find(&piece.text) else { continue };
+            if let Some((error, advice)) =
+                shortages.iter().find(|(error, _)| piece.text[..end].ends_with(&error[1..]))
+            {
                 return Some(format!("{who} got the error `{error}` ({advice})"));
             }
         }

@@ -72,6 +72,10 @@ const PYTHON: Format = Format {
 
 const POSTGRES: Format = Format { body: r"^\s|\[0x\w+\]$", ..LINE };
 
+/// Every header has one of these. Searching for them first is many times as fast.
+pub(super) const HINTS: &str = "panic|PANIC|fatal error|runtime error|SIG|DATA RACE|overflowed|Sanitizer|Assertion|\
+    Check failed|TRAP|by signal|xception|Traceback|elenchus: ";
+
 /// If several headers match, the first counts.
 pub(super) const FORMATS: [Format; 24] = [
     Format {

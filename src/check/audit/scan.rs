@@ -1,6 +1,6 @@
 //! Finds the reports of failures in a log, in one pass and in bounded memory.
 
-use super::formats::{FORMATS, Format, Layout};
+use super::formats::{FORMATS, Format, HINTS, Layout};
 use super::{captured, regex};
 use crate::files::logs::{Escapes, Lines};
 use elenchus_core::budget::Budget;
@@ -21,6 +21,7 @@ pub(super) const LINE_CHARS_MAX: usize = 2_000;
 /// What continues a Python traceback after its message.
 const CHAINED: [&str; 2] = ["During handling of the above", "The above exception was"];
 
+static HINT: LazyLock<Regex> = LazyLock::new(|| regex(&[HINTS]));
 static HEADERS: LazyLock<Regex> = LazyLock::new(|| regex(&FORMATS.map(|format| format.header)));
 
 /// A format whose expressions are compiled, which happens when it is first seen.
@@ -35,6 +36,9 @@ struct Compiled {
 impl Compiled {
     fn of_header(line: &str) -> Option<&'static Compiled> {
         static ALL: [OnceLock<Compiled>; FORMATS.len()] = [const { OnceLock::new() }; FORMATS.len()];
+        if !HINT.is_match(line) {
+            return None;
+        }
         let number = HEADERS.search_half(&line.into())?.pattern().as_usize();
         let format = &FORMATS[number];
         let compile = |pattern| regex(&[pattern]);

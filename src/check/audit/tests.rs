@@ -134,6 +134,12 @@ fn each_failure_has_one_signature_in_every_run_and_quotes_its_cause() {
 }
 
 #[test]
+fn every_header_has_a_hint() {
+    let hint = regex(&[formats::HINTS]);
+    formats::FORMATS.iter().for_each(|format| assert!(hint.is_match(format.header), "{}", format.header));
+}
+
+#[test]
 fn logged_values_and_caught_exceptions_are_no_failures() {
     let escaped = json!({ "value": sample("go-panic.1.txt") + &sample("rust-panic.1.txt") + &sample("c-assert.1.txt") });
     let values = "put k = panic: boom\npanic: a stored line\nWARNING: DATA RACE\nfatal error: none\n";
