@@ -72,11 +72,15 @@ impl<'c> Checks<'c> {
     }
 }
 
-/// The message of a panic.
+/// The reason for the verdict of a checker that panicked.
 pub(crate) fn panic_text(panic: &(dyn std::any::Any + Send)) -> String {
+    format!("the checker panicked: {}", panic_message(panic))
+}
+
+pub(crate) fn panic_message(panic: &(dyn std::any::Any + Send)) -> &str {
     let text = panic.downcast_ref::<&str>().copied();
     let text = text.or_else(|| panic.downcast_ref::<String>().map(String::as_str));
-    format!("the checker panicked: {}", text.unwrap_or("without a message"))
+    text.unwrap_or("without a message")
 }
 
 #[cfg(test)]

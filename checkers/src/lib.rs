@@ -1,6 +1,6 @@
 //! Checkers: each one tests a recorded history against one guarantee.
 //!
-//! To check your own code in a test, start with the [`recorder`]. The [`guide`] explains the concepts.
+//! To check your own code in a test, start with [`Rounds`] or the [`recorder`]. The [`guide`] explains the concepts.
 //!
 //! Every checker is a pure function of a history and a budget. None depends on a cluster, nemesis or clock,
 //! so this crate and `elenchus-core` work as a standalone library. A checker must never report a correct
@@ -88,7 +88,7 @@ pub use faults::Faults;
 pub use linearizability::Linearizability;
 pub use perf::Perf;
 pub use progress::Progress;
-pub use recorder::Recorder;
+pub use recorder::{Recorder, Rounds, StepModel};
 pub use recovery::Recovery;
 pub use serde_json::json;
 pub use set_full::SetFull;

@@ -21,7 +21,8 @@ fn drawn(store: &Store, assertion: impl FnOnce() + UnwindSafe) -> PathBuf {
     let page = std::fs::read_to_string(report.join("report/index.html")).expect("a page");
     assert!(shown.lines().count() > 2 && page.contains("<svg"), "{shown}");
     for line in shown.lines().skip(1) {
-        assert!(text(&output.stdout).contains(line), "no `{line}` in\n{}", text(&output.stdout));
+        let (_bar, operation) = line.rsplit_once('|').expect("a timeline");
+        assert!(text(&output.stdout).contains(operation.trim()), "no `{line}` in\n{}", text(&output.stdout));
     }
     history
 }

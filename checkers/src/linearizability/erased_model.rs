@@ -263,22 +263,31 @@ impl<M: Model> KeyOperations for ModelOperations<'_, '_, M> {
 }
 
 /// States by number, without duplicates.
-struct Known<S> {
+pub(super) struct Known<S> {
     states: Vec<S>,
     index: HashIndex,
 }
 
 impl<S: Eq + std::hash::Hash> Known<S> {
-    fn new() -> Known<S> {
+    pub(super) fn new() -> Known<S> {
         Known { states: Vec::new(), index: HashIndex::new() }
     }
 
-    fn state(&self, id: u32) -> &S {
+    pub(super) fn len(&self) -> usize {
+        self.states.len()
+    }
+
+    /// Bytes held, without the heap memory of the states.
+    pub(super) fn bytes(&self) -> usize {
+        vec_bytes(&self.states) + self.index.bytes()
+    }
+
+    pub(super) fn state(&self, id: u32) -> &S {
         &self.states[id as usize]
     }
 
     /// The number of a state, and whether it is new.
-    fn intern(&mut self, state: S) -> (u32, bool) {
+    pub(super) fn intern(&mut self, state: S) -> (u32, bool) {
         let hash = FxBuildHasher.hash_one(&state);
         match self.index.find(hash, |id| self.states[id as usize] == state) {
             Lookup::Known(id) => (id, false),
@@ -397,8 +406,7 @@ impl<M: Model> StateTable for ModelStates<'_, '_, '_, M> {
     }
 
     fn bytes(&self) -> usize {
-        let Known { states, index } = &self.known;
-        self.weight + PENDING_MAX * self.heaviest + vec_bytes(states) + index.bytes()
+        self.weight + PENDING_MAX * self.heaviest + self.known.bytes()
     }
 
     fn are_equal(&self, one: u32, other: u32) -> bool {

@@ -17,6 +17,7 @@
 //! | `schedule` | one key's operations prepared for the search: slots, classes of indeterminate ones |
 //! | `observers` | until when a state can be observed, so that others can be merged or left out |
 //! | `search` | the exact search, `breadth_first` and `depth_first`, both over a `search_state`; they return a `search_result` |
+//! | `step_function` | the searches that compete with it on a model without hints |
 //! | `erased_model` | a model without its types: the search handles numbers of states and operations |
 //! | `frontier`, `counts`, `states`, `slot_set` | configurations and their parts |
 //! | `linearizations` | the order of operations behind each configuration |
@@ -47,6 +48,7 @@ mod search_state;
 mod shortcut;
 mod slot_set;
 mod states;
+pub(crate) mod step_function;
 mod task;
 mod time_estimate;
 mod unexamined;

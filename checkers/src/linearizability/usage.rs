@@ -73,6 +73,10 @@ impl<'b> BudgetUsage<'b> {
         usage
     }
 
+    pub(super) fn budget(&self) -> &'b Budget {
+        self.budget
+    }
+
     /// Whether the limit on steps was reached.
     pub(super) fn is_out_of_steps(&self) -> bool {
         self.steps_left == 0

@@ -1,12 +1,12 @@
 //! The checks of a recorder, and their assertions.
 
 use super::saved::{self, Encoded};
-use super::step_model::StepModel;
-use super::{Log, Recorder, locked};
-use crate::evidence::OK_SHARE_MIN;
+use super::snapshot::Snapshot;
+use super::step_model::{MEMORY_MAX, StepModel, TIME_MAX};
+use super::{Recorder, timeline};
 use crate::models::catalogue::{self, CATALOGUE, Choices};
 use crate::transactions::{self, Answers, Isolation, LEVELS, Objects, Step, TransactionVocabulary};
-use crate::{check_all, exhibits, lint};
+use crate::{check_all, lint};
 use elenchus_core::budget::Budget;
 use elenchus_core::checker::Checker;
 use elenchus_core::figure;
@@ -20,13 +20,6 @@ use elenchus_core::workload::Vocabulary;
 use serde::Serialize;
 use std::fmt::Debug;
 use std::hash::Hash;
-use std::sync::Arc;
-use std::time::Duration;
-
-/// The default limits of `elenchus check`.
-fn budget() -> Budget {
-    Budget::new(Duration::from_secs(60), 2 << 30)
-}
 
 impl<O, R> Recorder<O, R>
 where
@@ -35,7 +28,7 @@ where
 {
     /// Asserts that the operations are linearizable under your own model. `step` applies an operation to the
     /// state and returns its result, as a sequential implementation would. It must be deterministic, and
-    /// accept operations in any order.
+    /// accept operations in any order. [`Recorder::assert_model`] also takes keys and a budget.
     ///
     /// # Panics
     /// Unless the verdict is `valid`. The message has the counterexample, and names a new file in the temporary
@@ -45,14 +38,7 @@ where
     where
         S: Clone + Debug + Eq + Hash + Send + Sync,
     {
-        let Snapshot { operations, gap } = self.snapshot(false);
-        let verdict = unless(gap, StepModel { initial, step: &step }.check(&operations, &budget()));
-        if verdict.validity != Validity::Valid {
-            let text = |value: &dyn Debug| Value::str(&format!("{value:?}"));
-            let history =
-                encoded(&operations, |op| Ok(("call".into(), None, text(op))), |_, it| Ok(text(it)));
-            fail(&verdict, history.ok().as_ref(), None, None);
-        }
+        self.assert_model(&StepModel::new(initial, step));
     }
 
     /// As [`Recorder::assert_linearizable`], but returns the verdict.
@@ -60,8 +46,34 @@ where
     where
         S: Clone + Debug + Eq + Hash + Send + Sync,
     {
+        self.check_model(&StepModel::new(initial, step))
+    }
+
+    /// Asserts that the operations are linearizable under a model.
+    ///
+    /// # Panics
+    /// As [`Recorder::assert_linearizable`].
+    #[track_caller]
+    pub fn assert_model<S, K>(&self, model: &StepModel<'_, S, O, R, K>)
+    where
+        S: Clone + Debug + Eq + Hash + Send + Sync,
+        K: Clone + Debug + Ord + Send + Sync,
+    {
         let Snapshot { operations, gap } = self.snapshot(false);
-        unless(gap, StepModel { initial, step: &step }.check(&operations, &budget()))
+        let verdict = unless(gap, model.check(&operations));
+        if verdict.validity != Validity::Valid {
+            fail(&verdict, "", Some(&as_text(&operations)), None, None);
+        }
+    }
+
+    /// As [`Recorder::assert_model`], but returns the verdict.
+    pub fn check_model<S, K>(&self, model: &StepModel<'_, S, O, R, K>) -> Verdict
+    where
+        S: Clone + Debug + Eq + Hash + Send + Sync,
+        K: Clone + Debug + Ord + Send + Sync,
+    {
+        let Snapshot { operations, gap } = self.snapshot(false);
+        unless(gap, model.check(&operations))
     }
 }
 
@@ -140,45 +152,6 @@ impl Recorder<Vec<Step>, Answers> {
     }
 }
 
-/// The operations so far.
-struct Snapshot<O, R> {
-    operations: Vec<Operation<O, R>>,
-    /// Why a pass would say too little.
-    gap: Option<String>,
-}
-
-impl<O: Clone, R: Clone> Recorder<O, R> {
-    /// With `has_owners`, a process owns locks, and so remains the same for all operations of a client.
-    fn snapshot(&self, has_owners: bool) -> Snapshot<O, R> {
-        let is_waiting = |log: &&Log<O, R>| Arc::strong_count(log) > 1 && locked(log).is_empty();
-        let waiting = locked(&self.logs).iter().filter(is_waiting).count();
-        let mut operations = self.prefix(|log| log.clone());
-        saved::close_gaps(&mut operations);
-        if !has_owners {
-            self.separate_indeterminate(&mut operations);
-        }
-        let count = |is_counted: fn(&&Operation<O, R>) -> bool| operations.iter().filter(is_counted).count();
-        let (all, in_flight) = (operations.len(), count(|it| it.ended.is_none()));
-        let answered = count(|it| matches!(it.outcome, Outcome::Ok(_) | Outcome::Fail(Failure::Refused(_))));
-        let wait = "wait for all threads and tasks before the check";
-        let gap = if in_flight > 0 {
-            Some(format!("{} still in flight; {wait}", exhibits::count(in_flight, "operation")))
-        } else if waiting > 0 {
-            Some(format!(
-                "{} recorded nothing yet; {wait}, and drop unused clients",
-                exhibits::count(waiting, "client")
-            ))
-        } else if count(|it| it.outcome.is_ok()) == 0 {
-            Some("no operation succeeded, so nothing was checked".to_owned())
-        } else {
-            ((answered as f64) < OK_SHARE_MIN * all as f64).then(|| {
-                format!("only {answered} of {all} operations were answered, so too little was checked")
-            })
-        };
-        Snapshot { operations, gap }
-    }
-}
-
 /// Withdraws a pass if there is a gap. Nobody reads the warnings of a test that passes.
 fn unless(gap: Option<String>, verdict: Verdict) -> Verdict {
     let why = match gap {
@@ -221,13 +194,13 @@ impl Checked {
     #[track_caller]
     fn assert(&self, model: &str, level: Option<&str>) {
         if self.verdict.validity != Validity::Valid {
-            fail(&self.verdict, self.history.as_ref(), Some(model), level);
+            fail(&self.verdict, "", self.history.as_ref(), Some(model), level);
         }
     }
 }
 
 fn worst(checkers: Vec<Box<dyn Checker>>, history: &History) -> Verdict {
-    let mut verdict = match check_all(checkers, history, &budget()) {
+    let mut verdict = match check_all(checkers, history, &Budget::new(TIME_MAX, MEMORY_MAX)) {
         Ok(verdicts) => {
             verdicts.into_iter().rev().max_by_key(|it| it.validity).expect("a model has a checker")
         }
@@ -264,6 +237,13 @@ fn encoded<O, R>(
     Ok(saved::history(operations.iter().map(encode).collect::<Result<_, _>>()?))
 }
 
+/// The history of operations that only the test can interpret.
+pub(super) fn as_text<O: Debug, R: Debug>(operations: &[Operation<O, R>]) -> History {
+    let text = |value: &dyn Debug| Value::str(&format!("{value:?}"));
+    encoded(operations, |op| Ok(("call".into(), None, text(op))), |_, result| Ok(text(result)))
+        .expect("every value has a text")
+}
+
 fn json(value: &impl Serialize) -> Result<Value, String> {
     serde_json::to_value(value)
         .map(plain::from_json)
@@ -274,22 +254,30 @@ fn unknown_name<'a>(kind: &str, name: &str, known: impl Iterator<Item = &'a str>
     format!("unknown {kind} `{name}`; expected one of {}", known.collect::<Vec<_>>().join(", "))
 }
 
+/// Fails the test. `details` are further lines, each after a line break.
 #[track_caller]
-fn fail(verdict: &Verdict, history: Option<&History>, model: Option<&str>, level: Option<&str>) -> ! {
+pub(super) fn fail(
+    verdict: &Verdict,
+    details: &str,
+    history: Option<&History>,
+    model: Option<&str>,
+    level: Option<&str>,
+) -> ! {
+    let message = timeline::with_verdict(verdict) + details;
     let flag =
         |name: &str, value: Option<&str>| value.map(|it| format!(" --{name} {it}")).unwrap_or_default();
     let flags = flag("model", model) + &flag("consistency", level);
     match history.filter(|history| !history.is_empty()).map(|history| saved::save(history, model, verdict)) {
         Some(Ok(path)) if verdict.validity == Validity::Unknown => {
-            panic!("{verdict}\nthe history is in {}", path.display())
+            panic!("{message}\nthe history is in {}", path.display())
         }
         Some(Ok(path)) => {
             let path = path.with_extension("").display().to_string().replace('\'', r"'\''");
-            panic!("{verdict}\nto draw the history: elenchus check '{path}.jsonl'{flags} --report '{path}'")
+            panic!("{message}\nto draw the history: elenchus check '{path}.jsonl'{flags} --report '{path}'")
         }
         Some(Err(why)) => {
-            panic!("{verdict}\ncannot save the history in {}: {why}", std::env::temp_dir().display())
+            panic!("{message}\ncannot save the history in {}: {why}", std::env::temp_dir().display())
         }
-        None => panic!("{verdict}"),
+        None => panic!("{message}"),
     }
 }

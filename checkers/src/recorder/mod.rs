@@ -1,17 +1,22 @@
 //! Records the operations of threads or async tasks in a test, and checks them.
 //!
-//! Each thread or task has a [`Client`]. It invokes an operation, performs it, and completes it with the result:
+//! [`Rounds`] runs the threads or tasks for you. To run them yourself, give each a [`Client`] of one [`Recorder`]. It
+//! invokes an operation, performs it, and completes it with the result:
 //!
 //! ```
+//! use std::sync::Barrier;
 //! use std::sync::atomic::{AtomicU64, Ordering};
 //!
-//! let (counter, recorder) = (AtomicU64::new(0), elenchus_checkers::Recorder::new());
+//! let counter = AtomicU64::new(0);
+//! let recorder = elenchus_checkers::Recorder::new();
+//! let together = Barrier::new(4);
 //! std::thread::scope(|scope| {
 //!     for _ in 0..4 {
 //!         scope.spawn(|| {
 //!             let mut client = recorder.client();
 //!             for amount in 1..100 {
 //!                 let call = client.invoke(amount);
+//!                 together.wait();
 //!                 call.ok(counter.fetch_add(amount, Ordering::SeqCst));
 //!             }
 //!         });
@@ -22,12 +27,12 @@
 //!
 //! | operation | result | checked by |
 //! |---|---|---|
-//! | any type | any type | your own model: [`Recorder::assert_linearizable`] |
+//! | any type | any type | your own model: [`Recorder::assert_linearizable`], [`Recorder::assert_model`] |
 //! | `(function, key, argument)` | anything that serializes | a built-in model: [`Recorder::assert_valid_as`] |
 //! | the steps of a transaction | what each step read | an isolation level: [`Recorder::assert_isolation`] |
 //!
-//! A pass is withdrawn if an operation is in flight, a live client has recorded nothing, too few operations were
-//! answered, or a built-in model would ignore a result.
+//! A pass is withdrawn if several clients never overlapped, one panicked, an operation is in flight, a live client has
+//! recorded nothing, too few operations were answered, or a built-in model would ignore a result.
 //!
 //! Call and return of an operation get positions from one counter, the first before the object is accessed and the
 //! second after it has answered, with full fences. Recorded intervals are therefore never shorter than the real
@@ -35,20 +40,26 @@
 //! object look wrong.
 
 mod checks;
+mod conflict;
+mod rounds;
 mod saved;
+mod snapshot;
 mod step_model;
+mod timeline;
 
+pub use elenchus_core::random::Rng;
+pub use rounds::Rounds;
 #[doc(hidden)]
 pub use saved::saved_verdict;
+pub use step_model::StepModel;
 
 use elenchus_core::event::Index;
 use elenchus_core::operation::Operation;
 use elenchus_core::outcome::{Failure, Outcome};
 use elenchus_core::process::Process;
-use elenchus_core::sorting::OrderBy;
 use elenchus_core::time::Time;
 use std::marker::PhantomData;
-use std::sync::atomic::{AtomicU32, Ordering, fence};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering, fence};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
@@ -66,6 +77,7 @@ fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 pub struct Recorder<O, R> {
     logs: Mutex<Vec<Log<O, R>>>,
     counters: Arc<Counters>,
+    allows_sequential: bool,
 }
 
 #[derive(Debug)]
@@ -73,9 +85,26 @@ struct Counters {
     next_index: AtomicU32,
     next_process: AtomicU32,
     epoch: Instant,
+    has_panicked: AtomicBool,
+}
+
+/// A client's share of the counters. It notes a panic of the client's thread or task, which drops it.
+#[derive(Debug)]
+struct Guard(Arc<Counters>);
+
+impl Drop for Guard {
+    fn drop(&mut self) {
+        self.0.note_panic();
+    }
 }
 
 impl Counters {
+    fn note_panic(&self) {
+        if std::thread::panicking() {
+            self.has_panicked.store(true, Ordering::SeqCst);
+        }
+    }
+
     /// The next position in the log, and the time. The fences keep memory accesses of the thread from moving
     /// across it in either direction.
     fn stamp(&self) -> (Index, Time) {
@@ -95,16 +124,29 @@ impl<O, R> Default for Recorder<O, R> {
 impl<O, R> Recorder<O, R> {
     /// An empty record.
     pub fn new() -> Recorder<O, R> {
-        let counters = Counters { next_index: 0.into(), next_process: 0.into(), epoch: Instant::now() };
-        Recorder { logs: Mutex::default(), counters: Arc::new(counters) }
+        let counters = Counters {
+            next_index: 0.into(),
+            next_process: 0.into(),
+            epoch: Instant::now(),
+            has_panicked: false.into(),
+        };
+        Recorder { logs: Mutex::default(), counters: Arc::new(counters), allows_sequential: false }
+    }
+
+    /// Lets a history pass although its clients never overlapped. Use it for a scripted history, or under a scheduler
+    /// such as `shuttle` or `loom`, which also tries sequential schedules.
+    #[must_use]
+    pub fn allow_sequential(self) -> Recorder<O, R> {
+        Recorder { allows_sequential: true, ..self }
     }
 
     /// A client for one thread or task. It does not borrow the recorder, so it can move into a spawned task.
     pub fn client(&self) -> Client<'static, O, R> {
-        let (log, counters) = (Log::default(), Arc::clone(&self.counters));
+        let log = Log::default();
+        let counters = Arc::clone(&self.counters);
         locked(&self.logs).push(Arc::clone(&log));
         let process = Process(counters.next_process.fetch_add(1, Ordering::Relaxed));
-        Client { process, counters, log, recorder: PhantomData }
+        Client { process, counters: Guard(counters), log, recorder: PhantomData }
     }
 
     /// The operations in the order of their calls. Those that are still in flight are indeterminate.
@@ -126,13 +168,20 @@ impl<O, R> Recorder<O, R> {
     fn prefix(&self, read: fn(&mut Operations<O, R>) -> Operations<O, R>) -> Operations<O, R> {
         // An event is stamped under its log's lock, so none before this position is missed.
         let end = self.counters.next_index.load(Ordering::SeqCst);
-        let mut operations: Vec<_> =
-            locked(&self.logs).iter().flat_map(|log| read(&mut locked(log))).collect();
-        operations.retain(|operation| operation.call < end);
+        let mut logs: Vec<_> =
+            locked(&self.logs).iter().map(|log| read(&mut locked(log)).into_iter()).collect();
+        // Positions are dense, so the logs are merged without comparisons.
+        let mut callers = vec![None; end as usize];
+        for (client, log) in (0_u32..).zip(&logs) {
+            for operation in log.as_slice().iter().take_while(|operation| operation.call < end) {
+                callers[operation.call as usize] = Some(client);
+            }
+        }
+        let mut operations = Vec::with_capacity(logs.iter().map(ExactSizeIterator::len).sum());
+        operations.extend(callers.into_iter().filter_map(|client| logs[client? as usize].next()));
         for late in operations.iter_mut().filter(|it| it.done >= end && !it.outcome.is_info()) {
             (late.outcome, late.done, late.ended) = (Outcome::info(IN_FLIGHT), Operation::<O, R>::OPEN, None);
         }
-        operations.order_by_key(|operation| operation.call);
         operations
     }
 }
@@ -142,7 +191,7 @@ const IN_FLIGHT: &str = "it was still in flight";
 /// Records the operations of one thread or task, one at a time.
 #[derive(Debug)]
 pub struct Client<'r, O, R> {
-    counters: Arc<Counters>,
+    counters: Guard,
     process: Process,
     log: Log<O, R>,
     /// The type was released with this lifetime.
@@ -153,10 +202,10 @@ impl<O, R> Client<'_, O, R> {
     /// Records that an operation begins. Call this before the operation, and complete the handle after it.
     pub fn invoke(&mut self, op: O) -> Pending<'_, O, R> {
         let mut log = locked(&self.log);
-        let (call, called) = self.counters.stamp();
+        let (call, called) = self.counters.0.stamp();
         let (outcome, done) = (Outcome::info(IN_FLIGHT), Operation::<O, R>::OPEN);
         log.push(Operation { process: self.process, op, outcome, call, done, called, ended: None });
-        Pending { counters: &self.counters, log: &self.log, outcome: None }
+        Pending { counters: &self.counters.0, log: &self.log, outcome: None }
     }
 }
 
@@ -212,6 +261,7 @@ impl<K, V, R> Pending<'_, (&str, K, V), R> {
 
 impl<O, R> Drop for Pending<'_, O, R> {
     fn drop(&mut self) {
+        self.counters.note_panic();
         let why = if std::thread::panicking() { "it panicked" } else { "its handle was dropped" };
         let outcome = self.outcome.take().unwrap_or_else(|| Outcome::info(why));
         // The log is empty if `Recorder::operations` has taken it.

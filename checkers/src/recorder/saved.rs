@@ -24,10 +24,20 @@ const VERDICT: &str = "verdict";
 /// Numbers the calls and returns consecutively, so that they are positions in the history. An indeterminate operation
 /// leaves a gap, since it has no return.
 pub(super) fn close_gaps<O, R>(operations: &mut [Operation<O, R>]) {
-    let ends = operations.iter_mut().flat_map(|Operation { call, done, .. }| [call, done]);
-    let mut ends: Vec<&mut Index> = ends.filter(|end| **end != Encoded::OPEN).collect();
-    ends.order_by_key(|end| **end);
-    ends.into_iter().zip(0..).for_each(|(end, position)| *end = position);
+    if operations.iter().all(|it| it.done != Encoded::OPEN) {
+        return;
+    }
+    let ends = operations.iter().flat_map(|it| [it.call, it.done]).filter(|end| *end != Encoded::OPEN);
+    // An operation takes at most two positions. Each entry becomes the number of used positions before it.
+    let mut used_before: Vec<Index> = vec![0; 2 * operations.len() + 1];
+    ends.for_each(|end| used_before[end as usize + 1] = 1);
+    for position in 1..used_before.len() {
+        used_before[position] += used_before[position - 1];
+    }
+    for operation in operations {
+        operation.call = used_before[operation.call as usize];
+        operation.done = used_before.get(operation.done as usize).copied().unwrap_or(Encoded::OPEN);
+    }
 }
 
 pub(super) fn history(operations: Vec<Encoded>) -> History {

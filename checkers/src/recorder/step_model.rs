@@ -1,190 +1,170 @@
-//! A model that is given as an initial state and a step function, and its counterexamples.
-//!
-//! The usual witness lets all other operations take effect at any time or never. Without hints, that search does not
-//! end. So the others keep their intervals here, and only their results are ignored.
+//! A model that is given as an initial state and a step function.
 
-use crate::anomaly_names::anomaly_name;
-use crate::exhibits;
-use crate::linearizability::{Answer, Insight, check_operations, judge};
+use super::conflict;
+use crate::linearizability::check_operations;
+use crate::linearizability::step_function::StepFunction;
 use elenchus_core::budget::Budget;
-use elenchus_core::event::Index;
-use elenchus_core::model::Model;
 use elenchus_core::operation::Operation;
 use elenchus_core::outcome::{Failure, Outcome};
-use elenchus_core::sorting::OrderBy;
-use elenchus_core::verdict::{Exhibit, Verdict};
-use std::fmt::Debug;
-use std::hash::{Hash, Hasher};
+use elenchus_core::verdict::{Validity, Verdict};
+use std::fmt::{self, Debug};
+use std::hash::Hash;
+use std::sync::OnceLock;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-/// How many operations around the failure may contradict each other. The history is already refuted, so this
-/// limits only the counterexample: beyond it, the usual witness is shown.
-const NEAR_MAX: usize = 64;
-/// How many of them are tested for an effect that the contradiction needs. The others are not shown.
-const CAUSES_MAX: usize = 16;
+/// The default limits, which are those of `elenchus check`.
+pub(super) const TIME_MAX: Duration = Duration::from_secs(60);
+pub(super) const MEMORY_MAX: usize = 2 << 30;
+/// A shorter history is checked before threads have started.
+const PARALLEL_MIN: usize = 20_000;
 
-pub(super) struct StepModel<'f, S, O, R> {
-    pub initial: S,
-    pub step: &'f (dyn Fn(&mut S, &O) -> R + Sync),
+type Step<'f, S, O, R> = Box<dyn Fn(&mut S, &O) -> R + Sync + 'f>;
+type Property<'f, O, T> = Box<dyn Fn(&O) -> T + Sync + 'f>;
+
+/// How an object behaves if one client at a time uses it: a state `S`, operations `O`, results `R` and keys `K`.
+///
+/// ```
+/// use elenchus_checkers::{Recorder, StepModel};
+/// use std::{collections::BTreeMap, time::Duration};
+///
+/// let model = StepModel::new(BTreeMap::new(), |map, &(key, write)| match write {
+///     Some(value) => map.insert(key, value),
+///     None => map.get(key).copied(),
+/// })
+/// .key(|&(key, _)| key)
+/// .read_only(|(_, write)| write.is_none())
+/// .budget(Duration::from_secs(5));
+///
+/// let recorder = Recorder::new();
+/// let mut client = recorder.client();
+/// client.invoke(("x", Some(1))).ok(None);
+/// client.invoke(("x", None)).ok(Some(1));
+/// recorder.assert_model(&model);
+/// ```
+#[must_use = "a model checks nothing by itself"]
+pub struct StepModel<'f, S, O, R, K = ()> {
+    initial: S,
+    step: Step<'f, S, O, R>,
+    key: Option<Property<'f, O, K>>,
+    is_read_only: Property<'f, O, bool>,
+    time_max: Duration,
 }
 
-/// A result of `None` is not checked.
-type Recorded<O, R> = Operation<O, Option<R>>;
+impl<'f, S, O, R> StepModel<'f, S, O, R> {
+    /// `step` applies an operation to the state and returns its result, as a sequential implementation would. It
+    /// must be deterministic, and accept operations in any order.
+    pub fn new(initial: S, step: impl Fn(&mut S, &O) -> R + Sync + 'f) -> Self {
+        let step = Box::new(step);
+        StepModel { initial, step, key: None, is_read_only: Box::new(|_| false), time_max: TIME_MAX }
+    }
 
-impl<S, O, R> StepModel<'_, S, O, R>
+    /// Checks the operations of each key on their own, from the initial state, which is much faster (Herlihy & Wing
+    /// 1990, theorem 1). Operations with different keys must not affect each other, so a map with `len` has no keys.
+    pub fn key<K>(self, key: impl Fn(&O) -> K + Sync + 'f) -> StepModel<'f, S, O, R, K> {
+        let StepModel { initial, step, is_read_only, time_max, .. } = self;
+        StepModel { initial, step, key: Some(Box::new(key)), is_read_only, time_max }
+    }
+}
+
+impl<'f, S, O, R, K> StepModel<'f, S, O, R, K> {
+    /// Names the operations that never change the state, which speeds up the check. If one of them is seen to change
+    /// it, the verdict is `unknown`.
+    pub fn read_only(self, is_read_only: impl Fn(&O) -> bool + Sync + 'f) -> Self {
+        StepModel { is_read_only: Box::new(is_read_only), ..self }
+    }
+
+    /// Sets how long the check of one history may take before its verdict is `unknown`. The default is 60 s.
+    pub fn budget(self, time: Duration) -> Self {
+        StepModel { time_max: time, ..self }
+    }
+
+    fn function<'a>(&'a self, budget: &'a Budget) -> StepFunction<'a, S, O, R, K> {
+        StepFunction {
+            initial: &self.initial,
+            step: &*self.step,
+            key: self.key.as_deref().map(|key| key as _),
+            is_read_only: &*self.is_read_only,
+            budget,
+            memory: 0.into(),
+            was_hard: false.into(),
+            wrongly_read_only: OnceLock::new(),
+        }
+    }
+
+    fn budget_for(&self, operations: usize) -> Budget {
+        if operations >= PARALLEL_MIN {
+            return Budget::new(self.time_max, MEMORY_MAX);
+        }
+        let mut budget = Budget::unlimited().within(self.time_max);
+        budget.memory_max = MEMORY_MAX;
+        budget
+    }
+}
+
+impl<S: Debug, O, R, K> Debug for StepModel<'_, S, O, R, K> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("StepModel").field("initial", &self.initial).finish_non_exhaustive()
+    }
+}
+
+impl<S, O, R, K> StepModel<'_, S, O, R, K>
 where
-    Self: Insight<Op = O, Ret = Option<R>>,
-    O: Clone,
-    R: Clone,
+    S: Clone + Debug + Eq + Hash + Send + Sync,
+    O: Debug + PartialEq + Sync,
+    R: Debug + PartialEq + Sync,
+    K: Clone + Debug + Ord + Send + Sync,
 {
-    pub fn check(&self, operations: &[Operation<O, R>], budget: &Budget) -> Verdict {
-        let recorded = |it: &Operation<O, R>| {
-            let Operation { process, op, outcome, call, done, called, ended } = it.clone();
-            Operation { process, op, outcome: outcome.map(Some), call, done, called, ended }
-        };
-        let all: Vec<_> = operations.iter().map(recorded).collect();
-        let mut verdict = check_operations(self, &all, &budget.clone().with_evidence(Duration::ZERO));
-        let Some(anomaly) = verdict.anomalies.first_mut() else {
+    /// The verdict, and whether it took much backtracking. Of a violation, it shows only the operation that no order
+    /// explains.
+    pub(super) fn decide(&self, operations: &[Operation<O, R>]) -> (Verdict, bool) {
+        let budget = self.budget_for(operations.len()).with_evidence(Duration::ZERO);
+        let function = self.function(&budget);
+        let operations: Vec<_> = operations.iter().map(borrowed).collect();
+        let mut verdict = check_operations(&function, &operations, &budget);
+        if let Some(op) = function.wrongly_read_only.get() {
+            let why = format!("`{op:?}` changes the model's state; leave it out of `read_only`");
+            return (Verdict::new(&verdict.checker, Validity::Unknown, why), false);
+        }
+        if verdict.validity == Validity::Unknown {
             let blamed = "the step function, which must accept operations in any order, panicked";
-            return Verdict { why: verdict.why.replace("the checker panicked", blamed), ..verdict };
-        };
-        let failed = all.iter().find(|it| it.call == anomaly.operations[0].call).expect("it is one of them");
-        let mut near = exhibits::nearest(&Vec::from_iter(&all), failed, NEAR_MAX);
-        near.order_by_key(|it| (it.call != failed.call, it.done.abs_diff(failed.done)));
-        let near: Vec<Index> = near.iter().map(|it| it.call).collect();
-        let limit = budget.clone().within(budget.evidence_max);
-        let Some(results) = self.contradiction(&all, &near, &limit) else {
-            return check_operations(self, &all, budget);
-        };
-        let is_cause = |call: &&Index| self.refutes(&all, &results, Some(**call), &limit) == Some(false);
-        let causes: Vec<_> =
-            near.iter().filter(|call| !results.contains(call)).take(CAUSES_MAX).filter(is_cause).collect();
-        let last =
-            all.iter().filter(|it| results.contains(&it.call)).max_by_key(|it| it.done).unwrap_or(failed);
-        let exhibit = |it: &Recorded<O, R>| Exhibit {
-            guilty: it.call == last.call,
-            ..Exhibit::of(it, self.describe(&it.op, &it.outcome))
-        };
-        let shown = all.iter().filter(|it| results.contains(&it.call) || causes.contains(&&it.call));
-        anomaly.operations = shown.map(exhibit).collect();
-        let quoted = anomaly.operations.iter().filter(|it| results.contains(&it.call));
-        let quoted: Vec<_> = quoted.map(|it| format!("`{}`", it.text)).collect();
-        let what = match quoted.len() {
-            1 | 2 => quoted.join(" and "),
-            count => format!("the results of {count} operations, up to `{}`", exhibit(last).text),
-        };
-        let name = anomaly_name(&anomaly.class);
-        anomaly.sentence =
-            format!("{name}: no order explains {what}, whatever the other operations returned");
+            verdict.why = verdict.why.replace("the checker panicked", blamed);
+            if budget.is_over() || verdict.figures.get("reached").is_some_and(|position| position != 0) {
+                verdict.why += self.advice();
+            }
+        }
+        (verdict, function.was_hard.load(Ordering::Relaxed))
+    }
+
+    /// The verdict, with the operations that conflict.
+    pub(super) fn check(&self, operations: &[Operation<O, R>]) -> Verdict {
+        let (mut verdict, _) = self.decide(operations);
+        let Some(anomaly) = verdict.anomalies.first_mut() else { return verdict };
+        let budget = self.budget_for(0);
+        let budget = budget.clone().within(budget.evidence_max);
+        let operations = operations.iter().map(borrowed).collect();
+        conflict::explain(&self.function(&budget), operations, &budget, anomaly);
         Verdict { why: anomaly.sentence.clone(), ..verdict }
     }
 
-    /// A few of the `near` calls whose results contradict each other.
-    fn contradiction(&self, all: &[Recorded<O, R>], near: &[Index], budget: &Budget) -> Option<Vec<Index>> {
-        let refutes = |held: &[Index]| self.refutes(all, held, None, budget) == Some(true);
-        let mut counts = (0..=NEAR_MAX.ilog2()).map(|power| near.len().min(1 << power));
-        let mut held = near[..counts.find(|count| refutes(&near[..*count]))?].to_vec();
-        for at in (0..held.len()).rev() {
-            let call = held.remove(at);
-            if !refutes(&held) {
-                held.insert(at, call);
+    fn advice(&self) -> &'static str {
+        match self.key {
+            None => {
+                "; name any independent parts with `StepModel::key`, use fewer clients or operations, or raise \
+                 `StepModel::budget`"
             }
-        }
-        Some(held)
-    }
-
-    /// Whether the results of the `held` calls alone refute, without the `removed` one; `None` if that is undecided.
-    fn refutes(
-        &self,
-        all: &[Recorded<O, R>],
-        held: &[Index],
-        removed: Option<Index>,
-        budget: &Budget,
-    ) -> Option<bool> {
-        // What is called later cannot precede a held operation.
-        let is_held = |it: &Recorded<O, R>| held.contains(&it.call) && !it.outcome.is_info();
-        let end = all.iter().filter(|it| is_held(it)).map(|it| it.done).max().unwrap_or(0);
-        let relaxed = |it: &Recorded<O, R>| match it.outcome {
-            Outcome::Ok(_) if !is_held(it) => Operation { outcome: Outcome::Ok(None), ..it.clone() },
-            Outcome::Fail(_) if !is_held(it) => {
-                Operation { outcome: Outcome::not_done("ignored"), ..it.clone() }
-            }
-            _ => it.clone(),
-        };
-        let kept = all.iter().take_while(|it| it.call < end).filter(|it| Some(it.call) != removed);
-        match judge(self, &kept.map(relaxed).collect::<Vec<_>>(), budget).first().map(|it| &it.answer) {
-            None | Some(Answer::Linearizable) => Some(false),
-            Some(Answer::Refuted { .. }) => Some(true),
-            Some(Answer::Unknown { .. }) => None,
+            Some(_) => "; use more keys or fewer clients, or raise `StepModel::budget`",
         }
     }
 }
 
-impl<S, O, R> Model for StepModel<'_, S, O, R>
-where
-    S: Clone + Debug + Eq + Hash + Send + Sync,
-    O: Clone + Debug + PartialEq + Send + Sync,
-    R: Clone + Debug + PartialEq + Send + Sync,
-{
-    type Op = O;
-    type Ret = Option<R>;
-    type Key = ();
-    type State = S;
-
-    fn init(&self, (): &()) -> S {
-        self.initial.clone()
-    }
-
-    fn step(&self, state: &S, op: &O, outcome: &Outcome<Option<R>>) -> impl IntoIterator<Item = S> {
-        let mut next = state.clone();
-        let expected = (self.step)(&mut next, op);
-        let is_possible = match outcome {
-            Outcome::Ok(Some(result)) => *result == expected,
-            Outcome::Fail(Failure::Refused(Some(Some(saw)))) => *saw == expected && next == *state,
-            Outcome::Fail(_) => next == *state,
-            Outcome::Ok(None) | Outcome::Info(_) => true,
-        };
-        is_possible.then_some(next)
-    }
-
-    fn key(&self, _: &O) {}
-
-    fn describe(&self, op: &O, outcome: &Outcome<Option<R>>) -> String {
-        match outcome {
-            Outcome::Ok(Some(result)) => format!("{op:?} → {result:?}"),
-            Outcome::Ok(None) => format!("{op:?}"),
-            Outcome::Fail(Failure::Refused(Some(Some(saw)))) => format!("{op:?} refused, saw {saw:?}"),
-            Outcome::Fail(Failure::Refused(_)) => format!("{op:?} refused"),
-            Outcome::Fail(Failure::NotDone(_)) => format!("{op:?} failed"),
-            Outcome::Info(_) => format!("{op:?} (indeterminate)"),
-        }
-    }
-
-    /// Only hashing sees the heap of any type. Collections have spare capacity, so its bytes count twice.
-    fn weight(&self, state: &S) -> usize {
-        let mut bytes = ByteCount(0);
-        state.hash(&mut bytes);
-        size_of::<S>() + 2 * bytes.0
-    }
-}
-
-impl<S, O, R> Insight for StepModel<'_, S, O, R>
-where
-    Self: Model,
-{
-    fn key_text(&self, _: &Self::Key) -> Option<String> {
-        None
-    }
-}
-
-struct ByteCount(usize);
-
-impl Hasher for ByteCount {
-    fn write(&mut self, bytes: &[u8]) {
-        self.0 += bytes.len();
-    }
-
-    fn finish(&self) -> u64 {
-        self.0 as u64
-    }
+fn borrowed<O, R>(operation: &Operation<O, R>) -> Operation<&O, Option<&R>> {
+    let outcome = match &operation.outcome {
+        Outcome::Ok(result) => Outcome::Ok(Some(result)),
+        Outcome::Fail(Failure::Refused(saw)) => Outcome::Fail(Failure::Refused(saw.as_ref().map(Some))),
+        Outcome::Fail(Failure::NotDone(cause)) => Outcome::not_done(cause.clone()),
+        Outcome::Info(cause) => Outcome::info(cause.clone()),
+    };
+    let Operation { process, call, done, called, ended, .. } = *operation;
+    Operation { process, op: &operation.op, outcome, call, done, called, ended }
 }

@@ -301,7 +301,14 @@ fn a_shortcut_is_not_called_if_it_would_end_after_the_deadline() {
         let (model, time) = (Slow::default(), Duration::from_millis(time));
         let budget = Budget::unlimited().within(time);
         let deadline = Instant::now() + time;
-        let found = evidence_after(&model, &operations, &part, 3, (&budget, 10 * PAUSE));
+        let found = evidence_after(
+            &model,
+            &operations,
+            &part,
+            3,
+            crate::linearizability::NEVER,
+            (&budget, 10 * PAUSE),
+        );
         assert!(!found.minimal && found.witness.len() >= 3, "{found:?}");
         let answers = model.quirk.answers.lock().expect("no shortcut panics");
         assert!(answers.len() >= called && (called > 0 || answers.is_empty()), "{answers:?}");

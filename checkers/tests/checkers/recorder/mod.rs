@@ -1,38 +1,24 @@
 //! The recorder, as a user's test sees it: it needs no other crate.
 
+mod readme;
+mod rounds;
+
 use elenchus_checkers::transactions::Step::{Read, Write};
-use elenchus_checkers::{Recorder, Validity, Verdict, json};
+use elenchus_checkers::{Recorder, StepModel, Validity, Verdict, json};
 use elenchus_core::random::Seed;
-use std::cell::Cell;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Mutex;
+use std::time::Duration;
 
-thread_local! {
-    static IS_RACY: Cell<bool> = const { Cell::new(false) };
-}
-
-#[derive(Default)]
-struct Map(Mutex<BTreeMap<u32, u32>>);
-
-impl Map {
-    async fn insert(&self, key: u32, value: u32) -> Option<u32> {
-        let earlier = self.0.lock().unwrap().get(&key).copied();
-        tokio::task::yield_now().await;
-        let replaced = self.0.lock().unwrap().insert(key, value);
-        if IS_RACY.get() { earlier } else { replaced }
+/// The message of an assertion that must fail. The history that it saved is removed.
+fn failure(assertion: impl FnOnce()) -> String {
+    let panic = catch_unwind(AssertUnwindSafe(assertion)).expect_err("the assertion fails");
+    let message = *panic.downcast::<String>().expect("a message");
+    if let Some(path) = message.split([' ', '\'']).find(|word| word.ends_with(".jsonl")) {
+        std::fs::remove_file(path).expect("the history was saved");
     }
-}
-
-include!("readme.rs");
-
-#[test]
-fn the_example_of_the_readme_catches_a_racy_map() {
-    IS_RACY.set(true);
-    let panic = std::panic::catch_unwind(the_map_is_linearizable).expect_err("the race is found");
-    let message = panic.downcast_ref::<String>().expect("a message");
-    assert!(message.starts_with("invalid: ") && message.contains("\n  → process"), "{message}");
-    assert_eq!(message.matches(" process ").count(), 2, "two inserts found the key absent: {message}");
-    std::fs::remove_file(message.split('\'').nth(1).expect("a path")).expect("the history was saved");
+    message
 }
 
 #[track_caller]
@@ -89,7 +75,7 @@ fn what_was_not_checked_does_not_pass() {
     (0..100).for_each(|_| one.invoke(4).fail());
     is(recorder.check_linearizable(0, swap), Validity::Unknown, "only 2 of 104");
 
-    let recorder = Recorder::new();
+    let recorder = Recorder::new().allow_sequential();
     recorder.client().invoke(("put", "x", Some(1))).ok(Some(77));
     recorder.client().invoke(("get", "x", None)).ok(Some(1));
     is(recorder.check_as("kv"), Validity::Unknown, "the result 77");
@@ -145,7 +131,7 @@ fn a_late_stale_read_is_shown_with_the_write_that_it_missed() {
         if write.is_some() { 0 } else { *state }
     });
     let shown: Vec<_> = verdict.anomalies[0].operations.iter().map(|it| it.text.as_str()).collect();
-    assert_eq!(shown, ["Some(1500) → 0", "None → 1499"], "{verdict}");
+    assert_eq!(shown, ["Some(1499) → 0", "Some(1500) → 0", "None → 1499"], "{verdict}");
 }
 
 #[test]
@@ -179,7 +165,7 @@ fn a_client_keeps_its_locks_and_its_session_after_a_timeout() {
     recorder.client().invoke(("release", "a", ())).ok(());
     is(recorder.check_as("owned-mutex"), Validity::Invalid, "release");
 
-    let recorder = Recorder::new();
+    let recorder = Recorder::new().allow_sequential();
     let mut client = recorder.client();
     client.invoke(vec![Write(1, 1)]).ok(vec![vec![]]);
     drop(client.invoke(vec![Write(2, 1)]));
@@ -192,7 +178,7 @@ fn a_client_keeps_its_locks_and_its_session_after_a_timeout() {
 
 #[test]
 fn a_check_beside_running_clients_raises_no_false_alarm() {
-    let (register, recorder) = (Mutex::new(0), Recorder::new());
+    let (register, recorder) = (Mutex::new(0), Recorder::new().allow_sequential());
     std::thread::scope(|scope| {
         let run = |first: u32| {
             let (register, mut client) = (&register, recorder.client());
@@ -244,4 +230,96 @@ fn write_skew_is_snapshot_isolation_but_not_serializable() {
         Validity::Unknown,
         "one list for each step",
     );
+}
+
+#[test]
+fn several_clients_must_overlap_unless_they_are_meant_to_be_sequential() {
+    for (recorder, validity, why) in [
+        (Recorder::new(), Validity::Unknown, "no two operations overlapped"),
+        (Recorder::new().allow_sequential(), Validity::Valid, ""),
+    ] {
+        drop(recorder.client().invoke(9));
+        recorder.client().invoke(1).ok(0);
+        recorder.client().invoke(2).ok(1);
+        is(recorder.check_linearizable(0, swap), validity, why);
+        recorder.client().invoke(3).ok(1);
+        is(recorder.check_linearizable(0, swap), Validity::Invalid, "");
+    }
+}
+
+#[tokio::test]
+async fn a_panic_in_or_between_operations_withdraws_the_pass() {
+    for is_in_operation in [false, true] {
+        let recorder = Recorder::new();
+        let mut client = recorder.client();
+        let task = tokio::spawn(async move {
+            client.invoke(1).ok(0);
+            let _call = is_in_operation.then(|| client.invoke(2));
+            panic!("on purpose");
+        });
+        assert!(task.await.is_err());
+        is(recorder.check_linearizable(0, swap), Validity::Unknown, "panicked");
+    }
+}
+
+type MapOp = (u64, Option<u64>);
+
+/// A map whose writes return nothing.
+fn map_model() -> StepModel<'static, BTreeMap<u64, u64>, MapOp, Option<u64>> {
+    StepModel::new(BTreeMap::new(), map_step)
+}
+
+fn map_step(map: &mut BTreeMap<u64, u64>, &(key, write): &MapOp) -> Option<u64> {
+    let Some(value) = write else { return map.get(&key).copied() };
+    map.insert(key, value);
+    None
+}
+
+/// Waves of 32 concurrent operations on a correct map, of which some time out.
+fn busy_map() -> Recorder<MapOp, Option<u64>> {
+    let recorder = Recorder::new();
+    let mut clients: Vec<_> = (0..32).map(|_| recorder.client()).collect();
+    let mut rng = Seed(1).rng();
+    let mut map = BTreeMap::new();
+    for _ in 0..40 {
+        let mut calls = Vec::new();
+        for client in &mut clients {
+            let op = (rng.below(10), rng.chance(1, 2).then(|| rng.below(1 << 30)));
+            calls.push((op, client.invoke(op)));
+        }
+        rng.shuffle(&mut calls);
+        let mut answered: Vec<_> =
+            calls.into_iter().map(|(op, call)| (map_step(&mut map, &op), call)).collect();
+        rng.shuffle(&mut answered);
+        answered.into_iter().skip(1).for_each(|(result, call)| call.ok(result));
+    }
+    recorder
+}
+
+#[test]
+fn a_busy_map_with_timeouts_is_decided_and_its_lost_write_is_drawn() {
+    let recorder = busy_map();
+    let keyed = map_model().key(|(key, _)| *key).read_only(|(_, write)| write.is_none());
+    recorder.assert_model(&map_model());
+    recorder.assert_model(&keyed);
+    let mut client = recorder.client();
+    client.invoke((7, Some(1))).ok(None);
+    client.invoke((7, None)).ok(None);
+    let message = failure(|| recorder.assert_model(&keyed));
+    let timeline = [
+        "    process 32  |---|             (7, Some(1)) → None",
+        "  → process 32          |---|     (7, None) → None",
+    ];
+    assert!(message.lines().skip(1).take(2).eq(timeline), "{message}");
+    is(
+        recorder.check_model(&map_model().budget(Duration::from_millis(50))),
+        Validity::Unknown,
+        "StepModel::key",
+    );
+}
+
+#[test]
+fn a_write_that_is_declared_read_only_gives_no_verdict() {
+    let model = map_model().key(|(key, _)| *key).read_only(|_| true);
+    is(busy_map().check_model(&model), Validity::Unknown, "leave it out of `read_only`");
 }
