@@ -15,7 +15,9 @@ fn main() {
         assert_eq!(status, 0, "{arguments}");
         (seconds, memory >> 10)
     };
-    println!("| Trial | Operations | File (MB) | CPU time (s) | Memory (MB) |\n|---|---|---|---|---|");
+    println!(
+        "| Trial | Operations | File (MB) | CPU time (s) | Memory (MB) | Bytes per operation |\n|---|---|---|---|---|---|"
+    );
     for flags in ["--time-limit 70s --without watches", "--time-limit 50s"] {
         run(&format!("test --system memory -w revisions --rate 20000 --seed 1 --store . {flags}"));
         let path = store.path().join("history.jsonl");
@@ -23,9 +25,10 @@ fn main() {
         let (seconds, memory) = run("check history.jsonl");
         let text = std::fs::read_to_string(path).expect("it was just checked");
         println!(
-            "| `{flags}` | {} | {} | {seconds:.1} | {memory} |",
+            "| `{flags}` | {} | {} | {seconds:.1} | {memory} | {} |",
             text.lines().count() / 2,
-            text.len() >> 20
+            text.len() >> 20,
+            ((memory as usize) << 20) / (text.lines().count() / 2)
         );
     }
 }

@@ -5,7 +5,7 @@
 //! not found" is linearizable.
 
 use crate::exhibits::{count, span};
-use crate::revisions::{Operation, anomaly, invalid};
+use crate::revisions::{Decoded as Operation, anomaly, invalid};
 use crate::trial::final_phase;
 use elenchus_core::budget::Budget;
 use elenchus_core::checker::Checker;

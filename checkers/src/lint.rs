@@ -188,7 +188,12 @@ fn events_of(exhibit: &Exhibit) -> impl Iterator<Item = Index> {
 
 fn doubt_as_fail(history: &History, observers: &[&str]) -> Vec<Lint> {
     let failed = (0..history.len() as Index).filter(|index| history.kind(*index) == Kind::Fail);
-    let failed = failed.map(|index| history.event(index)).filter(|event| !event.process.is_nemesis());
+    // The value counts only without an error, and the history would keep each one that it unpacks.
+    let event = |index| {
+        let event = history.event_without_value(index);
+        if event.error.is_some() { event } else { history.event(index) }
+    };
+    let failed = failed.map(event).filter(|event| !event.process.is_nemesis());
     let suspect = failed.filter(|event| !observers.contains(&event.f) && doubtful_error(event).is_some());
     let lint = |event: EventRef<'_>| Lint {
         mistake: Mistake::DoubtAsFail,

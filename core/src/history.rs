@@ -9,6 +9,7 @@
 //! order of events is their position.
 
 mod builder;
+mod documents;
 mod integer_lists;
 mod packed;
 mod sessions;
@@ -46,7 +47,7 @@ pub struct Malformed {
 pub struct History {
     times: Vec<Time>,
     processes: Vec<Process>,
-    /// The kind in the low two bits, [`LIST`], [`PACKED`], [`NEMESIS`] and [`RARE`].
+    /// The kind in the low two bits, [`DOCUMENT`], [`LIST`], [`PACKED`], [`NEMESIS`] and [`RARE`].
     marks: Vec<u8>,
     functions: Vec<u16>,
     /// Positions in `distinct_keys`, or [`NONE`].
@@ -95,6 +96,8 @@ const NEMESIS: u8 = 0x40;
 const PACKED: u8 = 0x20;
 /// The bit of a mark for a completion whose value is a packed list of integers.
 const LIST: u8 = 0x10;
+/// The bit of a mark for an event whose value is a packed document.
+const DOCUMENT: u8 = 0x08;
 /// The number of events whose rare fields are searched one by one.
 const BLOCK: usize = 16;
 
@@ -280,7 +283,11 @@ impl History {
 
     #[inline]
     fn is_packed(&self, index: Index) -> bool {
-        self.marks[index as usize] & (PACKED | LIST) != 0
+        self.marks[index as usize] & (PACKED | LIST | DOCUMENT) != 0
+    }
+
+    fn is_document(&self, index: Index) -> bool {
+        self.marks[index as usize] & DOCUMENT != 0
     }
 
     #[cold]
@@ -289,6 +296,7 @@ impl History {
             Some(number) => {
                 &self.packed.values[number as usize][usize::from(self.kind(index) != Kind::Invoke)]
             }
+            None if self.is_document(index) => self.packed.documents.cache(self.values[index as usize]),
             None => self.packed.integer_lists.cache(self.values[index as usize]),
         };
         cache.get_or_init(|| Box::new(self.unpack(index)))
@@ -297,6 +305,7 @@ impl History {
     fn unpack(&self, index: Index) -> Value {
         match self.transaction(index) {
             Some(number) => self.packed.unpack(number, self.kind(index) != Kind::Invoke),
+            None if self.is_document(index) => self.packed.documents.unpack(self.values[index as usize]),
             None => self.packed.integer_lists.unpack(self.values[index as usize]),
         }
     }
@@ -379,7 +388,8 @@ impl History {
 
     /// The positions of the clients' invocations, in order.
     pub fn invocations(&self) -> impl DoubleEndedIterator<Item = Index> {
-        let is_invocation = |(_, mark): &(usize, &u8)| *mark & !(RARE | PACKED) == Kind::Invoke as u8;
+        let is_invocation =
+            |(_, mark): &(usize, &u8)| *mark & !(RARE | PACKED | DOCUMENT) == Kind::Invoke as u8;
         self.marks.iter().enumerate().filter(is_invocation).map(|(index, _)| index as Index)
     }
 
@@ -397,7 +407,10 @@ impl History {
 
     /// The number of the clients' invocations at these positions.
     pub(crate) fn count_invocations(&self, positions: std::ops::Range<usize>) -> usize {
-        self.marks[positions].iter().filter(|mark| *mark & !(RARE | PACKED) == Kind::Invoke as u8).count()
+        self.marks[positions]
+            .iter()
+            .filter(|mark| *mark & !(RARE | PACKED | DOCUMENT) == Kind::Invoke as u8)
+            .count()
     }
 
     /// The clients' operations in the order of their invocations, decoded by the workload's vocabulary.

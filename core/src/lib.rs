@@ -69,6 +69,8 @@ pub mod trace;
 #[doc(hidden)]
 pub mod unsent;
 pub mod value;
+#[doc(hidden)]
+pub mod varint;
 pub mod verdict;
 mod vocabulary;
 pub mod watch;

@@ -75,7 +75,7 @@ pub fn transactions(history: &History) -> Option<Transactions> {
     let appends = |step: &Value| step.as_items().is_some_and(|step| step[0].as_text() == Some("append"));
     let appends = |call: Index| match history.packed_steps(call) {
         Some(steps) => Some(steps.iter().any(|step| step.function == StepFunction::Append)),
-        None => steps(history.value(call)).map(|steps| steps.iter().any(appends)),
+        None => steps(&history.uncached_value(call)).map(|steps| steps.iter().any(appends)),
     };
     let mut found = history.invocations().filter_map(|call| Some((call, appends(call)?))).peekable();
     let first = found.peek()?.0;

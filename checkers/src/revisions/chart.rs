@@ -2,7 +2,7 @@
 
 use super::log::Log;
 use super::watches::Watch;
-use super::{Violation, applied_at, changes, commit, words};
+use super::{Violation, words};
 use elenchus_core::coordination::{Key, Revision};
 use elenchus_core::verdict::Verdict;
 use serde::{Deserialize, Serialize};
@@ -36,14 +36,13 @@ impl Chart {
         // The log ends at a violation of its own, and has only one side of it.
         let claims = || {
             log.answers.iter().flat_map(|&answer| {
-                let written = applied_at(answer).zip(commit(answer)).into_iter();
-                let written =
-                    written.flat_map(|(at, commit)| commit.writes.iter().map(move |write| (at, *write)));
-                let seen = changes(answer).map(|change| (change.revision, (change.key, change.value)));
+                let written = answer.writes.iter().filter_map(|write| Some((answer.applied_at()?, *write)));
+                let seen = answer.changes().map(|change| (change.revision, (change.key, change.value)));
                 written.chain(seen).map(move |(revision, write)| (answer, revision, write))
             })
         };
-        let all = BTreeSet::from_iter(claims().map(|(_, revision, _)| revision).chain([middle]));
+        let mut all = BTreeSet::from([middle]);
+        all.extend(claims().map(|(_, revision, _)| revision));
         let first = all.range(..middle).rev().take(REACH).min().unwrap_or(&middle);
         let revisions = Vec::from_iter(all.range(first..).take(2 * REACH + 1).copied());
         let mut nodes = BTreeMap::from([(guilty.clone(), BTreeSet::new())]);

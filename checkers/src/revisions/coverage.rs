@@ -2,15 +2,15 @@
 
 use super::log::{Log, reported};
 use super::watches::Watch;
-use super::{NAME, Operation, applied_at, commit, messages};
+use super::{Decoded, NAME, Operation, operations};
 use crate::exhibits::count;
-use elenchus_core::coordination::{Commit, Message, Op, Range, Revision};
+use elenchus_core::coordination::{Commit, Message, Op, Range, Reply, Revision};
 use elenchus_core::outcome::{Failure, Outcome};
 use elenchus_core::verdict::{Validity, Verdict};
 use std::collections::BTreeSet;
 
 /// Whether an operation is an attempt at something, and how many of it the operation achieved.
-type Measure = fn(&Operation) -> (bool, usize);
+type Measure = fn(&Decoded) -> (bool, usize);
 
 const MEASURES: [(&str, Measure); 10] = [
     ("put", |it| write(it, |commit| !commit.is_delete())),
@@ -30,32 +30,48 @@ const MEASURES: [(&str, Measure); 10] = [
     }),
 ];
 
-fn answered(operation: &Operation, is_attempt: bool) -> (bool, usize) {
+fn answered(operation: &Decoded, is_attempt: bool) -> (bool, usize) {
     (is_attempt, usize::from(is_attempt && operation.outcome.is_ok()))
 }
 
-fn write(operation: &Operation, is_meant: fn(&Commit) -> bool) -> (bool, usize) {
+fn write(operation: &Decoded, is_meant: fn(&Commit) -> bool) -> (bool, usize) {
     // A refusal is checked too.
-    answered(operation, commit(operation).is_some_and(is_meant))
+    answered(operation, matches!(&operation.op, Op::Commit(commit) if is_meant(commit)))
 }
 
-fn read(operation: &Operation, is_meant: fn(&Range) -> bool) -> (bool, usize) {
+fn read(operation: &Decoded, is_meant: fn(&Range) -> bool) -> (bool, usize) {
     answered(operation, matches!(&operation.op, Op::ReadRange(range) if is_meant(range)))
 }
 
-pub(super) fn verdict(log: &Log<'_>, watches: &[Watch<'_>], has_final_phase: bool) -> Verdict {
-    let mut verdict = Verdict::new(NAME, Validity::Unknown, "").with_figure("revisions", log.entries.len());
-    let (mut checked, mut untried, mut missing) = (Vec::new(), Vec::new(), Vec::new());
-    let mut tallies = [(None, 0); MEASURES.len()];
-    for operation in log.operations {
-        for ((_, measure), (last, total)) in MEASURES.iter().zip(&mut tallies) {
+fn messages(operation: &Decoded) -> &[Message] {
+    if let Outcome::Ok(Reply::Messages(messages)) = &operation.outcome { messages } else { &[] }
+}
+
+/// For each measure the index of its last attempt, and its total.
+#[derive(Default)]
+pub(super) struct Tallies([(Option<usize>, usize); MEASURES.len()]);
+
+impl Tallies {
+    pub fn add(&mut self, index: usize, operation: &Decoded) {
+        for ((_, measure), (last, total)) in MEASURES.iter().zip(&mut self.0) {
             let (is_attempt, achieved) = measure(operation);
-            (*last, *total) = (is_attempt.then_some(operation).or(*last), *total + achieved);
+            *last = is_attempt.then_some(index).or(*last);
+            *total += achieved;
         }
     }
+}
+
+pub(super) fn verdict(
+    log: &Log<'_>,
+    watches: &[Watch<'_>],
+    Tallies(tallies): Tallies,
+    has_final_phase: bool,
+) -> Verdict {
+    let mut verdict = Verdict::new(NAME, Validity::Unknown, "").with_figure("revisions", log.entries.len());
+    let (mut checked, mut untried, mut missing) = (Vec::new(), Vec::new(), Vec::new());
     for ((name, _), (last, total)) in MEASURES.into_iter().zip(tallies) {
         verdict = verdict.with_figure(&format!("{}s", name.replace([' ', '-'], "_")), total);
-        match last.map(|last| &last.outcome) {
+        match last.map(|last| log.decoded(&log.operations[last]).outcome) {
             _ if total > 0 => checked.push(count(total, name)),
             None => untried.push(format!("{name}s")),
             Some(Outcome::Info(why) | Outcome::Fail(Failure::NotDone(why))) => {
@@ -68,7 +84,7 @@ pub(super) fn verdict(log: &Log<'_>, watches: &[Watch<'_>], has_final_phase: boo
         }
     }
     // A trial ends with a write that every node must show. A recorded history may end anywhere.
-    let mut written = log.answers.iter().filter_map(|answer| applied_at(answer));
+    let mut written = log.answers.iter().filter_map(|answer| answer.applied_at());
     match if has_final_phase { written.max() } else { written.next() } {
         Some(revision) => missing.extend(unseen(log, watches, revision)),
         None => missing.insert(0, crate::vacuity::no_update("write")),
@@ -94,7 +110,11 @@ fn unseen(log: &Log<'_>, watches: &[Watch<'_>], revision: Revision) -> Option<St
     (0..placement.reachable().max(1)).find_map(|node| {
         let is_here = |it: &Operation| placement.node_of(it.process).is_none_or(|own| own == node);
         let place = placement.nodes.get(node).map(|name| format!(" on {name}")).unwrap_or_default();
-        let mut reads = log.answers.iter().rev().filter(|it| read(it, |range| range.revision.is_none()).0);
+        let mut reads = log
+            .answers
+            .iter()
+            .rev()
+            .filter(|it| matches!(log.request(it), Op::ReadRange(Range { revision: None, .. })));
         if !reads.any(|it| is_here(it) && reported(it) >= Some(revision)) {
             return Some(format!("no range was read{place} after the write of revision {revision}"));
         }
@@ -115,7 +135,7 @@ fn silent(log: &Log<'_>, watches: &[Watch<'_>]) -> Option<String> {
         let first = log.entries.range(watch.start..).next();
         !watch.is_compacted
             && first
-                .is_some_and(|(_, entry)| entry.proof().into_iter().any(|it| it.precedes(watch.last_poll)))
+                .is_some_and(|(_, entry)| entry.proof().into_iter().any(|it| it.done < watch.last_poll.call))
     };
     kinds.into_iter().find_map(|(name, distances)| {
         let own =
@@ -135,7 +155,7 @@ fn silent(log: &Log<'_>, watches: &[Watch<'_>]) -> Option<String> {
 /// A server may end any watch, so it could avoid the events that it gets wrong.
 fn evaded(log: &Log<'_>, watches: &[Watch<'_>]) -> Option<String> {
     watches.iter().find_map(|watch| match watch.messages.last()?.1 {
-        Message::Compacted { revision, .. } if *revision <= watch.start => Some(format!(
+        operations::Message::Compacted { revision, .. } if *revision <= watch.start => Some(format!(
             "the watch on {} from revision {} was ended for a compaction at {revision}, which does not affect it",
             log.checker.who(watch.open),
             watch.start

@@ -8,7 +8,7 @@
 use super::log::{Entry, Log};
 use super::snapshots::Absence;
 use super::watches::Watch;
-use super::{Operation, Stop, Violation, commit, words};
+use super::{Operation, Stop, Violation, words};
 use crate::trial::joined;
 use elenchus_core::budget::Budget;
 use elenchus_core::coordination::{Key, Revision};
@@ -37,7 +37,7 @@ pub(super) fn place<'h>(
 ) -> Result<(), Stop<'h>> {
     let mut problem = Problem { log, absences, deletes: FxHashMap::default(), watched: Vec::new() };
     for write in log.unplaced() {
-        if let Some(delete) = commit(write).filter(|commit| commit.is_delete()) {
+        if let Some(delete) = log.commit(write).filter(|commit| commit.is_delete()) {
             problem.deletes.entry((delete.key(), delete.if_revision)).or_default().push(write);
         }
     }
@@ -147,7 +147,7 @@ fn unexplained<'h>(log: &Log<'h>, absence: &Absence<'h>) -> Violation<'h> {
     let put = &log.entries[&version];
     let sentence = format!(
         "{who} treated k{key} as absent at revision {by}, but no delete can have removed {} of revision {version}",
-        words::writes(put.writes())
+        words::writes(&put.writes())
     );
     Violation::new("missing-key", witness, version, sentence).given(put.proof()).given(absence.present)
 }

@@ -1,12 +1,12 @@
 //! The write of each revision. An indeterminate put has its revision as soon as anybody returns one of its values.
 
-use super::words::{self, describe};
-use super::{Operation, Revisions, Violation, applied_at, changes, commit, snapshot};
-use elenchus_core::coordination::{Change, Key, Op, Revision};
-use elenchus_core::event::Index;
-use elenchus_core::history::Malformed;
-use elenchus_core::sorting::OrderBy;
+use super::{Decoded, Operation, Revisions, Violation, words};
+use elenchus_core::coordination::{Change, Commit, Coordination, Key, Op, Revision};
+use elenchus_core::event::{Index, Kind};
+use elenchus_core::history::{History, Malformed};
+use elenchus_core::workload::Vocabulary;
 use rustc_hash::FxHashMap;
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 /// What happened at one revision.
@@ -14,64 +14,69 @@ use std::collections::BTreeMap;
 pub(super) struct Entry<'h> {
     /// `None` for a delete that only watches have reported.
     pub write: Option<&'h Operation>,
-    /// One of its writes.
-    first: (Key, Option<i64>),
+    /// The key of such a delete.
+    key: Key,
     /// The first operation that reported it.
     pub witness: &'h Operation,
 }
 
 impl<'h> Entry<'h> {
     pub fn of(write: &'h Operation, witness: &'h Operation) -> Entry<'h> {
-        Entry { write: Some(write), first: commit(write).expect("it is a write").writes[0], witness }
+        Entry { write: Some(write), key: write.writes[0].0, witness }
     }
 
-    pub fn writes(&self) -> &[(Key, Option<i64>)] {
-        self.write.and_then(commit).map_or(std::slice::from_ref(&self.first), |commit| &commit.writes)
+    pub fn writes(&self) -> Cow<'h, [(Key, Option<i64>)]> {
+        self.write.map_or_else(|| vec![(self.key, None)].into(), |write| write.writes[..].into())
     }
 
     /// The operations that prove it.
     pub fn proof(&self) -> impl Iterator<Item = &'h Operation> + use<'h> {
-        let is_acknowledged = self.write.and_then(applied_at).is_some();
+        let is_acknowledged = self.write.and_then(Operation::applied_at).is_some();
         self.write.into_iter().chain((!is_acknowledged).then_some(self.witness))
     }
 }
 
 pub(super) struct Log<'h> {
     pub checker: &'h Revisions,
+    history: &'h History,
     pub operations: &'h [Operation],
     /// The successful operations, in the order of their completions.
     pub answers: Vec<&'h Operation>,
     pub entries: BTreeMap<Revision, Entry<'h>>,
-    /// The revision of each write that has one, by its call.
+    /// The revision of each write that has one, by its call. A filled log keeps only the indeterminate ones.
     pub placed: FxHashMap<Index, Revision>,
-    writers: FxHashMap<(Key, i64), &'h Operation>,
+    /// Each value with its key and the index of its operation, in ascending order, until the log is filled.
+    writers: Vec<(i64, Key, u32)>,
     /// The completions that reported a higher revision than any before them.
     records: Vec<(Index, Revision, &'h Operation)>,
 }
 
 /// The highest revision that an answer shows to exist.
 pub(super) fn reported(operation: &Operation) -> Option<Revision> {
-    snapshot(operation).map(|reply| reply.revision).or_else(|| changes(operation).map(|it| it.revision).max())
+    operation.revision().or_else(|| operation.changes().map(|it| it.revision).max())
 }
 
 impl<'h> Log<'h> {
     /// A log without entries.
-    pub fn new(checker: &'h Revisions, operations: &'h [Operation]) -> Result<Log<'h>, Malformed> {
-        let mut writers = FxHashMap::default();
-        for operation in operations {
-            let malformed = |what| Err(Malformed { index: operation.call, what });
-            if matches!(operation.op, Op::Grant(_) | Op::Renew(_) | Op::Revoke(_) | Op::ReadLease(_)) {
-                return malformed("expected no leases: they have the model `lease`".into());
-            }
-            for &(key, value) in commit(operation).iter().flat_map(|commit| &commit.writes) {
-                if let Some(value) = value.filter(|value| writers.insert((key, *value), operation).is_some())
-                {
-                    return malformed(format!("expected unique values, but key {key} gets {value} twice"));
-                }
-            }
+    pub fn new(
+        checker: &'h Revisions,
+        history: &'h History,
+        operations: &'h [Operation],
+    ) -> Result<Log<'h>, Malformed> {
+        let mut writers = Vec::new();
+        for (at, operation) in (0..).zip(operations) {
+            writers.extend(operation.writes.iter().filter_map(|&(key, value)| Some((value?, key, at))));
         }
-        let mut answers = Vec::from_iter(operations.iter().filter(|operation| operation.outcome.is_ok()));
-        answers.order_by_key(|answer| answer.done);
+        writers.sort_unstable();
+        let repeats = writers
+            .chunk_by(|one, other| (one.0, one.1) == (other.0, other.1))
+            .filter_map(|same| same.get(1));
+        if let Some(&(value, key, at)) = repeats.min_by_key(|(.., at)| *at) {
+            let what = format!("expected unique values, but key {key} gets {value} twice");
+            return Err(Malformed { index: operations[at as usize].call, what });
+        }
+        let mut answers = Vec::from_iter(operations.iter().filter(|operation| operation.is_ok()));
+        answers.sort_unstable_by_key(|answer| answer.done);
         let mut records: Vec<(Index, Revision, &Operation)> = Vec::new();
         for answer in &answers {
             let revision =
@@ -79,7 +84,29 @@ impl<'h> Log<'h> {
             records.extend(revision.map(|revision| (answer.done, revision, *answer)));
         }
         let (entries, placed) = Default::default();
-        Ok(Log { checker, operations, answers, entries, placed, writers, records })
+        Ok(Log { checker, history, operations, answers, entries, placed, writers, records })
+    }
+
+    pub fn decoded(&self, operation: &Operation) -> Decoded {
+        self.history.operation(&Coordination, operation.call).expect("it was decoded before")
+    }
+
+    pub fn describe(&self, operation: &Operation) -> String {
+        words::describe(&self.decoded(operation))
+    }
+
+    pub fn request(&self, operation: &Operation) -> Op {
+        if !operation.reads && !operation.writes.is_empty() {
+            return Op::Commit(Commit { writes: operation.writes.to_vec(), ..Commit::default() });
+        }
+        let f = self.history.event_without_value(operation.call).f;
+        Coordination
+            .decode_op(f, None, &self.history.uncached_value(operation.call))
+            .expect("it was decoded before")
+    }
+
+    pub fn commit(&self, operation: &Operation) -> Option<Commit> {
+        if let Op::Commit(commit) = self.request(operation) { Some(commit) } else { None }
     }
 
     /// The highest revision that was reported before this operation began, and by which one.
@@ -94,24 +121,31 @@ impl<'h> Log<'h> {
         // A failed write that some replicas applied shifts their revisions, which is often noticed first.
         filled.map_err(|first| {
             let all =
-                self.answers.iter().flat_map(|answer| changes(answer).map(move |change| (*answer, change)));
+                self.answers.iter().flat_map(|answer| answer.changes().map(move |change| (*answer, change)));
             let mut aborted = all.filter_map(|(answer, change)| self.writer(answer, change).err());
             aborted.find(|it| it.proof.iter().any(|write| write.call < first.guilty.done)).unwrap_or(first)
-        })
+        })?;
+        // The later steps need the memory.
+        self.writers = Vec::new();
+        let history = self.history;
+        self.placed
+            .retain(|call, _| history.partner(*call).is_none_or(|done| history.kind(done) == Kind::Info));
+        self.placed.shrink_to_fit();
+        Ok(())
     }
 
     fn enter_answer(&mut self, answer: &'h Operation) -> Result<(), Violation<'h>> {
-        match (applied_at(answer), snapshot(answer)) {
+        match (answer.applied_at(), answer.revision()) {
             (Some(revision), _) => self.enter(revision, Entry::of(answer, answer))?,
-            (None, Some(reply)) => self.check_read(answer, reply.revision)?,
+            (None, Some(revision)) => self.check_read(answer, revision)?,
             (None, None) => {}
         }
-        for change in changes(answer) {
+        for change in answer.changes() {
             let first = (change.key, change.value);
             if self.entries.get(&change.revision).is_none_or(|known| !known.writes().contains(&first)) {
                 self.enter(
                     change.revision,
-                    Entry { write: self.writer(answer, change)?, first, witness: answer },
+                    Entry { write: self.writer(answer, change)?, key: change.key, witness: answer },
                 )?;
             }
         }
@@ -119,8 +153,8 @@ impl<'h> Log<'h> {
     }
 
     /// The write of a value; `None` for a delete.
-    fn writer(&self, answer: &'h Operation, change: &Change) -> Result<Option<&'h Operation>, Violation<'h>> {
-        let Change { key, value: Some(value), revision } = *change else { return Ok(None) };
+    fn writer(&self, answer: &'h Operation, change: Change) -> Result<Option<&'h Operation>, Violation<'h>> {
+        let Change { key, value: Some(value), revision } = change else { return Ok(None) };
         let violation = |class, why: &str| {
             let who = self.checker.who(answer);
             Violation::new(
@@ -130,12 +164,16 @@ impl<'h> Log<'h> {
                 format!("{who} has k{key}={value} at revision {revision}, {why}"),
             )
         };
-        match self.writers.get(&(key, value)).copied() {
+        let found = self.writers.binary_search_by_key(&(value, key), |&(value, key, _)| (value, key));
+        match found.ok().map(|at| &self.operations[self.writers[at].2 as usize]) {
             None => Err(violation("unwritten-value", "which no client wrote")),
-            Some(write) if write.outcome.is_info() || applied_at(write).is_some() => Ok(Some(write)),
+            Some(write) if write.is_indeterminate() || write.applied_at().is_some() => Ok(Some(write)),
             Some(write) => {
-                let why =
-                    format!("although {} rejected that write: {}", self.checker.who(write), describe(write));
+                let why = format!(
+                    "although {} rejected that write: {}",
+                    self.checker.who(write),
+                    self.describe(write)
+                );
                 Err(violation("rejected-write-applied", &why).given([write]))
             }
         }
@@ -162,7 +200,7 @@ impl<'h> Log<'h> {
             format!(
                 "{} has {} at revision {revision}",
                 checker.who(entry.witness),
-                words::writes(entry.writes())
+                words::writes(&entry.writes())
             )
         };
         let violation = |class, rest: String| {
@@ -197,17 +235,20 @@ impl<'h> Log<'h> {
 
     /// The indeterminate writes without a revision, in the order of their calls.
     pub fn unplaced(&self) -> impl Iterator<Item = &'h Operation> {
-        let is_open = |it: &&Operation| it.outcome.is_info() && commit(it).is_some();
+        let is_open = |it: &&Operation| it.is_indeterminate() && !it.writes.is_empty();
         self.operations.iter().filter(is_open).filter(|write| !self.placed.contains_key(&write.call))
     }
 
     /// A violation on this key, unless an unseen put could explain it. That takes a condition on a revision that
     /// no client was told of, which the workload never sends.
     pub fn unless_guessed(&self, key: Key, violation: Violation<'h>) -> super::Stop<'h> {
-        let effective = self.operations.iter().filter(|it| it.outcome.is_info() || applied_at(it).is_some());
-        let mut conditions =
-            effective.filter_map(commit).filter(|it| it.key() == key).filter_map(|it| it.if_revision);
-        let mut unseen = self.unplaced().filter_map(commit).flat_map(|commit| &commit.writes);
+        let effective =
+            self.operations.iter().filter(|it| it.is_indeterminate() || it.applied_at().is_some());
+        let mut conditions = effective
+            .filter_map(|it| self.commit(it))
+            .filter(|it| it.key() == key)
+            .filter_map(|it| it.if_revision);
+        let mut unseen = self.unplaced().flat_map(|write| &write.writes);
         match conditions.find(|revision| *revision > 0 && !self.entries.contains_key(revision)) {
             Some(revision) if unseen.any(|write| write.0 == key && write.1.is_some()) => {
                 super::Stop::Unknown(format!(

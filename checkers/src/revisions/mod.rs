@@ -6,6 +6,7 @@
 //!
 //! | module | step |
 //! |---|---|
+//! | `operations` | decodes the history into a compact form |
 //! | `log` | finds the write of each revision, and compares the order with real time |
 //! | `snapshots` | compares ranges and conditions with that log |
 //! | `deletes` | explains the remaining absences by indeterminate deletes |
@@ -17,6 +18,7 @@ mod chart;
 mod coverage;
 mod deletes;
 mod log;
+mod operations;
 mod snapshots;
 #[cfg(test)]
 mod tests;
@@ -29,19 +31,20 @@ use crate::anomaly_names::name_anomalies;
 use crate::trial::{Placement, final_phase};
 use elenchus_core::budget::Budget;
 use elenchus_core::checker::Checker;
-use elenchus_core::coordination::{Change, Commit, Coordination, Message, Op, Reply, Revision, Snapshot};
+use elenchus_core::coordination::{Coordination, Op, Reply, Revision};
 use elenchus_core::history::{History, Malformed};
-use elenchus_core::outcome::Outcome;
 use elenchus_core::process::NodeId;
 use elenchus_core::sorting::OrderBy;
 use elenchus_core::verdict::{Anomaly, Exhibit, Validity, Verdict};
 use log::Log;
+use operations::Operation;
 use watches::Watch;
 
 /// The checker's name in verdicts. Each of its anomalies has its own class, and probably its own cause.
 pub const NAME: &str = "revisions";
 
-pub(crate) type Operation = elenchus_core::operation::Operation<Op, Reply>;
+/// An operation with all that the history says of it.
+pub(crate) type Decoded = elenchus_core::operation::Operation<Op, Reply>;
 
 pub struct Revisions(Placement);
 
@@ -92,9 +95,9 @@ impl Checker for Revisions {
     }
 
     fn check(&self, history: &History, budget: &Budget) -> Result<Verdict, Malformed> {
-        let operations = history.operations(&Coordination)?;
-        let watches = watches::collect(&operations)?;
-        let mut log = Log::new(self, &operations)?;
+        let (operations, tallies) = decode(history)?;
+        let mut log = Log::new(self, history, &operations)?;
+        let watches = watches::collect(&log)?;
         // Once replicas disagree, most later answers are wrong, so only the first violation is of interest.
         let violations = match complete(&mut log, &watches, budget) {
             Ok(()) => watches::check(&log, &watches),
@@ -103,15 +106,33 @@ impl Checker for Revisions {
         };
         let charts = Vec::from_iter(violations.iter().map(|violation| Chart::new(&log, &watches, violation)));
         let anomalies = violations.into_iter().map(|it| {
-            let mut anomaly = anomaly(it.class, it.sentence, it.guilty, it.proof);
+            let proof = Vec::from_iter(it.proof.iter().map(|operation| log.decoded(operation)));
+            let mut anomaly = anomaly(it.class, it.sentence, &log.decoded(it.guilty), proof.iter().collect());
             it.watch.into_iter().for_each(|at| watches[at].focus(&mut anomaly.operations));
             anomaly
         });
         Ok(match invalid(NAME, anomalies.collect()) {
             Some(verdict) => verdict.with_figure(chart::FIGURE, serde_json::json!(charts)),
-            None => coverage::verdict(&log, &watches, final_phase(history).is_some()),
+            None => coverage::verdict(&log, &watches, tallies, final_phase(history).is_some()),
         })
     }
+}
+
+fn decode(history: &History) -> Result<(Vec<Operation>, coverage::Tallies), Malformed> {
+    let mut operations = Vec::with_capacity(history.invocations().count());
+    let mut tallies = coverage::Tallies::default();
+    for call in history.invocations() {
+        let decoded = history.operation(&Coordination, call)?;
+        if matches!(decoded.op, Op::Grant(_) | Op::Renew(_) | Op::Revoke(_) | Op::ReadLease(_)) {
+            return Err(Malformed {
+                index: call,
+                what: "expected no leases: they have the model `lease`".into(),
+            });
+        }
+        tallies.add(operations.len(), &decoded);
+        operations.push(Operation::of(&decoded));
+    }
+    Ok((operations, tallies))
 }
 
 fn complete<'h>(log: &mut Log<'h>, watches: &[Watch<'h>], budget: &Budget) -> Result<(), Stop<'h>> {
@@ -123,14 +144,14 @@ fn complete<'h>(log: &mut Log<'h>, watches: &[Watch<'h>], budget: &Budget) -> Re
 pub(crate) fn anomaly<'h>(
     class: &str,
     sentence: String,
-    guilty: &'h Operation,
-    mut proof: Vec<&'h Operation>,
+    guilty: &'h Decoded,
+    mut proof: Vec<&'h Decoded>,
 ) -> Anomaly {
     proof.push(guilty);
     proof.order_by_key(|operation| operation.call);
     proof.dedup_by_key(|operation| operation.call);
     let exhibit =
-        |it: &Operation| Exhibit { guilty: it.call == guilty.call, ..Exhibit::of(it, words::describe(it)) };
+        |it: &Decoded| Exhibit { guilty: it.call == guilty.call, ..Exhibit::of(it, words::describe(it)) };
     let operations = proof.into_iter().map(exhibit).collect();
     Anomaly { class: class.into(), key: None, sentence, operations, context: Vec::new() }
 }
@@ -142,27 +163,4 @@ pub(crate) fn invalid(checker: &str, anomalies: Vec<Anomaly>) -> Option<Verdict>
     let also = if others.is_empty() { others } else { format!("; also: {others}") };
     let verdict = Verdict::new(checker, Validity::Invalid, format!("{}{also}", first.sentence));
     Some(name_anomalies(Verdict { class: Some(first.class.clone()), anomalies, ..verdict }))
-}
-
-fn commit(operation: &Operation) -> Option<&Commit> {
-    if let Op::Commit(commit) = &operation.op { Some(commit) } else { None }
-}
-
-fn snapshot(operation: &Operation) -> Option<&Snapshot> {
-    if let Outcome::Ok(Reply::Snapshot(snapshot)) = &operation.outcome { Some(snapshot) } else { None }
-}
-
-/// The revision of an acknowledged write.
-fn applied_at(operation: &Operation) -> Option<Revision> {
-    commit(operation).and(snapshot(operation)).filter(|reply| reply.applied).map(|reply| reply.revision)
-}
-
-fn messages(operation: &Operation) -> &[Message] {
-    if let Outcome::Ok(Reply::Messages(messages)) = &operation.outcome { messages } else { &[] }
-}
-
-/// The entries or events that an operation returned.
-fn changes(operation: &Operation) -> impl Iterator<Item = &Change> {
-    let entries = snapshot(operation).map_or(&[][..], |reply| &reply.entries);
-    entries.iter().chain(messages(operation).iter().flat_map(Message::changes))
 }

@@ -1,9 +1,8 @@
 //! Compares each range and each condition with the state of the log at its revision.
 
 use super::log::Log;
-use super::words::{self, describe};
-use super::{Operation, Stop, Violation, commit, snapshot};
-use elenchus_core::coordination::{Key, Op, Range, Revision, Snapshot};
+use super::{Operation, Stop, Violation, words};
+use elenchus_core::coordination::{Key, Op, Range, Revision};
 use elenchus_core::sorting::OrderBy;
 use std::collections::BTreeMap;
 
@@ -35,21 +34,29 @@ type Keys<'h> = BTreeMap<Key, Vec<Version<'h>>>;
 
 /// Returns the absences that remain to be explained, by their deadlines.
 pub(super) fn check<'h>(log: &Log<'h>) -> Result<Vec<Absence<'h>>, Stop<'h>> {
-    let mut keys = Keys::new();
+    let mut counts = BTreeMap::<Key, usize>::new();
+    for entry in log.entries.values() {
+        entry.writes().iter().for_each(|(key, _)| *counts.entry(*key).or_default() += 1);
+    }
+    let mut keys: Keys<'_> =
+        counts.into_iter().map(|(key, count)| (key, Vec::with_capacity(count))).collect();
     for (&revision, entry) in &log.entries {
-        for (key, value) in entry.writes() {
+        for (key, value) in entry.writes().iter() {
             let version =
                 Version { revision, is_put: value.is_some(), present: (revision, None), absent: None };
             keys.entry(*key).or_default().push(version);
         }
     }
     for answer in &log.answers {
-        snapshot(answer)
-            .map_or(Ok(()), |reply| check_reply(log, &mut keys, answer, reply))
+        answer
+            .revision()
+            .map_or(Ok(()), |revision| check_reply(log, &mut keys, answer, revision))
             .map_err(Stop::Invalid)?;
     }
     for (&revision, entry) in &log.entries {
-        let Some((write, commit)) = entry.write.zip(entry.write.and_then(commit)) else { continue };
+        let Some((write, commit)) = entry.write.zip(entry.write.and_then(|write| log.commit(write))) else {
+            continue;
+        };
         let (key, Some(expected)) = (commit.key(), commit.if_revision) else { continue };
         observe(keys.entry(key).or_default(), revision - 1, expected, write).map_err(|actual| {
             let what = format!(
@@ -69,22 +76,24 @@ fn check_reply<'h>(
     log: &Log<'h>,
     keys: &mut Keys<'h>,
     answer: &'h Operation,
-    reply: &Snapshot,
+    revision: Revision,
 ) -> Result<(), Violation<'h>> {
-    let entries = &reply.entries;
+    let entries = &Vec::from_iter(answer.changes());
     let wrong = |class, what| {
-        let sentence = format!("{} {what}: {}", log.checker.who(answer), describe(answer));
-        Err(Violation::new(class, answer, reply.revision, sentence))
+        let sentence = format!("{} {what}: {}", log.checker.who(answer), log.describe(answer));
+        Err(Violation::new(class, answer, revision, sentence))
     };
-    let (range, current) = match &answer.op {
-        Op::ReadRange(range) => (*range, reply.revision),
-        Op::Commit(commit) if reply.applied => (commit.read.unwrap_or_default(), reply.revision - 1),
+    let (range, current) = match &log.request(answer) {
+        Op::ReadRange(range) => (*range, revision),
+        Op::Commit(commit) if answer.applied_at().is_some() => {
+            (commit.read.unwrap_or_default(), revision - 1)
+        }
         Op::Commit(commit) => {
             let found = entries.first().map_or(0, |entry| entry.revision);
             if commit.if_revision.map_or(found != 0, |expected| expected == found) {
                 return wrong("wrong-condition", "did not apply a write whose condition held");
             }
-            (Range::of(commit.key()), reply.revision)
+            (Range::of(commit.key()), revision)
         }
         _ => return Ok(()),
     };
@@ -139,7 +148,7 @@ fn mismatch<'h>(
 ) -> Violation<'h> {
     let entry = log.entries.get(&actual);
     let truth = entry.map_or("the key had not been written by then".into(), |entry| {
-        format!("its last write by then was {} at revision {actual}", words::writes(entry.writes()))
+        format!("its last write by then was {} at revision {actual}", words::writes(&entry.writes()))
     });
     let sentence = format!("{} {what}, but {truth}", log.checker.who(guilty));
     Violation::new(class, guilty, actual, sentence).given(entry.into_iter().flat_map(|entry| entry.proof()))

@@ -1,9 +1,10 @@
 //! A watch must deliver the log from its start, one or more whole revisions per message.
 
 use super::log::{Entry, Log};
-use super::{Operation, Violation, messages, words};
+use super::operations::{Message, Operation};
+use super::{Violation, words};
 use crate::exhibits::count;
-use elenchus_core::coordination::{Change, Message, Op, Revision};
+use elenchus_core::coordination::{Change, Op, Revision};
 use elenchus_core::history::Malformed;
 use elenchus_core::sorting::OrderBy;
 use elenchus_core::verdict::Exhibit;
@@ -39,8 +40,8 @@ pub(super) struct Watch<'h> {
 
 impl<'h> Watch<'h> {
     /// Its events, each with its poll.
-    pub fn events(&self) -> impl Iterator<Item = (&'h Operation, &'h Change)> {
-        self.messages.iter().flat_map(|&(poll, message)| message.changes().iter().map(move |it| (poll, it)))
+    pub fn events(&self) -> impl Iterator<Item = (&'h Operation, Change)> {
+        self.messages.iter().flat_map(|&(poll, message)| message.changes().map(move |it| (poll, it)))
     }
 
     /// Leaves the other watches of its stream out of these exhibits.
@@ -60,35 +61,36 @@ impl<'h> Watch<'h> {
             _ if self.is_compacted => return,
             Message::Compacted { .. } => self.is_compacted = true,
             Message::Progress(revision) => self.promised = self.promised.max(*revision),
-            _ => {
-                self.delivered = message.changes().iter().map(|it| it.revision).fold(self.delivered, i64::max)
-            }
+            _ => self.delivered = message.changes().map(|it| it.revision).fold(self.delivered, i64::max),
         }
         self.messages.push((poll, message));
     }
 }
 
 /// Sorts the messages of all streams by watch.
-pub(super) fn collect(operations: &[Operation]) -> Result<Vec<Watch<'_>>, Malformed> {
+pub(super) fn collect<'h>(log: &Log<'h>) -> Result<Vec<Watch<'h>>, Malformed> {
     let (mut all, mut streams) = (Vec::<Watch<'_>>::new(), FxHashMap::default());
-    for operation in operations {
-        if let (Op::OpenStream(open), true) = (&operation.op, operation.outcome.is_ok()) {
-            streams.insert(
-                (operation.process, open.stream),
-                (operation, &open.watches, vec![None; open.watches.len()]),
-            );
-        }
-        let Op::PollStream(poll) = &operation.op else { continue };
+    for operation in log.operations.iter().filter(|operation| operation.is_of_stream) {
+        let poll = match log.request(operation) {
+            Op::PollStream(poll) => poll,
+            Op::OpenStream(open) if operation.is_ok() => {
+                let created = vec![None; open.watches.len()];
+                streams.insert((operation.process, open.stream), (operation, open.watches, created));
+                continue;
+            }
+            _ => continue,
+        };
         if let Some((_, _, created)) = streams.get(&(operation.process, poll.stream)) {
             created.iter().flatten().for_each(|at: &usize| all[*at].last_poll = operation);
         }
         let malformed = |what: &str| Malformed { index: operation.done, what: format!("expected {what}") };
-        for message in messages(operation).iter().filter(|message| !matches!(message, Message::Closed(_))) {
+        for message in operation.messages() {
             let stream = streams.get_mut(&(operation.process, poll.stream));
             let (open, starts, created) =
                 stream.ok_or_else(|| malformed("a stream that this process has opened"))?;
             match *message {
                 Message::Created { watch, revision } => {
+                    let watch = watch as usize;
                     let place = created.get_mut(watch).filter(|place| place.is_none());
                     *place.ok_or_else(|| malformed("one `created` for each watch, numbered from 0"))? =
                         Some(all.len());
@@ -105,7 +107,7 @@ pub(super) fn collect(operations: &[Operation]) -> Result<Vec<Watch<'_>>, Malfor
                     });
                 }
                 Message::Events { watch, .. } | Message::Compacted { watch, .. } => {
-                    let at = created.get(watch).copied().flatten();
+                    let at = created.get(watch as usize).copied().flatten();
                     all[at.ok_or_else(|| malformed("`created` as the first message of a watch"))?]
                         .receive(operation, message);
                 }
@@ -148,7 +150,7 @@ fn follow<'h>(
                 format!("reported progress up to {promised} before it had delivered {}", event(next, entry));
             *early = Some(Violation::new("early-progress", poll, next, sentence).given(entry.proof()));
         }
-        for changes in message.changes().chunk_by(|one, next| one.revision == next.revision) {
+        for changes in Vec::from_iter(message.changes()).chunk_by(|one, next| one.revision == next.revision) {
             let revision = changes[0].revision;
             let wrong = |class, before: &str, after: &str| {
                 let entry = &log.entries[&revision];
@@ -211,11 +213,12 @@ fn gap<'h>(
         None => ("missed-event", never),
     };
     // It is no part of the proof, but the likely cause.
-    let is_cause = |it: &&Operation| it.call < poll.done && matches!(it.op, Op::Compact(at) if at >= first);
+    let is_cause =
+        |it: &&Operation| it.call < poll.done && matches!(log.request(it), Op::Compact(at) if at >= first);
     let compaction = log.operations.iter().find(is_cause).filter(|_| late.is_none());
     Violation::new(class, poll, first, sentence).given(entry.proof()).given(late).given(compaction)
 }
 
 fn event(revision: Revision, entry: &Entry<'_>) -> String {
-    format!("{} at {revision}", words::writes(entry.writes()))
+    format!("{} at {revision}", words::writes(&entry.writes()))
 }

@@ -1,7 +1,8 @@
 //! Operations and writes as text.
 
-use super::{Operation, changes};
-use elenchus_core::coordination::{Key, Message, Op, Range, Reply, Revision};
+use super::Decoded;
+use super::operations::Message;
+use elenchus_core::coordination::{Key, Op, Range, Reply, Revision};
 use elenchus_core::outcome::{Failure, Outcome};
 
 const ITEMS_MAX: usize = 6;
@@ -63,25 +64,24 @@ pub(super) fn messages<'h>(all: impl Iterator<Item = &'h Message>) -> String {
 }
 
 fn message(message: &Message) -> Option<String> {
-    Some(match (message, message.changes()) {
-        (Message::Progress(revision), _) => format!("progress {revision}"),
-        (_, [first, .., last]) if first.revision != last.revision => {
-            format!("{}..{}", first.revision, last.revision)
-        }
-        (_, changes) => changes.first()?.revision.to_string(),
-    })
+    if let Message::Progress(revision) = message {
+        return Some(format!("progress {revision}"));
+    }
+    let first = message.changes().next()?.revision;
+    let last = message.changes().last()?.revision;
+    Some(if first == last { first.to_string() } else { format!("{first}..{last}") })
 }
 
-pub(super) fn describe(operation: &Operation) -> String {
+pub(super) fn describe(operation: &Decoded) -> String {
     let reply = match &operation.outcome {
         Outcome::Ok(Reply::Snapshot(reply)) => {
             let entries =
-                changes(operation).map(|it| format!("{}@{}", write(&(it.key, it.value)), it.revision));
+                reply.entries.iter().map(|it| format!("{}@{}", write(&(it.key, it.value)), it.revision));
             let refused =
                 if matches!(operation.op, Op::Commit(_)) && !reply.applied { "not applied, " } else { "" };
             format!("{refused}revision {} {}", reply.revision, list(entries))
         }
-        Outcome::Ok(Reply::Messages(all)) => messages(all.iter()),
+        Outcome::Ok(Reply::Messages(all)) => list(all.iter().filter_map(|it| message(&Message::of(it)?))),
         Outcome::Ok(Reply::Granted(granted)) => format!("TTL {} ms", granted.ttl_ms),
         Outcome::Ok(Reply::Renewed(ttl_ms)) => format!("TTL {ttl_ms} ms"),
         Outcome::Ok(Reply::Keys(keys)) => format!("{keys:?}"),

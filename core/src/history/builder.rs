@@ -2,6 +2,7 @@
 
 use super::packed::{Packer, ParsedStep};
 use super::{BLOCK, History, LIST, Malformed, NEMESIS, NONE, PACKED, RARE, Rare};
+use super::{DOCUMENT, documents};
 use crate::event::{Event, Index, Kind};
 use crate::process::Process;
 use crate::time::Time;
@@ -169,9 +170,9 @@ impl HistoryBuilder {
             self.push_rare(index, Rare { error: draft.error, extra: draft.extra.into() });
         }
         let key = self.key(draft.key, partner);
-        let value = match draft.steps.is_empty() && !matches!(draft.value, Value::Vector(_)) {
+        let value = match draft.steps.is_empty() && !matches!(draft.value, Value::Vector(_) | Value::Map(_)) {
             true => self.value(draft.value, partner),
-            false => self.vector(draft.value, draft.steps, partner, &mut mark),
+            false => self.collection(draft.f, draft.value, draft.steps, partner, &mut mark),
         };
         let history = &mut self.history;
         history.span = (history.span.0.min(draft.time), history.span.1.max(draft.time));
@@ -302,10 +303,11 @@ impl HistoryBuilder {
         id
     }
 
-    /// Stores a vector or the steps of a transaction. If they are packed, the result is their number.
+    /// Stores a vector, a map or the steps of a transaction. If they are packed, the result is their number.
     #[inline(never)]
-    fn vector(
+    fn collection(
         &mut self,
+        f: &str,
         value: Value,
         steps: &mut [ParsedStep],
         partner: Option<Index>,
@@ -327,6 +329,13 @@ impl HistoryBuilder {
                 return number;
             }
             let History { packed, keys, processes, .. } = &mut self.history;
+            if steps.is_empty()
+                && documents::FUNCTIONS.contains(&f)
+                && let Some(number) = packed.documents.push(&value)
+            {
+                *mark |= DOCUMENT;
+                return number;
+            }
             if let Some(call) = partner.map(|call| call as usize)
                 && let Some(number) = packed.integer_lists.push(&value, keys[call], processes[call].0)
             {
@@ -346,7 +355,7 @@ impl HistoryBuilder {
         if value.is_nil() {
             return 0;
         }
-        let partner = partner.filter(|call| self.history.transaction(*call).is_none());
+        let partner = partner.filter(|call| !self.history.is_packed(*call));
         let values = &mut self.history.distinct_values;
         if let Some(call) = partner {
             let id = self.history.values[call as usize];

@@ -4,6 +4,7 @@
 //! A read that continues an earlier one, or is a prefix of it, shares its bytes.
 
 use crate::value::Value;
+use crate::varint;
 use rustc_hash::FxHashMap;
 use std::sync::OnceLock;
 
@@ -60,9 +61,9 @@ impl IntegerLists {
     pub fn unpack(&self, number: u32) -> Value {
         let List { buffer, bytes, .. } = self.lists[number as usize];
         let (mut items, mut last) = (Vec::with_capacity(bytes as usize), 0i64);
-        for digits in self.buffers[buffer as usize][..bytes as usize].split_inclusive(|byte| *byte < 0x80) {
-            let zigzag = digits.iter().rfold(0u64, |sum, digit| sum << 7 | u64::from(digit & 0x7f));
-            last = last.wrapping_add((zigzag >> 1) as i64 ^ -((zigzag & 1) as i64));
+        let mut rest = &self.buffers[buffer as usize][..bytes as usize];
+        while let Some(difference) = varint::read(&mut rest) {
+            last = last.wrapping_add(difference);
             items.push(Value::Int(last));
         }
         Value::Vector(items.into())
@@ -73,12 +74,7 @@ fn encode(items: &[Value]) -> Option<Vec<u8>> {
     let (mut bytes, mut last) = (Vec::with_capacity(2 * items.len()), 0);
     for item in items {
         let difference = item.as_int()?.wrapping_sub(std::mem::replace(&mut last, item.as_int()?));
-        let mut zigzag = (difference << 1 ^ difference >> 63) as u64;
-        while zigzag >= 0x80 {
-            bytes.push(zigzag as u8 | 0x80);
-            zigzag >>= 7;
-        }
-        bytes.push(zigzag as u8);
+        varint::write(&mut bytes, difference);
     }
     Some(bytes)
 }

@@ -4,6 +4,7 @@
 //! read of a list repeats the earlier ones. The isolation checker reads this form. The value of an event is only
 //! created if something asks for it.
 
+use super::documents::Documents;
 use super::integer_lists::IntegerLists;
 use crate::value::Value;
 use rustc_hash::FxHashMap;
@@ -102,6 +103,7 @@ pub struct Packed {
     /// The value of each transaction's invocation, and that of its completion.
     pub(super) values: Vec<[OnceLock<Box<Value>>; 2]>,
     pub(super) integer_lists: IntegerLists,
+    pub(super) documents: Documents,
     /// The result of [`super::History::values`].
     pub(super) all_values: OnceLock<Vec<Value>>,
 }
@@ -109,7 +111,7 @@ pub struct Packed {
 impl Packed {
     /// Whether no event is packed.
     pub fn is_empty(&self) -> bool {
-        self.steps.is_empty() && self.integer_lists.is_empty()
+        self.steps.is_empty() && self.integer_lists.is_empty() && self.documents.is_empty()
     }
 
     /// The keys of the steps, each once.

@@ -126,9 +126,11 @@ fn missing_value(history: &History, fields: &BTreeSet<&str>, is_built_in: bool) 
         else {
             continue;
         };
-        let (event, (has_value, instead)) = (history.event(at), by_f.entry(f).or_default());
-        *has_value |= !event.value.is_nil();
-        let names = if event.value.is_nil() { instead } else { &mut beside_values };
+        let event = history.event_without_value(at);
+        let is_nil = history.uncached_value(at).is_nil();
+        let (has_value, instead) = by_f.entry(f).or_default();
+        *has_value |= !is_nil;
+        let names = if is_nil { instead } else { &mut beside_values };
         names.extend(event.extra.iter().filter(|(_, value)| !value.is_nil()).map(|(name, _)| &**name));
     }
     by_f.iter().find_map(|(f, (has_value, instead))| {

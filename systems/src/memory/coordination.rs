@@ -15,6 +15,8 @@ use std::time::Duration;
 const LAG_MAX: Duration = Duration::from_millis(200);
 /// One in so many requests has each kind of bad luck.
 const ODDS: u64 = 100;
+/// The most revisions in one message, as in etcd.
+const BATCH_MAX: Revision = 1_000;
 
 pub struct Store {
     rng: Rng,
@@ -153,14 +155,17 @@ impl Store {
                 unread.push(Message::Compacted { watch, revision: self.compacted });
                 return false;
             }
-            let new = &log[log.partition_point(|(_, change)| change.revision < *next)..];
+            let end = (head + 1).clamp(*next, *next + BATCH_MAX);
+            let position = |revision| log.partition_point(|(_, change)| change.revision < revision);
+            let new = &log[position(*next)..position(end)];
             unread.extend(
                 new.first().map(|_| Message::Events { watch, changes: new.iter().map(|it| it.1).collect() }),
             );
-            *next = (head + 1).max(*next);
+            *next = end;
             true
         });
-        unread.extend(poll.progress.then_some(Message::Progress(head)));
+        let has_caught_up = watches.values().all(|next| *next > head);
+        unread.extend((poll.progress && has_caught_up).then_some(Message::Progress(head)));
         let messages = unread.drain(..unread.len().min(poll.limit)).collect();
         self.streams.insert((client, poll.stream), stream);
         messages

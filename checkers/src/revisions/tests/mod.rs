@@ -6,6 +6,7 @@ use super::*;
 use crate::leases::Leases;
 use crate::synthetic;
 use elenchus_core::fault::{ClockFault, Fault, FaultId, Target};
+use elenchus_core::outcome::Outcome;
 use elenchus_core::plain::parse_json;
 use elenchus_core::process::Process;
 use elenchus_core::time::Time;
@@ -24,7 +25,7 @@ fn history(lines: &[&str]) -> History {
             _ => (Outcome::Ok(Coordination.decode_ret(&op, &json(reply)).unwrap()), Process(0)),
         };
         let called = Time(u64::from(at) * 100_000_000);
-        Operation {
+        Decoded {
             process,
             op,
             outcome,

@@ -1,9 +1,29 @@
 //! Brute force: tries every revision, and none, for each indeterminate write, and replays the result.
 
 use super::*;
-use elenchus_core::coordination::{Open, Poll, Range};
+use elenchus_core::coordination::{Change, Commit, Message, Open, Poll, Range, Snapshot};
 use elenchus_core::random::{Rng, Seed};
 use std::collections::BTreeMap;
+
+fn commit(operation: &Decoded) -> Option<&Commit> {
+    if let Op::Commit(commit) = &operation.op { Some(commit) } else { None }
+}
+
+fn snapshot(operation: &Decoded) -> Option<&Snapshot> {
+    if let Outcome::Ok(Reply::Snapshot(snapshot)) = &operation.outcome { Some(snapshot) } else { None }
+}
+
+fn applied_at(operation: &Decoded) -> Option<Revision> {
+    commit(operation).and(snapshot(operation)).filter(|reply| reply.applied).map(|reply| reply.revision)
+}
+
+fn reported(operation: &Decoded) -> Option<Revision> {
+    log::reported(&Operation::of(operation))
+}
+
+fn messages(operation: &Decoded) -> &[Message] {
+    if let Outcome::Ok(Reply::Messages(messages)) = &operation.outcome { messages } else { &[] }
+}
 
 const KEYS: u32 = 2;
 
@@ -65,9 +85,9 @@ fn is_complete(writes: &Writes<'_>, messages: &[Message]) -> bool {
 }
 
 /// Whether the history is right if its first operations write at these revisions, and the others at any.
-fn explains(history: &[Operation], chosen: &[Option<Revision>]) -> bool {
+fn explains(history: &[Decoded], chosen: &[Option<Revision>]) -> bool {
     if let Some(next) = history.get(chosen.len()) {
-        let highest = history.iter().filter_map(log::reported).max().filter(|_| next.outcome.is_info());
+        let highest = history.iter().filter_map(reported).max().filter(|_| next.outcome.is_info());
         let mut choices = (1..=highest.unwrap_or(0)).map(Some).chain([applied_at(next)]);
         return choices.any(|it| {
             (it.is_none() || !chosen.contains(&it)) && explains(history, &[chosen, &[it]].concat())
@@ -76,7 +96,7 @@ fn explains(history: &[Operation], chosen: &[Option<Revision>]) -> bool {
     let writes = Writes::from_iter(history.iter().zip(chosen).filter_map(|(it, at)| at.zip(commit(it))));
     history.iter().zip(chosen).all(|(it, written)| {
         let before = written.map(|at| at - 1).or(snapshot(it).map(|reply| reply.revision));
-        let mut earlier = history.iter().filter(|other| other.precedes(it)).filter_map(log::reported);
+        let mut earlier = history.iter().filter(|other| other.precedes(it)).filter_map(reported);
         before.is_none_or(|before| before >= 0 && earlier.all(|revision| revision <= before))
             && written
                 .is_none_or(|at| writes[&at].if_revision.is_none() || !refuses(&writes, writes[&at], at - 1))
@@ -86,8 +106,8 @@ fn explains(history: &[Operation], chosen: &[Option<Revision>]) -> bool {
     })
 }
 
-/// A correct history. Operation `n` takes effect at position `100 (n + 3)`, and a watch comes last.
-fn simulate(rng: &mut Rng) -> Vec<Operation> {
+/// A correct history. Decoded `n` takes effect at position `100 (n + 3)`, and a watch comes last.
+fn simulate(rng: &mut Rng) -> Vec<Decoded> {
     let (mut log, mut head, mut steps) = (Vec::<(Revision, Commit)>::new(), 0, Vec::new());
     for value in 0..rng.between(3, 8) as i64 {
         let (writes, key) =
@@ -135,14 +155,14 @@ fn simulate(rng: &mut Rng) -> Vec<Operation> {
     ));
     let operation = |(n, (op, outcome)): (u32, (Op, Outcome<Reply>))| {
         let [early, late] = [0; 2].map(|_| if n < watcher { *rng.pick(&[0, 0, 100, 200]) } else { 0 });
-        let done = if outcome.is_info() { Operation::OPEN } else { 101 * n + 320 + late };
+        let done = if outcome.is_info() { Decoded::OPEN } else { 101 * n + 320 + late };
         let (process, call) = (Process(n.min(watcher)), 101 * n + 280 - early);
-        Operation { process, op, outcome, call, done, called: Time::ZERO, ended: None }
+        Decoded { process, op, outcome, call, done, called: Time::ZERO, ended: None }
     };
     (0..).zip(steps).map(operation).collect()
 }
 
-fn damage(operation: &mut Operation, rng: &mut Rng) {
+fn damage(operation: &mut Decoded, rng: &mut Rng) {
     let (way, step, random) = (rng.below(6), *rng.pick(&[-1, 1]), rng.next_u64() as usize);
     let shift = |revision: &mut Revision| *revision = (*revision + step).max(0);
     match (&mut operation.outcome, &mut operation.op, way) {
@@ -177,8 +197,8 @@ fn damage(operation: &mut Operation, rng: &mut Rng) {
 }
 
 /// The same history, followed by correct operations on another key.
-fn padded(mut history: Vec<Operation>) -> Vec<Operation> {
-    history.extend((0..200).map(|n| Operation {
+fn padded(mut history: Vec<Decoded>) -> Vec<Decoded> {
+    history.extend((0..200).map(|n| Decoded {
         process: Process(99),
         op: Op::Commit(Commit { writes: vec![(KEYS, Some(n.into()))], ..Commit::default() }),
         outcome: Outcome::Ok(Reply::Snapshot(Snapshot {
