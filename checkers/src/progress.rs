@@ -127,8 +127,9 @@ impl Progress {
             let mut overdue =
                 silence.writes.iter().filter(|call| silence.is_overdue(history, **call, self.within));
             self.slot_nodes.contains(node)
-                && !overdue
-                    .any(|call| silence::node_of(&history.event(*call), &self.slot_nodes) == Some(*node))
+                && !overdue.any(|call| {
+                    silence::node_of(&history.event_without_value(*call), &self.slot_nodes) == Some(*node)
+                })
         };
         // The bundled nodes, which forward writes, accept any value.
         let is_rejected =

@@ -34,7 +34,7 @@ const CHECK_GROUPS: Groups = &[
     ("Input", "manifest format key tuples"),
     ("Model", "model condition initial nil-reads failed-cas negative-balances run-checkers"),
     ("Limits", "timeout memory"),
-    ("Output", "json evidence report dot"),
+    ("Output", "json evidence verdict-only report dot"),
 ];
 
 const CLIENT_GROUPS: Groups = &[

@@ -74,7 +74,10 @@ impl Results {
         self.unexamined.merge(examined.unexamined);
         self.coverage.merge(&examined.coverage);
         self.excerpts.extend(examined.excerpt.map(|calls| (examined.key, calls)));
-        self.findings.push(examined.result.finding(examined.key, Vec::new()));
+        let finding = examined.result.finding(examined.key, Vec::new());
+        if finding.searched || finding.answer != Answer::Linearizable {
+            self.findings.push(finding);
+        }
     }
 }
 
@@ -122,7 +125,7 @@ impl<'c> ByKey<'c> {
         let parts = self.keys.len();
         let mut numbers: Vec<usize> = (0..parts).collect();
         numbers.order_by_key(|number| Reverse(self.keys[*number].calls.len().max(SHORT_MAX)));
-        let results = Mutex::new(Results { findings: Vec::with_capacity(parts), ..Results::default() });
+        let results = Mutex::new(Results::default());
         let limits = Limits::new(budget, parts);
         // Threads would spend more time on sharing such keys than on checking them.
         let are_tiny = parts > AHEAD_MAX
@@ -179,10 +182,9 @@ impl<'c> ByKey<'c> {
         let Results { mut findings, excerpts, coverage, mut unexamined } =
             self.examine_all(history, budget, watch)?;
         unexamined.merge(prepared);
-        let ranks = self.recorded.ranks();
-        findings.order_by_key(|finding| ranks[finding.key]);
+        findings.sort_unstable_by(|one, other| self.recorded.compare(one.key, other.key));
         let calls = self.calls_for_evidence(&mut findings, &excerpts);
-        let counts = (self.keys.iter().map(|key| key.calls.len()).sum(), coverage);
+        let counts = (self.keys.iter().map(|key| key.calls.len()).sum(), self.keys.len(), coverage);
         let verdict = self.recorded.with_operations(history, &calls, &|judged| {
             overall_verdict(judged, counts, &findings, self.subject, budget)
         })?;

@@ -250,12 +250,9 @@ fn judge_key(
     let estimate = TimeEstimate::new(budget, part.len(), Duration::ZERO);
     // Both the answer and the time are set below.
     let mut result = KeyResult::of(Known::Valid);
-    let found = catch_unwind(AssertUnwindSafe(|| {
-        let mut usage = BudgetUsage::new(budget, memory);
-        match usage.count_step() {
-            Err(spent) => SearchResult::Unknown(spent, 0),
-            Ok(()) => answer(&estimate, usage, &mut result),
-        }
+    let found = catch_unwind(AssertUnwindSafe(|| match budget.is_over() {
+        true => SearchResult::Unknown(super::Spent::Time, 0),
+        false => answer(&estimate, BudgetUsage::new(budget, memory), &mut result),
     }));
     result.answer = match found {
         Err(panic) => Answer::Unknown { reached: 0, why: panic_text(panic.as_ref()) },

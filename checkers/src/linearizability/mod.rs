@@ -138,6 +138,12 @@ pub trait Insight: Model {
         Some(format!("{key:?}"))
     }
 
+    /// A hash of a key, for a model that may have millions. It must return one for all keys or for none.
+    #[doc(hidden)]
+    fn key_hash(&self, _key: &Self::Key) -> Option<u64> {
+        None
+    }
+
     /// Explains the anomaly in a sentence and classifies it. Called with the evidence of a refuted key.
     fn tell(&self, case: &Case<'_, Self>) -> Telling
     where

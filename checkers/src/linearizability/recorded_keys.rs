@@ -1,6 +1,7 @@
 //! Decodes and checks the keys of a recorded history: the part of `by_key` that is compiled for each model.
 
 use super::final_state::{final_state, keeps};
+use super::hash_index::{HashIndex, Lookup};
 use super::judge::{KeyResult, Limits, judge_part};
 use super::unexamined::Unexamined;
 use super::verdict::{JudgedHistory, ModelHistory};
@@ -13,13 +14,12 @@ use elenchus_core::operation::Operation;
 use elenchus_core::verdict::{Anomaly, Verdict};
 use elenchus_core::workload::Vocabulary;
 use std::borrow::Cow;
+use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
 /// The operations of a longer key are first offered to the model one at a time. Tests do so with all keys.
 /// Unless the model accepts them all or finds the part that fails, the key is checked as usual.
 const HELD_MAX: usize = if cfg!(test) { 0 } else { 1 << 14 };
-
-const GUESSED_ARGUMENTS: usize = 4_093;
 
 /// The result of a key, and what the verdict counts of it.
 #[derive(Clone)]
@@ -46,8 +46,8 @@ pub(super) trait RecordedKeys: Sync {
     /// The key of an operation.
     fn number(&mut self, history: &History, call: Index) -> Result<usize, Malformed>;
 
-    /// The position of each key in sorted order.
-    fn ranks(&self) -> Vec<u64>;
+    /// The order of two keys.
+    fn compare(&self, one: usize, other: usize) -> Ordering;
 
     /// Checks a key, unless its result is known. The anomaly has no evidence yet.
     fn examine(
@@ -79,8 +79,9 @@ pub(super) struct ModelKeys<'c, M: Insight, V: Vocabulary> {
     checker: &'c Linearizability<M, V>,
     keys: Vec<M::Key>,
     numbers: BTreeMap<M::Key, usize>,
-    /// For each key of the log, the model's key that it had last. It is nearly always the same. Without a
-    /// key, the argument stands in for it, as an element of a set does.
+    /// The same for keys that have a hash.
+    hashed: HashIndex,
+    /// For each key of the log, the model's key that it had last. It is nearly always the same.
     guesses: Vec<usize>,
     final_states: Vec<Option<M::State>>,
     /// All operations, if the checker has a preparation.
@@ -97,6 +98,7 @@ impl<'c, V: Vocabulary, M: Insight<Op = V::Op, Ret = V::Ret>> ModelKeys<'c, M, V
             checker,
             keys: Vec::new(),
             numbers: BTreeMap::new(),
+            hashed: HashIndex::new(),
             guesses: Vec::new(),
             final_states: Vec::new(),
             prepared: None,
@@ -184,9 +186,18 @@ impl<V: Vocabulary, M: Insight<Op = V::Op, Ret = V::Ret>> RecordedKeys for Model
         } else {
             self.decode(history, call)?.op
         };
-        let argument = || history.value(call).as_int().map_or(0, |n| n as usize % GUESSED_ARGUMENTS);
-        let (key, logged) =
-            (self.checker.model.key(&op), history.key_id(call).map_or_else(argument, |id| id as usize));
+        let key = self.checker.model.key(&op);
+        if let Some(hash) = self.checker.model.key_hash(&key) {
+            return Ok(match self.hashed.find(hash, |number| self.keys[number as usize] == key) {
+                Lookup::Known(number) => number as usize,
+                Lookup::Vacant(slot) => {
+                    self.hashed.fill(slot, hash, self.keys.len() as u32);
+                    self.keys.push(key);
+                    self.keys.len() - 1
+                }
+            });
+        }
+        let logged = history.key_id(call).unwrap_or(0) as usize;
         if self.guesses.len() <= logged {
             self.guesses.resize(logged + 1, 0);
         }
@@ -200,10 +211,8 @@ impl<V: Vocabulary, M: Insight<Op = V::Op, Ret = V::Ret>> RecordedKeys for Model
         Ok(*number)
     }
 
-    fn ranks(&self) -> Vec<u64> {
-        let mut ranks = vec![0; self.keys.len()];
-        self.numbers.values().zip(0..).for_each(|(number, rank)| ranks[*number] = rank);
-        ranks
+    fn compare(&self, one: usize, other: usize) -> Ordering {
+        self.keys[one].cmp(&self.keys[other])
     }
 
     fn examine(

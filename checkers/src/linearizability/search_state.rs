@@ -45,6 +45,8 @@ pub(super) struct Successor<W> {
 
 /// Marks an operation that leads to several states.
 const SEVERAL: u32 = u32::MAX;
+/// Marks an indeterminate operation that leads to no state.
+const IMPOSSIBLE: u32 = u32::MAX - 1;
 /// Marks the absence of a state or an operation.
 const NONE: u32 = u32::MAX;
 
@@ -522,15 +524,16 @@ impl<'s, 'm, 'b, W: SlotSet> SearchState<'s, 'm, 'b, W> {
 
     /// The state after an indeterminate operation, or [`SEVERAL`].
     fn after_doubtful(&mut self, state: u32, task: u32) -> Option<u32> {
-        self.states.cached_transition(state, task).or_else(|| {
+        let after = self.states.cached_transition(state, task).unwrap_or_else(|| {
             let after = match self.states.table.follow(state, task) {
-                NextStates::Impossible => return None,
+                NextStates::Impossible => IMPOSSIBLE,
                 NextStates::One => self.intern(),
                 NextStates::Several => SEVERAL,
             };
             self.states.cache_transition(state, task, after);
-            Some(after)
-        })
+            after
+        });
+        (after != IMPOSSIBLE).then_some(after)
     }
 
     /// An indeterminate operation that changes nothing, or leads to an unobservable state, is better left

@@ -48,7 +48,8 @@ const TRANSITIONS_MAX: usize = 1 << 12;
 impl<'s, W: SlotSet> States<'s, W> {
     /// An empty table for the search of this schedule.
     pub(super) fn new(schedule: &'s Schedule<'_>) -> States<'s, W> {
-        let steps = schedule.steps.len();
+        // Each class is tried in every state.
+        let transitions = schedule.steps.len() + 16 * schedule.classes.len();
         States {
             table: schedule.operations.table(),
             observers: &schedule.observers,
@@ -58,8 +59,11 @@ impl<'s, W: SlotSet> States<'s, W> {
             neutral: None,
             latest_calls: [0; LATEST_CALLS_MAX],
             calls: 0,
-            transition_cache: vec![(u32::MAX, 0, 0); steps.next_power_of_two().clamp(8, TRANSITIONS_MAX)]
-                .into(),
+            transition_cache: vec![
+                (u32::MAX, 0, 0);
+                transitions.next_power_of_two().clamp(8, TRANSITIONS_MAX)
+            ]
+            .into(),
         }
     }
 

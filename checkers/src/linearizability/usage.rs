@@ -42,14 +42,13 @@ pub(super) struct BudgetUsage<'b> {
     own_bytes: usize,
     unread_steps: u32,
     read_interval: u32,
-    read_at: Instant,
+    read_at: Option<Instant>,
     steps_left: u64,
 }
 
 impl<'b> BudgetUsage<'b> {
     /// The usage of one thread; `total_bytes` is the number of bytes that all threads hold together.
     pub(super) fn new(budget: &'b Budget, total_bytes: &'b AtomicUsize) -> BudgetUsage<'b> {
-        let (read_at, steps_left) = (Instant::now(), u64::MAX);
         BudgetUsage {
             budget,
             total_bytes,
@@ -58,8 +57,8 @@ impl<'b> BudgetUsage<'b> {
             own_bytes: 0,
             unread_steps: 0,
             read_interval: 1,
-            read_at,
-            steps_left,
+            read_at: None,
+            steps_left: u64::MAX,
         }
     }
 
@@ -104,10 +103,10 @@ impl<'b> BudgetUsage<'b> {
     #[inline(never)]
     fn check_time(&mut self) -> Result<(), Spent> {
         let now = Instant::now();
-        let slow = now.duration_since(self.read_at) > Duration::from_micros(500);
+        let slow = self.read_at.is_none_or(|before| now.duration_since(before) > Duration::from_micros(500));
         self.read_interval =
             if slow { (self.read_interval / 4).max(1) } else { (self.read_interval * 2).min(128) };
-        self.read_at = now;
+        self.read_at = Some(now);
         self.unread_steps = 0;
         if self.stop.is_some_and(|stop| stop.load(Ordering::Relaxed)) {
             return Err(Spent::Stopped);

@@ -3,6 +3,7 @@
 use super::judge::{Answer, Finding};
 use super::witness::{Evidence, evidence_after, wrong_read};
 use super::{Case, Insight, Subject, Telling, WITNESS_SHOWN_MAX};
+use super::{NEVER, Position};
 use crate::anomaly_names::anomaly_name;
 use crate::exhibits;
 use crate::vacuity::{Coverage, observes};
@@ -22,6 +23,9 @@ pub(super) const NAME: &str = "linearizability";
 pub(super) const ANOMALIES_MAX: usize = 8;
 /// The number of operations shown of a witness that could not be minimised.
 const EXHIBITS_MAX: usize = 24;
+/// The witness of a longer key that needed a search is sought in the log up to its failure. Its values mostly repeat, and
+/// each later write of one would otherwise belong to the witness.
+const UNCUT_MAX: usize = 48;
 /// The number of neighbouring operations shown with a witness.
 const CONTEXT_MAX: usize = 6;
 /// The number of writers that are added to a witness. A chain of cas operations may be endless.
@@ -59,7 +63,7 @@ pub(super) fn verdict<M: Insight>(
     }
     overall_verdict(
         &ModelHistory { model, operations, keys: &keys },
-        (operations.len(), coverage),
+        (operations.len(), keys.len(), coverage),
         &of_keys,
         subject,
         budget,
@@ -76,7 +80,7 @@ pub(super) trait JudgedHistory {
     fn without_later_failures(&self, part: &[usize], failed: usize) -> Vec<usize>;
 
     /// The evidence on a refuted key, for a model whose shortcut is known to take this long.
-    fn evidence(&self, part: &[usize], failed: usize, budget: (&Budget, Duration)) -> Evidence;
+    fn evidence(&self, finding: &Finding<usize>, failed: usize, budget: (&Budget, Duration)) -> Evidence;
 
     /// The anomaly of a key without evidence: it only names the operation that failed.
     fn anomaly_without_evidence(&self, key: usize, failed: usize) -> Anomaly;
@@ -91,10 +95,11 @@ pub(super) struct ModelHistory<'a, M: Model> {
     pub keys: &'a [M::Key],
 }
 
-/// The verdict on so many operations. Of the findings, only the [`ANOMALIES_MAX`] that fail first need their operations.
+/// The verdict on so many operations and keys. A key that is linearizable without a search needs no finding, and only
+/// the [`ANOMALIES_MAX`] that fail first need their operations.
 pub(super) fn overall_verdict(
     judged: &dyn JudgedHistory,
-    (operations, coverage): (usize, Coverage),
+    (operations, keys, coverage): (usize, usize, Coverage),
     findings: &[Finding<usize>],
     subject: Subject,
     budget: &Budget,
@@ -113,10 +118,10 @@ pub(super) fn overall_verdict(
         let anomalies = anomalies(judged, &refuted, budget);
         invalid(anomalies, refuted.len(), *at)
     } else if let Some((_, why)) = unknown.first() {
-        let why = format!("{} of {} keys are undecided: {why}", unknown.len(), findings.len());
+        let why = format!("{} of {keys} keys are undecided: {why}", unknown.len());
         Verdict::new(NAME, Validity::Unknown, why)
     } else {
-        let keys = exhibits::count(findings.len(), "key");
+        let keys = exhibits::count(keys, "key");
         let kept = match operations {
             1 => format!("the only operation on {keys} is linearizable"),
             n => format!("all {n} operations on {keys} are linearizable"),
@@ -136,7 +141,7 @@ pub(super) fn overall_verdict(
     let record_frontier = findings.iter().map(|finding| finding.frontier_max).max().unwrap_or(0);
     let searched = findings.iter().filter(|finding| finding.searched).count();
     verdict = verdict
-        .with_figure("keys", findings.len())
+        .with_figure("keys", keys)
         .with_figure("keys_searched", searched)
         .with_figure("keys_invalid", refuted.len())
         .with_figure("keys_unknown", unknown.len())
@@ -192,7 +197,7 @@ fn anomalies(
         };
         let operations = judged.without_later_failures(&finding.operations, *failed);
         let finding = &Finding { operations, answer: finding.answer.clone(), ..**finding };
-        let found = judged.evidence(&finding.operations, *failed, (&limits, took));
+        let found = judged.evidence(finding, *failed, (&limits, took));
         let partial = &found.partial[found.partial.len().saturating_sub(PARTIAL_MAX)..];
         let partial = partial.iter().map(|at| judged.call(*at)).collect();
         (judged.describe_anomaly(finding, found, &budget), partial)
@@ -240,8 +245,10 @@ impl<M: Insight> JudgedHistory for ModelHistory<'_, M> {
         part.iter().copied().filter(|at| !is_later_failure(&self.operations[*at])).collect()
     }
 
-    fn evidence(&self, part: &[usize], failed: usize, budget: (&Budget, Duration)) -> Evidence {
-        evidence_after(self.model, self.operations, part, failed, budget)
+    fn evidence(&self, finding: &Finding<usize>, failed: usize, budget: (&Budget, Duration)) -> Evidence {
+        let is_cut = finding.searched && finding.operations.len() > UNCUT_MAX;
+        let horizon = if is_cut { Position::from(self.operations[failed].done) + 1 } else { NEVER };
+        evidence_after(self.model, self.operations, &finding.operations, failed, horizon, budget)
     }
 
     fn anomaly_without_evidence(&self, key: usize, failed: usize) -> Anomaly {

@@ -16,6 +16,7 @@ mod refuted_key;
 
 use super::Insight;
 use super::time_estimate::TimeEstimate;
+use super::{NEVER, Position};
 use elenchus_core::budget::Budget;
 use elenchus_core::event::Index;
 use elenchus_core::operation::Operation;
@@ -52,20 +53,28 @@ pub fn evidence<M: Insight>(
     failed: usize,
     budget: &Budget,
 ) -> Evidence {
-    evidence_after(model, operations, part, failed, (budget, Duration::ZERO))
+    evidence_after(model, operations, part, failed, NEVER, (budget, Duration::ZERO))
 }
 
-/// As [`evidence`], for a model whose shortcut is known to take `took`.
+/// As [`evidence`], in the log up to `horizon`, for a model whose shortcut is known to take `took`.
 pub(super) fn evidence_after<M: Insight>(
     model: &M,
     operations: &[Operation<M::Op, M::Ret>],
     part: &[usize],
     failed: usize,
+    horizon: Position,
     (budget, took): (&Budget, Duration),
 ) -> Evidence {
+    let part =
+        &Vec::from_iter(part.iter().copied().filter(|at| Position::from(operations[*at].call) < horizon));
     let (key, doubt) = (model.key(&operations[part[0]].op), Outcome::info("released"));
     let place = part.iter().position(|i| *i == failed).expect("what failed is one of the key's");
-    find_evidence(&ModelKey { model, key, operations, part, doubt: &doubt }, part, place, (budget, took))
+    find_evidence(
+        &ModelKey { model, key, operations, part, horizon, doubt: &doubt },
+        part,
+        place,
+        (budget, took),
+    )
 }
 
 /// As [`evidence`], independent of the model's types; `failed` is an index into `part`.
@@ -116,7 +125,8 @@ pub(super) fn wrong_read<M: Insight>(
         return None;
     }
     let (key, doubt) = (model.key(&operations[part[0]].op), Outcome::info("released"));
-    let (key, budget) = (ModelKey { model, key, operations, part, doubt: &doubt }, &without_reserve(budget));
+    let (key, budget) =
+        (ModelKey { model, key, operations, part, horizon: NEVER, doubt: &doubt }, &without_reserve(budget));
     let limits =
         Limits { budget, estimate: TimeEstimate::new(budget, part.len(), took), memory: AtomicUsize::new(0) };
     let repairs = |read: &usize| {

@@ -109,9 +109,14 @@ pub(super) trait PlainReader {
     #[inline(always)]
     fn plain_value(&mut self, depth: usize) -> Option<Value> {
         let start = *self.position();
-        let plain = match self.eat(Self::NIL) {
-            true => Some(Value::Nil),
-            false => self.natural().and_then(|n| n.try_into().ok()).map(Value::Int),
+        let plain = if self.eat(Self::NIL) {
+            Some(Value::Nil)
+        } else if let Some(number) = self.natural() {
+            number.try_into().ok().map(Value::Int)
+        } else if self.eat(b"true") {
+            Some(Value::Bool(true))
+        } else {
+            self.eat(b"false").then_some(Value::Bool(false))
         };
         if plain.is_some() && matches!(self.rest().first(), Some(b',' | b' ' | b'}' | b']')) {
             return plain;

@@ -10,14 +10,16 @@ use elenchus_core::budget::Budget;
 use std::time::{Duration, Instant};
 
 const BYTES_MAX: u64 = 64 << 10;
-const TIME_MAX: Duration = Duration::from_millis(40);
+const TIME_MAX: Duration = Duration::from_millis(500);
+/// A shorter timeout is enforced on a child.
+const TIMEOUT_MIN: Duration = Duration::from_secs(2);
 /// These need no search, so their time and memory are predictable for a file that is so many times larger.
 const WEAK_LEVELS: ([&str; 3], u32) = (["read-committed", "read-atomic", "causal"], 48);
 
 /// The outcome of a job; `None` if a child process must find it.
 pub fn judge(job: &Job) -> Option<Outcome> {
     let is_bundled = job.model.as_deref().is_none_or(|name| catalogue::named(name).is_some());
-    let has_tight_limits = job.memory_covers_history || job.timeout < Duration::from_secs(2);
+    let has_tight_limits = job.memory_covers_history || job.timeout < TIMEOUT_MIN;
     let factor = match &job.conditions[..] {
         [level] if WEAK_LEVELS.0.contains(&level.as_str()) => WEAK_LEVELS.1,
         _ => 1,
@@ -29,12 +31,15 @@ pub fn judge(job: &Job) -> Option<Outcome> {
     {
         return None;
     }
-    let (began, mut input) = (Instant::now(), input::read(job).ok()?);
-    let Judged { model, verdicts, lints, notes } =
-        decide::judged(job, &input, &Budget::new(TIME_MAX * factor, job.memory), false).ok()?;
+    let time = (TIME_MAX * factor).min(TIMEOUT_MIN);
+    let began = Instant::now();
+    let mut input = input::read(job).ok()?;
+    let budget = Budget::new(time, job.memory);
+    let budget = if job.evidence { budget } else { budget.with_evidence(Duration::ZERO) };
+    let Judged { model, verdicts, lints, notes } = decide::judged(job, &input, &budget, false).ok()?;
     input.notes.extend(notes);
     // A check that came near its deadline may have left out evidence.
-    (began.elapsed() < TIME_MAX * factor / 4).then(|| Outcome {
+    (began.elapsed() < time / 2).then(|| Outcome {
         read: input.summary(),
         model,
         answer: Answer::Verdicts(verdicts),

@@ -91,6 +91,9 @@ pub struct CheckArgs {
     /// Print counterexamples even when checking several files
     #[arg(long)]
     evidence: bool,
+    /// Print only the verdict, and do not search for a counterexample
+    #[arg(long, conflicts_with_all = ["evidence", "report", "dot"])]
+    verdict_only: bool,
     /// Write an HTML report into this directory
     ///
     /// With several files, each gets a subdirectory.
@@ -124,7 +127,7 @@ pub fn run(args: &CheckArgs) -> Ended {
         return Err(usage(error));
     }
     let (mut graph, mut has_verdicts) = (DependencyGraph::default(), false);
-    let style = Style { json: args.json, evidence: args.evidence || rows.len() == 1 };
+    let style = Style { json: args.json, evidence: args.evidence || rows.len() == 1 && !args.verdict_only };
     let (mut summary, mut worst) = (Summary::default(), Exit::Valid);
     let mut detected = String::new();
     batch::judge_all(&rows, |row, outcome| {
@@ -187,7 +190,14 @@ fn rows(args: &CheckArgs) -> Result<Vec<Row>, String> {
         }
         named.extend(rows);
     }
-    batch::expand(named, args.report.as_deref())
+    let mut rows = batch::expand(named, args.report.as_deref())?;
+    // A trial stores its verdicts, and must keep their counterexamples.
+    for row in
+        rows.iter_mut().filter(|row| args.verdict_only && !std::path::Path::new(&row.job.path).is_dir())
+    {
+        row.job.evidence = false;
+    }
+    Ok(rows)
 }
 
 /// The options that all histories share.

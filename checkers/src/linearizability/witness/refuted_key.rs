@@ -80,6 +80,8 @@ pub(super) struct ModelKey<'a, M: Model> {
     /// The operations of the key, as indices into `operations`. One that certainly did not happen can be held
     /// (it did not happen) or released like any other.
     pub part: &'a [usize],
+    /// Where the log is taken to end.
+    pub horizon: Position,
     pub doubt: &'a Outcome<M::Ret>,
 }
 
@@ -98,7 +100,7 @@ impl<'a, M: Insight> ModelKey<'a, M> {
                 && let Some(task) = Task::new(&self.operations[*i], at as u32)
                 && task.call <= end
             {
-                tasks.push(task);
+                tasks.extend(task.before(self.horizon));
             }
         }
         tasks

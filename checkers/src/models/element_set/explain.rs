@@ -11,6 +11,8 @@ use elenchus_core::model::Model;
 use elenchus_core::operation::Operation;
 use elenchus_core::outcome::Outcome;
 use elenchus_core::value::Value;
+use rustc_hash::FxBuildHasher;
+use std::hash::BuildHasher;
 
 type ElementOperation = Operation<ElementOp, ElementRet>;
 
@@ -18,6 +20,10 @@ impl Insight for ElementSet {
     fn shortcut(&self, tasks: &[Task<'_, ElementSet>]) -> Option<Shortcut> {
         let Some(first) = tasks.first() else { return Some(Shortcut::Linearizable) };
         added_once::decide(self.initial.contains(&first.op.element), tasks)
+    }
+
+    fn key_hash(&self, key: &(Value, Value)) -> Option<u64> {
+        Some(FxBuildHasher.hash_one(key))
     }
 
     fn key_text(&self, (key, element): &(Value, Value)) -> Option<String> {
