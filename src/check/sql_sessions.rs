@@ -159,7 +159,7 @@ fn counterpart(level: &Level) -> usize {
     let is_within = |name| named(name).is_some_and(|known| known.implies(level));
     if is_within("strong-read-uncommitted") {
         READ_UNCOMMITTED
-    } else if is_within("strong-read-committed") {
+    } else if is_within("strong-read-committed") || is_within("monotonic-atomic-view") {
         READ_COMMITTED
     } else if named("serializable").is_some_and(|known| level.implies(known)) {
         SERIALIZABLE

@@ -199,13 +199,15 @@ fn options(protocol: &'static Protocol) -> impl Iterator<Item = Row> {
 
 fn sections(registry: &Registry) -> Vec<Section> {
     let row = |name: &str, about: &str| (name.to_owned(), about.to_owned());
+    let brokers = elenchus_workloads::broker_files::MODELS
+        .map(|name| row(name, "the operations of the workload with this name"));
     vec![
         ("systems", registry.systems().iter().map(system).collect()),
         ("clients", client::kinds().iter().map(|kind| row(kind.name, kind.about)).collect()),
         ("workloads", registry.workloads().iter().map(|w| row(w.name, w.about)).collect()),
         ("faults", FaultKind::selectable().map(|f| row(f.as_str(), f.describe())).collect()),
         ("scenarios", BUILTIN.all().map(|(name, table)| row(name, &table.about)).collect()),
-        ("models", CATALOGUE.iter().map(|entry| row(entry.name, entry.about)).collect()),
+        ("models", CATALOGUE.iter().map(|entry| row(entry.name, entry.about)).chain(brokers).collect()),
         ("conditions", CONDITIONS.iter().map(|c| row(c.name, c.about)).collect()),
         (LEVELS_KEY, LEVELS.iter().map(|level| row(level.name, &level.aliases.join(", "))).collect()),
         ("protocols", registry.protocols().map(|protocol| row(protocol.name, protocol.about)).collect()),

@@ -23,6 +23,8 @@
 //! | `log` | append messages, read them by offset, and commit offsets | log |
 //! | `maelstrom` | the ten workloads of Maelstrom, sent as its messages | those of Maelstrom, and stricter ones |
 
+#[doc(hidden)]
+pub use messages::files as broker_files;
 pub mod bank;
 mod coordination;
 pub mod counter;

@@ -107,6 +107,8 @@ pub(crate) fn operations<'h>(
 /// The operations of a history, in the order of their invocations.
 pub(crate) struct Recorded<'h> {
     pub ops: Vec<Op<'h>>,
+    /// Whether it comes from another harness, and so may pass without the final reads of a trial.
+    pub may_end_anywhere: bool,
     history: &'h History,
     placement: &'h Placement,
     describe: Option<fn(&Op<'_>) -> String>,
@@ -120,11 +122,11 @@ impl<'h> Recorded<'h> {
         describe: fn(&Op<'_>) -> String,
     ) -> Recorded<'h> {
         let ops = operations(history, History::event).collect();
-        Recorded { ops, history, placement, describe: Some(describe) }
+        Recorded { ops, may_end_anywhere: false, history, placement, describe: Some(describe) }
     }
 
     pub fn with(ops: Vec<Op<'h>>, history: &'h History, placement: &'h Placement) -> Recorded<'h> {
-        Recorded { ops, history, placement, describe: None }
+        Recorded { ops, may_end_anywhere: false, history, placement, describe: None }
     }
 
     /// The length of the history.

@@ -175,7 +175,7 @@ pub const CATALOGUE: &[Entry] = &[
     Entry {
         name: "predicate",
         about: "transactions that change rows and read them by predicates; checked against an isolation level",
-        functions: &["txn", "init"],
+        functions: &["txn", "init", "await-init"],
         needs: &["txn"],
         checker: |choices| {
             Ok(Box::new(
@@ -518,7 +518,7 @@ fn counter(choices: &Choices) -> Result<Box<dyn Checker>, String> {
         }
     };
     let checker = Linearizability::new(Counter { initial }, CounterVocabulary).of(choices.subject);
-    Ok(needs_update(&["read"], choices, checker))
+    Ok(with_nil_reads(choices.nil_reads, needs_update(&["read"], choices, checker)))
 }
 
 fn fifo_queue(choices: &Choices) -> Result<Box<dyn Checker>, String> {

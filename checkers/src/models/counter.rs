@@ -254,6 +254,8 @@ impl Vocabulary for CounterVocabulary {
 
     fn decode_ret(&self, op: &CounterOp, value: &Value) -> Result<CounterRet, String> {
         match op {
+            // A key-value store has no such key before the first add.
+            CounterOp::Read { .. } if value.is_nil() => Ok(CounterRet::Saw(0)),
             CounterOp::Read { .. } | CounterOp::Add { tells: Tells::Before | Tells::After, .. } => value
                 .as_int()
                 .map(CounterRet::Saw)

@@ -94,6 +94,9 @@ pub(super) fn select<'e>(
             candidates.extend(simplest(all, found).map(Evidence::Steps));
         }
     }
+    if levels.iter().any(|level| level.is_monotonic_view()) {
+        candidates.extend(simplest(all, &examined.shown.vanished).map(Evidence::Steps));
+    }
     candidates.extend(examined.refutations.iter().map(Evidence::Cases));
     candidates.order_by_key(|evidence| match evidence.anomaly() {
         anomaly @ Anomaly::Cycle(_, order) => (order, anomaly),

@@ -148,6 +148,7 @@ impl Examined {
     }
 
     fn check_visibility(&mut self, all: &Transactions<'_>, tangles: &[Tangle], effort: &Effort<'_>) {
+        self.shown.causes.sort_unstable();
         tangles.iter().for_each(|tangle| visibility::fractured(all, tangle, &mut self.shown));
         // Such a cycle rules out causal consistency already, and leaves the clocks without an order.
         let is_circular = |(_, proof): &(Anomaly, Proof)| proof.kind <= CycleKind::Information;
@@ -232,6 +233,7 @@ impl Examined {
         let cycles = cycles.chain(self.refutations.iter().map(|one| &one.anomaly));
         cycles.chain(self.shown.findings.0.keys()).any(|anomaly| level.excludes(*anomaly))
             || self.refutations.iter().any(|one| level.implies(one.level))
+            || level.is_monotonic_view() && !self.shown.vanished.is_empty()
     }
 
     /// Why a level neither holds nor is ruled out.

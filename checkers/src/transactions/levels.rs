@@ -70,6 +70,7 @@ pub const LEVELS: &[Level] = {
         level("read-uncommitted", &["PL-1"], O::None, E::Writes, false, false),
         level("read-committed", &["PL-2"], O::None, E::Information, false, false),
         level("cursor-stability", &["PL-CS"], O::None, E::Information, false, true),
+        level("monotonic-atomic-view", &["MAV"], O::None, E::Fractured, false, false),
         level("read-atomic", &[], O::None, E::Fractured, true, false),
         level("causal", &["causal-consistency"], O::Process, E::Uncausal, true, false),
         level("prefix", &["prefix-consistency"], O::None, E::Nonadjacent, true, false),
@@ -128,7 +129,6 @@ pub const UNTESTED: &[&str] = &[
     "PL-FCV",
     "update-serializable",
     "PL-3U",
-    "monotonic-atomic-view",
     "causal-cerone",
     "update-atomic",
     "1SR",
@@ -180,6 +180,13 @@ impl Level {
         self.cycles == Excluded::Any && !self.is_internal
     }
 
+    /// Whether it is monotonic atomic view (Bailis et al. 2013, §5.1.2). It forbids only those fractured reads that miss
+    /// a transaction which an earlier statement saw, so it does not [exclude](Level::excludes) that anomaly.
+    #[doc(hidden)]
+    pub fn is_monotonic_view(&self) -> bool {
+        self.cycles == Excluded::Fractured && !self.is_internal
+    }
+
     /// Whether deciding it is NP-complete for registers.
     pub(super) fn needs_search(&self) -> bool {
         self.keeps_updates || self.is_prefix()
@@ -197,7 +204,7 @@ impl Level {
             | Anomaly::FutureRead => self.cycles >= Excluded::Information,
             Anomaly::Internal => self.is_internal,
             Anomaly::LostUpdate => self.keeps_updates,
-            Anomaly::FracturedRead => self.cycles >= Excluded::Fractured,
+            Anomaly::FracturedRead => self.cycles >= Excluded::Fractured && !self.is_monotonic_view(),
             Anomaly::CausalViolation => self.cycles >= Excluded::Uncausal && self.order >= Order::Process,
             Anomaly::Cycle(kind, _) if self.is_prefix() && kind >= CycleKind::Single => false,
             Anomaly::Cycle(kind, order) => self.order >= order && self.cycles.excludes(kind),

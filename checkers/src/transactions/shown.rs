@@ -1,8 +1,10 @@
 //! What the reads and writes of a history show about the order of its transactions.
 
+use super::finding::Finding;
 use super::finding::Findings;
 use super::graph::{Edge, FAN, Kind, NEXT, RW, WW};
 use super::steps::{End, Transactions};
+use rustc_hash::FxHashSet;
 
 /// The two steps that cause an edge, and its kind.
 pub(super) type Cause = (u32, u32, Kind);
@@ -20,6 +22,10 @@ pub(super) struct Shown {
     pub nodes: u32,
     /// Anomalies that a few reads prove by themselves.
     pub findings: Findings,
+    /// The fractured reads in which an observed transaction vanishes: the miss comes after the observation.
+    pub vanished: Vec<Finding>,
+    /// The reads of registers whose values do not identify a write.
+    pub ambiguous: FxHashSet<u32>,
     /// For each list that is not examined because a value that was read may have been appended twice, the second write.
     pub repeated: Vec<u32>,
     /// Whether an element was read that an aborted transaction and another one appended.

@@ -54,6 +54,8 @@ pub(super) struct Transactions<'h> {
     pub keys: Vec<Key<'h>>,
     /// With lists, the number of elements that each step read.
     lengths: Vec<u32>,
+    /// With rows, the position of each step's statement in its transaction. The steps of one statement have no order.
+    pub statements: Vec<u32>,
     /// Whether the positions of events show which transaction ended before which began, also between processes.
     pub is_timed: bool,
 }
@@ -81,6 +83,7 @@ impl<'h> Transactions<'h> {
             steps: Vec::with_capacity(history.packed().steps().len()),
             keys: Vec::new(),
             lengths: Vec::new(),
+            statements: Vec::new(),
             is_timed: !history.is_untimed(),
         }
     }
@@ -185,6 +188,15 @@ impl<'h> Transactions<'h> {
             Some(items) if items.len() > list.len() => Cow::Owned(Value::Vector(list.into())),
             _ => Cow::Borrowed(value),
         }
+    }
+
+    /// Whether a read has the value of a write, before so many writes of its own transaction to the key.
+    pub fn returns(&self, read: usize, own_writes: usize, write: usize) -> bool {
+        let seen = match self.lengths.is_empty() {
+            true => (own_writes == 0).then_some(self.steps[read].value),
+            false => self.list(read as u32).iter().nth_back(own_writes),
+        };
+        seen == Some(self.steps[write].value)
     }
 
     /// Whether the transaction of a write wrote nothing else to the key after it.
@@ -294,7 +306,9 @@ pub(super) fn answers(asked: &[Value], answered: &[Value]) -> bool {
     let is_same = |(asked, answered): (&Value, &Value)| match (asked.as_items(), answered.as_items()) {
         (Some([f, key, value @ ..]), Some([g, other, answer @ ..])) => {
             let is_read = matches!(f.as_text(), Some("r" | "read" | "rp")) && value.len() <= 1;
-            f == g && key == other && (value == answer || is_read)
+            // Jepsen's clients complete `[:delete k]` as `[:delete k nil]`.
+            let is_padded = f.as_text() == Some("delete") && value.iter().chain(answer).all(Value::is_nil);
+            f == g && key == other && (value == answer || is_read || is_padded)
         }
         // The error of such a step is that of its reader.
         _ => true,

@@ -5,6 +5,7 @@
 
 use super::cycles::topological_order;
 use super::finding::Anomaly;
+use super::finding::Finding;
 use super::graph::{Edge, PROCESS, WR};
 use super::shown::{Shown, UNPLACED};
 use super::steps::Transactions;
@@ -33,7 +34,8 @@ fn oldest_reads(all: &Transactions<'_>, versions: &[u32], own: u32) -> FxHashMap
 
 /// Finds reads that miss a write of a transaction from which the reader read something else.
 pub(super) fn fractured(all: &Transactions<'_>, tangle: &Tangle, shown: &mut Shown) {
-    let (members, versions) = (tangle.transactions(), &shown.versions);
+    let members = tangle.transactions();
+    let versions = &shown.versions;
     let pair = |edge: Edge| (members[edge.to as usize], members[edge.from as usize]);
     let mut pairs: Vec<(u32, u32)> = tangle.part.all_edges(WR).map(pair).collect();
     pairs.sort_unstable();
@@ -47,9 +49,41 @@ pub(super) fn fractured(all: &Transactions<'_>, tangle: &Tangle, shown: &mut Sho
             });
             if let Some(steps) = missed {
                 shown.findings.add(Anomaly::FracturedRead, steps);
+                shown.vanished.extend(vanishing(all, shown, pairs[0].0, *writer));
             }
         }
     }
+}
+
+/// A read that misses a write, although an earlier statement has read from the same writer.
+fn vanishing(all: &Transactions<'_>, shown: &Shown, reader: u32, writer: u32) -> Option<Finding> {
+    let versions = &shown.versions;
+    let writes = all.range(writer).filter(|step| all.steps[*step].is_write);
+    let last_writes: FxHashMap<u32, usize> = writes.map(|step| (all.steps[step].key, step)).collect();
+    let statement = |step: usize| all.statements.get(step).map_or(step, |position| *position as usize);
+    let mut own_writes: FxHashMap<u32, u32> = FxHashMap::default();
+    let mut first_observation = None;
+    for step in all.range(reader) {
+        let key = all.steps[step].key;
+        let Some(&write) = last_writes.get(&key) else { continue };
+        let own_writes = own_writes.entry(key).or_default();
+        if all.steps[step].is_write {
+            *own_writes += 1;
+            continue;
+        }
+        let misses = *own_writes == 0 && versions[step] != UNPLACED && versions[write] >= versions[step];
+        if misses && first_observation.is_some_and(|first| first < statement(step)) {
+            return Some(Finding { anomaly: Anomaly::FracturedRead, steps: vec![step as u32, write as u32] });
+        }
+        let observes = match all.statements.is_empty() {
+            true => {
+                !shown.ambiguous.contains(&(step as u32)) && all.returns(step, *own_writes as usize, write)
+            }
+            false => shown.causes.binary_search(&(write as u32, step as u32, WR)).is_ok(),
+        };
+        first_observation = first_observation.or(observes.then(|| statement(step)));
+    }
+    None
 }
 
 /// For each process its writes that happened, in order: the node and the step.

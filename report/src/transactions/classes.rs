@@ -25,9 +25,11 @@ pub struct Class {
 /// The classes of a verdict: forbidden ones first, the worst before the others.
 pub fn of(verdict: &Verdict, levels: &Levels) -> Vec<Class> {
     let requested = &levels.requested;
-    // These forbid only some cycles of a class, so only the examples in the verdict are known to violate them.
-    let is_violated_prefix = |level: &&Level| level.is_prefix() && levels.status(level) == Status::Violated;
-    let prefixes: Vec<&Level> = requested.iter().copied().filter(is_violated_prefix).collect();
+    // These forbid only some cases of a class, so only the examples in the verdict are known to violate them.
+    let is_violated_in_part = |level: &&Level| {
+        (level.is_prefix() || level.is_monotonic_view()) && levels.status(level) == Status::Violated
+    };
+    let partial: Vec<&Level> = requested.iter().copied().filter(is_violated_in_part).collect();
     let mut counts: BTreeMap<String, u64> = figure(verdict, "anomalies");
     counts.extend(figure::<BTreeMap<String, u64>>(verdict, "cycle_counts"));
     let class = |(name, count): (String, u64)| {
@@ -37,9 +39,9 @@ pub fn of(verdict: &Verdict, levels: &Levels) -> Vec<Class> {
             |level: &Level| level.allows_phantoms() && matches!(of_predicate, Some(Anomaly::Cycle(..)));
         let excludes =
             |level: &Level| anomaly.is_some_and(|anomaly| level.excludes(anomaly)) && !is_exempt(level);
-        let is_of_prefix = verdict.anomalies.iter().any(|shown| shown.class == name)
+        let is_of_partial = verdict.anomalies.iter().any(|shown| shown.class == name)
             && !requested.iter().any(|level| excludes(level));
-        let forbids = |level: &Level| excludes(level) || (is_of_prefix && prefixes.contains(&level));
+        let forbids = |level: &Level| excludes(level) || (is_of_partial && partial.contains(&level));
         let is_weakest = |level: &Level| {
             !LEVELS.iter().any(|other| other != level && level.implies(other) && forbids(other))
         };
@@ -50,7 +52,7 @@ pub fn of(verdict: &Verdict, levels: &Levels) -> Vec<Class> {
             meaning: of_predicate.map(meaning_with_predicate).or(anomaly.map(meaning)).unwrap_or_default(),
             rules_out: weakest.map(|level| level.name).collect(),
             is_allowed: anomaly.is_some()
-                && prefixes.is_empty()
+                && partial.is_empty()
                 && !requested.is_empty()
                 && !requested.iter().any(|level| forbids(level)),
         }

@@ -21,7 +21,7 @@ const REGISTERS: [&str; 3] = ["register", "cas-register", "kv"];
 /// The models whose keys are in the steps of transactions.
 pub(super) const TRANSACTIONS: [&str; 4] = ["multi-register", "list-append", "rw-register", "predicate"];
 /// The other models that can take a read of nil for a read without an answer.
-const NIL_READS: [&str; 5] = ["multi-register", "set", "set-full", "grow-only-set", "append-log"];
+const NIL_READS: [&str; 6] = ["counter", "multi-register", "set", "set-full", "grow-only-set", "append-log"];
 /// The functions whose answer is a value of the object.
 pub(super) const READS: [&str; 11] =
     ["read", "get", "peek", "top", "dequeue", "drain", "take", "pop", "poll", "take-max", "take-min"];

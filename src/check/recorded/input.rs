@@ -23,6 +23,8 @@ use std::path::Path;
 const ZSTD: [u8; 4] = [0x28, 0xb5, 0x2f, 0xfd];
 const GZIP: [u8; 2] = [0x1f, 0x8b];
 
+/// Those of xz, bzip2 and zip.
+const UNSUPPORTED: [&[u8]; 3] = [b"\xfd7zX", b"BZh", b"PK\x03\x04"];
 /// How many bytes show whether a file has a [`SessionFormat`].
 const DETECTED: u64 = 16 << 10;
 
@@ -119,7 +121,7 @@ pub fn place(job: &Job, format: Format, malformed: &Malformed) -> Option<String>
 }
 
 /// The content of a file, decompressed if it is compressed, and the words before an error in reading it.
-fn unpacked(path: &Path) -> Result<(Box<dyn Read + Send>, String), String> {
+pub(super) fn unpacked(path: &Path) -> Result<(Box<dyn Read + Send>, String), String> {
     let context = format!("cannot read {}", path.display());
     let unreadable = |e| format!("{context}: {e}");
     let (mut source, mut bytes) = (open(path).map_err(unreadable)?, Vec::new());
@@ -128,6 +130,9 @@ fn unpacked(path: &Path) -> Result<(Box<dyn Read + Send>, String), String> {
         source.read_to_end(&mut bytes).map_err(unreadable)?;
         let content = unzstd(&bytes).map_err(|e| format!("{}: zstd: {e}", path.display()))?;
         return Ok((Box::new(Cursor::new(content)), context));
+    }
+    if UNSUPPORTED.iter().any(|start| bytes.starts_with(start)) {
+        return Err(format!("{context}: only gzip and zstd are supported; decompress it first"));
     }
     let is_gzip = bytes.starts_with(&GZIP);
     let source = Cursor::new(bytes).chain(source);
@@ -316,7 +321,7 @@ fn are_tuples(history: &History) -> bool {
     let mut clear = 0;
     history.keys().is_empty()
         && history.packed().steps().is_empty()
-        && history.invocations().all(|call| match history.value(call).as_items() {
+        && history.invocations().all(|call| match history.uncached_value(call).as_items() {
             Some([key, value]) => {
                 clear +=
                     usize::from(value.is_nil() || key.as_items().is_none() && fit::is_transaction(value));

@@ -14,6 +14,8 @@ use std::path::{Path, PathBuf};
 const HISTORIES: [&str; 3] = ["history.edn", "history.txt", LOG];
 pub(super) const LOG: &str = "jepsen.log";
 
+/// What may follow the name of a file of a run.
+const SUFFIXES: [&str; 3] = ["", ".gz", ".zst"];
 /// The options with which Jepsen tests name the levels that they check. `--isolation` is not one of them: it is
 /// what the sessions ask for, and databases differ in what that promises.
 const LEVEL_OPTIONS: [&str; 3] = ["consistency-models", "consistency-model", "expected-consistency-model"];
@@ -31,11 +33,18 @@ pub fn histories(path: &Path) -> Vec<PathBuf> {
     found.unwrap_or_else(|| vec![path.into()])
 }
 
+/// A file, or else its compressed form.
+fn existing(path: &Path) -> Option<PathBuf> {
+    let name = path.file_name()?.to_str()?;
+    SUFFIXES.iter().map(|suffix| path.with_file_name(format!("{name}{suffix}"))).find(|file| file.is_file())
+}
+
 /// The histories of the runs that are `depth` directories below this one.
 fn runs(folder: &Path, depth: u32) -> Vec<PathBuf> {
     if depth == 0 {
-        let files = HISTORIES.iter().map(|name| folder.join(name));
-        return files.filter(|file| file.is_file()).take(1).collect();
+        // A run that cannot be read must be refused, not skipped.
+        let names = HISTORIES.iter().chain(&["history.edn.xz", "history.edn.bz2", "history.edn.zip"]);
+        return names.filter_map(|name| existing(&folder.join(name))).take(1).collect();
     }
     // Jepsen links to the latest run, which is in the store under its own name.
     let is_folder = |entry: &fs::DirEntry| entry.file_type().is_ok_and(|kind| kind.is_dir());
@@ -49,8 +58,9 @@ fn runs(folder: &Path, depth: u32) -> Vec<PathBuf> {
 /// no level. The note says where they come from, or why they are not used.
 pub(super) fn with_logged_levels<'j>(job: &'j Job, input: &Input) -> (Cow<'j, Job>, Option<String>) {
     let path = Path::new(&job.path);
-    let log = path.with_file_name(LOG);
-    let is_of_run = input.sessions.is_none() && HISTORIES.iter().any(|name| path.ends_with(name));
+    let log = existing(&path.with_file_name(LOG)).unwrap_or_default();
+    let is_named = |name: &&str| SUFFIXES.iter().any(|suffix| path.ends_with(format!("{name}{suffix}")));
+    let is_of_run = input.sessions.is_none() && HISTORIES.iter().any(is_named);
     let has_levels = job.model.as_deref().is_none_or(|model| {
         ["list-append", "rw-register", "predicate"].contains(&model.trim_start_matches("txn-"))
     });
@@ -75,7 +85,8 @@ pub(super) fn with_logged_levels<'j>(job: &'j Job, input: &Input) -> (Cow<'j, Jo
 
 pub(super) fn head(log: &Path) -> Option<String> {
     let mut bytes = Vec::new();
-    fs::File::open(log).ok()?.take(HEAD_BYTES).read_to_end(&mut bytes).ok()?;
+    let (source, _) = super::input::unpacked(&existing(log)?).ok()?;
+    source.take(HEAD_BYTES).read_to_end(&mut bytes).ok()?;
     Some(String::from_utf8_lossy(&bytes).into_owned())
 }
 

@@ -5,6 +5,7 @@
 //! | `manifest` | reads lists of histories with expected verdicts |
 //! | `jepsen_store` | finds the histories of a Jepsen store, and the levels that its tests expected |
 //! | `maelstrom` | finds the workload of a history that Maelstrom recorded |
+//! | `brokers` | recognises the histories of queues and logs |
 //! | `flags` | validates options, and refuses or warns of those that the model does not use |
 //! | `input` | reads a history from a file |
 //! | `model` | lists the models that fit |
@@ -13,6 +14,7 @@
 //! | `small_file` | checks a single small file without a child process |
 //! | `page` | writes the report of a recorded history |
 
+mod brokers;
 pub(super) mod decide;
 pub(crate) mod flags;
 pub(super) mod input;

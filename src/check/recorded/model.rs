@@ -1,5 +1,6 @@
 //! Chooses the model that a history is checked by.
 
+use super::brokers;
 use super::input::Input;
 use crate::check::extra_models;
 use crate::check::job::{FailedCas, Job, NilReading};
@@ -20,6 +21,7 @@ use elenchus_core::checker::Checker;
 use elenchus_core::format::{Format, Recording};
 use elenchus_core::history::{History, StepFunction};
 use elenchus_core::value::Value;
+use elenchus_workloads::broker_files;
 use elenchus_workloads::maelstrom::Challenge;
 use elenchus_workloads::set::EVENTUAL;
 use std::collections::BTreeSet;
@@ -60,7 +62,16 @@ pub fn candidates(job: &Job, input: &Input) -> Result<Vec<Candidate>, NoModel> {
 
 fn fitting(job: &Job, input: &Input) -> Result<Vec<Candidate>, NoModel> {
     let choices = choices(job, input.format, &input.recording)?;
-    let make = |entry: &Entry| candidate(job, entry, &choices);
+    // Ignoring a counter's nil reads by default would hide its loss.
+    let of_counter = Choices {
+        nil_reads: job.nil_reads.map_or(NilReads::SawNil, |_| choices.nil_reads),
+        ..choices.clone()
+    };
+    let make =
+        |entry: &Entry| candidate(job, entry, if entry.name == "counter" { &of_counter } else { &choices });
+    if let Some(candidate) = brokers::candidate(job, input).map_err(NoModel::Wrong)? {
+        return Ok(vec![candidate]);
+    }
     if job.conditions.iter().any(|name| name == EVENTUAL) {
         return Ok(vec![eventual_set(job, input, &choices)?]);
     }
@@ -75,12 +86,7 @@ fn fitting(job: &Job, input: &Input) -> Result<Vec<Candidate>, NoModel> {
     if functions.is_empty() {
         return Err(NoModel::Unclear("the history has no operations".into()));
     }
-    if input.recording.header.as_ref().is_some_and(|header| ["queue", "log"].contains(&&*header.workload))
-        && ["publish", "append-message"].iter().any(|f| functions.contains(f))
-    {
-        let what = "this is the history of a `queue` or `log` trial, whose plan has the guarantee: check the trial's directory instead";
-        return Err(NoModel::Wrong(what.into()));
-    }
+
     if input.sessions.is_some() {
         return Ok(vec![of_transactions(job, false, &choices)?]);
     }
@@ -306,6 +312,7 @@ pub fn validate(name: &str) -> Result<(), String> {
     if catalogue::named(name).is_some()
         || Challenge::named(name).is_some()
         || extra_models::named(name).is_some()
+        || broker_files::MODELS.contains(&name)
     {
         return Ok(());
     }
@@ -317,6 +324,7 @@ pub fn validate_condition(name: &str) -> Result<(), String> {
     if [LINEARIZABILITY, EVENTUAL].contains(&name)
         || consistency::named(name).is_some()
         || transactions::named(name).is_some()
+        || broker_files::is_guarantee(name)
     {
         return Ok(());
     }
@@ -345,7 +353,13 @@ fn unknown(name: &str) -> String {
 
 fn names() -> String {
     let workloads = Challenge::ALL.map(Challenge::name);
-    CATALOGUE.iter().map(|entry| entry.name).chain(workloads).collect::<Vec<_>>().join(", ")
+    CATALOGUE
+        .iter()
+        .map(|entry| entry.name)
+        .chain(broker_files::MODELS)
+        .chain(workloads)
+        .collect::<Vec<_>>()
+        .join(", ")
 }
 
 /// How to read the history: as the user said, or as usual for its format.

@@ -2,6 +2,7 @@
 
 mod dot;
 mod flags;
+mod foreign;
 mod large;
 mod meanings;
 #[path = "../../common/registers.rs"]

@@ -6,9 +6,11 @@
 //! | module | contents |
 //! |---|---|
 //! | `queue`, `log` | the operations and the checker of each |
+//! | `files` | the same checkers for a history without a plan |
 //! | `ending` | when the final reads have waited long enough, for their generators and checkers alike |
 
 mod ending;
+pub mod files;
 pub(crate) mod log;
 mod queue;
 #[cfg(test)]
@@ -50,10 +52,12 @@ pub(crate) static LOG: WorkloadKind<Messages> = WorkloadKind::new(
 .draining(drain_time);
 
 /// The default outlasts the 30 s after which NATS and SQS redeliver a message.
+const LOSS_TIMEOUT_DEFAULT: Duration = Duration::from_secs(40);
+
 static LOSS_TIMEOUT: WorkloadOption<Span> = WorkloadOption::new(
     "loss-timeout",
     "DURATION",
-    Span(Duration::from_secs(40)),
+    Span(LOSS_TIMEOUT_DEFAULT),
     "queue, log: how long the final reads wait for a missing message",
 )
 .tuning()
@@ -250,16 +254,27 @@ impl Checker for Messages {
     }
 
     fn check(&self, history: &History, _budget: &Budget) -> Result<Verdict, Malformed> {
-        let (recorded, name) = (Recorded::of(history, &self.placement, describe), Workload::name(self));
+        Ok(self.verdict(&self.recorded(history)?, self.loss_timeout))
+    }
+}
+
+impl Messages {
+    fn recorded<'h>(&'h self, history: &'h History) -> Result<Recorded<'h>, Malformed> {
+        let recorded = Recorded::of(history, &self.placement, describe);
         for op in &recorded.ops {
             let call = self.decode_op(op.call.f, None, &Value::Nil);
             let whole =
                 call.and_then(|call| op.ok().map(|done| self.decode_ret(&call, done.value)).transpose());
             whole.map_err(|what| Malformed { index: op.call.index, what })?;
         }
-        Ok(match self.mode {
-            Mode::Queue(guarantee) => queue::check(name, &recorded, guarantee, self.loss_timeout),
-            Mode::Log(settings) => log::check(name, &recorded, settings, self.loss_timeout),
-        })
+        Ok(recorded)
+    }
+
+    fn verdict(&self, recorded: &Recorded<'_>, loss_timeout: Duration) -> Verdict {
+        let name = Workload::name(self);
+        match self.mode {
+            Mode::Queue(guarantee) => queue::check(name, recorded, guarantee, loss_timeout),
+            Mode::Log(settings) => log::check(name, recorded, settings, loss_timeout),
+        }
     }
 }

@@ -111,6 +111,14 @@ impl Search<'_> {
 
     /// The edge from a read to a later write, if the level restricts such reads.
     fn missed(&self, read: &Access, write: &Access) -> Option<Link> {
+        let observes_earlier = |other: &Access| {
+            other.step < read.step && self.accesses.writer(other.seen) == Some(write.transaction)
+        };
+        if self.level.is_monotonic_view()
+            && !self.accesses.reads_of(read.transaction).iter().any(observes_earlier)
+        {
+            return None;
+        }
         let own = self.accesses.version(read.transaction, read.key);
         let is_update = own.is_some_and(|own| self.accesses.writes[own as usize].seen == read.seen);
         let counts = self.level.cycles > Excluded::Information || (self.level.keeps_updates && is_update);

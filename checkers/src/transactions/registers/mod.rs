@@ -85,6 +85,7 @@ fn decide(
     let (sources, repeats) = sources::of(all, &initial, &owners);
     let (accesses, mut shown) = Accesses::of(all, &owners, sources);
     drop(owners);
+    shown.ambiguous = repeats.reads.iter().map(|(read, _)| *read).collect();
     let mut examined = if is_surveyed {
         let is_complete = known::connect(all, &accesses, &mut shown);
         let mut examined = examined::examine(all, shown, effort);

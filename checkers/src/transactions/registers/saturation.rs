@@ -40,6 +40,7 @@ pub(super) fn violation(
         return Ok(Some(ends(&cycle.links).collect()));
     }
     let visible = match level.cycles {
+        Excluded::Fractured if level.is_monotonic_view() => observed_earlier(accesses, work)?,
         Excluded::Fractured => observed(accesses, work)?,
         Excluded::Uncausal => happened_before(accesses, &graph, work)?,
         _ => return Ok(None),
@@ -115,6 +116,26 @@ fn observed(accesses: &Accesses, work: &Work) -> Result<Vec<Visible>, Exhausted>
                 }
             }
         }
+    }
+    Ok(visible)
+}
+
+/// Monotonic atomic view: a read sees those that earlier reads of its transaction read from.
+fn observed_earlier(accesses: &Accesses, work: &Work) -> Result<Vec<Visible>, Exhausted> {
+    let mut visible = Vec::new();
+    let mut writers = Vec::new();
+    let mut reader = None;
+    for (at, read) in (0..).zip(&accesses.reads) {
+        if reader.replace(read.transaction) != Some(read.transaction) {
+            writers.clear();
+        }
+        work.spend(writers.len())?;
+        for &writer in &writers {
+            if accesses.version(writer, read.key).is_some_and(|version| version != read.seen) {
+                visible.push(Visible { read: at, writer });
+            }
+        }
+        writers.extend(accesses.writer(read.seen).filter(|writer| !writers.contains(writer)));
     }
     Ok(visible)
 }

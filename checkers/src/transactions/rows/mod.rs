@@ -7,6 +7,7 @@
 //! | module | contents |
 //! |---|---|
 //! | `statements` | the recorded steps, as reads and writes of single rows |
+//! | `timeouts` | the indeterminate transactions that are taken to have aborted |
 //! | `versions` | the order of each row's versions, and the dependencies and choices that follow |
 //! | `guess` | choices that are likely to satisfy a level |
 //! | `explain` | names and sentences |
@@ -16,6 +17,7 @@ mod guess;
 mod statements;
 #[cfg(test)]
 mod tests;
+mod timeouts;
 mod versions;
 
 pub(super) use statements::Statements;
@@ -39,8 +41,33 @@ const ASSUMED_MAX: usize = 200;
 
 /// Finds the anomalies of a history of rows, and the levels that hold.
 pub(super) fn examine(all: &Transactions<'_>, statements: &Statements, effort: &Effort<'_>) -> Examined {
+    let timeouts = timeouts::Timeouts::of(all, statements);
+    let mut result = examine_without(all, statements, timeouts.aborted(), effort);
+    let is_decided = |result: &Examined| {
+        effort.levels.iter().all(|level| result.holds.contains(level) || result.is_ruled_out(level))
+    };
+    let mut guesses = timeouts.guesses();
+    while !is_decided(&result)
+        && !effort.budget.is_over()
+        && let Some(is_aborted) = guesses.next()
+    {
+        let mut holds = examine_without(all, statements, is_aborted, effort).holds;
+
+        holds.retain(|level| !result.is_ruled_out(level));
+        result.holds.extend(holds);
+    }
+    result
+}
+
+/// The same if these transactions aborted.
+fn examine_without(
+    all: &Transactions<'_>,
+    statements: &Statements,
+    is_aborted: Vec<bool>,
+    effort: &Effort<'_>,
+) -> Examined {
     let trusts_time = all.is_timed && effort.levels.iter().all(|level| level.order == Order::RealTime);
-    let versions = Versions::of(all, statements, trusts_time);
+    let versions = Versions::of(all, statements, is_aborted, trusts_time);
     let (assumed, result) = (vec![None; versions.choices.len()], Examined::of(all, Shown::default(), false));
     let mut search = Search { all, versions, effort, assumed, work_left: usize::MAX, result };
     search.result.has_read = search.versions.has_selected;

@@ -61,6 +61,8 @@ impl<'h> Statement<'h> {
             ("init", _) => each_row(history.value(call), |subject, value| {
                 add(Statement { verb: Verb::Init, subject, from: NIL, value })
             }),
+            // Jepsen polls with these until the `init` has reached a replica, and does not check them either.
+            ("await-init", _) => Ok(()),
             (_, Some(steps)) => steps.iter().try_for_each(|step| add(Statement::decode(step, has_results)?)),
             (_, None) => Err(not_steps(value)),
         };
@@ -144,6 +146,7 @@ impl Statements {
         for call in history.invocations() {
             decoder.add_transaction(history, call)?;
         }
+        decoder.all.statements = decoder.statements.origins.iter().map(|origin| origin.position).collect();
         Ok((decoder.all, decoder.statements))
     }
 

@@ -50,7 +50,9 @@ fn random(rng: &mut Rng) -> Vec<Txn> {
             });
         }
         let end = [Kind::Fail, Kind::Info].get(rng.below(12) as usize).copied().unwrap_or(Kind::Ok);
-        states.extend((end != Kind::Fail).then_some(state));
+        // The next write of a row may then claim the same version as a timeout.
+        let is_lost = end == Kind::Info && rng.chance(1, 2);
+        states.extend((end != Kind::Fail).then(|| if is_lost { states[states.len() - 1] } else { state }));
         let times = [number * 1000, (number + rng.below(4)) * 1000 + 500 + number];
         let is_free = |process: &u32| {
             all.iter().all(|it| it.process != *process || it.end != Kind::Info && it.times[1] < times[0])
@@ -206,7 +208,9 @@ fn verdicts_are_those_of_brute_force_small_and_padded() {
         "strict-serializable",
     ];
     let (mut violations, mut by_cases) = ([0; 9], 0);
-    for seed in 0..std::env::var("ELENCHUS_SEEDS").map_or(3_000, |seeds| seeds.parse().unwrap()) {
+    let seeds = std::env::var("ELENCHUS_SEEDS").map_or(3_000, |seeds| seeds.parse().unwrap());
+    let mut undecided = 0;
+    for seed in 0..seeds {
         let all = random(&mut Seed(seed).rng());
         let history = history(all.iter().cloned().chain(padding().filter(|_| seed % 50 == 0)));
         let asked = levels[seed as usize % levels.len()];
@@ -220,11 +224,17 @@ fn verdicts_are_those_of_brute_force_small_and_padded() {
             *violations += usize::from(!holds);
             let (status, validity) =
                 if holds { ("holds", Validity::Valid) } else { ("violated", Validity::Invalid) };
-            let is_right = verdict.figures["levels"][level] == status
-                && (*level != asked || verdict.validity == validity);
+            let found = &verdict.figures["levels"][level];
+            if found == "not-checked" && all.iter().any(|txn| txn.end == Kind::Info) {
+                undecided += 1;
+                continue;
+            }
+            let is_right = found == status && (*level != asked || verdict.validity == validity);
             assert!(is_right, "seed {seed}: {level} {status}, but {}\n{all:?}", verdict.why);
         }
     }
+    // Only rivals that both timed out, and inserts of a row that is also deleted, may leave a level open.
+    assert!(undecided < seeds * levels.len() as u64 / 100, "{undecided}");
     assert!(violations.iter().all(|count| *count > 100) && by_cases > 10, "{violations:?} {by_cases}");
 }
 
@@ -294,4 +304,18 @@ fn an_integer_key_may_be_quoted_but_a_value_may_not() {
     assert!(checker.check(&recorded(r#"{1 "5"} | [:rp [:= 5] {1 "5"}]"#), &Budget::unlimited()).is_err());
     let history = recorded("{\"1\" 5} | [:rp [:keys 0 1] [[1 5]]]");
     assert_eq!(check(&history, "serializable").validity, Validity::Valid);
+}
+
+#[test]
+fn monotonic_atomic_view_forbids_only_a_miss_in_a_later_statement() {
+    for (reads, validity) in [
+        ("[:r :a 1] [:r :b 0]", Validity::Invalid),
+        ("[:r :a 1] [:rp [:= 1] {:a 1}]", Validity::Invalid),
+        ("[:r :b 0] [:r :a 1]", Validity::Valid),
+        ("[:rp :true {:a 1 :b 0}]", Validity::Valid),
+    ] {
+        let history = recorded(&format!("{{:a 0 :b 0}} | [:w :a 1] [:w :b 1] | {reads}"));
+        assert_eq!(check(&history, "monotonic-atomic-view").validity, validity, "{reads}");
+        assert_eq!(check(&history, "read-atomic").validity, Validity::Invalid, "{reads}");
+    }
 }

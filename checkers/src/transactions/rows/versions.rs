@@ -93,7 +93,12 @@ struct Row<'h> {
 
 impl<'v, 'h> Versions<'v, 'h> {
     /// With `trusts_time`, writes that do not overlap are in a certain order too.
-    pub fn of(all: &'v Transactions<'h>, statements: &'v Statements, trusts_time: bool) -> Versions<'v, 'h> {
+    pub fn of(
+        all: &'v Transactions<'h>,
+        statements: &'v Statements,
+        is_aborted: Vec<bool>,
+        trusts_time: bool,
+    ) -> Versions<'v, 'h> {
         let by_key = ByKey::of(all);
         let mut versions = Versions {
             all,
@@ -106,7 +111,7 @@ impl<'v, 'h> Versions<'v, 'h> {
             unordered: None,
             needs_time: false,
             has_selected: false,
-            is_aborted: aborted(all, &by_key),
+            is_aborted,
         };
         let mut row = Row::default();
         for key in 0..all.keys.len() as u32 {
@@ -417,18 +422,4 @@ impl<'v, 'h> Versions<'v, 'h> {
         causes
             .retain(|&(from, to, _)| [from, to].iter().all(|step| has_happened[self.owner(*step) as usize]));
     }
-}
-
-/// For each transaction whether it failed, or is indeterminate and could only have replaced an aborted write.
-fn aborted(all: &Transactions<'_>, by_key: &ByKey) -> Vec<bool> {
-    let mut is_aborted: Vec<bool> = all.all.iter().map(|one| one.end == End::Aborted).collect();
-    for (own, _) in (0..).zip(&all.all).filter(|(_, one)| one.end == End::InDoubt) {
-        is_aborted[own as usize] = all.steps_of(own).iter().filter(|step| !step.is_write).any(|read| {
-            by_key.steps[by_key.range(read.key)].iter().all(|&(step, writer)| {
-                let step = &all.steps[step as usize];
-                !step.is_write || step.value != read.value || is_aborted[writer as usize]
-            })
-        });
-    }
-    is_aborted
 }

@@ -341,6 +341,20 @@ impl Versions<'_> {
         self.reads().filter_map(from).filter(|(a, b)| a != b).collect()
     }
 
+    /// Whether a read misses a transaction that an earlier read of the same transaction read from.
+    fn has_vanished_writer(&self) -> bool {
+        let mut observed = Vec::new();
+        self.reads().any(|(reader, key, list, own)| {
+            let mut missed = self.list(key)[list.len()..].iter().map(|element| self.writer(key, *element));
+            let has_vanished = missed.any(|writer| observed.contains(&(reader, writer)));
+            if self.objects == Objects::Lists || own.is_empty() {
+                observed
+                    .extend(list.iter().nth_back(own.len()).map(|last| (reader, self.writer(key, *last))));
+            }
+            has_vanished
+        })
+    }
+
     fn dependencies(&self) -> Vec<(usize, usize)> {
         [self.writes_order(), self.read_from()].concat()
     }
@@ -413,6 +427,9 @@ pub fn satisfies(transactions: &[Small], objects: Objects, level: &Level) -> boo
         Excluded::Writes => is_read_uncommitted(transactions, objects, level.order),
         Excluded::Information if level.keeps_updates => committed_and(&|versions| versions.keeps_updates()),
         Excluded::Information => is_read_committed(transactions, objects, level.order),
+        Excluded::Fractured if !level.is_internal => {
+            committed_and(&|versions| !versions.has_vanished_writer())
+        }
         Excluded::Fractured => committed_and(&|versions| {
             let read_from = versions.read_from();
             versions.world.iter().all(|one| one.end != Kind::Ok || is_internal(one, objects))

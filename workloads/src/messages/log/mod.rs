@@ -24,6 +24,7 @@ use crate::WorkloadSetup;
 use crate::recorded::{Findings, Op, Recorded, count, json, precedes};
 use elenchus_core::coordination::Extension;
 use elenchus_core::figure;
+use elenchus_core::history::History;
 use elenchus_core::sorting::OrderBy;
 use elenchus_core::value::Value;
 use elenchus_core::verdict::Verdict;
@@ -45,6 +46,10 @@ pub(super) struct Settings {
 }
 
 impl Settings {
+    pub fn of_file(history: &History) -> Settings {
+        Settings { has_offsets: history.invoked_names().contains(&READ_OFFSET), requires_recovery: false }
+    }
+
     pub fn of(setup: &WorkloadSetup<'_>) -> Settings {
         Settings {
             has_offsets: setup.extensions.contains(&Extension::Offsets),
@@ -113,6 +118,35 @@ fn check_consumers(recorded: &Recorded<'_>) -> Result<(), String> {
     Err(format!("no read{place} returned a message before the final phase, so consumers were not checked"))
 }
 
+/// The log of another harness passes if every acknowledged message was read, and no process ends by denying one.
+fn check_all_read(recorded: &Recorded<'_>, log: &rules::Log<'_, '_>) -> Result<String, String> {
+    const ADVICE: &str =
+        "end the history with reads from offset 0 up to an empty one, and mark them `final?`";
+    let acknowledged = Vec::from_iter(log.messages.iter().filter(|message| message.acknowledged.is_some()));
+    let Some(end) = acknowledged.iter().filter_map(|message| Some(message.seen?.0)).max() else {
+        return Err("no append succeeded, so nothing was checked".into());
+    };
+    if let Some(unread) = acknowledged.iter().find(|message| message.read.is_none()) {
+        return Err(format!("no read returned message {}, so it may be lost; {ADVICE}", json(unread.value)));
+    }
+    let is_answer = |op: &&Op<'_>| {
+        op.call.f == READ && op.done.is_some_and(|done| op.ok().is_some() || done.is_refusal())
+    };
+    let denies = |op: &Op<'_>| {
+        op.ok().is_none_or(|done| super::items(done.value).is_empty() && asked(op.call.value) <= Some(end))
+    };
+    let answers = || recorded.ops.iter().filter(is_answer);
+    let last_reads: BTreeMap<_, _> =
+        answers().filter(|op| op.is_final).map(|op| (op.call.process, op)).collect();
+    if let Some(read) = last_reads.into_values().chain(answers().next_back()).find(|read| denies(read)) {
+        let process = read.call.process;
+        return Err(format!(
+            "the last read of process {process} ended before offset {end}, so messages may be lost; {ADVICE}"
+        ));
+    }
+    Ok(format!("all {} acknowledged messages were read, in one order", acknowledged.len()))
+}
+
 pub(super) fn check(name: &str, recorded: &Recorded<'_>, settings: Settings, timeout: Duration) -> Verdict {
     let mut findings = Findings::new(recorded);
     let logs = rules::collect(&mut findings, steps);
@@ -139,6 +173,7 @@ pub(super) fn check(name: &str, recorded: &Recorded<'_>, settings: Settings, tim
         reads => Ok(format!("the committed offset never went back in {}", count(reads, "read"))),
     };
     let (whole, losses) = replicas::check(&mut findings, log, settings, timeout);
+    let whole = if recorded.may_end_anywhere { check_all_read(recorded, log) } else { whole };
     let whole = whole.and_then(|whole| check_consumers(recorded).map(|()| whole));
     losses
         .add_to(findings.headline(name, whole.and_then(|whole| Ok(format!("{whole}; {}", offsets?)))))

@@ -165,10 +165,11 @@ fn check_drain<'r, 'h>(
             0 => "were confirmed but never delivered".into(),
             held => format!("are gone, {held} of them after a delivery that was not acknowledged"),
         };
+        let waited = if timeout.is_zero() { String::new() } else { format!(" for {timeout:?}") };
         findings.lead(
             "lost",
             &evidence(end),
-            format!("{missing} {which}; the queue stayed empty for {timeout:?} after the drain"),
+            format!("{missing} {which}; the queue stayed empty{waited} after the drain"),
         );
         return Ok(true);
     }
@@ -178,7 +179,10 @@ fn check_drain<'r, 'h>(
     let has_ended =
         if guarantee.allows_redelivery() { unfinished.len() < nodes.len() } else { !empty.is_empty() };
     let why = match unfinished.is_empty() {
-        _ if has_ended && !is_short => return Ok(false),
+        _ if (has_ended || recorded.may_end_anywhere) && !is_short => return Ok(false),
+        _ if recorded.may_end_anywhere => {
+            "the history does not end with an empty `receive` that is marked `final?`".into()
+        }
         _ if !recorded.has_final_phase() => return Err("the history ends before the final drain".into()),
         true => format!("the queue did not stay empty for {timeout:?} without an error"),
         false => format!("the drain ended with messages or errors on {}", unfinished.join(", ")),

@@ -80,6 +80,17 @@ impl Guarantee {
         Guarantee { delivery: setup.get(&DELIVERY), is_ordered: setup.get(&ORDERED), backlog }
     }
 
+    /// At most one kind of delivery, and perhaps `ordered`.
+    pub fn named(names: &[String]) -> Option<Guarantee> {
+        let (ordered, deliveries): (Vec<_>, Vec<_>) = names.iter().partition(|name| *name == "ordered");
+        let delivery = match deliveries[..] {
+            [] => Delivery::AtLeastOnce,
+            [name] => name.parse().ok()?,
+            _ => return None,
+        };
+        Some(Guarantee { delivery, is_ordered: !ordered.is_empty(), backlog: 0 })
+    }
+
     /// Whether a queue that is empty and lacks nothing has passed. If not, a forbidden redelivery may yet come.
     fn allows_redelivery(self) -> bool {
         self.delivery == Delivery::AtLeastOnce
