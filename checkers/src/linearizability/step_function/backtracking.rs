@@ -11,6 +11,7 @@
 
 use super::dead_ends::DeadEnds;
 use super::states::{INITIAL, Transitions};
+use super::sweep::Sweep;
 use crate::linearizability::usage::{BudgetUsage, vec_bytes};
 use crate::linearizability::{NEVER, Position, Spent};
 
@@ -112,6 +113,12 @@ impl<'s> Backtracking<'s> {
             None => self.resume_path(1, turn),
             decision => Ok(decision),
         }
+    }
+
+    /// Continues a sweep, with the states and the budget of this search.
+    pub fn resume_sweep(&mut self, sweep: &mut Sweep, turn: u64) -> Result<Option<u32>, Spent> {
+        let Shared { tasks, returns, states, .. } = &mut self.shared;
+        sweep.resume(turn, tasks, returns, &mut **states, &mut self.usage)
     }
 
     fn resume_path(&mut self, number: usize, mut credit: u64) -> Result<Option<Decision>, Spent> {

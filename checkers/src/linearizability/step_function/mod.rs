@@ -1,18 +1,20 @@
 //! A model that is only an initial state and a step function, and the searches that compete on it.
 //!
-//! The general search depends on hints, which such a model lacks. So three methods take turns, each time with twice
+//! The general search depends on hints, which such a model lacks. So four methods take turns, each time with twice
 //! the work, and the first answer counts:
 //!
 //! | method | decides |
 //! |---|---|
 //! | `backtracking`, in the order of returns and of calls | most histories |
 //! | `groups` | valid histories of an object with independent parts, if no key function names them |
+//! | `sweep` | violations among many concurrent operations |
 //! | the general `search` | violations among many indeterminate operations, and those that take effect late |
 
 mod backtracking;
 mod dead_ends;
 mod groups;
 mod states;
+mod sweep;
 #[cfg(test)]
 mod tests;
 
@@ -31,12 +33,12 @@ use states::States;
 use std::fmt::Debug;
 use std::hash::{Hash, Hasher};
 use std::sync::OnceLock;
-use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 /// How many configurations backtracking may waste in its first turn.
 const FIRST_TURN: u64 = 128;
-/// The general search starts over in each turn, so it sits out the shorter ones.
-const GENERAL_TURN_MIN: u64 = 4_096;
+/// The breadth-first searches sit out the shorter turns, which decide nearly all valid histories.
+const BREADTH_TURN_MIN: u64 = 4_096;
 /// Backtracking calls the model about so many times for each configuration.
 const STEPS_PER_CONFIGURATION: u64 = 4;
 
@@ -70,6 +72,8 @@ pub(crate) struct StepFunction<'a, S, O, R, K> {
     pub budget: &'a Budget,
     /// The bytes that the searches of all keys hold.
     pub memory: AtomicUsize,
+    /// Whether some key was not decided in the first turn.
+    pub was_hard: AtomicBool,
     /// An operation that is declared read-only, and changed a state. No answer can be trusted then.
     pub wrongly_read_only: OnceLock<&'a O>,
 }
@@ -165,17 +169,23 @@ where
     fn shortcut(&self, tasks: &[Task<'_, Self>]) -> Option<Shortcut> {
         let usage = || BudgetUsage::new(self.budget, &self.memory);
         let mut search = backtracking(self, self.initial, tasks, usage());
+        let mut sweep = sweep::Sweep::new();
         let mut turn = FIRST_TURN;
         loop {
             match search.resume(turn).ok()? {
                 Some(Decision::Order(_)) => return Some(Shortcut::Linearizable),
                 Some(Decision::RefutedAt(task)) => return Some(Shortcut::RefutedAt(tasks[task as usize].id)),
-                None => {}
+                None => self.was_hard.store(true, Ordering::Relaxed),
             }
             if turn == FIRST_TURN && self.key.is_none() && groups::accept(self, self.initial, tasks, &usage) {
                 return Some(Shortcut::Linearizable);
             }
-            if turn >= GENERAL_TURN_MIN && tasks.iter().any(Task::in_doubt) {
+            if turn >= BREADTH_TURN_MIN
+                && let Some(task) = search.resume_sweep(&mut sweep, 2 * turn).ok()?
+            {
+                return Some(Shortcut::RefutedAt(tasks[task as usize].id));
+            }
+            if turn >= BREADTH_TURN_MIN && tasks.iter().any(Task::in_doubt) {
                 let usage = &mut usage().with_steps(2 * STEPS_PER_CONFIGURATION * turn);
                 let stats = &mut SearchStats::default();
                 match decide(self, &None, tasks.to_vec(), Strategy::MostlyInDoubt, usage, stats) {

@@ -41,6 +41,7 @@ fn model(budget: &Budget, has_hint: bool) -> StepFunction<'_, State, Op, u8, ()>
         is_read_only: if has_hint { &|op| matches!(op, Op::Get(_) | Op::Sum) } else { &|_| false },
         budget,
         memory: 0.into(),
+        was_hard: false.into(),
         wrongly_read_only: OnceLock::new(),
     }
 }
@@ -119,10 +120,11 @@ fn padded<'o>(history: &[Recorded<'o>]) -> Vec<Recorded<'o>> {
 }
 
 #[test]
-fn backtracking_and_groups_agree_with_brute_force_small_and_padded() {
+fn each_search_agrees_with_brute_force_small_and_padded() {
     let budget = Budget::unlimited();
     let mut refuted = 0;
     let mut grouped = 0;
+    let mut swept = 0;
     for seed in 0..20_000 {
         let rng = &mut Seed(seed).rng();
         let ops: Vec<Op> = (0..rng.between(2, 8)).map(|_| random_op(rng)).collect();
@@ -142,11 +144,16 @@ fn backtracking_and_groups_agree_with_brute_force_small_and_padded() {
             Decision::RefutedAt(task) => history[task as usize].done,
         };
         assert_eq!(found, expected, "seed {seed}: {history:?}");
+        if let Some(task) = search.resume_sweep(&mut sweep::Sweep::new(), u64::MAX).unwrap() {
+            assert!(history[task as usize].done >= expected, "seed {seed}: {history:?}");
+            swept += 1;
+        }
         let is_accepted = groups::accept(&model, &[0, 0], &tasks, &usage);
         assert!(!is_accepted || expected == Recorded::OPEN, "seed {seed}: {history:?}");
         refuted += usize::from(expected != Recorded::OPEN);
         grouped += usize::from(is_accepted);
     }
+    assert!(swept > refuted * 9 / 10, "the sweep refuted {swept} of {refuted}");
     assert!(refuted > 4_000 && grouped > 500, "{refuted} refuted, {grouped} accepted by groups");
 }
 
