@@ -69,6 +69,14 @@ fn diagram(levels: &Levels) -> Markup {
         let ((top, bottom), (left, right)) = (span(one.row, other.row), span(one.column, other.column));
         format!("grid-area:{top}/{left}/{bottom}/{right}")
     };
+    let arrow = |from: Cell, to: Cell| match (from.row < to.row, from.column < to.column) {
+        (true, true) => {
+            ("right branch", format!("grid-area:{}/{}/span 1/span 2", 2 * to.row + 1, 2 * from.column + 1))
+        }
+        (true, false) => ("down", area(from, to)),
+        (false, true) => ("right", area(from, to)),
+        (false, false) => ("left", area(from, to)),
+    };
     html! {
         figure #levels {
             div.levels role="list" aria-label="Isolation levels" {
@@ -83,8 +91,8 @@ fn diagram(levels: &Levels) -> Markup {
                     }
                 }
                 @for (from, to) in arrows() {
-                    @let direction = if from.row < to.row { "down" } else if from.column < to.column { "right" } else { "left" };
-                    span class={ "arrow " (direction) } style=(area(from, to)) aria-hidden="true" {}
+                    @let (direction, place) = arrow(from, to);
+                    span class={ "arrow " (direction) } style=(place) aria-hidden="true" {}
                 }
             }
             figcaption {

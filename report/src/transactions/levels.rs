@@ -93,11 +93,12 @@ fn requested_in(why: &str) -> Vec<&'static Level> {
 
 /// The diagram. Stronger levels are above, and those that add process or real-time order are on the right.
 #[rustfmt::skip]
-const GRID: [[&str; 4]; 6] = [
+const GRID: [[&str; 4]; 7] = [
     ["repeatable-read",  "serializable",       "strong-session-serializable",       "strict-serializable"],
     ["consistent-view",  "snapshot-isolation", "strong-session-snapshot-isolation", "strong-snapshot-isolation"],
     ["",                 "prefix",             "strong-session-prefix",             ""],
     ["",                 "read-atomic",        "causal",                            ""],
+    ["",                 "monotonic-atomic-view", "",                               ""],
     ["cursor-stability", "read-committed",     "strong-session-read-committed",     "strong-read-committed"],
     ["",                 "read-uncommitted",   "strong-session-read-uncommitted",   "strong-read-uncommitted"],
 ];
@@ -119,7 +120,8 @@ pub fn cells() -> Vec<Cell> {
     places.filter_map(|(row, column)| Some(Cell { level: named(GRID[row][column])?, row, column })).collect()
 }
 
-/// The arrows of the diagram: from a level to a neighbour that it implies.
+/// The arrows of the diagram: from a level to a neighbour that it implies. One branches off the arrow below its
+/// level.
 pub fn arrows() -> Vec<(Cell, Cell)> {
     let cells = cells();
     let mut arrows = Vec::new();
@@ -129,6 +131,8 @@ pub fn arrows() -> Vec<(Cell, Cell)> {
         let pairs = right.into_iter().chain(below).flat_map(|other| [(*one, *other), (*other, *one)]);
         arrows.extend(pairs.filter(|(from, to)| from.level.implies(to.level)));
     }
+    let cell = |name: &str| cells.iter().copied().find(|cell| cell.level.name == name);
+    arrows.extend(cell("consistent-view").zip(cell("monotonic-atomic-view")));
     arrows
 }
 

@@ -59,7 +59,7 @@ fn every_model_uses_refuses_or_warns_of_every_flag() {
         ("grow-only-set", &set, "WURRRRR"),
         ("element-set", &[("add", "1", "true"), ("contains", "1", "true")], "WWRRRRR"),
         ("append-log", &[("append", "1", "1"), ("read", "nil", "[1]")], "WURRRRR"),
-        ("counter", &[("add", "1", "1"), ("read", "nil", "1")], "WWRRRRR"),
+        ("counter", &[("add", "1", "1"), ("read", "nil", "1")], "WURRRRR"),
         ("fifo-queue", &queue, "WWRRRRR"),
         ("bag", &queue, "WWRRRRR"),
         ("total-queue", &[queue[0], ("drain", "nil", "[1]")], "WWRRRRR"),

@@ -138,7 +138,8 @@ fn all_functions_are_decoded_and_unknown_ones_are_errors() {
     assert!(v.decode_op("dec", None, &Value::Int(i64::MIN)).is_err());
     assert!(v.decode_op("write", None, &Value::Int(1)).is_err_and(|e| e.contains("fetch-and-add")));
     assert!(v.decode_op("add", None, &Value::Nil).is_err_and(|e| e.contains("integer")));
-    assert!(v.decode_ret(&read(), &Value::Nil).is_err());
+    assert_eq!(v.decode_ret(&read(), &Value::Nil), Ok(CounterRet::Saw(0)));
+    assert!(v.decode_ret(&read(), &Value::str("1")).is_err());
 }
 
 #[test]

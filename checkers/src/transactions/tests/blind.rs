@@ -98,7 +98,9 @@ impl Oracle<'_> {
                 };
                 direct |= source;
                 // The writers of later versions.
-                reads.push((*key, set(&|other| self.writes(other, *key)) & !(2 * source).saturating_sub(1)));
+                let later = set(&|other| self.writes(other, *key)) & !(2 * source).saturating_sub(1);
+                // Only the writers that were read so far count for monotonic atomic view.
+                reads.push((*key, if level.is_monotonic_view() { later & direct } else { later }));
             }
         }
         let conflicts = set(&|other| (0..8).any(|key| self.writes(number, key) && self.writes(other, key)));
@@ -183,7 +185,7 @@ fn brute_force_agrees_on_up_to_seven_transactions() {
     let count = seeds.count();
     println!("of {count} histories, each level holds in {holding:?}; {by_cases} explanations by cases");
     assert!(
-        holding[1..10].iter().all(|holding| (count / 5..count).contains(holding)) && by_cases > count / 50
+        holding[1..11].iter().all(|holding| (count / 5..count).contains(holding)) && by_cases > count / 50
     );
 }
 
