@@ -35,6 +35,8 @@ const LISTED_MAX: usize = 16;
 pub(super) struct Round<O> {
     /// The operations of each client.
     pub clients: Vec<Vec<O>>,
+    /// Whether most rounds so far did not overlap.
+    pub needs_spares: bool,
     /// The source of their delays.
     timing: Seed,
 }
@@ -58,7 +60,7 @@ impl<O: Clone> Round<O> {
             ops.remove(rng.below(ops.len() as u64) as usize);
             clients.retain(|ops| !ops.is_empty());
         }
-        Round { clients, timing: Seed(rng.next_u64()) }
+        Round { clients, needs_spares: self.needs_spares, timing: Seed(rng.next_u64()) }
     }
 }
 
@@ -170,7 +172,8 @@ where
         let length_max = settings.operations_max.unwrap_or(self.size_max.div_ceil(clients.len()));
         clients.iter_mut().for_each(|ops| ops.truncate(length_max));
         self.rounds += 1;
-        Round { clients, timing: Seed(self.rng.next_u64()) }
+        let needs_spares = self.is_concurrent() && self.overlapped < self.rounds / 2;
+        Round { clients, needs_spares, timing: Seed(self.rng.next_u64()) }
     }
 
     pub fn check(&mut self, round: Round<O>, ended: Ended<O, R>) {

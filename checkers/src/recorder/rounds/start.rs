@@ -9,11 +9,8 @@ use std::time::{Duration, Instant};
 
 /// So many interruptions of its counting show a client that another one runs in parallel.
 const INTERRUPTIONS_MIN: u32 = 8;
-/// How long a client waits for that.
-const WAIT_MAX: Duration = Duration::from_micros(200);
 
 pub(super) struct Start {
-    missing: AtomicUsize,
     counter: AtomicUsize,
     is_released: AtomicBool,
     is_parallel: AtomicBool,
@@ -22,23 +19,15 @@ pub(super) struct Start {
 impl Start {
     pub fn new(clients: usize) -> Start {
         let is_released = (clients == 1).into();
-        Start { missing: clients.into(), counter: 0.into(), is_released, is_parallel: false.into() }
+        Start { counter: 0.into(), is_released, is_parallel: false.into() }
     }
 
-    pub fn arrive(&self) {
-        self.missing.fetch_sub(1, Ordering::SeqCst);
-    }
-
-    pub fn have_all_arrived(&self) -> bool {
-        self.missing.load(Ordering::SeqCst) == 0
-    }
-
-    /// Waits for the release, and returns whether two clients were running at that moment.
-    pub fn wait(&self) -> bool {
+    /// Spins until the release, at most for this time. Returns whether two clients were running at that moment.
+    pub fn wait(&self, time_max: Duration) -> bool {
         let began = Instant::now();
         let mut interruptions = 0;
         let mut expected = 0;
-        while !self.is_released.load(Ordering::SeqCst) && began.elapsed() < WAIT_MAX {
+        while !self.is_released.load(Ordering::SeqCst) && began.elapsed() < time_max {
             let count = self.counter.fetch_add(1, Ordering::SeqCst);
             interruptions += u32::from(count != expected);
             expected = count + 1;

@@ -7,11 +7,15 @@ use crate::recorder::Recorder;
 use std::future::poll_fn;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::Pin;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::task::Poll;
+use std::time::Duration;
 
 /// How often a task yields while it waits for the others. A runtime may start a task only when it is awaited.
 const YIELDS_MAX: usize = 200;
+/// How long it then blocks its worker, which may be the only one.
+const WAIT_MAX: Duration = Duration::from_micros(200);
 
 type Task = Pin<Box<dyn Future<Output = ()> + Send>>;
 
@@ -31,19 +35,21 @@ where
     let recorder = Recorder::new();
     let object = Arc::new(object);
     let start = Arc::new(Start::new(round.clients.len()));
+    let missing = Arc::new(AtomicUsize::new(round.clients.len()));
     let first_panic = Arc::new(OnceLock::new());
     let mut handles = Vec::new();
     for (ops, mut rng) in round.scripts() {
         let mut client = recorder.client();
         let object = Arc::clone(&object);
         let start = Arc::clone(&start);
+        let missing = Arc::clone(&missing);
         let perform = Arc::clone(perform);
         let task = Box::pin(async move {
-            start.arrive();
-            for _ in (0..YIELDS_MAX).take_while(|_| !start.have_all_arrived()) {
+            missing.fetch_sub(1, Ordering::SeqCst);
+            for _ in (0..YIELDS_MAX).take_while(|_| missing.load(Ordering::SeqCst) > 0) {
                 yield_now().await;
             }
-            start.wait();
+            start.wait(WAIT_MAX);
             for op in ops {
                 // On one thread, only this varies the order in which tasks are polled.
                 while rng.chance(1, 4) {

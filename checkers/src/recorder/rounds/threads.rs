@@ -3,10 +3,10 @@
 use super::session::{Ended, Interruption, Round};
 use super::start::{Start, jitter};
 use crate::compose::panic_message;
-use crate::recorder::Recorder;
-use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use crate::recorder::{Recorder, locked};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
+use std::sync::{Arc, Barrier, LazyLock, Mutex};
 use std::thread;
 use std::time::Duration;
 
@@ -14,6 +14,24 @@ use std::time::Duration;
 pub(super) const SILENCE_MAX: Duration = Duration::from_secs(10);
 /// The longest sleep of threads that share a core. One that wakes up preempts another, perhaps within an operation.
 const SLEEP_MAX: Duration = Duration::from_micros(30);
+
+/// How long threads spin for each other. On a busy machine, it takes a few time slices until two are running.
+const WAIT_MAX: Duration = Duration::from_millis(20);
+/// The same with one core, where it only lets them all wake up.
+const SHARED_WAIT: Duration = Duration::from_micros(200);
+/// A busy kernel puts a few new threads on one core, but spreads so many more. The first to run take the scripts.
+const SPARES: usize = 8;
+
+static HAS_CORES: LazyLock<bool> =
+    LazyLock::new(|| thread::available_parallelism().is_ok_and(|cores| cores.get() > 1));
+
+struct Shared<T, S> {
+    object: T,
+    scripts: Vec<Mutex<S>>,
+    next_script: AtomicUsize,
+    all_started: Barrier,
+    start: Start,
+}
 
 pub(super) fn run<T, O, R>(
     round: &Round<O>,
@@ -26,30 +44,36 @@ where
     R: Clone + Send + 'static,
 {
     let recorder = Recorder::new();
-    let shared = Arc::new((object, Start::new(round.clients.len())));
+    let count = round.clients.len() + if round.needs_spares && *HAS_CORES { SPARES } else { 0 };
+    let scripts: Vec<_> = round.scripts().map(|script| Mutex::new((script, recorder.client()))).collect();
+    let shared = Arc::new(Shared {
+        object,
+        scripts,
+        next_script: AtomicUsize::new(0),
+        all_started: Barrier::new(count),
+        start: Start::new(count),
+    });
     let is_sequential = round.clients.len() == 1;
     // Nothing is sent: the channel closes when the last thread ends.
     let (running, all_ended) = channel::<()>();
     let mut threads = Vec::new();
-    for (ops, mut rng) in round.scripts() {
-        let mut client = recorder.client();
+    for _ in 0..count {
         let shared = Arc::clone(&shared);
         let perform = Arc::clone(perform);
         let running = running.clone();
         threads.push(thread::spawn(move || {
             let _running = running;
-            let (object, start) = &*shared;
-            start.arrive();
-            while !start.have_all_arrived() {
-                thread::yield_now();
-            }
-            let shares_core = !start.wait() && !is_sequential;
+            let Shared { object, scripts, next_script, all_started, start } = &*shared;
+            all_started.wait();
+            let shares_core = !start.wait(if *HAS_CORES { WAIT_MAX } else { SHARED_WAIT }) && !is_sequential;
+            let Some(script) = scripts.get(next_script.fetch_add(1, Ordering::SeqCst)) else { return };
+            let ((ops, rng), client) = &mut *locked(script);
             for op in ops {
                 if shares_core && rng.chance(1, 4) {
                     thread::sleep(rng.duration(Duration::ZERO, SLEEP_MAX));
                 }
-                jitter(&mut rng);
-                client.invoke(op.clone()).ok(perform(object, &op));
+                jitter(rng);
+                client.invoke(op.clone()).ok(perform(object, op));
             }
         }));
     }
