@@ -26,7 +26,7 @@ struct Txn {
 }
 
 /// Transactions that read any mix of the states that the writes pass through.
-fn random(rng: &mut Rng) -> Vec<Txn> {
+fn random(rng: &mut Rng, loses_requests: bool) -> Vec<Txn> {
     let (mut all, mut states, mut value) = (Vec::<Txn>::new(), vec![State::default()], 0);
     let mut is_deleted = [false; ROWS];
     for number in 0..rng.between(3, 6) {
@@ -51,7 +51,7 @@ fn random(rng: &mut Rng) -> Vec<Txn> {
         }
         let end = [Kind::Fail, Kind::Info].get(rng.below(12) as usize).copied().unwrap_or(Kind::Ok);
         // The next write of a row may then claim the same version as a timeout.
-        let is_lost = end == Kind::Info && rng.chance(1, 2);
+        let is_lost = loses_requests && end == Kind::Info && rng.chance(1, 2);
         states.extend((end != Kind::Fail).then(|| if is_lost { states[states.len() - 1] } else { state }));
         let times = [number * 1000, (number + rng.below(4)) * 1000 + 500 + number];
         let is_free = |process: &u32| {
@@ -210,8 +210,8 @@ fn verdicts_are_those_of_brute_force_small_and_padded() {
     let (mut violations, mut by_cases) = ([0; 9], 0);
     let seeds = std::env::var("ELENCHUS_SEEDS").map_or(3_000, |seeds| seeds.parse().unwrap());
     let mut undecided = 0;
-    for seed in 0..seeds {
-        let all = random(&mut Seed(seed).rng());
+    for (seed, loses_requests) in (0..seeds).flat_map(|seed| [(seed, false), (seed, true)]) {
+        let all = random(&mut Seed(seed).rng(), loses_requests);
         let history = history(all.iter().cloned().chain(padding().filter(|_| seed % 50 == 0)));
         let asked = levels[seed as usize % levels.len()];
         let verdict = check(&history, asked);
@@ -225,7 +225,7 @@ fn verdicts_are_those_of_brute_force_small_and_padded() {
             let (status, validity) =
                 if holds { ("holds", Validity::Valid) } else { ("violated", Validity::Invalid) };
             let found = &verdict.figures["levels"][level];
-            if found == "not-checked" && all.iter().any(|txn| txn.end == Kind::Info) {
+            if loses_requests && found == "not-checked" && all.iter().any(|txn| txn.end == Kind::Info) {
                 undecided += 1;
                 continue;
             }
