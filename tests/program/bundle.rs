@@ -11,7 +11,8 @@ fn a_bundle_has_the_finding_and_its_campaign_but_no_secret_or_local_path() {
         return;
     }
     let (_turn, store, vendor) = (live::turn(), Store::new("bundle"), Store::new("vendor"));
-    let logs = r#"env.DB_PASSWORD = "s3c<ret"
+    // The report has base64, which may spell any few letters and digits, but no underscore.
+    let logs = r#"env.DB_PASSWORD = "s3_c<ret"
 command = ["sh", "-c", 'echo "<b>up</b> with $DB_PASSWORD in $PWD"; exec "$@"', "sh", "#;
     let campaign = detached("kill.nodes = 'n1'", "forget").replacen("command = [", logs, 1);
     fs::write(store.0.join("db.toml"), campaign).unwrap();
@@ -25,7 +26,7 @@ command = ["sh", "-c", 'echo "<b>up</b> with $DB_PASSWORD in $PWD"; exec "$@"', 
 
     let archive = || GzDecoder::new(fs::File::open(store.0.join("db-1.tar.gz")).unwrap());
     let all = io::read_to_string(archive()).unwrap();
-    for private in ["s3c", store.0.to_str().unwrap(), env!("CARGO_MANIFEST_DIR")] {
+    for private in ["s3_c", store.0.to_str().unwrap(), env!("CARGO_MANIFEST_DIR")] {
         assert_eq!(all.lines().find(|line| line.contains(private)), None, "{private}");
     }
     tar::Archive::new(archive()).unpack(&vendor.0).unwrap();
