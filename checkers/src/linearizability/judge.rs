@@ -140,6 +140,10 @@ pub(super) fn run_jobs<T: Send>(
     threads_max: usize,
     judge_key: &(dyn Fn(usize) -> T + Sync),
 ) -> Vec<T> {
+    let threads = threads_max.min(jobs);
+    if threads <= 1 {
+        return (0..jobs).map(judge_key).collect();
+    }
     let next = AtomicUsize::new(0);
     let found = Mutex::new(Vec::with_capacity(jobs));
     let work = || {
@@ -152,12 +156,7 @@ pub(super) fn run_jobs<T: Send>(
             found.lock().expect("no thread panics while it holds the lock").push((job, result));
         }
     };
-    let threads = threads_max.clamp(1, jobs.max(1));
-    if threads == 1 {
-        work();
-    } else {
-        std::thread::scope(|scope| (0..threads).for_each(|_| drop(scope.spawn(work))));
-    }
+    std::thread::scope(|scope| (0..threads).for_each(|_| drop(scope.spawn(work))));
     let mut found = found.into_inner().expect("no thread panics while it holds the lock");
     found.order_by_key(|(job, _)| *job);
     found.into_iter().map(|(_, result)| result).collect()

@@ -12,6 +12,16 @@
 
 mod added_once;
 mod explain;
+/// Clones the usual values without a call: an operation is decoded twice, which costs more than its check.
+#[inline(always)]
+fn copy(value: &Value) -> Value {
+    match value {
+        Value::Nil => Value::Nil,
+        Value::Int(number) => Value::Int(*number),
+        other => other.clone(),
+    }
+}
+
 #[cfg(test)]
 mod tests;
 
@@ -110,8 +120,9 @@ impl Model for ElementSet {
         admitted.then(|| op.present_after(outcome).unwrap_or(*present))
     }
 
+    #[inline]
     fn key(&self, op: &ElementOp) -> (Value, Value) {
-        (op.key.clone(), op.element.clone())
+        (copy(&op.key), copy(&op.element))
     }
 
     fn describe(&self, op: &ElementOp, outcome: &Outcome<ElementRet>) -> String {
@@ -180,6 +191,7 @@ impl Vocabulary for ElementSetVocabulary {
         }
     }
 
+    #[inline(always)]
     fn decode_op(&self, f: &str, key: Option<&Value>, value: &Value) -> Result<ElementOp, String> {
         let request = match f {
             "add" => Request::Add,
@@ -191,9 +203,10 @@ impl Vocabulary for ElementSetVocabulary {
                 ));
             }
         };
-        Ok(ElementOp { key: key_of(key), element: value.clone(), request })
+        Ok(ElementOp { key: key_of(key), element: copy(value), request })
     }
 
+    #[inline]
     fn decode_ret(&self, op: &ElementOp, value: &Value) -> Result<ElementRet, String> {
         match (op.request, value) {
             (_, Value::Bool(answer)) => Ok(ElementRet::Answer(*answer)),

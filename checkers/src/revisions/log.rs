@@ -48,7 +48,7 @@ pub(super) struct Log<'h> {
     /// Each value with its key and the index of its operation, in ascending order, until the log is filled.
     writers: Vec<(i64, Key, u32)>,
     /// The completions that reported a higher revision than any before them.
-    records: Vec<(Index, Revision, &'h Operation)>,
+    records: Vec<(Revision, &'h Operation)>,
 }
 
 /// The highest revision that an answer shows to exist.
@@ -77,11 +77,11 @@ impl<'h> Log<'h> {
         }
         let mut answers = Vec::from_iter(operations.iter().filter(|operation| operation.is_ok()));
         answers.sort_unstable_by_key(|answer| answer.done);
-        let mut records: Vec<(Index, Revision, &Operation)> = Vec::new();
+        let mut records: Vec<(Revision, &Operation)> = Vec::new();
         for answer in &answers {
             let revision =
-                reported(answer).filter(|revision| records.last().is_none_or(|last| last.1 < *revision));
-            records.extend(revision.map(|revision| (answer.done, revision, *answer)));
+                reported(answer).filter(|revision| records.last().is_none_or(|last| last.0 < *revision));
+            records.extend(revision.map(|revision| (revision, *answer)));
         }
         let (entries, placed) = Default::default();
         Ok(Log { checker, history, operations, answers, entries, placed, writers, records })
@@ -111,8 +111,8 @@ impl<'h> Log<'h> {
 
     /// The highest revision that was reported before this operation began, and by which one.
     pub fn floor(&self, operation: &Operation) -> Option<(Revision, &'h Operation)> {
-        let earlier = self.records.partition_point(|(done, ..)| *done < operation.call);
-        self.records[..earlier].last().map(|(_, revision, witness)| (*revision, *witness))
+        let earlier = self.records.partition_point(|(_, witness)| witness.done < operation.call);
+        self.records[..earlier].last().copied()
     }
 
     /// Enters all revisions that clients were told of.

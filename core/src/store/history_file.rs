@@ -11,8 +11,8 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 
 /// The bytes of a block: with its events it fits the cache of a processor.
 const BLOCK: usize = 256 << 10;
-/// The blocks between the two threads.
-const BLOCKS: usize = 8;
+/// The blocks between the two threads. More would push each other out of the cache.
+const BLOCKS: usize = 3;
 
 /// Why there is no history.
 #[derive(Debug, thiserror::Error)]

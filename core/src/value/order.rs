@@ -76,7 +76,10 @@ impl PartialOrd for Value {
 impl PartialEq for Value {
     #[inline]
     fn eq(&self, other: &Value) -> bool {
-        self.cmp(other) == Ordering::Equal
+        match (self, other) {
+            (Value::Bool(a), Value::Bool(b)) => a == b,
+            (a, b) => a.rank() == b.rank() && a.cmp(b) == Ordering::Equal,
+        }
     }
 }
 

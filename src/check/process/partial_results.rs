@@ -82,6 +82,9 @@ const ANOMALIES_MAX: usize = 8;
 
 impl Watch for Reporter {
     fn begins(&self, part: usize) -> Option<Known> {
+        if part > 0 && self.known.is_none() {
+            return None;
+        }
         let checkers = {
             let mut state = self.state();
             state.checkers += usize::from(part == 0);

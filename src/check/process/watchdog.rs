@@ -187,7 +187,8 @@ struct JobState {
 #[derive(Default)]
 struct Progress {
     parts: usize,
-    valid: BTreeSet<usize>,
+    /// For each part. Nearly all are valid, and there may be millions.
+    is_valid: Vec<bool>,
     unknown: BTreeSet<usize>,
     invalid: BTreeSet<usize>,
     /// The first invalid parts, without evidence.
@@ -238,8 +239,9 @@ impl JobState {
             let all = std::fs::metadata(job.history()).map_or(0, |data| data.len());
             return Stage::Reading { done: self.bytes_read, all };
         };
-        let Progress { parts, valid, unknown, invalid, .. } = &self.progress;
-        let (done, all) = ((valid.len() + unknown.len() + invalid.len()) as u64, *parts as u64);
+        let Progress { parts, unknown, invalid, .. } = &self.progress;
+        let (done, all) =
+            ((self.progress.valid().count() + unknown.len() + invalid.len()) as u64, *parts as u64);
         Stage::Judging { done, all, limit: deadline.saturating_duration_since(Instant::now() + GRACE) }
     }
 
@@ -293,7 +295,7 @@ impl JobState {
         let timeout = left.checked_sub(GRACE).filter(|left| !left.is_zero())?;
         let earlier = Earlier {
             allowed: job.allowed(),
-            valid: self.progress.valid.iter().copied().collect(),
+            valid: self.progress.valid().collect(),
             crashing: self.crashing.clone().into_iter().collect(),
         };
         Some(Job { timeout, earlier: Some(earlier), ..job.clone() })
@@ -321,10 +323,17 @@ fn nothing(why: &str) -> Verdict {
 }
 
 impl Progress {
+    fn valid(&self) -> impl Iterator<Item = usize> {
+        self.is_valid.iter().enumerate().filter_map(|(part, is_valid)| is_valid.then_some(part))
+    }
+
     fn add(&mut self, news: Decisions) {
         self.parts = news.parts;
         self.mixed |= news.mixed;
-        self.valid.extend(news.valid);
+        for part in news.valid {
+            self.is_valid.resize(self.is_valid.len().max(part + 1), false);
+            self.is_valid[part] = true;
+        }
         self.unknown.extend(news.unknown);
         self.invalid.extend(news.invalid);
         self.anomalies.extend(news.anomalies);
@@ -333,7 +342,7 @@ impl Progress {
     /// The verdict of an unfinished check: decisions are kept, the rest is unknown.
     fn verdict(&self, why: &str) -> Verdict {
         let parts = self.parts;
-        let decided = self.valid.union(&self.invalid).count();
+        let decided = self.invalid.len() + self.valid().filter(|part| !self.invalid.contains(part)).count();
         let undecided = parts.saturating_sub(decided);
         let rest = match undecided {
             0 => format!("all {parts} keys were decided, but no further details are available: {why}"),
