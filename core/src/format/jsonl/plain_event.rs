@@ -53,9 +53,20 @@ fn field<'a, T>(
 fn name(reader: &mut Reader<'_>) -> Option<Range<u16>> {
     reader.eat(b"\"").then_some(())?;
     let start = reader.at;
-    reader.at += reader.rest().iter().position(|byte| matches!(byte, b'"' | b'\\' | ..b' '))?;
+    reader.at += plain_length(reader.rest())?;
     let end = reader.at;
     reader.eat(b"\"").then_some(start.try_into().ok()?..end.try_into().ok()?)
+}
+
+/// The position of the first quote, escape or control character.
+#[inline(always)]
+fn plain_length(text: &[u8]) -> Option<usize> {
+    let ends = |byte: u8| (byte == b'"') | (byte == b'\\') | (byte < b' ');
+    // Names come in random order, so the end of a loop over their bytes is mostly mispredicted.
+    match text.first_chunk().map(|first| u128::from_le_bytes(first.map(|byte| u8::from(ends(byte))))) {
+        Some(marks @ 1..) => Some(marks.trailing_zeros() as usize / 8),
+        _ => text.iter().position(|byte| ends(*byte)),
+    }
 }
 
 impl PlainReader for Reader<'_> {
