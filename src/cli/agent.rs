@@ -30,6 +30,10 @@ pub enum AgentCommand {
         #[arg(long, value_name = "IP")]
         from: Option<IpAddr>,
     },
+    /// Relay the clients' connections over standard input and output
+    Relay,
+    /// Listen on a node's ports and call its peers, to find the addresses that work
+    Survey,
     /// Print which faults this host allows; changes nothing
     Look {
         /// Which clock the clock faults change
@@ -144,6 +148,8 @@ pub fn run(command: AgentCommand) -> Ended {
             PrivateTmp { directory, keep }.enter(command.args(&argv[1..])).map_err(broken)?;
             return Err(broken(format!("{}: {}", argv[0].display(), command.exec())));
         }
+        AgentCommand::Relay => agent::relay::serve().map_err(broken)?,
+        AgentCommand::Survey => agent::survey::serve().map_err(broken)?,
         AgentCommand::Sidecar => sidecar::serve().map_err(broken)?,
         AgentCommand::Pod { lease: None } => sidecar::pod::keep().map_err(broken)?,
         AgentCommand::Pod { lease: Some(lease) } => sidecar::pod::serve(lease.0).map_err(broken)?,

@@ -57,7 +57,8 @@ pub fn accesses(description: &ClusterDescription, nodes: &[NodeId]) -> Result<Ve
     };
     let hosts = nodes.iter().map(destination).collect::<Result<Vec<_>, String>>()?;
     let ssh = description.ssh.as_ref().map(settings).unwrap_or_default();
-    resolve(&hosts, &ssh, Path::new(&description.campaign)).map_err(|error| error.to_string())
+    resolve(&hosts, &ssh, Path::new(&description.campaign), |why| message!("warning: {why}"))
+        .map_err(|error| error.to_string())
 }
 
 /// The host of a node.

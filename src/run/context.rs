@@ -9,6 +9,7 @@ use crate::files::{self, SqlServers, TrialEnd, TrialRecord, file, utc};
 use crate::plan::TrialSpec;
 use elenchus_core::format::jsonl::Header;
 use elenchus_core::value::Value;
+use elenchus_host::sidecar::relay::Relay;
 use elenchus_report::sql::log as sql_log;
 use elenchus_systems::described::DescribedSystem;
 use elenchus_systems::described::description::ClusterDescription;
@@ -19,6 +20,7 @@ use std::fs::File;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
 /// A trial that runs.
@@ -80,6 +82,16 @@ impl<'t> Trial<'t> {
     /// The campaign's `[cluster]`, which a testbed of described nodes needs.
     pub fn description(&self) -> Result<ClusterDescription, Failed> {
         self.plan.cluster.clone().ok_or_else(|| Failed::Setup("the campaign has no [cluster] section".into()))
+    }
+
+    /// Lets clients and probes reach the nodes through this relay.
+    pub fn use_relay(&mut self, relay: Relay) -> Result<(), Failed> {
+        let proxy = ConnectionProxy::start(self.plan.stream("connections")).map_err(Failed::Runtime)?;
+        self.proxy = Some(Rc::new(proxy.with_dialer(Arc::new(move |node, address| {
+            let relay = relay.clone();
+            Box::pin(async move { relay.connect(&node, &address).await })
+        }))));
+        Ok(())
     }
 
     /// Makes this the trial's system: its clients get the trial's proxy, and the trial its SQL connector.

@@ -1,7 +1,6 @@
 //! The ports that a trial uses on its SSH hosts.
 
 use crate::plan::TrialSpec;
-use crate::plan::hosts::host_of;
 use elenchus_core::process::NodeId;
 use elenchus_host::ssh::Ports;
 use elenchus_systems::described::description::ClusterDescription;
@@ -15,18 +14,20 @@ pub(super) const EXPOSURE_REMEDY: &str = "use a private network or a firewall";
 
 /// The ports that the instances of a node declare, and those that the campaign spells out, as in `{ip}:7000`.
 pub(super) fn of(plan: &TrialSpec, description: &ClusterDescription, node: &NodeId) -> Ports {
-    let address = host_of(description, node).map(|host| host.address().to_owned()).unwrap_or_default();
-    let mut ports = Ports { address, is_probed_at_address: true, ..Ports::default() };
+    let mut ports = Ports { is_probed_at_address: true, ..Ports::default() };
     for instance in plan.instances().iter().filter(|instance| instance.node() == *node) {
         let settings = description.settings_of(instance);
         ports.numbers.extend(settings.ports.values());
         ports.is_probed_at_address &= json!(settings.ready).to_string().contains("{ip}");
         // A command may name a service that the server only depends on, so it is not searched.
-        let dialled = json!([settings.ready, settings.leader]);
-        ports.numbers.extend(spelled_out(&dialled.to_string()));
-        if description.has_clients(instance) {
-            ports.numbers.extend(spelled_out(&json!(description.client).to_string()));
-        }
+        let client = description.has_clients(instance).then_some(&description.client);
+        let dialled = json!([settings.ready, settings.leader, client]).to_string();
+        let is_dialled = |name: &str| name == "client" || dialled.contains(&format!("{{port.{name}}}"));
+        ports
+            .dialled
+            .extend(settings.ports.iter().filter(|(name, _)| is_dialled(name)).map(|(_, port)| port));
+        ports.dialled.extend(spelled_out(&dialled));
+        ports.numbers.extend(&ports.dialled);
     }
     ports
 }

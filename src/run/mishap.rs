@@ -8,6 +8,8 @@ pub(crate) enum Mishap {
     Shortage,
     /// An agent's lease has expired, so it has killed its nodes.
     LostHost,
+    /// The clients' relay to a host broke, so they could not reach its node for a while.
+    LostRelay,
 }
 
 impl Mishap {
@@ -15,6 +17,7 @@ impl Mishap {
         match self {
             Mishap::Shortage => "shortage",
             Mishap::LostHost => "lost-host",
+            Mishap::LostRelay => "lost-relay",
         }
     }
 
@@ -24,6 +27,6 @@ impl Mishap {
 
     /// The mishap that a note of this kind records.
     pub fn of_note(f: &str) -> Option<Mishap> {
-        [Mishap::Shortage, Mishap::LostHost].into_iter().find(|mishap| mishap.name() == f)
+        [Mishap::Shortage, Mishap::LostHost, Mishap::LostRelay].into_iter().find(|mishap| mishap.name() == f)
     }
 }

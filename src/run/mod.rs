@@ -38,6 +38,7 @@ pub(crate) mod early;
 pub mod event_loop;
 mod final_operations;
 mod headroom;
+mod host_network;
 mod host_ports;
 mod interrupt;
 pub(crate) mod kubernetes;

@@ -6,7 +6,7 @@ use elenchus_core::process::NodeId;
 use elenchus_core::sorting::CollectMap;
 use elenchus_core::system::System;
 use elenchus_host::local::PrivateTmp;
-use elenchus_host::ssh::Helper;
+use elenchus_host::ssh::{FOLDER, Helper};
 use elenchus_systems::described::Placement;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -43,7 +43,7 @@ pub(super) fn journal_prefixes(
     };
     let program = if plan.testbed().can().ssh {
         let ssh = description.ssh.as_ref().map(settings).unwrap_or_default();
-        Helper::new(&ssh).map_err(|error| error.to_string())?.path
+        Helper::new(ssh.folder.as_deref().unwrap_or(FOLDER)).map_err(|error| error.to_string())?.path
     } else {
         let program = std::env::current_exe()
             .map_err(|error| format!("cannot find this program's executable: {error}"))?;

@@ -58,7 +58,7 @@ macro_rules! keys {
 pub(super) use keys;
 
 /// The keys that came after users could name the options of their workloads, and that give way to those.
-pub(super) const LATER: [&str; 3] = ["audit", "final-restart", "accept"];
+pub(super) const LATER: [&str; 4] = ["audit", "final-restart", "accept", "sudo"];
 
 /// A top-level key of a campaign, which is also a flag.
 pub(crate) struct Key {
@@ -184,7 +184,7 @@ impl Effect {
     /// The effect of a dotted key or a flag. One that is neither declared nor listed here changes the load.
     pub fn of(key: &str) -> Effect {
         const NONE: &str = "variant about requires campaign-directory checker log-pattern log-events cluster.hosts \
-            cluster.ssh cluster.user cluster.logs cluster.start-timeout cluster.install-timeout cluster.external \
+            cluster.ssh cluster.bind cluster.user cluster.logs cluster.start-timeout cluster.install-timeout cluster.external \
             cluster.kubernetes cluster.addresses cluster.control cluster.client.user cluster.client.password cluster.client.token \
             cluster.client.database cluster.client.tls cluster.client.tls-ca cluster.client.tls-cert \
             cluster.client.tls-key cluster.client.start-timeout";

@@ -235,7 +235,10 @@ keys! {
             effect(Effect::None), see("../guides/external.md#keys");
     }
     "SSH" {
-        /// SSH user name; overrides `cluster.ssh.user`
+        /// Run commands on the hosts as root, with `sudo -n`; sets `cluster.ssh.sudo`
+pub(crate) sudo: bool, effect(Effect::None);
+
+/// SSH user name; overrides `cluster.ssh.user`
         pub username: Option<String>, value("USER"), effect(Effect::None);
 
         /// SSH private key, relative to the working directory; overrides `cluster.ssh.key`

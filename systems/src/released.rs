@@ -72,7 +72,7 @@ frozen! {
         campaign: String,
     }
     converted { leader: Option<Leader>, client: Client }
-    added { role: BTreeMap::new(), restart: None, install_timeout: None, private_tmp: None, control: None, compose: None, image: None, kubernetes: None, audit: None }
+    added { role: BTreeMap::new(), restart: None, install_timeout: None, private_tmp: None, control: None, compose: None, image: None, kubernetes: None, audit: None, bind: BTreeMap::new() }
 }
 
 #[allow(missing_docs)]

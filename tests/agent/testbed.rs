@@ -137,6 +137,7 @@ impl Testbed {
         AgentHost {
             node: self.nodes[node].clone(),
             addresses: vec![self.addresses[node].ip()],
+            login_ports: Vec::new(),
             user: None,
             work: self.connect(node, controller),
             heal: self.connect(node, controller),

@@ -18,6 +18,8 @@ use std::net::IpAddr;
 
 /// Drops packets from some addresses, all of one version of IP.
 trait SourceFilter: Send {
+    /// Exempts the TCP connections with these ports. It must come first.
+    fn spare(&mut self, ports: &[u16]) -> io::Result<()>;
     fn block(&mut self, sources: &[IpAddr]) -> io::Result<()>;
     /// As `block`, but connections that send packets are reset.
     fn reset(&mut self, sources: &[IpAddr]) -> io::Result<()>;
@@ -63,12 +65,13 @@ impl Firewall {
         faults: &mut FaultList,
     ) -> Result<Firewall, String> {
         let uses = |v6: bool| peers.iter().flat_map(|p| &p.addresses).any(|a| a.is_ipv6() == v6);
+        let spared = Peer::all_login_ports(peers);
         let mut firewall = Firewall {
             sources: peers.iter().map(|peer| peer.addresses.clone()).collect(),
             here: peers.iter().map(here).collect(),
             v4: None,
             v6: None,
-            connections: Connections::open().ok(),
+            connections: Connections::open().ok().map(|connections| connections.sparing(&spared)),
             ended: BTreeMap::new(),
         };
         if uses(false) {
@@ -76,6 +79,9 @@ impl Firewall {
         }
         if uses(true) {
             firewall.v6 = Some(open_filter(name, request, true, faults)?);
+        }
+        for filter in firewall.v4.iter_mut().chain(&mut firewall.v6) {
+            filter.spare(&spared).map_err(|error| format!("cannot exempt SSH from partitions: {error}"))?;
         }
         Ok(firewall)
     }
@@ -207,7 +213,10 @@ pub(super) fn probe(request: FilterRequest) -> Result<String, String> {
 pub(super) fn check_permission() -> Result<(), String> {
     match super::features::has_capability(super::features::NET_ADMIN) {
         true => Ok(()),
-        false => Err("changing the packet filter needs root (CAP_NET_ADMIN)".into()),
+        false => {
+            Err("changing the packet filter needs root (CAP_NET_ADMIN): log in as root, or pass --sudo"
+                .into())
+        }
     }
 }
 
@@ -228,6 +237,10 @@ pub(super) fn remove_chains(name: &str) -> Result<(), String> {
 }
 
 impl SourceFilter for Filter {
+    fn spare(&mut self, ports: &[u16]) -> io::Result<()> {
+        Filter::spare(self, ports)
+    }
+
     fn block(&mut self, sources: &[IpAddr]) -> io::Result<()> {
         Filter::drop_from(self, sources)
     }
@@ -285,6 +298,16 @@ impl IptablesChain {
 }
 
 impl SourceFilter for IptablesChain {
+    fn spare(&mut self, ports: &[u16]) -> io::Result<()> {
+        for port in ports.iter().map(u16::to_string) {
+            for side in ["--sport", "--dport"] {
+                self.run(&["-A", &self.name, "-p", "tcp", side, &port, "-j", "RETURN"])
+                    .map_err(io::Error::other)?;
+            }
+        }
+        Ok(())
+    }
+
     fn block(&mut self, sources: &[IpAddr]) -> io::Result<()> {
         for (done, source) in sources.iter().enumerate() {
             if let Err(error) = self.rule("-A", source) {

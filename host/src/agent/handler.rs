@@ -156,7 +156,7 @@ impl RequestHandler {
         let places = peers.iter().flat_map(|peer| {
             peer.addresses.iter().filter_map(v4).map(|address| (peer.node.clone(), address))
         });
-        Packets::on_host(name, queue_number(self.journal.token()), places)
+        Packets::on_host(name, queue_number(self.journal.token()), places, Peer::all_login_ports(peers))
             .map_err(|error| format!("packets: {error}"))
     }
 
@@ -308,12 +308,13 @@ impl RequestHandler {
     fn check_links(&self, peers: &[Peer], links: &[Link]) -> Result<(), String> {
         let addresses: BTreeMap<&NodeId, &[IpAddr]> =
             peers.iter().map(|peer| (&peer.node, &peer.addresses[..])).collect();
+        let spares_logins = !Peer::all_login_ports(peers).is_empty();
         for Link { from, to } in links {
             self.own_node(to)?;
             let sources = *addresses.get(from).ok_or_else(|| format!("the trial has no node {from}"))?;
             let own = addresses.get(to).copied().unwrap_or_default();
             for source in sources {
-                let why = if self.controllers.borrow().contains(source) {
+                let why = if self.controllers.borrow().contains(source) && !spares_logins {
                     "the controller connects from that address"
                 } else if source.is_loopback() || own.contains(source) {
                     "this is the host itself"

@@ -19,6 +19,7 @@ use std::hash::{BuildHasher, RandomState};
 use std::net::IpAddr;
 use std::path::PathBuf;
 use std::rc::Rc;
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tokio::sync::mpsc;
 use tokio::task::{JoinHandle, JoinSet};
@@ -36,6 +37,8 @@ pub struct AgentHost {
     pub node: NodeId,
     /// The addresses from which other nodes receive its packets.
     pub addresses: Vec<IpAddr>,
+    /// See [`Peer::login_ports`].
+    pub login_ports: Vec<u16>,
     /// The user that its process runs as; `None` for the agent's own.
     pub user: Option<String>,
     /// Opens a stream to its agent.
@@ -87,6 +90,7 @@ pub struct AgentMachines {
     hosts: BTreeMap<NodeId, ConnectedHost>,
     exits: RefCell<Option<Exits>>,
     cuts: RefCell<BTreeMap<FaultId, CutHosts>>,
+    pub(crate) relay_outage: Arc<OnceLock<String>>,
 }
 
 /// A host whose agent has answered.
@@ -117,7 +121,11 @@ impl AgentMachines {
         let (sender, exits) = mpsc::unbounded_channel();
         let session =
             format!("{:016x}{:016x}", RandomState::new().hash_one(1), RandomState::new().hash_one(2));
-        let peer = |host: &AgentHost| Peer { node: host.node.clone(), addresses: host.addresses.clone() };
+        let peer = |host: &AgentHost| Peer {
+            node: host.node.clone(),
+            addresses: host.addresses.clone(),
+            login_ports: host.login_ports.clone(),
+        };
         let peers: Rc<[Peer]> = hosts.iter().map(peer).collect();
         let mut connecting = JoinSet::new();
         for host in hosts {
@@ -133,7 +141,12 @@ impl AgentMachines {
             let host = connected.expect("connecting to an agent does not panic")?;
             reached.insert(host.client.node().clone(), host);
         }
-        Ok(AgentMachines { hosts: reached, exits: RefCell::new(Some(exits)), cuts: RefCell::default() })
+        Ok(AgentMachines {
+            hosts: reached,
+            exits: RefCell::new(Some(exits)),
+            cuts: RefCell::default(),
+            relay_outage: Arc::default(),
+        })
     }
 
     /// The description of a node's agent and host.
@@ -412,6 +425,10 @@ impl Machines for AgentMachines {
         let (node, host) = self.hosts.iter().find(|(_, host)| host.client.has_expired.get())?;
         let lease = Duration::from_millis(host.hello.lease_ms);
         Some(format!("the agent on {node} was unreachable for {lease:?}, after which it kills its nodes"))
+    }
+
+    fn relay_outage(&self) -> Option<String> {
+        self.relay_outage.get().cloned()
     }
 
     fn exits(&self) -> Option<Exits> {

@@ -14,6 +14,7 @@
 //! | `firewall`, `clock`, `programs`, `features` | the host's packet filter, its clock, its programs, the faults that it supports |
 //! | `units`, `systemd` | nodes that are systemd units, and the output of `systemctl` |
 //! | `undo`, `folder` | the list of changes to undo after a `kill -9`; the agent's files and its lock |
+//! | [`survey`], [`relay`] | two more processes: one finds the host's addresses, one connects clients |
 //! | [`machines`], `rpc` | the controller's side: the nodes of all hosts, and a client for each agent |
 
 #[cfg(target_os = "linux")]
@@ -32,6 +33,7 @@ pub mod machines;
 #[cfg(target_os = "linux")]
 mod programs;
 pub mod protocol;
+pub mod relay;
 #[cfg(target_os = "linux")]
 mod request_cache;
 mod rpc;
@@ -39,6 +41,7 @@ mod rpc;
 mod serve;
 #[cfg(target_os = "linux")]
 mod server;
+pub mod survey;
 #[cfg(target_os = "linux")]
 mod systemd;
 #[cfg(target_os = "linux")]

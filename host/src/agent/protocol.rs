@@ -12,12 +12,12 @@ use crate::machines::{DataFolder, NodeAction, NodeEffect};
 use elenchus_core::fault::{CutMode, FaultId, Link};
 use elenchus_core::process::NodeId;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::path::PathBuf;
 
 /// The version of the protocol. Both ends are the same program, unless an old agent still runs on the host.
-pub const VERSION: u32 = 6;
+pub const VERSION: u32 = 7;
 
 /// The first line on a connection to an agent's socket, written by `agent attach`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -137,6 +137,16 @@ pub struct Peer {
     pub node: NodeId,
     /// The source addresses of its packets.
     pub addresses: Vec<IpAddr>,
+    /// The ports of its SSH server, if the controller's login comes from a node. No fault affects them.
+    #[serde(default)]
+    pub login_ports: Vec<u16>,
+}
+
+impl Peer {
+    pub(super) fn all_login_ports(peers: &[Peer]) -> Vec<u16> {
+        let ports = BTreeSet::from_iter(peers.iter().flat_map(|peer| &peer.login_ports));
+        ports.into_iter().copied().collect()
+    }
 }
 
 /// A program to run, for example to install a node.

@@ -10,7 +10,6 @@
 //! | `ephemeral` | the containers of the sidecars |
 //! | `member` | follows one pod across restarts and replacements |
 //! | `connection`, `processes` | keep the stream to its sidecar open; talk to the sidecar of its processes |
-//! | `relay` | connects clients to pods |
 //! | `machines` | injects faults |
 //! | `exec`, `logs` | runs commands in a container; saves its output |
 
@@ -23,15 +22,14 @@ mod machines;
 mod member;
 mod pod;
 mod processes;
-mod relay;
 
+pub use crate::sidecar::relay::Relay;
 pub use ephemeral::Sidecars;
 pub use exec::PodContainer;
 pub use kubectl::Kubectl;
 pub use machines::{PodMachines, PodSettings};
 pub use member::NodePod;
 pub use pod::Pod;
-pub use relay::Relay;
 
 use std::time::Duration;
 

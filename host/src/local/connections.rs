@@ -13,13 +13,14 @@ use std::net::IpAddr;
 #[derive(Debug)]
 pub struct Connections {
     socket: Socket,
+    spared: Vec<u16>,
 }
 
 impl Connections {
     /// The connections of the current network namespace. An error if the kernel cannot list or end
     /// connections.
     pub fn open() -> io::Result<Connections> {
-        let mut connections = Connections { socket: Socket::sock_diag()? };
+        let mut connections = Connections { socket: Socket::sock_diag()?, spared: Vec::new() };
         connections.socket.transact(vec![Connection::list(false)])?;
         match connections.socket.request(Connection::nonexistent().destroy()) {
             // The kernel supports the request: it has searched for the connection.
@@ -27,6 +28,11 @@ impl Connections {
             Err(error) => Err(error),
             Ok(()) => Err(io::Error::from_raw_os_error(libc::EPROTO)),
         }
+    }
+
+    /// The same, which never ends a connection with one of these ports.
+    pub fn sparing(self, ports: &[u16]) -> Connections {
+        Connections { spared: ports.into(), ..self }
     }
 
     /// Ends all connections between a local and a remote address of these, and resets the other ends. Returns
@@ -40,6 +46,7 @@ impl Connections {
                 entries => entries?,
             };
             let all = entries.iter().filter_map(|entry| Connection::parse(entry));
+            let all = all.filter(|it| !it.ports().iter().any(|port| self.spared.contains(port)));
             for connection in all.filter(|it| local.contains(&it.local()) && remote.contains(&it.remote())) {
                 match self.socket.request(connection.destroy()) {
                     Ok(()) => ended += 1,

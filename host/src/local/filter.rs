@@ -51,6 +51,11 @@ impl Filter {
         self.change(vec![self.table.delete_rule(rule.handle)])
     }
 
+    /// Exempts the TCP connections with these ports from all later rules.
+    pub fn spare(&mut self, ports: &[u16]) -> io::Result<()> {
+        self.change(self.table.spare_rules(ports))
+    }
+
     /// Drops packets from these addresses, all from the same instant on.
     pub fn drop_from(&mut self, sources: &[IpAddr]) -> io::Result<()> {
         self.change(sources.iter().map(|source| self.table.drop_rule(*source)).collect())

@@ -63,6 +63,11 @@ pub trait Machines {
         None
     }
 
+    /// Describes the first time that the relay between the clients and a node broke.
+    fn relay_outage(&self) -> Option<String> {
+        None
+    }
+
     /// Marks all data that the nodes have written during startup as synced, as it would be after some time.
     fn settle(&self) -> LocalFuture<'_, Result<(), Cause>> {
         Box::pin(async { Ok(()) })

@@ -8,13 +8,15 @@
 //! |---|---|
 //! | `server` | the sidecar itself |
 //! | `pod`, `target` | its two parts in a Kubernetes pod: for the network, and for the processes of one container |
-//! | `tunnel` | carries requests and the clients' connections to a pod, over one stream |
+//! | `tunnel` | carries requests and the clients' connections to a pod or an SSH host, over one stream |
+//! | `relay` | connects clients through such tunnels |
 //! | `client`, `faults` | on the controller: talks to one sidecar; keeps what all of them must enforce |
 
 pub(crate) mod client;
 pub(crate) mod faults;
 #[cfg(target_os = "linux")]
 pub mod pod;
+pub mod relay;
 #[cfg(target_os = "linux")]
 mod server;
 #[cfg(target_os = "linux")]

@@ -191,7 +191,8 @@ impl Sidecar {
         }
         if let Some((fault, senders)) = wanted {
             let peers = senders.iter().map(|sender| (NodeId::new("peer"), *sender));
-            let packets = Packets::on_host(PACKETS, QUEUE, peers.chain([(me(), Ipv4Addr::UNSPECIFIED)]))?;
+            let packets =
+                Packets::on_host(PACKETS, QUEUE, peers.chain([(me(), Ipv4Addr::UNSPECIFIED)]), Vec::new())?;
             packets.disturb(&me(), Some(fault))?;
             self.packets = Some(((fault, senders), packets));
         }

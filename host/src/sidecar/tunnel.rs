@@ -175,7 +175,7 @@ impl Tunnel {
 type Never = std::convert::Infallible;
 
 fn closed() -> io::Error {
-    io::Error::new(io::ErrorKind::ConnectionAborted, "the stream to the sidecar has ended")
+    io::Error::new(io::ErrorKind::ConnectionAborted, "the relay's stream has ended")
 }
 
 async fn read_frame(reader: &mut (impl AsyncRead + Unpin)) -> io::Result<Frame> {

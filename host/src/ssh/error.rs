@@ -28,16 +28,9 @@ pub enum HostsError {
     /// This program's executable, which is sent to the hosts, cannot be read.
     #[error("cannot read this program's executable: {0}")]
     Program(io::Error),
-    /// The address of a host cannot be resolved.
-    #[error("{node}: {address}: {error}")]
-    Address {
-        /// The node on the host.
-        node: NodeId,
-        /// The address.
-        address: String,
-        /// The cause.
-        error: io::Error,
-    },
+    /// A request failed on one host.
+    #[error(transparent)]
+    Ssh(#[from] SshError),
     /// The node is on none of the hosts.
     #[error("{0} has no host")]
     NoHost(NodeId),

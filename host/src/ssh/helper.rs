@@ -1,8 +1,8 @@
 //! The helper: this program's copy on the hosts. It is sent once, under a name with its hash.
 
-use super::{ANSWER_MAX, FOLDER, HostsError, UPLOAD_MAX};
+use super::{ANSWER_MAX, HostsError, UPLOAD_MAX};
 use crate::shell::quoted;
-use crate::ssh::client::{Purpose, Settings, SshCause, SshError, SshHost};
+use crate::ssh::client::{Purpose, SshCause, SshError, SshHost};
 use std::path::{Path, PathBuf};
 
 /// The helper, and the program that it is a copy of.
@@ -16,14 +16,13 @@ pub struct Helper {
 }
 
 impl Helper {
-    /// The helper for hosts that are reached with these settings.
-    pub fn new(ssh: &Settings) -> Result<Helper, HostsError> {
+    /// The helper in this directory of the hosts.
+    pub fn new(base: &str) -> Result<Helper, HostsError> {
         let program = std::env::current_exe().map_err(HostsError::Program)?;
         let mut sha1 = sha1_smol::Sha1::new();
         sha1.update(&std::fs::read(&program).map_err(HostsError::Program)?);
-        let base = ssh.folder.clone().unwrap_or_else(|| FOLDER.into());
         let path = format!("{base}/bin/elenchus-{}", short(&sha1.hexdigest()));
-        Ok(Helper { base, path, program })
+        Ok(Helper { base: base.into(), path, program })
     }
 
     /// Its size in bytes.

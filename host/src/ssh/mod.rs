@@ -8,7 +8,8 @@
 //! |---|---|
 //! | [`client`] | commands, files and streams on one host |
 //! | `resolve` | combines the caller's settings with OpenSSH's configuration |
-//! | `helper` | this program's copy on the hosts |
+//! | `helper`, `directory` | this program's copy on the hosts, and its place |
+//! | `network` | the nodes' addresses, and the clients' way to them |
 //! | `ports` | finds servers that already have a node's ports |
 //! | `testbed` | the hosts of a running trial |
 //! | `system_host` | the interface of a host for systems |
@@ -16,8 +17,10 @@
 //! | [`undo`] | what `elenchus heal` does for a trial without a controller |
 
 pub mod client;
+mod directory;
 mod error;
 mod helper;
+mod network;
 mod ports;
 mod resolve;
 mod system_host;
@@ -25,8 +28,10 @@ mod testbed;
 pub mod undo;
 mod units;
 
+pub use directory::choose_directory;
 pub use error::{HostFailure, HostsError};
 pub use helper::Helper;
+pub use network::{Network, NodeNeeds, Route};
 pub use ports::{OCCUPIED_REMEDY, Ports};
 pub use resolve::{ResolveError, resolve};
 pub use system_host::system_host;
@@ -36,7 +41,7 @@ pub use units::examine_unit;
 use crate::ssh::client::{SshError, SshHost};
 use std::time::Duration;
 
-/// The directory on the hosts, unless the settings name one. Unlike `/tmp` it survives a power failure.
+/// The usual directory on the hosts. Unlike `/tmp` it survives a power failure.
 pub const FOLDER: &str = "/var/tmp/elenchus";
 
 /// The time limit for logging in.

@@ -2,8 +2,10 @@
 
 use super::ANSWER_MAX;
 use super::client::{Purpose, SshError, SshHost};
-use super::testbed::source_addresses;
+use super::network::{Network, Route, resolved};
+use futures_util::future::join_all;
 use std::collections::BTreeSet;
+use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 use tokio::net::TcpStream;
@@ -21,30 +23,31 @@ const CONNECT_MAX: Duration = Duration::from_secs(1);
 /// The TCP ports of a node.
 #[derive(Clone, Debug, Default)]
 pub struct Ports {
-    /// The address that its peers and clients use.
-    pub address: String,
     /// The port numbers.
     pub numbers: BTreeSet<u16>,
-    /// Whether it counts as ready only once it answers at `address`. A server that listens elsewhere, as Debian's do on
+    /// Those of them that clients and probes connect to.
+    pub dialled: BTreeSet<u16>,
+    /// Whether it counts as ready only once it answers at its address. A server that listens elsewhere, as Debian's do on
     /// loopback, can then not be taken for it.
     pub is_probed_at_address: bool,
 }
 
 impl Ports {
     /// Says which of them are in use, if any are.
-    pub async fn occupied(&self, host: &SshHost) -> Result<Option<String>, SshError> {
+    pub async fn occupied(
+        &self,
+        host: &SshHost,
+        route: &Route,
+        network: &Network,
+    ) -> Result<Option<String>, SshError> {
         let output = host.run(Purpose::Work, LIST_LISTENERS, ANSWER_MAX).await?;
         host.expect(&output, "list the ports that are in use")?;
-        // A trial reports an address that does not resolve.
-        let own = source_addresses(&self.address).unwrap_or_default();
+        let own = [resolved(&route.address), vec![route.bind]].concat();
         let mut taken = self.conflicts(&output.text(), &own);
         if taken.is_empty() {
             // A port that the firewall forwards, for example to a container, has no listener on the host.
-            for ip in own {
-                let addresses = self.numbers.iter().map(|port| SocketAddr::new(ip, *port));
-                let served = futures_util::future::join_all(addresses.map(if_served)).await;
-                taken.extend(served.into_iter().flatten());
-            }
+            let served = join_all(self.numbers.iter().map(|port| if_forwarded(*port, route, network))).await;
+            taken.extend(served.into_iter().flatten());
         }
         let taken: Vec<String> = taken.iter().map(SocketAddr::to_string).collect();
         let why = format!("a server that the trial did not start already listens on {}", taken.join(", "));
@@ -58,11 +61,21 @@ impl Ports {
     }
 }
 
-/// The address, if a server accepts connections there. A port forwarder without one behind it hangs up at once.
-async fn if_served(address: SocketAddr) -> Option<SocketAddr> {
-    let stream = timeout(CONNECT_MAX, TcpStream::connect(address)).await.ok()?.ok()?;
-    let has_hung_up = matches!(timeout(CONNECT_MAX, stream.peek(&mut [0])).await, Ok(Ok(0) | Err(_)));
-    (!has_hung_up).then_some(address)
+/// The node's address with this port, if a server answers there on any way that leads to the host.
+async fn if_forwarded(port: u16, route: &Route, network: &Network) -> Option<SocketAddr> {
+    let address = format!("{}:{port}", route.address);
+    let relay = network.relay();
+    let mut answers = (route.is_direct || relay.is_none()) && is_served(TcpStream::connect(&address)).await;
+    if let Some(relay) = relay {
+        answers |= is_served(relay.connect(&route.node, &address)).await;
+    }
+    answers.then_some(SocketAddr::new(route.bind, port))
+}
+
+/// Whether a server accepts the connection. A port forwarder without one behind it hangs up at once.
+async fn is_served(connect: impl Future<Output = io::Result<TcpStream>>) -> bool {
+    let Ok(Ok(stream)) = timeout(CONNECT_MAX, connect).await else { return false };
+    !matches!(timeout(CONNECT_MAX, stream.peek(&mut [0])).await, Ok(Ok(0) | Err(_)))
 }
 
 /// Parses a line of `/proc/net/tcp`, which prints an address as 32-bit words in the host's byte order. That is also

@@ -1,11 +1,14 @@
 //! Determines how each host is reached, without connecting to any.
 
+use super::client::access::Lookup;
 use super::client::config::ConfigError;
-use super::client::{Access, Config, JumpError, LocalUser, Settings};
+use super::client::openssh::Query;
+use super::client::{Access, AccessError, Config, LocalUser, Settings};
 use elenchus_core::host::destination::Destination;
 use elenchus_core::process::NodeId;
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::Once;
 
 /// Why the SSH settings of a host cannot be determined.
 #[derive(Debug, thiserror::Error)]
@@ -26,29 +29,46 @@ pub enum ResolveError {
         /// The line.
         error: ConfigError,
     },
-    /// The jump hosts of a node are unusable.
+    /// The host of a node, or a jump host, is unusable.
     #[error("{node}: {error}")]
-    Jump {
+    Host {
         /// The node.
         node: NodeId,
         /// The cause.
-        error: JumpError,
+        error: AccessError,
     },
 }
 
-/// How to reach these hosts, in their order. Relative paths in `ssh` start from `folder`.
+/// How to reach these hosts, in their order. Relative paths in `ssh` start from `folder`. `warn` is called at most once
+/// in a process.
 pub fn resolve(
     hosts: &[(NodeId, Destination)],
     ssh: &Settings,
     folder: &Path,
+    warn: fn(&str),
 ) -> Result<Vec<Access>, ResolveError> {
     let home = PathBuf::from(std::env::var_os("HOME").unwrap_or_else(|| "/".into()));
-    let user = local_user_name();
+    let account = nix::unistd::User::from_uid(nix::unistd::geteuid()).ok().flatten();
+    let (user, account_home) = account.map(|account| (account.name, account.dir)).unzip();
+    let user = user.or_else(|| std::env::var("USER").ok()).unwrap_or_else(|| "root".into());
     let local = LocalUser { home: &home, user: &user, folder };
-    let config = config(ssh, &local)?;
+    let query = Query { ssh, local: &local, other_home: account_home.filter(|other| *other != home) };
     let access = |(node, destination): &(NodeId, Destination)| {
-        Access::resolve(node, destination, ssh, &config, &local)
-            .map_err(|error| ResolveError::Jump { node: node.clone(), error })
+        let with = |lookup: &dyn Lookup| Access::resolve(node, destination, ssh, lookup, &local);
+        let access = match with(&query) {
+            Err(AccessError::NoOpenSsh) => with(&config(ssh, &local)?),
+            // A file that was mounted into a container often has the wrong owner, or keywords of another platform.
+            Err(error @ AccessError::Rejected(_)) => {
+                static WARNED: Once = Once::new();
+                let config = config(ssh, &local)?;
+                WARNED.call_once(|| {
+                    warn(&format!("{error}; until that is fixed, `Include` and `ProxyCommand` are ignored"))
+                });
+                with(&config)
+            }
+            other => other,
+        };
+        access.map_err(|error| ResolveError::Host { node: node.clone(), error })
     };
     hosts.iter().map(access).collect()
 }
@@ -66,10 +86,4 @@ fn config(ssh: &Settings, local: &LocalUser<'_>) -> Result<Config, ResolveError>
     };
     Config::parse(&String::from_utf8_lossy(&text))
         .map_err(|error| ResolveError::InvalidConfig { path, error })
-}
-
-/// The local user name, as OpenSSH determines it.
-fn local_user_name() -> String {
-    let user = nix::unistd::User::from_uid(nix::unistd::geteuid()).ok().flatten();
-    user.map(|user| user.name).or_else(|| std::env::var("USER").ok()).unwrap_or_else(|| "root".into())
 }

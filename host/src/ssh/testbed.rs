@@ -1,7 +1,9 @@
 //! The hosts of a running trial.
 
+use super::choose_directory;
 use super::helper::Helper;
-use super::ports::{OCCUPIED_REMEDY, Ports};
+use super::network::{Network, NodeNeeds};
+use super::ports::OCCUPIED_REMEDY;
 use super::system_host::SshSystemHost;
 use super::undo::{self, HostList, agent_folder};
 use super::{ANSWER_MAX, FETCH_MAX, HostsError, LOGIN_MAX, UPLOAD_MAX, on_all_hosts};
@@ -13,18 +15,17 @@ use crate::ssh::client::{Access, Purpose, Settings, SshCause, SshHost};
 use elenchus_core::host::Host;
 use elenchus_core::process::NodeId;
 use elenchus_core::system::System;
+use std::cell::OnceCell;
 use std::fmt::Display;
 use std::hash::{BuildHasher, RandomState};
 use std::io;
-use std::net::{IpAddr, ToSocketAddrs};
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
 /// The hosts of a running trial, each with the helper on it.
 pub struct SshTestbed {
     hosts: Vec<SshHost>,
-    /// The address of each host for peers and clients.
-    addresses: Vec<String>,
+    network: OnceCell<Network>,
     /// The trial's directory on the hosts.
     folder: String,
     helper: Helper,
@@ -44,15 +45,9 @@ pub struct HostedInstance {
 }
 
 impl SshTestbed {
-    /// Connects to all hosts in parallel, checks them and writes the list of hosts; nothing is changed on
-    /// them yet. Each host comes with the address that its peers and clients use; `here` is the trial's
-    /// directory on this machine.
-    pub async fn reach(
-        hosts: Vec<(Access, String)>,
-        ssh: &Settings,
-        here: &Path,
-    ) -> Result<SshTestbed, HostsError> {
-        let (accesses, addresses): (Vec<_>, Vec<_>) = hosts.into_iter().unzip();
+    /// Connects to all hosts in parallel, checks them, chooses a directory there and writes the list of hosts. `here` is
+    /// the trial's directory on this machine.
+    pub async fn reach(accesses: Vec<Access>, ssh: &Settings, here: &Path) -> Result<SshTestbed, HostsError> {
         let hosts = accesses.iter().map(|access| SshHost::new(access.clone(), ssh.sudo));
         let hosts = hosts.collect::<Result<Vec<_>, _>>().map_err(HostsError::Threads)?;
         on_all_hosts(&hosts, |host| async move { host.connect(LOGIN_MAX).await }).await?;
@@ -61,11 +56,11 @@ impl SshTestbed {
             info.check_platform()
                 .map_err(|error| HostsError::Platform { node: host.node().clone(), error })?;
         }
-        let helper = Helper::new(ssh)?;
+        let helper = Helper::new(&choose_directory(&hosts, ssh).await?)?;
         let trial = format!("{:016x}", RandomState::new().hash_one(std::process::id()));
         let testbed = SshTestbed {
             hosts,
-            addresses,
+            network: OnceCell::new(),
             folder: format!("{}/{trial}", helper.base),
             helper,
             host_clock: ssh.host_clock,
@@ -90,23 +85,40 @@ impl SshTestbed {
         started.await
     }
 
+    /// Runs [`Network::survey`]. It follows [`SshTestbed::start_agents`], which keeps other trials off the ports.
+    pub async fn survey(&self, needs: &[NodeNeeds], can_be_relayed: bool) -> Result<&Network, HostsError> {
+        let network = Network::survey(&self.hosts, needs, &self.helper.path, can_be_relayed).await?;
+        Ok(self.network.get_or_init(|| network))
+    }
+
+    /// The result of [`SshTestbed::survey`].
+    pub fn network(&self) -> &Network {
+        self.network.get().expect("the survey comes first")
+    }
+
+    /// The directory of Elenchus on the hosts.
+    pub fn directory(&self) -> &str {
+        &self.helper.base
+    }
+
     /// Connects to the agents. Must be called inside a `LocalSet`.
     pub async fn machines(&self) -> Result<AgentMachines, HostsError> {
         let mut agents = vec![];
-        for (host, address) in self.hosts.iter().zip(&self.addresses) {
+        for (host, route) in self.hosts.iter().zip(&self.network().routes) {
             agents.push(AgentHost {
                 node: host.node().clone(),
-                addresses: source_addresses(address).map_err(|error| HostsError::Address {
-                    node: host.node().clone(),
-                    address: address.clone(),
-                    error,
-                })?,
+                addresses: route.sources.iter().copied().collect(),
+                login_ports: route.login_ports.clone(),
                 user: None,
                 work: self.connect(host),
                 heal: self.connect(host),
             });
         }
-        Ok(AgentMachines::open(agents).await?)
+        let mut machines = AgentMachines::open(agents).await?;
+        if let Some(relay) = &self.network().relay {
+            machines.relay_outage = relay.outage.clone();
+        }
+        Ok(machines)
     }
 
     /// Checks that all units can be nodes, before any of them is changed. Returns the effects of a trial on
@@ -126,18 +138,21 @@ impl SshTestbed {
         Ok(examined.await?.into_iter().flatten().collect())
     }
 
-    /// Checks that no server on a node's host has one of its `ports`.
-    pub async fn refuse_occupied(&self, ports: impl Fn(&NodeId) -> Ports) -> Result<(), HostsError> {
-        let checked = on_all_hosts(&self.hosts, |host| {
-            let ports = ports(host.node());
-            async move {
-                match ports.occupied(&host).await? {
-                    Some(why) => Err(host.error(SshCause::Failed(format!("{why}: {OCCUPIED_REMEDY}")))),
-                    None => Ok(()),
-                }
-            }
-        });
-        checked.await.map(drop)
+    /// Checks that no server on a node's host has one of its ports.
+    pub async fn refuse_occupied(&self, needs: &[NodeNeeds]) -> Result<(), HostsError> {
+        let network = self.network();
+        let checks =
+            self.hosts.iter().zip(needs).zip(&network.routes).map(async |((host, needs), route)| match needs
+                .ports
+                .occupied(host, route, network)
+                .await?
+            {
+                Some(why) => Err(host.error(SshCause::Failed(format!("{why}: {OCCUPIED_REMEDY}")))),
+                None => Ok(()),
+            });
+        let errors = futures_util::future::join_all(checks).await.into_iter().filter_map(Result::err);
+        let failures = Vec::from_iter(errors.map(super::HostFailure::Ssh));
+        if failures.is_empty() { Ok(()) } else { Err(HostsError::Failed(failures)) }
     }
 
     /// The faults that some host does not support, with a message that names the host and the reason.
@@ -190,11 +205,11 @@ impl SshTestbed {
 
     /// Where an instance runs: on the host of its node.
     pub fn instance(&self, instance: &NodeId) -> Result<HostedInstance, HostsError> {
-        let mut hosts = self.hosts.iter().zip(&self.addresses);
+        let mut hosts = self.hosts.iter().zip(&self.network().routes);
         let found = hosts.find(|(host, _)| *host.node() == instance.node());
-        let (host, address) = found.ok_or_else(|| HostsError::NoHost(instance.clone()))?;
+        let (host, route) = found.ok_or_else(|| HostsError::NoHost(instance.clone()))?;
         Ok(HostedInstance {
-            address: address.clone(),
+            address: route.address.clone(),
             host: Rc::new(SshSystemHost(host.clone())),
             folder: Path::new(&self.folder).join(instance.as_str()),
         })
@@ -358,12 +373,4 @@ impl AgentSetup {
         let how = if is_installed { "was already installed" } else { "was installed" };
         Ok(format!("{}: the helper {how}, and the agent is running", host.node()))
     }
-}
-
-/// The source addresses of packets from this address.
-pub(super) fn source_addresses(address: &str) -> io::Result<Vec<IpAddr>> {
-    let mut found: Vec<IpAddr> = (address, 0).to_socket_addrs()?.map(|address| address.ip()).collect();
-    found.sort();
-    found.dedup();
-    Ok(found)
 }

@@ -152,7 +152,8 @@ fn is_elsewhere(args: &ReplayArgs) -> Result<bool, String> {
     let is_elsewhere =
         flags.system.is_some() || selection.flags().iter().any(|(flag, _)| places.contains(flag));
     let given: Vec<String> = flags.given().into_iter().map(|(key, _)| key).collect();
-    let of_cluster = "system nodes isolation port-base username ssh-private-key strict-host-key-checking";
+    let of_cluster =
+        "system nodes isolation port-base sudo username ssh-private-key strict-host-key-checking";
     let mut others = given.iter().filter(|key| *key != "session-isolation");
     if others.clone().any(|key| of_cluster.split(' ').all(|it| it != key)) || args.run_checkers {
         return Err(

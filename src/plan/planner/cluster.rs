@@ -89,7 +89,7 @@ pub(super) fn described(
         let flag = campaign.ssh_private_key.as_ref().map(|_| "ssh-private-key");
         let flag = flag.or(campaign.username.as_ref().map(|_| "username"));
         let flag = flag.or(campaign.strict_host_key_checking.map(|_| "strict-host-key-checking"));
-        return match flag {
+        return match flag.or(campaign.sudo.then_some("sudo")) {
             None => Ok(None),
             Some(flag) => Err(impossible(
                 flag,
@@ -138,10 +138,12 @@ fn reached(
     let flags = [
         ("ssh-private-key", campaign.ssh_private_key.is_some()),
         ("username", campaign.username.is_some()),
+        ("sudo", campaign.sudo),
         ("strict-host-key-checking", campaign.strict_host_key_checking.is_some()),
     ];
     if !campaign.testbed().can().ssh {
-        let key = if description.ssh.is_some() { Some("cluster") } else { None };
+        let key =
+            if description.ssh.is_some() || !description.bind.is_empty() { Some("cluster") } else { None };
         let flag = flags.iter().find(|(_, is_said)| *is_said).map(|(flag, _)| *flag);
         return match key.or(flag) {
             None => Ok(()),
@@ -153,6 +155,7 @@ fn reached(
         let absolute = std::path::absolute(key).map_err(|e| impossible("ssh-private-key", e.to_string()))?;
         ssh.key = Some(absolute);
     }
+    ssh.sudo |= campaign.sudo;
     ssh.user = campaign.username.clone().or(ssh.user);
     ssh.known_hosts = campaign.strict_host_key_checking.map(|strict| strict.trust()).or(ssh.known_hosts);
     if let Some(folder) = &ssh.folder
@@ -175,9 +178,12 @@ fn reached(
 /// Refuses names that are not nodes, and nodes without an address.
 fn strangers(description: &ClusterDescription, nodes: &[NodeId]) -> Result<(), Impossible> {
     let known = |name: &&String| nodes.iter().any(|node| node.as_str() == name.as_str());
-    let keyed = [("node", description.node.keys().find(|name| !known(name)))];
-    let keyed =
-        keyed.into_iter().chain([("addresses", description.addresses.keys().find(|name| !known(name)))]);
+    let is_host = |name: &&String| description.hosts.as_ref().is_none_or(|hosts| hosts.place(name).is_some());
+    let keyed = [
+        ("node", description.node.keys().find(|name| !known(name))),
+        ("addresses", description.addresses.keys().find(|name| !known(name))),
+        ("bind", description.bind.keys().find(|name| !is_host(name))),
+    ];
     for (key, stranger) in keyed {
         if let Some(stranger) = stranger {
             let all: Vec<&str> = nodes.iter().map(NodeId::as_str).collect();

@@ -1,21 +1,20 @@
 //! Checks of a campaign's SSH hosts, all in parallel, over the same connections that a trial uses.
 //!
-//! Nothing is started or changed there, except that the helper is installed if it is missing: only a program
-//! on the host can probe what the host supports.
+//! No node is started, and only the helper stays there: it takes a program on the host to probe what that supports.
 
 use super::Finding;
 use super::needs::host_programs;
 use crate::plan::TrialSpec;
 use crate::plan::hosts::{accesses, settings, unit_names};
-use crate::run::host_ports;
 use elenchus_core::process::NodeId;
 use elenchus_core::sorting::CollectMap;
 use elenchus_host::agent::{Availability, LOCKED_REMEDY};
 use elenchus_host::shell::quoted;
 use elenchus_host::ssh::client::{Output, Purpose, SshCause, SshError, SshHost};
-use elenchus_host::ssh::{ANSWER_MAX, Helper, OCCUPIED_REMEDY, Ports, examine_unit};
+use elenchus_host::ssh::{ANSWER_MAX, Helper, choose_directory, examine_unit};
 use elenchus_nemeses::FaultKind;
 use elenchus_systems::described::description::ClusterDescription;
+use futures_util::future::join_all;
 use serde::Deserialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -32,14 +31,28 @@ const CLOCK_OFFSET_MAX_MS: i64 = 1000;
 /// Checks every host of the plan, if it has any.
 pub fn examine(plan: &TrialSpec) -> Vec<Finding> {
     let Some(description) = plan.cluster.as_ref().filter(|_| plan.testbed().can().ssh) else { return vec![] };
-    check_all(plan, description).unwrap_or_else(|why| vec![Finding::missing("hosts", why, "see the error")])
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    let runtime = runtime.map_err(|error| format!("cannot create the async runtime: {error}"));
+    runtime
+        .and_then(|runtime| runtime.block_on(check_all(plan, description)))
+        .unwrap_or_else(|why| vec![Finding::missing("hosts", why, "see the error")])
 }
 
-fn check_all(plan: &TrialSpec, description: &ClusterDescription) -> Result<Vec<Finding>, String> {
+async fn check_all(plan: &TrialSpec, description: &ClusterDescription) -> Result<Vec<Finding>, String> {
     let ssh = description.ssh.as_ref().map(settings).unwrap_or_default();
+    let hosts = accesses(description, &plan.nodes)?.into_iter().map(|access| SshHost::new(access, ssh.sudo));
+    let hosts = hosts.collect::<Result<Vec<_>, _>>().map_err(|error| error.to_string())?;
+    let mut found = Vec::from_iter(hosts.iter().map(|host| HostFindings { host, findings: vec![] }));
+    let logins = join_all(found.iter_mut().map(async |found| {
+        connection(found).await?;
+        system(found).await.map(|()| found)
+    }));
+    let reached = Vec::from_iter(logins.await.into_iter().flatten());
+    let reached_hosts = Vec::from_iter(reached.iter().map(|found| found.host.clone()));
+    let helper = choose_directory(&reached_hosts, &ssh).await.and_then(|directory| Helper::new(&directory));
     let is_named = |fault: &FaultKind| plan.requires_fault(fault.clone());
     let checks = HostChecks {
-        helper: Helper::new(&ssh).map_err(|error| error.to_string())?,
+        helper: helper.map_err(|error| error.to_string())?,
         sudo: ssh.sudo,
         clock: if ssh.host_clock { "host" } else { "processes" },
         named: FaultKind::builtin().filter(is_named).collect(),
@@ -49,29 +62,21 @@ fn check_all(plan: &TrialSpec, description: &ClusterDescription) -> Result<Vec<F
             .map(|node| (node.clone(), host_programs(plan, description, node)))
             .collect_map(),
         units: unit_names(description, &plan.nodes),
-        ports: plan
-            .nodes
-            .iter()
-            .map(|node| (node.clone(), host_ports::of(plan, description, node)))
-            .collect_map(),
     };
-    let accesses = accesses(description, &plan.nodes)?;
-    let hosts = accesses.into_iter().map(|access| SshHost::new(access, ssh.sudo));
-    let hosts = hosts.collect::<Result<Vec<_>, _>>().map_err(|error| error.to_string())?;
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let runtime = runtime.map_err(|error| format!("cannot create the async runtime: {error}"))?;
-    runtime.block_on(async {
-        let tasks: Vec<_> = hosts.into_iter().map(|host| tokio::spawn(checks.clone().run(host))).collect();
-        let mut findings = vec![];
-        for task in tasks {
-            findings.extend(task.await.map_err(|error| format!("a check failed: {error}"))?);
-        }
-        Ok(findings)
-    })
+    let ready = join_all(reached.into_iter().map(|found| checks.run(found))).await;
+    let mut findings = Vec::from_iter(found.into_iter().flat_map(|found| found.findings));
+    if ready.iter().flatten().count() == hosts.len() {
+        let network = super::network::examine(plan, description, &hosts, &checks.helper.path).await;
+        findings.extend(
+            network.unwrap_or_else(|error| {
+                vec![Finding::missing("network", error.to_string(), "see the error")]
+            }),
+        );
+    }
+    Ok(findings)
 }
 
 /// What is checked on each host.
-#[derive(Clone)]
 struct HostChecks {
     helper: Helper,
     sudo: bool,
@@ -83,7 +88,6 @@ struct HostChecks {
     programs: BTreeMap<NodeId, BTreeSet<String>>,
     /// The nodes that are units of systemd.
     units: BTreeMap<NodeId, String>,
-    ports: BTreeMap<NodeId, Ports>,
 }
 
 /// The results for one host.
@@ -129,26 +133,20 @@ impl HostFindings<'_> {
 struct Stop;
 
 impl HostChecks {
-    async fn run(self, host: SshHost) -> Vec<Finding> {
-        let mut found = HostFindings { host: &host, findings: vec![] };
-        if tokio::time::timeout(CHECKS_MAX, self.run_until_stopped(&mut found)).await.is_err() {
-            let why = format!("the checks did not finish within {CHECKS_MAX:?}");
-            found.missing("answers", why, "check the host's load and the network");
-        }
-        found.findings
+    async fn run(&self, found: &mut HostFindings<'_>) -> Result<(), Stop> {
+        let checked = tokio::time::timeout(CHECKS_MAX, self.run_until_stopped(found)).await;
+        let why = format!("the checks did not finish within {CHECKS_MAX:?}");
+        checked.map_err(|_| found.stop("answers", why, "check the host's load and the network"))?
     }
 
     /// Runs the checks until one makes the others impossible.
     async fn run_until_stopped(&self, found: &mut HostFindings<'_>) -> Result<(), Stop> {
-        connection(found).await?;
-        system(found).await?;
         let is_root = self.root(found).await?;
-        transfer(found).await?;
+        sha1sum(found).await?;
         self.disk_space(found).await?;
         self.helper(found).await?;
         clock(found).await?;
         self.programs(found).await?;
-        self.ports(found).await?;
         // Without root the helper cannot check what it would support with it.
         if is_root || !self.sudo { self.faults(found).await } else { Err(Stop) }
     }
@@ -165,14 +163,14 @@ impl HostChecks {
                 found.missing(
                     "root",
                     why,
-                    "add a NOPASSWD rule to sudoers, or remove `sudo` from [cluster.ssh]",
+                    "add a NOPASSWD rule to sudoers, or log in as root without `sudo`",
                 );
             }
             (false, false) => found.no(
                 "root",
                 format!("the SSH user has UID {}", output.text()),
                 "`user` in [cluster], and the faults below that need root",
-                "log in as root, or set `sudo = true` in [cluster.ssh]",
+                "log in as root, or pass --sudo",
             ),
         }
         Ok(is_root)
@@ -234,24 +232,6 @@ impl HostChecks {
         Ok(())
     }
 
-    async fn ports(&self, found: &mut HostFindings<'_>) -> Result<(), Stop> {
-        // A trial stops the unit first, and checks then.
-        if self.units.contains_key(found.host.node()) {
-            return Ok(());
-        }
-        let ports = &self.ports[found.host.node()];
-        let occupied = ports.occupied(found.host).await;
-        let numbers: Vec<String> = ports.numbers.iter().map(u16::to_string).collect();
-        match or_stop(found, occupied)? {
-            Some(why) => found.missing("ports", why, OCCUPIED_REMEDY),
-            None if numbers.is_empty() => {
-                found.no("ports", "the campaign names none", "the check for other servers", "set `ports`");
-            }
-            None => found.yes("ports", format!("free: {}", numbers.join(", "))),
-        }
-        Ok(())
-    }
-
     /// Whether the unit can be a node, by the same check as in a trial.
     async fn unit(&self, found: &mut HostFindings<'_>, unit: &str) -> Result<(), Stop> {
         let output = examine_unit(found.host, &self.helper.path, unit).await;
@@ -302,7 +282,8 @@ impl HostChecks {
                 None => {}
             }
         }
-        Ok(())
+        // The ports belong to the other trial.
+        if answer.locked { Err(Stop) } else { Ok(()) }
     }
 }
 
@@ -323,7 +304,8 @@ fn or_stop<T>(found: &mut HostFindings<'_>, output: Result<T, SshError>) -> Resu
 async fn connection(found: &mut HostFindings<'_>) -> Result<(), Stop> {
     let Err(error) = found.host.connect(LOGIN_MAX).await else {
         let place = found.host.destination();
-        found.yes("reached", format!("{place}, with a trusted host key"));
+        let transport = or_stop(found, found.host.transport(LOGIN_MAX).await)?;
+        found.yes("reached", format!("{place}, by {transport}, with a trusted host key"));
         return Ok(());
     };
     let why = format!("{}: {}", error.destination, error.cause);
@@ -340,16 +322,13 @@ async fn connection(found: &mut HostFindings<'_>) -> Result<(), Stop> {
 async fn system(found: &mut HostFindings<'_>) -> Result<(), Stop> {
     let output = found.host.info(ANSWER_MAX).await;
     let info = or_stop(found, output)?;
-    let remedy = "use hosts with the OS and architecture that Elenchus was built for";
+    let remedy = "use Linux hosts of one architecture, and run Elenchus on that too";
     info.check_platform().map_err(|why| found.stop("system", why, remedy))?;
     found.yes("system", format!("{} on {}, hostname {}", info.system, info.architecture, info.name));
     Ok(())
 }
 
-async fn transfer(found: &mut HostFindings<'_>) -> Result<(), Stop> {
-    let remedy = "add `Subsystem sftp internal-sftp` to its sshd_config";
-    found.host.check_sftp(ANSWER_MAX).await.map_err(|error| found.stop("SFTP", error.cause, remedy))?;
-    found.yes("SFTP", "the SSH server supports it");
+async fn sha1sum(found: &mut HostFindings<'_>) -> Result<(), Stop> {
     let output = found.run("command -v sha1sum").await?;
     if !output.is_success() {
         return Err(found.stop("sha1sum", "it is not in PATH", "install coreutils, or busybox with sha1sum"));

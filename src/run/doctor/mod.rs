@@ -17,6 +17,7 @@ pub mod hosts;
 mod kernel;
 pub mod machine;
 pub mod needs;
+mod network;
 
 use serde::Serialize;
 

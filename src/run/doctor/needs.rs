@@ -289,7 +289,7 @@ pub(crate) fn unfilled(description: &ClusterDescription, folder: &Path) -> Vec<S
         };
         // Shells and Python have their own use for braces.
         let text = text.replace("${", "");
-        let starts = ["{node}", "{index}", "{ip}", "{dir}", "{data}", "{port.", "{peers"];
+        let starts = ["{node}", "{index}", "{ip}", "{bind}", "{dir}", "{data}", "{port.", "{peers"];
         let found = starts.into_iter().find(|start| text.contains(start) && !name.ends_with(".py"))?;
         Some(format!(
             "`{found}` in {name}, which `file` copies unchanged; to fill it, write the text into `files`"

@@ -33,9 +33,14 @@ pub async fn leadership(cluster: Rc<LiveCluster>, instance: NodeId) {
     }
 }
 
-/// Reports the first host that is lost.
+/// Reports the first relay and the first host that are lost.
 pub async fn hosts(cluster: Rc<LiveCluster>, record: RecordNote) {
+    let mut has_lost_relay = false;
     loop {
+        if let Some(why) = cluster.machines.relay_outage().filter(|_| !has_lost_relay) {
+            has_lost_relay = true;
+            record(Mishap::LostRelay.note(why));
+        }
         match cluster.machines.lost() {
             Some(why) => return record(Mishap::LostHost.note(why)),
             None => tokio::time::sleep(INTERVAL).await,

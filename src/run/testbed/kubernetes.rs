@@ -23,11 +23,9 @@ use elenchus_host::kubernetes::{NodePod, PodContainer, PodMachines, PodSettings}
 use elenchus_host::signals::Listening;
 use elenchus_systems::described::description::{ClusterDescription, Kubernetes, Ready};
 use elenchus_systems::described::{DescribedSystem, Placement};
-use elenchus_systems::proxy::ConnectionProxy;
 use serde_json::{Value, json};
 use std::path::Path;
 use std::rc::Rc;
-use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::LocalSet;
 
@@ -80,11 +78,7 @@ impl RunningTestbed for Pods {
         };
         complete(&mut description);
         let system = DescribedSystem::from_description(description, servers.iter().map(placement).collect());
-        let proxy = ConnectionProxy::start(trial.plan.stream("connections")).map_err(Failed::Runtime)?;
-        trial.proxy = Some(Rc::new(proxy.with_dialer(Arc::new(move |node, address| {
-            let relay = relay.clone();
-            Box::pin(async move { relay.connect(&node, &address).await })
-        }))));
+        trial.use_relay(relay)?;
         let described = Rc::new(trial.adopt(system.map_err(Failed::Setup)?)?);
         let system: Rc<dyn System> = described.clone();
         trial.record.assumptions = system.assumptions().lines;

@@ -7,15 +7,15 @@ use super::nodes::Nodes;
 use super::{RunningTestbed, listen, runtime, unless_stopped};
 use crate::files::{CollectedLogs, file};
 use crate::plan::TrialSpec;
-use crate::plan::hosts::{accesses, host_of, settings};
+use crate::plan::hosts::{accesses, settings};
 use crate::run::any_workload::AnyWorkload;
 use crate::run::context::{Isolation, Trial};
 use crate::run::earlier_logs::EarlierLogs;
-use crate::run::host_ports::{self, EXPOSURE, EXPOSURE_REMEDY};
+use crate::run::host_ports::{EXPOSURE, EXPOSURE_REMEDY};
 use crate::run::interrupt::Stop;
 use crate::run::live::{LiveCluster, LiveWorld, data_folders};
 use crate::run::startup::SystemConnector;
-use crate::run::{Failed, private_tmp};
+use crate::run::{Failed, host_network, private_tmp};
 use elenchus_core::client::Connector;
 use elenchus_core::process::NodeId;
 use elenchus_core::system::System;
@@ -58,7 +58,7 @@ impl RunningTestbed for Ssh {
     }
 
     fn provision(&mut self, trial: &mut Trial<'_>) -> Result<bool, Failed> {
-        let description = trial.description()?;
+        let mut description = trial.description()?;
         let journal = Journal::create(trial.folder);
         let journal =
             journal.map_err(|error| Failed::Folder { path: trial.folder.join(file::JOURNAL), error })?;
@@ -79,6 +79,12 @@ impl RunningTestbed for Ssh {
             return Ok(false);
         };
         lines.iter().for_each(|line| trial.setup.line(line));
+        let needs = host_network::needs(&trial.plan, &description);
+        let survey = hosts.survey(&needs, host_network::can_be_relayed(&description));
+        if unless_stopped(runtime, &mut stop, survey)?.is_none() {
+            return Ok(false);
+        }
+        fit_to_hosts(trial, &mut description, hosts)?;
         self.start_nodes(trial, description, stop)
     }
 
@@ -199,13 +205,33 @@ async fn reach(
     description: &ClusterDescription,
     folder: &Path,
 ) -> Result<SshTestbed, Box<dyn Error>> {
-    let mut hosts = vec![];
-    for access in accesses(description, nodes)? {
-        let address = host_of(description, &access.node)?.address().to_owned();
-        hosts.push((access, address));
-    }
+    let hosts = accesses(description, nodes)?;
     let ssh = description.ssh.as_ref().map(settings).unwrap_or_default();
     Ok(SshTestbed::reach(hosts, &ssh, folder).await?)
+}
+
+/// Gives the trial the directory, the addresses and the relay that were found.
+fn fit_to_hosts(
+    trial: &mut Trial<'_>,
+    description: &mut ClusterDescription,
+    hosts: &SshTestbed,
+) -> Result<(), Failed> {
+    let network = hosts.network();
+    for finding in host_network::findings(&trial.plan, description, network) {
+        let line = format!("{}: {}", finding.what, finding.why);
+        trial.setup.line(&line);
+        // Not an error: `install` may yet open a firewall, and some nodes never call each other.
+        if finding.needed && !finding.ok {
+            message!("warning: {line}; {}", finding.remedy);
+        }
+    }
+    for route in &network.routes {
+        description.bind.entry(route.node.to_string()).or_insert(route.bind);
+    }
+    if let Some(cluster) = &mut trial.plan.cluster {
+        cluster.ssh.get_or_insert_default().folder = Some(hosts.directory().into());
+    }
+    network.relay().map_or(Ok(()), |relay| trial.use_relay(relay))
 }
 
 /// The host, address and directories of each instance, for its system.
@@ -239,7 +265,14 @@ async fn adopt_nodes(
     let Trial { plan, setup, record, .. } = trial;
     let faults: Vec<FaultKind> = FaultKind::builtin().filter(|fault| plan.has_fault(fault.clone())).collect();
     let agents = hosts.machines().await?;
-    record.left_out = leave_out(plan, hosts.unsupported_faults(&agents, &faults)?)?;
+    let mut unsupported = hosts.unsupported_faults(&agents, &faults)?;
+    if let Some(why) = hosts.network().ambiguity() {
+        let by_sender =
+            host_network::BY_SENDER.map(FaultKind::from).into_iter().filter(|fault| faults.contains(fault));
+        unsupported
+            .extend(by_sender.map(|fault| (fault.clone(), format!("`{fault}` is not possible: {why}"))));
+    }
+    record.left_out = leave_out(plan, unsupported)?;
     for line in &record.left_out {
         setup.line(&format!("skipped: {line}"));
         message!("skipped: {line}");
@@ -254,7 +287,7 @@ async fn adopt_nodes(
         setup.line(&format!("{node}: the trial now controls the unit; it {before}"));
     }
     // Only now, because a unit has its ports until it is stopped.
-    hosts.refuse_occupied(|node| host_ports::of(plan, &description, node)).await?;
+    hosts.refuse_occupied(&host_network::needs(plan, &description)).await?;
     hosts.prepare_data(&agents, &data_folders(plan, system)?).await?;
     Ok(agents)
 }

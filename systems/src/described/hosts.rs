@@ -25,7 +25,7 @@ pub struct HostAddress {
     /// SSH port; by default that of `ssh` or of OpenSSH's configuration.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub port: Option<u16>,
-    /// The address that its peers and clients use, if it is a different one: `{ip}`.
+    /// The address or name that its peers and clients use: `{ip}`. By default it is found on the host.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub address: Option<String>,
 }
@@ -100,7 +100,7 @@ impl Hosts {
 }
 
 impl HostAddress {
-    /// The address that its peers and clients use.
+    /// The address that its peers and clients use, as far as that is known without asking the host.
     pub fn address(&self) -> &str {
         self.address.as_deref().unwrap_or(&self.host)
     }

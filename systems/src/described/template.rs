@@ -4,6 +4,7 @@
 //! word in braces is an error, so that a typing mistake does not reach a program.
 
 use std::collections::BTreeMap;
+use std::net::{IpAddr, Ipv6Addr};
 
 /// The values of placeholders for one node.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -33,7 +34,7 @@ impl NodeVariables {
     }
 
     /// The node of an instance.
-    fn machine(&self) -> &str {
+    pub(super) fn machine(&self) -> &str {
         self.node.split_once('/').map_or(&self.node, |(node, _)| node)
     }
 
@@ -79,6 +80,7 @@ enum Part {
     Machine,
     Index,
     Ip,
+    Bind,
     Dir,
     Data,
     Campaign,
@@ -103,8 +105,8 @@ enum Part {
 pub enum TemplateError {
     /// An unknown placeholder.
     #[error(
-        "unknown placeholder `{{{0}}}`: use {{node}}, {{index}}, {{count}}, {{ip}}, {{dir}}, {{data}}, \
-         {{campaign}}, {{port.NAME}}, {{peers:…}}, {{others:…}}, {{peers(SEPARATOR):…}} or {{first:…}}"
+        "unknown placeholder `{{{0}}}`: use {{node}}, {{index}}, {{count}}, {{ip}}, {{bind}}, {{dir}}, \
+         {{data}}, {{campaign}}, {{port.NAME}}, {{peers:…}}, {{others:…}}, {{peers(SEPARATOR):…}} or {{first:…}}"
     )]
     Unknown(String),
     /// An unknown port.
@@ -157,19 +159,31 @@ impl Template {
 
     /// The text for node `me` of these.
     pub fn fill(&self, me: usize, nodes: &[NodeVariables]) -> String {
+        self.fill_bound(me, nodes, &[])
+    }
+
+    /// The same, with the addresses that the nodes bind instead of their `{ip}`.
+    pub(super) fn fill_bound(&self, me: usize, nodes: &[NodeVariables], binds: &[Option<IpAddr>]) -> String {
         let mut text = String::new();
-        self.write(me, nodes, &mut text, &mut None);
+        self.write(me, nodes, binds, &mut text, &mut None);
         text
     }
 
     /// An instance that a `{local.ROLE:…}` needs, and that is not among these.
     pub(crate) fn missing_instance(&self, me: usize, nodes: &[NodeVariables]) -> Option<String> {
         let mut missing = None;
-        self.write(me, nodes, &mut String::new(), &mut missing);
+        self.write(me, nodes, &[], &mut String::new(), &mut missing);
         missing
     }
 
-    fn write(&self, me: usize, nodes: &[NodeVariables], to: &mut String, missing: &mut Option<String>) {
+    fn write(
+        &self,
+        me: usize,
+        nodes: &[NodeVariables],
+        binds: &[Option<IpAddr>],
+        to: &mut String,
+        missing: &mut Option<String>,
+    ) {
         let variables = &nodes[me];
         let members = |role| (0..nodes.len()).filter(move |node| nodes[*node].has_role(role));
         for part in &self.0 {
@@ -178,19 +192,23 @@ impl Template {
                 Part::Node => to.push_str(&variables.node),
                 Part::Machine => to.push_str(variables.machine()),
                 Part::Index => to.push_str(&variables.index.to_string()),
-                Part::Ip => to.push_str(&variables.ip),
+                Part::Ip => push_address(to, &variables.ip),
+                Part::Bind => match binds.get(me) {
+                    Some(Some(bind)) => push_address(to, &bind.to_string()),
+                    _ => push_address(to, &variables.ip),
+                },
                 Part::Dir => to.push_str(&variables.dir),
                 Part::Data => to.push_str(&variables.data),
                 Part::Campaign => to.push_str(&variables.campaign),
                 Part::Count(role) => to.push_str(&members(role).count().to_string()),
                 Part::Port(name) => to.push_str(&variables.ports[name].to_string()),
                 Part::First(role, of) => {
-                    members(role).take(1).for_each(|first| of.write(first, nodes, to, missing));
+                    members(role).take(1).for_each(|first| of.write(first, nodes, binds, to, missing));
                 }
                 Part::Local(role, of) => {
                     let name = format!("{}/{role}", variables.machine());
                     match nodes.iter().position(|other| other.node == name) {
-                        Some(local) => of.write(local, nodes, to, missing),
+                        Some(local) => of.write(local, nodes, binds, to, missing),
                         None => *missing = Some(name),
                     }
                 }
@@ -200,11 +218,19 @@ impl Template {
                     };
                     for (nth, node) in members(role).filter(|node| !others || !is_here(*node)).enumerate() {
                         to.push_str(if nth == 0 { "" } else { separator });
-                        of.write(node, nodes, to, missing);
+                        of.write(node, nodes, binds, to, missing);
                     }
                 }
             }
         }
+    }
+}
+
+/// As the host of a URL, an IPv6 address is in brackets (RFC 3986, section 3.2.2).
+fn push_address(to: &mut String, address: &str) {
+    match to.ends_with("://") && address.parse::<Ipv6Addr>().is_ok() {
+        true => to.extend(["[", address, "]"]),
+        false => to.push_str(address),
     }
 }
 
@@ -270,6 +296,7 @@ impl Part {
             "node" => Part::Node,
             "index" => Part::Index,
             "ip" => Part::Ip,
+            "bind" => Part::Bind,
             "dir" => Part::Dir,
             "data" => Part::Data,
             "campaign" => Part::Campaign,
@@ -351,5 +378,12 @@ mod tests {
             filled("{port.client}").expect_err("no such port").to_string().contains("expected one of peer")
         );
         assert_eq!(filled("a {node"), Err(TemplateError::Open("node".into())));
+    }
+
+    #[test]
+    fn a_node_binds_its_own_address_unless_it_has_another() {
+        let template = Template::parse("{ip} {bind} http://{bind}", &[]).unwrap();
+        assert_eq!(template.fill(1, &nodes()), "10.0.0.2 10.0.0.2 http://10.0.0.2");
+        assert_eq!(template.fill_bound(1, &nodes(), &[None, "::".parse().ok()]), "10.0.0.2 :: http://[::]");
     }
 }

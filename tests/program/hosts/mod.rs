@@ -4,12 +4,15 @@
 //! The namespaces end with the test, so the machine's network is not touched and nothing is left. The tests
 //! need root and OpenSSH's server; without them they are skipped, with the reason.
 
+mod bastion;
 mod command_faults;
 mod consul;
 mod instances;
 mod known;
+mod network;
 mod restarts;
 mod roles;
+mod setups;
 mod shrink;
 mod testbed;
 mod transport;

@@ -197,12 +197,11 @@ impl Testbed {
             "PermitRootLogin=prohibit-password",
             "MaxStartups=200",
             "MaxSessions=200",
-            "Subsystem=sftp internal-sftp",
             "AuthorizedKeysFile=/mnt/authorized_keys",
         ];
         let options: String = options.iter().map(|option| format!(" -o '{option}'")).collect();
-        let output =
-            self.shell(i, &format!("/usr/sbin/sshd -f /dev/null -h {host} -E {FOLDER}/sshd{i}.log{options}"));
+        // A test may add settings there, and send SIGHUP.
+        let output = self.shell(i, &format!("touch /run/sshd.conf; /usr/sbin/sshd -f /run/sshd.conf -h {host} -E {FOLDER}/sshd{i}.log{options}"));
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
         let at = (address(i), 22);
         eventually("sshd listens", || std::net::TcpStream::connect((at.0.as_str(), at.1)).is_ok());

@@ -280,7 +280,9 @@ fn doctor(testbed: &Testbed) {
             "reached",
             "system",
             "root",
-            "SFTP",
+            "ports",
+            "addresses",
+            "from peers",
             "sha1sum",
             "room",
             "helper",
@@ -446,7 +448,9 @@ fn interrupted(testbed: &Testbed) {
         path.to_str().expect("text")
     };
     (1..=5).for_each(|i| drop(testbed.shell(i, "mkdir -p /var/tmp/elenchus/bin")));
-    let (code, output, _) = begin_with(testbed, by_sudo(""), "another", &["--time-limit", "5s"]).end();
+    let (code, output, _) =
+        begin_with(testbed, by_sudo("folder = \"/var/tmp/elenchus\""), "another", &["--time-limit", "5s"])
+            .end();
     assert!(
         code == Some(255) && output.contains("n3") && output.contains("belongs to another user"),
         "{output}"

@@ -87,6 +87,11 @@ impl Table {
         })
     }
 
+    /// Rules that let TCP packets to and from these ports bypass the later queue rules.
+    pub fn queue_spare_rules(&self, ports: &[u16]) -> Vec<Message> {
+        self.spare_rules_in(CHAIN, ports)
+    }
+
     /// Removes all queue rules. The chain stays: when the kernel unhooks a chain, it drops all packets that
     /// wait in the queues of its namespace.
     pub fn clear_queue_rules(&self) -> Message {

@@ -1,6 +1,6 @@
-//! The packet filter rules that cut a link by resetting its connections.
+//! The packet filter rules that cut a link by resetting its connections, and those that spare some ports.
 //!
-//! There are two rules. TCP resets pass, since otherwise they would be lost when the link is cut both ways;
+//! A cut has two rules. TCP resets pass, since otherwise they would be lost when the link is cut both ways;
 //! all other packets are rejected and counted. The kernel answers a packet of a connection with a reset that
 //! appears to come from the receiver, and drops all others.
 
@@ -19,8 +19,8 @@ impl Table {
     pub fn reset_rules(&self, source: IpAddr) -> [Message; 2] {
         const TCP_RESET: u32 = 1;
         [
-            self.rule(|m| accept(match_resets(match_source(m, source), source))),
-            self.rule(|m| {
+            self.rule(CHAIN, |m| accept(match_resets(match_source(m, source), source))),
+            self.rule(CHAIN, |m| {
                 let m = match_source(m, source);
                 let m =
                     expression(m, "counter", |m| m.attribute(1, &[0; 8]).attribute(COUNTER_PACKETS, &[0; 8]));
@@ -29,10 +29,23 @@ impl Table {
         ]
     }
 
-    fn rule(&self, fill: impl FnOnce(Message) -> Message) -> Message {
+    /// Rules that let TCP packets to and from these ports bypass the later rules of cuts.
+    pub fn spare_rules(&self, ports: &[u16]) -> Vec<Message> {
+        self.spare_rules_in(CHAIN, ports)
+    }
+
+    pub(super) fn spare_rules_in(&self, chain: &str, ports: &[u16]) -> Vec<Message> {
+        const SOURCE_AND_DESTINATION: [u32; 2] = [0, 2];
+        let version = if self.is_v4() { IpAddr::from([0u8; 4]) } else { IpAddr::from([0u8; 16]) };
+        let rule =
+            |port, offset| self.rule(chain, |m| accept(match_port(match_tcp(m, version), offset, port)));
+        ports.iter().flat_map(|port| SOURCE_AND_DESTINATION.map(|offset| rule(*port, offset))).collect()
+    }
+
+    fn rule(&self, chain: &str, fill: impl FnOnce(Message) -> Message) -> Message {
         self.filter(NEW_RULE, ACK | CREATE | APPEND)
             .text(RULE_TABLE, &self.name)
-            .text(RULE_CHAIN, CHAIN)
+            .text(RULE_CHAIN, chain)
             .nested(RULE_EXPRESSIONS, fill)
     }
 }
@@ -60,6 +73,19 @@ fn match_resets(message: Message, source: IpAddr) -> Message {
             .nested(5, |m| m.attribute(DATA_VALUE, &[0]))
     });
     compare(message, NOT_EQUAL, 0)
+}
+
+/// Matches the port at this offset of the TCP header.
+fn match_port(message: Message, offset: u32, port: u16) -> Message {
+    const EQUAL: u32 = 0;
+    let message = expression(message, "payload", |m| {
+        m.network(1, REGISTER_1).network(2, TRANSPORT_HEADER).network(3, offset).network(4, 2)
+    });
+    expression(message, "cmp", |m| {
+        m.network(1, REGISTER_1)
+            .network(2, EQUAL)
+            .nested(COMPARE_DATA, |m| m.attribute(DATA_VALUE, &port.to_be_bytes()))
+    })
 }
 
 /// Loads a byte of the packet.

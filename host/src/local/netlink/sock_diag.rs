@@ -65,6 +65,11 @@ impl Connection {
         [INET, INET6].contains(&family).then_some(Connection { family, id })
     }
 
+    /// Its ports on both sides.
+    pub fn ports(&self) -> [u16; 2] {
+        [0, 2].map(|at| u16::from_be_bytes([self.id[at], self.id[at + 1]]))
+    }
+
     /// Its address on this side.
     pub fn local(&self) -> IpAddr {
         self.address(4)

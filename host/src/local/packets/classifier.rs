@@ -42,6 +42,23 @@ pub(super) fn program(fault: PacketFault, sources: &[Ipv4Addr]) -> Vec<u8> {
     instructions.iter().flat_map(bytes).collect()
 }
 
+/// The beginning of a program that selects no TCP packet to or from these ports. SSH sets no IP options, so the
+/// ports are at fixed offsets.
+pub(super) fn spare(ports: &[u16]) -> Vec<u8> {
+    let of_port = |port: &u16| {
+        [
+            (LOAD_BYTE, 0, 0, PACKET + 9),
+            (EQUALS, 0, 5, TCP.into()),
+            (LOAD_HALF, 0, 0, PACKET + 20),
+            (EQUALS, 2, 0, u32::from(*port)),
+            (LOAD_HALF, 0, 0, PACKET + 22),
+            (EQUALS, 0, 1, u32::from(*port)),
+            RETURN_ZERO,
+        ]
+    };
+    ports.iter().flat_map(of_port).flat_map(|instruction| bytes(&instruction)).collect()
+}
+
 /// A placeholder for a jump to the last instruction.
 const NO_MATCH: u8 = 0xff;
 const RETURN_ZERO: Instruction = (RETURN, 0, 0, 0);
@@ -173,5 +190,13 @@ mod tests {
             odd[place] = byte;
             assert!(!selected(&odd), "options, or a fragment");
         }
+    }
+
+    #[test]
+    fn spared_tcp_ports_are_never_selected() {
+        let program = [spare(&[22, 23]), program(DELAY, &[PEER])].concat();
+        let selected = |protocol, from, to| selects(&program, &packet(protocol, &[0, from, 0, to]), 0);
+        assert!(!selected(TCP, 22, 9) && !selected(TCP, 9, 23));
+        assert!(selected(TCP, 9, 9) && selected(UDP, 22, 22));
     }
 }

@@ -27,6 +27,8 @@ pub(super) struct InboundPackets {
     queues: Queues,
     /// Whether packets are received by network cards of machines, which verify checksums first.
     behind_network_cards: bool,
+    /// The TCP ports that no fault affects.
+    spared_ports: Vec<u16>,
 }
 
 /// A node and its network.
@@ -54,12 +56,13 @@ impl InboundPackets {
             nodes,
             queues: Queues::new(table, queue),
             behind_network_cards: false,
+            spared_ports: Vec::new(),
         }
     }
 
     /// The same, on hosts whose packets are received by network cards.
-    pub fn behind_network_cards(self) -> InboundPackets {
-        InboundPackets { behind_network_cards: true, ..self }
+    pub fn on_host(self, spared_ports: Vec<u16>) -> InboundPackets {
+        InboundPackets { behind_network_cards: true, spared_ports, ..self }
     }
 
     /// Changes the fault of a node. Returns how many packets the previous fault has affected.
@@ -123,10 +126,12 @@ impl InboundPackets {
         let mut refused = vec![];
         for backend in Backend::allowed().map_err(PacketsError::Backend)? {
             let opened = match backend {
-                Backend::Queue => self.queues.open(index, |open| in_namespace(network, open)),
+                Backend::Queue => self
+                    .queues
+                    .open(index, |open| Ok(in_namespace(network, open)?.sparing(&self.spared_ports))),
                 Backend::Netem => {
                     in_namespace(network, &|| IngressRedirect::open(netem::device_name(&self.table)))
-                        .map(|opened| *redirect = Some((opened, refused.clone())))
+                        .map(|opened| *redirect = Some((opened.sparing(&self.spared_ports), refused.clone())))
                 }
             };
             match opened {

@@ -126,11 +126,12 @@ impl Packets {
         table: &str,
         queue: u16,
         nodes: impl IntoIterator<Item = (NodeId, std::net::Ipv4Addr)>,
+        spared_ports: Vec<u16>,
     ) -> std::io::Result<Packets> {
         let network = std::fs::File::open("/proc/self/ns/net")?;
         let place = |(node, address)| Ok((node, address, network.try_clone()?.into()));
         let nodes: Vec<_> = nodes.into_iter().map(place).collect::<std::io::Result<_>>()?;
-        let inbound = InboundPackets::new(table, Queue(queue), nodes).behind_network_cards();
+        let inbound = InboundPackets::new(table, Queue(queue), nodes).on_host(spared_ports);
         Ok(Packets { carrier: Mutex::new(Carrier::Kernel(inbound)) })
     }
 

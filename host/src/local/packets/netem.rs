@@ -9,7 +9,7 @@
 //!
 //! Packets of a stream that the kernel has merged are treated as one.
 
-use super::classifier::program;
+use super::classifier::{program, spare};
 use crate::local::isolation::{Refusal, step};
 use crate::local::netlink;
 use crate::local::netlink::qdisc::{self, Netem, RedirectFilter};
@@ -40,6 +40,7 @@ pub(super) struct IngressRedirect {
     device: Option<u32>,
     /// The interfaces whose packets are redirected.
     redirected: Vec<u32>,
+    spared_ports: Vec<u16>,
 }
 
 impl IngressRedirect {
@@ -47,7 +48,19 @@ impl IngressRedirect {
     /// name.
     pub fn open(name: &str) -> Result<IngressRedirect, Refusal> {
         let route = step("netlink socket", Socket::route())?;
-        Ok(IngressRedirect { route, name: name.into(), device: None, redirected: vec![] })
+        Ok(IngressRedirect {
+            route,
+            name: name.into(),
+            device: None,
+            redirected: vec![],
+            spared_ports: vec![],
+        })
+    }
+
+    /// The same, which redirects no TCP packets with these ports.
+    pub fn sparing(mut self, ports: &[u16]) -> IngressRedirect {
+        self.spared_ports = ports.into();
+        self
     }
 
     /// Injects a fault into packets from these addresses.
@@ -106,7 +119,7 @@ impl IngressRedirect {
         };
         let kind = if matches!(fault, PacketFault::Rate { .. }) { "tbf" } else { "netem" };
         step(kind, self.route.request(discipline))?;
-        let program = program(fault, sources);
+        let program = [spare(&self.spared_ports), program(fault, sources)].concat();
         for Interface { index, .. } in interfaces {
             let ingress = self.route.request(qdisc::ingress(*index));
             step("ingress discipline (sch_ingress)", ingress)?;

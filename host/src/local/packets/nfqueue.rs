@@ -45,6 +45,7 @@ pub(super) struct NodeQueue {
     /// The raw socket that sends duplicates.
     duplicates: OwnedFd,
     rule_kind: QueueRule,
+    spared_ports: Vec<u16>,
     started: Instant,
     treatment: Option<Treatment>,
     delayed: BinaryHeap<Reverse<DelayedPacket>>,
@@ -85,6 +86,7 @@ impl NodeQueue {
             queue,
             duplicates: step("raw socket", duplicates)?,
             rule_kind,
+            spared_ports: Vec::new(),
             started: Instant::now(),
             treatment: None,
             delayed: BinaryHeap::new(),
@@ -92,6 +94,12 @@ impl NodeQueue {
             affected: 0,
             buffer: vec![0; 1 << 17],
         })
+    }
+
+    /// The same queue, which gets no TCP packets with these ports.
+    pub fn sparing(mut self, ports: &[u16]) -> NodeQueue {
+        self.spared_ports = ports.into();
+        self
     }
 
     /// The kind of rule that passes packets to this queue.
@@ -106,7 +114,8 @@ impl NodeQueue {
         let copy_length = if Treatment::needs_all(fault) { ALL } else { HEADER };
         let begun = step("packet queue", self.queue.send([self.number.copy(copy_length)])).and_then(|()| {
             let rule = |source: &Ipv4Addr| self.table.queue_rule(*source, self.rule_kind, self.number);
-            let rules = sources.iter().map(rule);
+            let rules =
+                self.table.queue_spare_rules(&self.spared_ports).into_iter().chain(sources.iter().map(rule));
             step("rules of the packet queue", self.rules.transact(netlink::transaction(rules)).map(|_| ()))
         });
         if begun.is_err() {

@@ -1,10 +1,11 @@
 //! The settings with which one host is reached, from the caller, OpenSSH's configuration and defaults, in
 //! this order.
 //!
-//! These functions are pure. No secret is in the settings: passwords are named by the variables that hold
+//! No secret is in the settings: passwords are named by the variables that hold
 //! them, and read when they are used.
 
 use super::config::{Config, HostConfig, Trust};
+use super::openssh::OpenSsh;
 use elenchus_core::host::destination::{Destination, InvalidDestination};
 use elenchus_core::process::NodeId;
 use serde::{Deserialize, Serialize};
@@ -12,6 +13,8 @@ use std::path::{Path, PathBuf};
 
 /// The largest number of jump hosts before a host.
 const JUMPS_MAX: usize = 8;
+/// The signs in names, besides the backslash after a user's domain. A `ProxyCommand` hands names to a shell.
+const NAME_SIGNS: &str = "-_.:%+@";
 
 /// The SSH settings that all hosts share. They take precedence over OpenSSH's configuration.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -42,15 +45,38 @@ pub struct Settings {
     pub folder: Option<String>,
 }
 
-/// An unusable chain of jump hosts.
+/// Why a host has no usable settings.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum JumpError {
+pub enum AccessError {
     /// The chain is too long, which usually means a cycle.
     #[error("more than {JUMPS_MAX} jump hosts: is there a loop?")]
     TooMany,
     /// An entry is not `user@host:port`.
     #[error("the jump host {0}")]
     Invalid(#[from] InvalidDestination),
+    /// A name that a program or a shell could take for something else.
+    #[error(
+        "{0:?} is not a valid name of a host or user: use letters, digits and {NAME_SIGNS}, with no `-` first"
+    )]
+    Name(String),
+    /// The `ssh` program is missing.
+    #[error("OpenSSH is not installed")]
+    NoOpenSsh,
+    /// OpenSSH cannot use its configuration.
+    #[error("`ssh -G` failed: {0}")]
+    Rejected(String),
+}
+
+/// A reader of OpenSSH's configuration.
+pub trait Lookup {
+    /// The settings of a host, and how to call `ssh` for it, if that is possible.
+    fn look_up(&self, place: &Destination) -> Result<(HostConfig, Option<OpenSsh>), AccessError>;
+}
+
+impl Lookup for Config {
+    fn look_up(&self, place: &Destination) -> Result<(HostConfig, Option<OpenSsh>), AccessError> {
+        Ok((self.find(&place.host), None))
+    }
 }
 
 /// How to reach one host.
@@ -79,6 +105,9 @@ pub struct Access {
     pub trust: Trust,
     /// The host through which it is reached.
     pub jump: Option<Box<Access>>,
+    /// How the `ssh` program reaches it, if that is installed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub openssh: Option<OpenSsh>,
 }
 
 /// The local user and the directory that relative paths begin at.
@@ -101,21 +130,50 @@ impl Access {
         node: &NodeId,
         place: &Destination,
         ssh: &Settings,
-        config: &Config,
+        config: &dyn Lookup,
         local: &LocalUser<'_>,
-    ) -> Result<Access, JumpError> {
-        let found = config.find(&place.host);
-        let jump = match ssh.jump.as_ref().or(found.proxy_jump.as_ref()) {
-            Some(jump) if jump.eq_ignore_ascii_case("none") => None,
-            Some(jump) => Some(Box::new(resolve_jump(node, jump, ssh, config, local, JUMPS_MAX)?)),
-            None => None,
-        };
+    ) -> Result<Access, AccessError> {
         let place = Destination {
             user: place.user.clone().or_else(|| ssh.user.clone()),
             port: place.port.or(ssh.port),
             ..place.clone()
         };
-        Ok(combine(node, &place, ssh, found, local, jump))
+        let (found, openssh) = config.look_up(checked(&place)?)?;
+        let jump = match ssh.jump.as_ref().or(found.proxy_jump.as_ref()) {
+            Some(jump) if jump.eq_ignore_ascii_case("none") => None,
+            Some(jump) => Some(Box::new(resolve_jump(node, jump, ssh, config, local, JUMPS_MAX)?)),
+            None => None,
+        };
+        Ok(Access { openssh, ..combine(node, &place, ssh, found, local, jump) })
+    }
+
+    /// The host and its jump hosts.
+    pub(in crate::ssh) fn hops(&self) -> impl Iterator<Item = &Access> {
+        std::iter::successors(Some(self), |hop| hop.jump.as_deref())
+    }
+
+    pub(super) fn needs_program(&self) -> bool {
+        self.hops().flat_map(|hop| &hop.openssh).any(|openssh| openssh.is_needed)
+    }
+
+    pub(super) fn trusts_any_key(&self) -> bool {
+        self.hops().any(|hop| hop.trust == Trust::Off)
+    }
+
+    /// Whether this machine connects to the host itself.
+    pub(in crate::ssh) fn is_direct(&self) -> bool {
+        self.jump.is_none() && self.openssh.as_ref().is_none_or(|openssh| !openssh.has_proxy)
+    }
+}
+
+/// Refuses names that could become an option or a command.
+fn checked(place: &Destination) -> Result<&Destination, AccessError> {
+    let is_plain = |c: char| c.is_alphanumeric() || NAME_SIGNS.contains(c);
+    let is_invalid = |name: &&str| name.is_empty() || name.starts_with('-') || !name.chars().all(is_plain);
+    let user = place.user.iter().flat_map(|user| user.splitn(2, '\\'));
+    match place.host.split('@').chain(user).find(is_invalid) {
+        Some(name) => Err(AccessError::Name(name.into())),
+        None => Ok(place),
     }
 }
 
@@ -124,23 +182,23 @@ fn resolve_jump(
     node: &NodeId,
     list: &str,
     ssh: &Settings,
-    config: &Config,
+    config: &dyn Lookup,
     local: &LocalUser<'_>,
     remaining: usize,
-) -> Result<Access, JumpError> {
+) -> Result<Access, AccessError> {
     if remaining == 0 {
-        return Err(JumpError::TooMany);
+        return Err(AccessError::TooMany);
     }
     let (before, last) = match list.rsplit_once(',') {
         Some((before, last)) => (Some(before), last),
         None => (None, list),
     };
     let place: Destination = last.trim().parse()?;
-    let found = config.find(&place.host);
+    let (found, openssh) = config.look_up(checked(&place)?)?;
     let beyond = before.or(found.proxy_jump.as_deref()).filter(|jump| !jump.eq_ignore_ascii_case("none"));
     let beyond =
         beyond.map(|list| resolve_jump(node, list, ssh, config, local, remaining - 1)).transpose()?;
-    Ok(combine(node, &place, ssh, found, local, beyond.map(Box::new)))
+    Ok(Access { openssh, ..combine(node, &place, ssh, found, local, beyond.map(Box::new)) })
 }
 
 fn combine(
@@ -188,6 +246,7 @@ fn combine(
         known_hosts,
         trust,
         jump,
+        openssh: None,
     }
 }
 
@@ -202,7 +261,7 @@ impl LocalUser<'_> {
 }
 
 /// A path in OpenSSH's configuration, with `~` and the placeholders that can matter.
-fn fill_placeholders(path: &str, host: &str, user: &str, local: &LocalUser<'_>) -> PathBuf {
+pub(super) fn fill_placeholders(path: &str, host: &str, user: &str, local: &LocalUser<'_>) -> PathBuf {
     let home = local.home.to_string_lossy();
     let placeholders = [("%d", &*home), ("%h", host), ("%r", user), ("%u", local.user), ("%%", "%")];
     let text = placeholders
@@ -222,7 +281,7 @@ mod tests {
         LocalUser { home: Path::new("/home/me"), user: "me", folder: Path::new("/campaign") }
     }
 
-    fn access(place: &str, ssh: &Settings, config: &str) -> Result<Access, JumpError> {
+    fn access(place: &str, ssh: &Settings, config: &str) -> Result<Access, AccessError> {
         let config = Config::parse(config).expect("a valid configuration");
         Access::resolve(&NodeId::new("n1"), &place.parse().expect("a place"), ssh, &config, &local_user())
     }
@@ -288,5 +347,16 @@ mod tests {
         assert!(refused.expect_err("a ring").to_string().contains("is there a loop"));
         let none = access("a", &Settings { jump: Some("none".into()), ..Settings::default() }, "ProxyJump b");
         assert_eq!(none.expect("valid settings").jump, None);
+    }
+
+    #[test]
+    fn no_name_can_become_an_option_or_a_command() {
+        for name in ["-oProxyCommand=id", "a;id", "$(id)", "`id`", "a b", "a\nb", "a|b", "a'", "a\\", ""] {
+            let as_host = Destination { host: name.into(), user: None, port: None };
+            let as_user = Destination { host: "db".into(), user: Some(name.into()), port: None };
+            assert!(checked(&as_host).is_err() && checked(&as_user).is_err(), "{name}");
+            assert!(access("db", &Settings { jump: Some(name.into()), ..Settings::default() }, "").is_err());
+        }
+        assert!(access(r"corp\me@[fe80::1%eth0]:22", &Settings::default(), "").is_ok());
     }
 }

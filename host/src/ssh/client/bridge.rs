@@ -7,6 +7,7 @@
 //! After a partly sent packet, libssh2 must send the rest before any other. While the socket is full, only
 //! the interrupted operation is repeated.
 
+use super::login_shell::MARKER;
 use super::session::Connection;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use ssh2::{BlockDirections, Channel};
@@ -23,7 +24,7 @@ const SILENCE_MAX: Duration = Duration::from_secs(15);
 /// How much data waits for the local reader; beyond that the channel is not read, which slows the host down.
 const BUFFER_MAX: usize = 1 << 18;
 /// How much of the command's standard error is kept.
-const STDERR_MAX: usize = 1 << 12;
+pub(super) const STDERR_MAX: usize = 1 << 12;
 
 /// Why a bridge ended, once it has.
 #[derive(Clone, Debug, Default)]
@@ -35,7 +36,13 @@ impl EndReason {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    fn set(&self, why: String) {
+    /// Records the reason, with the command's standard error.
+    pub(super) fn set(&self, why: &str, stderr: &[u8]) {
+        let stderr = String::from_utf8_lossy(stderr);
+        let why = match stderr.rsplit(MARKER).next().unwrap_or_default().trim() {
+            "" => why.to_owned(),
+            stderr => format!("{why}: {stderr}"),
+        };
         *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some(why);
     }
 }
@@ -63,7 +70,7 @@ pub(super) fn start(
         last_received: now,
         last_keepalive: now,
     };
-    std::thread::Builder::new().name(format!("ssh {name}")).spawn(move || reason.set(bridge.run()))?;
+    std::thread::Builder::new().name(format!("ssh {name}")).spawn(move || bridge.run(&reason))?;
     Ok((local, ended))
 }
 
@@ -83,7 +90,7 @@ struct Bridge {
 }
 
 impl Bridge {
-    fn run(mut self) -> String {
+    fn run(mut self, reason: &EndReason) {
         self.connection.session.set_keepalive(true, KEEPALIVE_INTERVAL.as_secs() as u32);
         self.connection.session.set_blocking(false);
         let why = loop {
@@ -100,11 +107,7 @@ impl Bridge {
         // The closed socket tells the reader that the stream has ended, so received data must be written
         // before that.
         let _ = self.local.write_all(&self.to_local);
-        let stderr = String::from_utf8_lossy(&self.stderr);
-        match stderr.trim() {
-            "" => why,
-            stderr => format!("{why}: {stderr}"),
-        }
+        reason.set(&why, &self.stderr);
     }
 
     /// Transfers data that is available; returns whether there was any.

@@ -3,18 +3,15 @@
 //! The limit also holds on the host: the command runs under `timeout`, if that is installed, so that nothing
 //! of it is left after the deadline. Output beyond a maximum is counted and discarded.
 
-use super::error::{AttemptError, Deadline, SshCause, attempt_error, start_error};
-use super::session::Connection;
+use super::error::{AttemptError, Deadline, SshCause};
+use super::login_shell::{self, AfterMarker};
+use super::transport::{Streams, Transport};
 use crate::shell::quoted;
-use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
-use ssh2::Channel;
 use std::io::{self, Read, Write};
 use std::time::Duration;
 
 /// How much of each stream is kept.
 const OUTPUT_MAX: usize = 1 << 20;
-/// How long closing a channel may take after the deadline; then the connection is closed.
-const CLOSE_MAX: Duration = Duration::from_secs(1);
 
 /// The result of a command.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -65,14 +62,12 @@ impl Output {
 /// Wraps a shell command in a time limit; runs it as root if `sudo`.
 pub(super) fn with_limit(command: &str, sudo: bool, limit: Duration) -> String {
     let seconds = limit.as_secs() + 1;
-    let shell = format!("sh -c {}", quoted(command));
     let limited = format!(
-        "if command -v timeout >/dev/null 2>&1; then exec timeout -k 1 {seconds} {shell}; else exec \
-         {shell}; fi"
+        "set -- sh -c {}; if command -v timeout >/dev/null 2>&1; then exec timeout -k 1 {seconds} \"$@\"; fi; \
+         exec \"$@\"",
+        quoted(command)
     );
-    let sudo = if sudo { "sudo -n " } else { "" };
-    // The login shell may be any: it gets one quoted word.
-    format!("exec {sudo}sh -c {}", quoted(&limited))
+    login_shell::line(&limited, sudo)
 }
 
 /// A shell command that reads these variables from its standard input first, and that input.
@@ -88,98 +83,66 @@ pub(super) fn with_env(command: &str, env: &[(String, String)]) -> (String, Stri
     (format!("eval \"{{ $(cat)\" || exit; {command}"), input)
 }
 
-/// Runs a line in the login shell, with a short text on its standard input.
+/// Runs a line of [`with_limit`] with this standard input.
 pub(super) fn run(
-    connection: &Connection,
+    transport: &Transport,
     line: &str,
-    input: &str,
+    input: &mut dyn Read,
     what: &str,
     deadline: Deadline,
 ) -> Result<Output, AttemptError> {
-    let mut channel = start(connection, line, what, deadline)?;
-    // If this fails, the command has ended or the connection is lost, and reading reports which.
-    if !input.is_empty() && channel.write_all(input.as_bytes()).is_ok() {
-        let _ = channel.send_eof();
+    let mut stdout = Capped::default();
+    let output = run_into(transport, line, input, &mut stdout, what, deadline)?;
+    Ok(Output { stdout: stdout.kept, dropped: output.dropped + stdout.dropped, ..output })
+}
+
+/// As [`run`], and writes all standard output to `stdout`.
+pub(super) fn run_into(
+    transport: &Transport,
+    line: &str,
+    input: &mut dyn Read,
+    stdout: &mut dyn Write,
+    what: &str,
+    deadline: Deadline,
+) -> Result<Output, AttemptError> {
+    let mut errors = Capped::default();
+    let mut stdout = AfterMarker::new(stdout);
+    let mut stderr = AfterMarker::new(&mut errors);
+    let ended =
+        transport.run(line, Streams { input, outputs: [&mut stdout, &mut stderr] }, what, deadline)?;
+    let Some(mut refusal) = stdout.unmarked() else {
+        return Ok(Output { stderr: errors.kept, dropped: errors.dropped, ..ended });
+    };
+    // The command never began. `sudo` gives its reason on one stream, a forced command on the other.
+    refusal.extend(stderr.unmarked().unwrap_or_default());
+    let output = Output { stderr: refusal, ..ended };
+    if output.is_success() {
+        let why = format!(
+            "the login shell did not run the command ({}); check `ForceCommand` and the shell's start-up files",
+            output.status_with_error()
+        );
+        return Err(AttemptError::Failed(SshCause::Failed(why)));
     }
-    connection.session.set_blocking(false);
-    let mut output = Output::default();
-    let read = read_output(connection, &mut channel, &mut output, what, deadline);
-    connection.session.set_blocking(true);
-    if let Err(AttemptError::Failed(cause)) = read {
-        connection.session.set_timeout(CLOSE_MAX.as_millis() as u32);
-        // The command continues until the host ends it, but its channel must not stay open.
-        return Err(match channel.close() {
-            Ok(()) => AttemptError::Failed(cause),
-            Err(_) => AttemptError::ConnectionLost(cause),
-        });
-    }
-    read?;
-    connection.session.set_timeout(deadline.left_ms());
-    // The host sends the exit status and then closes the channel. If this side closed first, the status would
-    // be lost.
-    channel.wait_close().map_err(|e| attempt_error(what, &e, deadline))?;
-    let signal = channel.exit_signal().map_err(|e| attempt_error(what, &e, deadline))?.exit_signal;
-    let code = channel.exit_status().map_err(|e| attempt_error(what, &e, deadline))?;
-    output.code = signal.is_none().then_some(code);
-    output.signal = signal;
     Ok(output)
 }
 
-/// Starts a command. If the connection breaks before the request to start it, nothing was done.
-pub(super) fn start(
-    connection: &Connection,
-    line: &str,
-    what: &str,
-    deadline: Deadline,
-) -> Result<Channel, AttemptError> {
-    connection.session.set_timeout(deadline.left_ms());
-    let mut channel = connection.session.channel_session().map_err(|e| start_error(what, &e, deadline))?;
-    connection.session.set_timeout(deadline.left_ms());
-    channel.exec(line).map_err(|e| attempt_error(what, &e, deadline))?;
-    Ok(channel)
+/// The beginning of a stream.
+#[derive(Default)]
+struct Capped {
+    kept: Vec<u8>,
+    dropped: u64,
 }
 
-/// Reads both streams to their end. `Failed` means that the deadline has passed and the connection still
-/// works.
-fn read_output(
-    connection: &Connection,
-    channel: &mut Channel,
-    output: &mut Output,
-    what: &str,
-    deadline: Deadline,
-) -> Result<(), AttemptError> {
-    let mut buffer = vec![0; 1 << 15];
-    loop {
-        let mut is_idle = true;
-        for stream in [0, ssh2::EXTENDED_DATA_STDERR] {
-            match channel.stream(stream).read(&mut buffer) {
-                Ok(0) => {}
-                Ok(length) => {
-                    is_idle = false;
-                    let kept = if stream == 0 { &mut output.stdout } else { &mut output.stderr };
-                    let room = length.min(OUTPUT_MAX - kept.len());
-                    kept.extend_from_slice(&buffer[..room]);
-                    output.dropped += (length - room) as u64;
-                }
-                Err(e) if e.kind() == io::ErrorKind::WouldBlock => {}
-                Err(e) => {
-                    let why = e.to_string();
-                    return Err(AttemptError::ConnectionLost(SshCause::Lost { what: what.to_owned(), why }));
-                }
-            }
-        }
-        if is_idle && channel.eof() {
-            return Ok(());
-        }
-        if deadline.is_over() {
-            return Err(AttemptError::Failed(deadline.exceeded(what)));
-        }
-        if is_idle {
-            let mut fds = [PollFd::new(connection.socket(), PollFlags::POLLIN)];
-            let wait_ms = deadline.left().as_millis().clamp(1, 1000) as u16;
-            // An error of the socket is reported by the next read.
-            let _ = poll(&mut fds, PollTimeout::from(wait_ms));
-        }
+impl Write for Capped {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        let room = bytes.len().min(OUTPUT_MAX - self.kept.len());
+        self.kept.extend_from_slice(&bytes[..room]);
+        self.dropped += (bytes.len() - room) as u64;
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
     }
 }
 
@@ -192,7 +155,7 @@ mod tests {
         let command = "printf '%s' \"it's\" '$HOME' | tr a b; exit 3";
         let line = with_limit(command, false, Duration::from_secs(5));
         let output = std::process::Command::new("sh").args(["-c", &line]).output().expect("a shell");
-        assert_eq!(String::from_utf8_lossy(&output.stdout), "it's$HOME");
+        assert_eq!(String::from_utf8_lossy(&output.stdout), format!("{}it's$HOME", login_shell::MARKER));
         assert_eq!(output.status.code(), Some(3));
     }
 

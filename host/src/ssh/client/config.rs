@@ -1,5 +1,5 @@
-//! OpenSSH's client configuration: the keywords for a host's address, user, keys, jump host and
-//! `known_hosts`.
+//! OpenSSH's client configuration, for machines without `ssh`: the keywords for a host's address, user, keys, jump host
+//! and `known_hosts`.
 //!
 //! As in `ssh_config(5)`, the first value of a keyword applies, and `IdentityFile` accumulates. Other
 //! keywords are ignored. `Match` blocks are supported with `all`, and with `host` or `originalhost` alone;

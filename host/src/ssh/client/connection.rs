@@ -6,7 +6,7 @@
 
 use super::access::Access;
 use super::error::{AttemptError, Deadline, SshCause, SshError};
-use super::session::{self, Connection};
+use super::transport::Transport;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::time::{Duration, Instant};
@@ -49,7 +49,7 @@ impl ConnectionHandle {
         &self,
         what: &str,
         limit: Duration,
-        act: impl FnMut(&Connection, Deadline) -> Result<T, AttemptError> + Send + 'static,
+        act: impl FnMut(&Transport, Deadline) -> Result<T, AttemptError> + Send + 'static,
     ) -> Result<T, SshError> {
         let (name, deadline) = (what.to_owned(), Deadline::after(limit));
         self.queue(what, limit, move |thread| thread.run(&name, deadline, act)).await
@@ -60,7 +60,7 @@ impl ConnectionHandle {
         &self,
         what: &str,
         limit: Duration,
-        act: impl FnOnce(Connection, Deadline) -> Result<T, AttemptError> + Send + 'static,
+        act: impl FnOnce(Transport, Deadline) -> Result<T, AttemptError> + Send + 'static,
     ) -> Result<T, SshError> {
         let (name, deadline) = (what.to_owned(), Deadline::after(limit));
         let job = move |thread: &mut ConnectionThread| match act(
@@ -109,7 +109,7 @@ impl ConnectionHandle {
 /// The state of the thread.
 struct ConnectionThread {
     access: Arc<Access>,
-    connection: Option<Connection>,
+    connection: Option<Transport>,
     pause: Duration,
 }
 
@@ -128,7 +128,7 @@ impl ConnectionThread {
         &mut self,
         what: &str,
         deadline: Deadline,
-        mut act: impl FnMut(&Connection, Deadline) -> Result<T, AttemptError>,
+        mut act: impl FnMut(&Transport, Deadline) -> Result<T, AttemptError>,
     ) -> Result<T, SshCause> {
         loop {
             let connection = self.connection(what, deadline)?;
@@ -150,19 +150,19 @@ impl ConnectionThread {
     }
 
     /// Hands the connection over to the caller.
-    fn take_connection(&mut self, what: &str, deadline: Deadline) -> Result<Connection, SshCause> {
+    fn take_connection(&mut self, what: &str, deadline: Deadline) -> Result<Transport, SshCause> {
         self.connection(what, deadline)?;
         Ok(self.connection.take().expect("it was just opened"))
     }
 
     /// The connection, opened if necessary.
-    fn connection(&mut self, what: &str, deadline: Deadline) -> Result<&Connection, SshCause> {
+    fn connection(&mut self, what: &str, deadline: Deadline) -> Result<&Transport, SshCause> {
         let began = Instant::now();
         while self.connection.is_none() {
             if deadline.is_over() {
                 return Err(deadline.exceeded(what));
             }
-            match session::open(&self.access, deadline.at_most(OPEN_MAX)) {
+            match Transport::open(&self.access, deadline.at_most(OPEN_MAX)) {
                 Ok(connection) => {
                     self.connection = Some(connection);
                     self.pause = PAUSE_MIN;
@@ -183,11 +183,6 @@ impl ConnectionThread {
 
     /// Checks the idle connection. A broken one is dropped, and opened again when needed.
     fn check(&mut self) {
-        let Some(connection) = &self.connection else { return };
-        connection.session.set_timeout(CHECK_MAX.as_millis() as u32);
-        let check = connection.session.channel_session().and_then(|mut channel| channel.close());
-        if check.is_err() {
-            self.connection = None;
-        }
+        self.connection.take_if(|connection| !connection.is_alive(Deadline::after(CHECK_MAX)));
     }
 }

@@ -143,3 +143,8 @@ pub(super) fn start_error(what: &str, error: &ssh2::Error, deadline: Deadline) -
         other => other,
     }
 }
+
+/// An error on this machine during the request `what`.
+pub(super) fn local_error(what: &str, error: &std::io::Error) -> AttemptError {
+    AttemptError::Failed(SshCause::Failed(format!("on this machine: {what}: {error}")))
+}

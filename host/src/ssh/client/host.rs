@@ -1,12 +1,13 @@
 //! An SSH host: commands, files and streams over persistent connections.
 
 use super::access::Access;
-use super::bridge::{self, EndReason};
+use super::bridge::EndReason;
 use super::command::{self, Output};
 use super::connection::ConnectionHandle;
 use super::error::{AttemptError, SshCause, SshError};
+use super::login_shell;
 use super::transfer::Transfer;
-use crate::shell::quoted;
+use super::transport::Transport;
 use elenchus_core::process::NodeId;
 use std::path::Path;
 use std::sync::Arc;
@@ -67,6 +68,10 @@ impl SshHost {
         &self.access.node
     }
 
+    pub(in crate::ssh) fn access(&self) -> &Access {
+        &self.access
+    }
+
     fn connection(&self, purpose: Purpose) -> &ConnectionHandle {
         match purpose {
             Purpose::Work => &self.work,
@@ -123,7 +128,7 @@ impl SshHost {
         let (line, name) = (command::with_limit(&command, sudo, limit), what.clone());
         self.connection(purpose)
             .run(&what, limit, move |connection, deadline| {
-                command::run(connection, &line, &input, &name, deadline)
+                command::run(connection, &line, &mut input.as_bytes(), &name, deadline)
             })
             .await
     }
@@ -139,7 +144,10 @@ impl SshHost {
     pub async fn write(&self, to: &Path, bytes: Vec<u8>, mode: u32, limit: Duration) -> Result<(), SshError> {
         let to = to.to_owned();
         let what = format!("write {}", to.display());
-        self.transfer(&what, limit, move |transfer| transfer.replace(&mut &bytes[..], &to, mode)).await
+        self.transfer(&what, limit, move |transfer| {
+            transfer.replace(&mut &bytes[..], bytes.len() as u64, &to, mode)
+        })
+        .await
     }
 
     /// Fetches a file or a directory.
@@ -149,9 +157,13 @@ impl SshHost {
         self.transfer(&what, limit, move |transfer| transfer.fetch(&from, &to)).await
     }
 
-    /// Checks that the host supports SFTP.
-    pub async fn check_sftp(&self, limit: Duration) -> Result<(), SshError> {
-        self.transfer("SFTP", limit, |_| Ok(())).await
+    /// What has logged in, for messages.
+    pub async fn transport(&self, limit: Duration) -> Result<&'static str, SshError> {
+        let name = |transport: &Transport, _| match transport {
+            Transport::Library(_) => Ok("the built-in client"),
+            Transport::Program(_) => Ok("the ssh program"),
+        };
+        self.work.run("log in", limit, name).await
     }
 
     async fn transfer(
@@ -161,29 +173,28 @@ impl SshHost {
         act: impl Fn(Transfer<'_>) -> Result<(), AttemptError> + Send + 'static,
     ) -> Result<(), SshError> {
         log::debug!("{}: {what}", self.node());
-        self.work
-            .run(what, limit, move |connection, deadline| act(Transfer::open(connection, deadline)?))
-            .await
+        self.work.run(what, limit, move |transport, deadline| act(Transfer { transport, deadline })).await
     }
 
     /// Starts a command on a new connection (as root if the host was created with `sudo`) and returns a
-    /// stream to its standard input and output. The command's `$1` begins with the client address that the
-    /// host sees.
+    /// stream to its standard input and output. The command's `$1` is `$SSH_CONNECTION`.
     pub async fn stream(&self, command: &str, limit: Duration) -> Result<Stream, SshError> {
         let what = abbreviated(command);
-        let sudo = if self.sudo { "sudo -n " } else { "" };
-        let line = format!("exec {sudo}sh -c {} sh \"$SSH_CONNECTION\"", quoted(command));
+        let line = login_shell::line(command, self.sudo);
         let (name, asked) = (format!("{} stream", self.access.node), what.clone());
         let own = ConnectionHandle::new(self.access.clone(), &name).map_err(|e| self.failed(&e))?;
         let (socket, ended) = own
-            .run_with_own(&what, limit, move |connection, deadline| {
-                let channel = command::start(&connection, &line, &asked, deadline)?;
-                bridge::start(connection, channel, &name)
-                    .map_err(|e| AttemptError::Failed(SshCause::Failed(format!("{asked}: {e}"))))
-            })
+            .run_with_own(&what, limit, move |transport, deadline| transport.stream(&line, &asked, deadline))
             .await?;
         let socket = socket.set_nonblocking(true).and_then(|()| UnixStream::from_std(socket));
-        Ok(Stream { socket: socket.map_err(|e| self.failed(&e))?, ended })
+        let mut socket = socket.map_err(|e| self.failed(&e))?;
+        match tokio::time::timeout(limit, login_shell::skip_to_marker(&mut socket)).await {
+            Ok(Ok(())) => Ok(Stream { socket, ended }),
+            Ok(Err(error)) => {
+                Err(self.error(SshCause::Lost { what, why: ended.why().unwrap_or(error.to_string()) }))
+            }
+            Err(_) => Err(self.error(SshCause::Deadline { what, limit })),
+        }
     }
 
     /// Asks the host for its kernel, architecture, user number and name.
@@ -238,7 +249,10 @@ pub enum PlatformError {
     #[error("the host runs {0}, but Elenchus needs Linux")]
     System(String),
     /// The host has another CPU architecture.
-    #[error("the host is {host}, but this binary is {local}: Elenchus cannot run there")]
+    #[error(
+        "the host is {host}, but this binary is {local}, and it copies itself to the hosts: install Elenchus \
+         on a machine that is {host}, such as the bastion or one of the hosts, and run it there"
+    )]
     Architecture {
         /// The architecture of the host.
         host: String,

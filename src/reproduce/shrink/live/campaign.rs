@@ -22,7 +22,7 @@ const REPLACED: &str = "name again build seed server time-limit leave-running ne
 
 /// The settings that a candidate replaces, and those that have already had their effect on the plan's `cluster`.
 const REMOVED: &str = "seed test-count time-limit leave-running nemesis nemesis-interval schedule scenario \
-    scenarios about session-isolation username ssh-private-key strict-host-key-checking";
+    scenarios about session-isolation sudo username ssh-private-key strict-host-key-checking";
 const SETTINGS_BYTES_MAX: u64 = 64 << 20;
 
 /// The campaign of a trial, without its faults and its time limit.

@@ -63,7 +63,7 @@ impl ClientSpec {
         };
         let Some((key, text)) = templates.iter().find(|(_, text)| is_mixed(text)) else { return Ok(()) };
         let what = format!(
-            "with the `connections` fault and on Kubernetes, {{ip}} and {{port.NAME}} refer to a proxy, but `{text}` uses \
+            "with the `connections` fault and through a relay, {{ip}} and {{port.NAME}} refer to a proxy, but `{text}` uses \
              only one of them: take both host and port from these placeholders"
         );
         Err(InvalidDescription::in_client(key, &what))

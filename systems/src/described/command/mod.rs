@@ -60,7 +60,8 @@ impl UserCommand {
                 _ => error.to_string(),
             })?;
             if matches!(self, UserCommand::Shell(_)) {
-                let texts = ["node", "role", "ip", "dir", "data", "campaign"].map(|name| (name, name));
+                let texts =
+                    ["node", "role", "ip", "bind", "dir", "data", "campaign"].map(|name| (name, name));
                 script::bind(&values.mark_named(&word, &texts), &values)?;
             }
         }
@@ -126,7 +127,8 @@ impl DescribedSystem {
         env: &BTreeMap<String, Secret>,
     ) -> Result<Invocation, Cause> {
         let me = self.index(instance);
-        let fill = |text: &str, nodes: &[NodeVariables]| self.description.fill(text, me, nodes);
+        let binds = self.description.binds(&self.variables);
+        let fill = |text: &str, nodes: &[NodeVariables]| self.description.fill_bound(text, me, nodes, &binds);
         let mut invocation = command.resolve(&self.variables, extra, fill)?;
         for (name, value) in env {
             let value = match value {

@@ -155,6 +155,9 @@ pub struct ClusterDescription {
     /// The SSH settings.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ssh: Option<Ssh>,
+    /// The IP address that a node on an SSH host listens on, by node: `{bind}`. By default it is found on the host.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub bind: BTreeMap<String, std::net::IpAddr>,
     /// The directory of the campaign file, which is not a key of the file.
     #[serde(default)]
     pub campaign: String,

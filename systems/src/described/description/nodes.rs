@@ -5,6 +5,7 @@ use crate::described::template::{NodeVariables, Scope, Template, TemplateError};
 use elenchus_core::process::NodeId;
 use elenchus_core::sorting::CollectMap;
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 
 impl ClusterDescription {
     /// Host and port of a node of an external cluster.
@@ -77,9 +78,24 @@ impl ClusterDescription {
     /// A checked text of this description, with the values of one of these nodes. With roles they are
     /// instances, and have names such as `n1/pd`.
     pub fn fill(&self, text: &str, me: usize, nodes: &[NodeVariables]) -> String {
+        self.fill_bound(text, me, nodes, &self.binds(nodes))
+    }
+
+    /// The `{bind}` of each of these nodes, unless that is its `{ip}`.
+    pub(crate) fn binds(&self, nodes: &[NodeVariables]) -> Vec<Option<IpAddr>> {
+        nodes.iter().map(|node| self.bind.get(node.machine()).copied()).collect()
+    }
+
+    pub(crate) fn fill_bound(
+        &self,
+        text: &str,
+        me: usize,
+        nodes: &[NodeVariables],
+        binds: &[Option<IpAddr>],
+    ) -> String {
         let instance = NodeId::new(&nodes[me].node);
         let template = self.role_template(self.role_of(&instance), text);
-        template.map_or_else(|_| text.to_owned(), |template| template.fill(me, nodes))
+        template.map_or_else(|_| text.to_owned(), |template| template.fill_bound(me, nodes, binds))
     }
 
     /// Apart from validation, this is all that this crate needs to know about where nodes run: a

@@ -1,6 +1,6 @@
-//! Connects clients outside of the cluster to its pods, through their sidecars.
+//! Connects clients to pods and SSH hosts that this machine has no route to.
 //!
-//! `kubectl port-forward` accepts a connection before it knows whether the server does, which would turn every
+//! `kubectl port-forward` and `ssh -L` accept a connection before they know whether the server does, which would turn every
 //! definite failure into an indeterminate one.
 
 use crate::sidecar::tunnel::Tunnel;
@@ -11,15 +11,15 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::net::{TcpListener, TcpStream};
 
-/// The ways into the pods of a trial.
+/// The ways to the nodes of a trial.
 #[derive(Clone, Default)]
 pub struct Relay(Arc<Mutex<BTreeMap<NodeId, Entrance>>>);
 
 #[derive(Clone)]
 struct Entrance {
-    /// The pod's DNS name, which its replacements have too.
+    /// The node's `{ip}`. For a pod it is the DNS name, which its replacements have too.
     host: String,
-    /// The tunnel and the pod's current address, while the sidecar is connected.
+    /// The tunnel and the address that the node listens on, while the tunnel is open.
     open: Option<(Tunnel, IpAddr)>,
 }
 
@@ -28,15 +28,15 @@ impl Relay {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(super) fn open(&self, node: NodeId, host: String, tunnel: Tunnel, address: IpAddr) {
+    pub(crate) fn open(&self, node: NodeId, host: String, tunnel: Tunnel, address: IpAddr) {
         self.entrances().insert(node, Entrance { host, open: Some((tunnel, address)) });
     }
 
-    pub(super) fn close(&self, node: &NodeId) {
+    pub(crate) fn close(&self, node: &NodeId) {
         self.entrances().entry(node.clone()).and_modify(|entrance| entrance.open = None);
     }
 
-    pub(super) fn tunnel(&self, node: &NodeId) -> Option<Tunnel> {
+    pub(crate) fn tunnel(&self, node: &NodeId) -> Option<Tunnel> {
         Some(self.entrances().get(node)?.open.clone()?.0)
     }
 
@@ -45,13 +45,13 @@ impl Relay {
         Some(self.entrances().get(node)?.host.clone())
     }
 
-    /// Connects to `host:port`. A pod is reached from within, where no fault interferes, and any other host from the
-    /// pod of `node`. After an error, nothing was sent.
+    /// Connects to `host:port`. A node is reached from within, where no fault interferes, and any other host from
+    /// `node`. After an error, nothing was sent.
     pub async fn connect(&self, node: &NodeId, address: &str) -> io::Result<TcpStream> {
         let (tunnel, address) = self.route(node, address).ok_or_else(|| {
             io::Error::new(
                 io::ErrorKind::ConnectionRefused,
-                "the pod is down, or its sidecar is not connected",
+                "the node is down, or its relay is not connected",
             )
         })?;
         let channel = tunnel.open(&address).await?;
@@ -71,7 +71,10 @@ impl Relay {
         let entrances = self.entrances();
         let own = entrances.get(node)?;
         let named = address.rsplit_once(':').and_then(|(host, port)| {
-            let entrance = [own].into_iter().chain(entrances.values()).find(|it| it.host == host)?;
+            let entrance = [own]
+                .into_iter()
+                .chain(entrances.values())
+                .find(|it| it.host == host.trim_matches(['[', ']']))?;
             Some((entrance, port.parse().ok()?))
         });
         match named {

@@ -1,0 +1,74 @@
+//! Keeps a tunnel for the clients open to each host.
+
+use super::Route;
+use crate::agent::relay::LEASE;
+use crate::shell::quoted;
+use crate::sidecar::relay::Relay;
+use crate::sidecar::tunnel::Tunnel;
+use crate::ssh::ANSWER_MAX;
+use crate::ssh::client::{SshError, SshHost};
+use futures_util::future::try_join_all;
+use std::io;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+use tokio::task::JoinSet;
+
+const RECONNECT_PAUSE: Duration = Duration::from_millis(200);
+
+/// The relay to all hosts. Dropping it ends their processes for it.
+#[derive(Default)]
+pub(in crate::ssh) struct HostRelay {
+    pub relay: Relay,
+    /// Describes the first tunnel that broke.
+    pub outage: Arc<OnceLock<String>>,
+    tunnels: JoinSet<()>,
+}
+
+/// What it takes to open the tunnel to one host.
+struct Way {
+    relay: Relay,
+    host: SshHost,
+    route: Route,
+    command: String,
+}
+
+impl HostRelay {
+    pub async fn open(hosts: &[SshHost], routes: &[Route], helper: &str) -> Result<HostRelay, SshError> {
+        let mut opened = HostRelay::default();
+        let ways = Vec::from_iter(hosts.iter().zip(routes).map(|(host, route)| Way {
+            relay: opened.relay.clone(),
+            host: host.clone(),
+            route: route.clone(),
+            command: format!("exec {} agent relay", quoted(helper)),
+        }));
+        for (tunnel, way) in try_join_all(ways.iter().map(Way::open)).await?.into_iter().zip(ways) {
+            let outage = opened.outage.clone();
+            opened.tunnels.spawn(async move {
+                let why = tunnel.await;
+                outage.get_or_init(|| format!("the clients' relay to {} broke ({why})", way.route.node));
+                way.keep_open().await;
+            });
+        }
+        Ok(opened)
+    }
+}
+
+impl Way {
+    /// Returns the future that carries the tunnel until it breaks.
+    async fn open(&self) -> Result<impl Future<Output = io::Error> + use<>, SshError> {
+        let stream = self.host.stream(&self.command, ANSWER_MAX).await?;
+        let (tunnel, carry) = Tunnel::new(stream.socket, LEASE, |_, _| {});
+        self.relay.open(self.route.node.clone(), self.route.address.clone(), tunnel, self.route.bind);
+        Ok(carry)
+    }
+
+    async fn keep_open(&self) {
+        loop {
+            self.relay.close(&self.route.node);
+            tokio::time::sleep(RECONNECT_PAUSE).await;
+            if let Ok(tunnel) = self.open().await {
+                tunnel.await;
+            }
+        }
+    }
+}

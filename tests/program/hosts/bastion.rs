@@ -1,0 +1,119 @@
+//! Trials through the relay: they find violations, invent none, and leave nothing behind.
+
+use super::setups::Lab;
+use super::testbed::{Testbed, eventually};
+use crate::common::{events, proofs, text};
+use std::process::{Child, Stdio};
+use std::time::{Duration, Instant};
+
+super::on_hosts! {
+    #[ignore = "slow: the gate runs it"]
+    gate_only_serializable_reads_are_invalid => stale_reads;
+    #[ignore = "slow: the full suite runs it"]
+    full_only_no_fault_cuts_the_way_through_a_node => through_a_node;
+    #[ignore = "slow: the full suite runs it"]
+    full_only_a_killed_controller_leaves_nothing => killed_controller;
+    #[ignore = "slow: the full suite runs it"]
+    full_only_a_lost_bastion_leaves_nothing_and_blames_nobody => lost_bastion;
+    #[ignore = "slow: the full suite runs it"]
+    full_only_requests_in_a_broken_relay_are_indeterminate => broken_relay;
+    #[ignore = "slow: the full suite runs it"]
+    full_only_postgresql_runs_as_its_own_user_on_a_hardened_host => postgres;
+}
+
+const BASTION: usize = 5;
+const LONG_FAULTS: &str = "time-limit = '150s'\nschedule = [{ at = '1s', for = '140s', fault.partition.cut = 'n1|n2,n3' }, \
+                           { at = '1s', for = '140s', fault.pause.nodes = 'n1' }]";
+
+fn write_campaign(testbed: &Testbed, keys: &str) {
+    std::fs::write(
+        testbed.folder.join("db.toml"),
+        format!("system = 'etcd'\nrate = 50\nnemesis = 'none'\n{keys}"),
+    )
+    .unwrap();
+}
+
+/// Starts the campaign, and waits until its history has this text.
+fn begin(lab: &Lab<'_>, awaited: &str) -> Child {
+    let child = lab.elenchus("test db.toml --require-recovery").stdout(Stdio::piped()).spawn().unwrap();
+    eventually("the trial has a directory", || lab.trial().exists());
+    eventually(awaited, || lab.history().contains(awaited));
+    child
+}
+
+fn expect_nothing_after_the_lease(lab: &Lab<'_>) {
+    assert!(lab.leftovers().iter().any(|it| it.starts_with("table")));
+    let deadline = Instant::now() + Duration::from_secs(80);
+    while !lab.leftovers().is_empty() {
+        assert!(Instant::now() < deadline, "{:?}", lab.leftovers());
+        std::thread::sleep(Duration::from_secs(1));
+    }
+}
+
+fn stale_reads(testbed: &Testbed) {
+    let Some(lab) = Lab::new(testbed, "bastion") else { return };
+    let said = lab.run("test --system etcd --variant serializable-reads --fail-fast", 1);
+    assert!(said.contains("stale read"), "{said}");
+}
+
+/// The first two faults outlast the relay's lease.
+fn through_a_node(testbed: &Testbed) {
+    let Some(lab) = Lab::new(testbed, "jump-is-a-node") else { return };
+    write_campaign(
+        testbed,
+        "time-limit = '34s'\nschedule = [
+            { at = '1s', for = '12s', fault.partition.cut = 'n1|n2,n3' },
+            { at = '14s', for = '12s', fault.packets = { nodes = 'n1', mode.loss = '100%' } },
+            { at = '28s', for = '2s', fault.partition = { cut = 'n1|n2,n3', mode = 'reset' } },
+        ]",
+    );
+    let said = lab.run("test db.toml", 0);
+    let all = [proofs(&lab.trial(), "partition"), proofs(&lab.trial(), "packets")].concat();
+    assert!(all.iter().filter(|(_, is_hit)| *is_hit).count() >= 3, "{all:?}");
+    assert!(!lab.history().contains("lost-relay"), "{said}");
+}
+
+fn killed_controller(testbed: &Testbed) {
+    let Some(lab) = Lab::new(testbed, "proxy-command") else { return };
+    write_campaign(testbed, LONG_FAULTS);
+    let mut trial = begin(&lab, "links cut");
+    trial.kill().and_then(|()| trial.wait()).unwrap();
+    expect_nothing_after_the_lease(&lab);
+    lab.here("! grep -a 'elenchus[-]ssh' /proc/[0-9]*/cmdline");
+    assert!(super::trials::heal(testbed, &lab.trial()).contains("nothing is left on its 3 hosts"));
+}
+
+fn lost_bastion(testbed: &Testbed) {
+    let Some(lab) = Lab::new(testbed, "bastion") else { return };
+    write_campaign(testbed, LONG_FAULTS);
+    let trial = begin(&lab, "links cut");
+    testbed.set_link(BASTION, false);
+    expect_nothing_after_the_lease(&lab);
+    let output = trial.wait_with_output().unwrap();
+    assert!(matches!(output.status.code(), Some(2 | 255)), "{}", text(&output.stdout));
+}
+
+fn broken_relay(testbed: &Testbed) {
+    let Some(lab) = Lab::new(testbed, "bastion") else { return };
+    write_campaign(testbed, "time-limit = '15s'\ntimeout = '10s'\nconcurrency = 30");
+    let trial = begin(&lab, r#""type":"ok","f":"write""#);
+    // Requests take effect, and their replies are lost with the connection.
+    lab.there("iptables -A OUTPUT -d 10.77.0.5 -j DROP");
+    std::thread::sleep(Duration::from_secs(1));
+    testbed.kill_sshd(BASTION);
+    lab.there("iptables -F OUTPUT");
+    testbed.start_sshd(BASTION);
+    crate::common::expect_code(&trial.wait_with_output().unwrap(), 0);
+    assert!(lab.history().contains("lost-relay"));
+    assert!(events(&lab.trial()).iter().any(|event| event["type"] == "info" && event["process"].is_number()));
+}
+
+fn postgres(testbed: &Testbed) {
+    if crate::systems::binary("postgres").is_none() {
+        return;
+    }
+    let Some(mut lab) = Lab::new(testbed, "names talkative hardened") else { return };
+    lab.hosts.truncate(1);
+    lab.there("iptables -A INPUT -s 10.77.0.254 -p tcp ! --dport 22 -j DROP");
+    lab.run("test --system postgres --time-limit 8s --nemesis none", 0);
+}
