@@ -10,6 +10,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader, BufWriter};
 use tokio::net::TcpStream;
+use tokio::sync::Notify;
 use tokio::sync::Semaphore;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
@@ -57,6 +58,10 @@ struct Shared {
     outgoing: UnboundedSender<Frame>,
     channels: Mutex<BTreeMap<u32, Inbox>>,
     next: AtomicU32,
+    /// Notified of each frame of a connection that arrives.
+    received: Notify,
+    /// Whether nothing was sent since then.
+    is_silent: AtomicBool,
 }
 
 struct Inbox {
@@ -96,8 +101,13 @@ impl Tunnel {
         accept: impl Fn(Channel, String),
     ) -> (Tunnel, impl Future<Output = io::Error>) {
         let (outgoing, frames) = unbounded_channel();
-        let tunnel =
-            Tunnel(Arc::new(Shared { outgoing, channels: Mutex::default(), next: AtomicU32::new(0) }));
+        let tunnel = Tunnel(Arc::new(Shared {
+            outgoing,
+            channels: Mutex::default(),
+            next: AtomicU32::new(0),
+            received: Notify::new(),
+            is_silent: AtomicBool::new(false),
+        }));
         let closing = Closing(tunnel.clone());
         let carry = async move {
             let Closing(own) = &closing;
@@ -125,6 +135,18 @@ impl Tunnel {
         }
     }
 
+    /// Sends something soon after each arrival, until the tunnel ends. A jump host leaves Nagle's algorithm on, so its
+    /// next frame would otherwise wait 40 ms for a delayed ACK.
+    pub async fn acknowledge_promptly(&self) -> io::Result<Never> {
+        loop {
+            self.0.received.notified().await;
+            tokio::time::sleep(Duration::from_millis(1)).await;
+            if self.0.is_silent.load(Ordering::Relaxed) {
+                self.send(Kind::Ping, 0, Vec::new())?;
+            }
+        }
+    }
+
     fn channels(&self) -> MutexGuard<'_, BTreeMap<u32, Inbox>> {
         self.0.channels.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -136,6 +158,7 @@ impl Tunnel {
     }
 
     fn send(&self, kind: Kind, channel: u32, payload: Vec<u8>) -> io::Result<()> {
+        self.0.is_silent.store(false, Ordering::Relaxed);
         self.0.outgoing.send(Frame { kind, channel, payload }).map_err(|_| closed())
     }
 
@@ -156,6 +179,10 @@ impl Tunnel {
         loop {
             let silent = |_| io::Error::other(format!("no message for {lease:?}"));
             let frame = tokio::time::timeout(lease, read_frame(&mut reader)).await.map_err(silent)??;
+            if frame.kind != Kind::Ping {
+                self.0.is_silent.store(true, Ordering::Relaxed);
+                self.0.received.notify_one();
+            }
             match frame.kind {
                 Kind::Ping => {}
                 Kind::Open => {

@@ -58,8 +58,13 @@ impl Way {
     async fn open(&self) -> Result<impl Future<Output = io::Error> + use<>, SshError> {
         let stream = self.host.stream(&self.command, ANSWER_MAX).await?;
         let (tunnel, carry) = Tunnel::new(stream.socket, LEASE, |_, _| {});
-        self.relay.open(self.route.node.clone(), self.route.address.clone(), tunnel, self.route.bind);
-        Ok(carry)
+        self.relay.open(self.route.node.clone(), self.route.address.clone(), tunnel.clone(), self.route.bind);
+        Ok(async move {
+            tokio::select! {
+                why = carry => why,
+                Err(why) = tunnel.acknowledge_promptly() => why,
+            }
+        })
     }
 
     async fn keep_open(&self) {
