@@ -8,6 +8,7 @@ use elenchus_core::fault_log;
 use elenchus_core::history::History;
 use elenchus_core::verdict::{Validity, Verdict};
 use elenchus_nemeses::FaultName;
+use std::cell::LazyCell;
 use std::path::Path;
 
 /// The checkers that expect the nodes to keep working. No shortage excuses a wrong answer.
@@ -33,17 +34,32 @@ pub(super) fn discount(folder: &Path, plan: &TrialSpec, verdicts: &mut [Verdict]
     }
     // The checkers have read the same file, and reported any error.
     let Ok(read) = files::read_history(&folder.join(file::HISTORY)) else { return };
-    let Some(reason) = noted(&read.history).or_else(|| reported(folder, plan, &read.history)) else { return };
+    let shortage = LazyCell::new(|| reported(folder, plan, &read.history));
     for verdict in verdicts.iter_mut().filter(|verdict| is_doubtful(verdict)) {
+        let Some(reason) = noted(&read.history, &verdict.checker).or_else(|| shortage.clone()) else {
+            continue;
+        };
         verdict.validity = Validity::Unknown;
         verdict.why = format!("not proven, because {reason}: {}", verdict.why);
     }
 }
 
+/// A relay can only make nodes seem silent, and a stall is too short for the time that they get to recover.
+fn excuses(mishap: Mishap, checker: &str) -> bool {
+    match mishap {
+        Mishap::Shortage | Mishap::LostHost => true,
+        Mishap::LostRelay => {
+            ["recovery", "progress", "convergence", super::audit::RESTART].contains(&checker)
+        }
+        Mishap::StalledRelay => checker == "progress",
+    }
+}
+
 /// What the controller has noticed itself.
-fn noted(history: &History) -> Option<String> {
+fn noted(history: &History, checker: &str) -> Option<String> {
     let notes = fault_log::notes(history);
-    let note = notes.iter().find(|note| Mishap::of_note(&note.f).is_some())?;
+    let note =
+        notes.iter().find(|note| Mishap::of_note(&note.f).is_some_and(|mishap| excuses(mishap, checker)))?;
     note.field("why").map(str::to_owned)
 }
 

@@ -10,6 +10,8 @@ pub(crate) enum Mishap {
     LostHost,
     /// The clients' relay to a host broke, so they could not reach its node for a while.
     LostRelay,
+    /// That relay held up their requests for a few seconds.
+    StalledRelay,
 }
 
 impl Mishap {
@@ -18,6 +20,7 @@ impl Mishap {
             Mishap::Shortage => "shortage",
             Mishap::LostHost => "lost-host",
             Mishap::LostRelay => "lost-relay",
+            Mishap::StalledRelay => "stalled-relay",
         }
     }
 
@@ -27,6 +30,8 @@ impl Mishap {
 
     /// The mishap that a note of this kind records.
     pub fn of_note(f: &str) -> Option<Mishap> {
-        [Mishap::Shortage, Mishap::LostHost, Mishap::LostRelay].into_iter().find(|mishap| mishap.name() == f)
+        [Mishap::Shortage, Mishap::LostHost, Mishap::LostRelay, Mishap::StalledRelay]
+            .into_iter()
+            .find(|mishap| mishap.name() == f)
     }
 }

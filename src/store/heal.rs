@@ -88,14 +88,15 @@ pub(crate) fn heal_trial(folder: &Path) -> Result<Option<String>, String> {
     };
     let (undone, failed) = undone.map_or((None, None), |ran| (ran.clone().ok(), ran.err()));
     let mut done = Vec::from_iter(undone);
-    if undo::has_host_list(folder) {
+    let has_hosts = undo::has_host_list(folder);
+    if has_hosts {
         let hosts = undo::heal(folder).map_err(|error| error.to_string())?;
         done.extend(killed.is_none().then(|| "no process was left on this machine".into()));
         done.push(format!("nothing is left on its {hosts} hosts"));
     }
     if killed.is_some() || !done.is_empty() || failed.is_some() {
         let had_data = folder.join(file::DATA).exists() && remove(folder, Part::Data).is_ok();
-        done.splice(..0, killed.map(|killed| healed(&killed, had_data)));
+        done.splice(..0, killed.map(|killed| healed(&killed, had_data, has_hosts)));
     }
     if let Some(why) = failed {
         return Err(format!(
@@ -124,8 +125,9 @@ fn run_commands(folder: &Path, journal: &UndoJournal) -> Result<String, String> 
 }
 
 /// Describes what was done.
-fn healed(killed: &[i32], had_data: bool) -> String {
+fn healed(killed: &[i32], had_data: bool, has_hosts: bool) -> String {
     match (killed, had_data) {
+        ([], false) if has_hosts => "healed".into(),
         ([], false) => "healed; nothing had been left behind".into(),
         ([], true) => "healed; removed the nodes' data".into(),
         (killed, _) => format!("healed; killed these processes: {killed:?}"),

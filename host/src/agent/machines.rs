@@ -6,6 +6,7 @@
 use super::protocol::{Answer, Hello, Peer, Request, Step, StepOutput, VERSION};
 use super::rpc::{Connect, Purpose, RpcClient};
 use crate::local::{Exits, Spawn};
+use crate::machines::RelayTrouble;
 use crate::machines::{DataFolder, Machines, NodeAction, NodeEffect};
 use elenchus_core::LocalFuture;
 use elenchus_core::cluster::HeldBack;
@@ -19,7 +20,7 @@ use std::hash::{BuildHasher, RandomState};
 use std::net::IpAddr;
 use std::path::PathBuf;
 use std::rc::Rc;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tokio::sync::mpsc;
 use tokio::task::{JoinHandle, JoinSet};
@@ -90,7 +91,7 @@ pub struct AgentMachines {
     hosts: BTreeMap<NodeId, ConnectedHost>,
     exits: RefCell<Option<Exits>>,
     cuts: RefCell<BTreeMap<FaultId, CutHosts>>,
-    pub(crate) relay_outage: Arc<OnceLock<String>>,
+    pub(crate) relay_trouble: Arc<RelayTrouble>,
 }
 
 /// A host whose agent has answered.
@@ -145,7 +146,7 @@ impl AgentMachines {
             hosts: reached,
             exits: RefCell::new(Some(exits)),
             cuts: RefCell::default(),
-            relay_outage: Arc::default(),
+            relay_trouble: Arc::default(),
         })
     }
 
@@ -427,8 +428,8 @@ impl Machines for AgentMachines {
         Some(format!("the agent on {node} was unreachable for {lease:?}, after which it kills its nodes"))
     }
 
-    fn relay_outage(&self) -> Option<String> {
-        self.relay_outage.get().cloned()
+    fn relay_trouble(&self) -> Option<&RelayTrouble> {
+        Some(&self.relay_trouble)
     }
 
     fn exits(&self) -> Option<Exits> {

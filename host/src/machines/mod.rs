@@ -20,6 +20,7 @@ use elenchus_core::outcome::Cause;
 use elenchus_core::process::NodeId;
 use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
+use std::sync::OnceLock;
 
 /// Starts nodes and injects faults. Every method is idempotent and returns once it has taken effect, or an error
 /// that says why it is impossible.
@@ -63,8 +64,8 @@ pub trait Machines {
         None
     }
 
-    /// Describes the first time that the relay between the clients and a node broke.
-    fn relay_outage(&self) -> Option<String> {
+    /// What has gone wrong with the relay between the clients and the nodes.
+    fn relay_trouble(&self) -> Option<&RelayTrouble> {
         None
     }
 
@@ -249,6 +250,15 @@ impl NodeEffect {
     fn unexpected(&self) -> Cause {
         format!("the effect {self:?} does not match the action").into()
     }
+}
+
+/// Describes the first trouble of each kind with the clients' relay.
+#[derive(Debug, Default)]
+pub struct RelayTrouble {
+    /// It broke.
+    pub outage: OnceLock<String>,
+    /// It held up requests for a moment.
+    pub stall: OnceLock<String>,
 }
 
 #[cfg(test)]

@@ -116,7 +116,7 @@ impl SshTestbed {
         }
         let mut machines = AgentMachines::open(agents).await?;
         if let Some(relay) = &self.network().relay {
-            machines.relay_outage = relay.outage.clone();
+            machines.relay_trouble = relay.trouble.clone();
         }
         Ok(machines)
     }

@@ -14,7 +14,7 @@ use elenchus_host::ssh::client::{Output, Purpose, SshCause, SshError, SshHost};
 use elenchus_host::ssh::{ANSWER_MAX, Helper, choose_directory, examine_unit};
 use elenchus_nemeses::FaultKind;
 use elenchus_systems::described::description::ClusterDescription;
-use futures_util::future::join_all;
+use futures_util::future::{join_all, try_join_all};
 use serde::Deserialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -146,9 +146,12 @@ impl HostChecks {
         self.disk_space(found).await?;
         self.helper(found).await?;
         clock(found).await?;
+        // The rest runs through `sudo`.
+        if self.sudo && !is_root {
+            return Err(Stop);
+        }
         self.programs(found).await?;
-        // Without root the helper cannot check what it would support with it.
-        if is_root || !self.sudo { self.faults(found).await } else { Err(Stop) }
+        self.faults(found).await
     }
 
     /// Whether commands run as root, by login or by `sudo`.
@@ -163,7 +166,7 @@ impl HostChecks {
                 found.missing(
                     "root",
                     why,
-                    "add a NOPASSWD rule to sudoers, or log in as root without `sudo`",
+                    "add a NOPASSWD rule without `requiretty` to sudoers, or log in as root without `sudo`",
                 );
             }
             (false, false) => found.no(
@@ -304,19 +307,30 @@ fn or_stop<T>(found: &mut HostFindings<'_>, output: Result<T, SshError>) -> Resu
 async fn connection(found: &mut HostFindings<'_>) -> Result<(), Stop> {
     let Err(error) = found.host.connect(LOGIN_MAX).await else {
         let place = found.host.destination();
-        let transport = or_stop(found, found.host.transport(LOGIN_MAX).await)?;
+        let uses_program = or_stop(found, found.host.uses_program(LOGIN_MAX).await)?;
+        let transport = if uses_program { "the ssh program" } else { "the built-in client" };
         found.yes("reached", format!("{place}, by {transport}, with a trusted host key"));
-        return Ok(());
+        return if uses_program { sessions(found).await } else { Ok(()) };
     };
     let why = format!("{}: {}", error.destination, error.cause);
     let (what, remedy) = match error.cause {
-        SshCause::NotTrusted(_) => {
-            ("host key", "log in once with ssh and verify the key, or set known-hosts = \"accept-new\"")
-        }
+        SshCause::NotTrusted(_) => ("host key", "log in once with ssh, and verify the key"),
         SshCause::LoginFailed(_) => ("login", "check the user, key or password in [cluster.ssh]"),
         _ => ("reached", "check its address and port, its SSH server and firewalls"),
     };
     Err(found.stop(what, why, remedy))
+}
+
+/// Opens as many sessions at once as a trial does.
+async fn sessions(found: &mut HostFindings<'_>) -> Result<(), Stop> {
+    const SESSIONS: usize = 5;
+    // A refusal by `sudo` has its own check.
+    if !found.run_as_root("true").await?.is_success() {
+        return Ok(());
+    }
+    let streams = try_join_all((0..SESSIONS).map(|_| found.host.stream("exec cat", ANSWER_MAX))).await;
+    let remedy = format!("set `MaxSessions` to at least {SESSIONS} in its sshd_config");
+    streams.map(drop).map_err(|error| found.stop("sessions", error.cause, &remedy))
 }
 
 async fn system(found: &mut HostFindings<'_>) -> Result<(), Stop> {

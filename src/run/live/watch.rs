@@ -33,14 +33,19 @@ pub async fn leadership(cluster: Rc<LiveCluster>, instance: NodeId) {
     }
 }
 
-/// Reports the first relay and the first host that are lost.
+/// Reports trouble with the relay, and the first host that is lost.
 pub async fn hosts(cluster: Rc<LiveCluster>, record: RecordNote) {
-    let mut has_lost_relay = false;
+    let relay = cluster.machines.relay_trouble().into_iter();
+    let mut unreported = Vec::from_iter(
+        relay.flat_map(|it| [(Mishap::StalledRelay, &it.stall), (Mishap::LostRelay, &it.outage)]),
+    );
     loop {
-        if let Some(why) = cluster.machines.relay_outage().filter(|_| !has_lost_relay) {
-            has_lost_relay = true;
-            record(Mishap::LostRelay.note(why));
-        }
+        unreported.retain(|(mishap, why)| {
+            let Some(why) = why.get() else { return true };
+            message!("warning: {why}");
+            record(mishap.note(why.clone()));
+            false
+        });
         match cluster.machines.lost() {
             Some(why) => return record(Mishap::LostHost.note(why)),
             None => tokio::time::sleep(INTERVAL).await,

@@ -57,7 +57,7 @@ impl Lookup {
 }
 
 impl Site {
-    /// Logs in to the hosts of a trial; `None` if that fails for any.
+    /// Logs in to the hosts of a trial; `None` if that or `sudo` fails for any.
     pub fn hosts(plan: &TrialSpec) -> Option<Site> {
         let description = plan.cluster.as_ref()?;
         let sudo = description.ssh.as_ref().is_some_and(|ssh| ssh.sudo);
@@ -65,8 +65,10 @@ impl Site {
         let hosts: Vec<SshHost> =
             hosts.map(|access| SshHost::new(access, sudo).ok()).collect::<Option<_>>()?;
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().ok()?;
-        let logins = runtime.block_on(join_all(hosts.iter().map(|host| host.connect(ANSWER_MAX))));
-        logins.iter().all(Result::is_ok).then(|| Site::Hosts(Box::new(runtime), hosts))
+        let logins = runtime
+            .block_on(join_all(hosts.iter().map(|host| host.run_as_root(Purpose::Work, "true", ANSWER_MAX))));
+        let all_work = logins.into_iter().all(|login| login.is_ok_and(|output| output.is_success()));
+        all_work.then(|| Site::Hosts(Box::new(runtime), hosts))
     }
 
     /// Runs a command on each machine, and returns its name and the output. `None` is this machine.

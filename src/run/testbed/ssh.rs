@@ -18,7 +18,8 @@ use crate::run::startup::SystemConnector;
 use crate::run::{Failed, host_network, private_tmp};
 use elenchus_core::client::Connector;
 use elenchus_core::process::NodeId;
-use elenchus_core::system::System;
+use elenchus_core::quantity::Span;
+use elenchus_core::system::{LEADER_TIMEOUT, System};
 use elenchus_host::agent::AgentMachines;
 use elenchus_host::local::journal::Journal;
 use elenchus_host::signals::Listening;
@@ -35,6 +36,9 @@ use tokio::runtime::Runtime;
 /// Printed when a second Ctrl-C ends the process, and when hosts cannot be reached in the end.
 const UNDONE_LATER: &str =
     "the hosts undo their faults within a minute; run `elenchus heal` to clean up the rest";
+
+/// The most round trips of a leader probe: with TLS, or as a command over SSH.
+const PROBE_ROUND_TRIPS: u32 = 5;
 
 #[derive(Default)]
 pub(super) struct Ssh {
@@ -210,7 +214,7 @@ async fn reach(
     Ok(SshTestbed::reach(hosts, &ssh, folder).await?)
 }
 
-/// Gives the trial the directory, the addresses and the relay that were found.
+/// Gives the trial the directory, the addresses, the latency and the relay that were found.
 fn fit_to_hosts(
     trial: &mut Trial<'_>,
     description: &mut ClusterDescription,
@@ -227,6 +231,11 @@ fn fit_to_hosts(
     }
     for route in &network.routes {
         description.bind.entry(route.node.to_string()).or_insert(route.bind);
+    }
+    let of_roles = description.role.values_mut().map(|role| &mut role.leader);
+    for leader in of_roles.chain([&mut description.leader]).flatten() {
+        let own = leader.timeout.map_or(LEADER_TIMEOUT, |span| span.0);
+        leader.timeout = Some(Span(own + PROBE_ROUND_TRIPS * network.round_trip));
     }
     if let Some(cluster) = &mut trial.plan.cluster {
         cluster.ssh.get_or_insert_default().folder = Some(hosts.directory().into());

@@ -18,6 +18,8 @@ super::on_hosts! {
     #[ignore = "slow: the full suite runs it"]
     full_only_requests_in_a_broken_relay_are_indeterminate => broken_relay;
     #[ignore = "slow: the full suite runs it"]
+    full_only_the_relay_excuses_silence_but_no_crash => excuses;
+    #[ignore = "slow: the full suite runs it"]
     full_only_postgresql_runs_as_its_own_user_on_a_hardened_host => postgres;
 }
 
@@ -52,8 +54,12 @@ fn expect_nothing_after_the_lease(lab: &Lab<'_>) {
 
 fn stale_reads(testbed: &Testbed) {
     let Some(lab) = Lab::new(testbed, "bastion") else { return };
+    let logins =
+        || std::fs::read_to_string(testbed.folder.join("sshd5.log")).unwrap().matches("Accepted").count();
+    let before = logins();
     let said = lab.run("test --system etcd --variant serializable-reads --fail-fast", 1);
     assert!(said.contains("stale read"), "{said}");
+    assert_eq!(logins() - before, 1, "a bastion may limit new connections");
 }
 
 /// The first two faults outlast the relay's lease.
@@ -106,6 +112,28 @@ fn broken_relay(testbed: &Testbed) {
     crate::common::expect_code(&trial.wait_with_output().unwrap(), 0);
     assert!(lab.history().contains("lost-relay"));
     assert!(events(&lab.trial()).iter().any(|event| event["type"] == "info" && event["process"].is_number()));
+}
+
+fn excuses(testbed: &Testbed) {
+    let Some(lab) = Lab::new(testbed, "bastion") else { return };
+    let outcome = |keys: &str, disturb: &dyn Fn()| {
+        write_campaign(testbed, &format!("time-limit = '15s'\n{keys}"));
+        let trial = begin(&lab, r#""type":"ok","f":"write""#);
+        disturb();
+        let output = trial.wait_with_output().unwrap();
+        std::fs::remove_file(lab.trial()).unwrap();
+        (output.status.code(), text(&output.stdout))
+    };
+    let (code, said) = outcome("require-progress = true\nprogress-within = '3s'\ntimeout = '1s'", &|| {
+        testbed.shell(BASTION, "iptables -A INPUT -j DROP; sleep 6; iptables -F INPUT");
+    });
+    assert!(code == Some(2) && said.contains("stalled"), "{said}");
+    let (code, said) = outcome("on-crash = 'fail'", &|| {
+        testbed.kill_sshd(BASTION);
+        testbed.start_sshd(BASTION);
+        testbed.shell(2, "kill -SEGV $(pidof etcd)");
+    });
+    assert!(code == Some(1) && said.contains("SIGSEGV"), "{said}");
 }
 
 fn postgres(testbed: &Testbed) {

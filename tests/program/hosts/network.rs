@@ -6,6 +6,7 @@ use super::testbed::Testbed;
 super::on_hosts! {
     the_ssh_program_verifies_host_keys_too => host_keys;
     doctor_names_a_port_that_peers_cannot_reach => blocked_port;
+    doctor_needs_as_many_sessions_as_a_trial => sessions;
     #[ignore = "slow: the full suite runs it"]
     full_only_the_login_the_address_and_the_bind_address_can_all_be_set => overrides;
     #[ignore = "slow: the full suite runs it"]
@@ -61,4 +62,9 @@ fn architecture(testbed: &Testbed) {
     for (command, code) in [("doctor", 1), ("test", 255)] {
         assert!(lab.run(&format!("{command} --system etcd"), code).contains("on a machine that is riscv64"));
     }
+}
+
+fn sessions(testbed: &Testbed) {
+    let Some(lab) = Lab::new(testbed, "two-sessions open-master") else { return };
+    assert!(lab.run("doctor --system etcd", 1).contains("`MaxSessions`"));
 }

@@ -26,6 +26,7 @@ rows! {
     full_only_aliases => "aliases";
     full_only_names => "names used-by-root";
     full_only_ipv6 => "ipv6";
+    full_only_a_distant_bastion => "bastion distant";
     full_only_a_node_as_the_jump_host => "jump-is-a-node";
     full_only_a_proxy_command => "proxy-command used-by-root";
     full_only_the_eighth_key_of_an_agent => "eighth-key";

@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 /// The largest number of jump hosts before a host.
 const JUMPS_MAX: usize = 8;
 /// The signs in names, besides the backslash after a user's domain. A `ProxyCommand` hands names to a shell.
-const NAME_SIGNS: &str = "-_.:%+@";
+const NAME_SIGNS: &str = "-_.:/%+@";
 
 /// The SSH settings that all hosts share. They take precedence over OpenSSH's configuration.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -38,7 +38,7 @@ impl EndReason {
 
     /// Records the reason, with the command's standard error.
     pub(super) fn set(&self, why: &str, stderr: &[u8]) {
-        let stderr = String::from_utf8_lossy(stderr);
+        let stderr = String::from_utf8_lossy(stderr).replace('\r', "");
         let why = match stderr.rsplit(MARKER).next().unwrap_or_default().trim() {
             "" => why.to_owned(),
             stderr => format!("{why}: {stderr}"),

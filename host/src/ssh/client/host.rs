@@ -157,13 +157,9 @@ impl SshHost {
         self.transfer(&what, limit, move |transfer| transfer.fetch(&from, &to)).await
     }
 
-    /// What has logged in, for messages.
-    pub async fn transport(&self, limit: Duration) -> Result<&'static str, SshError> {
-        let name = |transport: &Transport, _| match transport {
-            Transport::Library(_) => Ok("the built-in client"),
-            Transport::Program(_) => Ok("the ssh program"),
-        };
-        self.work.run("log in", limit, name).await
+    /// Whether the `ssh` program has logged in, so that all commands and streams share one connection.
+    pub async fn uses_program(&self, limit: Duration) -> Result<bool, SshError> {
+        self.work.run("log in", limit, |transport, _| Ok(matches!(transport, Transport::Program(_)))).await
     }
 
     async fn transfer(

@@ -9,6 +9,7 @@ use super::bridge;
 use super::config::Trust;
 use super::error::{Deadline, SshCause, is_fatal};
 use super::known_hosts::{self, KeyStatus, KnownHosts};
+use super::openssh::Master;
 use nix::sys::socket::{Shutdown, setsockopt, shutdown, sockopt};
 use ssh2::{MethodType, Session};
 use std::fs;
@@ -108,9 +109,17 @@ fn enable_keep_alive(socket: &TcpStream) -> std::io::Result<()> {
     Ok(())
 }
 
-/// Connects to the host through its jump host.
+/// Connects to the host through its jump host, if possible over the one login of the `ssh` program there.
 fn tunnel(access: &Access, jump: &Access, deadline: Deadline) -> Result<UnixStream, SshCause> {
     let through = |why: String| format!("through {}@{}:{}: {why}", jump.user, jump.host, jump.port);
+    match jump.openssh.as_ref().map(|_| Master::shared(jump, deadline)) {
+        Some(Ok(master)) => {
+            return master.tunnel(access).map_err(|e| SshCause::Unreachable(through(e.to_string())));
+        }
+        Some(Err(SshCause::Unreachable(why))) => return Err(SshCause::Unreachable(through(why))),
+        // libssh2 also takes a key file that others may read.
+        _ => {}
+    }
     let outer = open(jump, deadline).map_err(|cause| match cause {
         SshCause::NotTrusted(why) => SshCause::NotTrusted(through(why)),
         SshCause::LoginFailed(why) => SshCause::LoginFailed(through(why)),

@@ -45,6 +45,8 @@ impl Transport {
         log::debug!("{}: {cause}; trying the ssh program", access.node);
         by_program().map_err(|second| match (cause, second) {
             (SshCause::LoginFailed(why), second) => SshCause::LoginFailed(format!("{why}. {second}")),
+            // libssh2 sees only that the tunnel has closed.
+            (SshCause::Unreachable(_), second) if access.jump.is_some() => second,
             (cause, _) => cause,
         })
     }

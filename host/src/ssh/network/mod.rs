@@ -20,6 +20,7 @@ use relay::HostRelay;
 use stand_in::StandIn;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, ToSocketAddrs};
+use std::time::Duration;
 use tokio::net::TcpStream;
 
 /// What a campaign says about the network of a node.
@@ -72,6 +73,8 @@ pub struct Network {
     pub routes: Vec<Route>,
     /// Why clients cannot connect directly, if so.
     pub obstacle: Option<String>,
+    /// The longest round trip from this machine to a host.
+    pub round_trip: Duration,
     pub(super) relay: Option<HostRelay>,
 }
 
@@ -98,7 +101,9 @@ impl Network {
             }
         }
         let obstacle = direct.into_iter().find_map(Result::err);
-        let mut network = Network { routes, obstacle, relay: None };
+        let round_trip =
+            try_join_all(nodes.iter().map(StandIn::round_trip)).await?.into_iter().max().unwrap_or_default();
+        let mut network = Network { routes, round_trip, obstacle, relay: None };
         if network.obstacle.is_some() && can_be_relayed {
             let HostRelay { relay, .. } =
                 network.relay.insert(HostRelay::open(hosts, &network.routes, helper).await?);

@@ -8,6 +8,7 @@ use crate::ssh::client::{SshCause, SshError, SshHost};
 use std::hash::{BuildHasher, RandomState};
 use std::io;
 use std::net::{IpAddr, SocketAddr};
+use std::time::{Duration, Instant};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::UnixStream;
 use tokio::sync::Mutex;
@@ -74,6 +75,12 @@ impl<'a> StandIn<'a> {
             receive(stream).await
         };
         in_time(self.host, called).await
+    }
+
+    /// The time that a message takes to the host and back.
+    pub async fn round_trip(&self) -> Result<Duration, SshError> {
+        let began = Instant::now();
+        self.call(&[]).await.map(|_| began.elapsed())
     }
 
     /// Returns once the ports are free.

@@ -1,6 +1,7 @@
 //! Runs commands through the `ssh` program.
 //!
-//! All commands for a host share one `ControlMaster` until this process ends, so a hardware key is touched once.
+//! All commands for a host, and all connections through a jump host, share one `ControlMaster` until this process
+//! ends. So a hardware key is touched once, and a bastion that limits new connections sees one.
 
 use super::process::{self, detached};
 use crate::shell::quoted;
@@ -80,7 +81,10 @@ impl Master {
     }
 
     fn log_in(access: &Access, deadline: Deadline) -> Result<Master, SshCause> {
-        let started = Master::start(access);
+        // `-J` would log in again, and without the campaign's settings.
+        let jump = access.jump.as_ref().map(|jump| Master::shared(jump, deadline)).transpose()?;
+        let arguments = jump.iter().map(|jump| jump.proxy_option()).chain(arguments(access)).collect();
+        let started = Master::start(access, arguments);
         let (mut master, errors) =
             started.map_err(|error| SshCause::Failed(format!("cannot start `ssh`: {error}")))?;
         // The socket appears after the login.
@@ -97,18 +101,20 @@ impl Master {
     }
 
     /// Also returns the file with its standard error.
-    fn start(access: &Access) -> io::Result<(Master, File)> {
+    fn start(access: &Access, arguments: Vec<String>) -> io::Result<(Master, File)> {
         // `$TMPDIR` may be too long for the address of a socket.
         let directory = PathBuf::from(format!("/tmp/elenchus-ssh-{:016x}", RandomState::new().hash_one(0)));
         fs::DirBuilder::new().mode(0o700).create(&directory)?;
         let socket = directory.join("socket");
         let log = directory.join("errors");
-        let arguments = arguments(access);
+        // Without a terminal, `ssh` would try an empty password.
+        let no_password = access.password.is_none().then_some("-oPasswordAuthentication=no");
         let mut command = detached("sh");
         command
             .args(["-c", SUPERVISOR])
             .arg(&directory)
             .args(OPTIONS)
+            .args(no_password)
             .args(["-N", "-M", "-S"])
             .arg(&socket)
             .args(&arguments);
@@ -128,15 +134,29 @@ impl Master {
         matches!(UnixStream::connect(&self.socket).and_then(greet), Ok(1..))
     }
 
-    fn command(&self, line: &str) -> Command {
+    /// A call of `ssh` that uses this login.
+    fn client(&self, options: &[&str]) -> Command {
         let mut command = detached("ssh");
+        command.args(OPTIONS).args(["-oBatchMode=yes", "-oControlMaster=no", "-S"]).arg(&self.socket);
+        command.args(options).args(&self.arguments);
         command
-            .args(OPTIONS)
-            .args(["-oControlMaster=no", "-S"])
-            .arg(&self.socket)
-            .args(&self.arguments)
-            .arg(line);
+    }
+
+    fn command(&self, line: &str) -> Command {
+        let mut command = self.client(&[]);
+        command.arg(line);
         command
+    }
+
+    /// The option with which another host is reached through this one.
+    fn proxy_option(&self) -> String {
+        let words = Vec::from_iter(self.client(&[]).get_args().map(|word| quoted(&word.to_string_lossy())));
+        format!("-oProxyCommand=ssh -W '[%h]:%p' {}", words.join(" ").replace('%', "%%"))
+    }
+
+    /// Connects to a host behind this one.
+    pub fn tunnel(&self, to: &Access) -> io::Result<UnixStream> {
+        Ok(spawn(self.client(&["-W", &format!("[{}]:{}", to.host, to.port)]))?.0)
     }
 
     /// Runs a line in the login shell, and returns how it ended.
@@ -165,19 +185,23 @@ impl Master {
 
     /// Starts a line in the login shell, and returns its standard input and output.
     pub fn stream(&self, line: &str) -> io::Result<(UnixStream, EndReason)> {
-        let (own, other) = UnixStream::pair()?;
-        let other = OwnedFd::from(other);
-        let child =
-            self.command(line).stdin(other.try_clone()?).stdout(other).stderr(Stdio::piped()).spawn()?;
-        let ended = EndReason::default();
-        let reason = ended.clone();
-        std::thread::Builder::new().name("ssh stream".into()).spawn(move || {
-            let mut stderr = child.wait_with_output().map(|output| output.stderr).unwrap_or_default();
-            stderr.truncate(STDERR_MAX);
-            reason.set("`ssh` has exited", &stderr);
-        })?;
-        Ok((own, ended))
+        spawn(self.command(line))
     }
+}
+
+/// Starts `ssh`, and returns its standard input and output.
+fn spawn(mut command: Command) -> io::Result<(UnixStream, EndReason)> {
+    let (own, other) = UnixStream::pair()?;
+    let other = OwnedFd::from(other);
+    let child = command.stdin(other.try_clone()?).stdout(other).stderr(Stdio::piped()).spawn()?;
+    let ended = EndReason::default();
+    let reason = ended.clone();
+    std::thread::Builder::new().name("ssh stream".into()).spawn(move || {
+        let mut stderr = child.wait_with_output().map(|output| output.stderr).unwrap_or_default();
+        stderr.truncate(STDERR_MAX);
+        reason.set("`ssh` has exited", &stderr);
+    })?;
+    Ok((own, ended))
 }
 
 impl Drop for Master {
@@ -189,18 +213,18 @@ impl Drop for Master {
 
 fn slot(access: &Access) -> Slot {
     static SLOTS: Mutex<BTreeMap<Vec<String>, Slot>> = Mutex::new(BTreeMap::new());
-    SLOTS.lock().unwrap_or_else(PoisonError::into_inner).entry(arguments(access)).or_default().clone()
+    SLOTS
+        .lock()
+        .unwrap_or_else(PoisonError::into_inner)
+        .entry(access.hops().flat_map(arguments).collect())
+        .or_default()
+        .clone()
 }
 
 /// The options and the destination.
 fn arguments(access: &Access) -> Vec<String> {
     let Some(openssh) = &access.openssh else { return Vec::new() };
-    // `-J` would not pass on the options, which apply to jump hosts too.
-    let proxy = access.jump.iter().map(|jump| {
-        let words = Vec::from_iter(arguments(jump).iter().map(|word| quoted(word)));
-        format!("-oProxyCommand=ssh -oRemoteCommand=none -W '[%h]:%p' {}", words.join(" ").replace('%', "%%"))
-    });
-    proxy.chain(openssh.options.iter().cloned()).chain(["--".into(), openssh.alias.clone()]).collect()
+    openssh.options.iter().cloned().chain(["--".into(), openssh.alias.clone()]).collect()
 }
 
 /// Lets `ssh` take the campaign's passphrase and password from their variables.

@@ -128,7 +128,7 @@ impl Lookup for Query<'_> {
         let mut known_hosts = found.known_hosts_files.iter().chain(&found.system_known_hosts_files).flatten();
         let is_needed = unusual_jump.is_some()
             || ONLY_OF_OPENSSH.iter().any(|keyword| answer.get(keyword).is_some())
-            || control_path.as_deref().is_some_and(Path::exists)
+            || control_path.is_some()
             || selects_key_of_agent(&answer)
             || keys.iter().any(|key| is_certified_or_in_hardware(key))
             || known_hosts.any(|file| has_authority(&path(file)));
