@@ -57,7 +57,10 @@ fn stale_reads(testbed: &Testbed) {
     let logins =
         || std::fs::read_to_string(testbed.folder.join("sshd5.log")).unwrap().matches("Accepted").count();
     let before = logins();
-    let said = lab.run("test --system etcd --variant serializable-reads --fail-fast", 1);
+    // A drawn partition may leave every node connected to the leader.
+    let cut = "schedule = [{ at = '1s', for = '18s', fault.partition.cut = 'n1|n2,n3' }]";
+    write_campaign(testbed, &format!("variant = 'serializable-reads'\ntimeout = '1s'\n{cut}"));
+    let said = lab.run("test db.toml --fail-fast --rate 200", 1);
     assert!(said.contains("stale read"), "{said}");
     assert_eq!(logins() - before, 1, "a bastion may limit new connections");
 }

@@ -196,7 +196,6 @@ impl Testbed {
             "PasswordAuthentication=yes",
             "PermitRootLogin=prohibit-password",
             "MaxStartups=200",
-            "MaxSessions=200",
             "AuthorizedKeysFile=/mnt/authorized_keys",
         ];
         let options: String = options.iter().map(|option| format!(" -o '{option}'")).collect();
