@@ -87,6 +87,7 @@ impl<'t> Trial<'t> {
     /// Lets clients and probes reach the nodes through this relay.
     pub fn use_relay(&mut self, relay: Relay) -> Result<(), Failed> {
         let proxy = ConnectionProxy::start(self.plan.stream("connections")).map_err(Failed::Runtime)?;
+        let proxy = if self.plan.disrupts_connections() { proxy } else { proxy.without_faults() };
         self.proxy = Some(Rc::new(proxy.with_dialer(Arc::new(move |node, address| {
             let relay = relay.clone();
             Box::pin(async move { relay.connect(&node, &address).await })

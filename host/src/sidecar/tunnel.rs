@@ -135,7 +135,7 @@ impl Tunnel {
         }
     }
 
-    /// Sends something soon after each arrival, until the tunnel ends. A jump host leaves Nagle's algorithm on, so its
+    /// Sends something soon after each arrival, until the tunnel ends. If a jump host leaves Nagle's algorithm on, its
     /// next frame would otherwise wait 40 ms for a delayed ACK.
     pub async fn acknowledge_promptly(&self) -> io::Result<Never> {
         loop {

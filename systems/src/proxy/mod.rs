@@ -47,6 +47,7 @@ pub struct ConnectionProxy {
     runtime: Handle,
     seed: Seed,
     pub(crate) dialer: Option<Dialer>,
+    has_faults: bool,
     nodes: RefCell<BTreeMap<NodeId, Arc<NodeFaults>>>,
     /// The thread runs until the sender is dropped.
     thread: Option<(oneshot::Sender<()>, JoinHandle<()>)>,
@@ -63,7 +64,14 @@ impl ConnectionProxy {
             runtime.shutdown_background();
         })?;
         let thread = Some((stop, thread));
-        Ok(ConnectionProxy { runtime: handle, seed, dialer: None, nodes: RefCell::default(), thread })
+        Ok(ConnectionProxy {
+            runtime: handle,
+            seed,
+            dialer: None,
+            has_faults: true,
+            nodes: RefCell::default(),
+            thread,
+        })
     }
 
     /// The same proxy, which reaches the nodes in this way.
@@ -71,6 +79,14 @@ impl ConnectionProxy {
     #[must_use]
     pub fn with_dialer(mut self, dialer: Dialer) -> ConnectionProxy {
         self.dialer = Some(dialer);
+        self
+    }
+
+    /// The same proxy for a trial that disrupts no connections. Clients that can use its dialer themselves bypass it.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn without_faults(mut self) -> ConnectionProxy {
+        self.has_faults = false;
         self
     }
 

@@ -47,7 +47,7 @@ impl Access {
 
     /// The endpoint of a probe, which no fault affects.
     pub fn endpoint(&self, address: String) -> Endpoint {
-        Endpoint { access: self.clone(), ..Endpoint::direct(address) }
+        Endpoint { access: Some(self.clone()), ..Endpoint::direct(address) }
     }
 }
 
@@ -56,21 +56,23 @@ impl Access {
 pub(crate) struct Endpoint {
     /// The node's `host:port`.
     pub address: String,
-    /// How it is reached without a route.
-    access: Access,
+    /// How it is reached, unless that must be by the route.
+    access: Option<Access>,
     route: Option<Arc<Route>>,
     tls: Option<TlsConnector>,
 }
 
 impl Endpoint {
     pub fn direct(address: String) -> Endpoint {
-        Endpoint { address, access: Access::default(), route: None, tls: None }
+        Endpoint { address, access: Some(Access::default()), route: None, tls: None }
     }
 
     /// The endpoint of a node, through the proxy if the trial has one.
     pub fn new(node: &NodeId, address: String, proxy: Option<&ConnectionProxy>) -> Result<Endpoint, Cause> {
+        let Some(proxy) = proxy else { return Ok(Endpoint::direct(address)) };
         Ok(Endpoint {
-            route: proxy.map(|proxy| proxy.route(node, &address)).transpose()?,
+            route: Some(proxy.route(node, &address)?),
+            access: (!proxy.has_faults).then(|| Access::to(node, &proxy.dialer)),
             ..Endpoint::direct(address)
         })
     }
@@ -82,9 +84,9 @@ impl Endpoint {
 
     /// Opens a stream to the node. After an error, no request has been sent.
     pub async fn connect(&self) -> io::Result<Stream> {
-        let stream = match self.dial().await? {
-            Some(proxy) => TcpStream::connect(proxy).await?,
-            None => self.access.connect(&self.address).await?,
+        let stream = match &self.access {
+            Some(access) => access.connect(&self.address).await?,
+            None => TcpStream::connect(self.dial().await?.expect("it has a route instead")).await?,
         };
         stream.set_nodelay(true)?;
         match &self.tls {

@@ -112,7 +112,7 @@ fn enable_keep_alive(socket: &TcpStream) -> std::io::Result<()> {
 /// Connects to the host through its jump host, if possible over the one login of the `ssh` program there.
 fn tunnel(access: &Access, jump: &Access, deadline: Deadline) -> Result<UnixStream, SshCause> {
     let through = |why: String| format!("through {}@{}:{}: {why}", jump.user, jump.host, jump.port);
-    match jump.openssh.as_ref().map(|_| Master::shared(jump, deadline)) {
+    match jump.openssh.as_ref().map(|_| Master::of_jump_host(jump, deadline)) {
         Some(Ok(master)) => {
             return master.tunnel(access).map_err(|e| SshCause::Unreachable(through(e.to_string())));
         }

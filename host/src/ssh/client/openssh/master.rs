@@ -18,7 +18,7 @@ use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, Once, PoisonError};
 use std::time::Duration;
 
 /// Turns off what a configuration may have for interactive use, as `scp` does, and notices a silent host.
@@ -55,6 +55,8 @@ pub(in crate::ssh::client) struct Master {
     socket: PathBuf,
     /// `None` if the user has logged in.
     supervisor: Option<Child>,
+    /// See [`Master::of_jump_host`].
+    first_command: Once,
 }
 
 impl Master {
@@ -69,6 +71,17 @@ impl Master {
         Ok(latest.insert(Arc::new(master)).clone())
     }
 
+    /// The same for a jump host. `sshd` delays small packets (Nagle's algorithm) until a connection has run a command.
+    pub fn of_jump_host(access: &Access, deadline: Deadline) -> Result<Arc<Master>, SshCause> {
+        let master = Master::shared(access, deadline)?;
+        master.first_command.call_once(|| {
+            let streams = Streams { input: &mut io::empty(), outputs: [&mut io::sink(), &mut io::sink()] };
+            // Many bastions allow none.
+            let _ = process::run(master.command("exit"), streams, deadline.at_most(Duration::from_secs(1)));
+        });
+        Ok(master)
+    }
+
     /// Whether this process has logged in to the host in this way.
     pub fn has_worked(access: &Access) -> bool {
         slot(access).lock().unwrap_or_else(PoisonError::into_inner).is_some()
@@ -77,12 +90,13 @@ impl Master {
     /// The user's own login, which may have needed a second factor.
     fn of_user(access: &Access) -> Option<Master> {
         let socket = access.openssh.as_ref()?.control_path.clone()?;
-        Some(Master { arguments: arguments(access), socket, supervisor: None }).filter(Master::is_alive)
+        Some(Master { arguments: arguments(access), socket, supervisor: None, first_command: Once::new() })
+            .filter(Master::is_alive)
     }
 
     fn log_in(access: &Access, deadline: Deadline) -> Result<Master, SshCause> {
         // `-J` would log in again, and without the campaign's settings.
-        let jump = access.jump.as_ref().map(|jump| Master::shared(jump, deadline)).transpose()?;
+        let jump = access.jump.as_ref().map(|jump| Master::of_jump_host(jump, deadline)).transpose()?;
         let arguments = jump.iter().map(|jump| jump.proxy_option()).chain(arguments(access)).collect();
         let started = Master::start(access, arguments);
         let (mut master, errors) =
@@ -122,7 +136,10 @@ impl Master {
         let errors = File::open(&log)?;
         fs::remove_file(&log)?;
         answer_prompts(&mut command, access, &directory.join("askpass"))?;
-        Ok((Master { arguments, socket, supervisor: Some(command.spawn()?) }, errors))
+        Ok((
+            Master { arguments, socket, supervisor: Some(command.spawn()?), first_command: Once::new() },
+            errors,
+        ))
     }
 
     pub fn is_alive(&self) -> bool {
