@@ -39,17 +39,7 @@ pub(super) enum Message {
 }
 
 /// Changes as their differences from the one before, which mostly takes three bytes.
-pub(super) enum Changes {
-    /// Most messages have so few that an allocation would take several times their size.
-    Few {
-        length: u8,
-        bytes: [u8; FEW_MAX],
-    },
-    Many(Box<[u8]>),
-}
-
-/// What fits beside the length, in the space of the other variant.
-const FEW_MAX: usize = 22;
+pub(super) struct Changes(Box<[u8]>);
 
 impl Changes {
     fn of(changes: &[Change]) -> Changes {
@@ -63,19 +53,7 @@ impl Changes {
                 varint::write(&mut bytes, value - std::mem::replace(&mut last_value, value));
             }
         }
-        if bytes.len() > FEW_MAX {
-            return Changes::Many(bytes[..].into());
-        }
-        let mut few = [0; FEW_MAX];
-        few[..bytes.len()].copy_from_slice(&bytes);
-        Changes::Few { length: bytes.len() as u8, bytes: few }
-    }
-
-    fn bytes(&self) -> &[u8] {
-        match self {
-            Changes::Few { length, bytes } => &bytes[..usize::from(*length)],
-            Changes::Many(bytes) => bytes,
-        }
+        Changes(bytes[..].into())
     }
 }
 
@@ -110,7 +88,7 @@ impl Message {
     }
 
     pub fn changes(&self) -> impl Iterator<Item = Change> {
-        unpack(if let Message::Events { changes, .. } = self { changes.bytes() } else { &[] })
+        unpack(if let Message::Events { changes, .. } = self { &changes.0 } else { &[] })
     }
 }
 
@@ -174,7 +152,7 @@ impl Operation {
     /// The entries or events that it returned.
     pub fn changes(&self) -> impl Iterator<Item = Change> {
         let entries =
-            if let Content::Snapshot { entries, .. } = &self.content { entries.bytes() } else { &[] };
+            if let Content::Snapshot { entries, .. } = &self.content { &entries.0[..] } else { &[] };
         unpack(entries).chain(self.messages().iter().flat_map(Message::changes))
     }
 }
