@@ -30,6 +30,15 @@ pub struct About {
     affects: Option<Vec<Versions>>,
     /// The settings that bear on safety, and that the campaign changes from the server's defaults.
     pub overrides: Vec<String>,
+    /// Merging has taken it out, unless it is in the wrong place.
+    #[serde(deserialize_with = "misplaced")]
+    since: (),
+}
+
+fn misplaced<'de, D: serde::Deserializer<'de>>(_: D) -> Result<(), D::Error> {
+    Err(serde::de::Error::custom(
+        "`about.since` cannot be inside a variant or another `since`: move it to the top level",
+    ))
 }
 
 impl About {

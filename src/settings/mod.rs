@@ -43,6 +43,7 @@ pub mod schedule;
 pub(crate) mod selection;
 mod server;
 mod server_setting;
+mod since;
 pub(crate) mod source;
 pub mod templates;
 mod tolerates;

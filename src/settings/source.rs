@@ -42,6 +42,8 @@ pub(crate) struct Source {
     /// `variant = "NAME"` of the file.
     pub(super) chosen: Option<Spanned<String>>,
     pub(super) directory: PathBuf,
+    /// The server's version, once it is known.
+    pub(super) version: Option<Vec<u64>>,
 }
 
 #[derive(Debug)]
@@ -54,6 +56,27 @@ struct File {
 }
 
 impl Source {
+    /// Whether some settings depend on the server's version.
+    pub fn depends_on_version(&self) -> bool {
+        [&self.base, &self.overlay].into_iter().any(|table| layers::get(table, super::since::KEY).is_some())
+    }
+
+    /// Selects the settings for the version in this output of the server.
+    pub fn set_version(&mut self, printed: &str) {
+        self.version = super::versions::version_in(printed);
+    }
+
+    /// Reports a mistake in the settings for another version than the installed one.
+    fn check_all_versions(&mut self) -> Result<(), CampaignError> {
+        self.version = Some(vec![u64::MAX]);
+        let merged = self.merge(&Selection::default(), &Campaign::default(), None);
+        self.version = None;
+        match merged {
+            Err(error @ CampaignError::Parse { .. }) => Err(error),
+            _ => Ok(()),
+        }
+    }
+
     /// Reads the file, and the entry of the system that the flag or else the file names. `is_own`
     /// says whether a user's program has added a system of that name.
     pub fn read(
@@ -88,6 +111,9 @@ impl Source {
             [source.base.remove("variant"), source.overlay.remove("variant")].into_iter().flatten()
         {
             source.add_variants(variants)?;
+        }
+        if source.has_file && source.depends_on_version() {
+            source.check_all_versions()?;
         }
         // A mistake in the user's own variant is reported even if another one runs.
         let own = source

@@ -1,4 +1,4 @@
-//! The versions of a server that have a known bug.
+//! The versions of a server that have a known bug, or that were tested.
 
 use serde::Deserialize;
 
@@ -48,7 +48,16 @@ pub(crate) fn version_in(text: &str) -> Option<Vec<u64>> {
     all.clone().find(|numbers| numbers.len() > 1).or_else(|| all.next())
 }
 
-fn numbers(text: &str) -> Option<Vec<u64>> {
+/// Whether a version is of a later series than all that were tested. The last number of those counts patches.
+pub(crate) fn is_newer(version: &str, tested: &[String]) -> bool {
+    let Some(version) = version_in(version).filter(|_| !tested.is_empty()) else { return false };
+    tested.iter().filter_map(|text| version_in(text)).all(|tested| {
+        let series = &tested[..(tested.len() - 1).max(1)];
+        *version > *series && !version.starts_with(series)
+    })
+}
+
+pub(super) fn numbers(text: &str) -> Option<Vec<u64>> {
     text.trim().trim_start_matches('v').split('.').map(|number| number.parse().ok()).collect()
 }
 
@@ -72,6 +81,15 @@ mod tests {
         }
         assert!(
             ["", "<3", "3.x", "1..2..3"].iter().all(|text| Versions::try_from(text.to_string()).is_err())
+        );
+    }
+
+    #[test]
+    fn only_a_later_series_is_newer() {
+        let tested = ["3.4.23".to_owned(), "3.7.4".to_owned()];
+        assert_eq!(
+            ["3.5.1", "3.7.9", "3.10.0", "4", "none"].map(|it| is_newer(it, &tested)),
+            [false, false, true, true, false]
         );
     }
 }

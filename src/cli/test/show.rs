@@ -32,6 +32,7 @@ pub(super) fn print_subject(setup: &Setup<'_>) {
     {
         output!("note: the entry `{system}` was {} before it was released", status::UNTESTED);
     }
+    setup.version_note().iter().for_each(|note| terminal::wrapped("note: ", note));
 }
 
 /// Prints the server's version, its overridden settings, and what a running cluster does not allow.

@@ -20,6 +20,7 @@ use crate::settings::source::Source;
 use crate::settings::{Campaign, Impossible, Merged, Vary, workloads};
 use images::Images;
 use site::{Lookup, Site};
+use std::cell::OnceCell;
 use std::path::Path;
 
 /// Whether a command may log in to SSH hosts, and look into images.
@@ -44,6 +45,8 @@ pub(crate) struct Setup<'a> {
     binary: Option<String>,
     /// Why the server's program cannot be used.
     problem: Option<Finding>,
+    /// What the server's version command prints. It may have to start a JVM.
+    version: OnceCell<Option<String>>,
 }
 
 impl<'a> Setup<'a> {
@@ -61,7 +64,18 @@ impl<'a> Setup<'a> {
         }
         let merged = source.merge(selection, flags, None).map_err(|error| error.to_string())?;
         let (site, images, binary, problem) = Default::default();
-        let mut setup = Setup { registry, file, flags, source, merged, site, images, binary, problem };
+        let mut setup = Setup {
+            registry,
+            file,
+            flags,
+            source,
+            merged,
+            site,
+            images,
+            binary,
+            problem,
+            version: OnceCell::new(),
+        };
         let about = setup.campaign().about.clone().unwrap_or_default();
         if selection.binary.is_some() && about.program.is_empty() {
             return Err("--binary: the campaign has no `program` in `[about]` to replace".into());
@@ -97,10 +111,11 @@ impl<'a> Setup<'a> {
             (true, Reach::Hosts) => setup.plan(0).ok().and_then(|plan| Site::hosts(&plan.trials[0])),
             (true, Reach::ThisMachine) => None,
         };
-        if let Some(Err(why)) = site.as_ref().map(|site| setup.adapt(site, &about, selection)) {
+        let found = site.as_ref().map_or(Ok(()), |site| setup.find_server(site, &about, selection));
+        setup.site = site;
+        if let Err(why) = found.and_then(|()| setup.fit_version(selection)).and_then(|()| setup.fit_users()) {
             setup.problem = Some(Finding::missing(SERVER, why, ""));
         }
-        setup.site = site;
         Ok(setup)
     }
 
@@ -138,7 +153,7 @@ impl<'a> Setup<'a> {
             self.merged.campaign.about.iter_mut().for_each(|about| about.version.clear());
         }
         self.images = Some(images);
-        Ok(())
+        if is_optional { Ok(()) } else { self.fit_version(selection) }
     }
 
     fn use_binary(&mut self, binary: String, selection: &Selection) -> Result<(), String> {
@@ -147,8 +162,26 @@ impl<'a> Setup<'a> {
         Ok(())
     }
 
-    /// Looks for the program and the users, and puts them into the campaign.
-    fn adapt(&mut self, site: &Site, about: &About, selection: &Selection) -> Result<(), String> {
+    /// Adds the campaign's settings for the server's version, if it has any.
+    fn fit_version(&mut self, selection: &Selection) -> Result<(), String> {
+        if !self.source.depends_on_version() {
+            return Ok(());
+        }
+        if self.campaign().about.as_ref().is_none_or(|about| about.version.is_empty())
+            && self.campaign().server.as_ref().is_none_or(|it| it.system.is_none())
+        {
+            return Err(
+                "about.since: add the command that prints the server's version, as `about.version`".into()
+            );
+        }
+        let Some(version) = self.version() else { return Ok(()) };
+        self.source.set_version(&version);
+        self.merged = self.source.merge(selection, self.flags, self.binary()).map_err(|it| it.to_string())?;
+        Ok(())
+    }
+
+    /// Looks for the program, and puts it into the campaign.
+    fn find_server(&mut self, site: &Site, about: &About, selection: &Selection) -> Result<(), String> {
         let directory = &self.campaign().folder;
         let beside_file = |name: &String| match name.contains('/') {
             true => {
@@ -179,7 +212,14 @@ impl<'a> Setup<'a> {
             }
             None => {}
         }
-        let Some(cluster) = &mut self.merged.campaign.cluster else { return Ok(()) };
+        Ok(())
+    }
+
+    /// Replaces the campaign's users by those that can run its servers.
+    fn fit_users(&mut self) -> Result<(), String> {
+        let (Some(site), Some(cluster)) = (&self.site, &mut self.merged.campaign.cluster) else {
+            return Ok(());
+        };
         for user in cluster.role.values_mut().map(|role| &mut role.user).chain([&mut cluster.user]) {
             *user = user.as_deref().map(|wanted| site.user(wanted)).transpose()?.flatten();
         }
@@ -331,9 +371,22 @@ impl<'a> Setup<'a> {
         if self.problem.is_some() || command.is_empty() {
             return None;
         }
-        self.images
-            .as_ref()
-            .map_or_else(|| self.site.as_ref()?.version(command), |images| images.version(command))
+        let ask = || {
+            self.images
+                .as_ref()
+                .map_or_else(|| self.site.as_ref()?.version(command), |images| images.version(command))
+        };
+        self.version.get_or_init(ask).clone()
+    }
+
+    /// A note if the server is newer than all versions that the campaign was run against.
+    pub fn version_note(&self) -> Option<String> {
+        let tested = &self.campaign().about.as_ref()?.tested;
+        let note = format!(
+            "this server is newer than those tested ({}), and gets the newest settings",
+            tested.join(", ")
+        );
+        crate::settings::versions::is_newer(&self.version()?, tested).then_some(note)
     }
 
     /// The server's program, if it was found.

@@ -7,6 +7,7 @@ use super::containers::{Containers, OWN_SETTINGS, images, orchestrated};
 use super::layers::{self, Table};
 use super::running::{self, Stripped};
 use super::selection::Selection;
+use super::since;
 use super::source::Source;
 use super::{Campaign, CampaignError, Document, Server, Vary};
 use elenchus_nemeses::FaultKind;
@@ -145,6 +146,13 @@ impl Source {
         selection: &Selection,
     ) -> Result<Files, CampaignError> {
         let (mut table, mut overlay) = (self.base.clone(), self.overlay.clone());
+        let for_version = |layer: &mut Table| {
+            since::take(layer, self.version.as_deref()).map_err(|error| self.invalid(error))
+        };
+        for layer in for_version(&mut table)? {
+            layers::apply(&mut table, layer, &self.base).map_err(|error| self.invalid(error))?;
+        }
+        let above_overlay = for_version(&mut overlay)?;
         let (containers, own) =
             Containers::take(&mut table, &mut overlay).map_err(|error| self.unparsed(error))?;
         if let (Some(name), Some(base), false) =
@@ -208,7 +216,9 @@ impl Source {
 
         let mut vary = Vary::default();
         // A variant that a flag selects is above the file; one that the file selects is below it.
-        for layer in if selection.variant.is_some() { [overlay, keys] } else { [keys, overlay] } {
+        let mut upper = [vec![overlay], above_overlay].concat();
+        upper.insert(if selection.variant.is_some() { upper.len() } else { 0 }, keys);
+        for layer in upper {
             vary.fix(&mut table, &layer);
             layers::apply(&mut table, layer, &self.base).map_err(|error| self.invalid(error))?;
         }

@@ -181,3 +181,37 @@ fn each_value_has_its_origin_and_no_secret() {
     }
     assert!(settings.contains("[redacted]") && !format!("{settings}{rows:?}").contains("hunter22"));
 }
+
+#[test]
+fn later_versions_get_all_earlier_settings_in_order() {
+    let campaign = |version: &str, more: &str| {
+        format!(
+            "rate = 1\ncluster = {{ command = ['db'], ports.client = 1, client.kind = 'etcd' }}\n\
+             [about]\nversion = ['echo', 'db {version}']\n\
+             since.'3.10'.rate = 3\nsince.'3.6' = {{ rate = 2, nodes = 7 }}\n{more}"
+        )
+    };
+    for (version, expected) in [("3.5.9", (1.0, 5)), ("3.6.0", (2.0, 7)), ("12.0", (3.0, 7))] {
+        let plan = with_file(&campaign(version, ""), trial).unwrap();
+        assert_eq!((plan.rate, plan.nodes.len()), expected, "{version}");
+        with_file(&campaign(version, ""), repeated);
+    }
+    for (mistake, words) in [("since.4.1.rate = 4", "with the quotes"), ("since.'9'.rat = 4", "line 7")] {
+        let error = with_file(&campaign("3.5", mistake), trial).unwrap_err();
+        assert!(error.contains(words), "{error}");
+    }
+}
+
+#[test]
+fn every_known_system_can_be_planned_for_its_newest_version() {
+    for entry in crate::settings::catalogue::with_servers() {
+        let text = format!(
+            "system = '{}'\nabout = {{ program = ['true'], version = ['echo', '999.0'] }}",
+            entry.name
+        );
+        with_file(&text, |file| {
+            with_setup(&format!("{file} --nemesis none"), |setup| setup.check_server().and(setup.plan(1)))
+        })
+        .expect(entry.name);
+    }
+}
