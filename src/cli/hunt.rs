@@ -6,6 +6,7 @@ use super::publisher::Publisher;
 use super::{Ended, PlanArgs, StoreArgs, broken, summary, test, usage};
 use crate::campaigns::campaign::{self, Pending};
 use crate::campaigns::examine::Keep;
+use crate::campaigns::hunt;
 use crate::campaigns::hunt::{Budget, Hunt, Retention, Space};
 use crate::campaigns::identity;
 use crate::campaigns::scheduler::{self, Options};
@@ -35,7 +36,7 @@ pub struct HuntArgs {
     budget: Span,
     /// Maximum parallel trials
     ///
-    /// Fewer are started while the machine is busy. [default: four per core for local nodes, otherwise 1]
+    /// Fewer are started while the machine is busy. [default: four per core for a local known system, otherwise 1]
     #[arg(long, short = 'j', value_name = "N")]
     jobs: Option<usize>,
     /// Run only shard I of N, such as 2/8
@@ -80,6 +81,7 @@ pub fn run(args: &HuntArgs, registry: &Registry) -> Ended {
         let before = if done > 0 { format!(" (trials already done: {done})") } else { String::new() };
         output!("hunting for {}{before}, up to {jobs} at a time; {}", args.budget, folder.display());
         print_space(&space);
+        setup.version_note().iter().for_each(|note| terminal::wrapped("note: ", note));
     }
 
     let publisher = Publisher::new(&folder, &args.ci);
@@ -158,8 +160,9 @@ fn print_space(space: &Space<'_>) {
     let faults = Faults::Named(space.faults.clone()).to_string().replace(',', ", ");
     let lines =
         [("varying: ", keys.join(", ")), ("faults: ", faults), ("scenarios: ", space.scenarios.join(", "))];
+    let gaps = hunt::gaps::of(space).into_iter().map(|gap| ("not tried: ", gap));
     let left_out = space.left_out.iter().map(|why| ("left out: ", why.clone()));
-    for (label, text) in lines.into_iter().chain(left_out).filter(|(_, text)| !text.is_empty()) {
+    for (label, text) in lines.into_iter().chain(left_out).chain(gaps).filter(|(_, text)| !text.is_empty()) {
         terminal::wrapped(label, &text);
     }
 }

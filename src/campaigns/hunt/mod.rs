@@ -4,9 +4,11 @@
 //! |---|---|
 //! | `space` | which values each setting may have, and the plan that a choice of them gives |
 //! | `draw` | chooses among them, and favours those that reached rare events |
+//! | `gaps` | what the campaign keeps a hunt from trying |
 //! | `retention` | keeps the hunt's directory within its size |
 
 mod draw;
+pub(crate) mod gaps;
 mod retention;
 mod space;
 #[cfg(test)]

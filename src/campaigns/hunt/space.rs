@@ -189,21 +189,27 @@ impl<'a> Space<'a> {
         }
     }
 
-    /// The scenarios that the campaign selects, or else the built-in ones that need only its faults.
+    /// The scenarios that the campaign selects. Unless it names them, also the built-in ones that need only its faults.
     fn tolerated_scenarios(&self) -> Vec<String> {
         let planned = |scenarios: Vec<String>| {
             let choice = Choice { faults: vec![FaultKind::Scenarios], scenarios, ..Choice::default() };
             self.plan(&choice, self.base.seed).ok().and_then(|plan| plan.scenarios).map(|it| it.scenarios)
         };
+        let mut selected = Vec::new();
         if self.base.scenarios.is_some() || self.faults.contains(&FaultKind::Scenarios) {
-            return planned(self.flags.scenarios.clone()).into_iter().flatten().map(|it| it.name).collect();
+            selected.extend(planned(self.flags.scenarios.clone()).into_iter().flatten().map(|it| it.name));
+            if ["scenarios", "scenario"].into_iter().any(|key| self.setup.campaign().sets(key)) {
+                return selected;
+            }
         }
         // A scenario would ignore the limits in a fault's table.
         let tables = &self.setup.campaign().nemesis_options;
         let is_free = |kind: &&FaultKind| tables.get(kind).is_none_or(|it| it.settings == Default::default());
         let free: Vec<&str> = self.faults.iter().filter(is_free).map(FaultKind::as_str).collect();
         let builtin = scenario::BUILTIN.all().filter_map(|(name, _)| planned(vec![name.clone()])).flatten();
-        builtin.filter(|it| it.faults().all(|fault| free.contains(&fault.name()))).map(|it| it.name).collect()
+        let tolerated = builtin.filter(|it| it.faults().all(|fault| free.contains(&fault.name())));
+        let further = Vec::from_iter(tolerated.map(|it| it.name).filter(|name| !selected.contains(name)));
+        [selected, further].concat()
     }
 
     /// The faults, scenarios and values of `[vary]` that no trial with a verdict had.

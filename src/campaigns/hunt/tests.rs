@@ -164,3 +164,24 @@ fn a_few_trials_of_each_signature_are_kept_and_the_first_of_a_finding_always() {
         assert_eq!(Vec::from_iter(rows.into_keys()), expected);
     }
 }
+
+#[test]
+fn asking_for_scenarios_removes_none() {
+    let scenarios =
+        |keys: &str| with_space(&format!("{CLUSTER}{keys}"), "", |space| space.scenarios.join(" ")).unwrap();
+    let all = scenarios("nemesis = 'pause,scenarios'");
+    assert!(all.contains("long-pause") && all.contains("full-restart"), "{all}");
+    assert_eq!(scenarios("nemesis = 'pause,scenarios'\nscenarios = ['full-restart']"), "full-restart");
+}
+
+#[test]
+fn a_hunt_says_what_its_campaign_leaves_out() {
+    let gaps = |text: &str| with_space(text, "", gaps::of).unwrap().join("\n");
+    let own = "cluster = { command = ['db'], ports.client = 1, client = { kind = 'exec', command = ['c'], capabilities = ['kv'] } }";
+    for part in ["`power`", "`crash-point`", "cluster.membership", "cluster.audit.digest", "[cluster.leader]"]
+    {
+        assert!(gaps(own).contains(part), "{part}: {}", gaps(own));
+    }
+    assert!(!gaps(&own.replace("'kv'", "'kv', 'peek'")).contains("replicas"));
+    assert_eq!(gaps("system = 'etcd'"), "");
+}
