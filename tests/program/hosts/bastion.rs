@@ -62,7 +62,7 @@ fn stale_reads(testbed: &Testbed) {
     write_campaign(testbed, &format!("variant = 'serializable-reads'\ntimeout = '1s'\n{cut}"));
     let said = lab.run("test db.toml --fail-fast --rate 200", 1);
     assert!(said.contains("stale read"), "{said}");
-    assert_eq!(logins() - before, 1, "a bastion may limit new connections");
+    assert_eq!(logins() - before, 2, "the command and the trial's process each log in to the bastion once");
 }
 
 /// The first two faults outlast the relay's lease.

@@ -1,7 +1,7 @@
 //! Runs commands through the `ssh` program.
 //!
 //! All commands for a host, and all connections through a jump host, share one `ControlMaster` until this process
-//! ends. So a hardware key is touched once, and a bastion that limits new connections sees one.
+//! ends. So a hardware key is touched once for each trial, and a bastion that limits new connections sees few.
 
 use super::process::{self, detached};
 use crate::shell::quoted;
