@@ -6,13 +6,14 @@ use crate::shell::quoted;
 
 /// Succeeds if `$d` is the user's own, and programs can run from it: `test -x` fails on a `noexec` mount. A full disk
 /// is reported later. Servers of other users must pass through, whatever umask made it. `$sudo` may be `false`.
-const IS_USABLE: &str = r#"mkdir -p -- "$d" || $sudo install -d -o "$(id -u)" -- "$d" || exit
+const IS_USABLE: &str = r#"test -e "$d" && existed=true || existed=false
+mkdir -p -- "$d" || $sudo install -d -o "$(id -u)" -- "$d" || exit
 test -O "$d" || exit
 test -L "$d" || chmod a+x -- "$d" "$d/bin"
 probe=$(mktemp "$d/probe.XXXXXX") || exit 0
 chmod +x "$probe"; test -x "$probe"; code=$?
 rm -f -- "$probe"
-test $code = 0 || $sudo rmdir -- "$d" || rmdir -- "$d"
+test $code = 0 || $existed || $sudo rmdir -- "$d" || rmdir -- "$d"
 exit $code"#;
 
 /// The first directory that suits all hosts. Without one it is [`FOLDER`], and installing the helper says what is wrong.

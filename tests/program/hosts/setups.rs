@@ -58,7 +58,9 @@ pub struct Lab<'t> {
 impl<'t> Lab<'t> {
     /// `None` if a program is missing.
     pub fn new(testbed: &'t Testbed, names: &str) -> Option<Lab<'t>> {
-        (has_etcd() && has_sudo() && is_here("iptables")).then_some(())?;
+        if !has_etcd() || !has_sudo() || !is_here("iptables") {
+            return None;
+        }
         let setups: BTreeMap<String, Setup> = toml::from_str(include_str!("setups.toml")).unwrap();
         let mut lab = Lab { testbed, hosts: Vec::new(), doctor: Vec::new() };
         lab.apply(&setups["common"]);
