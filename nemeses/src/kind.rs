@@ -37,7 +37,8 @@ pub struct Definition {
     /// Whether an affected leader loses leadership.
     pub(crate) deposes_leaders: bool,
     /// Whether the processes of an affected node end when a drawn fault is injected.
-    pub(crate) ends_processes: bool,
+    #[doc(hidden)]
+    pub ends_processes: bool,
 
     /// What the nemesis does.
     pub(crate) injection: Injection,

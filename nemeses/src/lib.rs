@@ -32,6 +32,7 @@ mod delete_pod;
 pub mod disk;
 mod draw;
 mod fault_kind;
+mod hits;
 pub mod kill;
 mod kind;
 mod legacy;

@@ -72,6 +72,8 @@ pub struct DrawOptions {
     pub membership_during_partitions: bool,
     #[doc(hidden)]
     pub confines_damage: bool,
+    /// How long the system takes to replace its leader, if that is known.
+    pub failover: Option<Duration>,
     pub seed: Seed,
 }
 
@@ -109,6 +111,7 @@ impl From<&ScheduleOptions> for DrawOptions {
             streams: options.streams,
             membership_during_partitions: options.membership_during_partitions,
             confines_damage: false,
+            failover: None,
             seed: options.seed,
         }
     }
@@ -201,6 +204,7 @@ struct Planner<'o> {
     allowed: &'o NemesisOptions,
     faults: Vec<FaultKind>,
     interval_ms: u64,
+    gap_ms: u64,
     until_ms: u64,
     times: Rng,
     drawers: BTreeMap<FaultKind, Drawer<'o>>,
@@ -230,6 +234,7 @@ impl<'o> Planner<'o> {
             allowed,
             faults,
             interval_ms,
+            gap_ms: if options.failover.is_some() { GAP_MS.min(interval_ms / 2) } else { GAP_MS },
             until_ms,
             times: seed.stream("when").rng(),
             drawers,
@@ -295,7 +300,7 @@ impl<'o> Planner<'o> {
 
     fn may_begin(&self, pending: &Pending, now: u64) -> bool {
         let last = self.last.get(&pending.kind);
-        let free = last.is_none_or(|(end, _)| end + GAP_MS <= now) && self.keeps_one(pending, now);
+        let free = last.is_none_or(|(end, _)| end + self.gap_ms <= now) && self.keeps_one(pending, now);
         let load = self.load(now);
         let fits = |more: usize| load == 0 || load + more <= self.minority();
         // A partition cannot be short, and the end of the trial would shorten a late one.
@@ -321,7 +326,7 @@ impl<'o> Planner<'o> {
             return true;
         }
         let is_down = |(kind, (end, _)): &(&FaultKind, &(u64, usize))| {
-            kind.definition().ends_processes && end + GAP_MS > now
+            kind.definition().ends_processes && end + self.gap_ms > now
         };
         let down: usize = self.last.iter().filter(is_down).map(|(_, (_, load))| load).sum();
         let nodes = self.options.nodes.len();
@@ -330,7 +335,7 @@ impl<'o> Planner<'o> {
 
     /// The next time after `now` at which a fault ends or its kind may be injected again.
     fn next_end(&self, now: u64) -> u64 {
-        let ends = self.last.values().flat_map(|(end, _)| [*end, end + GAP_MS]);
+        let ends = self.last.values().flat_map(|(end, _)| [*end, end + self.gap_ms]);
         ends.filter(|&end| end > now).min().unwrap_or(self.until_ms)
     }
 
@@ -343,9 +348,22 @@ impl<'o> Planner<'o> {
         minority(self.options.nodes.len())
     }
 
+    /// The least duration of a fault that leaves a majority. Unless the failover time is known, any fault gets the
+    /// time of a usual election.
+    fn duration_ms_min(&self, pending: &Pending) -> u64 {
+        let definition = pending.kind.definition();
+        let deposes = definition.deposes_leaders && pending.aim.is_some_and(Aim::is_at_leaders);
+        match self.options.failover {
+            Some(failover) if deposes => failover.as_millis() as u64 * 5 / 4,
+            Some(_) if definition.deposes_leaders || definition.can_be_short => 0,
+            _ => definition.duration_ms_min,
+        }
+    }
+
     fn schedule(&mut self, pending: &Pending, now: u64) {
         let (kind, definition) = (&pending.kind, pending.kind.definition());
         let room = self.minority().saturating_sub(self.load(now));
+        let low = (self.interval_ms * 3 / 4).max(self.duration_ms_min(pending));
         let drawer = self.drawers.get_mut(kind).expect("every kind has a drawer");
         let aim = match (pending.aim, &self.aims) {
             (Some(aim), _) => aim,
@@ -355,9 +373,8 @@ impl<'o> Planner<'o> {
             (None, Aims::Mix { .. }) => unreachable!("the mix chooses a shape or target for every fault"),
         };
         let (mut fault, load) = drawer.draw(aim, now, room);
-        let low = (self.interval_ms * 3 / 4).max(definition.duration_ms_min);
         let long = drawer.rng.between(low, (low * 5 / 3).max(self.interval_ms * 3 / 2));
-        let short = drawer.rng.between(SHORT_MS / 2, SHORT_MS);
+        let short = drawer.rng.between(SHORT_MS / 2, SHORT_MS).min(long);
         let lasts_ms = if load > room && definition.can_be_short { short } else { long };
         let lasts_ms = lasts_ms.min(self.until_ms.saturating_sub(now)).min(drawer.settings.max_duration_ms());
         (definition.bound)(drawer, &mut fault, lasts_ms);

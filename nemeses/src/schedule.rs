@@ -12,6 +12,7 @@
 //! in force, and no other fault waits for it. The same goes for the steps of a scenario, which are never tried
 //! again.
 
+use crate::hits::Hits;
 use crate::pace::Pace;
 use crate::plan::{self, ScheduledFault};
 use crate::scenario::{Cue, Player, ScenarioPlan};
@@ -24,6 +25,7 @@ use elenchus_core::process::NodeId;
 use elenchus_core::random::Seed;
 use elenchus_core::time::Time;
 use elenchus_core::world::Note;
+use std::collections::BTreeSet;
 use std::collections::VecDeque;
 use std::time::Duration;
 
@@ -70,6 +72,13 @@ pub struct FaultSchedule {
     /// While no write is acknowledged, the time up to which the drawn faults wait for one.
     held_until: Option<Duration>,
     pace: Option<Pace>,
+    hits: Hits,
+    /// The drawn kinds that have not hit yet.
+    missing: BTreeSet<String>,
+    soft_limit: Option<Duration>,
+    has_ended_early: bool,
+    /// Slot `i` uses node `i` modulo their number.
+    client_nodes: Vec<NodeId>,
 }
 
 #[derive(Clone, Debug)]
@@ -156,6 +165,11 @@ impl FaultSchedule {
             scenarios_due,
             held_until: None,
             pace: None,
+            hits: Hits::default(),
+            missing: plan.iter().map(|scheduled| scheduled.fault.name().to_owned()).collect(),
+            soft_limit: None,
+            has_ended_early: false,
+            client_nodes: Vec::new(),
         }
     }
 
@@ -202,6 +216,34 @@ impl FaultSchedule {
     #[must_use]
     pub fn paced(self, until: Duration) -> FaultSchedule {
         FaultSchedule { pace: Some(Pace { until, ..Pace::default() }), ..self }
+    }
+
+    /// The same schedule, which ends after this time as soon as every kind of fault and every scenario has hit.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_soft_limit(self, soft_limit: Option<Duration>) -> FaultSchedule {
+        FaultSchedule { soft_limit, ..self }
+    }
+
+    /// The same schedule, whose scenarios see which of these nodes answer their clients.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_client_nodes(self, client_nodes: Vec<NodeId>) -> FaultSchedule {
+        FaultSchedule { client_nodes, ..self }
+    }
+
+    /// Whether it has ended by its soft limit, so that the operations should end too.
+    #[doc(hidden)]
+    pub fn has_ended_early(&self) -> bool {
+        self.has_ended_early
+    }
+
+    /// Whether more time would only repeat faults and scenarios.
+    fn has_covered_all(&self) -> bool {
+        let mut unfinished = self.waiting.iter().chain(self.active.iter().map(|active| &active.planned));
+        self.missing.is_empty()
+            && !unfinished.any(|planned| planned.written)
+            && self.scenarios.as_ref().is_none_or(|player| player.is_finished)
     }
 
     /// When the next drawn or written fault is due, unless it waits for something else.
@@ -276,13 +318,15 @@ impl FaultSchedule {
         }
         let start = *self.start.get_or_insert(now);
         let elapsed = now.since(start);
-        let over = elapsed >= self.until;
+        let is_overtime = self.soft_limit.is_some_and(|limit| elapsed >= limit);
         if self.held_until.is_some_and(|until| elapsed >= until) {
             self.release(elapsed);
         }
-        if let Some(step) = self.play(now, start) {
+        if let Some(step) = self.play(now, start, is_overtime) {
             return step;
         }
+        self.has_ended_early |= is_overtime && self.has_covered_all();
+        let over = elapsed >= self.until || self.has_ended_early;
         if let Some(id) = self.heal(now, over) {
             return FaultStep::Heal(id);
         }
@@ -297,10 +341,12 @@ impl FaultSchedule {
         if let Some((id, fault)) = self.inject(elapsed) {
             return FaultStep::Inject(id, fault);
         }
-        if self.waiting.is_empty() && self.active.is_empty() && self.scenarios.is_none() {
+        let soft_limit = self.soft_limit.filter(|_| !is_overtime);
+        let is_used_up = self.waiting.is_empty() && self.active.is_empty() && self.scenarios.is_none();
+        if is_used_up && soft_limit.is_none() {
             return FaultStep::Done;
         }
-        let end = start + self.until;
+        let end = start + soft_limit.map_or(self.until, |limit| limit.min(self.until));
         self.idle_until = Some(self.next_time(start).map_or(end, |time| time.min(end)));
         FaultStep::Wait(self.idle_until)
     }
@@ -314,6 +360,7 @@ impl FaultSchedule {
             let own = self.active.iter().filter(|active| active.id == *id && proof.hit);
             pace.hit.extend(own.map(|active| active.planned.scheduled.fault.name().to_owned()));
         }
+        let has_hit = self.hits.ends_a_hit(event);
         match &event.what {
             What::Injected(id, result) => {
                 self.injected(*id, event.time, result.is_ok());
@@ -321,14 +368,25 @@ impl FaultSchedule {
                     scenario.injected(*id, event.time, result.as_ref().err());
                 }
             }
-            What::Healed(id, result) => self.healed(*id, event.time, result.is_ok()),
+            What::Healed(id, result) => self.healed(*id, event.time, result.is_ok(), has_hit),
+            What::Done(_, outcome) if outcome.is_ok() => self.answered(event.slot.0 as usize, event.time),
             _ => {}
         }
     }
 
+    fn answered(&mut self, slot: usize, now: Time) {
+        if let Some(player) = &mut self.scenarios
+            && let Some(at) = slot.checked_rem(self.client_nodes.len())
+        {
+            player.answered(&self.client_nodes[at], now);
+            self.idle_until = None;
+        }
+    }
+
     /// Follows the scenarios until they wait. The faults that they want healed become due.
-    fn play(&mut self, now: Time, start: Time) -> Option<FaultStep> {
+    fn play(&mut self, now: Time, start: Time, is_overtime: bool) -> Option<FaultStep> {
         let player = self.scenarios.as_mut()?;
+        player.is_overtime = is_overtime;
         loop {
             let id = FaultId(self.next_id);
             match player.step(now, (start, start + self.until), id) {
@@ -421,13 +479,16 @@ impl FaultSchedule {
         }
     }
 
-    fn healed(&mut self, id: FaultId, now: Time, ok: bool) {
+    fn healed(&mut self, id: FaultId, now: Time, ok: bool, has_hit: bool) {
         let Some(at) = self.active.iter().position(|active| active.id == id) else { return };
         if ok || self.active[at].heals >= TRIES_MAX {
             let Active { planned, .. } = self.active.remove(at);
+            if has_hit {
+                self.missing.remove(planned.scheduled.fault.name());
+            }
             self.rest_after(&planned, now);
             if let Some(scenario) = self.scenarios.as_mut().and_then(|player| player.running()) {
-                scenario.ended(id, ok);
+                scenario.ended(id, ok, has_hit);
             }
         } else {
             self.active[at].state = State::HealFailed(now + RETRY);

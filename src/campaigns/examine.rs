@@ -3,6 +3,7 @@
 use crate::check::audit::{self, down_nodes};
 use crate::check::judge::Judge;
 use crate::check::signature;
+use crate::check::timing::TIMING;
 use crate::check::verdicts::Verdicts;
 use crate::check::{crash_points, log_patterns};
 use crate::files::lock::Running;
@@ -18,6 +19,7 @@ use crate::store::results::{Ending, Found, Row, UNNAMED};
 use elenchus_checkers::progress;
 use elenchus_core::figure;
 use elenchus_core::figure::Caveat;
+use elenchus_core::time::Time;
 use elenchus_core::verdict::{Validity, Verdict};
 use std::collections::BTreeMap;
 use std::fs;
@@ -72,6 +74,8 @@ pub fn examine(
         reached: Coverage::default(),
         parent: None,
         hit: Vec::new(),
+        faults: None,
+        timing: None,
         scenarios: BTreeMap::new(),
         events: log_patterns::events(folder, plan),
         crash_points: BTreeMap::new(),
@@ -184,10 +188,11 @@ fn summarize(row: &mut Row, verdicts: &Verdicts) {
     row.hit = kinds_that_hit(faults.and_then(|it| figure::BY_KIND.of(it)).as_ref());
     row.crash_points =
         faults.and_then(|it| figure::Figure::new(crash_points::FIGURE).of(it)).unwrap_or_default();
-    for run in faults.and_then(|it| figure::SCENARIOS.of(it)).into_iter().flatten() {
-        *row.scenarios.entry(run["name"].as_str().unwrap_or_default().into()).or_default() |=
-            run["missed"].is_null();
-    }
+    row.timing = faults.and_then(|it| TIMING.of(it));
+    row.faults = faults.filter(|_| row.timing.is_some()).and_then(|it| figure::Figure::new("hit").of(it));
+    let violations = verdicts.verdicts.iter().filter(|verdict| verdict.validity == Validity::Invalid);
+    let runs = faults.and_then(|it| figure::SCENARIOS.of(it)).unwrap_or_default();
+    row.scenarios = scenarios(&runs, violations.filter_map(first_seen).min().map(Time));
     verdicts.verdicts.iter().for_each(|verdict| summarize_audit(row, verdict));
     if row.has_caveat {
         return;
@@ -219,6 +224,18 @@ fn summarize(row: &mut Row, verdicts: &Verdicts) {
         }));
         row.first_ns = [row.first_ns, first_ns].into_iter().flatten().min();
     }
+}
+
+/// Whether each scenario hit. The run that led to the first violation counts, even if that ended it early.
+fn scenarios(runs: &[serde_json::Value], violation: Option<Time>) -> BTreeMap<String, bool> {
+    let violation_s = violation.map(Time::as_secs_f64);
+    let culprit = runs.iter().rposition(|run| run["from_s"].as_f64() <= violation_s);
+    let mut scenarios = BTreeMap::new();
+    for (at, run) in runs.iter().enumerate() {
+        let name = run["name"].as_str().unwrap_or_default();
+        *scenarios.entry(name.to_owned()).or_default() |= run["missed"].is_null() || Some(at) == culprit;
+    }
+    scenarios
 }
 
 /// Notes what a verdict has skipped, reached or let pass.

@@ -45,5 +45,6 @@ pub mod report;
 mod scenarios;
 pub(crate) mod signature;
 pub(crate) mod sql_sessions;
+pub(crate) mod timing;
 pub mod trace;
 pub mod verdicts;

@@ -1,5 +1,6 @@
 //! Adds to the verdict `faults` which scenarios ran, and whether all their steps hit.
 
+use super::timing::{Stopwatch, TIMING};
 use elenchus_checkers::Faults;
 use elenchus_core::budget::Budget;
 use elenchus_core::checker::Checker;
@@ -19,6 +20,7 @@ pub(super) struct WithScenarios {
     pub plan: Option<ScenarioPlan>,
     /// Whether the verdict is `unknown` if no scenario hit.
     pub must_hit: bool,
+    pub stopwatch: Option<Stopwatch>,
 }
 
 /// One run of a scenario, as the figure `scenarios` has it.
@@ -39,6 +41,9 @@ impl Checker for WithScenarios {
 
     fn check(&self, history: &History, budget: &Budget) -> Result<Verdict, Malformed> {
         let mut verdict = super::crash_points::add_coverage(self.faults.check(history, budget)?, history);
+        if let Some(stopwatch) = &self.stopwatch {
+            verdict = verdict.with_figure(TIMING.name(), json!(stopwatch.measure(history)));
+        }
         let Some(plan) = &self.plan else { return Ok(verdict) };
         let runs = runs(history);
         let has_hit = |name: &str| runs.iter().any(|run| run.name == name && run.missed.is_none());

@@ -2,6 +2,7 @@
 //!
 //! The checkers run in a child process, which `check::judge` starts.
 
+use super::timing;
 use crate::check::conditional_writes::ConditionalWrites;
 use crate::check::scenarios::WithScenarios;
 use crate::check::trace::Traces;
@@ -137,13 +138,17 @@ impl RecordedTrial {
         // Such a trial is never valid, and did not request the rest of its operations.
         let has_ended_early =
             record.as_ref().is_some_and(|it| it.end == TrialEnd::Completed && it.why.is_some());
-        let requested = plan.requested().filter(|_| !has_ended_early);
+        let length = match plan.soft_time_limit {
+            Some(soft) => timing::main_phase(&self.history).max(soft.0).min(plan.time_limit.0),
+            None => plan.time_limit.0,
+        };
+        let requested = plan.requested_in(length).filter(|_| !has_ended_early);
         let mut observers: Vec<Box<dyn Checker>> = vec![
             Box::new(Stats::new(nodes, plan.concurrency)),
             Box::new(
                 Evidence::new(requested)
                     .with_limits(plan.ok_min.0, plan.silence_max.0)
-                    .with_time_limit(plan.time_limit.0),
+                    .with_time_limit(length),
             ),
             Box::new(Availability::new()),
             Box::new(Perf::new()),
@@ -155,6 +160,7 @@ impl RecordedTrial {
                 plan: plan.scenarios.clone(),
                 // In a swarm, the other faults of a trial may keep every scenario from finishing.
                 must_hit: plan.message_faults.is_none(),
+                stopwatch: timing::Stopwatch::of(plan),
             }),
         ];
         let workload = registry.workload_info(&plan.workload);
@@ -255,6 +261,7 @@ fn exercised(plan: &TrialSpec) -> Exercised {
         expects_races,
         expects_deletes: name == "register" && plan.consistency.chosen().is_none(),
         expects_read_back: expects_races && (name != "bank" || plan.converges),
+        expects_failover: plan.cluster.is_some() && plan.nodes.len() > 1,
     }
 }
 

@@ -7,7 +7,7 @@ use super::{Ended, PlanArgs, StoreArgs, broken, summary, test, usage};
 use crate::campaigns::campaign::{self, Pending};
 use crate::campaigns::examine::Keep;
 use crate::campaigns::hunt;
-use crate::campaigns::hunt::{Budget, Hunt, Retention, Space};
+use crate::campaigns::hunt::{Budget, Calibration, Hunt, Retention, Space};
 use crate::campaigns::identity;
 use crate::campaigns::scheduler::{self, Options};
 use crate::plan::TrialSpec;
@@ -91,6 +91,9 @@ pub fn run(args: &HuntArgs, registry: &Registry) -> Ended {
         keep: Keep::Bad,
         stop_at_first: false,
         on_row: &|row, rows| {
+            if rows.len() == 1 && !args.json {
+                print_calibration(rows, &row.workload);
+            }
             print_row(row, rows, args.json);
             publisher.update();
         },
@@ -109,8 +112,15 @@ pub fn run(args: &HuntArgs, registry: &Registry) -> Ended {
     if !untested.is_empty() {
         message!("warning: not tested within the budget: {untested}");
     }
+    if hunt::gaps::lacks_failover(base, rows) {
+        message!(
+            "warning: no fault replaced the leader, so failovers were not tested; if they take long, set \
+             --failover-time"
+        );
+    }
     if !args.json {
         output!();
+        print_calibration(rows, &base.workload);
         summary::print_hunt(rows, std::slice::from_ref(&folder));
     }
     if let Some(index) = publisher.finish().filter(|_| !args.json) {
@@ -164,6 +174,12 @@ fn print_space(space: &Space<'_>) {
     let left_out = space.left_out.iter().map(|why| ("left out: ", why.clone()));
     for (label, text) in lines.into_iter().chain(left_out).chain(gaps).filter(|(_, text)| !text.is_empty()) {
         terminal::wrapped(label, &text);
+    }
+}
+
+fn print_calibration(rows: &Rows, workload: &str) {
+    if let Some(measured) = Calibration::of(rows, workload, &results::Drawn::new()) {
+        terminal::wrapped("measured: ", &measured.to_string());
     }
 }
 

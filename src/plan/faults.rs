@@ -135,6 +135,7 @@ impl TrialSpec {
         // A simulated seed must give the trial that it always gave.
         options.confines_damage = !self.testbed().can().virtual_time;
         options.client_nodes = self.client_nodes();
+        options.failover = self.failover_time.map(|time| time.0);
         options.roles = self.cluster.as_ref().map(|cluster| roles(cluster, &self.nodes)).unwrap_or_default();
         options
     }
@@ -170,7 +171,10 @@ impl TrialSpec {
     pub fn fault_schedule(&self, streams: bool) -> FaultSchedule {
         // Written faults may reach into the quiet time.
         let until = if self.schedule.is_empty() { self.fault_time() } else { self.time_limit.0 };
-        let schedule = FaultSchedule::of(self.drawn_faults(streams), until).with_written(&self.schedule);
+        let schedule = FaultSchedule::of(self.drawn_faults(streams), until)
+            .with_written(&self.schedule)
+            .with_soft_limit(self.soft_time_limit.map(|limit| limit.0))
+            .with_client_nodes(self.client_nodes());
         let schedule = if self.exercised { schedule.after_first_write() } else { schedule };
         // The bundled cluster recovers at once, and the long fault of `require-progress` must keep its place.
         let is_paced = self.cluster.is_some() && self.progress.as_ref().is_none_or(|spec| !spec.required);

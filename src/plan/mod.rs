@@ -170,6 +170,12 @@ pub struct TrialSpec {
     /// The shortest TCP retransmission timeout between local nodes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) rto_min: Option<Span>,
+    /// How long the system takes to replace its leader, if that is known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) failover_time: Option<Span>,
+    /// After this time, the main phase ends once every fault and scenario has hit.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) soft_time_limit: Option<Span>,
     /// What precedes the random prefix of the trial's keys.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) key_prefix: Option<String>,
@@ -297,7 +303,12 @@ impl TrialSpec {
 
     /// How many operations are requested; `None` if the rate does not determine it.
     pub fn requested(&self) -> Option<u64> {
-        (!self.waits && self.rate > 0.0).then_some((self.rate * self.time_limit.0.as_secs_f64()) as u64)
+        self.requested_in(self.time_limit.0)
+    }
+
+    /// The same for a main phase of this length.
+    pub(crate) fn requested_in(&self, length: std::time::Duration) -> Option<u64> {
+        (!self.waits && self.rate > 0.0).then_some((self.rate * length.as_secs_f64()) as u64)
     }
 
     /// Whether its traces are stored with gzip. Those of a script are short, and meant to be read.

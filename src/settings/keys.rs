@@ -84,6 +84,12 @@ keys! {
         /// Mean duration of a fault, and mean time until the next one
         pub nemesis_interval: Option<Span> = "2500ms", value("DURATION");
 
+        /// How long the system takes to replace its leader
+        ///
+        /// Faults that target the leader outlast it, others may be as short as --nemesis-interval, and scenarios are timed
+        /// by it. A hunt measures it.
+        pub(crate) failover_time: Option<Span>, value("DURATION"), see("../guides/hunting.md#calibration");
+
         /// Scenarios to run
         ///
         /// A comma-separated list of names from `elenchus list scenarios` or from the campaign file, or `library` for all
@@ -97,6 +103,11 @@ keys! {
         /// Clients send operations and faults are injected for this long. Healing and the final reads follow.
         /// With --require-progress the default is 30s.
         pub time_limit: Option<Span> = "20s", value("DURATION");
+
+        /// End a trial after this time, once every fault and scenario has hit
+        ///
+        /// Until then it goes on, up to --time-limit. A scenario gets three tries.
+        pub(crate) soft_time_limit: Option<Span>, value("DURATION");
 
         /// Number of trials
         ///

@@ -53,6 +53,7 @@ enum EventName {
     NewLeader,
     Write,
     Log,
+    Rejoin,
 }
 
 /// The scenarios that come with Elenchus.
@@ -131,7 +132,7 @@ impl StepTable {
             let step = Step::Wait { event: self.event(name, events)?, timeout: self.timeout.take() };
             (
                 step,
-                "`wait` only takes `timeout`, `count` for writes, and `node` and either `pattern` or `event` for a log line",
+                "`wait` only takes `timeout`, `count` for writes, `node` for a rejoin, and `node` and either `pattern` or `event` for a log line",
             )
         } else {
             return Err("a step needs one of `fault`, `heal`, `sleep` and `wait`".into());
@@ -142,6 +143,9 @@ impl StepTable {
     fn event(&mut self, name: EventName, events: &Events) -> Result<Awaited, String> {
         match name {
             EventName::NewLeader => Ok(Awaited::NewLeader),
+            EventName::Rejoin => {
+                Ok(Awaited::Rejoin(self.node.take().ok_or("`wait = \"rejoin\"` needs `node`")?))
+            }
             EventName::Write => match self.count.take().unwrap_or(1) {
                 count @ 1..=WRITES_MAX => Ok(Awaited::Writes(count)),
                 _ => Err(format!("`count` must be from 1 to {WRITES_MAX}")),

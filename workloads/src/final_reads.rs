@@ -35,6 +35,16 @@ const REPEAT_PAUSE: Duration = Duration::from_secs(1);
 /// The number of objects that are read again while nothing changes. Checkers report only objects that were
 /// read at the end of the wait, and the last round has all that lack a write.
 const REPEATED_MAX: usize = 16;
+/// Fewer objects take little time, and reads of one object give smaller counterexamples.
+const BATCHED_FROM: usize = 100;
+
+/// How several objects are read in one operation.
+pub(crate) struct Batches<O, R, K> {
+    pub size: usize,
+    pub read: fn(&[K]) -> O,
+    /// What a read of each object alone would have returned.
+    pub split: fn(&R) -> Vec<R>,
+}
 
 /// Follows the writes of a trial, to tell which objects lack one.
 pub(crate) trait Audit<O, R, K> {
@@ -54,7 +64,8 @@ pub(crate) struct FinalReads<O, R, K> {
     objects: BTreeMap<K, ()>,
     lists: Option<Vec<List<K>>>,
     /// The open reads.
-    open: BTreeMap<Slot, K>,
+    open: BTreeMap<Slot, Vec<K>>,
+    batches: Option<Batches<O, R, K>>,
     /// The last answer of each node that answered, for the objects that may be read again.
     answers: BTreeMap<K, BTreeMap<u32, Rc<R>>>,
     /// When the first reads began, and when the current ones did.
@@ -67,6 +78,9 @@ pub(crate) struct FinalReads<O, R, K> {
 /// The objects that are still to be read on one node.
 struct List<K> {
     left: VecDeque<K>,
+    /// How many at its front have not been tried. The others are read alone, so that one that fails holds up no other,
+    /// and because the checker `convergence` compares only such reads.
+    untried: usize,
     not_before: Time,
 }
 
@@ -83,7 +97,20 @@ impl<O, R, K: Ord + Clone> FinalReads<O, R, K> {
         let objects = always.into_iter().map(|k| (k, ())).collect_map();
         let (open, answers) = (BTreeMap::new(), BTreeMap::new());
         let (read, lists, began, audit) = (Box::new(read), None, None, None);
-        FinalReads { nodes, used, read, agree, objects, lists, open, answers, began, audit, lacking: 0 }
+        FinalReads {
+            nodes,
+            used,
+            read,
+            agree,
+            objects,
+            lists,
+            open,
+            answers,
+            began,
+            audit,
+            lacking: 0,
+            batches: None,
+        }
     }
 
     /// The same reads, which also wait for writes that every node lacks.
@@ -91,12 +118,21 @@ impl<O, R, K: Ord + Clone> FinalReads<O, R, K> {
         FinalReads { audit: Some(Box::new(audit)), ..self }
     }
 
+    /// The same reads, which first try many objects in batches.
+    pub(crate) fn in_batches(self, batches: Batches<O, R, K>) -> Self {
+        FinalReads { batches: Some(batches), ..self }
+    }
+
     /// One list for each node that has a slot: other nodes cannot be read.
     fn lists(&mut self, slots: u32) -> &mut Vec<List<K>> {
         let (nodes, objects) = (self.nodes.min(slots), &self.objects);
         self.lists.get_or_insert_with(|| {
             (0..nodes)
-                .map(|_| List { left: objects.keys().cloned().collect(), not_before: Time::ZERO })
+                .map(|_| List {
+                    left: objects.keys().cloned().collect(),
+                    untried: objects.len(),
+                    not_before: Time::ZERO,
+                })
                 .collect()
         })
     }
@@ -172,6 +208,8 @@ impl<O, R: Clone, K: Ord + Clone> Generator<O, R> for FinalReads<O, R, K> {
         self.began.get_or_insert((cx.now, cx.now));
         let (now, nodes, slots) = (cx.now, self.nodes, cx.concurrency());
         let mut wait: Option<Time> = None;
+        let batches = self.batches.as_ref().filter(|_| self.objects.len() >= BATCHED_FROM);
+        let batch_size = batches.map_or(1, |batches| batches.size);
         for i in 0..slots {
             let slot = Slot(i);
             let list = &mut self.lists(slots)[(i % nodes) as usize];
@@ -183,9 +221,14 @@ impl<O, R: Clone, K: Ord + Clone> Generator<O, R> for FinalReads<O, R, K> {
                 wait = Some(wait.map_or(at, |w| w.min(at)));
                 continue;
             }
-            let object = list.left.pop_front().expect("the list is not empty");
-            let op = (self.read)(&object);
-            self.open.insert(slot, object);
+            let count = batch_size.min(list.untried).max(1);
+            list.untried = list.untried.saturating_sub(count);
+            let objects = Vec::from_iter(list.left.drain(..count));
+            let op = match &self.batches {
+                Some(batches) if count > 1 => (batches.read)(&objects),
+                _ => (self.read)(&objects[0]),
+            };
+            self.open.insert(slot, objects);
             return Next::Invoke(slot, Action::Client(op));
         }
         let is_over = self.open.is_empty() && self.lists(slots).iter().all(|list| list.left.is_empty());
@@ -205,13 +248,20 @@ impl<O, R: Clone, K: Ord + Clone> Generator<O, R> for FinalReads<O, R, K> {
                 self.objects.extend((self.used)(op).into_iter().map(|object| (object, ())));
             }
             What::Done(_, outcome) => {
-                let Some(object) = self.open.remove(&event.slot) else { return };
+                let Some(mut objects) = self.open.remove(&event.slot) else { return };
                 let node = event.slot.0 % self.nodes;
                 if let Outcome::Ok(answer) = outcome {
-                    self.keep(object, node, answer, cx.concurrency());
+                    match self.batches.as_ref().filter(|_| objects.len() > 1) {
+                        Some(batches) => {
+                            for (object, answer) in objects.into_iter().zip((batches.split)(answer)) {
+                                self.keep(object, node, &answer, cx.concurrency());
+                            }
+                        }
+                        None => self.keep(objects.remove(0), node, answer, cx.concurrency()),
+                    }
                 } else {
                     let list = &mut self.lists(cx.concurrency())[node as usize];
-                    list.left.push_back(object);
+                    list.left.extend(objects);
                     list.not_before = event.time + PAUSE;
                 }
             }

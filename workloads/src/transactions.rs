@@ -12,6 +12,7 @@ mod mix;
 pub(crate) use kinds::{ANY_LEVEL, KEY_COUNT, MAX_TXN_LENGTH, MAX_WRITES_PER_KEY};
 pub(crate) use kinds::{APPEND, LONG_FORK, WR, WRITE_SKEW};
 
+use crate::final_reads::Batches;
 use crate::final_reads::{Audit, FinalReads};
 use crate::traffic::{Profile, Traffic};
 use elenchus_checkers::durability::{Durability, WriteLog};
@@ -260,6 +261,16 @@ impl Workload for Transactions {
             |key| vec![Step::Read(*key)],
             |one, other| one == other,
         );
+        let reads = reads.in_batches(Batches {
+            // The checker of long forks takes a read of several keys for that of a pair.
+            size: if self.options.pattern == Pattern::LongFork {
+                1
+            } else {
+                self.options.length_max as usize
+            },
+            read: |keys| keys.iter().copied().map(Step::Read).collect(),
+            split: |answers: &Answers| answers.iter().map(|answer| vec![answer.clone()]).collect(),
+        });
         Box::new(match self.durability {
             Some(_) => reads.with_audit(Writes::new(self.write_log())),
             None => reads,

@@ -33,6 +33,8 @@ pub struct Exercised {
     pub expects_deletes: bool,
     /// Whether reads should return what was written before a fault.
     pub expects_read_back: bool,
+    /// Whether another node can take over from the leader.
+    pub expects_failover: bool,
 }
 
 impl Exercised {
@@ -80,6 +82,19 @@ fn leader_changes(notes: &[Noted]) -> Option<usize> {
     (!leaders.is_empty()).then_some(changes)
 }
 
+/// A warning if faults aimed at the leader of a cluster in which it never changed.
+fn missed_failover(history: &History) -> Option<String> {
+    let deposes = |span: &&fault_log::Span| {
+        ["kill", "power", "pause", "partition"].contains(&&*span.fault)
+            && span.hit()
+            && span.spec(history).is_some_and(|fault| fault.is_at_leaders())
+    };
+    let faults = fault_log::spans(history).iter().filter(deposes).count();
+    let advice = "so no failover was tested; raise --nemesis-interval or --failover-time";
+    (faults > 0)
+        .then(|| format!("{} hit the leader, but it was never replaced, {advice}", count(faults, "fault")))
+}
+
 impl Checker for Exercised {
     fn name(&self) -> &str {
         NAME
@@ -107,7 +122,10 @@ impl Checker for Exercised {
             .with_figure("deletes", counts.deletes)
             .with_figure("writes_read_back", counts.read_back)
             .with_figure("leader_changes", leader_changes);
-        let warnings = self.warnings(&counts, &notes);
+        let mut warnings = self.warnings(&counts, &notes);
+        if self.expects_failover && leader_changes == Some(0) {
+            warnings.extend(missed_failover(history));
+        }
         Ok(if warnings.is_empty() { verdict } else { verdict.with(figure::WARNINGS, warnings) })
     }
 }

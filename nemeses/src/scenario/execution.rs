@@ -16,6 +16,10 @@ const TIMEOUT_FAILOVERS: u32 = 8;
 const TIMEOUT_MIN: Duration = Duration::from_secs(5);
 /// A growing delay is this many faults, each of which replaces the one before.
 const STAGES: u32 = 16;
+/// The failovers that a node gets to rejoin, if its clients cannot show when it has.
+const REJOIN_FAILOVERS: u32 = 2;
+/// An answer may still be on its way for this long after a fault.
+const LATE_ANSWER: Duration = Duration::from_millis(100);
 
 #[derive(Clone, Debug)]
 pub(crate) struct Execution {
@@ -30,6 +34,9 @@ pub(crate) struct Execution {
     next_stage: Option<Injection>,
     active: Vec<ActiveFault>,
     injected: Vec<FaultId>,
+    /// How many of them are known to have hit.
+    hits: usize,
+    last_injection: Time,
     /// When the latest fault took effect, unless a failover was measured since.
     disturbed: Option<Time>,
     /// Why the remaining steps are skipped.
@@ -48,7 +55,8 @@ enum State {
     },
     Waiting {
         event: Awaited,
-        until: Time,
+        since: Time,
+        timeout: Option<Duration>,
         writes_before: u64,
     },
 }
@@ -87,6 +95,8 @@ impl Execution {
             next_stage: None,
             active: Vec::new(),
             injected: Vec::new(),
+            hits: 0,
+            last_injection: Time::ZERO,
             disturbed: None,
             missed: None,
             is_ending: false,
@@ -126,9 +136,21 @@ impl Execution {
                 self.active.iter_mut().for_each(|fault| fault.is_healing |= fault.id == id);
                 Some(Cue::Heal(id))
             }
-            State::Waiting { event, until, writes_before } => {
-                let (event, until, writes) = (event.clone(), *until, seen.writes - *writes_before);
+            State::Waiting { event, since, timeout, writes_before } => {
+                let event = event.clone();
+                let since = *since;
+                let writes = seen.writes - *writes_before;
+                // A slow system may take its time, as long as it makes progress.
+                let last_write =
+                    seen.last_write.filter(|_| writes > 0 && matches!(event, Awaited::Writes(_)));
+                let until = match *timeout {
+                    Some(timeout) => since + timeout,
+                    None => {
+                        last_write.unwrap_or(since) + (self.failover * TIMEOUT_FAILOVERS).max(TIMEOUT_MIN)
+                    }
+                };
                 let missing = match event {
+                    Awaited::Rejoin(node) if self.last_answer(&node, seen) > Some(since) => return None,
                     Awaited::NewLeader if self.finds_new_leader(seen) => return None,
                     Awaited::Writes(count) if writes >= count => return None,
                     _ if now < until => return Some(Cue::Wait(Some(until))),
@@ -136,6 +158,7 @@ impl Execution {
                     Awaited::Writes(1) => "no write was acknowledged".to_owned(),
                     Awaited::Writes(count) => format!("only {writes} of {count} writes were acknowledged"),
                     Awaited::Log { pattern, .. } => format!("no log line matched `{pattern}`"),
+                    Awaited::Rejoin(node) => format!("{} did not rejoin", self.targets.node(&node)),
                 };
                 self.miss(&format!("{missing} in time"));
                 None
@@ -178,13 +201,29 @@ impl Execution {
                 let until = now + time.draw(&mut self.rng, failover);
                 self.state = State::Sleeping { until, heals: Vec::new() };
             }
+            Step::Wait { event: Awaited::Rejoin(node), .. } if !self.has_fallen_silent(&node, seen) => {
+                self.state = State::Sleeping { until: now + failover * REJOIN_FAILOVERS, heals: Vec::new() };
+            }
             Step::Wait { event, timeout } => {
-                let default = (failover * TIMEOUT_FAILOVERS).max(TIMEOUT_MIN);
-                let until = now + timeout.map_or(default, |time| time.draw(&mut self.rng, failover));
-                self.state = State::Waiting { event, until, writes_before: seen.writes };
+                let timeout = timeout.map(|time| time.draw(&mut self.rng, failover));
+                self.state = State::Waiting { event, since: now, timeout, writes_before: seen.writes };
             }
         }
         None
+    }
+
+    fn last_answer(&self, node: &NodeId, seen: &Observations) -> Option<Time> {
+        seen.answers.get(&self.targets.node(node).node()).copied()
+    }
+
+    /// False if the node's clients follow the leader, or if it only answers as the leader.
+    fn has_fallen_silent(&self, node: &NodeId, seen: &Observations) -> bool {
+        self.last_answer(node, seen).is_some_and(|at| at < self.last_injection + LATE_ANSWER)
+    }
+
+    /// Whether all its steps have hit, once it has ended.
+    pub(super) fn has_hit(&self) -> bool {
+        self.missed.is_none() && self.hits == self.injected.len()
     }
 
     fn inject(&mut self, injection: Injection, id: FaultId, now: Time) -> Cue {
@@ -227,6 +266,7 @@ impl Execution {
         }
         self.active.iter_mut().filter(|active| active.id == id).for_each(|active| active.since = now);
         self.disturbed = Some(now);
+        self.last_injection = now;
         let (mut until, mut heals) = (now, Vec::from_iter(injection.replaces));
         if error.is_none() && injection.stage < STAGES {
             until = now + injection.pause;
@@ -243,7 +283,8 @@ impl Execution {
     }
 
     /// The fault is healed, or the schedule has given up on it.
-    pub fn ended(&mut self, id: FaultId, is_healed: bool) {
+    pub fn ended(&mut self, id: FaultId, is_healed: bool, has_hit: bool) {
+        self.hits += usize::from(has_hit && self.injected.contains(&id));
         if !is_healed && self.active.iter().any(|fault| fault.id == id) {
             self.miss(&format!("fault {} could not be healed", id.0));
         }

@@ -57,6 +57,9 @@ pub struct ScenarioPlan {
     pub left_out: Vec<(String, String)>,
     /// The failover time to assume until one is observed.
     pub failover: Span,
+    /// Whether that time is known. Quicker failovers, such as those after a crash, then do not shorten it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub knows_failover: bool,
 }
 
 /// A sequence of steps. Faults that are still active after the last one are healed.
@@ -133,19 +136,38 @@ pub enum Awaited {
         /// The node, or a placeholder; `None` is any node.
         node: Option<NodeId>,
     },
+    /// A node, or a placeholder, answers its clients again after a fault.
+    Rejoin(NodeId),
 }
 
 impl ScenarioPlan {
     /// A plan without scenarios.
     pub fn new(failover: Span) -> ScenarioPlan {
-        ScenarioPlan { scenarios: Vec::new(), required: Vec::new(), left_out: Vec::new(), failover }
+        ScenarioPlan {
+            scenarios: Vec::new(),
+            required: Vec::new(),
+            left_out: Vec::new(),
+            failover,
+            knows_failover: false,
+        }
     }
 
-    /// About how long the longest scenario takes, if a write is acknowledged every `per_write`.
+    /// About how long one run of each scenario takes in all, if a write is acknowledged every `per_write`.
+    #[doc(hidden)]
+    pub fn length(&self, per_write: Duration) -> Duration {
+        self.lengths(per_write).sum()
+    }
+
+    /// The same for the longest scenario.
     #[doc(hidden)]
     pub fn longest(&self, per_write: Duration) -> Duration {
-        let length = |scenario| player::expected_length(scenario, self.failover.0, per_write);
-        self.scenarios.iter().map(length).max().unwrap_or_default()
+        self.lengths(per_write).max().unwrap_or_default()
+    }
+
+    fn lengths(&self, per_write: Duration) -> impl Iterator<Item = Duration> {
+        self.scenarios
+            .iter()
+            .map(move |scenario| player::expected_length(scenario, self.failover.0, per_write))
     }
 
     /// The distinct regular expressions that steps wait for.
@@ -247,7 +269,9 @@ impl Step {
     fn names(&self, placeholder: &str) -> bool {
         let is_it = |node: &NodeId| node.as_str() == placeholder;
         match self {
-            Step::Wait { event: Awaited::Log { node: Some(node), .. }, .. } => is_it(node),
+            Step::Wait { event: Awaited::Log { node: Some(node), .. } | Awaited::Rejoin(node), .. } => {
+                is_it(node)
+            }
             _ => self.faults().flat_map(targets::named).any(is_it),
         }
     }

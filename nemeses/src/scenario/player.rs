@@ -8,10 +8,13 @@ use elenchus_core::process::NodeId;
 use elenchus_core::random::{Rng, Seed};
 use elenchus_core::time::Time;
 use elenchus_core::world::Note;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// Shorter failovers are rounded up, or faults that are timed by them would not affect any message.
 const FAILOVER_MIN: Duration = Duration::from_millis(100);
+/// A scenario that has missed so often does not keep a trial beyond its soft limit.
+const MISSES_MAX: u32 = 3;
 
 /// What the schedule must do for the scenarios.
 #[derive(Debug)]
@@ -32,7 +35,9 @@ pub(super) struct Observations {
     pub failovers: Vec<Duration>,
     /// The number of acknowledged writes.
     pub writes: u64,
-    last_write: Option<Time>,
+    pub last_write: Option<Time>,
+    /// When a client of each node last succeeded. A former leader counts only once it has answered as a follower.
+    pub answers: BTreeMap<NodeId, Time>,
 }
 
 /// Runs scenarios until the time is up.
@@ -44,7 +49,13 @@ pub(crate) struct Player {
     /// The scenarios whose turn has not come yet, as indexes into the plan.
     deck: Vec<usize>,
     seen: Observations,
-    running: Option<Execution>,
+    running: Option<(usize, Execution)>,
+    /// For each scenario of the plan, how often it may still miss; 0 once it has hit.
+    tries_left: Vec<u32>,
+    /// Whether the soft limit has passed, so that no scenario is repeated once it has hit.
+    pub is_overtime: bool,
+    /// Whether no scenario is left for the overtime, and the cluster has recovered from the last.
+    pub is_finished: bool,
     has_begun: bool,
     /// The next scenario begins with the first write that is acknowledged after this time of the schedule.
     rest_until: Duration,
@@ -55,6 +66,9 @@ pub(crate) struct Player {
 impl Player {
     pub fn new(plan: ScenarioPlan, nodes: &[NodeId], from: Duration, seed: Seed) -> Player {
         Player {
+            tries_left: vec![MISSES_MAX; plan.scenarios.len()],
+            is_overtime: false,
+            is_finished: false,
             plan,
             nodes: nodes.to_vec(),
             rng: seed.rng(),
@@ -69,12 +83,14 @@ impl Player {
 
     /// What to do now, in a schedule that lasts from `start` to `end`. A fault that is injected gets `id`.
     pub fn step(&mut self, now: Time, (start, end): (Time, Time), id: FaultId) -> Cue {
-        if let Some(running) = &mut self.running {
+        if let Some((at, running)) = &mut self.running {
             let cue = if now < end { running.step(now, id, &mut self.seen) } else { None };
             if let Some(cue) = cue {
                 return cue;
             }
             let note = running.end_note();
+            let tries_left = &mut self.tries_left[*at];
+            *tries_left = if running.has_hit() { 0 } else { tries_left.saturating_sub(1) };
             self.running = None;
             self.rest(now.since(start));
             return Cue::Note(note);
@@ -92,6 +108,7 @@ impl Player {
         {
             return Cue::Wait(Some(latest));
         }
+        self.is_finished = self.is_overtime && self.tries_left.iter().all(|tries| *tries == 0);
         let Some(chosen) = self.choose(now.since(start), end.since(now)) else {
             self.rest(now.since(start));
             return Cue::Wait(Some(start + self.rest_until));
@@ -102,7 +119,9 @@ impl Player {
         let (scenario, seed) = (self.plan.scenarios[chosen].clone(), Seed(self.rng.next_u64()));
         let execution = Execution::new(scenario, targets, self.failover(), seed);
         self.has_begun = true;
-        Cue::Note(self.running.insert(execution).begin_note(!self.seen.failovers.is_empty()))
+        let note = execution.begin_note(self.plan.knows_failover || !self.seen.failovers.is_empty());
+        self.running = Some((chosen, execution));
+        Cue::Note(note)
     }
 
     /// Takes note of an observation. Returns whether it belongs in the history: a log line does only if a
@@ -110,9 +129,12 @@ impl Player {
     pub fn noted(&mut self, note: &Note, now: Time) -> bool {
         let field = |name| note.fields.iter().find(|(key, _)| *key == name).map(|(_, value)| value.as_str());
         match (note.f, field("node").map(NodeId::new), field("pattern")) {
-            ("leader", Some(node), _) => self.seen.leader = Some((node, now)),
+            ("leader", Some(node), _) => {
+                self.seen.answers.remove(&node.node());
+                self.seen.leader = Some((node, now));
+            }
             (LOG_NOTE, Some(node), Some(pattern)) => {
-                return self.running.as_mut().is_some_and(|running| running.logged(&node, pattern));
+                return self.running().is_some_and(|running| running.logged(&node, pattern));
             }
             _ => {}
         }
@@ -128,19 +150,25 @@ impl Player {
         self.seen.last_write = Some(now);
     }
 
+    /// An operation through this node has succeeded.
+    pub fn answered(&mut self, node: &NodeId, now: Time) {
+        if self.seen.leader.as_ref().is_none_or(|(leader, _)| leader.node() != *node) {
+            self.seen.answers.insert(node.clone(), now);
+        }
+    }
+
     pub fn running(&mut self) -> Option<&mut Execution> {
-        self.running.as_mut()
+        self.running.as_mut().map(|(_, running)| running)
     }
 
     /// The median of the observed failover times; of two, the shorter.
     fn failover(&self) -> Duration {
         let mut sorted = self.seen.failovers.clone();
         sorted.sort_unstable();
-        sorted
-            .get(sorted.len().saturating_sub(1) / 2)
-            .copied()
-            .unwrap_or(self.plan.failover.0)
-            .max(FAILOVER_MIN)
+        let planned = self.plan.failover.0;
+        let observed = sorted.get(sorted.len().saturating_sub(1) / 2).copied();
+        let observed = observed.filter(|observed| !self.plan.knows_failover || *observed > planned);
+        observed.unwrap_or(planned).max(FAILOVER_MIN)
     }
 
     fn rest(&mut self, elapsed: Duration) {
@@ -155,7 +183,8 @@ impl Player {
         let per_write = elapsed.div_f64(self.seen.writes.max(1) as f64);
         let length = |at: usize| expected_length(&scenarios[at], failover, per_write);
         let is_possible = |at: &usize| self.seen.leader.is_some() || !scenarios[*at].needs_leader();
-        let fits = |at: &usize| is_possible(at) && length(*at) <= left;
+        let is_due = |at: usize| if self.is_overtime { self.tries_left[at] > 0 } else { length(at) <= left };
+        let fits = |at: &usize| is_possible(at) && is_due(*at);
         if !self.deck.iter().any(fits) {
             self.deck = (0..scenarios.len()).collect();
             self.rng.shuffle(&mut self.deck);

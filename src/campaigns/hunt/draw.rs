@@ -2,26 +2,280 @@
 //!
 //! A trial has few kinds of fault, so that it has many of each (Groce et al., "Swarm Testing", ISSTA 2012).
 
+use super::calibration::Calibration;
+use super::picker::Picker;
 use super::space::{Choice, Space};
+use super::tempo::{self, Tempo};
 use crate::plan::TrialSpec;
+use crate::settings::Varied;
 use crate::settings::quantity::Span;
-use crate::store::results::{Drawn, Row, Rows};
-use elenchus_core::random::{Rng, Seed};
+use crate::store::results::{Drawn, Rows};
+use elenchus_core::random::Seed;
 use elenchus_nemeses::{FaultKind, FaultName, Selection, target::Reach};
-use std::collections::BTreeMap;
+use serde_json::{Value, json};
 use std::time::Duration;
 
-/// The weight of a value that has reached no rare event, and what the rarest adds to it.
-const WEIGHT: (usize, usize) = (100, 300);
-/// A short hunt has only a few trials for each scenario, so chance alone would leave some out.
-const WEIGHT_UNTRIED: usize = 1_500;
-/// The most kinds of fault in one trial.
+/// The keys of [`Drawn`] that are not settings.
+const FAULTS: &str = "nemesis";
+const SCENARIOS: &str = "scenarios";
+const TEMPO: &str = "tempo";
+/// The most kinds of fault, or scenarios, in one trial.
 const KINDS_MAX: u64 = 3;
-/// A trial is lengthened for so many runs of its scenario, but not beyond `LENGTH_MAX`.
-const RUNS: u64 = 4;
-const LENGTH_MAX: Duration = Duration::from_secs(60);
-/// About one in this many operations is a successful write while a node is down.
-const OPERATIONS_PER_WRITE: f64 = 5.0;
+/// These show the failover after a crash and after a timeout, and a node that catches up.
+const CALIBRATING: [&str; 2] = ["dead-leader", "isolate-leaders"];
+/// The soft and the hard time limit of the calibration.
+const CALIBRATION_MIN: Duration = Duration::from_secs(5);
+const CALIBRATION_MAX: Duration = Duration::from_secs(120);
+
+/// A trial and what was drawn for it.
+type Trial = (TrialSpec, Drawn);
+
+/// The first trial of a hunt: the campaign's own settings at the highest rate, with failovers if its faults allow.
+pub(super) fn calibration(space: &Space<'_>, seed: Seed) -> Result<Trial, String> {
+    let rows = Rows::new();
+    let mut draft = Draft::new(space, seed, Picker::new(seed, &rows, &[]))?;
+    for varied in &space.settings {
+        let usual = match &*varied.key() {
+            "rate" => json!(varied.values.iter().filter_map(Value::as_f64).reduce(f64::max)),
+            "workload" => json!(space.base.workload),
+            "nodes" => json!(space.base.nodes.len()),
+            _ => Value::Null,
+        };
+        let is_usual =
+            |value: &Value| *value == usual || value.is_number() && value.as_f64() == usual.as_f64();
+        draft.pick_setting(varied, |value| value.is_null() || is_usual(value));
+    }
+    let weights = space.scenarios.iter().map(|name| u64::from(CALIBRATING.contains(&&**name)));
+    draft.pick(SCENARIOS, weights.collect(), KINDS_MAX, Draft::add_scenario);
+    if draft.choice.scenarios.is_empty() {
+        return trial(space, seed, &rows, &[]);
+    }
+    draft.set_length(CALIBRATION_MIN, CALIBRATION_MAX);
+    draft.finish()
+}
+
+/// Any later trial, given the finished and the running ones.
+pub(super) fn trial(space: &Space<'_>, seed: Seed, rows: &Rows, running: &[&Drawn]) -> Result<Trial, String> {
+    let mut draft = Draft::new(space, seed, Picker::new(seed, rows, running))?;
+    draft.pick_tempo();
+    for varied in &space.settings {
+        let is_fast = draft.tempo == Tempo::Fast;
+        draft.pick_setting(varied, |value| !is_fast || suits_fast_tempo(varied, value));
+    }
+    draft.calibrate(rows);
+    draft.pick_faults_or_scenarios(rows.len() + running.len());
+    draft.fit_times();
+    draft.finish()
+}
+
+/// A trial while it is drawn. Each change is kept only if it can still be planned.
+struct Draft<'d> {
+    space: &'d Space<'d>,
+    seed: Seed,
+    picker: Picker<'d>,
+    choice: Choice<'d>,
+    plan: TrialSpec,
+    tempo: Tempo,
+    measured: Calibration,
+}
+
+impl<'d> Draft<'d> {
+    fn new(space: &'d Space<'d>, seed: Seed, picker: Picker<'d>) -> Result<Draft<'d>, String> {
+        let choice = Choice::default();
+        let plan = space.plan(&choice, seed)?;
+        Ok(Draft {
+            space,
+            seed,
+            picker,
+            choice,
+            plan,
+            tempo: Tempo::Steady,
+            measured: Calibration::default(),
+        })
+    }
+
+    fn changed(&self, change: impl FnOnce(&mut Choice<'d>)) -> Option<(Choice<'d>, TrialSpec)> {
+        let mut choice = self.choice.clone();
+        change(&mut choice);
+        let plan = self.space.plan(&choice, self.seed).ok().filter(can_hit)?;
+        Some((choice, plan))
+    }
+
+    fn adopt(&mut self, changed: Option<(Choice<'d>, TrialSpec)>) -> bool {
+        let Some((choice, plan)) = changed else { return false };
+        self.choice = choice;
+        self.plan = plan;
+        true
+    }
+
+    /// Sets a key, unless the user has.
+    fn fit(&mut self, key: &'static str, value: Value) -> bool {
+        self.space.may_fit(key) && self.adopt(self.changed(|choice| choice.fitted.push((key, value))))
+    }
+
+    /// Offers positions until `add` has taken `count` of them, or none is left. Returns whether it took any.
+    fn pick(
+        &mut self,
+        key: &str,
+        mut weights: Vec<u64>,
+        count: u64,
+        add: impl Fn(&mut Self, usize) -> bool,
+    ) -> bool {
+        let mut taken = 0;
+        while taken < count
+            && let Some(position) = self.picker.take(&mut weights)
+        {
+            if add(self, position) {
+                self.picker.record(key, position);
+                taken += 1;
+            }
+        }
+        taken > 0
+    }
+
+    fn pick_tempo(&mut self) {
+        self.pick(TEMPO, self.picker.weights(TEMPO, Tempo::DRAWN.len()), 1, |draft, position| {
+            draft.tempo = Tempo::DRAWN[position];
+            draft.tempo == Tempo::Steady || draft.space.has_fast_tempo()
+        });
+    }
+
+    /// Draws one of the preferred values, or else any.
+    fn pick_setting(&mut self, varied: &'d Varied, is_preferred: impl Fn(&Value) -> bool) {
+        let key = varied.key();
+        let weights = self.picker.weights(&key, varied.values.len());
+        let add = |draft: &mut Self, position: usize| {
+            draft.adopt(draft.changed(|choice| choice.values.push((varied, &varied.values[position]))))
+        };
+        if !self
+            .pick(&key, weights.clone(), 1, |draft, at| is_preferred(&varied.values[at]) && add(draft, at))
+        {
+            self.pick(&key, weights, 1, add);
+        }
+    }
+
+    fn calibrate(&mut self, rows: &Rows) {
+        let mut of_server = self.picker.drawn.clone();
+        of_server
+            .retain(|key, _| self.space.settings.iter().any(|it| it.is_server_setting() && it.key() == *key));
+        self.measured = Calibration::of(rows, &self.plan.workload, &of_server).unwrap_or_default();
+        let rate = self.measured.sustainable(self.plan.rate);
+        if rate < self.plan.rate {
+            self.fit("rate", json!(rate));
+        }
+        if let Some(failover) = self.measured.failover.filter(|_| self.plan.failover_time.is_none()) {
+            self.fit("failover-time", json!(Span(failover)));
+        }
+    }
+
+    /// Other faults keep the steps of a scenario from hitting, so a trial has one or the other, or neither.
+    fn pick_faults_or_scenarios(&mut self, earlier_trials: usize) {
+        let Space { faults, scenarios, .. } = self.space;
+        // The limit is for a fault that no draw allows.
+        let lacks_faults =
+            earlier_trials <= faults.len() && !self.picker.uncovered(FAULTS, faults).is_empty();
+        let lacks_scenarios = !self.picker.uncovered(SCENARIOS, scenarios).is_empty();
+        let is_early = earlier_trials <= faults.len() + scenarios.len();
+        let rng = &mut self.picker.rng;
+        if !is_early && rng.chance(1, 12) {
+            return;
+        }
+        let count =
+            if is_early && (lacks_faults || lacks_scenarios) { KINDS_MAX } else { rng.between(1, KINDS_MAX) };
+        let wants_scenarios =
+            faults.is_empty() || !lacks_faults && rng.chance(if lacks_scenarios { 3 } else { 2 }, 5);
+        if wants_scenarios {
+            self.pick(
+                SCENARIOS,
+                self.picker.covering_weights(SCENARIOS, scenarios),
+                count,
+                Self::add_scenario,
+            );
+        }
+        if self.choice.scenarios.is_empty() {
+            self.pick(FAULTS, self.picker.covering_weights(FAULTS, faults), count, Self::add_fault);
+        }
+    }
+
+    fn add_fault(&mut self, position: usize) -> bool {
+        let kind = &self.space.faults[position];
+        !self.choice.faults.contains(kind)
+            && self.adopt(self.changed(|choice| choice.faults.push(kind.clone())))
+    }
+
+    fn add_scenario(&mut self, position: usize) -> bool {
+        let name = &self.space.scenarios[position];
+        let changed = self.changed(|choice| {
+            choice.faults = vec![FaultKind::Scenarios];
+            choice.scenarios.push(name.clone());
+        });
+        self.adopt(changed.filter(|(_, plan)| self.has_room_for(name, plan)))
+    }
+
+    /// Whether a scenario may be added, which would give this plan.
+    fn has_room_for(&self, scenario: &str, plan: &TrialSpec) -> bool {
+        let length = tempo::scenarios_length(plan, &self.measured);
+        let may_grow = self.space.may_fit("time-limit");
+        let limit = if may_grow { tempo::scenarios_length_max(plan) } else { plan.time_limit.0 };
+        if self.choice.scenarios.is_empty() {
+            // The scenarios that the campaign names or writes always run.
+            let mut required = self.space.base.scenarios.iter().flat_map(|base| &base.required);
+            return length <= limit || required.any(|name| name == scenario);
+        }
+        // A growing delay needs a retransmission timeout that would slow down the others.
+        let mut steps = plan.scenarios.iter().flat_map(|it| &it.scenarios).flat_map(|it| &it.steps);
+        may_grow && length <= limit && steps.all(|step| step.ramp().is_none())
+    }
+
+    fn fit_times(&mut self) {
+        if self.choice.faults.is_empty() {
+            return;
+        }
+        if self.choice.scenarios.is_empty() {
+            let may_hurry = self.choice.faults.iter().all(|kind| self.space.may_hurry(kind));
+            let tempo = if may_hurry { self.tempo } else { Tempo::Steady };
+            self.fit("nemesis-interval", json!(Span(tempo.interval(&self.plan, &self.measured))));
+        }
+        let length = self.tempo.length(&self.plan, &self.measured);
+        let scenarios = tempo::scenarios_length(&self.plan, &self.measured);
+        self.set_length(length, 2 * (length + scenarios));
+    }
+
+    /// The trial ends after `soft` if all has hit, and otherwise after `hard`.
+    fn set_length(&mut self, soft: Duration, hard: Duration) {
+        let own = self.plan.time_limit.0;
+        let has_soft_limit = self.plan.soft_time_limit.is_some()
+            || self.space.may_fit("time-limit") && self.fit("soft-time-limit", json!(Span(soft)));
+        let limit = if has_soft_limit { hard } else { hard / 2 };
+        self.fit("time-limit", json!(Span(limit.max(own))));
+    }
+
+    fn finish(self) -> Result<Trial, String> {
+        let Draft { space, seed, mut choice, plan, .. } = self;
+        // A trial of `revisions` reports several anomalies, and the frequent ones come first. An accepted one must not end it.
+        choice.fails_fast = plan.testbed().can().fail_fast.is_ok()
+            && !plan.testbed().can().virtual_time
+            && plan.workload != "revisions"
+            && plan.accept.is_empty();
+        let mut plan = space.plan(&choice, seed)?;
+        // A node may refuse to start with damaged files.
+        let mut beyond =
+            FaultKind::builtin().filter(|it| it.definition().selection == Selection::BeyondAssumptions);
+        if space.may_require_recovery() && !beyond.any(|kind| plan.has_fault(kind)) {
+            plan = space.plan(&Choice { requires_recovery: true, ..choice }, seed).unwrap_or(plan);
+        }
+        Ok((plan, self.picker.drawn))
+    }
+}
+
+/// A fast trial draws from the lower half of the rates and the timeouts.
+fn suits_fast_tempo(varied: &Varied, value: &Value) -> bool {
+    let size = |value: &Value| {
+        value.as_f64().or_else(|| Some(value.as_str()?.parse::<Span>().ok()?.0.as_secs_f64()))
+    };
+    let smaller = varied.values.iter().filter(|other| size(other) < size(value)).count();
+    !["rate", "timeout"].contains(&&*varied.key()) || 2 * smaller < varied.values.len()
+}
 
 /// A single node gets no packets from others, and a command for leaders alone usually hands over to another node.
 fn can_hit(plan: &TrialSpec) -> bool {
@@ -31,120 +285,4 @@ fn can_hit(plan: &TrialSpec) -> bool {
         *kind == FaultName::Packets || is_command && targets == Some(&[Reach::Primaries])
     };
     plan.nodes.len() > 1 || !plan.nemesis.iter().any(needs_peers)
-}
-
-/// A trial and what was drawn for it. Each value is kept only if the trial can still be planned.
-pub(super) fn trial(space: &Space<'_>, seed: Seed, rows: &Rows) -> Result<(TrialSpec, Drawn), String> {
-    let mut picker = Picker::new(seed, rows);
-    let (mut choice, mut plan) = (Choice::default(), space.plan(&Choice::default(), seed)?);
-    let mut accept =
-        |next: &Choice<'_>| space.plan(next, seed).ok().filter(can_hit).map(|next| plan = next).is_some();
-    for varied in &space.settings {
-        picker.pick(&varied.key(), &varied.values, 1, |value| {
-            choice.change(&mut accept, |next| next.values.push((varied, value)))
-        });
-    }
-    // Other faults keep the steps of a scenario from hitting, so a trial has one or the other, or neither.
-    let has_faults = picker.rng.chance(7, 8);
-    if has_faults && (space.faults.is_empty() || picker.rng.chance(1, 2)) {
-        picker.pick("scenarios", &space.scenarios, 1, |name| {
-            with_scenario(space, &choice, name, seed)
-                .is_some_and(|with| choice.change(&mut accept, |next| *next = with))
-        });
-    }
-    if has_faults && choice.faults.is_empty() {
-        let count = picker.rng.between(1, KINDS_MAX);
-        picker.pick("nemesis", &space.faults, count, |kind| {
-            !choice.faults.contains(kind) && choice.change(&mut accept, |next| next.faults.push(kind.clone()))
-        });
-    }
-    // A trial of `revisions` reports several anomalies, and the frequent ones come first. An accepted one must not end it.
-    choice.fails_fast = plan.testbed().can().fail_fast.is_ok()
-        && !plan.testbed().can().virtual_time
-        && plan.workload != "revisions"
-        && plan.accept.is_empty();
-    plan = space.plan(&choice, seed)?;
-    // A node may refuse to start with damaged files.
-    let mut beyond =
-        FaultKind::builtin().filter(|it| it.definition().selection == Selection::BeyondAssumptions);
-    if space.may_require_recovery() && !beyond.any(|kind| plan.has_fault(kind)) {
-        plan = space.plan(&Choice { requires_recovery: true, ..choice }, seed).unwrap_or(plan);
-    }
-    Ok((plan, picker.drawn))
-}
-
-/// The same choice with a scenario, and with enough time for it; `None` if it cannot have that.
-fn with_scenario<'s>(space: &Space<'_>, choice: &Choice<'s>, name: &str, seed: Seed) -> Option<Choice<'s>> {
-    let choice =
-        Choice { faults: vec![FaultKind::Scenarios], scenarios: vec![name.into()], ..choice.clone() };
-    let plan = space.plan(&choice, seed).ok()?;
-    let per_write = Duration::try_from_secs_f64(OPERATIONS_PER_WRITE / plan.rate).unwrap_or_default();
-    let length = plan.scenarios?.longest(per_write);
-    let limit =
-        if space.has_fixed_time_limit() { plan.time_limit.0 } else { plan.time_limit.0.max(LENGTH_MAX) };
-    let needed = Duration::from_secs(length.as_secs() * RUNS).clamp(plan.time_limit.0, limit);
-    let time_limit = (needed > plan.time_limit.0).then_some(Span(needed));
-    // The scenarios that the campaign selects always run.
-    (length <= limit || space.base.scenarios.is_some()).then_some(Choice { time_limit, ..choice })
-}
-
-impl Choice<'_> {
-    /// Makes a change, if the result is accepted.
-    fn change(
-        &mut self,
-        accept: &mut dyn FnMut(&Choice<'_>) -> bool,
-        change: impl FnOnce(&mut Self),
-    ) -> bool {
-        let mut next = self.clone();
-        change(&mut next);
-        accept(&next).then(|| *self = next).is_some()
-    }
-}
-
-/// Picks values at random, and more often those whose trials reached events that few others did.
-struct Picker<'r> {
-    rng: Rng,
-    /// What each earlier trial drew, and the weight that it earned.
-    earned: Vec<(&'r Drawn, usize)>,
-    drawn: Drawn,
-}
-
-impl<'r> Picker<'r> {
-    fn new(seed: Seed, rows: &'r Rows) -> Picker<'r> {
-        let reached = |row: &'r Row| row.events.iter().filter(|(_, is_reached)| **is_reached).map(|it| it.0);
-        let mut counts: BTreeMap<&String, usize> = BTreeMap::new();
-        rows.values().flat_map(reached).for_each(|event| *counts.entry(event).or_default() += 1);
-        let rarity = |event| WEIGHT.1 * (rows.len() - counts[event]) / rows.len();
-        let earned = rows.values().map(|row| (&row.drawn, reached(row).map(rarity).max().unwrap_or(0)));
-        Picker { rng: seed.stream("hunt").rng(), earned: earned.collect(), drawn: Drawn::new() }
-    }
-
-    fn weight(&self, key: &str, position: usize) -> u64 {
-        let own =
-            self.earned.iter().filter(|(drawn, _)| drawn.get(key).is_some_and(|it| it.contains(&position)));
-        let mean = own.clone().map(|(_, earned)| earned).sum::<usize>().checked_div(own.count());
-        mean.map_or(WEIGHT_UNTRIED, |mean| WEIGHT.0 + mean) as u64
-    }
-
-    /// Offers values until `take` has taken `count` of them, or none is left.
-    fn pick<'v, T>(
-        &mut self,
-        key: &str,
-        values: &'v [T],
-        mut count: u64,
-        mut take: impl FnMut(&'v T) -> bool,
-    ) {
-        let mut weights: Vec<u64> = (0..values.len()).map(|position| self.weight(key, position)).collect();
-        while let (1.., total @ 1..) = (count, weights.iter().sum()) {
-            let (mut rest, mut position) = (self.rng.below(total), 0);
-            while rest >= weights[position] {
-                (rest, position) = (rest - weights[position], position + 1);
-            }
-            weights[position] = 0;
-            if take(&values[position]) {
-                self.drawn.entry(key.into()).or_default().push(position);
-                count -= 1;
-            }
-        }
-    }
 }

@@ -2,6 +2,9 @@
 
 use super::Space;
 use super::space::Choice;
+use crate::check::timing::DEPOSING;
+use crate::plan::TrialSpec;
+use crate::store::results::Rows;
 use elenchus_core::client::Capability;
 use elenchus_nemeses::{FaultKind, FaultName};
 
@@ -38,4 +41,12 @@ pub(crate) fn of(space: &Space<'_>) -> Vec<String> {
         gaps.push("faults and scenarios that target the leader; add `[cluster.leader]`".into());
     }
     gaps
+}
+
+/// Whether faults that can replace a leader have hit, and none did.
+pub(crate) fn lacks_failover(base: &TrialSpec, rows: &Rows) -> bool {
+    let has_leader = base.nodes.len() > 1 && base.cluster.as_ref().is_some_and(|it| it.has_leader(None));
+    let disturbed = rows.values().filter(|row| row.hit.iter().any(|kind| DEPOSING.contains(&&**kind)));
+    let timings = Vec::from_iter(disturbed.filter_map(|row| row.timing.as_ref()));
+    has_leader && !timings.is_empty() && timings.iter().all(|timing| timing.failover_ms.is_empty())
 }

@@ -3,17 +3,23 @@
 //! | module | what it does |
 //! |---|---|
 //! | `space` | which values each setting may have, and the plan that a choice of them gives |
-//! | `draw` | chooses among them, and favours those that reached rare events |
+//! | `draw` | chooses among them, step by step |
+//! | `picker` | favours what has not hit yet, or has reached rare events |
+//! | `calibration`, `tempo` | how fast the system is, and the times that follow from that |
 //! | `gaps` | what the campaign keeps a hunt from trying |
 //! | `retention` | keeps the hunt's directory within its size |
 
+mod calibration;
 mod draw;
 pub(crate) mod gaps;
+mod picker;
 mod retention;
 mod space;
+mod tempo;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use calibration::Calibration;
 pub(crate) use retention::Retention;
 pub(crate) use space::Space;
 
@@ -79,7 +85,11 @@ impl Trials for Hunt<'_> {
         let is_free = |trial: &usize| !rows.contains_key(trial) && !self.running.contains_key(trial);
         let trial = (self.shard.index - 1..).step_by(self.shard.of).find(is_free).expect("there is no last");
         let seed = Seed(self.space.base.seed.nth(trial as u64).0 >> 12);
-        let (plan, drawn) = draw::trial(self.space, seed, rows)?;
+        let running = Vec::from_iter(self.running.values());
+        let (plan, drawn) = match rows.is_empty() && running.is_empty() {
+            true => draw::calibration(self.space, seed)?,
+            false => draw::trial(self.space, seed, rows, &running)?,
+        };
         self.running.insert(trial, drawn);
         Ok(Some((trial, plan)))
     }

@@ -4,12 +4,12 @@
 
 use crate::plan::TrialSpec;
 use crate::run::setup::Setup;
-use crate::settings::quantity::{Concurrency, Span};
+use crate::settings::quantity::Concurrency;
 use crate::settings::selection::Selection;
 use crate::settings::{Campaign, Faults, ServerSetting, Varied, scenario, toml_text, workloads};
 use crate::store::results::{Ending, Rows};
 use elenchus_core::random::Seed;
-use elenchus_nemeses::FaultKind;
+use elenchus_nemeses::{FaultKind, FaultName};
 use serde_json::{Map, Value, json};
 use std::collections::BTreeSet;
 
@@ -45,7 +45,8 @@ pub(super) struct Choice<'s> {
     pub scenarios: Vec<String>,
     pub requires_recovery: bool,
     pub fails_fast: bool,
-    pub time_limit: Option<Span>,
+    /// The keys that follow from the calibration.
+    pub fitted: Vec<(&'static str, Value)>,
 }
 
 impl<'a> Space<'a> {
@@ -203,9 +204,8 @@ impl<'a> Space<'a> {
             }
         }
         // A scenario would ignore the limits in a fault's table.
-        let tables = &self.setup.campaign().nemesis_options;
-        let is_free = |kind: &&FaultKind| tables.get(kind).is_none_or(|it| it.settings == Default::default());
-        let free: Vec<&str> = self.faults.iter().filter(is_free).map(FaultKind::as_str).collect();
+        let free: Vec<&str> =
+            self.faults.iter().filter(|kind| !self.has_limits(kind)).map(FaultKind::as_str).collect();
         let builtin = scenario::BUILTIN.all().filter_map(|(name, _)| planned(vec![name.clone()])).flatten();
         let tolerated = builtin.filter(|it| it.faults().all(|fault| free.contains(&fault.name())));
         let further = Vec::from_iter(tolerated.map(|it| it.name).filter(|name| !selected.contains(name)));
@@ -217,9 +217,7 @@ impl<'a> Space<'a> {
         let decided = || rows.values().filter(|row| matches!(row.end, Ending::Valid | Ending::Invalid));
         let mut untested =
             Vec::from_iter(self.faults.iter().map(ToString::to_string).chain(self.scenarios.clone()));
-        untested.retain(|name| {
-            !decided().any(|row| row.hit.contains(name) || row.scenarios.get(name) == Some(&true))
-        });
+        untested.retain(|name| !rows.values().any(|row| row.has_tested(name)));
         for varied in self.settings.iter().filter(|varied| varied.at.is_some()) {
             let key = varied.key();
             let positions = decided().filter_map(|row| row.drawn.get(&key)).flatten();
@@ -231,12 +229,33 @@ impl<'a> Space<'a> {
         untested
     }
 
-    /// Whether the user has chosen the time limit, so that it must not be raised for a scenario.
-    pub fn has_fixed_time_limit(&self) -> bool {
-        let key = "time-limit".to_owned();
-        self.flags.time_limit.is_some()
-            || self.setup.vary().fixed.contains(&key)
-            || self.settings.iter().any(|it| it.key() == key)
+    fn has_limits(&self, kind: &FaultKind) -> bool {
+        self.setup.campaign().nemesis_options.get(kind).is_some_and(|it| it.settings != Default::default())
+    }
+
+    /// Whether the hunt may fit a key to the system, because the user has neither fixed it nor listed its values.
+    pub(super) fn may_fit(&self, key: &str) -> bool {
+        let vary = self.setup.vary();
+        // A cluster that others use gets no longer or more frequent faults than were asked for.
+        let is_guarded = self.base.testbed().can().shared && key == "nemesis-interval";
+        !is_guarded
+            && !self.flags.sets(key)
+            && workloads::option(key).is_none()
+            && vary.fixed.iter().all(|fixed| fixed != key)
+            && vary.listed.iter().all(|listed| listed.key() != key)
+    }
+
+    /// Whether faults of this kind may follow each other before the nodes have recovered. Limits in a fault's table
+    /// suggest that the system does not tolerate that, and a user's command may rely on its duration.
+    pub(super) fn may_hurry(&self, kind: &FaultKind) -> bool {
+        let is_known = self.base.server.as_ref().is_some_and(|server| server.system.is_some());
+        let is_builtin = FaultKind::builtin().any(|builtin| builtin == *kind);
+        let loses_data = *kind == FaultName::Membership || *kind == FaultName::Damage;
+        (is_builtin || is_known) && !loses_data && !self.has_limits(kind)
+    }
+
+    pub(super) fn has_fast_tempo(&self) -> bool {
+        self.may_fit("nemesis-interval") && self.faults.iter().any(|kind| self.may_hurry(kind))
     }
 
     /// Whether the campaign leaves it to the hunt to require recovery.
@@ -254,12 +273,12 @@ impl<'a> Space<'a> {
                 false => drop(keys.insert(varied.key(), value.clone())),
             }
         }
+        keys.extend(choice.fitted.iter().map(|(key, value)| ((*key).to_owned(), value.clone())));
         let mut flags =
             Campaign::parse(&toml_text::table("", &keys)).map_err(|it| it.message().to_owned())?;
         (flags.seed, flags.scenarios) = (Some(seed.0), choice.scenarios.clone());
         // In the order that the flag gives them.
         flags.nemesis = Some(Faults::Named(choice.faults.clone()).to_string().parse()?);
-        flags.time_limit = choice.time_limit.or(flags.time_limit);
         flags.fail_fast |= choice.fails_fast && !self.setup.campaign().sets("fail-fast");
         flags.require_recovery |= choice.requires_recovery;
         if self.base.audit.as_ref().is_some_and(|audit| !audit.strict) {

@@ -18,6 +18,7 @@
 //! | `progress` | whether progress is checked, and with which bound |
 //! | `long_fault` | the fault that outlasts that bound |
 //! | `long_trial` | the defaults that grow with the time limit |
+//! | `timing` | the failover time and the soft time limit |
 //! | `simulation` | the simulated network |
 //! | `swarm` | the subset of the faults that a seed enables, and the sizes of a series of such trials |
 
@@ -37,6 +38,7 @@ mod protocol;
 mod scenarios;
 mod simulation;
 pub(crate) mod swarm;
+mod timing;
 mod workload;
 
 pub use crate::settings::Impossible;
@@ -213,6 +215,8 @@ impl TrialSpec {
             scenarios: None,
             retry_reads: None,
             rto_min: None,
+            failover_time: timing::failover_time(campaign)?,
+            soft_time_limit: timing::soft_time_limit(campaign)?,
             key_prefix: key_prefix(campaign)?,
             drawn: None,
             script: None,

@@ -44,7 +44,9 @@ impl Cluster<'_> {
             return if campaign.has_scenarios() { Err(impossible("scenarios", what)) } else { Ok(None) };
         }
         // Users choose the interval so that a failover fits well into one fault.
-        let mut plan = ScenarioPlan::new(Span(self.plan.nemesis_interval.0 / 2));
+        let assumed = Span(self.plan.nemesis_interval.0 / 2);
+        let mut plan = ScenarioPlan::new(self.plan.failover_time.unwrap_or(assumed));
+        plan.knows_failover = self.plan.failover_time.is_some();
         for (name, (table, is_required)) in selected(campaign)? {
             let refuse = |(at, why)| Impossible {
                 key: "scenario",
@@ -109,18 +111,20 @@ impl Cluster<'_> {
                         "only the logs of local and simulated nodes can be read during a trial".into()
                     );
                 }
-                let known = [&self.plan.nodes[..], &self.plan.instances()].concat();
-                let is_known = |node| known.contains(&Targets::example(&self.plan.nodes).node(node));
-                if let Some(node) = node.as_ref().filter(|node| !is_known(node)) {
-                    return Err(format!(
-                        "unknown node `{node}`: expected a node name, or one of {}",
-                        PLACEHOLDERS.join(", ")
-                    ));
-                }
+                node.iter().try_for_each(|node| self.check_node(node))?;
             }
+            Step::Wait { event: Awaited::Rejoin(node), .. } => self.check_node(node)?,
             _ => {}
         }
         Ok(())
+    }
+
+    fn check_node(&self, node: &NodeId) -> Result<(), String> {
+        let known = [&self.plan.nodes[..], &self.plan.instances()].concat();
+        if known.contains(&Targets::example(&self.plan.nodes).node(node)) {
+            return Ok(());
+        }
+        Err(format!("unknown node `{node}`: expected a node name, or one of {}", PLACEHOLDERS.join(", ")))
     }
 
     /// The choices that `nodes = "any"` stands for; otherwise the fault as it is.

@@ -290,6 +290,10 @@ impl<'t, V: Vocabulary + ?Sized> Runner<'t, V> {
     }
 
     fn ends_early(&mut self) -> Result<bool, EventLoopError> {
+        if self.schedule.as_ref().is_some_and(|schedule| schedule.has_ended_early() && self.faults.is_empty())
+        {
+            return Ok(true);
+        }
         let Some(alarm) = self.alarm.as_mut().filter(|_| self.records) else { return Ok(false) };
         alarm.poll(self.world.now(), &mut self.log).map_err(EventLoopError::Log)
     }
@@ -400,6 +404,8 @@ impl<'t, V: Vocabulary + ?Sized> Runner<'t, V> {
                     self.cx.cues.next_fault = schedule.next_injection();
                     return Some(until);
                 }
+                // It stays, to end the operations in the next turn.
+                _ if schedule.has_ended_early() => return Some(Some(now)),
                 _ => self.schedule = None,
             }
         }

@@ -17,6 +17,12 @@ impl Row {
         }
     }
 
+    /// Whether this fault or scenario hit, in a trial with a verdict.
+    pub(crate) fn has_tested(&self, name: &str) -> bool {
+        let has_hit = self.hit.iter().any(|kind| kind == name) || self.scenarios.get(name) == Some(&true);
+        has_hit && matches!(self.end, Ending::Valid | Ending::Invalid)
+    }
+
     fn signature_of(&self, found: &Found) -> String {
         match &found.signature {
             Some(signature) => signature.clone(),

@@ -14,6 +14,7 @@ pub(crate) use merge::results_in;
 pub use merge::{Merged, merge};
 pub use shard::Shard;
 
+use crate::check::timing::Timing;
 use crate::files::Coverage;
 use crate::settings::Nodes;
 use crate::settings::quantity::Span;
@@ -181,7 +182,13 @@ pub struct Row {
     /// The kinds of fault that hit.
     #[serde(default)]
     pub hit: Vec<String>,
-    /// The scenarios that ran, and whether each hit with all its steps.
+    /// In a live trial, the number of faults that hit.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub faults: Option<u64>,
+    /// In a live trial, how fast the system was.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub timing: Option<Timing>,
+    /// The scenarios that ran, and whether each hit with all its steps or showed a violation.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub scenarios: BTreeMap<String, bool>,
     /// The campaign's log events, and whether each was reached.

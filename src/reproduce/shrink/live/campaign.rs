@@ -18,11 +18,12 @@ use std::time::Duration;
 
 /// The keys of a plan that are not those of the original, on purpose.
 const REPLACED: &str = "name again build seed server time-limit leave-running nemesis nemesis-named \
-    nemesis-options nemesis-interval drawn schedule scenarios command-faults audit";
+    nemesis-options nemesis-interval drawn schedule scenarios command-faults audit failover-time soft-time-limit";
 
 /// The settings that a candidate replaces, and those that have already had their effect on the plan's `cluster`.
 const REMOVED: &str = "seed test-count time-limit leave-running nemesis nemesis-interval schedule scenario \
-    scenarios about session-isolation sudo username ssh-private-key strict-host-key-checking";
+    scenarios about session-isolation sudo username ssh-private-key strict-host-key-checking failover-time \
+    soft-time-limit";
 const SETTINGS_BYTES_MAX: u64 = 64 << 20;
 
 /// The campaign of a trial, without its faults and its time limit.

@@ -1,0 +1,119 @@
+//! Picks values at random, weighted by what their earlier trials were worth.
+
+use crate::store::results::{Drawn, Ending, Row, Rows};
+use elenchus_core::random::{Rng, Seed};
+use std::collections::BTreeMap;
+
+/// The worth of an uneventful trial, and what the rarest event or finding adds to it.
+const WORTH: u64 = 100;
+const WORTH_OF_RARITY: u64 = 300;
+/// A finding is known once so many trials have shown it.
+const KNOWN_FROM: u64 = 3;
+/// A short hunt has only a few trials for each value, so chance alone would leave some out.
+const WEIGHT_UNTRIED: u64 = 1_500;
+/// A fault or a scenario goes before all others until it has hit, for so many trials.
+const WEIGHT_UNCOVERED: u64 = 1 << 30;
+const TRIES_MAX: usize = 3;
+
+pub(super) struct Picker<'r> {
+    pub rng: Rng,
+    /// The finished trials, each with its worth.
+    finished: Vec<(&'r Row, u64)>,
+    running: &'r [&'r Drawn],
+    pub drawn: Drawn,
+}
+
+impl<'r> Picker<'r> {
+    pub fn new(seed: Seed, rows: &'r Rows, running: &'r [&'r Drawn]) -> Picker<'r> {
+        Picker { rng: seed.stream("hunt").rng(), finished: worths(rows), running, drawn: Drawn::new() }
+    }
+
+    /// The weights of a key that has so many values.
+    pub fn weights(&self, key: &str, count: usize) -> Vec<u64> {
+        let weight = |position| {
+            let worths = Vec::from_iter(self.finished_with(key, position).map(|(_, worth)| worth));
+            if worths.is_empty() && !self.is_running(key, position) {
+                return WEIGHT_UNTRIED;
+            }
+            // As if it had one more, uneventful trial, so that a single result decides little.
+            (WORTH + worths.iter().sum::<u64>()) / (1 + worths.len() as u64)
+        };
+        (0..count).map(weight).collect()
+    }
+
+    /// The same for faults or scenarios, which prefers those that have not hit yet.
+    pub fn covering_weights(&self, key: &str, names: &[impl ToString]) -> Vec<u64> {
+        let mut weights = self.weights(key, names.len());
+        self.uncovered(key, names).into_iter().for_each(|position| weights[position] = WEIGHT_UNCOVERED);
+        weights
+    }
+
+    /// The positions of the faults or scenarios that still need a trial.
+    pub fn uncovered(&self, key: &str, names: &[impl ToString]) -> Vec<usize> {
+        let needs_trial = |&position: &usize| {
+            let name = names[position].to_string();
+            let tries = Vec::from_iter(self.finished_with(key, position));
+            let has_hit = tries.iter().any(|(row, _)| row.has_tested(&name));
+            !has_hit && tries.len() < TRIES_MAX && !self.is_running(key, position)
+        };
+        (0..names.len()).filter(needs_trial).collect()
+    }
+
+    /// Takes a position out of `weights`; `None` if none is left.
+    pub fn take(&mut self, weights: &mut [u64]) -> Option<usize> {
+        let total = Some(weights.iter().sum()).filter(|total| *total > 0)?;
+        let mut rest = self.rng.below(total);
+        let mut position = 0;
+        while rest >= weights[position] {
+            rest -= weights[position];
+            position += 1;
+        }
+        weights[position] = 0;
+        Some(position)
+    }
+
+    pub fn record(&mut self, key: &str, position: usize) {
+        self.drawn.entry(key.into()).or_default().push(position);
+    }
+
+    fn finished_with(&self, key: &str, position: usize) -> impl Iterator<Item = (&'r Row, u64)> {
+        self.finished.iter().copied().filter(move |(row, _)| has(&row.drawn, key, position))
+    }
+
+    fn is_running(&self, key: &str, position: usize) -> bool {
+        self.running.iter().any(|drawn| has(drawn, key, position))
+    }
+}
+
+fn has(drawn: &Drawn, key: &str, position: usize) -> bool {
+    drawn.get(key).is_some_and(|positions| positions.contains(&position))
+}
+
+fn worths(rows: &Rows) -> Vec<(&Row, u64)> {
+    let mut counts: BTreeMap<String, u64> = BTreeMap::new();
+    for name in rows.values().flat_map(|row| events(row).chain(findings(row))) {
+        *counts.entry(name).or_default() += 1;
+    }
+    let all = rows.len() as u64;
+    let worth = |row: &Row| {
+        let (known, new): (Vec<_>, Vec<_>) = findings(row).partition(|name| counts[name] >= KNOWN_FROM);
+        let only_repeats = new.is_empty() && !known.is_empty();
+        let rarest = events(row).chain(new).map(|name| counts[&name]).min().unwrap_or(all);
+        let worth = WORTH + WORTH_OF_RARITY * all.saturating_sub(rarest) / all;
+        match row.end {
+            Ending::Unknown | Ending::Broken => WORTH / 10,
+            _ if only_repeats => worth / 2,
+            _ => worth,
+        }
+    };
+    rows.values().map(|row| (row, worth(row))).collect()
+}
+
+fn events(row: &Row) -> impl Iterator<Item = String> {
+    row.events.iter().filter(|(_, is_reached)| **is_reached).map(|(name, _)| name.clone())
+}
+
+fn findings(row: &Row) -> impl Iterator<Item = String> {
+    let violations = row.findings().into_keys().filter(|_| row.end == Ending::Invalid);
+    violations.chain(row.accepted.iter().cloned())
+}

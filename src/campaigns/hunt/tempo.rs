@@ -1,0 +1,67 @@
+//! The rate and the times of a trial, which follow from the calibration.
+
+use super::calibration::Calibration;
+use crate::plan::TrialSpec;
+use std::time::Duration;
+
+/// Injecting and healing a fault take a good part of a shorter interval.
+const INTERVAL_MIN: Duration = Duration::from_millis(200);
+/// A trial lasts so many start-ups, and so many failovers, so that most of its time is spent under faults.
+const STARTS: u32 = 4;
+const FAILOVERS: u32 = 6;
+/// The length of a fast trial of a quick system.
+const FAST_LENGTH: Duration = Duration::from_secs(20);
+/// One run of each scenario of a trial takes at most this long, or so many failovers.
+const SCENARIOS_LENGTH: Duration = Duration::from_secs(60);
+const SCENARIOS_FAILOVERS: u32 = 12;
+/// About one in this many operations is a successful write while a node is down.
+const OPERATIONS_PER_WRITE: f64 = 5.0;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Tempo {
+    /// Many short faults and few operations, which costs the least CPU time for each fault.
+    Fast,
+    /// The campaign's own, unless the system is too slow for it. Leases and timeouts need long faults.
+    Steady,
+}
+
+impl Tempo {
+    /// One that is listed twice is twice as likely.
+    pub const DRAWN: [Tempo; 3] = [Tempo::Steady, Tempo::Fast, Tempo::Fast];
+
+    /// The mean length of the plan's random faults, and of the gaps between them.
+    pub fn interval(self, plan: &TrialSpec, measured: &Calibration) -> Duration {
+        let own = plan.nemesis_interval.0;
+        let failover = plan.failover_time.map_or(own / 2, |time| time.0);
+        let restarts = plan.nemesis.iter().any(|kind| kind.definition().ends_processes);
+        let recovery = failover.max(measured.catch_up.filter(|_| restarts).unwrap_or_default());
+        let interval = match self {
+            Tempo::Fast => (recovery / 2).max(INTERVAL_MIN).min(own),
+            Tempo::Steady => recovery.max(own),
+        };
+        Duration::from_millis(interval.as_millis() as u64)
+    }
+
+    /// How long a trial lasts if all its faults hit.
+    pub fn length(self, plan: &TrialSpec, measured: &Calibration) -> Duration {
+        let usual = match self {
+            Tempo::Fast => plan.time_limit.0.min(FAST_LENGTH),
+            Tempo::Steady => plan.time_limit.0,
+        };
+        let needed = (measured.start_up * STARTS).max(measured.failover.unwrap_or_default() * FAILOVERS);
+        usual.max(Duration::from_secs(needed.as_secs()))
+    }
+}
+
+/// About how long one run of each of the plan's scenarios takes.
+pub(super) fn scenarios_length(plan: &TrialSpec, measured: &Calibration) -> Duration {
+    let per_write = OPERATIONS_PER_WRITE / measured.sustainable(plan.rate);
+    let per_write = Duration::try_from_secs_f64(per_write).unwrap_or_default();
+    let length = plan.scenarios.as_ref().map(|scenarios| scenarios.length(per_write));
+    Duration::from_secs(length.unwrap_or_default().as_secs())
+}
+
+pub(super) fn scenarios_length_max(plan: &TrialSpec) -> Duration {
+    let failover = plan.failover_time.map_or(Duration::ZERO, |time| time.0);
+    plan.time_limit.0.max(SCENARIOS_LENGTH).max(failover * SCENARIOS_FAILOVERS)
+}

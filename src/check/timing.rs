@@ -1,0 +1,167 @@
+//! How fast the system was in a live trial. A hunt fits its next trials to that.
+
+use crate::plan::TrialSpec;
+use crate::store::results::median;
+use elenchus_core::event::{Index, Kind};
+use elenchus_core::fault_log::{self, Noted, Span};
+use elenchus_core::figure::Figure;
+use elenchus_core::history::History;
+use elenchus_core::process::NodeId;
+use elenchus_core::time::Time;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// A figure of the verdict `faults`.
+pub(crate) const TIMING: Figure<Timing> = Figure::new("timing");
+/// The faults after which a leader is replaced, and those after which a node starts again.
+pub(crate) const DEPOSING: [&str; 4] = ["kill", "power", "pause", "partition"];
+const RESTARTING: [&str; 2] = ["kill", "power"];
+/// Only so many operations are measured, which bounds the memory in a long trial.
+const OPERATIONS_MAX: usize = 200_000;
+
+/// The measurements of one trial. Times are medians.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case", default)]
+pub struct Timing {
+    /// Until the first operation.
+    pub start_up_ms: u64,
+    /// From a fault until another node leads, by kind of fault.
+    pub failover_ms: BTreeMap<String, u64>,
+    /// From the restart of a node until it answers.
+    pub catch_up_ms: Option<u64>,
+    /// The answers per second in the better seconds, which faults did not disturb.
+    pub rate: u64,
+    /// Whether that is far below the requested rate.
+    pub is_saturated: bool,
+}
+
+/// Measures the history of a plan.
+pub(super) struct Stopwatch {
+    /// The node of each slot.
+    nodes: Vec<NodeId>,
+    requested_rate: Option<u64>,
+}
+
+/// A success or a refusal in the main phase.
+struct Answer<'s> {
+    node: &'s NodeId,
+    time: Time,
+}
+
+impl Stopwatch {
+    pub fn of(plan: &TrialSpec) -> Option<Stopwatch> {
+        let nodes = plan.client_nodes().into_iter().cycle().take(plan.concurrency as usize).collect();
+        let requested_rate = plan.requested_in(Duration::from_secs(1));
+        (!plan.testbed().can().virtual_time).then_some(Stopwatch { nodes, requested_rate })
+    }
+
+    pub fn measure(&self, history: &History) -> Timing {
+        let notes = fault_log::notes(history);
+        let answers = self.answers(history, final_phase(&notes).map_or(Index::MAX, |note| note.index));
+        let mut faults = fault_log::spans(history);
+        faults.retain(|fault| fault.hit() && DEPOSING.contains(&&*fault.fault));
+        let leaders = Vec::from_iter(notes.iter().filter(|note| note.f == "leader"));
+        let failover_ms = match leaders.is_empty() {
+            true => by_kind(&faults, |fault| outage(fault, &answers), |all| all.into_iter().max()),
+            false => by_kind(&faults, |fault| failover(fault, &leaders), median),
+        };
+        let restarts = faults.iter().filter(|fault| RESTARTING.contains(&&*fault.fault));
+        let rate = good_rate(&answers);
+        Timing {
+            start_up_ms: millis(first_call(history).since(Time::ZERO)),
+            failover_ms,
+            catch_up_ms: median(restarts.filter_map(|fault| catch_up(fault, &answers)).map(millis).collect()),
+            rate,
+            is_saturated: rate > 0 && self.requested_rate.is_some_and(|requested| 2 * rate < requested),
+        }
+    }
+
+    /// In the order of their times.
+    fn answers(&self, history: &History, end: Index) -> Vec<Answer<'_>> {
+        let answer = |call: Index| {
+            let done = history.event_without_value(history.partner(call)?);
+            let node = &self.nodes[(done.process.0 as usize).checked_rem(self.nodes.len())?];
+            (done.kind == Kind::Ok || done.is_refusal()).then_some(Answer { node, time: done.time })
+        };
+        let calls = history.invocations().take_while(|call| *call < end).take(OPERATIONS_MAX);
+        let mut answers = Vec::from_iter(calls.filter_map(answer));
+        answers.sort_unstable_by_key(|answer| answer.time);
+        answers
+    }
+}
+
+/// How long the main phase lasted; zero if it did not end.
+pub(super) fn main_phase(history: &History) -> Duration {
+    final_phase(&fault_log::notes(history))
+        .map_or(Duration::ZERO, |note| note.time.since(first_call(history)))
+}
+
+fn first_call(history: &History) -> Time {
+    history.invocations().next().map_or(Time::ZERO, |call| history.time(call))
+}
+
+fn final_phase(notes: &[Noted]) -> Option<&Noted> {
+    notes.iter().find(|note| note.f == "phase")
+}
+
+fn millis(time: Duration) -> u64 {
+    time.as_millis() as u64
+}
+
+fn by_kind(
+    faults: &[Span],
+    measure: impl Fn(&Span) -> Option<Duration>,
+    summary: fn(Vec<u64>) -> Option<u64>,
+) -> BTreeMap<String, u64> {
+    let of_kind = |kind: &str| {
+        let times = faults.iter().filter(|fault| fault.fault == kind).filter_map(&measure);
+        Some((kind.to_owned(), summary(times.map(millis).collect())?))
+    };
+    DEPOSING.into_iter().filter_map(of_kind).collect()
+}
+
+/// The time until a leader that this fault affected was replaced, if the fault lasted so long.
+fn failover(fault: &Span, leaders: &[&Noted]) -> Option<Duration> {
+    let (_, from) = fault.injected?;
+    let (_, until) = fault.heal?;
+    let (earlier, later) = leaders.split_at(leaders.partition_point(|note| note.time <= from));
+    let elected = later.first().filter(|note| note.time <= until)?;
+    let new = NodeId::new(elected.field("node")?);
+    let mut earlier = earlier.iter().rev().filter_map(|note| note.field("node")).map(NodeId::new);
+    let old = earlier.find(|old| old.role() == new.role()).filter(|old| *old != new)?;
+    let proof = fault.proof_injected.as_ref()?;
+    let mut affected = proof.nodes.iter().chain(proof.links.iter().map(|link| &link.from));
+    affected.any(|node| node.node() == old.node()).then(|| elected.time.since(from))
+}
+
+/// Without a leader probe: the longest silence that began and ended during the fault.
+fn outage(fault: &Span, answers: &[Answer<'_>]) -> Option<Duration> {
+    let (_, from) = fault.injected?;
+    let (_, until) = fault.heal?;
+    let during = since(answers, from).iter().map(|answer| answer.time).take_while(|time| *time <= until);
+    let earlier = [from].into_iter().chain(during.clone());
+    let longest = earlier.zip(during.clone()).map(|(earlier, later)| later.since(earlier)).max()?;
+    // Otherwise the outage outlasted the fault, and only late answers arrived.
+    (until.since(during.last()?) < longest).then_some(longest)
+}
+
+fn catch_up(fault: &Span, answers: &[Answer<'_>]) -> Option<Duration> {
+    let (_, started) = fault.heal?;
+    let node = fault.proof_injected.as_ref()?.nodes.first()?.node();
+    let first = since(answers, started).iter().find(|answer| *answer.node == node)?;
+    Some(first.time.since(started))
+}
+
+fn since<'a, 's>(answers: &'a [Answer<'s>], time: Time) -> &'a [Answer<'s>] {
+    &answers[answers.partition_point(|answer| answer.time <= time)..]
+}
+
+/// The ninth decile of the answers per second; zero if there are too few seconds to tell.
+fn good_rate(answers: &[Answer<'_>]) -> u64 {
+    let second = |answer: &Answer<'_>| answer.time.since(Time::ZERO).as_secs();
+    let mut counts =
+        Vec::from_iter(answers.chunk_by(|a, b| second(a) == second(b)).map(|it| it.len() as u64));
+    counts.sort_unstable();
+    if counts.len() < 3 { 0 } else { counts[counts.len() * 9 / 10] }
+}
