@@ -25,6 +25,9 @@ impl<S: Session> Client for SqlClient<S> {
                 return Outcome::not_done(why);
             }
             match request {
+                Request::Txn(requests) if requests.len() == 1 && self.forms.autocommits(&requests[0]) => {
+                    self.statement(&requests[0]).await.map(|response| Response::Txn(vec![response]))
+                }
                 Request::Txn(requests) => self.transaction(requests).await,
                 Request::Put { .. } | Request::Append { .. } if self.forms.writes_alone() => {
                     self.statement(request).await

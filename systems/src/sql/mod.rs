@@ -108,7 +108,18 @@ impl SqlConnector {
             let (password, description) = (password.clone(), description.clone());
             let encryption = encryption.clone()?;
             let (prepare, schema) = (usage.prepare, OnceCell::new());
-            Ok(Settings { host, port, endpoint, password, description, prepare, encryption, schema })
+            let autocommit = usage.statements.contains(&usage::Form::Autocommit);
+            Ok(Settings {
+                host,
+                port,
+                endpoint,
+                password,
+                description,
+                prepare,
+                autocommit,
+                encryption,
+                schema,
+            })
         };
         let nodes = nodes.into_iter().map(|(name, endpoint)| {
             let node = settings(endpoint).map(|settings| Node::new(name.clone(), settings, &creating));

@@ -1,7 +1,7 @@
 //! The client kinds `postgres` and `mysql`, which have the same keys.
 
 use super::description::{Protocol, SqlDescription};
-use super::usage::Usage;
+use super::usage::{Form, Usage};
 use super::{CAPABILITIES, SqlConnector};
 use crate::described::client::{AnyConnector, ClientKind, ClientNodes, ClientOptions};
 use crate::described::description::{InvalidDescription, Secret};
@@ -100,6 +100,10 @@ impl<const IS_POSTGRES: bool> ClientOptions for SqlOptions<IS_POSTGRES> {
         if IS_POSTGRES && !self.usage.prepare {
             let what = "only `mysql` clients can turn it off; remove the key".into();
             return Err(InvalidDescription { key: "client.prepare".into(), what });
+        }
+        if IS_POSTGRES && self.usage.statements.contains(&Form::Autocommit) && !self.usage.route.is_node() {
+            let what = "`autocommit` fixes the level of a connection, which a standby may refuse; remove it or `route`".into();
+            return Err(InvalidDescription { key: "client.statements".into(), what });
         }
         self.keys.check()
     }

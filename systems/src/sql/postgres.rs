@@ -60,6 +60,9 @@ impl Session for Postgres {
             let sent = session.client.batch_execute(statement).await;
             sent.map_err(|error| OpenError::during(&format!("`{statement}` failed"), error.into()))?;
         }
+        if settings.autocommit {
+            session.check_default_level().await?;
+        }
         Ok(session)
     }
 
@@ -188,7 +191,7 @@ impl Session for Postgres {
         scope: Scope,
     ) -> Result<Effect, Error> {
         let sql = Postgres::sql(table, statement);
-        if scope == Scope::Alone {
+        if scope == Scope::Alone && !self.settings.autocommit {
             // One message for the whole transaction, so that it takes one round trip and holds its locks no longer
             // than a plain statement. Such a message cannot have parameters.
             let transaction = format!("{}; {}; COMMIT", self.begin, sql.inlined(literal));
@@ -204,6 +207,9 @@ impl Session for Postgres {
         self.recorder.sent(&sql.typed());
         // Without a statement that is prepared first, this is one exchange of messages.
         let rows = self.client.query_typed(&sql.text, &typed).await?;
+        if scope == Scope::Alone {
+            self.check_replication()?;
+        }
         Ok(Effect::of(rows.iter().map(|row| row.try_get(0)).collect::<Result<_, _>>()?))
     }
 
@@ -239,6 +245,13 @@ impl Postgres {
         };
         config.host(host).application_name("elenchus").user(user);
         config.dbname(description.database.as_deref().unwrap_or(database));
+        if let Some(level) = description.isolation.sql().filter(|_| settings.autocommit) {
+            // Unlike `SET`, this cannot reach the other sessions of a pooler.
+            config.options(format!(
+                "-c default_transaction_isolation={}",
+                level.to_lowercase().replace(' ', "\\ ")
+            ));
+        }
         if let Some(password) = password {
             config.password(password);
         }
@@ -254,6 +267,21 @@ impl Postgres {
             true => OpenError::refused(user, &error.into()),
             false => Error::from(error).into(),
         })
+    }
+
+    /// A statement at a weaker level than the transactions would cause anomalies by design.
+    async fn check_default_level(&self) -> Result<(), OpenError> {
+        const SHOW: &str = "SHOW transaction_isolation";
+        let level = async |query: &str| -> Result<Option<String>, Error> {
+            let answer = self.client.simple_query(query).await?;
+            Ok(rows(&answer).last().and_then(|row| row.try_get(0).ok()?.map(str::to_owned)))
+        };
+        if level(SHOW).await? == level(&format!("{}; {SHOW}; ROLLBACK", self.begin)).await? {
+            return Ok(());
+        }
+        let why =
+            "single statements would run at another isolation level; remove it, or connect without a pooler";
+        Err(OpenError::during("`autocommit` in `statements`", Error::indeterminate(why)))
     }
 
     /// Records and sends statements that return nothing of interest.

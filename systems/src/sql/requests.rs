@@ -70,8 +70,14 @@ impl Forms {
 
     /// Whether a write outside a transaction is sent as one statement, which is an upsert.
     pub fn writes_alone(&self) -> bool {
-        self.listed.iter().all(|form| *form == Form::Upsert)
-            || self.listed.contains(&Form::Upsert) && self.one_in(2)
+        let is_upsert = |form: &Form| matches!(form, Form::Upsert | Form::Autocommit);
+        self.listed.iter().all(is_upsert) || self.listed.iter().any(is_upsert) && self.one_in(2)
+    }
+
+    /// Whether a transaction that has only this request is sent as one statement.
+    pub fn autocommits(&self, request: &Request) -> bool {
+        self.listed.contains(&Form::Autocommit)
+            && matches!(request, Request::Get { .. } | Request::Put { .. } | Request::Append { .. })
     }
 
     /// Notes a write, and returns whether it is the first to its key.

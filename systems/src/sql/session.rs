@@ -23,6 +23,8 @@ pub(super) struct Settings {
     pub description: SqlDescription,
     /// Whether MySQL's statements are prepared, or sent as text.
     pub prepare: bool,
+    /// Whether PostgreSQL's single statements are sent without `BEGIN`, as MySQL's always are.
+    pub autocommit: bool,
     pub encryption: Rc<Encryption>,
     /// PostgreSQL's schema with the tables, quoted. The first connection to the node determines it.
     pub schema: OnceCell<String>,

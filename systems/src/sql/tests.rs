@@ -21,6 +21,7 @@ fn the_commit_of_a_failed_transaction_is_an_error() {
     let (port, schema) = (server.port, Default::default());
     let endpoint = crate::proxy::Endpoint::direct(format!("{host}:{port}"));
     let settings = Rc::new(Settings {
+        autocommit: false,
         host,
         port,
         endpoint,

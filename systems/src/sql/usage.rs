@@ -56,13 +56,14 @@ pub enum Form {
     IndexUpdate,
     ForUpdate,
     Savepoint,
+    Autocommit,
 }
 
 impl Form {
     /// Whether it has the guarantees of the level that a session runs at.
     pub fn is_safe(self, protocol: Protocol, level: &str) -> bool {
         match (self, protocol) {
-            (Form::Upsert | Form::Insert | Form::UpdateInsert, _) => true,
+            (Form::Upsert | Form::Insert | Form::UpdateInsert | Form::Autocommit, _) => true,
             // Dirty reads would see the write that is rolled back, and miss a row while it moves.
             (Form::IndexUpdate | Form::Savepoint, _) => level != "read-uncommitted",
             // A statement that has waited for the deleted row does not see the inserted one.
