@@ -41,6 +41,7 @@ pub mod proxy;
 mod redis;
 mod released;
 mod s3;
+mod scalar;
 #[cfg(unix)]
 pub mod simulated;
 pub mod sql;

@@ -39,7 +39,7 @@ frozen! {
         term: Option<String>,
     }
     converted {}
-    added { timeout: None, after_setup: None }
+    added { timeout: None, after_setup: None, interval: None }
 }
 
 frozen! {
@@ -72,7 +72,7 @@ frozen! {
         campaign: String,
     }
     converted { leader: Option<Leader>, client: Client }
-    added { role: BTreeMap::new(), restart: None, install_timeout: None, private_tmp: None, control: None, compose: None, image: None, kubernetes: None, audit: None, bind: BTreeMap::new() }
+    added { role: BTreeMap::new(), restart: None, install_timeout: None, after_restart: Vec::new(), private_tmp: None, control: None, compose: None, image: None, kubernetes: None, audit: None, bind: BTreeMap::new() }
 }
 
 #[allow(missing_docs)]
@@ -245,8 +245,7 @@ impl From<ClientSpec> for Client {
             new.options().cloned()
         {
             Client::Etcd { address, serializable }
-        } else if let Some(http) =
-            new.options::<HttpOptions>().filter(|http| !http.has_own_headers()).cloned()
+        } else if let Some(http) = new.options::<HttpOptions>().filter(|http| !http.has_later_keys()).cloned()
         {
             Client::Http(Box::new(http.into()))
         } else if let Some(SqlOptions { keys, .. }) = new.options::<PostgresOptions>().cloned() {

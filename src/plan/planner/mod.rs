@@ -43,7 +43,7 @@ mod workload;
 
 pub use crate::settings::Impossible;
 
-use crate::plan::{CampaignPlan, TransactionShape, TrialSpec, lease_ttl, this_build};
+use crate::plan::{CampaignPlan, Testbed, TransactionShape, TrialSpec, lease_ttl, this_build};
 use crate::registry::{self, Registry, SystemEntry};
 use crate::settings::quantity::Span;
 use crate::settings::{Campaign, Settings, Values};
@@ -276,6 +276,14 @@ fn contradictions(campaign: &Campaign) -> Result<(), Impossible> {
         if is_given {
             possible.map_err(|why| impossible(key, why))?;
         }
+    }
+    let mut sections = campaign.cluster.iter().flat_map(|cluster| cluster.sections());
+    let runs_hooks = matches!(campaign.testbed(), Testbed::Local | Testbed::Hosts);
+    if !runs_hooks && sections.any(|(_, section)| !section.after_restart.is_empty()) {
+        return Err(impossible(
+            "cluster",
+            "after-restart: only local nodes and those on SSH hosts support it",
+        ));
     }
     let is_sql = campaign.cluster.as_ref().is_some_and(|cluster| cluster.client.database().is_some());
     if campaign.session_isolation.is_some() && !is_sql {

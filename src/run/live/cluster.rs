@@ -2,6 +2,7 @@
 
 pub(super) mod crash_points;
 pub(super) mod exits;
+mod hooks;
 mod processes;
 mod ready;
 
@@ -60,6 +61,9 @@ pub struct LiveCluster {
     ready_lines: BTreeMap<NodeId, ready::ReadyLine>,
     private_tmp: BTreeMap<NodeId, local::PrivateTmp>,
     restarts: Restarts,
+    hooks: Option<hooks::Hooks>,
+    /// The `interval` of each instance's leader probe, if it has one.
+    pub(super) probe_intervals: BTreeMap<NodeId, Duration>,
     commands: OnceCell<CommandFaults>,
     /// The system again, if its output is on other machines.
     remote: Option<Rc<DescribedSystem>>,
@@ -76,7 +80,8 @@ pub struct LiveCluster {
     /// The disk fault that each instance has.
     disk_faults: RefCell<BTreeMap<NodeId, Option<DiskFault>>>,
     output: Box<dyn Fn(&NodeId) -> PathBuf>,
-    seen: Leaders,
+    pub(super) seen: Leaders,
+    pub(super) knows_failover: bool,
     /// The nodes that are being added again, and have not been ready since.
     joining: RefCell<BTreeSet<NodeId>>,
 }
@@ -106,6 +111,8 @@ impl LiveCluster {
             system,
             machines,
             restarts: Restarts::of(plan),
+            hooks: None,
+            probe_intervals: leaders::intervals(plan),
             ready_lines: ready::ReadyLine::of_instances(plan),
             commands: OnceCell::new(),
             remote: None,
@@ -119,6 +126,7 @@ impl LiveCluster {
             disk_faults: RefCell::default(),
             output: Box::new(output),
             seen: Leaders::default(),
+            knows_failover: plan.failover_time.is_some(),
             joining: RefCell::default(),
         })
     }
@@ -131,6 +139,16 @@ impl LiveCluster {
     /// The same cluster, which saves an instance's logs before anything that may overwrite them.
     pub(in crate::run) fn with_earlier_logs(self, earlier_logs: Option<Rc<EarlierLogs>>) -> LiveCluster {
         LiveCluster { earlier_logs, ..self }
+    }
+
+    /// The same cluster, which runs the `after-restart` commands of a described system.
+    pub(in crate::run) fn with_restart_hooks(
+        self,
+        plan: &TrialSpec,
+        system: Option<Rc<DescribedSystem>>,
+    ) -> LiveCluster {
+        let hooks = system.map(|system| hooks::Hooks::new(system, crate::run::startup::start_timeout(plan)));
+        LiveCluster { hooks, ..self }
     }
 
     /// The same cluster, whose output is on the hosts of this system.
@@ -190,6 +208,7 @@ impl LiveCluster {
             self.save_logs(node).await;
         }
         log::debug!("starting {node}");
+        let is_restart = self.first_start(node).is_some() && self.uptime(node).is_none();
         let mut spawn = self.system.spawn(node);
         self.processes.starts(node, &mut spawn);
         let log = self.log(node);
@@ -209,6 +228,7 @@ impl LiveCluster {
             self.dead.borrow_mut().extend(status.map(|status| (node.clone(), status)));
         }
         started?;
+        self.hooks.iter().filter(|_| is_restart).for_each(|hooks| hooks.begin(node));
         self.catch_up(node).await
     }
 
@@ -232,14 +252,15 @@ impl LiveCluster {
         Ok(leaders.into_iter().map(|(node, _)| node).collect())
     }
 
-    /// Asks one instance whether it leads, and records a change.
-    pub(super) async fn observe_leadership(&self, instance: &NodeId) {
+    /// Asks one instance whether it leads, and records a change. Returns whether it answered.
+    pub(super) async fn observe_leadership(&self, instance: &NodeId) -> bool {
         match leaders::ask(self.system.clone(), instance.clone(), OBSERVER_PATIENCE).await {
             Ok(answer) if answer.leads => self.seen.record_leader(instance, answer.term),
             Ok(_) => self.seen.record_follower(instance),
             // Nodes under faults often do not answer.
-            Err(_) => {}
+            Err(_) => return false,
         }
+        true
     }
 
     /// Waits until a node that was added again is ready; an error says why it is not.
@@ -267,6 +288,7 @@ impl LiveCluster {
         self.affected.borrow_mut().remove(node);
         let effect = self.machines.act(node, action).await?;
         if ends_processes {
+            self.hooks.iter().for_each(|hooks| hooks.cancel(node));
             self.outdate_output(node);
             self.processes.ended(node);
         }

@@ -4,6 +4,7 @@ use crate::plan::TrialSpec;
 use elenchus_core::outcome::Cause;
 use elenchus_core::process::NodeId;
 use elenchus_core::system::{Leadership, System};
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -28,6 +29,15 @@ pub fn groups(plan: &TrialSpec) -> Vec<LeaderGroup> {
         Some(LeaderGroup { role: Some(name.clone()), instances: instances.collect(), after_setup })
     });
     roles.chain(cluster.leader.iter().map(|leader| all(leader.after_setup))).collect()
+}
+
+/// The `interval` of the leader probe, for the instances whose campaign sets it.
+pub fn intervals(plan: &TrialSpec) -> BTreeMap<NodeId, Duration> {
+    let interval = |instance: NodeId| {
+        let interval = plan.cluster.as_ref()?.settings_of(&instance).leader?.interval?;
+        Some((instance, interval.0))
+    };
+    plan.instances().into_iter().filter_map(interval).collect()
 }
 
 /// The nodes that report that they are the leader, with their terms. All nodes are asked at once, and may take the

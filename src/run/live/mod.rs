@@ -175,11 +175,15 @@ impl<W: Workload + ?Sized> LiveWorld<W> {
     fn spawn_injection(&mut self, id: FaultId, fault: FaultSpec) {
         log::debug!("fault {}: injecting {}", id.0, fault.name());
         let (nemesis, wake) = (self.nemesis.clone(), self.wake.clone());
+        let observed = self.cluster.clone();
         let injection = self.tasks.spawn_local(async move {
             let proof = match nemesis {
                 Some((nemesis, cluster)) => nemesis.inject_spec(&*cluster, id, &fault).await,
                 None => Err("this system does not support faults".into()),
             };
+            if let (Some(cluster), Ok(proof)) = (observed, &proof) {
+                cluster.seen.injected(id, &proof.nodes);
+            }
             log_fault(id, "injected", &proof);
             let _ = wake.send(Wake::Injected(id, proof));
         });
@@ -221,6 +225,7 @@ impl<W: Workload + ?Sized> World<W::Op, W::Ret> for LiveWorld<W> {
 
     fn heal(&mut self, id: FaultId) {
         log::debug!("fault {}: healing", id.0);
+        self.cluster.iter().for_each(|cluster| cluster.seen.healed(id));
         // A late injection must not go on after the healing.
         if let Some(injection) = self.injections.remove(&id) {
             injection.abort();

@@ -4,10 +4,12 @@ use super::cluster::LiveCluster;
 use crate::run::log_lines::AwaitedLines;
 use crate::run::mishap::Mishap;
 use elenchus_core::cluster::Cluster;
+use elenchus_core::fault::FaultId;
 use elenchus_core::process::NodeId;
 use elenchus_core::world::Note;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
@@ -19,6 +21,12 @@ pub type RecordNote = Box<dyn Fn(Note)>;
 
 /// How often each node is asked whether it leads, and the size of its log is read.
 const INTERVAL: Duration = Duration::from_millis(100);
+/// A slow leader probe, such as a script, pauses for so many times its own duration, up to a limit.
+const PROBE_PAUSES: u32 = 20;
+const PROBE_INTERVAL_MAX: Duration = Duration::from_millis(500);
+/// A trial with a known failover time skips so many probes in a row while no fault affects a leader. At the low rates of
+/// a hunt, they would be a third of the servers' work.
+const SKIPPED_PROBES: usize = 4;
 /// How often logs are read while scenarios may wait for a line.
 const LOG_INTERVAL: Duration = Duration::from_millis(10);
 /// The most bytes of a log that are read at a time. Longer lines are searched in pieces.
@@ -27,9 +35,20 @@ const LOG_PIECE: usize = 1 << 20;
 /// Asks an instance regularly whether it leads. Each has its own task, or a paused one would delay the news of
 /// its successor.
 pub async fn leadership(cluster: Rc<LiveCluster>, instance: NodeId) {
+    let mut fitted = PROBE_INTERVAL_MAX;
     loop {
-        cluster.observe_leadership(&instance).await;
-        tokio::time::sleep(INTERVAL).await;
+        let began = Instant::now();
+        if cluster.observe_leadership(&instance).await {
+            fitted = (began.elapsed() * PROBE_PAUSES).clamp(INTERVAL, fitted);
+        }
+        let own = cluster.probe_intervals.get(&instance).copied();
+        let skipped = if own.is_none() && cluster.knows_failover { SKIPPED_PROBES } else { 0 };
+        for _ in 0..=skipped {
+            tokio::time::sleep(own.unwrap_or(fitted)).await;
+            if cluster.seen.expects_election() {
+                break;
+            }
+        }
     }
 }
 
@@ -92,6 +111,8 @@ pub async fn log_sizes(cluster: Rc<LiveCluster>, file: PathBuf, began: Instant) 
 #[derive(Default)]
 pub struct Leaders {
     terms: RefCell<BTreeMap<NodeId, u64>>,
+    /// The active faults that have affected a leader since the last election.
+    threats: RefCell<BTreeSet<FaultId>>,
     record: RefCell<Option<RecordNote>>,
 }
 
@@ -105,6 +126,22 @@ impl Leaders {
         *self.record.borrow_mut() = Some(record);
     }
 
+    /// Notes a fault that has affected these instances.
+    pub fn injected(&self, id: FaultId, affected: &[NodeId]) {
+        let is_affected = |leader: &NodeId| affected.iter().any(|it| it.node() == leader.node());
+        if self.terms.borrow().keys().any(is_affected) {
+            self.threats.borrow_mut().insert(id);
+        }
+    }
+
+    pub fn healed(&self, id: FaultId) {
+        self.threats.borrow_mut().remove(&id);
+    }
+
+    fn expects_election(&self) -> bool {
+        self.terms.borrow().is_empty() || !self.threats.borrow().is_empty()
+    }
+
     /// Handles the answer of a node that is not the leader. Some systems report no terms, so that only this
     /// shows when it is elected again.
     pub fn record_follower(&self, node: &NodeId) {
@@ -114,6 +151,9 @@ impl Leaders {
     /// Handles the answer of a node that is the leader.
     pub fn record_leader(&self, node: &NodeId, term: u64) {
         let is_new = self.terms.borrow_mut().insert(node.clone(), term) != Some(term);
+        if is_new {
+            self.threats.borrow_mut().clear();
+        }
         if let Some(record) = self.record.borrow().as_ref().filter(|_| is_new) {
             record(leader_note(node, term));
         }

@@ -19,7 +19,7 @@ use crate::run::{Failed, host_network, private_tmp};
 use elenchus_core::client::Connector;
 use elenchus_core::process::NodeId;
 use elenchus_core::quantity::Span;
-use elenchus_core::system::{LEADER_TIMEOUT, System};
+use elenchus_core::system::System;
 use elenchus_host::agent::AgentMachines;
 use elenchus_host::local::journal::Journal;
 use elenchus_host::signals::Listening;
@@ -191,6 +191,7 @@ impl Ssh {
                 Box::pin(async move { hosts.fetch_existing(node, paths, to).await })
             });
         let cluster = cluster.map_err(Failed::Setup)?.with_earlier_logs(self.earlier_logs.clone());
+        let cluster = cluster.with_restart_hooks(&trial.plan, Some(described.clone()));
         let cluster = Rc::new(cluster.with_proxy(trial.proxy.clone()).on_hosts(described.clone()));
         let nodes = self.nodes.insert(Nodes {
             system,
@@ -234,7 +235,7 @@ fn fit_to_hosts(
     }
     let of_roles = description.role.values_mut().map(|role| &mut role.leader);
     for leader in of_roles.chain([&mut description.leader]).flatten() {
-        let own = leader.timeout.map_or(LEADER_TIMEOUT, |span| span.0);
+        let own = leader.time_limit();
         leader.timeout = Some(Span(own + PROBE_ROUND_TRIPS * network.round_trip));
     }
     if let Some(cluster) = &mut trial.plan.cluster {

@@ -24,6 +24,7 @@ mod custom;
 mod custom_cuts;
 mod locks;
 mod log;
+mod mirror;
 mod operations;
 mod protocol;
 mod queue;
@@ -272,7 +273,7 @@ impl Subject<'_> {
         // Without a queue or a log, a check has failed, and all that follow would fail for the same reason.
         let Some(probe) = probe else { return };
         protocol::all(self, program, &probe, checks).await;
-        unavailable::all(self, program, &targets, checks).await;
+        unavailable::all(self, program, described, &targets, checks).await;
     }
 
     async fn check_open(&self) -> Check {

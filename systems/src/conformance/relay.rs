@@ -1,5 +1,6 @@
 //! A TCP relay between a client and its running node, which breaks their connections at a chosen point.
 
+use super::mirror::Mirror;
 use crate::exec::Node;
 use crate::proxy::{ConnectionProxy, Dialer};
 use elenchus_core::random::Seed;
@@ -51,6 +52,7 @@ pub(super) struct Relay {
 
 #[derive(Default)]
 struct State {
+    mirror: Option<Mirror>,
     planned: Cell<Option<Break>>,
     /// The replies since the break was planned, on all connections.
     replies: Cell<u32>,
@@ -62,18 +64,17 @@ struct State {
 }
 
 impl Relay {
-    pub(super) async fn start(to: &Node) -> io::Result<Relay> {
-        let (mut node, state, mut listeners) = (to.clone(), Rc::new(State::default()), JoinSet::new());
+    pub(super) async fn start(to: &Node, mirror: Option<Mirror>) -> io::Result<Relay> {
+        let mut node = to.clone();
+        let state = Rc::new(State { mirror, ..State::default() });
+        let mut listeners = JoinSet::new();
         for (name, address) in &to.addresses {
             let listener = TcpListener::bind("127.0.0.1:0").await?;
             node.addresses.insert(name.clone(), listener.local_addr()?.to_string());
-            let (address, state) = (address.clone(), state.clone());
-            listeners.spawn_local(async move {
-                let mut connections = JoinSet::new();
-                while let Ok((client, _)) = listener.accept().await {
-                    connections.spawn_local(relay(client, address.clone(), state.clone()));
-                }
-            });
+            listeners.spawn_local(accept(listener, address.clone(), state.clone()));
+        }
+        for (twin, address) in state.mirror.iter().flat_map(Mirror::routes) {
+            listeners.spawn_local(accept(TcpListener::bind(twin).await?, address.clone(), state.clone()));
         }
         node.ip = "127.0.0.1".into();
         Ok(Relay { node, state, _listeners: listeners })
@@ -127,6 +128,13 @@ impl State {
     }
 }
 
+async fn accept(listener: TcpListener, to: String, state: Rc<State>) {
+    let mut connections = JoinSet::new();
+    while let Ok((client, _)) = listener.accept().await {
+        connections.spawn_local(relay(client, to.clone(), state.clone()));
+    }
+}
+
 async fn relay(mut client: TcpStream, to: String, state: Rc<State>) {
     let Ok(mut node) = TcpStream::connect(to).await else { return };
     match state.broken.get() {
@@ -175,6 +183,7 @@ async fn forward(client: &mut TcpStream, node: &mut TcpStream, state: &State) ->
                 length => {
                     state.is_used.set(true);
                     awaits_reply = true;
+                    state.mirror.iter().for_each(|mirror| mirror.rewrite_request(&mut request[..length]));
                     node.write_all(&request[..length]).await?;
                 }
             },
@@ -188,6 +197,7 @@ async fn forward(client: &mut TcpStream, node: &mut TcpStream, state: &State) ->
                 if length == 0 || state.broken.get().is_some() {
                     return Ok(());
                 }
+                state.mirror.iter().for_each(|mirror| mirror.rewrite_reply(&mut reply[..length]));
                 client.write_all(&reply[..length]).await?;
             }
         }

@@ -165,6 +165,21 @@ impl DescribedSystem {
         if self.variables[me].index == 1 { self.filled(me, &self.settings[me].wait) } else { Vec::new() }
     }
 
+    /// The `after-restart` commands of the instance.
+    #[doc(hidden)]
+    pub fn after_restart(&self, instance: &NodeId) -> Vec<String> {
+        let me = self.index(instance);
+        self.filled(me, &self.settings[me].after_restart)
+    }
+
+    /// The addresses of all instances.
+    pub(crate) fn addresses(&self) -> Vec<String> {
+        self.variables
+            .iter()
+            .flat_map(|it| node_info(&self.description, it).addresses.into_values())
+            .collect()
+    }
+
     /// Runs a shell command like an install step of the instance. Returns the command with its result.
     pub async fn run_step(&self, instance: &NodeId, step: &str) -> Result<String, String> {
         let me = self.index(instance);
@@ -382,7 +397,7 @@ impl Primaries for DescribedSystem {
             let answer = probe::leads(leader, fill, self.target(me));
             let Some(role) = self.description.role_of(node) else { return answer.await };
             // The caller knows only the longest limit of all roles.
-            let limit = leader.timeout.map_or(LEADER_TIMEOUT, |span| span.0);
+            let limit = leader.time_limit();
             tokio::time::timeout(limit, answer).await.unwrap_or_else(|_| {
                 Err(format!("no answer within {limit:?}, set by `cluster.role.{role}.leader.timeout`").into())
             })
@@ -391,7 +406,7 @@ impl Primaries for DescribedSystem {
 
     fn leader_timeout(&self) -> Duration {
         let probes = self.settings.iter().filter_map(|settings| settings.leader.as_ref());
-        let timeouts = probes.map(|leader| leader.timeout.map_or(LEADER_TIMEOUT, |span| span.0));
+        let timeouts = probes.map(|leader| leader.time_limit());
         timeouts.max().unwrap_or(LEADER_TIMEOUT)
     }
 }

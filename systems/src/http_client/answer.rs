@@ -1,7 +1,8 @@
 //! The meaning of an answer, by the description: done, refused or not done. After any other answer the
 //! outcome is indeterminate.
 
-use super::description::{Condition, Operation};
+use super::description::Operation;
+use super::when::When;
 use crate::http::Answer;
 use crate::http::session::{Reply, describe};
 use crate::stored_text::decode;
@@ -37,7 +38,7 @@ impl Meaning {
 pub(super) fn meaning(exchange: &Operation, answer: &Answer, secrets: &[String]) -> Meaning {
     let status = answer.status;
     let has = |list: &[u16]| list.contains(&status);
-    let holds = |condition: &Option<Condition>| condition.as_ref().map(|condition| condition.holds(answer));
+    let holds = |condition: &Option<When>| condition.as_ref().map(|condition| condition.holds(answer));
     let seen = || exchange.value.as_ref().and_then(|_| value(exchange, answer));
     // First, because a store may use the status of a success or a refusal for such an error.
     if has(&exchange.not_done) || exchange.not_done_when.iter().any(|pattern| pattern.matches(answer)) {
@@ -94,13 +95,6 @@ pub(super) fn text_at(answer: &Answer, pointer: &str) -> Option<String> {
 /// A description of the answer, without secrets that the server may have repeated.
 pub(super) fn said(answer: &Answer, secrets: &[String]) -> String {
     describe(answer.status, &String::from_utf8_lossy(&answer.body), secrets)
-}
-
-impl Condition {
-    fn holds(&self, answer: &Answer) -> bool {
-        let found = text_at(answer, &self.at);
-        found.is_some_and(|found| self.is.as_ref().is_none_or(|is| *is == found))
-    }
 }
 
 fn json(answer: &Answer) -> Option<Json> {

@@ -6,6 +6,7 @@
 use super::HttpConnector;
 use super::not_done::{self, BodyPattern};
 use super::placeholder::{Encoding, Template, Variable, name};
+use super::when::When;
 use crate::described::client::{AnyConnector, ClientKind, ClientNodes, ClientOptions, default_address};
 use crate::described::description::{InvalidDescription, Secret};
 use elenchus_core::client::Capability;
@@ -73,13 +74,13 @@ pub(crate) struct Operation {
     pub ok: Vec<u16>,
     /// An additional condition for success.
     #[serde(default)]
-    pub ok_when: Option<Condition>,
+    pub ok_when: Option<When>,
     /// Statuses that mean that the store refused the operation because of the key's value.
     #[serde(default)]
     pub refused: Vec<u16>,
     /// The condition that makes an answer with status ok such a refusal.
     #[serde(default)]
-    pub refused_when: Option<Condition>,
+    pub refused_when: Option<When>,
     /// Statuses that mean that nothing was done and nothing will be.
     #[serde(default)]
     pub not_done: Vec<u16>,
@@ -91,7 +92,7 @@ pub(crate) struct Operation {
     pub absent: Vec<u16>,
     /// The condition that makes an answer with status ok mean that the key is absent.
     #[serde(default)]
-    pub absent_when: Option<Condition>,
+    pub absent_when: Option<When>,
     /// The pointer (RFC 6901) to the value in a JSON answer; without it, the text of the answer is the value.
     #[serde(default)]
     pub value: Option<String>,
@@ -180,9 +181,12 @@ impl ClientOptions for HttpOptions {
 }
 
 impl HttpOptions {
-    /// Whether a request has its own headers, without which a cas could be unconditional.
-    pub(crate) fn has_own_headers(&self) -> bool {
-        self.exchanges().any(|(_, exchange)| !exchange.headers.is_empty())
+    /// Whether a request has headers or conditions that the releases lack, without which a cas could be unconditional.
+    pub(crate) fn has_later_keys(&self) -> bool {
+        self.exchanges().any(|(_, exchange)| {
+            let conditions = [&exchange.ok_when, &exchange.refused_when, &exchange.absent_when];
+            !exchange.headers.is_empty() || conditions.into_iter().flatten().any(|when| !when.is_released())
+        })
     }
 
     fn exchanges(&self) -> impl Iterator<Item = (&'static str, &Operation)> {
@@ -265,8 +269,12 @@ impl Operation {
             ("refused-when", &self.refused_when),
             ("absent-when", &self.absent_when),
         ];
-        let conditions =
-            conditions.into_iter().filter_map(|(key, condition)| Some((key, Some(&condition.as_ref()?.at))));
+        for (key, condition) in conditions {
+            condition.iter().try_for_each(When::check).map_err(|why| (key, why))?;
+        }
+        let conditions = conditions
+            .into_iter()
+            .filter_map(|(key, condition)| Some((key, condition.as_ref()?.at.as_ref())));
         for (key, pointer) in pointers.into_iter().chain(conditions).chain(patterns) {
             if let Some(pointer) = pointer.filter(|pointer| !pointer.is_empty() && !pointer.starts_with('/'))
             {

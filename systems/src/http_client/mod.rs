@@ -16,6 +16,7 @@ pub mod description;
 mod not_done;
 mod placeholder;
 mod released;
+mod when;
 
 pub(crate) use placeholder::percent;
 

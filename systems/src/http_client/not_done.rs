@@ -14,6 +14,7 @@ pub(crate) struct BodyPattern {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub at: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(deserialize_with = "crate::scalar::optional_text")]
     is: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     contains: Option<String>,
@@ -29,12 +30,16 @@ impl BodyPattern {
     }
 
     pub fn matches(&self, answer: &Answer) -> bool {
-        let found = match &self.at {
-            Some(pointer) => text_at(answer, pointer),
-            None => Some(String::from_utf8_lossy(&answer.body).trim().to_owned()),
-        };
-        let Some(found) = found else { return false };
+        let Some(found) = part_of(answer, self.at.as_deref()) else { return false };
         self.is.as_ref() == Some(&found) || self.contains.as_ref().is_some_and(|part| found.contains(part))
+    }
+}
+
+/// The text at a pointer into the body, or else the whole body.
+pub(super) fn part_of(answer: &Answer, pointer: Option<&str>) -> Option<String> {
+    match pointer {
+        Some(pointer) => text_at(answer, pointer),
+        None => Some(String::from_utf8_lossy(&answer.body).trim().to_owned()),
     }
 }
 

@@ -36,18 +36,15 @@ frozen! {
         body: Option<String>,
         json: Option<String>,
         ok: Vec<u16>,
-        ok_when: Option<Condition>,
         refused: Vec<u16>,
-        refused_when: Option<Condition>,
         not_done: Vec<u16>,
         absent: Vec<u16>,
-        absent_when: Option<Condition>,
         value: Option<String>,
         base64: bool,
         version: Option<String>,
         version_absent: Option<String>,
     }
-    converted {}
+    converted { ok_when: Option<Condition>, refused_when: Option<Condition>, absent_when: Option<Condition> }
     added { headers: BTreeMap::new(), not_done_when: Vec::new() }
 }
 

@@ -61,15 +61,18 @@ impl LiveCluster {
 
     /// Waits until the instance is ready, or has ended for good.
     pub(in crate::run) async fn becomes_ready(&self, instance: &NodeId) -> bool {
+        let began = std::time::Instant::now();
         while self.died(instance).is_none() || self.is_restarted(instance) {
             // The output of a node on an SSH host is not here.
             let is_printed = |line: &ReadyLine| line.is_in(&self.log(instance)).unwrap_or(true);
             if self.ready_lines.get(instance).is_none_or(is_printed)
+                && self.hooks.as_ref().is_none_or(|hooks| hooks.is_done(instance))
                 && self.system.ready(instance).await.is_ok()
             {
                 return true;
             }
-            tokio::time::sleep(READY_PAUSE).await;
+            // Probes compete with a server that is slow to start.
+            tokio::time::sleep((began.elapsed() / 5).clamp(READY_PAUSE, 10 * READY_PAUSE)).await;
         }
         false
     }

@@ -225,6 +225,10 @@ impl RoleDescription {
         if timeout.is_some_and(|span| !(10..=5_000).contains(&span.0.as_millis())) {
             return invalid("leader.timeout", "must be between 10ms and 5s");
         }
+        let interval = self.leader.as_ref().and_then(|leader| leader.interval);
+        if interval.is_some_and(|span| !(10..=5_000).contains(&span.0.as_millis())) {
+            return invalid("leader.interval", "must be between 10ms and 5s");
+        }
         if self.install_timeout.is_some_and(|span| span.0.is_zero() || span.0 > start_limit) {
             let what = format!(
                 "must be above 0 and at most `start-timeout` ({start_limit:?}), which includes all install steps"
@@ -256,6 +260,7 @@ impl RoleDescription {
         }
         self.stop.iter().flatten().for_each(|text| add("stop", text));
         self.wipe.iter().for_each(|text| add("wipe", text));
+        self.after_restart.iter().for_each(|text| add("after-restart", text));
         self.logs.iter().for_each(|text| add("logs", text));
         let mut add_env = |table: &str, env: &BTreeMap<String, Secret>| {
             for (name, secret) in env {

@@ -82,6 +82,7 @@ impl ClusterDescription {
             ("ready", self.ready != Ready::Started),
             ("leader", self.leader.is_some()),
             ("stop", self.stop.is_some()),
+            ("after-restart", !self.after_restart.is_empty()),
             ("logs", !self.logs.is_empty()),
         ];
         if let Some((key, _)) = of_a_role.into_iter().find(|(_, is_set)| *is_set) {

@@ -87,6 +87,9 @@ pub struct ClusterDescription {
     /// The command that shuts a node down at the end of the trial, before it is killed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stop: Option<Vec<String>>,
+    /// Shell commands that run after each start of a node but its first, each until it succeeds.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub after_restart: Vec<String>,
     /// How the data of the cluster is deleted before the trial.
     #[serde(default, skip_serializing_if = "Wipe::is_default")]
     pub wipe: Wipe,

@@ -1,8 +1,10 @@
 //! The keys `ready` and `leader` of `[cluster]`.
 
 use elenchus_core::quantity::Span;
+use elenchus_core::system::LEADER_TIMEOUT;
 use serde::de::{Deserializer, Error};
 use serde::{Deserialize, Serialize};
+use std::time::Duration;
 
 /// How to test that a node answers.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -39,16 +41,32 @@ pub struct LeaderProbe {
     pub leader: String,
     /// The node leads if the value equals this: a text with placeholders, or a pointer to another value in
     /// the answer (`/header/member_id`).
+    #[serde(deserialize_with = "crate::scalar::text")]
     pub is: String,
     /// The pointer to the term (epoch, view).
     #[serde(default)]
     pub term: Option<String>,
-    /// How long a node may take to answer; by default [`LEADER_TIMEOUT`](elenchus_core::system::LEADER_TIMEOUT).
+    /// How long a node may take to answer; by default [`LEADER_TIMEOUT`], or 1 s for a command.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub timeout: Option<Span>,
     /// Whether there is a leader only after `setup`. With `false`, `setup` waits for one; by default it waits briefly.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub after_setup: Option<bool>,
+    /// The pause between two probes of a node; by default 100 ms, or more if they are slow.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub interval: Option<Span>,
+}
+
+/// An interpreter needs most of [`LEADER_TIMEOUT`] just to start.
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(1);
+
+impl LeaderProbe {
+    /// `timeout`, or its default.
+    #[doc(hidden)]
+    pub fn time_limit(&self) -> Duration {
+        let default = if self.command.is_some() { COMMAND_TIMEOUT } else { LEADER_TIMEOUT };
+        self.timeout.map_or(default, |span| span.0)
+    }
 }
 
 /// Replaces an error about the form of the value by a list of the possible forms. Other errors are

@@ -68,6 +68,9 @@ pub struct RoleDescription {
     /// The command that shuts an instance down at the end of the trial.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub stop: Option<Vec<String>>,
+    /// Shell commands that run after each start of an instance but its first, each until it succeeds.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub after_restart: Vec<String>,
     /// Files and directories that are kept at the end of the trial.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub logs: Vec<String>,
@@ -211,6 +214,7 @@ impl ClusterDescription {
             ready: self.ready.clone(),
             leader: self.leader.clone(),
             stop: self.stop.clone(),
+            after_restart: self.after_restart.clone(),
             logs: self.logs.clone(),
             restart: self.restart,
             private_tmp: self.private_tmp,
