@@ -1,7 +1,6 @@
 //! How fast the system was in a live trial. A hunt fits its next trials to that.
 
 use crate::plan::TrialSpec;
-use crate::store::results::median;
 use elenchus_core::event::{Index, Kind};
 use elenchus_core::fault_log::{self, Noted, Span};
 use elenchus_core::figure::Figure;
@@ -64,14 +63,20 @@ impl Stopwatch {
         let leaders = Vec::from_iter(notes.iter().filter(|note| note.f == "leader"));
         let failover_ms = match leaders.is_empty() {
             true => by_kind(&faults, |fault| outage(fault, &answers), |all| all.into_iter().max()),
-            false => by_kind(&faults, |fault| failover(fault, &leaders), median),
+            false => by_kind(
+                &faults,
+                |fault| failover(fault, &leaders).filter(|time| is_alone(fault, *time, &faults)),
+                low_median,
+            ),
         };
         let restarts = faults.iter().filter(|fault| RESTARTING.contains(&&*fault.fault));
         let rate = good_rate(&answers);
         Timing {
             start_up_ms: millis(first_call(history).since(Time::ZERO)),
             failover_ms,
-            catch_up_ms: median(restarts.filter_map(|fault| catch_up(fault, &answers)).map(millis).collect()),
+            catch_up_ms: low_median(
+                restarts.filter_map(|fault| catch_up(fault, &answers)).map(millis).collect(),
+            ),
             rate,
             is_saturated: rate > 0 && self.requested_rate.is_some_and(|requested| 2 * rate < requested),
         }
@@ -107,6 +112,20 @@ fn final_phase(notes: &[Noted]) -> Option<&Noted> {
 
 fn millis(time: Duration) -> u64 {
     time.as_millis() as u64
+}
+
+/// Of two in the middle, the smaller: other faults and other trials only ever add time.
+pub(crate) fn low_median(mut values: Vec<u64>) -> Option<u64> {
+    values.sort_unstable();
+    values.get(values.len().checked_sub(1)? / 2).copied()
+}
+
+/// Whether no other fault was active in this time after an injection. Together they may have left no majority.
+fn is_alone(fault: &Span, time: Duration, faults: &[Span]) -> bool {
+    let (from, _) = fault.interval(Time::MAX);
+    let mut others =
+        faults.iter().filter(|other| other.id != fault.id).map(|other| other.interval(Time::MAX));
+    others.all(|(began, ended)| ended <= from || began >= from + time)
 }
 
 fn by_kind(

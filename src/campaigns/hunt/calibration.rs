@@ -1,7 +1,7 @@
 //! What a hunt's trials have measured of the system. Only the latest count, so that it follows the machine's load.
 
-use crate::check::timing::Timing;
-use crate::store::results::{Drawn, Row, Rows, median};
+use crate::check::timing::{Timing, low_median};
+use crate::store::results::{Drawn, Row, Rows};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
@@ -30,7 +30,7 @@ impl Calibration {
         let measured = rows.values().rev().filter_map(|row| Some((row, row.timing.as_ref()?)));
         let trials: Vec<Trial<'_>> = measured.take(TIMED_TRIALS).collect();
         let alike = alike(&trials, settings);
-        let start_up_ms = median(trials.iter().map(|(_, timing)| timing.start_up_ms).collect())?;
+        let start_up_ms = low_median(trials.iter().map(|(_, timing)| timing.start_up_ms).collect())?;
         // Further faults often delay a node's return, and never hasten it.
         let mut catch_ups = Vec::from_iter(alike.iter().filter_map(|(_, timing)| timing.catch_up_ms));
         catch_ups.sort_unstable();
@@ -56,7 +56,7 @@ fn failover_ms(trials: &[Trial<'_>]) -> Option<u64> {
     for (kind, ms) in trials.iter().flat_map(|(_, timing)| &timing.failover_ms) {
         kinds.entry(kind).or_default().push(*ms);
     }
-    kinds.into_values().filter_map(median).max().map(|ms| ms.max(FAILOVER_MS_MIN))
+    kinds.into_values().filter_map(low_median).max().map(|ms| ms.max(FAILOVER_MS_MIN))
 }
 
 /// The trials that share the setting which best explains the failover times, such as an election timeout. If none of
@@ -65,13 +65,15 @@ fn alike<'r>(trials: &[Trial<'r>], settings: &Drawn) -> Vec<Trial<'r>> {
     let sharing = |key: &str, drawn: &Drawn| {
         Vec::from_iter(trials.iter().copied().filter(|(row, _)| row.drawn.get(key) == drawn.get(key)))
     };
-    let error_ms = |key: &&String| -> u64 {
+    let error = |key: &&String| -> u64 {
         let of_trial = |trial: &Trial<'_>| {
-            Some(failover_ms(&[*trial])?.abs_diff(failover_ms(&sharing(key, &trial.0.drawn))?))
+            let own = failover_ms(&[*trial])?;
+            let expected = failover_ms(&sharing(key, &trial.0.drawn))?;
+            Some(100 * own.abs_diff(expected) / own.max(expected))
         };
         trials.iter().filter_map(of_trial).sum()
     };
-    let alike = settings.keys().min_by_key(error_ms).map(|key| sharing(key, settings));
+    let alike = settings.keys().min_by_key(error).map(|key| sharing(key, settings));
     alike.filter(|alike| failover_ms(alike).is_some()).unwrap_or_else(|| trials.into())
 }
 

@@ -1,5 +1,6 @@
-//! Picks values at random, weighted by what their earlier trials were worth.
+//! Picks values at random, weighted by what their earlier trials were worth for their time.
 
+use crate::store::results::median;
 use crate::store::results::{Drawn, Ending, Row, Rows};
 use elenchus_core::random::{Rng, Seed};
 use std::collections::BTreeMap;
@@ -95,11 +96,13 @@ fn worths(rows: &Rows) -> Vec<(&Row, u64)> {
         *counts.entry(name).or_default() += 1;
     }
     let all = rows.len() as u64;
+    let usual_ms = median(rows.values().map(|row| row.ms).collect()).unwrap_or(0).max(1);
     let worth = |row: &Row| {
         let (known, new): (Vec<_>, Vec<_>) = findings(row).partition(|name| counts[name] >= KNOWN_FROM);
         let only_repeats = new.is_empty() && !known.is_empty();
         let rarest = events(row).chain(new).map(|name| counts[&name]).min().unwrap_or(all);
         let worth = WORTH + WORTH_OF_RARITY * all.saturating_sub(rarest) / all;
+        let worth = (worth * usual_ms / row.ms.max(usual_ms)).max(WORTH / 5);
         match row.end {
             Ending::Unknown | Ending::Broken => WORTH / 10,
             _ if only_repeats => worth / 2,

@@ -7,7 +7,7 @@ use std::time::Duration;
 /// Injecting and healing a fault take a good part of a shorter interval.
 const INTERVAL_MIN: Duration = Duration::from_millis(200);
 /// A trial lasts so many start-ups, and so many failovers, so that most of its time is spent under faults.
-const STARTS: u32 = 4;
+const STARTS: u32 = 8;
 const FAILOVERS: u32 = 6;
 /// The length of a fast trial of a quick system.
 const FAST_LENGTH: Duration = Duration::from_secs(20);
@@ -27,7 +27,7 @@ pub(super) enum Tempo {
 
 impl Tempo {
     /// One that is listed twice is twice as likely.
-    pub const DRAWN: [Tempo; 3] = [Tempo::Steady, Tempo::Fast, Tempo::Fast];
+    pub const DRAWN: [Tempo; 4] = [Tempo::Steady, Tempo::Fast, Tempo::Fast, Tempo::Fast];
 
     /// The mean length of the plan's random faults, and of the gaps between them.
     pub fn interval(self, plan: &TrialSpec, measured: &Calibration) -> Duration {

@@ -17,8 +17,9 @@ fn with_space<T>(text: &str, flags: &str, test: impl FnOnce(&Space<'_>) -> T) ->
 }
 
 fn drawn(text: &str, flags: &str, count: u64, rows: &Rows) -> Vec<TrialSpec> {
-    let all =
-        |space: &Space<'_>| (0..count).map(|seed| draw::trial(space, Seed(seed), rows).unwrap().0).collect();
+    let all = |space: &Space<'_>| {
+        (0..count).map(|seed| draw::trial(space, Seed(seed), rows, &[]).unwrap().0).collect()
+    };
     with_space(text, flags, all).unwrap()
 }
 
