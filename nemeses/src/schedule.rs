@@ -79,6 +79,8 @@ pub struct FaultSchedule {
     has_ended_early: bool,
     /// Slot `i` uses node `i` modulo their number.
     client_nodes: Vec<NodeId>,
+    /// Those that have not answered yet.
+    unheard: Vec<NodeId>,
 }
 
 #[derive(Clone, Debug)]
@@ -111,6 +113,8 @@ enum State {
 pub const TRIES_MAX: u32 = 4;
 /// The time from a failure to the next try.
 pub const RETRY: Duration = Duration::from_millis(500);
+/// With a soft limit there is time to wait this long for nodes that are still joining the cluster.
+const JOINING_MAX: Duration = Duration::from_secs(5);
 
 impl Schedule {
     /// A schedule of faults drawn from these options.
@@ -170,6 +174,7 @@ impl FaultSchedule {
             soft_limit: None,
             has_ended_early: false,
             client_nodes: Vec::new(),
+            unheard: Vec::new(),
         }
     }
 
@@ -229,13 +234,20 @@ impl FaultSchedule {
     #[doc(hidden)]
     #[must_use]
     pub fn with_client_nodes(self, client_nodes: Vec<NodeId>) -> FaultSchedule {
-        FaultSchedule { client_nodes, ..self }
+        FaultSchedule { unheard: client_nodes.clone(), client_nodes, ..self }
     }
 
     /// Whether it has ended by its soft limit, so that the operations should end too.
     #[doc(hidden)]
     pub fn has_ended_early(&self) -> bool {
         self.has_ended_early
+    }
+
+    /// Until when all faults wait for the nodes that have not answered yet. Written faults keep their times.
+    fn joining_limit(&self) -> Option<Duration> {
+        let may_wait = self.soft_limit.is_some() && !self.unheard.is_empty() && self.next_id == 0;
+        (may_wait && self.waiting.iter().all(|planned| !planned.written))
+            .then(|| JOINING_MAX.min(self.until / 4))
     }
 
     /// Whether more time would only repeat faults and scenarios.
@@ -256,6 +268,10 @@ impl FaultSchedule {
     /// Ends the wait for a write. The next drawn fault begins at `earliest` or later.
     fn release(&mut self, earliest: Duration) {
         self.held_until = None;
+        self.postpone_to(earliest);
+    }
+
+    fn postpone_to(&mut self, earliest: Duration) {
         let first = self.waiting.iter().find(|planned| !planned.written).map_or(earliest, due);
         self.postpone(earliest.saturating_sub(first));
     }
@@ -318,6 +334,10 @@ impl FaultSchedule {
         }
         let start = *self.start.get_or_insert(now);
         let elapsed = now.since(start);
+        if let Some(limit) = self.joining_limit().filter(|limit| elapsed < *limit) {
+            self.postpone_to(elapsed);
+            return FaultStep::Wait(Some(start + limit));
+        }
         let is_overtime = self.soft_limit.is_some_and(|limit| elapsed >= limit);
         if self.held_until.is_some_and(|until| elapsed >= until) {
             self.release(elapsed);
@@ -375,10 +395,14 @@ impl FaultSchedule {
     }
 
     fn answered(&mut self, slot: usize, now: Time) {
-        if let Some(player) = &mut self.scenarios
-            && let Some(at) = slot.checked_rem(self.client_nodes.len())
-        {
-            player.answered(&self.client_nodes[at], now);
+        let Some(at) = slot.checked_rem(self.client_nodes.len()) else { return };
+        let node = &self.client_nodes[at];
+        if self.unheard.contains(node) {
+            self.unheard.retain(|other| other != node);
+            self.idle_until = None;
+        }
+        if let Some(player) = &mut self.scenarios {
+            player.answered(node, now);
             self.idle_until = None;
         }
     }

@@ -268,3 +268,18 @@ fn first_seen(verdict: &Verdict) -> Option<u64> {
     let traced = figure::FIRST_NS.of(verdict);
     verdict.anomalies.iter().filter_map(seen_at).map(|at| at.0).chain(traced).min()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::time::Duration;
+
+    #[test]
+    fn a_scenario_that_a_violation_cut_short_was_tested() {
+        let run = |name, from_s| serde_json::json!({ "name": name, "from_s": from_s, "missed": "it ended" });
+        let runs = [run("a", 1.0), run("b", 5.0), run("c", 9.0)];
+        let hit = |violation| Vec::from_iter(scenarios(&runs, violation).into_values());
+        assert_eq!(hit(Some(Duration::from_secs(6).into())), [false, true, false]);
+        assert_eq!(hit(None), [false; 3]);
+    }
+}

@@ -184,3 +184,88 @@ fn good_rate(answers: &[Answer<'_>]) -> u64 {
     counts.sort_unstable();
     if counts.len() < 3 { 0 } else { counts[counts.len() * 9 / 10] }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    use elenchus_core::event::Event;
+    use elenchus_core::fault::{Fault, FaultId, Proof, Target};
+    use elenchus_core::process::Process;
+    use elenchus_core::value::Value;
+    use elenchus_core::world::Note;
+
+    fn at(ms: u64) -> Time {
+        Duration::from_millis(ms).into()
+    }
+
+    fn kill(id: u32, node: &str, from_ms: u64, until_ms: u64) -> Vec<Event> {
+        let id = FaultId(id);
+        let proof =
+            Ok(Proof { nodes: vec![NodeId::new(node)], links: Vec::new(), hit: true, text: String::new() });
+        vec![
+            fault_log::encode_inject(id, &Fault::Kill { nodes: Target::Primaries }).into_event(at(from_ms)),
+            fault_log::encode_injected(id, "kill", &proof).into_event(at(from_ms)),
+            fault_log::encode_heal(id, "kill").into_event(at(until_ms)),
+            fault_log::encode_healed(id, "kill", &proof).into_event(at(until_ms)),
+        ]
+    }
+
+    fn leader(node: &str, ms: u64) -> Vec<Event> {
+        vec![
+            fault_log::encode_note(&Note { f: "leader", fields: vec![("node", node.into())] })
+                .into_event(at(ms)),
+        ]
+    }
+
+    /// Two nodes answer ten times per second from 1 s on. Both fall silent at 4 s; n2 returns at 6 s, and n1 at 9 s.
+    fn measure(parts: &[Vec<Event>]) -> Timing {
+        let mut events = parts.concat();
+        for (process, returns) in [(0, 9_000), (1, 6_000)] {
+            for ms in (1_000..4_000).chain(returns..12_000).step_by(100) {
+                events.extend([Kind::Invoke, Kind::Ok].map(|kind| Event {
+                    time: at(ms),
+                    process: Process(process),
+                    kind,
+                    f: "read".into(),
+                    key: None,
+                    value: Value::Nil,
+                    error: None,
+                    extra: Vec::new(),
+                }));
+            }
+        }
+        events.sort_by_key(|event| event.time);
+        Stopwatch { nodes: NodeId::numbered(2), requested_rate: Some(100) }
+            .measure(&History::seal(events).unwrap())
+    }
+
+    #[test]
+    fn a_crash_of_the_leader_gives_all_measurements() {
+        let failover_ms = [("kill".into(), 1_500)].into();
+        assert_eq!(
+            measure(&[leader("n1", 0), kill(0, "n1", 4_000, 8_000), leader("n2", 5_500)]),
+            Timing {
+                start_up_ms: 1_000,
+                failover_ms,
+                catch_up_ms: Some(1_000),
+                rate: 20,
+                is_saturated: true
+            }
+        );
+    }
+
+    #[test]
+    fn without_a_leader_probe_the_failover_is_the_outage() {
+        assert_eq!(measure(&[kill(0, "n1", 4_000, 8_000)]).failover_ms["kill"], 2_000);
+        assert!(measure(&[kill(0, "n1", 3_850, 5_000)]).failover_ms.is_empty());
+    }
+
+    #[test]
+    fn an_election_with_another_cause_is_not_measured() {
+        let overlapping = [kill(0, "n1", 4_000, 8_000), kill(1, "n3", 3_000, 5_000)].concat();
+        for faults in [kill(0, "n3", 4_000, 8_000), kill(0, "n1", 4_000, 5_000), overlapping] {
+            assert!(measure(&[leader("n1", 0), faults, leader("n2", 5_500)]).failover_ms.is_empty());
+        }
+    }
+}

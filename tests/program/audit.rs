@@ -237,3 +237,20 @@ fn full_only_each_variant_of_the_go_service_is_as_documented() {
     let Some(store) = go_service(&["-race"]) else { return };
     expect(&store, "test c.toml --expected", 0, &[]);
 }
+
+#[test]
+fn the_commands_after_a_restart_are_retried_until_they_succeed() {
+    let hook = "cluster.after-restart = ['! mkdir tried', 'echo {node} >> {campaign}/restarted']";
+    let Some(store) = campaign("true", "own", &format!("{KILL}\n{hook}\naudit = false")) else { return };
+    expect(&store, "test c.toml", 0, &[]);
+    assert_eq!(fs::read_to_string(store.0.join("restarted")).unwrap(), "n2\n");
+}
+
+#[test]
+fn a_soft_time_limit_ends_a_trial_only_once_its_faults_have_hit() {
+    let Some(store) = campaign("true", "own", "soft-time-limit = '1s'\naudit = false") else { return };
+    expect(&store, "test c.toml --time-limit 10m --nemesis pause,kill --nemesis-interval 1s", 0, &[]);
+    assert!(fs::read_to_string(store.0.join("store/latest/history.jsonl")).unwrap().lines().count() < 10_000);
+    // These nodes send each other nothing.
+    expect(&store, "test c.toml --time-limit 3s --nemesis partition", 2, &["never hit"]);
+}

@@ -230,6 +230,55 @@ for line in sys.stdin:
     print(json.dumps({"id": request["id"], **answer}), flush=True)
 "#;
 
+/// Asks its node for the leader's address, and connects to that.
+const FOLLOWING: &str = r#"
+            address = (ask({"op": "get", "key": "leader"})["ok"], 7000)
+            link = None
+            if sys.argv[1] == "picky""#;
+
+/// A store that advertises its own address.
+const ADVERTISING_STORE: &str = r#"
+import json, socketserver, sys
+values = {"leader": sys.argv[1]}
+class Handler(socketserver.StreamRequestHandler):
+    def handle(self):
+        for request in map(json.loads, self.rfile):
+            held = values.get(request["key"])
+            answer = {"ok": held}
+            if request["op"] == "cas" and held != request["from"]:
+                answer = {"refused": held}
+            elif request["op"] != "get":
+                values[request["key"]], answer = request.get("to", request.get("value")), {"ok": None}
+            self.wfile.write(json.dumps(answer).encode() + b"\n")
+socketserver.ThreadingTCPServer((sys.argv[1], 7000), Handler).serve_forever()
+"#;
+
+#[test]
+fn a_client_that_follows_an_advertised_address_is_checked_too() {
+    if !is_here("python3") {
+        return;
+    }
+    let _turn = turn();
+    let store = Store::new("advertised");
+    let client = GREETING_CLIENT.replace("\n            if sys.argv[1] == \"picky\"", FOLLOWING);
+    std::fs::write(store.0.join("client.py"), client).unwrap();
+    std::fs::write(store.0.join("store.py"), ADVERTISING_STORE).unwrap();
+    for (manner, code, start) in [("info", 0, "ok  "), ("fail", 1, "bad ")] {
+        let campaign = format!(
+            "nodes = 1\n[cluster]\ncommand = ['python3', '{{campaign}}/store.py', '{{ip}}']\n\
+             ports.client = 7000\nready.tcp = '{{ip}}:7000'\n\
+             client = {{ kind = 'exec', command = ['python3', '{{campaign}}/client.py', '{manner}'] }}"
+        );
+        std::fs::write(store.0.join("c.toml"), campaign).unwrap();
+        let (ended, said) = store.run("client check --campaign c.toml");
+        assert_eq!(ended, Some(code), "{said}");
+        assert!(
+            ["hang-up", "silence"].iter().all(|name| said.contains(&format!("{start} {name}"))),
+            "{said}"
+        );
+    }
+}
+
 #[test]
 fn a_client_with_a_handshake_is_checked_on_a_real_connection() {
     if !is_here("python3") {

@@ -387,4 +387,37 @@ mod tests {
     fn nodes_without_a_slot_are_left_out() {
         assert_eq!(read_all(5, 1, None), [(0, 7), (0, 8)]);
     }
+
+    #[test]
+    fn objects_of_a_batch_that_fails_or_differs_are_read_again_alone() {
+        let batches = Batches {
+            size: 4,
+            read: <[u32]>::to_vec,
+            split: |answers: &Vec<bool>| answers.iter().map(|it| vec![*it]).collect(),
+        };
+        let mut reads =
+            FinalReads::new(2, 0..100, Vec::clone, |object| vec![*object], Vec::eq).in_batches(batches);
+        let mut cx = Context::new(2);
+        let mut sent = Vec::new();
+        loop {
+            match reads.next(&mut cx) {
+                Next::Wait(until) => cx.now = until.expect("nothing is open"),
+                Next::Invoke(slot, Action::Client(op)) => {
+                    sent.extend((slot.0 == 0).then(|| op.clone()));
+                    let outcome = match op == [0, 1, 2, 3] {
+                        true => Outcome::not_done("too large"),
+                        false => Outcome::Ok(op.iter().map(|object| *object == 50 && slot.0 == 1).collect()),
+                    };
+                    let event =
+                        Event { time: cx.now, slot, process: Process(slot.0), what: What::Done(op, outcome) };
+                    reads.update(&mut cx, &event);
+                }
+                _ => break,
+            }
+        }
+        sent.dedup();
+        assert_eq!(sent[..25].concat(), Vec::from_iter(0..100));
+        assert_eq!(sent[25..], [[0], [1], [2], [3], [50]]);
+        assert!(cx.now.since(Time::ZERO) >= CONVERGENCE_TIME_MAX);
+    }
 }

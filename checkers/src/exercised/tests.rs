@@ -43,6 +43,7 @@ fn check(lines: &str) -> Verdict {
         expects_races: true,
         expects_deletes: true,
         expects_read_back: true,
+        expects_failover: true,
         ..Exercised::default()
     };
     rules.check(&History::seal(events).expect("a history"), &Budget::unlimited()).expect("it is checked")
@@ -85,4 +86,13 @@ fn transactions_race_on_any_shared_key_and_read_back_list_elements() {
            0 invoke txn - [["r",1,null],["r",2,null]]; 0 ok txn - [["r",1,[1]],["r",2,[]]]"#,
     );
     assert_eq!([&verdict.figures["racing_writes"], &verdict.figures["writes_read_back"]], [&json!(1); 2]);
+}
+
+#[test]
+fn a_leader_that_outlasts_its_faults_is_a_warning() {
+    let warns =
+        |lines| figure::WARNINGS.of(&check(lines)).unwrap_or_default().concat().contains("never replaced");
+    assert!(warns("leader n1; kill; restart; leader n1"));
+    assert!(!warns("leader n1; kill; leader n2; restart"));
+    assert!(!warns("leader n1"));
 }

@@ -446,3 +446,18 @@ fn confined_damage_stays_on_one_minority() {
         assert_eq!(std::collections::BTreeSet::from_iter(nodes).len(), expected);
     }
 }
+
+#[test]
+fn with_a_known_failover_only_faults_at_the_leader_must_be_long() {
+    let mut options = DrawOptions::from(&options(1));
+    options.faults = vec![FaultName::Partition.into()];
+    options.interval = Duration::from_millis(200);
+    options.until = Duration::from_secs(600);
+    options.failover = Some(Duration::from_secs(8));
+    let mut plan = options.draw(&NemesisOptions::default(), true);
+    // The end of the trial may cut it short.
+    plan.pop();
+    let (long, short): (Vec<_>, Vec<_>) = plan.iter().partition(|timed| timed.fault.is_at_leaders());
+    assert!(long.len() > 5 && long.iter().all(|timed| timed.lasts_ms >= 10_000));
+    assert!(short.len() > 5 && short.iter().all(|timed| timed.lasts_ms <= 300));
+}

@@ -5,7 +5,8 @@ use crate::FaultSchedule;
 use crate::schedule::FaultStep;
 use elenchus_core::fault::{Cut, Fault, FaultId, PacketFault, Proof, Shape, Target};
 use elenchus_core::generator::{Context, Event, What};
-use elenchus_core::process::Process;
+use elenchus_core::outcome::Outcome;
+use elenchus_core::process::{Process, Slot};
 use elenchus_core::random::Seed;
 use elenchus_core::time::Time;
 use elenchus_core::world::Note;
@@ -14,6 +15,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 const FAILOVER_MS: u64 = 400;
+const CATCH_UP_MS: u64 = 700;
 
 fn interval(text: &str) -> Interval {
     text.parse().unwrap()
@@ -34,10 +36,20 @@ fn heal(kind: &str, after: Option<&str>) -> Step {
 
 /// Runs a scenario for so long, in steps of 10 ms, and returns what happened as `1200 kill n1`. Pauses fail.
 fn play(steps: Vec<Step>, repeat: usize, until_ms: u64) -> Vec<String> {
+    play_with(steps, repeat, until_ms, |schedule| schedule)
+}
+
+/// The same with further settings. A node answers its client from `CATCH_UP_MS` after its restart.
+fn play_with(
+    steps: Vec<Step>,
+    repeat: usize,
+    until_ms: u64,
+    configure: fn(FaultSchedule) -> FaultSchedule,
+) -> Vec<String> {
     let nodes = NodeId::numbered(3);
     let mut plan = ScenarioPlan::new(Span(Duration::from_secs(1)));
     plan.scenarios.push(Scenario::new("test", steps, repeat));
-    let mut schedule = FaultSchedule::of(Vec::new(), Duration::from_millis(until_ms)).with_scenarios(
+    let schedule = FaultSchedule::of(Vec::new(), Duration::from_millis(until_ms)).with_scenarios(
         plan,
         &nodes,
         Duration::ZERO,
@@ -45,6 +57,8 @@ fn play(steps: Vec<Step>, repeat: usize, until_ms: u64) -> Vec<String> {
     );
     let (mut lines, mut down) = (Vec::new(), BTreeMap::<FaultId, NodeId>::new());
     let (mut leader, mut election) = (None, 0);
+    let mut schedule = configure(schedule.with_client_nodes(nodes.clone()));
+    let mut answers_from = [0; 3];
     for ms in (0..=until_ms).step_by(10) {
         let time = Time(ms * 1_000_000);
         if leader.is_none() && ms >= election {
@@ -54,6 +68,15 @@ fn play(steps: Vec<Step>, repeat: usize, until_ms: u64) -> Vec<String> {
         }
         if leader.is_some() {
             schedule.acknowledged_write(time);
+        }
+        for (slot, node) in (0..).zip(&nodes) {
+            if down.values().any(|it| it == node) {
+                answers_from[slot as usize] = ms + CATCH_UP_MS;
+            } else if ms >= answers_from[slot as usize] {
+                for what in [What::Invoked(()), What::Done((), Outcome::Ok(()))] {
+                    schedule.update(&Event { time, slot: Slot(slot), process: Process(slot), what });
+                }
+            }
         }
         loop {
             let proof = Ok(Proof { nodes: Vec::new(), links: Vec::new(), hit: true, text: String::new() });
@@ -160,4 +183,46 @@ fn a_growing_delay_is_never_interrupted() {
     let lines = play(vec![Step::Inject { one_of, lasts: Some(interval("1s")) }], 1, 3_000);
     assert_eq!(lines[1..5], ["0 packets n2 100", "100 packets n2 200", "200 heal n2", "200 packets n2 300"]);
     assert_eq!(lines[30..33], ["1500 packets n2 1600", "2500 heal n2", "2500 heal n2"]);
+}
+
+#[test]
+fn a_node_has_rejoined_when_it_answers_again() {
+    let rejoin =
+        |timeout| Step::Wait { event: Awaited::Rejoin(NodeId::new("n3")), timeout: Some(interval(timeout)) };
+    let steps = |timeout| vec![inject("kill", "n3", Some("500ms")), rejoin(timeout)];
+    assert_eq!(play(steps("1s"), 1, 3_000)[3], "1200 end 0");
+    assert_eq!(play(steps("500ms"), 1, 3_000)[3], "1000 end 0 step 2: n3 did not rejoin in time");
+    // Answers that go on while it is down come from another node.
+    let redirected = |schedule: FaultSchedule| schedule.with_client_nodes(vec![NodeId::new("n3")]);
+    assert_eq!(play_with(steps("1s"), 1, 3_000, redirected)[3], "2500 end 0");
+}
+
+#[test]
+fn writes_are_awaited_for_as_long_as_they_arrive() {
+    let many = Step::Wait { event: Awaited::Writes(2_000), timeout: None };
+    assert_eq!(play(vec![inject("kill", "n3", None), many], 1, 21_000)[3], "20000 end 0");
+}
+
+#[test]
+fn after_the_soft_limit_a_scenario_runs_until_it_hits_or_has_missed_three_times() {
+    let runs = |kind, lasts| {
+        let soft = |schedule: FaultSchedule| schedule.with_soft_limit(Some(Duration::from_millis(100)));
+        let lines = play_with(vec![inject(kind, "n3", Some(lasts))], 1, 60_000, soft);
+        lines.iter().filter(|line| line.contains("begin")).count()
+    };
+    assert_eq!(runs("kill", "2s"), 1);
+    assert_eq!(runs("pause", "2s"), 3);
+    // No operation meets this fault.
+    assert_eq!(runs("kill", "0x"), 3);
+}
+
+#[test]
+fn with_a_soft_limit_faults_wait_for_a_node_that_is_still_joining() {
+    let with_absent_node = |schedule: FaultSchedule| {
+        schedule.with_soft_limit(Some(Duration::from_secs(1))).with_client_nodes(NodeId::numbered(4))
+    };
+    assert_eq!(
+        play_with(vec![inject("kill", "n3", Some("1s"))], 1, 60_000, with_absent_node)[1],
+        "5000 kill n3"
+    );
 }

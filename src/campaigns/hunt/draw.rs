@@ -21,6 +21,8 @@ const SCENARIOS: &str = "scenarios";
 const TEMPO: &str = "tempo";
 /// The most kinds of fault, or scenarios, in one trial.
 const KINDS_MAX: u64 = 3;
+/// How often settings are drawn for a scenario that needs more nodes or a higher rate.
+const ATTEMPTS: usize = 4;
 /// These show the failover after a crash and after a timeout, and a node that catches up.
 const CALIBRATING: [&str; 2] = ["dead-leader", "isolate-leaders"];
 /// The soft and the hard time limit of the calibration.
@@ -56,16 +58,68 @@ pub(super) fn calibration(space: &Space<'_>, seed: Seed) -> Result<Trial, String
 
 /// Any later trial, given the finished and the running ones.
 pub(super) fn trial(space: &Space<'_>, seed: Seed, rows: &Rows, running: &[&Drawn]) -> Result<Trial, String> {
-    let mut draft = Draft::new(space, seed, Picker::new(seed, rows, running))?;
-    draft.pick_tempo();
-    for varied in &space.settings {
-        let is_fast = draft.tempo == Tempo::Fast;
-        draft.pick_setting(varied, |value| !is_fast || suits_fast_tempo(varied, value));
+    let mut picker = Picker::new(seed, rows, running);
+    let aim = Aim::draw(space, &mut picker, rows.len() + running.len());
+    let is_covering = aim.is_covering(space, &picker);
+    let mut draft = Draft::new(space, seed, picker)?;
+    draft.pick_settings(aim, is_covering, rows);
+    match aim {
+        Aim::NoFaults => {}
+        Aim::Faults(count) => draft.pick_faults(count),
+        Aim::Scenario(position) => {
+            for _ in 0..ATTEMPTS {
+                if draft.add_scenario(position) {
+                    draft.picker.record(SCENARIOS, position);
+                    break;
+                }
+                draft = Draft::new(space, seed, draft.picker)?;
+                draft.pick_settings(aim, false, rows);
+            }
+            draft.pick_further_scenarios();
+        }
     }
-    draft.calibrate(rows);
-    draft.pick_faults_or_scenarios(rows.len() + running.len());
     draft.fit_times();
     draft.finish()
+}
+
+/// What a trial is for. Other faults keep the steps of a scenario from hitting, so it has one or the other, or neither.
+#[derive(Clone, Copy)]
+enum Aim {
+    NoFaults,
+    /// So many kinds of random fault.
+    Faults(u64),
+    /// The scenario at this position, and others that fit beside it.
+    Scenario(usize),
+}
+
+impl Aim {
+    /// Whether it is about something that has not hit yet.
+    fn is_covering(self, space: &Space<'_>, picker: &Picker<'_>) -> bool {
+        match self {
+            Aim::NoFaults => false,
+            Aim::Faults(_) => !picker.uncovered(FAULTS, &space.faults).is_empty(),
+            Aim::Scenario(position) => picker.uncovered(SCENARIOS, &space.scenarios).contains(&position),
+        }
+    }
+
+    fn draw(space: &Space<'_>, picker: &mut Picker<'_>, earlier_trials: usize) -> Aim {
+        let Space { faults, scenarios, .. } = space;
+        // The limits are for what no draw allows.
+        if earlier_trials <= faults.len() && !picker.uncovered(FAULTS, faults).is_empty() {
+            return Aim::Faults(KINDS_MAX);
+        }
+        let is_early = earlier_trials <= faults.len() + scenarios.len();
+        if !is_early && picker.rng.chance(1, 12) {
+            return Aim::NoFaults;
+        }
+        let lacks_scenarios = is_early && !picker.uncovered(SCENARIOS, scenarios).is_empty();
+        let wants_scenario = faults.is_empty() || picker.rng.chance(if lacks_scenarios { 4 } else { 3 }, 6);
+        let mut weights = picker.covering_weights(SCENARIOS, scenarios);
+        match picker.take(&mut weights).filter(|_| wants_scenario) {
+            Some(position) => Aim::Scenario(position),
+            None => Aim::Faults(*picker.rng.pick(&[1, 2, KINDS_MAX, KINDS_MAX])),
+        }
+    }
 }
 
 /// A trial while it is drawn. Each change is kept only if it can still be planned.
@@ -92,6 +146,22 @@ impl<'d> Draft<'d> {
             tempo: Tempo::Steady,
             measured: Calibration::default(),
         })
+    }
+
+    /// Draws everything but the faults. Covering has the fast tempo, so that it is over soon.
+    fn pick_settings(&mut self, aim: Aim, is_covering: bool, rows: &Rows) {
+        self.picker.drawn.clear();
+        self.pick_tempo(is_covering);
+        let is_fast = self.tempo == Tempo::Fast;
+        for varied in &self.space.settings {
+            self.pick_setting(varied, |value| match &*varied.key() {
+                // A stale node can only answer the requests that have waited through the scenario.
+                "timeout" if is_fast && matches!(aim, Aim::Scenario(_)) => !is_in_lower_half(varied, value),
+                "rate" | "timeout" if is_fast => is_in_lower_half(varied, value),
+                _ => true,
+            });
+        }
+        self.calibrate(rows);
     }
 
     fn changed(&self, change: impl FnOnce(&mut Choice<'d>)) -> Option<(Choice<'d>, TrialSpec)> {
@@ -133,10 +203,13 @@ impl<'d> Draft<'d> {
         taken > 0
     }
 
-    fn pick_tempo(&mut self) {
+    fn pick_tempo(&mut self, is_covering: bool) {
+        if !self.space.has_fast_tempo() {
+            return;
+        }
         self.pick(TEMPO, self.picker.weights(TEMPO, Tempo::DRAWN.len()), 1, |draft, position| {
             draft.tempo = Tempo::DRAWN[position];
-            draft.tempo == Tempo::Steady || draft.space.has_fast_tempo()
+            draft.tempo == Tempo::Fast || !is_covering
         });
     }
 
@@ -168,32 +241,16 @@ impl<'d> Draft<'d> {
         }
     }
 
-    /// Other faults keep the steps of a scenario from hitting, so a trial has one or the other, or neither.
-    fn pick_faults_or_scenarios(&mut self, earlier_trials: usize) {
-        let Space { faults, scenarios, .. } = self.space;
-        // The limit is for a fault that no draw allows.
-        let lacks_faults =
-            earlier_trials <= faults.len() && !self.picker.uncovered(FAULTS, faults).is_empty();
-        let lacks_scenarios = !self.picker.uncovered(SCENARIOS, scenarios).is_empty();
-        let is_early = earlier_trials <= faults.len() + scenarios.len();
-        let rng = &mut self.picker.rng;
-        if !is_early && rng.chance(1, 12) {
-            return;
-        }
-        let count =
-            if is_early && (lacks_faults || lacks_scenarios) { KINDS_MAX } else { rng.between(1, KINDS_MAX) };
-        let wants_scenarios =
-            faults.is_empty() || !lacks_faults && rng.chance(if lacks_scenarios { 3 } else { 2 }, 5);
-        if wants_scenarios {
-            self.pick(
-                SCENARIOS,
-                self.picker.covering_weights(SCENARIOS, scenarios),
-                count,
-                Self::add_scenario,
-            );
-        }
+    fn pick_faults(&mut self, count: u64) {
+        self.pick(FAULTS, self.picker.covering_weights(FAULTS, &self.space.faults), count, Self::add_fault);
+    }
+
+    /// If no scenario fits at all, the trial gets random faults.
+    fn pick_further_scenarios(&mut self) {
+        let weights = self.picker.covering_weights(SCENARIOS, &self.space.scenarios);
+        self.pick(SCENARIOS, weights, KINDS_MAX - self.choice.scenarios.len() as u64, Self::add_scenario);
         if self.choice.scenarios.is_empty() {
-            self.pick(FAULTS, self.picker.covering_weights(FAULTS, faults), count, Self::add_fault);
+            self.pick_faults(KINDS_MAX);
         }
     }
 
@@ -205,6 +262,9 @@ impl<'d> Draft<'d> {
 
     fn add_scenario(&mut self, position: usize) -> bool {
         let name = &self.space.scenarios[position];
+        if self.choice.scenarios.contains(name) {
+            return false;
+        }
         let changed = self.changed(|choice| {
             choice.faults = vec![FaultKind::Scenarios];
             choice.scenarios.push(name.clone());
@@ -268,13 +328,13 @@ impl<'d> Draft<'d> {
     }
 }
 
-/// A fast trial draws from the lower half of the rates and the timeouts.
-fn suits_fast_tempo(varied: &Varied, value: &Value) -> bool {
+/// Whether a number or a duration is among the smaller ones of its list.
+fn is_in_lower_half(varied: &Varied, value: &Value) -> bool {
     let size = |value: &Value| {
         value.as_f64().or_else(|| Some(value.as_str()?.parse::<Span>().ok()?.0.as_secs_f64()))
     };
     let smaller = varied.values.iter().filter(|other| size(other) < size(value)).count();
-    !["rate", "timeout"].contains(&&*varied.key()) || 2 * smaller < varied.values.len()
+    2 * smaller < varied.values.len()
 }
 
 /// A single node gets no packets from others, and a command for leaders alone usually hands over to another node.

@@ -42,9 +42,16 @@ impl<'r> Picker<'r> {
         (0..count).map(weight).collect()
     }
 
-    /// The same for faults or scenarios, which prefers those that have not hit yet.
+    /// The same for faults or scenarios, which prefers those that have not hit yet, and then those with few trials.
     pub fn covering_weights(&self, key: &str, names: &[impl ToString]) -> Vec<u64> {
         let mut weights = self.weights(key, names.len());
+        let trials = |position| {
+            self.finished_with(key, position).count() + usize::from(self.is_running(key, position))
+        };
+        let usual = median((0..names.len()).map(|position| trials(position) as u64).collect()).unwrap_or(0);
+        for (position, weight) in weights.iter_mut().enumerate() {
+            *weight = (*weight * (1 + usual)).div_ceil(1 + trials(position) as u64);
+        }
         self.uncovered(key, names).into_iter().for_each(|position| weights[position] = WEIGHT_UNCOVERED);
         weights
     }

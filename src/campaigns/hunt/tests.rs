@@ -1,4 +1,5 @@
 use super::*;
+use crate::check::timing::Timing;
 use crate::registry::Registry;
 use crate::run::setup::{Reach, Setup};
 use crate::settings::Campaign;
@@ -23,6 +24,32 @@ fn drawn(text: &str, flags: &str, count: u64, rows: &Rows) -> Vec<TrialSpec> {
     with_space(text, flags, all).unwrap()
 }
 
+/// The trials of a hunt in which everything hits.
+fn hunted(text: &str, flags: &str, count: usize) -> Vec<TrialSpec> {
+    let mut rows = Rows::new();
+    let mut next = |space: &Space<'_>, trial: usize| {
+        let (plan, drawn) = draw::trial(space, Seed(trial as u64), &rows, &[]).unwrap();
+        rows.insert(trial, Row { drawn, hit: names(&plan), ..Row::example(Ending::Valid, &[]) });
+        plan
+    };
+    with_space(text, flags, |space| (0..count).map(|trial| next(space, trial)).collect()).unwrap()
+}
+
+/// The scenarios of a trial, or else its faults.
+fn names(plan: &TrialSpec) -> Vec<String> {
+    let faults = || plan.nemesis.iter().map(ToString::to_string).collect();
+    plan.scenarios.as_ref().map_or_else(faults, |it| it.required.clone())
+}
+
+/// A trial of a system that sustains 30 operations per second.
+fn measured(failover_ms: u64) -> Row {
+    let failover_ms = [("kill".into(), 10), ("pause".into(), failover_ms)].into();
+    let timing = Timing { failover_ms, rate: 30, is_saturated: true, ..Timing::default() };
+    let hit = vec!["kill".into(), "pause".into()];
+    let drawn = [("nemesis".into(), vec![0])].into();
+    Row { hit, drawn, timing: Some(timing), workload: "register".into(), ..Row::example(Ending::Valid, &[]) }
+}
+
 fn distinct<T: Ord>(trials: &[TrialSpec], of: impl Fn(&TrialSpec) -> T) -> Vec<T> {
     Vec::from_iter(BTreeSet::from_iter(trials.iter().map(of)))
 }
@@ -45,13 +72,15 @@ fn every_value_of_every_known_system_can_be_planned() {
 fn trials_stay_within_the_guarantee_and_the_faults_of_their_campaign() {
     let text =
         format!("{CLUSTER}consistency = 'sequential'\nnemesis.pause = {{}}\nnemesis.kill.targets = ['one']");
-    let trials = drawn(&text, "", 30, &Rows::new());
+    let trials = hunted(&text, "", 60);
     assert_eq!(distinct(&trials, |it| (it.workload.clone(), it.nodes.len())), [("register".into(), 5)]);
     let faults = distinct(&trials, |it| json!(it.nemesis).to_string());
     assert_eq!(faults, [r#"["kill","pause"]"#, r#"["kill"]"#, r#"["pause"]"#, r#"["scenarios"]"#, "[]"]);
     let with_scenario = trials.iter().find(|it| it.scenarios.is_some()).unwrap();
-    assert!(with_scenario.again.contains("long-pause") && with_scenario.time_limit.0.as_secs() == 60);
-    assert!(drawn(&text, "time-limit = '20s'", 8, &Rows::new()).iter().all(|it| it.scenarios.is_none()));
+    assert!(
+        with_scenario.again.contains("long-pause") && with_scenario.time_limit.0.as_secs() == 2 * (20 + 41)
+    );
+    assert!(hunted(&text, "time-limit = '20s'", 12).iter().all(|it| it.scenarios.is_none()));
     assert_eq!(distinct(&trials, |it| it.rate as u64), [100, 200, 400, 800]);
     assert!(trials.iter().all(|it| it.require_recovery && it.fail_fast));
     for lenient in ["require-recovery = false", "nemesis = 'damage'"] {
@@ -140,8 +169,9 @@ fn a_value_that_reached_a_rare_event_is_drawn_more_often() {
         ..Row::example(Ending::Valid, &[])
     };
     let rows = (0..20).map(|trial| (trial, row(trial))).collect();
+    assert_eq!(picker::Picker::new(Seed(0), &rows, &[]).weights("rate", 2), [242, 100]);
     let trials = drawn("system = 'memory'\nvary.rate = [1, 2]", "", 100, &rows);
-    assert!((68..92).contains(&trials.iter().filter(|it| it.rate == 1.0).count()));
+    assert!((59..83).contains(&trials.iter().filter(|it| it.rate == 1.0).count()));
 }
 
 #[test]
@@ -185,4 +215,74 @@ fn a_hunt_says_what_its_campaign_leaves_out() {
     }
     assert!(!gaps(&own.replace("'kv'", "'kv', 'peek'")).contains("replicas"));
     assert_eq!(gaps("system = 'etcd'"), "");
+}
+
+#[test]
+fn known_findings_and_unknown_trials_lower_a_weight() {
+    let ends = [Ending::Valid, Ending::Invalid, Ending::Unknown];
+    let row = |trial: usize| Row {
+        drawn: [("rate".into(), vec![trial % 3])].into(),
+        ..Row::example(ends[trial % 3], &["a/x"])
+    };
+    let rows = (0..27).map(|trial| (trial, row(trial))).collect();
+    assert_eq!(picker::Picker::new(Seed(0), &rows, &[]).weights("rate", 4), [100, 55, 19, 1_500]);
+}
+
+#[test]
+fn a_hunt_measures_first_and_then_covers_its_faults_and_scenarios() {
+    let text = "nemesis = 'partition,kill,pause,clock'";
+    let (first, _) = with_space(text, "", |space| draw::calibration(space, Seed(1))).unwrap().unwrap();
+    assert_eq!(names(&first), ["dead-leader", "isolate-leaders"]);
+    let trials = hunted(text, "", 16);
+    let covered = |trials: &[TrialSpec]| BTreeSet::from_iter(trials.iter().flat_map(names));
+    assert_eq!(Vec::from_iter(covered(&trials[..2])), ["clock", "kill", "partition", "pause"]);
+    assert_eq!(covered(&trials).len(), 4 + with_space(text, "", |space| space.scenarios.len()).unwrap());
+}
+
+#[test]
+fn the_measurements_reach_the_command_of_a_trial_unless_the_user_has_decided() {
+    let text = format!("{CLUSTER}nemesis = 'pause'\nvary.workload = ['register']");
+    let rows = [(0, measured(9_000))].into();
+    let trials = drawn(&text, "", 40, &rows);
+    assert_eq!(distinct(&trials, |it| it.nemesis_interval.0.as_millis()), [2_500, 9_000]);
+    for flag in ["--failover-time 9s", "--rate 30 ", "--soft-time-limit 54s"] {
+        assert!(trials.iter().all(|it| it.again.contains(flag)), "{flag}: {}", trials[0].again);
+    }
+    let flags = "rate = 70\ntime-limit = '5s'\nnemesis-interval = '1s'\nfailover-time = '2s'";
+    for trial in drawn(&text, flags, 4, &rows) {
+        let times =
+            json!([trial.time_limit, trial.soft_time_limit, trial.nemesis_interval, trial.failover_time]);
+        assert_eq!((trial.rate, times), (70.0, json!(["5s", null, "1s", "2s"])));
+    }
+}
+
+#[test]
+fn a_fault_with_limits_is_never_hurried() {
+    let intervals = |faults| {
+        let trials = drawn(&format!("{CLUSTER}{faults}"), "", 40, &[(0, measured(600))].into());
+        distinct(&trials, |it| it.nemesis_interval.0.as_millis())
+    };
+    assert_eq!(intervals("nemesis = 'kill'"), [300, 2_500]);
+    assert_eq!(intervals("nemesis.kill.targets = ['one']"), [2_500]);
+}
+
+#[test]
+fn the_failover_time_follows_the_server_setting_that_explains_it() {
+    let settings =
+        |trial: usize| Drawn::from([("cache".into(), vec![trial % 3]), ("tick".into(), vec![trial % 2])]);
+    let row = |trial: usize| Row { drawn: settings(trial), ..measured([300, 4_000][trial % 2]) };
+    let rows = (0..12).map(|trial| (trial, row(trial))).collect();
+    let failover =
+        |trial| Calibration::of(&rows, "set", &settings(trial)).unwrap().failover.unwrap().as_millis();
+    assert_eq!([0, 1].map(failover), [300, 4_000]);
+}
+
+#[test]
+fn a_hunt_notices_that_no_leader_was_replaced() {
+    let lacks = |timing| {
+        let rows = [(0, Row { hit: vec!["kill".into()], timing, ..measured(1) })].into();
+        with_space("system = 'etcd'", "", |space| gaps::lacks_failover(&space.base, &rows)).unwrap()
+    };
+    assert!(lacks(Some(Timing::default())));
+    assert!(!lacks(measured(1).timing));
 }

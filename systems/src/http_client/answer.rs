@@ -180,4 +180,16 @@ mod tests {
         }
         assert_eq!(read("base64 = true", "!"), None);
     }
+
+    #[test]
+    fn a_condition_takes_a_boolean_or_a_part_of_the_body() {
+        let cas = exchange("ok-when = { at = '/ok', is = true }\nrefused-when.contains = 'mismatch'");
+        let means = |body: &str| meaning(&cas, &answer(200, body), &[]);
+        assert_eq!(means(r#"{"ok": true}"#), Meaning::Done);
+        assert_eq!(means("value mismatch at 7"), Meaning::Refused(None));
+        assert!(matches!(means(r#"{"ok": false}"#), Meaning::Doubt(_)));
+        for vague in ["{}", "{ contains = '' }"] {
+            assert!(exchange(&format!("ok-when = {vague}")).ok_when.unwrap().check().is_err());
+        }
+    }
 }
