@@ -52,6 +52,7 @@ fn excuses(mishap: Mishap, checker: &str) -> bool {
             ["recovery", "progress", "convergence", super::audit::RESTART].contains(&checker)
         }
         Mishap::StalledRelay => checker == "progress",
+        Mishap::FailedHook => checker == super::audit::REPLICAS || excuses(Mishap::LostRelay, checker),
     }
 }
 

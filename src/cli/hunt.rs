@@ -114,7 +114,7 @@ pub fn run(args: &HuntArgs, registry: &Registry) -> Ended {
     }
     if hunt::gaps::lacks_failover(base, rows) {
         message!(
-            "warning: no fault replaced the leader, so failovers were not tested; if they take long, set \
+            "warning: no fault replaced the leader, so failovers were not tested; if they take long, raise \
              --failover-time"
         );
     }

@@ -12,6 +12,8 @@ pub(crate) enum Mishap {
     LostRelay,
     /// That relay held up their requests for a few seconds.
     StalledRelay,
+    /// A command of `after-restart` never succeeded, so its node may not have rejoined.
+    FailedHook,
 }
 
 impl Mishap {
@@ -21,6 +23,7 @@ impl Mishap {
             Mishap::LostHost => "lost-host",
             Mishap::LostRelay => "lost-relay",
             Mishap::StalledRelay => "stalled-relay",
+            Mishap::FailedHook => "failed-after-restart",
         }
     }
 
@@ -30,7 +33,7 @@ impl Mishap {
 
     /// The mishap that a note of this kind records.
     pub fn of_note(f: &str) -> Option<Mishap> {
-        [Mishap::Shortage, Mishap::LostHost, Mishap::LostRelay, Mishap::StalledRelay]
+        [Mishap::Shortage, Mishap::LostHost, Mishap::LostRelay, Mishap::StalledRelay, Mishap::FailedHook]
             .into_iter()
             .find(|mishap| mishap.name() == f)
     }

@@ -254,3 +254,23 @@ fn a_soft_time_limit_ends_a_trial_only_once_its_faults_have_hit() {
     // These nodes send each other nothing.
     expect(&store, "test c.toml --time-limit 3s --nemesis partition", 2, &["never hit"]);
 }
+
+#[test]
+fn a_command_that_fails_after_a_restart_is_not_the_fault_of_the_store() {
+    let keys = format!("{KILL}\ncluster.after-restart = ['exit 3']\ncluster.start-timeout = '5s'");
+    let Some(store) = campaign("true", "own", &keys) else { return };
+    expect(
+        &store,
+        "test c.toml --require-recovery --audit true",
+        2,
+        &["`after-restart` did not succeed on n2"],
+    );
+}
+
+#[test]
+fn a_hunt_keeps_the_times_that_flags_give() {
+    let Some(store) = campaign("true", "own", "") else { return };
+    let hunt = "hunt c.toml --budget 1s --json --fail-on invalid --nemesis pause --time-limit 3s --nemesis-interval 1s";
+    let said = expect(&store, hunt, 0, &["--time-limit 3s", "--nemesis-interval 1s"]);
+    assert!(!said.contains("--soft-time-limit"), "{said}");
+}

@@ -64,10 +64,10 @@ fn the_set_up_may_create_the_leader_or_need_one() {
 #[test]
 fn a_slow_leader_probe_is_named_and_can_be_allowed() {
     let (_turn, store) = (turn(), Store::new("slow-probe"));
-    let slow = |more: &str| one_node("sleep 0.5", &format!("install = [\"touch leads\"]\n{more}"));
+    let slow = |more: &str| one_node("sleep 1.5", &format!("install = [\"touch leads\"]\n{more}"));
     let Some((code, said)) = run(&store, "test", &slow("start-timeout = \"8s\"")) else { return };
     assert_eq!(code, Some(255), "{said}");
-    assert!(said.contains("n1: no answer within 300ms") && said.contains("cluster.leader.timeout"), "{said}");
+    assert!(said.contains("n1: no answer within 1s") && said.contains("cluster.leader.timeout"), "{said}");
     let (code, said) = run(&store, "test", &(slow("") + "timeout = \"4s\"")).expect("it ran before");
     assert_eq!(code, Some(0), "{said}");
     let (code, said) = run(&store, "plan", &(slow("") + "timeout = \"1m\"")).expect("it ran before");

@@ -25,15 +25,15 @@ const KINDS_MAX: u64 = 3;
 const ATTEMPTS: usize = 4;
 /// These show the failover after a crash and after a timeout, and a node that catches up.
 const CALIBRATING: [&str; 2] = ["dead-leader", "isolate-leaders"];
-/// The soft and the hard time limit of the calibration.
+/// The soft time limit of the calibration, and the range of the hard one, which ends the wait for a failover.
 const CALIBRATION_MIN: Duration = Duration::from_secs(5);
-const CALIBRATION_MAX: Duration = Duration::from_secs(120);
+const CALIBRATION_SECONDS: [u64; 2] = [20, 150];
 
 /// A trial and what was drawn for it.
 type Trial = (TrialSpec, Drawn);
 
 /// The first trial of a hunt: the campaign's own settings at the highest rate, with failovers if its faults allow.
-pub(super) fn calibration(space: &Space<'_>, seed: Seed) -> Result<Trial, String> {
+pub(super) fn calibration(space: &Space<'_>, seed: Seed, budget: Duration) -> Result<Trial, String> {
     let rows = Rows::new();
     let mut draft = Draft::new(space, seed, Picker::new(seed, &rows, &[]))?;
     for varied in &space.settings {
@@ -52,7 +52,9 @@ pub(super) fn calibration(space: &Space<'_>, seed: Seed) -> Result<Trial, String
     if draft.choice.scenarios.is_empty() {
         return trial(space, seed, &rows, &[]);
     }
-    draft.set_length(CALIBRATION_MIN, CALIBRATION_MAX);
+    let [shortest, longest] = CALIBRATION_SECONDS;
+    let limit = Duration::from_secs((budget.as_secs() / 4).clamp(shortest, longest));
+    draft.set_length(CALIBRATION_MIN, limit);
     draft.finish()
 }
 

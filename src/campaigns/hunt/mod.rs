@@ -87,7 +87,7 @@ impl Trials for Hunt<'_> {
         let seed = Seed(self.space.base.seed.nth(trial as u64).0 >> 12);
         let running = Vec::from_iter(self.running.values());
         let (plan, drawn) = match rows.is_empty() && running.is_empty() {
-            true => draw::calibration(self.space, seed)?,
+            true => draw::calibration(self.space, seed, self.budget.whole)?,
             false => draw::trial(self.space, seed, rows, &running)?,
         };
         self.running.insert(trial, drawn);

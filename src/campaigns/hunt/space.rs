@@ -239,7 +239,7 @@ impl<'a> Space<'a> {
         // A cluster that others use gets no longer or more frequent faults than were asked for.
         let is_guarded = self.base.testbed().can().shared && key == "nemesis-interval";
         !is_guarded
-            && !self.flags.sets(key)
+            && !Map::from_iter(self.flags.given()).contains_key(key)
             && workloads::option(key).is_none()
             && vary.fixed.iter().all(|fixed| fixed != key)
             && vary.listed.iter().all(|listed| listed.key() != key)

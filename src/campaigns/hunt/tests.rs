@@ -231,8 +231,12 @@ fn known_findings_and_unknown_trials_lower_a_weight() {
 #[test]
 fn a_hunt_measures_first_and_then_covers_its_faults_and_scenarios() {
     let text = "nemesis = 'partition,kill,pause,clock'";
-    let (first, _) = with_space(text, "", |space| draw::calibration(space, Seed(1))).unwrap().unwrap();
+    let (first, _) =
+        with_space(text, "", |space| draw::calibration(space, Seed(1), Duration::from_secs(100)))
+            .unwrap()
+            .unwrap();
     assert_eq!(names(&first), ["dead-leader", "isolate-leaders"]);
+    assert_eq!(first.time_limit.0.as_secs(), 25);
     let trials = hunted(text, "", 16);
     let covered = |trials: &[TrialSpec]| BTreeSet::from_iter(trials.iter().flat_map(names));
     assert_eq!(Vec::from_iter(covered(&trials[..2])), ["clock", "kill", "partition", "pause"]);

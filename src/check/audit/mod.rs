@@ -24,7 +24,7 @@ mod steps;
 mod tests;
 
 pub(crate) use assertions::EVENTS;
-pub(crate) use steps::RESTART;
+pub(crate) use steps::{REPLICAS, RESTART};
 
 use super::log_files::LogFiles;
 use super::verdicts;
@@ -44,7 +44,7 @@ use std::time::Duration;
 
 /// The checkers of this module. A shortage of the testbed can make any of them fail.
 pub(crate) const CHECKERS: [&str; 5] =
-    [crashes::CHECKER, assertions::CHECKER, steps::REPLICAS, RESTART, steps::DATA_CHECK];
+    [crashes::CHECKER, assertions::CHECKER, REPLICAS, RESTART, steps::DATA_CHECK];
 
 /// Whether every failure that a verdict lets pass has an excuse. A hunt does not list such trials.
 pub(crate) const EXPECTED: figure::Figure<bool> = figure::Figure::new("expected");

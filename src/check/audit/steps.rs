@@ -9,7 +9,7 @@ use elenchus_core::figure;
 use elenchus_core::verdict::{Validity, Verdict};
 use std::collections::BTreeSet;
 
-pub(super) const REPLICAS: &str = "replicas";
+pub(crate) const REPLICAS: &str = "replicas";
 pub(crate) const RESTART: &str = "restart";
 pub(super) const DATA_CHECK: &str = "data-check";
 

@@ -64,7 +64,7 @@ pub(in crate::cli) fn print_plan(trial: &TrialSpec, folder: &Path) {
         trial.nodes.len(),
         trial.system_name(),
         trial.concurrency,
-        trial.time_limit,
+        length(trial),
         trial.seed.0
     );
     terminal::wrapped("", &summary);
@@ -226,6 +226,13 @@ pub(super) fn print_json(trial: &TrialSpec, folder: &Path, verdicts: &Verdicts) 
         line["repro"] = serde_json::json!({ "file": folder.join(REPRO), "anomaly": anomaly, "status": status, "why": why });
     }
     output!("{line}");
+}
+
+fn length(trial: &TrialSpec) -> String {
+    match trial.soft_time_limit.filter(|soft| soft.0 < trial.time_limit.0) {
+        Some(soft) => format!("{soft} to {}", trial.time_limit),
+        None => trial.time_limit.to_string(),
+    }
 }
 
 #[cfg(test)]

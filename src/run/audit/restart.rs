@@ -125,7 +125,7 @@ impl Auditor<'_> {
                 let why = format!(
                     "{instance} was not ready {limit:?} after its restart (see `cluster.ready` and `start-timeout`)"
                 );
-                return Ok(Some(Step::Undecided(why)));
+                return Ok(Some(Step::Undecided(cluster.unfinished_hook(instance).unwrap_or(why))));
             }
         }
         let Some(write) = self.trial.workload.probe_write().filter(|_| self.rereads()) else {

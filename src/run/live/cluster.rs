@@ -142,13 +142,8 @@ impl LiveCluster {
     }
 
     /// The same cluster, which runs the `after-restart` commands of a described system.
-    pub(in crate::run) fn with_restart_hooks(
-        self,
-        plan: &TrialSpec,
-        system: Option<Rc<DescribedSystem>>,
-    ) -> LiveCluster {
-        let hooks = system.map(|system| hooks::Hooks::new(system, crate::run::startup::start_timeout(plan)));
-        LiveCluster { hooks, ..self }
+    pub(in crate::run) fn with_restart_hooks(self, system: Option<Rc<DescribedSystem>>) -> LiveCluster {
+        LiveCluster { hooks: system.map(hooks::Hooks::new), ..self }
     }
 
     /// The same cluster, whose output is on the hosts of this system.

@@ -190,7 +190,7 @@ fn writes_are_lost_only_if_no_node_returns_them_within_the_wait() {
 
 #[test]
 fn slow_final_reads_get_more_time_but_not_unlimited_time() {
-    // There are about 500 reads. The limit is 35 s, and 55 s as long as they succeed.
-    assert_eq!(trial(|_, _| State::Slow(85)).0, []);
-    assert_eq!(trial(|_, _| State::Slow(200)).0, [("durability".into(), Unknown)]);
+    // There are about 125 reads, of four keys each. The limit is 35 s, and 55 s as long as they succeed.
+    assert_eq!(trial(|_, _| State::Slow(4 * 85)).0, []);
+    assert_eq!(trial(|_, _| State::Slow(4 * 200)).0, [("durability".into(), Unknown)]);
 }

@@ -1,6 +1,6 @@
 # Usage: maintain.sh BINDIR HOST PORT STATEMENTS
-# Runs the statements for each table of the clients, whose name replaces `@`. NAME and COLUMNS stand
-# for those of its secondary index.
+# Runs the statements for each table of the clients, whose name replaces `@`. OLD_INDEX and COLUMNS stand
+# for the name and the columns of its secondary index.
 set -e
 PATH="$1:$1/../bin:$PATH"
 client="$(command -v mariadb || echo mysql) --no-defaults -h $2 -P $3 -u elenchus -N test"
@@ -10,5 +10,5 @@ for table in $tables; do
     $client -e "DROP INDEX extra ON $table" 2>/dev/null || true
     columns=i
     [ "$table" != elenchus_rows ] || columns=trial,v
-    $client -e "$(echo "$4" | sed "s/@/$table/g; s/COLUMNS/$columns/g; s/NAME/${columns%,*}/g")"
+    $client -e "$(echo "$4" | sed "s/@/$table/g; s/COLUMNS/$columns/g; s/OLD_INDEX/${columns%,*}/g")"
 done

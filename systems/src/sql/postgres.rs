@@ -274,7 +274,10 @@ impl Postgres {
         const SHOW: &str = "SHOW transaction_isolation";
         let level = async |query: &str| -> Result<Option<String>, Error> {
             let answer = self.client.simple_query(query).await?;
-            Ok(rows(&answer).last().and_then(|row| row.try_get(0).ok()?.map(str::to_owned)))
+            Ok(answer.iter().rev().find_map(|message| match message {
+                SimpleQueryMessage::Row(row) => row.try_get(0).ok()?.map(str::to_owned),
+                _ => None,
+            }))
         };
         if level(SHOW).await? == level(&format!("{}; {SHOW}; ROLLBACK", self.begin)).await? {
             return Ok(());

@@ -10,3 +10,17 @@ fn full_only_all_variants_are_as_documented() {
     client_check("mysql");
     expected(User::Myself, "mysql");
 }
+
+#[test]
+#[ignore = "slow: .ci/full runs it"]
+fn full_only_the_index_is_replaced_under_load() {
+    if !crate::common::is_here("mariadb") {
+        return;
+    }
+    let _turn = crate::common::live::turn();
+    for workload in ["append", "predicate"] {
+        let words = format!("test --system mysql --workload {workload} --nemesis reindex --time-limit 10s");
+        let (code, said) = crate::common::Store::new("reindex").run(&words);
+        assert_eq!(code, Some(0), "{said}");
+    }
+}

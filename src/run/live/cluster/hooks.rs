@@ -5,48 +5,52 @@ use elenchus_systems::described::DescribedSystem;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tokio::task::JoinHandle;
 
 const RETRY_PAUSE: Duration = Duration::from_millis(250);
 
 pub(super) struct Hooks {
     system: Rc<DescribedSystem>,
-    /// How long a command may fail before the user hears of it.
-    patience: Duration,
-    running: RefCell<BTreeMap<NodeId, JoinHandle<()>>>,
+    running: RefCell<BTreeMap<NodeId, Running>>,
+}
+
+struct Running {
+    task: JoinHandle<()>,
+    last_error: Rc<RefCell<String>>,
 }
 
 impl Hooks {
-    pub fn new(system: Rc<DescribedSystem>, start_timeout: Duration) -> Hooks {
-        Hooks { system, patience: start_timeout / 2, running: RefCell::default() }
+    pub fn new(system: Rc<DescribedSystem>) -> Hooks {
+        Hooks { system, running: RefCell::default() }
     }
 
     /// Runs the commands in the background, because they may need nodes that a fault still holds.
     pub fn begin(&self, instance: &NodeId) {
         self.cancel(instance);
-        let task = tokio::task::spawn_local(run(self.system.clone(), instance.clone(), self.patience));
-        self.running.borrow_mut().insert(instance.clone(), task);
+        let last_error = Rc::new(RefCell::new("it is still running".to_owned()));
+        let task = tokio::task::spawn_local(run(self.system.clone(), instance.clone(), last_error.clone()));
+        self.running.borrow_mut().insert(instance.clone(), Running { task, last_error });
     }
 
     pub fn cancel(&self, instance: &NodeId) {
-        if let Some(task) = self.running.borrow_mut().remove(instance) {
-            task.abort();
+        if let Some(running) = self.running.borrow_mut().remove(instance) {
+            running.task.abort();
         }
     }
 
-    pub fn is_done(&self, instance: &NodeId) -> bool {
-        self.running.borrow().get(instance).is_none_or(JoinHandle::is_finished)
+    /// Why the commands have not succeeded since the instance's last restart, if they have not.
+    pub fn unfinished(&self, instance: &NodeId) -> Option<String> {
+        let all = self.running.borrow();
+        let running = all.get(instance).filter(|running| !running.task.is_finished())?;
+        Some(format!("`after-restart` did not succeed on {instance} ({})", running.last_error.borrow()))
     }
 }
 
-async fn run(system: Rc<DescribedSystem>, instance: NodeId, patience: Duration) {
-    let mut warn_at = Some(Instant::now() + patience);
+async fn run(system: Rc<DescribedSystem>, instance: NodeId, last_error: Rc<RefCell<String>>) {
     for command in system.after_restart(&instance) {
         while let Err(why) = system.run_step(&instance, &command).await {
-            if warn_at.take_if(|at| Instant::now() >= *at).is_some() {
-                message!("warning: `after-restart` keeps failing on {instance}: {why}");
-            }
+            last_error.replace(why);
             tokio::time::sleep(RETRY_PAUSE).await;
         }
     }

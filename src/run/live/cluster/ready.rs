@@ -2,6 +2,7 @@
 
 use super::{LiveCluster, READY_PAUSE};
 use crate::plan::TrialSpec;
+use crate::run::mishap::Mishap;
 use elenchus_core::outcome::Cause;
 use elenchus_core::process::NodeId;
 use elenchus_systems::described::description::Ready;
@@ -48,10 +49,19 @@ impl LiveCluster {
     pub(in crate::run) async fn await_restarts(&self, limit: Duration) -> Vec<NodeId> {
         let if_not_ready = async |instance: &NodeId| {
             let is_ready = tokio::time::timeout(limit, self.becomes_ready(instance)).await;
+            if let Some(why) = self.unfinished_hook(instance).filter(|_| self.died(instance).is_none()) {
+                message!("warning: {why}");
+                self.notes.add(Mishap::FailedHook.note(why));
+            }
             (is_ready != Ok(true)).then(|| instance.node())
         };
         let nodes = futures_util::future::join_all(self.instances.iter().map(if_not_ready)).await;
         nodes.into_iter().flatten().collect()
+    }
+
+    /// Why the instance still waits for `after-restart`, if it does.
+    pub(in crate::run) fn unfinished_hook(&self, instance: &NodeId) -> Option<String> {
+        self.hooks.as_ref()?.unfinished(instance)
     }
 
     /// Tries the instance's `ready` probe once.
@@ -66,7 +76,7 @@ impl LiveCluster {
             // The output of a node on an SSH host is not here.
             let is_printed = |line: &ReadyLine| line.is_in(&self.log(instance)).unwrap_or(true);
             if self.ready_lines.get(instance).is_none_or(is_printed)
-                && self.hooks.as_ref().is_none_or(|hooks| hooks.is_done(instance))
+                && self.unfinished_hook(instance).is_none()
                 && self.system.ready(instance).await.is_ok()
             {
                 return true;
