@@ -280,9 +280,10 @@ impl<'d> Draft<'d> {
         let may_grow = self.space.may_fit("time-limit");
         let limit = if may_grow { tempo::scenarios_length_max(plan) } else { plan.time_limit.0 };
         if self.choice.scenarios.is_empty() {
-            // The scenarios that the campaign names or writes always run.
+            // The scenarios that the campaign names or writes always run. So does any if there are no random faults,
+            // or the trial would pass without a fault.
             let mut required = self.space.base.scenarios.iter().flat_map(|base| &base.required);
-            return length <= limit || required.any(|name| name == scenario);
+            return length <= limit || self.space.faults.is_empty() || required.any(|name| name == scenario);
         }
         // A growing delay needs a retransmission timeout that would slow down the others.
         let mut steps = plan.scenarios.iter().flat_map(|it| &it.scenarios).flat_map(|it| &it.steps);

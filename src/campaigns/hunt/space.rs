@@ -237,7 +237,8 @@ impl<'a> Space<'a> {
     pub(super) fn may_fit(&self, key: &str) -> bool {
         let vary = self.setup.vary();
         // A cluster that others use gets no longer or more frequent faults than were asked for.
-        let is_guarded = self.base.testbed().can().shared && key == "nemesis-interval";
+        let is_guarded =
+            self.base.testbed().can().shared && matches!(key, "nemesis-interval" | "failover-time");
         !is_guarded
             && !Map::from_iter(self.flags.given()).contains_key(key)
             && workloads::option(key).is_none()

@@ -290,3 +290,10 @@ fn a_hunt_notices_that_no_leader_was_replaced() {
     assert!(lacks(Some(Timing::default())));
     assert!(!lacks(measured(1).timing));
 }
+
+#[test]
+fn a_hunt_of_scenarios_alone_runs_one_even_if_none_fits() {
+    let text = format!("{CLUSTER}nemesis = 'scenarios'");
+    let trials = drawn(&text, "time-limit = '100ms'\nrate = 1", 4, &Rows::new());
+    assert!(trials.iter().all(|it| it.scenarios.is_some()));
+}
