@@ -188,8 +188,10 @@ struct Gate {
     /// How many reads, ends of streams and connections found the gate closed since it was last open.
     held_back: AtomicU64,
     /// The stream fault, if there is one; the same for all links to a node.
-    fault: watch::Sender<Option<Arc<Mutex<StreamFault>>>>,
+    fault: watch::Sender<SharedFault>,
 }
+
+type SharedFault = Option<Arc<Mutex<StreamFault>>>;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
@@ -328,7 +330,7 @@ async fn forward_one_way(source: &TcpStream, sink: &TcpStream, gate: &Gate) -> i
             readable = source.readable(), if may_read => readable?,
         }
         gate.wait_open().await?;
-        let fault = fault.borrow().clone();
+        let fault = take_current(&mut fault, &mut delayed);
         let most = if fault.is_some() { PIECE_BYTES } else { buffer.len() };
         let length = match source.try_read(&mut buffer[..most]) {
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => continue,
@@ -345,6 +347,15 @@ async fn forward_one_way(source: &TcpStream, sink: &TcpStream, gate: &Gate) -> i
             }
         }
     }
+}
+
+/// The fault for the next piece. A change takes effect now: if it were noticed later, it would also release that piece.
+fn take_current(fault: &mut watch::Receiver<SharedFault>, delayed: &mut DelayQueue) -> SharedFault {
+    let current = fault.borrow_and_update();
+    if current.has_changed() {
+        delayed.release_all(Instant::now());
+    }
+    current.clone()
 }
 
 /// Waits until this moment, or forever.

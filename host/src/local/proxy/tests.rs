@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::local::links::Links;
-use elenchus_core::fault::{FaultId, Link};
+use elenchus_core::fault::{FaultId, Link, PacketFault};
 use nix::sys::socket::{Shutdown, shutdown};
 use std::io::{Read, Write};
 use std::net::TcpStream as Stream;
@@ -187,4 +187,22 @@ fn a_node_that_does_not_listen_ends_the_connection() {
     // A listener that is only dropped stays open in a fork of another test.
     shutdown(pair.listener.as_raw_fd(), Shutdown::Both).unwrap();
     assert!(pair.is_refused());
+}
+
+#[test]
+fn a_new_delay_does_not_release_the_first_piece_that_it_delays() {
+    let pair = Pair::new();
+    let mut client = pair.dial();
+    let mut listener = pair.accept();
+    // The cut makes the proxy find the piece before it notices the fault.
+    pair.links.cut(FaultId(1), &[pair.link(0, 1)]).unwrap();
+    client.write_all(b"late").unwrap();
+    pair.wait_until_held_back();
+    let gates = [(DirectedLink { from: 0, to: 1 }, pair.gates[0].clone())];
+    let mut faults = StreamFaults::new(&pair.nodes, gates.into());
+    faults.set_fault(&pair.nodes[1], Some(PacketFault::Delay { ms: 600_000, jitter_ms: 0 })).unwrap();
+    pair.links.mend(FaultId(1)).unwrap();
+    assert!(silent(&mut listener));
+    faults.set_fault(&pair.nodes[1], None).unwrap();
+    hear(&mut listener, b"late");
 }
