@@ -252,7 +252,7 @@ impl<'o> Planner<'o> {
         let mut now = self.times.between(self.interval_ms / 4, self.interval_ms * 3 / 4);
         // A fault that would be healed before it has an effect is not injected.
         while now < self.until_ms.saturating_sub(self.interval_ms / 2) && self.plan.len() < FAULTS_MAX {
-            if self.pending.is_empty() {
+            if self.pending.is_empty() || self.is_held_up_by_long_faults(now) {
                 self.begin_round();
             }
             match (0..self.pending.len()).find(|&at| self.may_begin(&self.pending[at], now)) {
@@ -287,15 +287,23 @@ impl<'o> Planner<'o> {
         follows
     }
 
-    /// Begins a new round: every kind once, in random order.
+    /// Whether each pending kind waits for its own last fault. With a known failover time, faults differ so much in
+    /// length that the others should not wait too.
+    fn is_held_up_by_long_faults(&self, now: u64) -> bool {
+        let is_active = |pending: &Pending| self.last.get(&pending.kind).is_some_and(|(end, _)| *end > now);
+        self.options.failover.is_some() && self.pending.iter().all(is_active)
+    }
+
+    /// Begins a new round: every kind once, in random order. Those that are still pending go first.
     fn begin_round(&mut self) {
         let mut kinds = self.faults.clone();
+        kinds.retain(|kind| self.pending.iter().all(|pending| pending.kind != *kind));
         self.times.shuffle(&mut kinds);
         let aims: Vec<Option<Aim>> = match &mut self.aims {
             Aims::Mix { mix, .. } => kinds.iter().map(|kind| Some(mix.next_aim(kind))).collect(),
             Aims::Legacy(legacy) => legacy.round(&kinds, self.options.primaries, &mut self.times),
         };
-        self.pending = kinds.into_iter().zip(aims).map(|(kind, aim)| Pending { kind, aim }).collect();
+        self.pending.extend(kinds.into_iter().zip(aims).map(|(kind, aim)| Pending { kind, aim }));
     }
 
     fn may_begin(&self, pending: &Pending, now: u64) -> bool {

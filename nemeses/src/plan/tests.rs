@@ -461,3 +461,15 @@ fn with_a_known_failover_only_faults_at_the_leader_must_be_long() {
     assert!(long.len() > 5 && long.iter().all(|timed| timed.lasts_ms >= 10_000));
     assert!(short.len() > 5 && short.iter().all(|timed| timed.lasts_ms <= 300));
 }
+
+#[test]
+fn with_a_known_failover_long_faults_do_not_hold_up_other_kinds() {
+    let mut options = DrawOptions::from(&options(1));
+    options.faults = vec![FaultName::Partition.into(), FaultName::Clock.into()];
+    options.interval = Duration::from_millis(200);
+    options.until = Duration::from_secs(600);
+    options.failover = Some(Duration::from_secs(8));
+    let plan = options.draw(&NemesisOptions::default(), true);
+    let partitions = plan.iter().filter(|timed| timed.fault.name() == "partition").count();
+    assert!(partitions > 20 && plan.len() > 3 * partitions, "{partitions} of {}", plan.len());
+}
