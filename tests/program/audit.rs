@@ -268,6 +268,29 @@ fn a_command_that_fails_after_a_restart_is_not_the_fault_of_the_store() {
 }
 
 #[test]
+fn a_node_that_lacks_its_command_after_a_restart_is_not_accused() {
+    let sealed = "if [ -e data/lock ]; then exec sleep 600; fi";
+    for (command, code, verdict) in [("true", 1, "invalid  recovery"), ("false", 2, "unknown  recovery")] {
+        let keys = format!("{KILL}\ncluster.after-restart = ['{command}']\ncluster.start-timeout = '5s'");
+        let Some(store) = campaign(sealed, "own", &keys) else { return };
+        expect(&store, "test c.toml --require-recovery", code, &[verdict]);
+    }
+}
+
+#[test]
+fn the_leader_probe_keeps_its_interval() {
+    let probes = |interval: &str| {
+        let command = "['sh', '-c', 'echo >> {campaign}/probes; echo [true]']";
+        let leader = format!("command = {command}, leader = '/0', is = true, interval = '{interval}'");
+        let store = campaign("true", "own", &format!("cluster.leader = {{ {leader} }}"))?;
+        expect(&store, "test c.toml", 0, &[]);
+        Some(fs::read(store.0.join("probes")).unwrap().len())
+    };
+    let Some((rare, frequent)) = probes("10s").zip(probes("10ms")) else { return };
+    assert!(2 * rare < frequent, "{rare} and {frequent}");
+}
+
+#[test]
 fn a_hunt_keeps_the_times_that_flags_give() {
     let Some(store) = campaign("true", "own", "") else { return };
     let hunt = "hunt c.toml --budget 1s --json --fail-on invalid --nemesis pause --time-limit 3s --nemesis-interval 1s";
