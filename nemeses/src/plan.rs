@@ -357,12 +357,15 @@ impl<'o> Planner<'o> {
     }
 
     /// The least duration of a fault that leaves a majority. Unless the failover time is known, any fault gets the
-    /// time of a usual election.
-    fn duration_ms_min(&self, pending: &Pending) -> u64 {
+    /// time of a usual election. Some at the leader always do, since a lease may outlast a quick failover.
+    fn duration_ms_min(&mut self, pending: &Pending) -> u64 {
         let definition = pending.kind.definition();
         let deposes = definition.deposes_leaders && pending.aim.is_some_and(Aim::is_at_leaders);
         match self.options.failover {
-            Some(failover) if deposes => failover.as_millis() as u64 * 5 / 4,
+            Some(failover) if deposes => {
+                let usual = if self.times.chance(1, 3) { definition.duration_ms_min } else { 0 };
+                usual.max(failover.as_millis() as u64 * 5 / 4)
+            }
             Some(_) if definition.deposes_leaders || definition.can_be_short => 0,
             _ => definition.duration_ms_min,
         }

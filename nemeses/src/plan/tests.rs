@@ -473,3 +473,16 @@ fn with_a_known_failover_long_faults_do_not_hold_up_other_kinds() {
     let partitions = plan.iter().filter(|timed| timed.fault.name() == "partition").count();
     assert!(partitions > 20 && plan.len() > 3 * partitions, "{partitions} of {}", plan.len());
 }
+
+#[test]
+fn some_faults_at_the_leader_outlast_a_quick_failover_by_far() {
+    let mut options = DrawOptions::from(&options(1));
+    options.faults = vec![FaultName::Pause.into()];
+    options.interval = Duration::from_millis(200);
+    options.until = Duration::from_secs(300);
+    options.failover = Some(Duration::from_millis(300));
+    let mut plan = options.draw(&NemesisOptions::default(), true);
+    plan.retain(|timed| timed.fault.is_at_leaders());
+    let long = plan.iter().filter(|timed| timed.lasts_ms >= 2_500).count();
+    assert!(5 * long > plan.len() && 2 * long < plan.len(), "{long} of {}", plan.len());
+}

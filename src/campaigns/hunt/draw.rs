@@ -3,7 +3,7 @@
 //! A trial has few kinds of fault, so that it has many of each (Groce et al., "Swarm Testing", ISSTA 2012).
 
 use super::calibration::Calibration;
-use super::picker::Picker;
+use super::picker::{Picker, WORKLOAD};
 use super::space::{Choice, Space};
 use super::tempo::{self, Tempo};
 use crate::plan::TrialSpec;
@@ -39,7 +39,7 @@ pub(super) fn calibration(space: &Space<'_>, seed: Seed, budget: Duration) -> Re
     for varied in &space.settings {
         let usual = match &*varied.key() {
             "rate" => json!(varied.values.iter().filter_map(Value::as_f64).reduce(f64::max)),
-            "workload" => json!(space.base.workload),
+            WORKLOAD => json!(space.base.workload),
             "nodes" => json!(space.base.nodes.len()),
             _ => Value::Null,
         };
@@ -61,6 +61,9 @@ pub(super) fn calibration(space: &Space<'_>, seed: Seed, budget: Duration) -> Re
 /// Any later trial, given the finished and the running ones.
 pub(super) fn trial(space: &Space<'_>, seed: Seed, rows: &Rows, running: &[&Drawn]) -> Result<Trial, String> {
     let mut picker = Picker::new(seed, rows, running);
+    if let Some(workloads) = space.settings.iter().find(|varied| varied.key() == WORKLOAD) {
+        picker.choose_workload(&workloads.values);
+    }
     let aim = Aim::draw(space, &mut picker, rows.len() + running.len());
     let is_covering = aim.is_covering(space, &picker);
     let mut draft = Draft::new(space, seed, picker)?;
@@ -155,8 +158,10 @@ impl<'d> Draft<'d> {
         self.picker.drawn.clear();
         self.pick_tempo(is_covering);
         let is_fast = self.tempo == Tempo::Fast;
+        let workload = self.picker.workload.first().copied();
         for varied in &self.space.settings {
             self.pick_setting(varied, |value| match &*varied.key() {
+                WORKLOAD => workload.is_none_or(|at| varied.values[at] == *value),
                 // A stale node can only answer the requests that have waited through the scenario.
                 "timeout" if is_fast && matches!(aim, Aim::Scenario(_)) => !is_in_lower_half(varied, value),
                 "rate" | "timeout" if is_fast => is_in_lower_half(varied, value),

@@ -3,6 +3,7 @@
 use crate::store::results::median;
 use crate::store::results::{Drawn, Ending, Row, Rows};
 use elenchus_core::random::{Rng, Seed};
+use serde_json::Value;
 use std::collections::BTreeMap;
 
 /// The worth of an uneventful trial, and what the rarest event or finding adds to it.
@@ -13,8 +14,13 @@ const KNOWN_FROM: u64 = 3;
 /// A short hunt has only a few trials for each value, so chance alone would leave some out.
 const WEIGHT_UNTRIED: u64 = 1_500;
 /// A fault or a scenario goes before all others until it has hit, for so many trials.
-const WEIGHT_UNCOVERED: u64 = 1 << 30;
+const WEIGHT_UNCOVERED: u64 = 1 << 50;
 const TRIES_MAX: usize = 3;
+/// Most bugs need a certain workload under a certain fault (Kuhn et al., "Software Fault Interactions and Implications
+/// for Software Testing", TSE 2004). So each trial of such a pair divides its weight by this, up to so many times.
+const PAIR_DIVISOR: u64 = 6;
+const PAIR_TRIALS_MAX: usize = 4;
+pub(super) const WORKLOAD: &str = "workload";
 
 pub(super) struct Picker<'r> {
     pub rng: Rng,
@@ -22,11 +28,19 @@ pub(super) struct Picker<'r> {
     finished: Vec<(&'r Row, u64)>,
     running: &'r [&'r Drawn],
     pub drawn: Drawn,
+    /// The positions of the trial's workload, which may be listed several times.
+    pub workload: Vec<usize>,
 }
 
 impl<'r> Picker<'r> {
     pub fn new(seed: Seed, rows: &'r Rows, running: &'r [&'r Drawn]) -> Picker<'r> {
-        Picker { rng: seed.stream("hunt").rng(), finished: worths(rows), running, drawn: Drawn::new() }
+        Picker {
+            rng: seed.stream("hunt").rng(),
+            finished: worths(rows),
+            running,
+            drawn: Drawn::new(),
+            workload: Vec::new(),
+        }
     }
 
     /// The weights of a key that has so many values.
@@ -42,15 +56,23 @@ impl<'r> Picker<'r> {
         (0..count).map(weight).collect()
     }
 
-    /// The same for faults or scenarios, which prefers those that have not hit yet, and then those with few trials.
+    /// Chooses the workload. It comes first, so that it can get the faults that it has not had.
+    pub fn choose_workload(&mut self, workloads: &[Value]) {
+        let mut weights = self.weights(WORKLOAD, workloads.len());
+        let Some(chosen) = self.take(&mut weights) else { return };
+        self.workload = (0..workloads.len()).filter(|at| workloads[*at] == workloads[chosen]).collect();
+    }
+
+    /// The weights of faults or scenarios. Those that have not hit yet go first. Then it prefers those that have cost
+    /// little so far, and had few trials of the workload.
     pub fn covering_weights(&self, key: &str, names: &[impl ToString]) -> Vec<u64> {
         let mut weights = self.weights(key, names.len());
-        let trials = |position| {
-            self.finished_with(key, position).count() + usize::from(self.is_running(key, position))
-        };
-        let usual = median((0..names.len()).map(|position| trials(position) as u64).collect()).unwrap_or(0);
+        let costs = self.costs(key, names.len());
+        let usual = median(costs.clone()).unwrap_or(0);
         for (position, weight) in weights.iter_mut().enumerate() {
-            *weight = (*weight * (1 + usual)).div_ceil(1 + trials(position) as u64);
+            let missing_trials = PAIR_TRIALS_MAX.saturating_sub(self.trials_of_workload(key, position));
+            *weight = (*weight * (1 + usual)).div_ceil(1 + costs[position]);
+            *weight *= PAIR_DIVISOR.pow(missing_trials as u32);
         }
         self.uncovered(key, names).into_iter().for_each(|position| weights[position] = WEIGHT_UNCOVERED);
         weights
@@ -82,6 +104,22 @@ impl<'r> Picker<'r> {
 
     pub fn record(&mut self, key: &str, position: usize) {
         self.drawn.entry(key.into()).or_default().push(position);
+    }
+
+    /// What each value has cost, in usual trials. Operations take most of the CPU time.
+    fn costs(&self, key: &str, count: usize) -> Vec<u64> {
+        let usual = median(self.finished.iter().map(|(row, _)| row.operations).collect()).unwrap_or(0).max(1);
+        let cost = |position| {
+            let each = self.finished_with(key, position).map(|(row, _)| (row.operations / usual).max(1));
+            each.sum::<u64>() + u64::from(self.is_running(key, position))
+        };
+        (0..count).map(cost).collect()
+    }
+
+    fn trials_of_workload(&self, key: &str, position: usize) -> usize {
+        let all = self.finished.iter().map(|(row, _)| &row.drawn).chain(self.running.iter().copied());
+        let has_workload = |drawn: &Drawn| self.workload.iter().any(|at| has(drawn, WORKLOAD, *at));
+        all.filter(|drawn| has(drawn, key, position) && has_workload(drawn)).count()
     }
 
     fn finished_with(&self, key: &str, position: usize) -> impl Iterator<Item = (&'r Row, u64)> {

@@ -297,3 +297,26 @@ fn a_hunt_of_scenarios_alone_runs_one_even_if_none_fits() {
     let trials = drawn(&text, "time-limit = '100ms'\nrate = 1", 4, &Rows::new());
     assert!(trials.iter().all(|it| it.scenarios.is_some()));
 }
+
+#[test]
+fn a_running_cluster_keeps_the_length_and_the_interval_of_its_faults() {
+    let text = "nemesis = 'connections'\ncluster = { external = true, addresses.n1 = '127.0.0.1:1', client.kind = 'etcd' }";
+    let trials = drawn(text, "", 10, &[(0, measured(9_000))].into());
+    assert_eq!(distinct(&trials, |it| it.nemesis_interval.0.as_millis()), [2_500]);
+    assert!(trials.iter().all(|it| it.failover_time.is_none()));
+}
+
+#[test]
+fn a_workload_prefers_the_faults_that_it_has_not_had() {
+    let row = |at: usize| {
+        let drawn = [("workload".into(), vec![at]), ("nemesis".into(), vec![at])].into();
+        (at, Row { drawn, ..measured(1) })
+    };
+    let rows = [row(0), row(1)].into();
+    for (had, other) in [(0, 1), (1, 0)] {
+        let mut picker = picker::Picker::new(Seed(1), &rows, &[]);
+        picker.workload = vec![had];
+        let weights = picker.covering_weights("nemesis", &["kill", "pause"]);
+        assert!(weights[other] > 4 * weights[had], "{weights:?}");
+    }
+}
