@@ -58,6 +58,7 @@ def run_hunt(program: str, server: str, seed: int, args: argparse.Namespace) -> 
     hunt.mkdir(parents=True, exist_ok=True)
     command = [program, "hunt", "--system", bugs[0]["system"], *(["--binary", binary] if binary else [])]
     command += ["--nemesis", bugs[0]["nemesis"]] if "nemesis" in bugs[0] else []
+    command += bugs[0].get("flags", [])
     command += ["--budget", args.budget, "--seed", str(seed), "--store", str(hunt)]
     log, has_all = hunt / "output.log", False
     with log.open("w") as output, subprocess.Popen(command, stdout=output, stderr=output) as process:

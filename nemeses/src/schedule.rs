@@ -115,6 +115,9 @@ pub const TRIES_MAX: u32 = 4;
 pub const RETRY: Duration = Duration::from_millis(500);
 /// With a soft limit there is time to wait this long for nodes that are still joining the cluster.
 const JOINING_MAX: Duration = Duration::from_secs(5);
+/// With a soft limit, the cluster gets its rest after so many faults even if a kind has not hit. That kind may need a
+/// working cluster.
+const UNPACED_MAX: u32 = 6;
 
 impl Schedule {
     /// A schedule of faults drawn from these options.
@@ -296,7 +299,8 @@ impl FaultSchedule {
         let (Some(pace), Some(start)) = (&self.pace, self.start) else { return };
         let has_hit =
             |planned: &Planned| planned.written || pace.hit.contains(planned.scheduled.fault.name());
-        if !healed.written && self.waiting.iter().all(has_hit) {
+        let has_waited_enough = self.soft_limit.is_some() && self.next_id >= UNPACED_MAX;
+        if !healed.written && (has_waited_enough || self.waiting.iter().all(has_hit)) {
             let elapsed = now.since(start);
             // Some workloads have no writes.
             self.held_until = pace.last_write.map(|_| elapsed + self.until / 4);
@@ -935,9 +939,13 @@ mod tests {
 
     /// When kills that are planned every 3 s begin, in tenths of a second, if healing and recovery take so long.
     fn paced_kills(healing: u64, recovery: u64, hit: bool) -> Vec<u64> {
+        paced_kills_within(None, healing, recovery, hit)
+    }
+
+    fn paced_kills_within(soft_limit: Option<Duration>, healing: u64, recovery: u64, hit: bool) -> Vec<u64> {
         let plan = (0..10).map(|nth| scheduled(1_000 + 3_000 * nth, 1_000, kill()).into()).collect();
         let until = Duration::from_secs(30);
-        let mut schedule = FaultSchedule::of(plan, until).paced(until);
+        let mut schedule = FaultSchedule::of(plan, until).paced(until).with_soft_limit(soft_limit);
         let proof = || Ok(Proof { nodes: vec![], links: vec![], hit, text: String::new() });
         let (mut kills, mut events, mut writable) = (Vec::new(), BTreeMap::<u64, What<(), ()>>::new(), 0);
         for tick in 0..300 {
@@ -960,6 +968,14 @@ mod tests {
             }
         }
         kills
+    }
+
+    #[test]
+    fn with_a_soft_limit_a_kind_that_never_hits_does_not_deny_the_cluster_its_rest() {
+        let planned = paced_kills(0, 30, false);
+        let paced = paced_kills_within(Some(Duration::from_secs(20)), 0, 30, false);
+        assert_eq!(paced[..6], planned[..6]);
+        assert!(paced.len() < planned.len(), "{paced:?}");
     }
 
     #[test]

@@ -163,7 +163,7 @@ impl<'d> Draft<'d> {
             self.pick_setting(varied, |value| match &*varied.key() {
                 WORKLOAD => workload.is_none_or(|at| varied.values[at] == *value),
                 // A stale node can only answer the requests that have waited through the scenario.
-                "timeout" if is_fast && matches!(aim, Aim::Scenario(_)) => !is_in_lower_half(varied, value),
+                "timeout" if matches!(aim, Aim::Scenario(_)) => !is_in_lower_half(varied, value),
                 "rate" | "timeout" if is_fast => is_in_lower_half(varied, value),
                 _ => true,
             });

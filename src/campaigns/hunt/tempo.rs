@@ -26,8 +26,8 @@ pub(super) enum Tempo {
 }
 
 impl Tempo {
-    /// One that is listed twice is twice as likely.
-    pub const DRAWN: [Tempo; 4] = [Tempo::Steady, Tempo::Fast, Tempo::Fast, Tempo::Fast];
+    /// More fast trials inject more faults, but miss the bugs that need a long one or many requests.
+    pub const DRAWN: [Tempo; 2] = [Tempo::Steady, Tempo::Fast];
 
     /// The mean length of the plan's random faults, and of the gaps between them.
     pub fn interval(self, plan: &TrialSpec, measured: &Calibration) -> Duration {
