@@ -267,6 +267,8 @@ impl Execution {
         self.active.iter_mut().filter(|active| active.id == id).for_each(|active| active.since = now);
         self.disturbed = Some(now);
         self.last_injection = now;
+        // Only the full delay must hit. An earlier stage may be too short for any packet.
+        self.injected.retain(|earlier| Some(*earlier) != injection.replaces);
         let (mut until, mut heals) = (now, Vec::from_iter(injection.replaces));
         if error.is_none() && injection.stage < STAGES {
             until = now + injection.pause;

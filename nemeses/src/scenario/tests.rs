@@ -183,6 +183,7 @@ fn a_growing_delay_is_never_interrupted() {
     let lines = play(vec![Step::Inject { one_of, lasts: Some(interval("1s")) }], 1, 3_000);
     assert_eq!(lines[1..5], ["0 packets n2 100", "100 packets n2 200", "200 heal n2", "200 packets n2 300"]);
     assert_eq!(lines[30..33], ["1500 packets n2 1600", "2500 heal n2", "2500 heal n2"]);
+    assert_eq!(lines[33], "2500 end 15");
 }
 
 #[test]
