@@ -185,10 +185,14 @@ fn seven_more_bugs_shrink_to_at_most_twice_the_minimum() {
 #[ignore = "slow: the gate runs it"]
 fn gate_only_a_missing_recovery_is_shrunk_to_a_script_that_needs_the_bug() {
     let (_turn, folder) = (turn(), Folder::new("no-recovery"));
+    // Lost messages leave a gap just before the leader crashes.
+    let loss = "{ at = '1s', for = '1200ms', fault.packets = { nodes = 'all', mode.loss = '40%' } }";
+    let kill = "{ at = '2s', for = '2s', fault.kill.nodes = 'primaries' }";
+    std::fs::write(folder.0.join("c.toml"), format!("schedule = [{loss}, {kill}]")).unwrap();
     let trial =
-        "--protocol multi-paxos --bug leave-gaps -w bank --nodes 4 --rate 100 --time-limit 60s --seed 63";
-    let faults = "--swarm --nemesis all,scenarios --require-recovery --require-progress";
-    let (code, said) = folder.run(&format!("test --sim --vary {faults} {trial}"));
+        "--protocol multi-paxos --bug leave-gaps -w bank --nodes 4 --rate 300 --time-limit 6s --seed 3";
+    let checks = "--require-recovery --require-progress";
+    let (code, said) = folder.run(&format!("test c.toml --sim --nemesis none {checks} {trial}"));
     assert!(code == Some(1) && said.contains("no recovery"), "{said}");
     let (code, said) = folder.run("shrink store/latest --runs 10 --out small");
     assert_eq!(code, Some(0), "{said}");
