@@ -39,6 +39,9 @@ pub struct Definition {
     /// Whether the processes of an affected node end when a drawn fault is injected.
     #[doc(hidden)]
     pub ends_processes: bool,
+    /// Whether it needs a simulated disk under each node's data directory.
+    #[doc(hidden)]
+    pub needs_disk: bool,
 
     /// What the nemesis does.
     pub(crate) injection: Injection,
@@ -150,6 +153,7 @@ impl Definition {
         disables_nodes: |_| true,
         deposes_leaders: false,
         ends_processes: false,
+        needs_disk: false,
         injection: Injection::Stop(|_| None),
         is_per_node: false,
         injected: |_, _| String::new(),

@@ -22,6 +22,7 @@ pub(crate) const KIND: Definition = Definition {
     draw: |drawer, nodes, reach| draw(&mut drawer.rng, nodes, reach).into(),
     deposes_leaders: true,
     ends_processes: true,
+    needs_disk: true,
     injection: Injection::Stop(|fault| fault.mode().map(NodeFault::Power)),
     injected: |_, effects| wording::each(effects, injected),
     healed: |effect| match effect.run_state {

@@ -158,6 +158,13 @@ fn words(note: &Noted) -> String {
             }
         }
         ("log", Some(node), _, _) => format!("{node} logged: {}", field("line").unwrap_or_default()),
+        ("strict-disk", Some(node), ..) => {
+            format!(
+                "{node} lost {}; {}",
+                field("lost").unwrap_or_default(),
+                field("ext4").unwrap_or_default()
+            )
+        }
         ("left-out", ..) => format!("`{}` failed, and is left out", field("request").unwrap_or_default()),
         ("message-fault", ..) => field("what").unwrap_or_default().to_owned(),
         ("clock-not-set", Some(node), _, _) => {

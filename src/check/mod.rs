@@ -11,6 +11,7 @@
 //! | `judge` | checks trials one at a time |
 //! | [`verdicts`] | chooses the checkers of a trial, and reads and writes `verdicts.json` |
 //! | `scenarios` | says which scenarios hit |
+//! | `strict_disk` | names the unsynced operations that were lost before a violation |
 //! | `conditional_writes` | notices that compare-and-set has stopped working |
 //! | `nodes` | notes the nodes of the operations in a counterexample |
 //! | `programs` | runs the checker programs of a campaign |
@@ -45,6 +46,7 @@ pub mod report;
 mod scenarios;
 pub(crate) mod signature;
 pub(crate) mod sql_sessions;
+pub(crate) mod strict_disk;
 pub(crate) mod timing;
 pub mod trace;
 pub mod verdicts;

@@ -33,6 +33,11 @@ impl TrialSpec {
             || scripted.any(|fault| fault.fault.name() == kind.as_str())
     }
 
+    /// Whether any of its faults needs simulated disks.
+    pub(crate) fn needs_disks(&self) -> bool {
+        FaultKind::builtin().any(|kind| kind.definition().needs_disk && self.has_fault(kind))
+    }
+
     /// Whether the user asked for this kind by name or in the schedule, so that it must hit.
     pub(crate) fn requires_fault(&self, kind: impl Into<FaultKind>) -> bool {
         let kind = kind.into();

@@ -176,6 +176,9 @@ pub struct TrialSpec {
     /// After this time, the main phase ends once every fault and scenario has hit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) soft_time_limit: Option<Span>,
+    /// Whether its simulated disks keep only what was synced.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) strict_disk: bool,
     /// What precedes the random prefix of the trial's keys.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) key_prefix: Option<String>,

@@ -58,8 +58,8 @@ macro_rules! keys {
 pub(super) use keys;
 
 /// The keys that came after users could name the options of their workloads, and that give way to those.
-pub(super) const LATER: [&str; 6] =
-    ["audit", "final-restart", "accept", "sudo", "failover-time", "soft-time-limit"];
+pub(super) const LATER: [&str; 7] =
+    ["audit", "final-restart", "accept", "sudo", "failover-time", "soft-time-limit", "strict-disk"];
 
 /// A top-level key of a campaign, which is also a flag.
 pub(crate) struct Key {

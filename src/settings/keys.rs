@@ -90,6 +90,12 @@ keys! {
         /// by it. A hunt measures it.
         pub(crate) failover_time: Option<Span>, value("DURATION"), see("../guides/hunting.md#calibration");
 
+        /// Whether disks also lose unsynced names, and the data of a failed sync
+        ///
+        /// It applies to the faults `power`, `disk` and `crash-point`. Otherwise disks forgive what ext4 usually does.
+        pub(crate) strict_disk: Option<bool>, value("BOOL"), derived("false; hunts with `power` draw it"),
+            effect(Effect::Subject), see("disks.md#the-strict-disk");
+
         /// Scenarios to run
         ///
         /// A comma-separated list of names from `elenchus list scenarios` or from the campaign file, or `library` for all

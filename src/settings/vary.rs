@@ -6,8 +6,17 @@ use super::{toml_text, workloads};
 use serde_json::Value;
 
 /// The top-level keys that can vary, besides the options that tune a workload. None changes what is promised.
-const KEYS: [&str; 8] =
-    ["workload", "nodes", "rate", "concurrency", "timeout", "time-limit", "nemesis", "nemesis-interval"];
+const KEYS: [&str; 9] = [
+    "workload",
+    "nodes",
+    "rate",
+    "concurrency",
+    "timeout",
+    "time-limit",
+    "nemesis",
+    "nemesis-interval",
+    "strict-disk",
+];
 
 /// What the layers of a campaign say about varying it.
 #[derive(Debug, Default)]

@@ -66,4 +66,5 @@ mod shrink_live;
 mod sim;
 mod sql;
 mod startup;
+mod strict_disk;
 mod systems;

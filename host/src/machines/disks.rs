@@ -33,6 +33,9 @@ pub struct DataFolder {
     pub path: PathBuf,
     /// Whether it has power or disk faults.
     pub ails: bool,
+    /// Whether its disk is strict.
+    #[serde(default)]
+    pub is_strict: bool,
     /// Whether its files are damaged.
     pub is_damaged: bool,
     /// The random seed of its damage and crash points.
@@ -53,6 +56,7 @@ pub struct DataFolderError {
 struct Storage {
     folder: PathBuf,
     disk: Option<Arc<Disk>>,
+    is_strict: bool,
     /// The directory of earlier copies, if files may be set back.
     copies: Option<PathBuf>,
     seed: Seed,
@@ -111,7 +115,16 @@ impl Disks {
         let (folder, copies) = (storage.folder.clone(), storage.copies.clone());
         let seed = self.next_seed(node);
         let copies = copies.ok_or("there are no earlier copies to roll back to")?;
-        blocking(move || damage::damage(&folder, harm, pattern.as_ref(), &copies, seed)).await
+        let damaged = blocking(move || damage::damage(&folder, harm, pattern.as_ref(), &copies, seed)).await;
+        self.sync_names(node);
+        damaged
+    }
+
+    /// Keeps a power loss from undoing what Elenchus itself has done to a node's files.
+    pub(super) fn sync_names(&self, node: &NodeId) {
+        if let Ok(disk) = self.disk(node) {
+            disk.sync_names();
+        }
     }
 
     fn storage(&self, node: &NodeId) -> Option<Rc<Storage>> {
@@ -135,11 +148,15 @@ impl Storage {
             path.push(".copy");
             PathBuf::from(path)
         });
-        Ok(Storage { folder, disk, copies, seed: data.seed, seeds: Cell::new(0) })
+        Ok(Storage { folder, disk, is_strict: data.is_strict, copies, seed: data.seed, seeds: Cell::new(0) })
     }
 
     async fn settle(&self) -> Result<(), Cause> {
         if let Some(disk) = self.disk.clone() {
+            // Not before, since an installation creates thousands of files.
+            if self.is_strict {
+                disk.make_strict();
+            }
             blocking(move || disk.settle()).await?;
         }
         if let Some(copies) = self.copies.clone() {

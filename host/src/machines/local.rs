@@ -4,6 +4,7 @@ mod crash_point;
 
 use super::disks::Disks;
 use super::{Machines, NodeAction, NodeEffect};
+use crate::local::disk::undone::STRICT_DISK;
 use crate::local::handle::SupervisorSocket;
 use crate::local::processes::Identity;
 use crate::local::resources::{self, Restriction};
@@ -221,6 +222,9 @@ impl Machines for LocalMachines {
                     let target = (&self.supervisor, node, self.disks.disk(node)?);
                     self.crash_points.set(target, fault.as_ref(), self.disks.next_seed(node)).await?
                 }
+                NodeAction::Other(name, _) if name == STRICT_DISK => {
+                    NodeEffect::Undone(self.disks.disk(node)?.take_undone())
+                }
                 // Each later fault has an arm above this one, guarded by its name.
                 NodeAction::Other(..) => return Err(action.impossible()),
             })
@@ -239,8 +243,12 @@ impl Machines for LocalMachines {
         Box::pin(async move { self.links.mend(id).map_err(cause) })
     }
 
-    fn wipe<'a>(&'a self, _node: &'a NodeId, folders: Vec<PathBuf>) -> LocalFuture<'a, Result<(), Cause>> {
-        Box::pin(async move { folders.iter().try_for_each(|folder| empty(folder)) })
+    fn wipe<'a>(&'a self, node: &'a NodeId, folders: Vec<PathBuf>) -> LocalFuture<'a, Result<(), Cause>> {
+        Box::pin(async move {
+            folders.iter().try_for_each(|folder| empty(folder))?;
+            self.disks.sync_names(node);
+            Ok(())
+        })
     }
 
     fn settle(&self) -> LocalFuture<'_, Result<(), Cause>> {

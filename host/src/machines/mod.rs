@@ -9,6 +9,7 @@ pub use crate::local::disk::pattern::check_pattern;
 pub use disks::{DataFolder, DataFolderError, Disks};
 pub use local::LocalMachines;
 
+use crate::local::disk::undone::Undone;
 use crate::local::{Exits, Spawn};
 use elenchus_core::LocalFuture;
 use elenchus_core::cluster::{FaultPhase, HeldBack, Lost, ProcessCounts};
@@ -204,6 +205,8 @@ pub enum NodeEffect {
     },
     /// A description of the damage to files.
     Damaged(String),
+    /// What a strict disk has lost since it was last asked.
+    Undone(Vec<Undone>),
     /// The effect of the `crash-point` fault that ends with this action.
     CrashPoints {
         /// The point at which it hit.

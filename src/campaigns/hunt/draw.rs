@@ -11,6 +11,7 @@ use crate::settings::Varied;
 use crate::settings::quantity::Span;
 use crate::store::results::{Drawn, Rows};
 use elenchus_core::random::Seed;
+use elenchus_host::local::disk::undone::STRICT_DISK;
 use elenchus_nemeses::{FaultKind, FaultName, Selection, target::Reach};
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -36,7 +37,7 @@ type Trial = (TrialSpec, Drawn);
 pub(super) fn calibration(space: &Space<'_>, seed: Seed, budget: Duration) -> Result<Trial, String> {
     let rows = Rows::new();
     let mut draft = Draft::new(space, seed, Picker::new(seed, &rows, &[]))?;
-    for varied in &space.settings {
+    for varied in space.settings.iter().filter(|varied| varied.key() != STRICT_DISK) {
         let usual = match &*varied.key() {
             "rate" => json!(varied.values.iter().filter_map(Value::as_f64).reduce(f64::max)),
             WORKLOAD => json!(space.base.workload),
@@ -159,7 +160,7 @@ impl<'d> Draft<'d> {
         self.pick_tempo(is_covering);
         let is_fast = self.tempo == Tempo::Fast;
         let workload = self.picker.workload.first().copied();
-        for varied in &self.space.settings {
+        for varied in self.space.settings.iter().filter(|varied| varied.key() != STRICT_DISK) {
             self.pick_setting(varied, |value| match &*varied.key() {
                 WORKLOAD => workload.is_none_or(|at| varied.values[at] == *value),
                 // A stale node can only answer the requests that have waited through the scenario.
@@ -295,6 +296,16 @@ impl<'d> Draft<'d> {
         may_grow && length <= limit && steps.all(|step| step.ramp().is_none())
     }
 
+    /// It follows the faults, because only some have a simulated disk.
+    fn pick_disk(&mut self) {
+        let varied = self.space.settings.iter().find(|varied| varied.key() == STRICT_DISK);
+        if !self.plan.needs_disks() && self.plan.strict_disk {
+            self.adopt(self.changed(|choice| choice.fitted.push((STRICT_DISK, json!(false)))));
+        } else if let Some(varied) = varied.filter(|_| self.plan.needs_disks()) {
+            self.pick_setting(varied, |_| true);
+        }
+    }
+
     fn fit_times(&mut self) {
         if self.choice.faults.is_empty() {
             return;
@@ -318,7 +329,8 @@ impl<'d> Draft<'d> {
         self.fit("time-limit", json!(Span(limit.max(own))));
     }
 
-    fn finish(self) -> Result<Trial, String> {
+    fn finish(mut self) -> Result<Trial, String> {
+        self.pick_disk();
         let Draft { space, seed, mut choice, plan, .. } = self;
         // A trial of `revisions` reports several anomalies, and the frequent ones come first. An accepted one must not end it.
         choice.fails_fast = plan.testbed().can().fail_fast.is_ok()

@@ -9,6 +9,7 @@ use crate::settings::selection::Selection;
 use crate::settings::{Campaign, Faults, ServerSetting, Varied, scenario, toml_text, workloads};
 use crate::store::results::{Ending, Rows};
 use elenchus_core::random::Seed;
+use elenchus_host::local::disk::undone::STRICT_DISK;
 use elenchus_nemeses::{FaultKind, FaultName};
 use serde_json::{Map, Value, json};
 use std::collections::BTreeSet;
@@ -85,6 +86,9 @@ impl<'a> Space<'a> {
                 space.settings.push(Varied { values, ..varied });
             }
         }
+        // A system that does not sync its writes promises nothing about a failed sync either.
+        let syncs = space.faults.contains(&FaultName::Power.into());
+        space.settings.retain(|it| it.key() != STRICT_DISK || it.at.is_some() || syncs);
         space.scenarios = space.tolerated_scenarios();
         space.faults.retain(|kind| *kind != FaultKind::Scenarios);
         space.final_restart = space.killed_roles();
@@ -120,6 +124,10 @@ impl<'a> Space<'a> {
             || campaign.tolerates.is_some() && json!(base.cluster).to_string().contains("{peers");
         // A client program may store only numbers.
         let stores_text = base.cluster.as_ref().map_or(is_bundled, |it| it.client.program().is_none());
+        // The entry of a known system lists the strict disk if the system claims to need no more.
+        let is_known = base.server.as_ref().is_some_and(|server| server.system.is_some());
+        let is_disk_open =
+            !is_known && campaign.strict_disk.is_none() && workloads::option(STRICT_DISK).is_none();
         let all = [
             ("workload", true, related.map(|name| json!(name)).chain([Value::Null]).collect()),
             ("nodes", scales, json!([null, 3, 5])),
@@ -134,6 +142,7 @@ impl<'a> Space<'a> {
                 json!([null, "compaction", "compaction,progress", "txn-reads", "txn-reads,progress"]),
             ),
             ("value-size", stores_text, json!([null, null, null, "128", "1KiB"])),
+            (STRICT_DISK, is_disk_open, json!([null, true])),
             ("nemesis", is_bundled && campaign.nemesis.is_none(), json!(self.all_faults())),
         ];
         let varied = |(key, applies, values): (&str, bool, Value)| {

@@ -320,3 +320,19 @@ fn a_workload_prefers_the_faults_that_it_has_not_had() {
         assert!(weights[other] > 4 * weights[had], "{weights:?}");
     }
 }
+
+#[test]
+fn the_strict_disk_is_drawn_for_the_disk_faults_of_a_system_that_syncs() {
+    if let Err(why) = elenchus_host::local::disk::probe() {
+        return eprintln!("SKIPPED fuse: {why}");
+    }
+    let kinds = |keys: &str, flags: &str| {
+        distinct(&hunted(&format!("{CLUSTER}{keys}"), flags, 40), |it| (it.needs_disks(), it.strict_disk))
+    };
+    let syncing = "nemesis = 'pause,power'";
+    assert_eq!(kinds(syncing, ""), [(false, false), (true, false), (true, true)]);
+    assert_eq!(kinds(syncing, "strict-disk = true"), [(false, false), (true, true)]);
+    for keys in ["nemesis = 'pause,disk'", "nemesis = 'pause,power'\nstrict-disk = false"] {
+        assert_eq!(kinds(keys, ""), [(false, false), (true, false)], "{keys}");
+    }
+}

@@ -7,6 +7,7 @@ use super::{PlanArgs, StoreArgs, broken, check, expected, fresh_seed, usage};
 use crate::check::judge::Judge;
 use crate::check::report::index;
 use crate::check::signature;
+use crate::check::strict_disk;
 use crate::check::verdicts::{self, Verdicts};
 use crate::cli::exit::Exit;
 use crate::files::lock::Running;
@@ -79,6 +80,10 @@ pub fn run(args: &TestArgs, registry: &Registry) -> Exit {
     let planned = args.plan.setup(registry, Reach::Hosts).and_then(|setup| {
         let plans = (0..attempts(args, &setup)).map(|_| setup.runnable_plan(fresh_seed()));
         let plans: Vec<CampaignPlan> = plans.collect::<Result<_, _>>()?;
+        let has_disks = plans.iter().flat_map(|plan| &plan.trials).any(TrialSpec::needs_disks);
+        if args.plan.campaign.strict_disk == Some(true) && !has_disks {
+            return Err(format!("{}: add one to --nemesis", strict_disk::WITHOUT_EFFECT));
+        }
         if !args.json {
             show::print_subject(&setup);
         }

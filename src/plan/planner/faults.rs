@@ -18,6 +18,18 @@ use elenchus_systems::described::description::ClusterDescription;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+/// Whether the trial's disks are strict; an error where it can have no such disks.
+pub(super) fn strict_disk(campaign: &Campaign) -> Result<bool, Impossible> {
+    if campaign.strict_disk != Some(true) {
+        return Ok(false);
+    }
+    let testbed = campaign.testbed();
+    if testbed.can().virtual_time {
+        return Err(impossible("strict-disk", "simulated nodes have no files"));
+    }
+    testbed.method(&FaultName::Disk.into()).map(|_| true).map_err(|why| impossible("strict-disk", why))
+}
+
 /// The kinds of faults that a trial injects, and whether the user named all of them.
 pub(super) fn kinds(
     campaign: &Campaign,

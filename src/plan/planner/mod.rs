@@ -217,6 +217,7 @@ impl TrialSpec {
             rto_min: None,
             failover_time: timing::failover_time(campaign)?,
             soft_time_limit: timing::soft_time_limit(campaign)?,
+            strict_disk: faults::strict_disk(campaign)?,
             key_prefix: key_prefix(campaign)?,
             drawn: None,
             script: None,

@@ -5,6 +5,7 @@ pub(super) mod exits;
 mod hooks;
 mod processes;
 mod ready;
+mod strict_disk;
 
 use super::leaders;
 use super::restart::{Change, Restarts};
@@ -82,6 +83,7 @@ pub struct LiveCluster {
     output: Box<dyn Fn(&NodeId) -> PathBuf>,
     pub(super) seen: Leaders,
     pub(super) knows_failover: bool,
+    has_strict_disks: bool,
     /// The nodes that are being added again, and have not been ready since.
     joining: RefCell<BTreeSet<NodeId>>,
 }
@@ -127,6 +129,7 @@ impl LiveCluster {
             output: Box::new(output),
             seen: Leaders::default(),
             knows_failover: plan.failover_time.is_some(),
+            has_strict_disks: plan.strict_disk,
             joining: RefCell::default(),
         })
     }
@@ -407,7 +410,9 @@ impl Cluster for LiveCluster {
         Box::pin(async move {
             // Logs in the data directory are rarely synced.
             self.save_logs(node).await;
-            self.act_on_processes(node, NodeAction::PowerOff(loss)).await?.lost()
+            let effect = self.act_on_processes(node, NodeAction::PowerOff(loss)).await?;
+            self.record_undone(node).await?;
+            effect.lost()
         })
     }
 
@@ -419,6 +424,7 @@ impl Cluster for LiveCluster {
         Box::pin(async move {
             let affected = self.machines.act(node, NodeAction::DiskFault(fault)).await?.affected()?;
             let ended = self.disk_faults.borrow_mut().insert(node.clone(), fault).flatten();
+            self.record_undone(node).await?;
             // Healing starts the node next, which would miss one that is still exiting because of an error.
             if fault.is_none()
                 && affected.count > 0
@@ -471,6 +477,7 @@ impl Cluster for LiveCluster {
             if kind == CRASH_POINT {
                 let was_reached = matches!(effect, NodeEffect::CrashPoints { reached: Some(_), .. });
                 self.processes.replace_point(node, point, was_reached);
+                self.record_undone(node).await?;
             }
             effect.affected()
         })

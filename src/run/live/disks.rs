@@ -1,27 +1,24 @@
 //! Which data directories the faults of a plan need, and whether these need a simulated disk.
 
 use crate::plan::TrialSpec;
-use elenchus_core::crash_point::CRASH_POINT;
 use elenchus_core::process::NodeId;
 use elenchus_core::system::System;
 use elenchus_host::local::IsolationMode;
 use elenchus_host::machines::{DataFolder, Disks};
-use elenchus_nemeses::{FaultKind, FaultName};
+use elenchus_nemeses::FaultName;
 
 /// The data directories of a planned trial; none if no fault needs them.
 pub(in crate::run) fn data_folders(
     plan: &TrialSpec,
     system: &dyn System,
 ) -> Result<Vec<(NodeId, DataFolder)>, String> {
-    let wants = |fault| plan.has_fault(fault);
-    let has_points = CRASH_POINT.parse().is_ok_and(|kind: FaultKind| plan.has_fault(kind));
-    let ails = has_points || wants(FaultName::Power) || wants(FaultName::Disk);
-    let is_damaged = wants(FaultName::Damage);
+    let ails = plan.needs_disks();
+    let is_damaged = plan.has_fault(FaultName::Damage);
     let folder = |(nth, node): (u64, &NodeId)| {
         let path = system.data(node);
         let path = path.ok_or_else(|| format!("the data directory of {node} is unknown"))?;
         let seed = plan.seed.stream("harm").nth(nth);
-        Ok((node.clone(), DataFolder { path, ails, is_damaged, seed }))
+        Ok((node.clone(), DataFolder { path, ails, is_strict: plan.strict_disk, is_damaged, seed }))
     };
     (0..).zip(&plan.instances()).filter(|_| ails || is_damaged).map(folder).collect()
 }

@@ -22,6 +22,8 @@
 //!   exists, and is empty.
 //! - After a failed sync the bytes are kept, and a later sync may succeed; ext4 drops them.
 //!
+//! A **strict** disk drops the rules on names, replacing and failed syncs: see `docs/reference/disks.md`.
+//!
 //! The disk is served by threads of the process that mounts it. If that process dies, the kernel answers all
 //! requests with an error, so nothing hangs.
 //!
@@ -29,6 +31,7 @@
 //! |---|---|
 //! | `unsynced` | the bytes of a file that are not synced yet |
 //! | `node`, `tree` | the files of a directory, with their durable and their unsynced part |
+//! | `names`, [`undone`] | the changes to names that a strict disk can lose; what it has lost |
 //! | `faults` | the disk fault in force |
 //! | [`points`] | learns the crash points, and holds the call at one |
 //! | `server` | answers the FUSE requests of the kernel |
@@ -45,6 +48,8 @@ mod mount;
 #[cfg(target_os = "linux")]
 mod mounted;
 #[cfg(target_os = "linux")]
+mod names;
+#[cfg(target_os = "linux")]
 mod node;
 pub mod pattern;
 #[cfg_attr(not(target_os = "linux"), allow(dead_code))]
@@ -53,6 +58,7 @@ pub mod points;
 mod server;
 #[cfg(target_os = "linux")]
 mod tree;
+pub mod undone;
 #[cfg(not(target_os = "linux"))]
 mod unsupported;
 #[cfg(target_os = "linux")]
@@ -66,5 +72,7 @@ pub use mounted::Disk;
 #[cfg(not(target_os = "linux"))]
 pub use unsupported::{Disk, probe, probe_current_process};
 
+#[cfg(all(test, target_os = "linux"))]
+mod strict_tests;
 #[cfg(all(test, target_os = "linux"))]
 mod tests;

@@ -5,6 +5,7 @@ use super::mount::Mount;
 use super::points::Points;
 use super::server::{Server, State};
 use super::tree::Tree;
+use super::undone::Undone;
 use elenchus_core::fault::{DiskFault, Loss};
 use elenchus_core::random::Seed;
 use std::io;
@@ -50,6 +51,21 @@ impl Disk {
     pub fn settle(&self) -> io::Result<()> {
         self.state.points.forget();
         self.state.tree().sync_all()
+    }
+
+    /// Applies the rules of a strict disk from now on.
+    pub fn make_strict(&self) {
+        self.state.tree().make_strict();
+    }
+
+    /// Makes all changes to names durable.
+    pub fn sync_names(&self) {
+        self.state.tree().sync_names();
+    }
+
+    /// What it has lost since the last call because it is strict.
+    pub fn take_undone(&self) -> Vec<Undone> {
+        self.state.tree().take_undone()
     }
 
     /// Its crash points.

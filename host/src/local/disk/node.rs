@@ -25,6 +25,18 @@ pub(super) struct Node {
     pub modified: Option<SystemTime>,
     /// Whether it was truncated to zero since it was last synced: then closing it writes it out.
     pub is_replaced: bool,
+    /// Whether only a strict disk has left it unsynced when it replaced other contents.
+    pub is_replacement: bool,
+    pub failed_sync: Option<FailedSync>,
+}
+
+/// The last sync that dropped dirty pages.
+#[derive(Debug)]
+pub(super) struct FailedSync {
+    /// The latest handle at that time.
+    pub last_handle: u64,
+    /// The handles that have had the error.
+    pub told: Vec<u64>,
 }
 
 impl Node {
@@ -43,7 +55,16 @@ impl Node {
     /// The inode of this descriptor.
     pub fn new(fd: OwnedFd, kind: SFlag) -> Node {
         let unsynced = Unsynced::default();
-        Node { file: fd.into(), kind, lookups: 0, unsynced, modified: None, is_replaced: false }
+        Node {
+            file: fd.into(),
+            kind,
+            lookups: 0,
+            unsynced,
+            modified: None,
+            is_replaced: false,
+            is_replacement: false,
+            failed_sync: None,
+        }
     }
 
     /// Its attributes, as programs see them.
@@ -72,6 +93,7 @@ impl Node {
     /// Makes its data durable.
     pub fn sync(&mut self) -> io::Result<()> {
         self.is_replaced = false;
+        self.is_replacement = false;
         if self.unsynced.bytes() == 0 {
             return Ok(());
         }
@@ -97,8 +119,12 @@ impl Node {
 
     /// A path for system calls that accept no `O_PATH` descriptor.
     pub fn path(&self) -> String {
-        format!("/proc/self/fd/{}", self.file.as_raw_fd())
+        descriptor_path(&self.file)
     }
+}
+
+pub(super) fn descriptor_path(file: &File) -> String {
+    format!("/proc/self/fd/{}", file.as_raw_fd())
 }
 
 /// The file type.

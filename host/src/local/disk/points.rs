@@ -102,9 +102,11 @@ impl Points {
         let releases = state.releases;
         let is_held = |state: &mut State| action != Action::Fail && state.releases == releases;
         let state = self.released.wait_while(state, is_held).unwrap_or_else(PoisonError::into_inner);
-        match action == Action::Fail || state.is_killed {
-            true => Err(io::Error::from_raw_os_error(libc::EIO)),
-            false => Ok(()),
+        match action {
+            Action::Fail => Err(io::Error::from_raw_os_error(libc::EIO)),
+            // That is no error of the disk, which would drop dirty pages.
+            _ if state.is_killed => Err(io::ErrorKind::Interrupted.into()),
+            _ => Ok(()),
         }
     }
 }
@@ -158,7 +160,7 @@ impl Armed {
 }
 
 /// The path with `*` in place of each decimal or hexadecimal number.
-fn without_numbers(path: &str) -> String {
+pub(super) fn without_numbers(path: &str) -> String {
     let is_digit = |c: char| c.is_ascii_digit();
     let is_separator = |c: char| !c.is_ascii_alphanumeric();
     let mut pattern = String::new();

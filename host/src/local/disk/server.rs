@@ -64,19 +64,34 @@ impl State {
         pass(Side::After).map(|()| result)
     }
 
-    fn sync_now(&self, inode: u64) -> io::Result<()> {
-        self.change(FileOperation::Sync, (inode, None), |tree| tree.sync(inode))
+    fn sync_now(&self, inode: u64, handle: u64) -> io::Result<()> {
+        let sync = |tree: &mut Tree| tree.sync(inode).map(|()| tree.report_failed_sync(inode, handle));
+        match self.change(FileOperation::Sync, (inode, None), sync) {
+            Ok(reported) => Ok(reported?),
+            Err(error) if error.raw_os_error() == Some(libc::EIO) => self.fail_sync(inode, handle),
+            Err(error) => Err(error),
+        }
+    }
+
+    fn fail_sync(&self, inode: u64, handle: u64) -> io::Result<()> {
+        self.tree().fail_sync(inode, handle)?;
+        Err(nix::errno::Errno::EIO.into())
     }
 
     /// Syncs a file, and replies, at once or (if syncs are slow) later.
-    fn sync(self: &Arc<State>, inode: u64, answer: impl FnOnce(io::Result<()>) + Send + 'static) {
+    fn sync(
+        self: &Arc<State>,
+        inode: u64,
+        handle: u64,
+        answer: impl FnOnce(io::Result<()>) + Send + 'static,
+    ) {
         match self.fault_state.sync() {
-            Sync::Immediate => answer(self.sync_now(inode)),
-            Sync::Fails => answer(Err(nix::errno::Errno::EIO.into())),
+            Sync::Immediate => answer(self.sync_now(inode, handle)),
+            Sync::Fails => answer(self.fail_sync(inode, handle)),
             // After a write to a file opened with O_DSYNC the kernel also asks for a sync, which then has
             // nothing to do: only the first of both takes the disk's time.
             Sync::Delayed(_) if self.tree().is_synced(inode) => answer(Ok(())),
-            Sync::Delayed(slow) => self.sync_later(slow, inode, answer),
+            Sync::Delayed(slow) => self.sync_later(slow, inode, handle, answer),
         }
     }
 
@@ -84,12 +99,17 @@ impl State {
         self: &Arc<State>,
         slow: Delayed,
         inode: u64,
+        handle: u64,
         answer: impl FnOnce(io::Result<()>) + Send + 'static,
     ) {
         let state = self.clone();
         let wait = move || {
             let has_power = state.fault_state.wait(slow);
-            answer(if has_power { state.sync_now(inode) } else { Err(nix::errno::Errno::EIO.into()) });
+            answer(if has_power {
+                state.sync_now(inode, handle)
+            } else {
+                Err(nix::errno::Errno::EIO.into())
+            });
         };
         // If no thread can be started, `answer` is dropped, and the reply in it then returns an error: the
         // kernel does not wait forever.
@@ -280,7 +300,8 @@ impl Filesystem for Server {
         });
         match made {
             Ok(stat) => {
-                reply.created(&TTL, &attributes(&stat), GENERATION, FileHandle(0), FopenFlags::empty());
+                let handle = FileHandle(self.tree().open_handle());
+                reply.created(&TTL, &attributes(&stat), GENERATION, handle, FopenFlags::empty());
             }
             Err(error) => reply.error(errno(error)),
         }
@@ -327,8 +348,8 @@ impl Filesystem for Server {
         reply.ok();
     }
 
-    fn fsyncdir(&self, _: &Request, inode: INodeNo, _: FileHandle, _: bool, reply: ReplyEmpty) {
-        self.state.sync(inode.0, |result| answer(result, reply));
+    fn fsyncdir(&self, _: &Request, inode: INodeNo, handle: FileHandle, _: bool, reply: ReplyEmpty) {
+        self.state.sync(inode.0, handle.0, |result| answer(result, reply));
     }
 
     // ---- attributes -----------------------------------------------------------------------------------
@@ -377,6 +398,11 @@ impl Filesystem for Server {
 
     // ---- bytes ----------------------------------------------------------------------------------------
 
+    fn open(&self, _: &Request, _: INodeNo, _: OpenFlags, reply: ReplyOpen) {
+        let handle = FileHandle(self.tree().open_handle());
+        reply.opened(handle, FopenFlags::empty());
+    }
+
     fn read(
         &self,
         _: &Request,
@@ -399,7 +425,7 @@ impl Filesystem for Server {
         &self,
         _: &Request,
         inode: INodeNo,
-        _: FileHandle,
+        handle: FileHandle,
         offset: u64,
         data: &[u8],
         origin: WriteFlags,
@@ -411,8 +437,11 @@ impl Filesystem for Server {
         let write = |tree: &mut Tree| {
             let size = tree.attributes(inode.0).map_or(0, |stat| stat.st_size as u64);
             let grows = offset.saturating_add(u64::from(length)) > size;
-            let allowed = self.state.fault_state.write(grows).map_err(io::Error::from);
-            allowed.and_then(|()| tree.write(inode.0, offset, data))
+            // A write only reaches the page cache, so on a strict disk it is the sync that fails.
+            if !tree.is_strict() || self.state.fault_state.is_full() {
+                self.state.fault_state.write(grows)?;
+            }
+            tree.write(inode.0, offset, data)
         };
         // No program waits while the kernel writes mapped pages back. Failing that at a kill would lose them.
         let written = match origin.contains(WriteFlags::FUSE_WRITE_CACHE) {
@@ -425,13 +454,13 @@ impl Filesystem for Server {
         };
         // O_SYNC includes the bit of O_DSYNC.
         match written {
-            Ok(()) if flags.0 & libc::O_DSYNC != 0 => self.state.sync(inode.0, done),
+            Ok(()) if flags.0 & libc::O_DSYNC != 0 => self.state.sync(inode.0, handle.0, done),
             other => done(other),
         }
     }
 
-    fn fsync(&self, _: &Request, inode: INodeNo, _: FileHandle, _: bool, reply: ReplyEmpty) {
-        self.state.sync(inode.0, |result| answer(result, reply));
+    fn fsync(&self, _: &Request, inode: INodeNo, handle: FileHandle, _: bool, reply: ReplyEmpty) {
+        self.state.sync(inode.0, handle.0, |result| answer(result, reply));
     }
 
     fn flush(&self, _: &Request, inode: INodeNo, _: FileHandle, _: LockOwner, reply: ReplyEmpty) {

@@ -80,7 +80,7 @@ impl Model {
     }
 }
 
-fn ownership() -> Ownership {
+pub(super) fn ownership() -> Ownership {
     Ownership { mode: 0o644, user: nix::unistd::geteuid().as_raw(), group: nix::unistd::getegid().as_raw() }
 }
 

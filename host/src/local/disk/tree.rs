@@ -1,4 +1,4 @@
-//! The files in the data directory of a node: names are durable at once, bytes are not.
+//! The files in the data directory of a node: bytes are not durable at once, and names only unless the tree is strict.
 //!
 //! The durable state is the directory itself: all data that is not in memory here is there, and would be
 //! there after a power loss. [`super`] describes which state that is, and why.
@@ -6,8 +6,12 @@
 //! Inode numbers are those of the real directory, except that of the root, which FUSE defines. A number
 //! cannot be reused while the kernel knows it, because its descriptor is open here.
 
+mod strict;
+
 use super::Lost;
+use super::names::UnsyncedNames;
 use super::node::{Node, kind};
+use super::undone::Undone;
 use elenchus_core::fault::Loss;
 use elenchus_core::random::Rng;
 use nix::dir::Dir;
@@ -41,6 +45,11 @@ pub(super) struct Tree {
     writes: u64,
     /// The number of unsynced bytes of all files.
     unsynced: u64,
+    is_strict: bool,
+    names: UnsyncedNames,
+    undone: Vec<Undone>,
+    /// The number of files that were opened so far.
+    handles: u64,
 }
 
 /// The type of a new entry.
@@ -79,7 +88,16 @@ impl Tree {
         let flags = OFlag::O_RDONLY | OFlag::O_DIRECTORY | OFlag::O_CLOEXEC;
         let root = Node::new(openat(&root, ".", flags, Mode::empty())?, SFlag::S_IFDIR);
         let device = root.attributes()?.st_dev;
-        Ok(Tree { device, nodes: BTreeMap::from([(ROOT, root)]), writes: 0, unsynced: 0 })
+        Ok(Tree {
+            device,
+            nodes: BTreeMap::from([(ROOT, root)]),
+            writes: 0,
+            unsynced: 0,
+            is_strict: false,
+            names: UnsyncedNames::default(),
+            undone: Vec::new(),
+            handles: 0,
+        })
     }
 
     fn node(&self, inode: u64) -> nix::Result<&Node> {
@@ -148,6 +166,7 @@ impl Tree {
         entry_type: NewEntry,
         ownership: Ownership,
     ) -> nix::Result<FileStat> {
+        let creation = self.prepare_creation((folder, name))?;
         let parent = &self.node(folder)?.file;
         let mode = Mode::from_bits_truncate(ownership.mode & 0o7777);
         match entry_type {
@@ -159,6 +178,8 @@ impl Tree {
             NewEntry::Link(target) => symlinkat(target, parent, name)?,
             NewEntry::Special(kind, device) => mknodat(parent, name, kind, mode, device)?,
         }
+        self.record(creation);
+        let parent = &self.node(folder)?.file;
         let (user, group) = (Uid::from_raw(ownership.user), Gid::from_raw(ownership.group));
         if (user, group) != (geteuid(), getegid()) {
             fchownat(parent, name, Some(user), Some(group), AtFlags::AT_SYMLINK_NOFOLLOW)?;
@@ -172,6 +193,7 @@ impl Tree {
 
     /// Adds a name to an inode, and looks it up.
     pub fn link(&mut self, inode: u64, folder: u64, name: &OsStr) -> nix::Result<FileStat> {
+        let creation = self.prepare_creation((folder, name))?;
         let (node, parent) = (self.node(inode)?, &self.node(folder)?.file);
         match linkat(&node.file, "", parent, name, AtFlags::AT_EMPTY_PATH) {
             // Without CAP_DAC_READ_SEARCH the kernel requires a path.
@@ -181,13 +203,16 @@ impl Tree {
             }
             other => other?,
         }
+        self.record(creation);
         self.look_up(folder, name)
     }
 
     /// Removes a name.
     pub fn remove(&mut self, folder: u64, name: &OsStr, how: UnlinkatFlags) -> nix::Result<()> {
         let inode = self.find(folder, name)?.st_ino;
+        let removal = self.prepare_removal((folder, name))?;
         unlinkat(&self.node(folder)?.file, name, how)?;
+        self.record(removal);
         self.release(inode);
         Ok(())
     }
@@ -208,12 +233,24 @@ impl Tree {
         };
         let replaces = target.is_some() && !flags.contains(RenameFlags::RENAME_NOREPLACE);
         if replaces && can_write && self.nodes.get(&source).is_some_and(|node| node.unsynced.bytes() > 0) {
-            self.sync(source)?;
+            self.write_out_replacement(source)?;
         }
+        // If both names have the same file, a rename does nothing.
+        let rename = self.prepare_rename(from, to, flags)?.filter(|_| target != Some(source));
         renameat2(&self.node(from.0)?.file, from.1, &self.node(to.0)?.file, to.1, flags)?;
+        self.record(rename);
         if let Some(target) = target {
             self.release(target);
         }
+        Ok(())
+    }
+
+    /// Does what ext4's `auto_da_alloc` does. A strict tree only remembers that it would.
+    fn write_out_replacement(&mut self, inode: u64) -> io::Result<()> {
+        if !self.is_strict {
+            return self.sync(inode);
+        }
+        self.node_mut(inode)?.is_replacement = true;
         Ok(())
     }
 
@@ -319,13 +356,15 @@ impl Tree {
         Ok(())
     }
 
-    /// Whether the file has no unsynced data.
+    /// Whether a sync has nothing to write or to report.
     pub fn is_synced(&self, inode: u64) -> bool {
-        self.node(inode).is_ok_and(|node| node.unsynced.bytes() == 0)
+        self.node(inode).is_ok_and(|node| node.unsynced.bytes() == 0 && node.failed_sync.is_none())
+            && self.names.is_synced(inode)
     }
 
-    /// Makes a file durable. Directories and all others always are.
+    /// Makes the bytes of a file durable, or the names in a directory.
     pub fn sync(&mut self, inode: u64) -> io::Result<()> {
+        self.names.sync(inode);
         if self.node(inode)?.must_be_file().is_err() {
             return Ok(());
         }
@@ -374,7 +413,7 @@ impl Tree {
     /// written out, unless `can_write` forbids it.
     pub fn close(&mut self, inode: u64, can_write: bool) -> io::Result<()> {
         match self.nodes.get(&inode) {
-            Some(node) if node.is_replaced && can_write => self.sync(inode),
+            Some(node) if node.is_replaced && can_write => self.write_out_replacement(inode),
             _ => Ok(()),
         }
     }
@@ -383,24 +422,30 @@ impl Tree {
 
     /// Makes everything durable.
     pub fn sync_all(&mut self) -> io::Result<()> {
+        self.sync_names();
         let inodes: Vec<u64> = self.nodes.keys().copied().collect();
         inodes.into_iter().try_for_each(|inode| self.sync(inode))
     }
 
-    /// Makes some unsynced pages of each file durable.
-    pub fn write_back_some(&self, rng: &mut Rng) -> io::Result<()> {
+    /// Makes some unsynced pages of each file durable, and the names up to some change.
+    pub fn write_back_some(&mut self, rng: &mut Rng) -> io::Result<()> {
+        if self.is_strict {
+            self.names.keep_oldest(rng.between(0, self.names.count() as u64) as usize);
+        }
         let mut dirty = self.nodes.values().filter(|node| node.unsynced.bytes() > 0);
         dirty.try_for_each(|node| node.unsynced.write_back_some(&node.file, rng))
     }
 
     /// Discards unsynced data. Returns how much was lost, and the inodes concerned.
     pub fn lose(&mut self, loss: Loss) -> io::Result<(Lost, Vec<u64>)> {
+        self.note_lost_replacements();
         let newest = self.nodes.iter().filter(|(_, node)| !is_unlinked(node));
         let newest = newest.max_by_key(|(_, node)| node.unsynced.last()).map(|(inode, _)| *inode);
         let (mut lost, mut inodes) = (Lost::default(), vec![]);
         for (inode, node) in &mut self.nodes {
             node.modified = None;
             node.is_replaced = false;
+            node.is_replacement = false;
             if node.unsynced.bytes() == 0 {
                 continue;
             }
@@ -417,6 +462,7 @@ impl Tree {
         }
         self.unsynced = 0;
         inodes.iter().for_each(|inode| self.release(*inode));
+        self.lose_names(loss)?;
         Ok((lost, inodes))
     }
 }

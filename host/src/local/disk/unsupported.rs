@@ -34,6 +34,21 @@ impl Disk {
     }
 
     /// Cannot be called.
+    pub fn make_strict(&self) {
+        match self.0 {}
+    }
+
+    /// Cannot be called.
+    pub fn sync_names(&self) {
+        match self.0 {}
+    }
+
+    /// Cannot be called.
+    pub fn take_undone(&self) -> Vec<super::undone::Undone> {
+        match self.0 {}
+    }
+
+    /// Cannot be called.
     pub fn settle(&self) -> io::Result<()> {
         match self.0 {}
     }

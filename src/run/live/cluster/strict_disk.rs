@@ -1,0 +1,30 @@
+//! Records what the nodes' strict disks have lost.
+
+use super::LiveCluster;
+use elenchus_core::outcome::Cause;
+use elenchus_core::process::NodeId;
+use elenchus_core::world::Note;
+use elenchus_host::local::disk::undone::{STRICT_DISK, Undone};
+use elenchus_host::machines::{NodeAction, NodeEffect};
+
+impl LiveCluster {
+    /// Adds a note for each operation that was lost since the last call.
+    pub(super) async fn record_undone(&self, instance: &NodeId) -> Result<(), Cause> {
+        if !self.has_strict_disks {
+            return Ok(());
+        }
+        let effect = self.machines.act(instance, NodeAction::Other(STRICT_DISK.into(), None)).await?;
+        let NodeEffect::Undone(undone) = effect else {
+            return Err("the disk did not say what it has lost".into());
+        };
+        for Undone { operation, on_ext4 } in undone.into_iter().rev() {
+            let fields = vec![
+                ("node", instance.to_string()),
+                ("lost", operation),
+                ("ext4", on_ext4.describe().into()),
+            ];
+            self.notes.add(Note { f: STRICT_DISK, fields });
+        }
+        Ok(())
+    }
+}

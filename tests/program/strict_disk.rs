@@ -1,0 +1,79 @@
+//! The strict disk, with the store of `examples/crash-bugs`.
+#![cfg(target_os = "linux")]
+
+use crate::common::live::turn;
+use crate::common::needs::lacks_fuse;
+use crate::common::{Store, is_here};
+use std::fs;
+
+const POWER: &str = "{ at = '3s', for = '100ms', fault.power = { nodes = 'n1', loss = 'unsynced' } }";
+const FAILING: &str = "{ at = '1s', for = '1s', fault.disk = { nodes = 'n1', mode = 'failing' } }";
+const FAILED_SYNC: &str = "{ at = '1s', for = '2s', fault.crash-point = { nodes = 'n1', files = 'log', \
+    mode = { action = 'fail', before = 'sync' } } }";
+const KILL: &str = "{ at = '3500ms', for = '1s', fault.kill.nodes = 'n1' }";
+
+/// Runs the store with a bug and these faults, and expects an exit code and some words.
+#[track_caller]
+fn expect(bug: &str, faults: &[&str], is_strict: bool, code: i32, words: &str) {
+    if lacks_fuse() || !is_here("python3") {
+        return;
+    }
+    let _turn = turn();
+    let store = Store::new("strict-disk");
+    let example = include_str!("../../examples/crash-bugs/campaign.toml");
+    let campaign = format!("schedule = [{}]\n{example}\n[cluster.env]\nBUG = '{bug}'", faults.join(", "));
+    fs::write(store.0.join("c.toml"), campaign).unwrap();
+    // A power loss must follow several snapshots, even on a busy machine. A failed sync must be that of a write.
+    let interval = if faults == [POWER] { "SNAPSHOT = 10" } else { "SNAPSHOT = 10_000" };
+    let program = include_str!("../../examples/crash-bugs/store.py").replace("SNAPSHOT = 40", interval);
+    fs::write(store.0.join("store.py"), program).unwrap();
+    let flags = format!("--nemesis none --time-limit 7s --require-recovery --strict-disk {is_strict}");
+    let (ended, said) = store.run(&format!("test c.toml {flags}"));
+    assert!(ended == Some(code) && said.contains(words), "{ended:?}\n{said}");
+}
+
+#[test]
+fn only_a_strict_disk_loses_a_rename_in_an_unsynced_directory() {
+    expect(
+        "no-directory-sync",
+        &[POWER],
+        true,
+        1,
+        "the rename to `snapshot`, whose directory was not synced",
+    );
+    expect("no-directory-sync", &[POWER], false, 0, "");
+}
+
+#[test]
+fn a_rename_does_not_sync_its_file() {
+    expect("no-file-sync", &[POWER], true, 1, "ext4's defaults usually hide that, by `auto_da_alloc`");
+}
+
+#[test]
+fn a_crash_safe_store_passes() {
+    expect("", &[POWER], true, 0, "");
+    expect("", &[FAILING], true, 0, "");
+}
+
+#[test]
+fn a_failed_sync_leaves_zeroes_at_the_end_of_a_log() {
+    expect(
+        "no-checksum",
+        &[FAILED_SYNC],
+        true,
+        1,
+        "the writes to `log` whose sync failed (ext4 can lose that too)",
+    );
+}
+
+#[test]
+fn a_later_sync_does_not_save_the_writes_of_a_failed_one() {
+    expect("ignored-sync-error", &[FAILING, KILL], true, 1, "the writes to `log` whose sync failed");
+}
+
+#[test]
+fn the_flag_is_refused_where_it_would_have_no_effect() {
+    expect("", &[KILL], true, 254, "has no effect without the fault `power`");
+    let (code, said) = Store::new("strict-disk").run("test --sim --nemesis power --strict-disk true");
+    assert!(code == Some(254) && said.contains("simulated nodes have no files"), "{said}");
+}
