@@ -42,6 +42,7 @@ class Store:
                 break
             key, value = json.loads(record)
             self.values[key] = value
+            self.writes += 1
             length += len(line)
         return length
 
