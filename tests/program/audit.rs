@@ -278,6 +278,18 @@ fn a_node_that_lacks_its_command_after_a_restart_is_not_accused() {
 }
 
 #[test]
+fn the_mixed_tracebacks_of_python_threads_are_no_finding() {
+    let header = "Exception occurred during processing of request from here";
+    let stack = "Traceback (most recent call last):\n  File \"s.py\", line 9, in write\n    send()";
+    for (ends, code) in [(&["--------", "", header][..], 0), (&["KeyError: 7"], 1)] {
+        let Some(store) = campaign("cat {campaign}/log", "own", "audit = true") else { return };
+        let reports = ends.iter().map(|end| format!("{header}\n{stack}\n{end}\nBrokenPipeError: closed\n"));
+        fs::write(store.0.join("log"), String::from_iter(reports)).unwrap();
+        expect(&store, "test c.toml", code, &[]);
+    }
+}
+
+#[test]
 fn the_leader_probe_keeps_its_interval() {
     let probes = |interval: &str| {
         let command = "['sh', '-c', 'echo >> {campaign}/probes; echo [true]']";

@@ -25,6 +25,7 @@ static GENERIC: LazyLock<Regex> = LazyLock::new(|| {
 });
 static C_FRAME: LazyLock<Regex> =
     LazyLock::new(|| regex(&[r"\((\w+)\+0x\w+\) ?\[0x\w+\]$", r"^\s*(?:#\d+|@)\s+0x\w+\s+(?:in )?([\w:]+)"]));
+static PYTHON_EXCEPTION: LazyLock<Regex> = LazyLock::new(|| regex(&[r"^[^\s:(-]+(:|$)"]));
 /// A line of a stack trace, or one without words.
 static FILLER: LazyLock<Regex> =
     LazyLock::new(|| regex(&[r"^\s|^[^a-zA-Z]*$|\[0x\w+\]$|^#\d|^\S+\([^()]*\)$|^Aborted"]));
@@ -134,6 +135,10 @@ impl<'r> Essence<'r> {
                 let lines =
                     &lines[lines.iter().rposition(|line| line.starts_with("Traceback ")).unwrap_or(0)..];
                 let end = lines.windows(2).position(ends_stack)? + 1;
+                // Threads that fail at once mix their lines, and then the exception may have been a harmless one.
+                if !PYTHON_EXCEPTION.is_match(&lines[end]) {
+                    return None;
+                }
                 let frames = lines[..end].iter().rev().filter_map(|line| report.function(line));
                 with(&lines[end], &lines[end], frames.take(FRAMES).collect())
             }
