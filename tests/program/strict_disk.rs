@@ -15,7 +15,7 @@ const KILL: &str = "{ at = '3500ms', for = '1s', fault.kill.nodes = 'n1' }";
 /// Runs the store with a bug and these faults, and expects an exit code and some words.
 #[track_caller]
 fn expect(bug: &str, faults: &[&str], is_strict: bool, code: i32, words: &str) {
-    if lacks_fuse() || !is_here("python3") {
+    if !is_here("python3") {
         return;
     }
     let _turn = turn();
@@ -29,6 +29,9 @@ fn expect(bug: &str, faults: &[&str], is_strict: bool, code: i32, words: &str) {
     fs::write(store.0.join("store.py"), program).unwrap();
     let flags = format!("--nemesis none --time-limit 7s --require-recovery --strict-disk {is_strict}");
     let (ended, said) = store.run(&format!("test c.toml {flags}"));
+    if lacks_fuse("the strict disk", &said) {
+        return;
+    }
     assert!(ended == Some(code) && said.contains(words), "{ended:?}\n{said}");
 }
 
