@@ -11,6 +11,7 @@ import zlib
 from http.server import BaseHTTPRequestHandler
 from pathlib import Path
 from socketserver import TCPServer, ThreadingMixIn
+from typing import BinaryIO
 
 BUG = os.environ.get("BUG", "")
 WRITES_PER_SNAPSHOT = 40
@@ -23,10 +24,10 @@ def sync_path(path: str) -> None:
 
 
 class Store:
-    def __init__(self) -> None:
+    def __init__(self, log: BinaryIO) -> None:
         snapshot = Path("snapshot")
         self.values: dict[str, object] = json.loads(snapshot.read_bytes()) if snapshot.exists() else {}
-        self.log = Path("log").open("ab")
+        self.log = log
         self.writes = 0
         self.log.truncate(self.replay())
         # A killed process may have left both unsynced.
@@ -102,5 +103,6 @@ class Server(ThreadingMixIn, TCPServer):
 
 os.chdir(sys.argv[3])
 LOCK = threading.Lock()
-STORE = Store()
-Server((sys.argv[1], int(sys.argv[2])), Handler).serve_forever()
+with open("log", "ab") as log:
+    STORE = Store(log)
+    Server((sys.argv[1], int(sys.argv[2])), Handler).serve_forever()

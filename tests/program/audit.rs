@@ -268,13 +268,11 @@ fn a_command_that_fails_after_a_restart_is_not_the_fault_of_the_store() {
 }
 
 #[test]
-fn a_node_that_lacks_its_command_after_a_restart_is_not_accused() {
-    let sealed = "if [ -e data/lock ]; then exec sleep 600; fi";
-    for (command, code, verdict) in [("true", 1, "invalid  recovery"), ("false", 2, "unknown  recovery")] {
-        let keys = format!("{KILL}\ncluster.after-restart = ['{command}']\ncluster.start-timeout = '5s'");
-        let Some(store) = campaign(sealed, "own", &keys) else { return };
-        expect(&store, "test c.toml --require-recovery", code, &[verdict]);
-    }
+#[ignore = "waits 30 s: the gate runs it"]
+fn gate_only_a_node_that_lacks_its_command_after_a_restart_is_not_accused() {
+    let keys = format!("{KILL}\ncluster.after-restart = ['false']\ncluster.start-timeout = '5s'");
+    let Some(store) = campaign("true", "wrong", &keys) else { return };
+    expect(&store, "test c.toml", 2, &["unknown  replicas", "`after-restart` did not succeed on n2"]);
 }
 
 #[test]
@@ -298,7 +296,7 @@ fn the_leader_probe_keeps_its_interval() {
         expect(&store, "test c.toml", 0, &[]);
         Some(fs::read(store.0.join("probes")).unwrap().len())
     };
-    let Some((rare, frequent)) = probes("10s").zip(probes("10ms")) else { return };
+    let Some((rare, frequent)) = probes("5s").zip(probes("10ms")) else { return };
     assert!(2 * rare < frequent, "{rare} and {frequent}");
 }
 
