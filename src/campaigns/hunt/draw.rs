@@ -163,8 +163,8 @@ impl<'d> Draft<'d> {
         for varied in self.space.settings.iter().filter(|varied| varied.key() != STRICT_DISK) {
             self.pick_setting(varied, |value| match &*varied.key() {
                 WORKLOAD => workload.is_none_or(|at| varied.values[at] == *value),
-                // A stale node can only answer the requests that have waited through the scenario.
-                "timeout" if matches!(aim, Aim::Scenario(_)) => !is_in_lower_half(varied, value),
+                // A stale node can only answer requests that have waited, but clients that give up reach the new leader.
+                "timeout" if matches!(aim, Aim::Scenario(_)) => true,
                 "rate" | "timeout" if is_fast => is_in_lower_half(varied, value),
                 _ => true,
             });
