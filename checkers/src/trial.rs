@@ -40,10 +40,6 @@ pub(crate) fn calls_after(history: &History, position: Index) -> impl Iterator<I
     (position + 1..history.len() as Index).filter(is_call).map(|index| Call::at(history, index))
 }
 
-/// The faults whose healing starts their nodes.
-pub(crate) const RESTARTING: [&str; 7] =
-    ["kill", "power", "disk", "damage", "resources", "crash-point", "delete-pod"];
-
 /// As [`final_phase`], but with the time at which the nodes were ready. Replicas get their time from then on.
 pub(crate) fn final_reads(history: &History) -> Option<fault_log::Mark> {
     let (index, began) = final_phase(history)?;

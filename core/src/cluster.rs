@@ -164,6 +164,25 @@ pub trait Cluster {
         cannot("inject this fault")
     }
 
+    /// Asks the node's server to shut down, and waits for its grace period at most. Returns what happened; an error
+    /// if the request did not reach a server.
+    #[doc(hidden)]
+    fn shut_down<'a>(&'a self, _node: &'a NodeId) -> LocalFuture<'a, Result<String, Cause>> {
+        cannot("shut nodes down")
+    }
+
+    /// Waits for a while until a node that was started is ready. Returns whether it is.
+    #[doc(hidden)]
+    fn await_ready<'a>(&'a self, _node: &'a NodeId) -> LocalFuture<'a, bool> {
+        Box::pin(async { true })
+    }
+
+    /// The steps of an upgrade, if the cluster has a second version.
+    #[doc(hidden)]
+    fn upgrades(&self) -> Option<&dyn Upgrades> {
+        None
+    }
+
     /// Looks at an instance before the command fault `name` does anything to it.
     fn before_command<'a>(
         &'a self,
@@ -199,6 +218,30 @@ pub trait Cluster {
 
     /// The instances that report to be a leader now: none, one or several, of all roles.
     fn primaries<'a>(&'a self) -> LocalFuture<'a, Result<Vec<NodeId>, Cause>>;
+}
+
+/// A cluster whose instances can run an old or a new version.
+#[doc(hidden)]
+pub trait Upgrades {
+    /// The version with which the instance starts; `None` if the upgrade does not change it.
+    fn installed(&self, instance: &NodeId) -> Option<Release>;
+
+    /// Chooses the version for the next start of an instance that is down.
+    fn install(&self, instance: &NodeId, release: Release);
+
+    /// Asks a running instance for its version, and records the answer.
+    fn version<'a>(&'a self, instance: &'a NodeId) -> LocalFuture<'a, Result<String, Cause>>;
+
+    /// Completes the upgrade, after which there is no way back.
+    fn finalize(&self) -> LocalFuture<'_, Result<(), Cause>>;
+}
+
+/// One of the two versions of an upgrade.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Release {
+    Old,
+    New,
 }
 
 /// A step in the life of a fault.

@@ -41,6 +41,8 @@ pub mod fault;
 pub mod fault_log;
 pub mod fault_spec;
 #[doc(hidden)]
+pub mod fault_traits;
+#[doc(hidden)]
 pub mod figure;
 pub mod format;
 pub mod generator;
@@ -64,6 +66,8 @@ pub mod sorting;
 #[doc(hidden)]
 pub mod store;
 pub mod system;
+#[doc(hidden)]
+pub mod threads;
 pub mod time;
 pub mod trace;
 #[doc(hidden)]

@@ -1,18 +1,29 @@
 // Command go-service is a replicated key-value store with a fixed leader.
 // Followers copy the leader's log, and forward all requests but peeks to it.
 //
-// The variable DEFECT switches on one bug that no client can see.
+// The variable DEFECT switches on one bug, which needs the audit or a certain fault.
 package main
 
 import (
+	"context"
+	"errors"
 	"flag"
 	"log"
 	"net/http"
 	"os"
+	"os/signal"
 	"path/filepath"
+	"syscall"
+	"time"
 )
 
 var defect = os.Getenv("DEFECT")
+
+// A real service would have a binary for each release.
+var release = flag.Int("release", 1, "the release to behave as")
+
+// How long a node still serves after SIGTERM, so that load balancers can notice.
+const drainTime = 200 * time.Millisecond
 
 func main() {
 	listen := flag.String("listen", "127.0.0.1:7000", "address of this node")
@@ -35,5 +46,24 @@ func main() {
 	if !store.leads {
 		go follow(store, *leader)
 	}
-	log.Fatal(http.ListenAndServe(*listen, routes(store, *leader)))
+	go store.defragmentRegularly()
+	server := &http.Server{Addr: *listen, Handler: routes(store, *leader)}
+	go shutDownOnSignal(server, store)
+	if err := server.ListenAndServe(); !errors.Is(err, http.ErrServerClosed) {
+		log.Fatal(err)
+	}
+}
+
+func shutDownOnSignal(server *http.Server, s *store) {
+	signalled, cancel := signal.NotifyContext(context.Background(), syscall.SIGTERM)
+	defer cancel()
+	<-signalled.Done()
+	switch defect {
+	case "early-close":
+		s.file.Close()
+	case "stuck-shutdown":
+		select {}
+	}
+	time.Sleep(drainTime)
+	server.Close()
 }

@@ -15,7 +15,10 @@ func routes(s *store, leader string) http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /peek/{key...}", s.serveRead)
 	mux.HandleFunc("GET /digest", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, s.digest()) })
+	mux.HandleFunc("GET /version", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "release", *release) })
+	mux.HandleFunc("GET /members", s.serveMembers)
 	if s.leads {
+		mux.HandleFunc("POST /members/{address}/{change}", s.serveMemberChange)
 		mux.HandleFunc("GET /keys/{key...}", s.serveRead)
 		mux.HandleFunc("POST /keys/{key...}", s.serveWrite)
 		mux.HandleFunc("GET /log/{from}", s.serveLog)

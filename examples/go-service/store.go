@@ -4,8 +4,10 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"log"
+	"maps"
 	"os"
 	"sync"
+	"time"
 
 	"github.com/antithesishq/antithesis-sdk-go/assert"
 )
@@ -23,17 +25,41 @@ type store struct {
 }
 
 func openStore(path string, leads bool) (*store, error) {
-	entries, size, err := readLog(path)
+	entries, err := readLog(path)
 	if err != nil {
 		return nil, err
 	}
 	assert.Sometimes(len(entries) > 0, "a node replays its log", nil)
 	s := &store{leads: leads, entries: entries, values: map[string]string{}}
 	for _, e := range entries {
+		if defect == "old-entries" && e.Release < *release {
+			continue
+		}
 		s.values[e.Key] = e.Value
 	}
-	s.file, err = openLog(path, size)
+	s.file, err = rewriteLog(path, entries)
 	return s, err
+}
+
+// defragmentRegularly replaces the map by a copy, since a map never shrinks.
+func (s *store) defragmentRegularly() {
+	for range time.Tick(time.Second) {
+		s.mu.Lock()
+		values := maps.Clone(s.values)
+		if defect == "unlocked-swap" {
+			s.mu.Unlock()
+			s.lockAndSwap(values)
+		} else {
+			s.values = values
+			s.mu.Unlock()
+		}
+	}
+}
+
+func (s *store) lockAndSwap(values map[string]string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.values = values
 }
 
 func (s *store) get(key string) (string, bool) {
@@ -50,7 +76,7 @@ func (s *store) set(key, value string, test func(string) bool) bool {
 	if !test(s.values[key]) {
 		return false
 	}
-	e := entry{Index: len(s.entries), Key: key, Value: value}
+	e := entry{Index: len(s.entries), Key: key, Value: value, Release: *release}
 	e.Checksum = e.sum()
 	s.commit(e, e)
 	return true

@@ -8,6 +8,7 @@ import (
 	"hash/crc32"
 	"io/fs"
 	"os"
+	"path/filepath"
 )
 
 // An entry is one write, and one line of the log.
@@ -16,17 +17,18 @@ type entry struct {
 	Key      string
 	Value    string
 	Checksum uint32
+	Release  int
 }
 
 func (e entry) sum() uint32 {
 	return crc32.ChecksumIEEE([]byte(e.Key + "=" + e.Value))
 }
 
-// readLog returns the entries before a torn tail, and their size in bytes.
-func readLog(path string) (entries []entry, size int64, err error) {
+// readLog returns the entries before a torn tail.
+func readLog(path string) (entries []entry, err error) {
 	content, err := os.ReadFile(path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, 0, err
+		return nil, err
 	}
 	for line := range bytes.Lines(content) {
 		var e entry
@@ -34,17 +36,16 @@ func readLog(path string) (entries []entry, size int64, err error) {
 			break
 		}
 		if e.Index != len(entries) {
-			return nil, 0, fmt.Errorf("expected entry %d, found %d", len(entries), e.Index)
+			return nil, fmt.Errorf("expected entry %d, found %d", len(entries), e.Index)
 		}
 		entries = append(entries, e)
-		size += int64(len(line))
 	}
-	return entries, size, nil
+	return entries, nil
 }
 
 // verifyLog tests the checksums too, which a start does not take the time for.
 func verifyLog(path string) error {
-	entries, _, err := readLog(path)
+	entries, err := readLog(path)
 	for _, e := range entries {
 		if e.Checksum != e.sum() {
 			return fmt.Errorf("entry %d has a wrong checksum", e.Index)
@@ -53,13 +54,30 @@ func verifyLog(path string) error {
 	return err
 }
 
-// openLog discards a torn tail, and syncs what an earlier process may have left unsynced.
-func openLog(path string, size int64) (*os.File, error) {
-	file, err := os.OpenFile(path, os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o644)
+// rewriteLog discards a torn tail. After a failed sync, only writing the entries again makes them durable.
+func rewriteLog(path string, entries []entry) (*os.File, error) {
+	var content bytes.Buffer
+	for _, e := range entries {
+		if err := json.NewEncoder(&content).Encode(e); err != nil {
+			return nil, err
+		}
+	}
+	file, err := os.Create(path + ".new")
 	if err != nil {
 		return nil, err
 	}
-	return file, errors.Join(file.Truncate(size), file.Sync())
+	_, err = content.WriteTo(file)
+	if err := errors.Join(err, file.Sync()); err != nil {
+		return nil, err
+	}
+	if err := os.Rename(file.Name(), path); err != nil || defect == "no-directory-sync" {
+		return file, err
+	}
+	directory, err := os.Open(filepath.Dir(path))
+	if err != nil {
+		return nil, err
+	}
+	return file, errors.Join(directory.Sync(), directory.Close())
 }
 
 func appendLog(file *os.File, e entry) error {

@@ -30,7 +30,7 @@ pub(crate) const KIND: Definition = Definition {
     // It spends most of its time waiting for a rare point.
     can_be_short: false,
     ends_processes: true,
-    needs_disk: true,
+    promise: Some("a node recovers from a crash at any file operation"),
     injection: Injection::Condition(Condition {
         set: |cluster, node, fault| cluster.set_condition(node, CRASH_POINT, fault.cloned()),
         may_end_node: true,

@@ -18,7 +18,7 @@ pub(crate) const KIND: Definition = Definition {
     draw: |drawer, nodes, reach| draw(&mut drawer.rng, nodes, reach).into(),
     disables_nodes: |fault| !matches!(fault.mode(), Some(DiskFault::SlowSync { .. })),
     ends_processes: true,
-    needs_disk: true,
+    promise: Some("a full or failing disk loses no data"),
     injection: Injection::Condition(Condition {
         set: |cluster, node, fault| cluster.ail(node, fault.and_then(FaultSpec::mode)),
         may_end_node: true,

@@ -1,7 +1,9 @@
 //! What each fault's file defines: a constant `KIND`, which the table in `lib.rs` lists.
 
+use crate::TimedFault;
 use crate::draw::Drawer;
 use crate::node_state::{Condition, Effect, Effects, NodeFault};
+use crate::operator::Procedure;
 use crate::target::Reach;
 use crate::{Colours, KINDS, command};
 use elenchus_core::fault_spec::{FaultAction, FaultSpec};
@@ -26,6 +28,8 @@ pub struct Definition {
     pub(crate) targets: &'static [Reach],
     /// Draws a fault with this target.
     pub(crate) draw: fn(&mut Drawer<'_>, &[NodeId], Reach) -> FaultSpec,
+    /// Draws all its faults with their times, if they do not simply recur.
+    pub(crate) plan: Option<fn(&mut Drawer<'_>) -> Vec<TimedFault>>,
     /// Keeps a drawn fault that lasts so many milliseconds within the campaign's bounds.
     pub(crate) bound: fn(&mut Drawer<'_>, &mut FaultSpec, u64),
     /// A drawn fault that leaves a majority lasts at least so long: less has no visible effect.
@@ -39,12 +43,14 @@ pub struct Definition {
     /// Whether the processes of an affected node end when a drawn fault is injected.
     #[doc(hidden)]
     pub ends_processes: bool,
-    /// Whether it needs a simulated disk under each node's data directory.
+    /// What a system must promise for it. A hunt that lacks such a fault suggests it.
     #[doc(hidden)]
-    pub needs_disk: bool,
+    pub promise: Option<&'static str>,
 
     /// What the nemesis does.
     pub(crate) injection: Injection,
+    /// What it does instead for a fault that has several steps.
+    pub(crate) procedure: Option<Procedure>,
     /// Whether it affects whole nodes rather than instances, as all roles of a node share its network.
     pub(crate) is_per_node: bool,
     /// The text of the proof after its injection.
@@ -146,6 +152,7 @@ impl Definition {
         nodes_min: 1,
         targets: &Reach::ALL,
         draw: |drawer, _, _| unreachable!("`{}` is not drawn for targets", drawer.kind),
+        plan: None,
         bound: |_, _, _| {},
         // The other nodes notice within so long that a node is dead.
         duration_ms_min: 1_500,
@@ -153,8 +160,9 @@ impl Definition {
         disables_nodes: |_| true,
         deposes_leaders: false,
         ends_processes: false,
-        needs_disk: false,
+        promise: None,
         injection: Injection::Stop(|_| None),
+        procedure: None,
         is_per_node: false,
         injected: |_, _| String::new(),
         healed: |_| String::new(),
@@ -175,6 +183,16 @@ impl Definition {
         }
     }
 
+    /// The steps of this fault, if it has several.
+    pub(crate) fn procedure_of(fault: &FaultSpec) -> Option<&'static Procedure> {
+        Definition::of(fault).procedure.as_ref().filter(|_| fault.standard().is_none())
+    }
+
+    /// Whether this fault goes from node to node, and so needs more time than others.
+    pub fn has_steps(fault: &FaultSpec) -> bool {
+        Definition::procedure_of(fault).is_some()
+    }
+
     /// Whether a fault replaces an earlier one of its kind on the same node, while both last.
     pub fn replaces_earlier(&self) -> bool {
         matches!(self.injection, Injection::Clock | Injection::Condition(_))
@@ -186,6 +204,18 @@ pub(crate) fn check_percent(percent: u8) -> Result<(), String> {
     match percent {
         1..=100 => Ok(()),
         _ => Err(format!("{percent}% is not a valid percentage: use 1% to 100%")),
+    }
+}
+
+/// The mode of a later fault, which a schedule may leave out.
+pub(crate) fn optional_mode<T: serde::de::DeserializeOwned + Default>(
+    fault: &FaultSpec,
+) -> Result<T, String> {
+    match &fault.action {
+        FaultAction::Other { mode, .. } if !mode.is_null() => {
+            T::deserialize(mode).map_err(|why| format!("mode: {why}"))
+        }
+        _ => Ok(T::default()),
     }
 }
 

@@ -11,7 +11,8 @@
 //! | [`partition`], [`packets`] | network faults |
 //! | [`kill`], [`pause`], [`clock`], [`power`], [`resources`], `delete_pod` | process and machine faults |
 //! | [`disk`], [`damage`], `crash_point` | disk and file faults |
-//! | [`membership`] | membership changes |
+//! | [`membership`], `stop`, `upgrade`, `operator` | what operators do; the steps that these share |
+//! | `threads` | thread timing |
 //! | [`byzantine`] | nodes that lie |
 //! | [`connections`], `command` | client connection faults; faults defined by a campaign |
 //! | [`target`] | which nodes a fault affects |
@@ -40,6 +41,7 @@ pub mod membership;
 pub mod mix;
 pub mod nemesis;
 mod node_state;
+mod operator;
 pub mod options;
 mod pace;
 pub mod packets;
@@ -51,10 +53,14 @@ pub mod registry;
 pub mod resources;
 pub mod scenario;
 pub mod schedule;
+mod stop;
 pub mod target;
 #[cfg(test)]
 mod testing;
+mod threads;
 mod timed;
+#[doc(hidden)]
+pub mod upgrade;
 mod wording;
 
 pub use fault_kind::FaultKind;
@@ -84,6 +90,9 @@ static KINDS: &[Definition] = &[
     connections::KIND,
     crash_point::KIND,
     delete_pod::KIND,
+    stop::KIND,
+    upgrade::KIND,
+    threads::KIND,
 ];
 
 /// The colours of a kind of fault in the report, as `0xRRGGBB`.

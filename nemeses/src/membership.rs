@@ -1,28 +1,44 @@
 //! Membership: a node is removed with the cluster's own commands, and added again as a new member.
 
 use crate::Colours;
+use crate::draw::Drawer;
+use crate::kind::optional_mode;
 use crate::kind::{Definition, Injection, Place};
 use crate::node_state::{Effects, NodeFault, RunState};
+use crate::operator::{Operator, Procedure};
 use crate::target::{self, Reach, names};
 use elenchus_core::fault::Fault;
+use elenchus_core::fault::Target;
+use elenchus_core::fault_spec::FaultSpec;
+use elenchus_core::outcome::Cause;
 use elenchus_core::process::NodeId;
 use elenchus_core::random::Rng;
+use serde::Deserialize;
 
 pub(crate) const KIND: Definition = Definition {
     name: "membership",
-    description: "remove a member, then add it back as a new one",
+    description: "remove members and add them back empty: one, a dead one, or several in turn",
+    promise: Some("members can be replaced"),
+    describe: |fault| fault.mode(),
     colours: Some(Colours { light: 0xaad5f2, dark: 0x2760b6 }),
-    keys: &["targets", "max-duration"],
+    keys: &["targets", "modes", "max-duration"],
+    modes: &["rejoin", "replace", "resize"],
+    check: |fault| optional_mode::<Mode>(fault).map(drop),
     // Of two members neither can be removed.
     nodes_min: 3,
     // If two members are removed, the cluster may lose its majority.
     targets: &[Reach::One],
-    draw: |drawer, nodes, reach| draw(&mut drawer.rng, nodes, reach).into(),
+    draw: draw_with_mode,
     // The others work without the removed member for so long.
     duration_ms_min: 2_000,
     can_be_short: false,
     ends_processes: true,
     injection: Injection::Stop(|_| Some(NodeFault::Removal)),
+    procedure: Some(Procedure {
+        inject: |operator| Box::pin(shrink(operator)),
+        heal: |operator| Box::pin(grow(operator)),
+        needs_calm: true,
+    }),
     is_per_node: true,
     injected: |_, effects| injected(effects),
     healed: |effect| match effect.run_state {
@@ -49,6 +65,61 @@ pub(crate) const KIND: Definition = Definition {
 /// Draws which members are removed.
 pub fn draw(rng: &mut Rng, nodes: &[NodeId], reach: Reach) -> Fault {
     Fault::Membership { nodes: target::draw(rng, nodes, reach) }
+}
+
+#[derive(Clone, Default, PartialEq, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+enum Mode {
+    #[default]
+    Rejoin,
+    /// The node is dead when it is removed.
+    Replace,
+    /// Several are removed, one at a time.
+    Resize,
+}
+
+/// A campaign must list the modes, because its scripts may need a running node, or all the others.
+fn draw_with_mode(drawer: &mut Drawer<'_>, nodes: &[NodeId], reach: Reach) -> FaultSpec {
+    const MEMBERS_MIN: usize = 2;
+    if drawer.settings.modes.is_empty() {
+        return draw(&mut drawer.rng, nodes, reach).into();
+    }
+    let mode = drawer.mode();
+    let spare = (nodes.len() - MEMBERS_MIN) as u64;
+    let count = if mode == "resize" { drawer.rng.between(spare.min(2), spare) } else { 1 };
+    let mut removed = nodes.to_vec();
+    drawer.rng.shuffle(&mut removed);
+    removed.truncate(count as usize);
+    FaultSpec::other(KIND.name, Target::Nodes(removed), mode)
+}
+
+async fn shrink(operator: &Operator<'_>) -> Result<(), Cause> {
+    if operator.targets.len() >= operator.cluster.nodes().len() {
+        return Err("at least one member must remain".into());
+    }
+    let is_dead = operator.fault.mode() == Some(Mode::Replace);
+    for node in operator.targets {
+        let (hit, _) = operator
+            .take_down(node, if is_dead { NodeFault::Replacement } else { NodeFault::Removal })
+            .await?;
+        operator.report(
+            node,
+            hit,
+            if is_dead { "killed, and then removed" } else { "removed from the cluster" },
+        );
+    }
+    Ok(())
+}
+
+/// The last node comes first, since only its removal can be in doubt.
+async fn grow(operator: &Operator<'_>) -> Result<(), Cause> {
+    for node in operator.targets.iter().rev() {
+        if operator.keeps_down(node).await {
+            operator.bring_back(node).await?;
+            operator.report(node, false, "is a member again");
+        }
+    }
+    Ok(())
 }
 
 fn injected(effects: &Effects) -> String {

@@ -6,6 +6,7 @@
 
 use crate::kind::{Definition, Injection};
 use crate::node_state::{Effect, Effects, NodeFault, NodeStates};
+use crate::operator::{Operator, Procedure};
 use crate::partition::{self, LinkCut};
 use crate::{clock, command, target, wording};
 use elenchus_core::cluster::{Cluster, FaultPhase};
@@ -37,6 +38,7 @@ enum Affected {
     Nodes(Vec<NodeId>, NodeFault),
     /// The instances for which a command runs.
     Command(Vec<NodeId>),
+    Steps(Vec<NodeId>, &'static Procedure),
 }
 
 impl Nemesis {
@@ -76,6 +78,9 @@ impl Nemesis {
         self.in_force.borrow_mut().insert(id, (fault.clone(), affected.clone()));
         let proof = match affected {
             Affected::Links(cut) => partition::inject(cluster, id, &cut).await?,
+            Affected::Steps(targets, procedure) => {
+                Operator::new(&self.nodes, cluster, id, fault, &targets).run(procedure.inject).await?
+            }
             Affected::Nodes(nodes, node_fault) => {
                 let effects = self.inject_into_nodes(cluster, id, &nodes, &node_fault).await?;
                 proof(&effects, (Definition::of(fault).injected)(fault, &effects))
@@ -100,6 +105,9 @@ impl Nemesis {
         };
         let proof = match affected {
             Affected::Links(cut) => partition::heal(cluster, id, &cut).await?,
+            Affected::Steps(targets, procedure) => {
+                Operator::new(&self.nodes, cluster, id, &fault, &targets).run(procedure.heal).await?
+            }
             Affected::Nodes(nodes, node_fault) => {
                 let effects = self.heal_nodes(cluster, id, &nodes, &node_fault).await?;
                 let fits = effects.iter().all(|(_, effect)| effect.last_reading.is_ok());
@@ -191,6 +199,9 @@ async fn resolve(cluster: &dyn Cluster, fault: &FaultSpec) -> Result<Affected, C
     }
     let unknown = || Cause::from(format!("the nemesis does not support the fault `{}`", fault.name()));
     let instances = target::instances(cluster, fault.nodes().ok_or_else(unknown)?, &fault.roles).await?;
+    if let Some(procedure) = Definition::procedure_of(fault) {
+        return Ok(Affected::Steps(instances, procedure));
+    }
     let definition = Definition::of(fault);
     let node_fault = match &definition.injection {
         Injection::Links => None,

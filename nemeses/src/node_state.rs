@@ -40,6 +40,10 @@ pub enum NodeFault {
     Damage(FileDamage, Option<String>),
     /// It is not a member of the cluster, and down.
     Removal,
+    /// As `Removal`, but it is killed first.
+    Replacement,
+    /// It is asked to shut down, once, and is down.
+    Shutdown,
     /// It is paused.
     Pause,
     /// Its clock is wrong.
@@ -50,7 +54,11 @@ pub enum NodeFault {
 
 impl NodeFault {
     fn is_down(&self) -> bool {
-        matches!(self, NodeFault::Kill | NodeFault::Power(_) | NodeFault::Damage(..) | NodeFault::Removal)
+        !matches!(self, NodeFault::Pause | NodeFault::Clock(_) | NodeFault::Condition(..))
+    }
+
+    fn is_removal(&self) -> bool {
+        matches!(self, NodeFault::Removal | NodeFault::Replacement)
     }
 }
 
@@ -61,7 +69,7 @@ pub struct Condition {
     /// Sets the condition as this fault asks, or (with `None`) resets it.
     pub set: SetCondition,
     /// Whether the node may end because of it, by its own decision or the kernel's. Healing then starts it
-    /// again, which the progress checker knows of the faults in its list `RESTARTING`.
+    /// again, which checkers know by `Trait::Restarts`.
     pub may_end_node: bool,
 }
 
@@ -170,8 +178,13 @@ impl NodeStates {
 
     /// As [`NodeStates::remove`], but leaves a node without this fault alone.
     pub async fn release(&self, cluster: &dyn Cluster, node: &NodeId, id: FaultId) -> Result<(), Cause> {
-        let has_fault = self.lock(node)?.lock().await.position(id).is_some();
-        if has_fault { self.remove(cluster, node, id).await.map(drop) } else { Ok(()) }
+        if self.has(node, id).await { self.remove(cluster, node, id).await.map(drop) } else { Ok(()) }
+    }
+
+    /// Whether the node has this fault.
+    pub async fn has(&self, node: &NodeId, id: FaultId) -> bool {
+        let Ok(state) = self.lock(node) else { return false };
+        state.lock().await.position(id).is_some()
     }
 
     /// Notes that the node's clock is in an unknown state: it is set again when the node is reconciled next.
@@ -429,12 +442,13 @@ impl Node {
     async fn reconcile_run_state(&mut self, cluster: &dyn Cluster, node: &NodeId) -> Result<(), Cause> {
         self.reconcile_membership(cluster, node).await?;
         self.cut_power(cluster, node).await?;
+        self.shut_down(cluster, node).await;
         self.start_or_stop(cluster, node, self.desired_run_state()).await?;
         self.damage_files(cluster, node).await
     }
 
     async fn reconcile_membership(&mut self, cluster: &dyn Cluster, node: &NodeId) -> Result<(), Cause> {
-        let desired = !self.current().any(|entry| matches!(entry.fault, NodeFault::Removal));
+        let desired = !self.current().any(|entry| entry.fault.is_removal());
         if self.member == Some(desired) {
             return Ok(());
         }
@@ -452,13 +466,32 @@ impl Node {
             self.run_state = RunState::Running;
             self.clock = Some(None);
         } else {
+            if self.current().any(|entry| matches!(entry.fault, NodeFault::Replacement)) {
+                cluster.kill(node).await?;
+            }
             cluster.leave(node).await?;
             self.affected = None;
             self.run_state = RunState::Down;
-            self.mark_first(|fault| matches!(fault, NodeFault::Removal));
+            self.mark_first(NodeFault::is_removal);
         }
         self.member = Some(desired);
         Ok(())
+    }
+
+    /// Whatever is left of the node afterwards is killed.
+    async fn shut_down(&mut self, cluster: &dyn Cluster, node: &NodeId) {
+        let Some((at, ())) = self.not_done(|fault| matches!(fault, NodeFault::Shutdown).then_some(())) else {
+            return;
+        };
+        self.faults[at].is_done = true;
+        if self.run_state != RunState::Running {
+            return;
+        }
+        self.run_state = RunState::Unknown;
+        self.forget_clock_fault();
+        let ending = cluster.shut_down(node).await;
+        self.faults[at].hit = ending.is_ok();
+        self.faults[at].detail = Some(ending.unwrap_or_else(|why| why.to_string()));
     }
 
     async fn cut_power(&mut self, cluster: &dyn Cluster, node: &NodeId) -> Result<(), Cause> {

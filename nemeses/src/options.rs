@@ -44,6 +44,9 @@ pub struct FaultSettings {
     /// A glob pattern for the files that the fault affects.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub files: Option<String>,
+    /// A part of the names of the functions at which threads are held.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub functions: Option<String>,
 }
 
 static UNRESTRICTED: LazyLock<FaultSettings> = LazyLock::new(FaultSettings::default);

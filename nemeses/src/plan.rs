@@ -122,6 +122,10 @@ impl DrawOptions {
     /// name, so that each kind must hit.
     pub fn draw(&self, allowed: &NemesisOptions, named: bool) -> Vec<TimedFault> {
         let mut faults = self.possible_kinds();
+        let own_plan =
+            |kind: &FaultKind| Some(kind.definition().plan?(&mut Drawer::new(kind, self, allowed.of(kind))));
+        let mut plan = Vec::from_iter(faults.iter().filter_map(own_plan).flatten());
+        faults.retain(|kind| kind.definition().plan.is_none());
         let mut mix = Mix::new(&faults, allowed, self);
         if named {
             mix.postpone_bridges();
@@ -132,7 +136,9 @@ impl DrawOptions {
             kind.targets().contains(&Reach::All) && !allowed.aims_of(kind, self.nodes.len()).contains(&all)
         };
         let keeps_one = faults.iter().any(|kind| kind.definition().ends_processes && never_all(kind));
-        Planner::new(self, allowed, faults, Aims::Mix { mix, keeps_one }).plan()
+        plan.extend(Planner::new(self, allowed, faults, Aims::Mix { mix, keeps_one }).plan());
+        plan.sort_by_key(|fault| fault.at_ms);
+        plan
     }
 
     /// The fewest nodes that a fault aimed at one of these roles chooses from.

@@ -22,7 +22,7 @@ pub(crate) const KIND: Definition = Definition {
     draw: |drawer, nodes, reach| draw(&mut drawer.rng, nodes, reach).into(),
     deposes_leaders: true,
     ends_processes: true,
-    needs_disk: true,
+    promise: Some("writes are synced before they are acknowledged"),
     injection: Injection::Stop(|fault| fault.mode().map(NodeFault::Power)),
     injected: |_, effects| wording::each(effects, injected),
     healed: |effect| match effect.run_state {

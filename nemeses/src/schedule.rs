@@ -13,6 +13,7 @@
 //! again.
 
 use crate::hits::Hits;
+use crate::kind::Definition;
 use crate::pace::Pace;
 use crate::plan::{self, ScheduledFault};
 use crate::scenario::{Cue, Player, ScenarioPlan};
@@ -257,7 +258,8 @@ impl FaultSchedule {
     fn has_covered_all(&self) -> bool {
         let mut unfinished = self.waiting.iter().chain(self.active.iter().map(|active| &active.planned));
         self.missing.is_empty()
-            && !unfinished.any(|planned| planned.written)
+            && !unfinished
+                .any(|planned| planned.written || Definition::of(&planned.scheduled.fault).plan.is_some())
             && self.scenarios.as_ref().is_none_or(|player| player.is_finished)
     }
 
@@ -445,7 +447,12 @@ impl FaultSchedule {
         let fault = &planned.scheduled.fault;
         let delays = |active: &Active| {
             let other = &active.planned.scheduled.fault;
-            other.name() == fault.name() || active.changes_members() && share_a_node(fault, other)
+            // Two procedures at once would be an operator's mistake, such as adding an old member to an upgraded cluster.
+            let are_procedures = [fault, other].iter().all(|it| Definition::of(it).procedure.is_some());
+            other.name() == fault.name()
+                || active.changes_members() && share_a_node(fault, other)
+                || are_procedures
+                || active.needs_calm()
         };
         let is_delayed = || self.active.iter().any(|active| !active.planned.written && delays(active));
         !planned.written && (self.held_until.is_some() || is_delayed())
@@ -515,6 +522,11 @@ impl FaultSchedule {
                 self.missing.remove(planned.scheduled.fault.name());
             }
             self.rest_after(&planned, now);
+            if Definition::of(&planned.scheduled.fault).plan.is_some() {
+                // What happens only once leaves a new cluster, which needs some load too.
+                let elapsed = now.since(self.start.unwrap_or(now));
+                self.soft_limit = self.soft_limit.map(|limit| limit.max(elapsed + limit / 4));
+            }
             if let Some(scenario) = self.scenarios.as_mut().and_then(|player| player.running()) {
                 scenario.ended(id, ok, has_hit);
             }
@@ -525,6 +537,11 @@ impl FaultSchedule {
 }
 
 impl Active {
+    fn needs_calm(&self) -> bool {
+        let procedure = Definition::procedure_of(&self.planned.scheduled.fault);
+        procedure.is_some_and(|it| it.needs_calm) && !matches!(self.state, State::InForce(_))
+    }
+
     /// Whether nodes are being removed from the cluster or added to it, or have to be added first.
     fn changes_members(&self) -> bool {
         self.planned.scheduled.fault.name() == membership::KIND.name

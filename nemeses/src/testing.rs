@@ -3,6 +3,7 @@
 use crate::{FaultName, Nemesis, ScheduleOptions};
 use elenchus_core::LocalFuture;
 use elenchus_core::cluster::{Cluster, FaultPhase, HeldBack, Lost, ProcessCounts};
+use elenchus_core::cluster::{Release, Upgrades};
 use elenchus_core::fault::{
     ClockFault, Cut, CutMode, DiskFault, Fault, FaultId, FileDamage, Lie, Limit, Link, Loss, PacketFault,
     Proof, Shape, Target, UNFIT,
@@ -141,6 +142,7 @@ pub(crate) struct FakeCluster {
     pub conditions: RefCell<BTreeSet<String>>,
     /// The nodes that were removed from the cluster.
     pub removed: RefCell<BTreeSet<NodeId>>,
+    releases: RefCell<BTreeMap<NodeId, Release>>,
     /// The processes that every kill, pause and power failure affects.
     pub processes: RefCell<Option<ProcessCounts>>,
     leaders: RefCell<Vec<NodeId>>,
@@ -172,6 +174,7 @@ impl FakeCluster {
             affected: Cell::new(7),
             conditions: RefCell::default(),
             removed: RefCell::default(),
+            releases: RefCell::default(),
             processes: RefCell::default(),
             clock_is_writable: Cell::new(true),
             clock_is_unread: Cell::new(false),
@@ -270,6 +273,29 @@ impl FakeCluster {
         change: impl FnOnce(&mut NodeState) -> Result<(), Cause> + 'a,
     ) -> LocalFuture<'a, Result<(), Cause>> {
         self.call(call, move |fake| change(fake.states.borrow_mut().get_mut(node).expect("a known node")))
+    }
+}
+
+impl Upgrades for FakeCluster {
+    fn installed(&self, instance: &NodeId) -> Option<Release> {
+        Some(self.releases.borrow().get(instance).copied().unwrap_or(Release::Old))
+    }
+
+    fn install(&self, instance: &NodeId, release: Release) {
+        assert!(!self.states.borrow()[instance].running, "{instance} must be down");
+        self.releases.borrow_mut().insert(instance.clone(), release);
+    }
+
+    fn version<'a>(&'a self, instance: &'a NodeId) -> LocalFuture<'a, Result<String, Cause>> {
+        Box::pin(async move { Ok(format!("{:?}", self.releases.borrow()[instance])) })
+    }
+
+    fn finalize(&self) -> LocalFuture<'_, Result<(), Cause>> {
+        assert!(
+            self.instances().iter().all(|it| self.installed(it) == Some(Release::New)),
+            "finalized too early"
+        );
+        self.call("finalize".into(), |_| Ok(()))
     }
 }
 
@@ -444,6 +470,14 @@ impl Cluster for FakeCluster {
         fault: Option<FaultSpec>,
     ) -> LocalFuture<'a, Result<HeldBack, Cause>> {
         self.condition(kind, node, fault.is_some())
+    }
+
+    fn shut_down<'a>(&'a self, node: &'a NodeId) -> LocalFuture<'a, Result<String, Cause>> {
+        self.call(format!("shut down {node}"), |_| Ok("exited".into()))
+    }
+
+    fn upgrades(&self) -> Option<&dyn Upgrades> {
+        Some(self)
     }
 
     fn leave<'a>(&'a self, node: &'a NodeId) -> LocalFuture<'a, Result<(), Cause>> {

@@ -165,6 +165,8 @@ fn words(note: &Noted) -> String {
                 field("ext4").unwrap_or_default()
             )
         }
+        ("version", Some(node), ..) => format!("{node} runs {}", field("version").unwrap_or_default()),
+        ("shutdown-hang", Some(node), ..) => format!("{node} did not shut down in time, and is killed"),
         ("left-out", ..) => format!("`{}` failed, and is left out", field("request").unwrap_or_default()),
         ("message-fault", ..) => field("what").unwrap_or_default().to_owned(),
         ("clock-not-set", Some(node), _, _) => {

@@ -77,6 +77,7 @@ class Timeline {
     for (let lane = 0; lane < this.lanes; lane++) this.paintLane(ctx, colours, lane, marked);
     for (const i of marked) this.paintRole(ctx, colours, i);
     for (const i of [this.hovered, this.selected]) if (i >= 0) this.paintFrame(ctx, colours.ink, i, 2);
+    this.paintVersions(ctx, colours);
     this.paintNames(ctx, colours);
     this.paintOverview(colours);
   }
@@ -113,6 +114,24 @@ class Timeline {
       ctx.beginPath(); ctx.moveTo(x, 0); ctx.lineTo(x, this.floor()); ctx.stroke();
     }
     ctx.setLineDash([]);
+  }
+
+  // Labels each change of version in the first lane of its node. A text begins with the name of its instance.
+  paintVersions(ctx, colours) {
+    const latest = new Map();
+    ctx.textAlign = "left";
+    for (const [time, text] of this.data.versions) {
+      const instance = text.split(" ")[0];
+      if (latest.get(instance) === text) continue;
+      latest.set(instance, text);
+      const x = Math.max(this.left, this.x(time));
+      const y = Math.max(0, this.data.nodes.indexOf(instance.split("/")[0])) * Math.max(14, this.lane);
+      ctx.fillStyle = colours.card;
+      ctx.fillRect(x, y, ctx.measureText(text).width + 10, 14);
+      ctx.fillStyle = colours.ink;
+      ctx.fillRect(x, y, 2, 14);
+      ctx.fillText(text, x + 6, y + 7.5);
+    }
   }
 
   paintNames(ctx, colours) {

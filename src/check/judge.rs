@@ -97,6 +97,7 @@ pub(super) fn judge_trial(watchdog: &mut Watchdog, folder: &Path, asked: &Job) -
         verdicts.extend(crate::check::sql_sessions::verdict(folder, &plan));
         verdicts::describe_power_failures(folder, &plan, verdicts);
         super::audit::review(folder, &plan, job.timeout, verdicts);
+        super::operations::review(folder, &plan, verdicts);
         verdicts.extend(super::log_patterns::verdict(folder, &plan, job.timeout));
         super::programs::free_names(&plan, verdicts);
         verdicts.extend(super::programs::verdicts(folder, &plan, asked.run_checkers));

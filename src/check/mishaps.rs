@@ -26,8 +26,11 @@ const DISK_SPACE: [Shortage; 2] = [
 /// Changes those verdicts from `invalid` to `unknown` if the testbed let the nodes down.
 pub(super) fn discount(folder: &Path, plan: &TrialSpec, verdicts: &mut [Verdict]) {
     let is_own = |name: &str| plan.checkers.iter().any(|program| program.name == name);
-    let is_of_liveness =
-        |name: &str| OF_LIVENESS.contains(&name) || super::audit::CHECKERS.contains(&name) && !is_own(name);
+    let is_of_liveness = |name: &str| {
+        OF_LIVENESS.contains(&name)
+            || (super::audit::CHECKERS.contains(&name) || name == super::operations::SHUTDOWN)
+                && !is_own(name)
+    };
     let is_doubtful = |it: &Verdict| it.validity == Validity::Invalid && is_of_liveness(&it.checker);
     if plan.testbed().can().virtual_time || !verdicts.iter().any(is_doubtful) {
         return;

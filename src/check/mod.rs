@@ -39,6 +39,7 @@ mod log_files;
 pub(crate) mod log_patterns;
 mod mishaps;
 mod nodes;
+mod operations;
 pub(crate) mod process;
 pub(crate) mod programs;
 pub(crate) mod recorded;

@@ -3,6 +3,7 @@
 use crate::plan::TrialSpec;
 use elenchus_core::event::{Index, Kind};
 use elenchus_core::fault_log::{self, Noted, Span};
+use elenchus_core::fault_traits::{self, Trait};
 use elenchus_core::figure::Figure;
 use elenchus_core::history::History;
 use elenchus_core::process::NodeId;
@@ -13,9 +14,7 @@ use std::time::Duration;
 
 /// A figure of the verdict `faults`.
 pub(crate) const TIMING: Figure<Timing> = Figure::new("timing");
-/// The faults after which a leader is replaced, and those after which a node starts again.
-pub(crate) const DEPOSING: [&str; 4] = ["kill", "power", "pause", "partition"];
-const RESTARTING: [&str; 2] = ["kill", "power"];
+
 /// Only so many operations are measured, which bounds the memory in a long trial.
 const OPERATIONS_MAX: usize = 200_000;
 
@@ -59,7 +58,7 @@ impl Stopwatch {
         let notes = fault_log::notes(history);
         let answers = self.answers(history, final_phase(&notes).map_or(Index::MAX, |note| note.index));
         let mut faults = fault_log::spans(history);
-        faults.retain(|fault| fault.hit() && DEPOSING.contains(&&*fault.fault));
+        faults.retain(|fault| fault.hit() && Trait::Abrupt.is_of(&fault.fault));
         let leaders = Vec::from_iter(notes.iter().filter(|note| note.f == "leader"));
         let failover_ms = match leaders.is_empty() {
             true => by_kind(&faults, |fault| outage(fault, &answers), |all| all.into_iter().max()),
@@ -69,7 +68,7 @@ impl Stopwatch {
                 low_median,
             ),
         };
-        let restarts = faults.iter().filter(|fault| RESTARTING.contains(&&*fault.fault));
+        let restarts = faults.iter().filter(|fault| fault_traits::kills(&fault.fault));
         let rate = good_rate(&answers);
         Timing {
             start_up_ms: millis(first_call(history).since(Time::ZERO)),
@@ -137,7 +136,7 @@ fn by_kind(
         let times = faults.iter().filter(|fault| fault.fault == kind).filter_map(&measure);
         Some((kind.to_owned(), summary(times.map(millis).collect())?))
     };
-    DEPOSING.into_iter().filter_map(of_kind).collect()
+    Trait::Abrupt.faults().filter_map(of_kind).collect()
 }
 
 /// The time until a leader that this fault affected was replaced, if the fault lasted so long.

@@ -13,7 +13,7 @@ const WORKLOAD_OPTIONS: &str = "Workload options";
 const TRIAL_GROUPS: Groups = &[
     ("Campaign", "budget count workloads nemeses jobs shard resume stop-at-first keep max-size"),
     ("Search", "search"),
-    ("System", "variant expected binary set"),
+    ("System", "variant expected binary upgrade-to set"),
     ("Workload", ""),
     (WORKLOAD_OPTIONS, ""),
     ("Faults", ""),
@@ -39,7 +39,7 @@ const CHECK_GROUPS: Groups = &[
 
 const CLIENT_GROUPS: Groups = &[
     ("Client program", "node ip port capabilities"),
-    ("Campaign or known system", "campaign system variant binary set nodes hosts image compose"),
+    ("Campaign or known system", "campaign system variant binary upgrade-to set nodes hosts image compose"),
     (
         "Running cluster",
         "at route eviction client-user password-env database bucket region user-env session-token-env tls tls-ca tls-cert tls-key",

@@ -3,6 +3,7 @@
 use super::{CommandFault, Testbed, TrialSpec};
 use elenchus_core::fault::FAULT_TIMEOUT;
 use elenchus_core::fault_spec::FaultSpec;
+use elenchus_core::fault_traits::Trait;
 use elenchus_core::host::IsolationRequest;
 use elenchus_core::process::NodeId;
 use elenchus_nemeses::plan::{self, DrawOptions, Role};
@@ -35,7 +36,11 @@ impl TrialSpec {
 
     /// Whether any of its faults needs simulated disks.
     pub(crate) fn needs_disks(&self) -> bool {
-        FaultKind::builtin().any(|kind| kind.definition().needs_disk && self.has_fault(kind))
+        self.has_trait(Trait::NeedsDisk)
+    }
+
+    pub(crate) fn has_trait(&self, wanted: Trait) -> bool {
+        FaultKind::builtin().any(|kind| wanted.is_of(kind.as_str()) && self.has_fault(kind))
     }
 
     /// Whether the user asked for this kind by name or in the schedule, so that it must hit.
@@ -114,7 +119,8 @@ impl TrialSpec {
                 Testbed::Kubernetes => elenchus_host::kubernetes::RESTART_LIMIT,
                 _ => Duration::ZERO,
             };
-        own + control.map_or(Duration::ZERO, |control| control.fault_timeout(self.nodes.len()))
+        own + self.steps_timeout()
+            + control.map_or(Duration::ZERO, |control| control.fault_timeout(self.nodes.len()))
     }
 
     /// The options from which the seed draws the faults of this plan. `streams`: nodes are connected by a proxy, which only carries

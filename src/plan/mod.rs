@@ -10,6 +10,7 @@ mod faults;
 pub mod hosts;
 mod instances;
 pub(crate) mod message_faults;
+pub(crate) mod operations;
 #[doc(hidden)]
 pub mod planner;
 mod progress;

@@ -80,6 +80,7 @@ impl<'de> Visitor<'de> for TableOf<'_> {
                 "targets" => table.settings.targets = Some(table.words(key, map)?),
                 "roles" => table.settings.roles = table.words(key, map)?,
                 "modes" => table.settings.modes = table.words(key, map)?,
+                "functions" => table.settings.functions = Some(table.value(key, map)?),
                 "files" => table.settings.files = Some(table.value(key, map)?),
                 "max-duration" => {
                     table.settings.max_duration = Some(table.value::<Within<1, DAY>, _>(key, map)?.0)

@@ -143,6 +143,17 @@ impl Faults {
         if kinds.is_empty() { Faults::All } else { Faults::AllWith(kinds) }
     }
 
+    /// The same and this kind.
+    pub(super) fn with(&self, kind: FaultKind) -> Faults {
+        let is_part_of_all = kind.definition().selection != Selection::Named;
+        let kinds = Vec::from_iter(BTreeSet::from_iter(self.named().iter().cloned().chain([kind])));
+        match self {
+            Faults::Named(_) => Faults::Named(kinds),
+            _ if is_part_of_all => self.clone(),
+            _ => Faults::AllWith(kinds),
+        }
+    }
+
     /// The kinds that are asked for by name.
     pub(crate) fn named(&self) -> &[FaultKind] {
         match self {

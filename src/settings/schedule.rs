@@ -159,7 +159,7 @@ pub(super) fn read(words: &Table, nodes: Option<&[NodeId]>) -> Result<FaultSpec,
             body.insert("name".into(), name.as_str().into());
             "command"
         }
-        Ok(FaultKind::Other { .. }) => {
+        Ok(kind) if is_later(&kind, &body) => {
             if body.insert("name".into(), name.as_str().into()).is_some() {
                 return Err(format!("`{name}` does not take `name`"));
             }
@@ -182,6 +182,12 @@ pub(super) fn read(words: &Table, nodes: Option<&[NodeId]>) -> Result<FaultSpec,
         None if name == "other" => error.message().replace("`name`, ", ""),
         None => error.message().to_owned(),
     })
+}
+
+/// Whether the released type of faults cannot express this one.
+fn is_later(kind: &FaultKind, body: &Table) -> bool {
+    matches!(kind, FaultKind::Other { .. })
+        || *kind == elenchus_nemeses::FaultName::Membership && body.contains_key("mode")
 }
 
 fn fault_on_nodes(body: &Table, nodes: Option<&[NodeId]>) -> Result<Table, String> {

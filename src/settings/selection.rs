@@ -15,6 +15,9 @@ pub(crate) struct Selection {
     /// Server executable to use instead of the installed one
     #[arg(long, value_name = "PATH", conflicts_with = "at")]
     pub binary: Option<String>,
+    /// Upgrade the nodes to this server executable in each trial
+    #[arg(long, value_name = "PATH", value_parser = absolute, conflicts_with = "at")]
+    pub upgrade_to: Option<String>,
     /// Change the servers' command, environment or files, or the SQL statements; repeatable
     ///
     /// The value is TOML, as in 'cluster.env.LOG="debug"'. A command that begins with "..." extends the campaign's.
@@ -132,6 +135,7 @@ impl Selection {
             none.client_flags().into_iter().find(|it| key.strip_prefix("cluster.client.") == Some(it.1));
         match key.split_once('.') {
             Some(("cluster", "hosts")) => "--hosts".into(),
+            Some(("cluster", rest)) if rest.starts_with("upgrade") => "--upgrade-to".into(),
             Some(("cluster", rest)) if rest.rsplit('.').next() == Some("image") => "--image".into(),
             Some(("cluster", rest))
                 if rest.starts_with("compose.")
@@ -159,6 +163,7 @@ impl Selection {
         let own = [
             ("--variant", self.variant.clone()),
             ("--binary", self.binary.clone()),
+            ("--upgrade-to", self.upgrade_to.clone()),
             ("--hosts", list(&self.hosts)),
             ("--at", list(&self.at)),
             ("--compose", self.compose.clone()),
@@ -169,9 +174,12 @@ impl Selection {
         own.chain(self.client().map(|(flag, _, value)| (flag, value.clone()))).collect()
     }
 
-    /// Writes `--set`, `--hosts` and `--at` into a campaign.
+    /// Writes `--set`, `--upgrade-to`, `--hosts` and `--at` into a campaign.
     pub(super) fn set_nodes(&self, campaign: &mut Table) {
         self.set.iter().for_each(|setting| setting.apply(campaign));
+        if let Some(binary) = &self.upgrade_to {
+            layers::set(campaign, "cluster.upgrade.binary", string(binary));
+        }
         if !self.hosts.is_empty() {
             let hosts = self.hosts.iter().map(|host| layers::unplaced(string(host))).collect();
             layers::set(campaign, "cluster.hosts", DeValue::Array(hosts));

@@ -72,7 +72,10 @@ frozen! {
         campaign: String,
     }
     converted { leader: Option<Leader>, client: Client }
-    added { role: BTreeMap::new(), restart: None, install_timeout: None, after_restart: Vec::new(), private_tmp: None, control: None, compose: None, image: None, kubernetes: None, audit: None, bind: BTreeMap::new() }
+    added { role: BTreeMap::new(), restart: None, install_timeout: None, after_restart: Vec::new(),
+        stop_signal: None,
+        stop_timeout: None,
+        upgrade: None, private_tmp: None, control: None, compose: None, image: None, kubernetes: None, audit: None, bind: BTreeMap::new() }
 }
 
 #[allow(missing_docs)]

@@ -196,7 +196,7 @@ fn gate_only_peeks_find_a_follower_with_other_data() {
 }
 
 /// Builds `examples/go-service` in a store. `None` without Go.
-fn go_service(flags: &[&str]) -> Option<Store> {
+pub(crate) fn go_service(flags: &[&str]) -> Option<Store> {
     if !is_here("go") || !is_here("curl") {
         return None;
     }

@@ -48,6 +48,7 @@ mod long_trials;
 mod maelstrom;
 mod names;
 mod old_keys;
+mod operations;
 mod output;
 mod own_files;
 mod portable;

@@ -12,6 +12,7 @@ use counts::Counts;
 use elenchus_core::budget::Budget;
 use elenchus_core::checker::Checker;
 use elenchus_core::fault_log::{self, Noted};
+use elenchus_core::fault_traits::Trait;
 use elenchus_core::figure;
 use elenchus_core::generator::OptionalRequest;
 use elenchus_core::history::{History, Malformed};
@@ -85,7 +86,7 @@ fn leader_changes(notes: &[Noted]) -> Option<usize> {
 /// A warning if faults aimed at the leader of a cluster in which it never changed.
 fn missed_failover(history: &History) -> Option<String> {
     let deposes = |span: &&fault_log::Span| {
-        ["kill", "power", "pause", "partition"].contains(&&*span.fault)
+        Trait::Abrupt.is_of(&span.fault)
             && span.hit()
             && span.spec(history).is_some_and(|fault| fault.is_at_leaders())
     };

@@ -1,11 +1,11 @@
 //! When a quorum was up and connected, according to the faults in a history.
 
 use super::Progress;
-use crate::trial::RESTARTING;
 use crate::trial::final_phase;
 use elenchus_core::event::Index;
 use elenchus_core::fault::Link;
 use elenchus_core::fault_log::{self, Mark, Noted, Span};
+use elenchus_core::fault_traits::Trait;
 use elenchus_core::history::History;
 use elenchus_core::process::NodeId;
 use elenchus_core::time::Time;
@@ -124,7 +124,7 @@ impl Outage {
                     && note.field("error").is_none()
             };
             let heals = |span: &Span| {
-                RESTARTING.contains(&span.fault.as_str())
+                Trait::Restarts.is_of(&span.fault)
                     && span.healed.is_some_and(|(index, _)| is_since(index))
                     && span.proof_healed.as_ref().is_some_and(|proof| proof.nodes.contains(&node))
             };

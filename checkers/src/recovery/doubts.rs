@@ -1,9 +1,10 @@
 //! Reasons why a cluster that does not answer may still be correct.
 
 use super::answers::Healing;
-use crate::trial::{Placement, RESTARTING, calls_after, rejects_all_values};
+use crate::trial::{Placement, calls_after, rejects_all_values};
 use elenchus_core::fault::{DiskFault, Fault};
 use elenchus_core::fault_log::{self, Noted, Span};
+use elenchus_core::fault_traits::{self, Trait};
 use elenchus_core::history::History;
 use elenchus_core::process::NodeId;
 use elenchus_core::unsent::Unsent;
@@ -61,7 +62,7 @@ impl Outage<'_> {
         for span in spans.iter().filter(|span| is_disk_error(span) && span.hit()) {
             let (since, _) = span.inject?;
             let has_ended = |instance: &NodeId| {
-                let mut kills = spans.iter().filter(|span| matches!(span.fault.as_str(), "kill" | "power"));
+                let mut kills = spans.iter().filter(|span| fault_traits::kills(&span.fault));
                 kills.any(|kill| kill.inject > span.heal && targets(kill).contains(instance))
                     || exits
                         .iter()
@@ -93,7 +94,7 @@ fn is_down(node: &NodeId, spans: &[Span], exits: &[Noted]) -> bool {
         let Some(instance) = exit.field("node").map(NodeId::new).filter(|it| it.node() == *node) else {
             return false;
         };
-        let mut starts = spans.iter().filter(|span| RESTARTING.contains(&span.fault.as_str()));
+        let mut starts = spans.iter().filter(|span| Trait::Restarts.is_of(&span.fault));
         !starts.any(|span| targets(span).contains(&instance) && span.heal > Some((exit.index, exit.time)))
     })
 }

@@ -5,6 +5,7 @@ use super::firewall::{self, FilterRequest};
 use super::protocol::Availability;
 use super::systemd;
 use crate::local::disk;
+use elenchus_core::fault_traits::Trait;
 use std::collections::BTreeMap;
 use std::fs;
 
@@ -32,14 +33,16 @@ pub fn probe_features(filter: FilterRequest, host_clock: bool) -> BTreeMap<Strin
         ("resources", crate::local::resources::probe().into()),
         ("packets", packets),
         ("clock", clock::probe(host_clock).into()),
-        ("power", disk::probe_current_process().into()),
-        ("disk", disk::probe_current_process().into()),
-        ("crash-point", disk::probe_current_process().into()),
+        ("stop", Availability::Yes("a signal, or the campaign's command".into())),
+        ("upgrade", Availability::Yes("a restart with another command".into())),
+        ("threads", crate::local::threads::probe().into()),
         ("damage", Availability::Yes("the files of a stopped node".into())),
         ("user", root.into()),
         ("unit", systemd::probe().into()),
     ];
-    features.into_iter().map(|(name, availability)| (name.to_owned(), availability)).collect()
+    let disk = Availability::from(disk::probe_current_process());
+    let of_disks = Trait::NeedsDisk.faults().map(|name| (name, disk.clone()));
+    features.into_iter().chain(of_disks).map(|(name, availability)| (name.to_owned(), availability)).collect()
 }
 
 fn probe_pause() -> String {

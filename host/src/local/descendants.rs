@@ -87,6 +87,11 @@ impl Descendant {
         thread_states(self.seen.pid).iter().all(|state| "TtZX".contains(*state))
     }
 
+    /// Whether a tracer holds one of its threads, which may run again at any time.
+    pub fn is_held(&self) -> bool {
+        thread_states(self.seen.pid).contains(&'t')
+    }
+
     /// Its command name, unless it has ended. Control characters are replaced, because the name is shown on
     /// terminals.
     pub fn name(&self) -> Option<String> {

@@ -20,6 +20,7 @@
 //! | [`disk`] | disk faults and power loss for data directories |
 //! | `private_tmp` | a private `/tmp` for a node and its commands |
 //! | [`resources`] | limits on what a node may use |
+//! | [`threads`] | holds single threads of unmodified programs |
 //! | [`vdso`] | clock faults for unmodified programs |
 //! | [`journal`], [`processes`] | finds and ends what is left after a `kill -9` |
 
@@ -62,6 +63,11 @@ mod subreaper;
 #[cfg(target_os = "linux")]
 mod supervisor;
 pub mod testbed;
+#[cfg_attr(
+    not(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64"))),
+    path = "threads/unsupported.rs"
+)]
+pub mod threads;
 #[cfg_attr(
     not(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64"))),
     path = "vdso/unsupported.rs"

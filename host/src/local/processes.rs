@@ -95,6 +95,20 @@ impl Identity {
     }
 }
 
+/// A field of `/proc/PID/status`, for a process or a thread.
+pub(crate) fn status(pid: i32, field: &str) -> Option<String> {
+    let status = fs::read(format!("/proc/{pid}/status")).ok()?;
+    let status = String::from_utf8_lossy(&status);
+    let value = status.lines().find_map(|line| line.strip_prefix(field)?.strip_prefix(':'))?;
+    Some(value.trim().to_owned())
+}
+
+/// Whether one of the signal sets in that file, such as `SigCgt`, has the signal.
+pub(crate) fn has_signal(pid: i32, set: &str, signal: Signal) -> bool {
+    let mask = status(pid, set).and_then(|mask| u64::from_str_radix(&mask, 16).ok());
+    mask.is_some_and(|mask| mask >> (signal as i32 - 1) & 1 == 1)
+}
+
 /// The id of the current boot.
 pub fn boot_id() -> std::io::Result<String> {
     Ok(fs::read_to_string("/proc/sys/kernel/random/boot_id")?.trim().to_owned())

@@ -452,8 +452,10 @@ impl<'a> NodeProcesses<'a> {
             self.thaw();
             self.uses_signals = true;
         }
-        let running: Vec<Descendant> =
-            processes.iter().filter(|process| !process.is_stopped()).copied().collect();
+        let needs_signal = |process: &&Descendant| {
+            !process.is_stopped() || process.is_held() && !self.stopped.contains(process)
+        };
+        let running: Vec<Descendant> = processes.iter().filter(needs_signal).copied().collect();
         for process in &running {
             process.signal(Signal::SIGSTOP);
             if !self.stopped.contains(process) {

@@ -1,6 +1,7 @@
 //! The nodes of a trial on this machine: processes under the supervisor, on links that can be cut.
 
 mod crash_point;
+mod signal;
 
 use super::disks::Disks;
 use super::{Machines, NodeAction, NodeEffect};
@@ -8,6 +9,7 @@ use crate::local::disk::undone::STRICT_DISK;
 use crate::local::handle::SupervisorSocket;
 use crate::local::processes::Identity;
 use crate::local::resources::{self, Restriction};
+use crate::local::threads::{self, Threads};
 use crate::local::vdso::{self, Clocks};
 use crate::local::{Exits, HostError, Links, Packets, Spawn, Supervisor, disk, packets, processes};
 use crash_point::CrashPoints;
@@ -15,8 +17,10 @@ use elenchus_core::LocalFuture;
 use elenchus_core::cluster::{HeldBack, Lost, ProcessCounts};
 use elenchus_core::crash_point::CRASH_POINT;
 use elenchus_core::fault::{FaultId, Limit, Link};
+use elenchus_core::fault_traits::Trait;
 use elenchus_core::outcome::Cause;
 use elenchus_core::process::NodeId;
+use elenchus_core::threads::THREADS;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::io;
@@ -39,6 +43,7 @@ pub struct LocalMachines {
     restrictions: RefCell<BTreeMap<NodeId, Restriction>>,
     disks: Disks,
     crash_points: CrashPoints,
+    threads: Threads,
 }
 
 impl LocalMachines {
@@ -62,6 +67,7 @@ impl LocalMachines {
             restrictions: RefCell::default(),
             disks: Disks::default(),
             crash_points: CrashPoints::default(),
+            threads: Threads::default(),
         })
     }
 
@@ -71,7 +77,8 @@ impl LocalMachines {
             "packets" => packets::probe().map(drop).map_err(cause),
             "resources" => resources::probe().map(drop).map_err(cause),
             "clock" => vdso::probe().map(drop).map_err(cause),
-            "power" | "disk" | CRASH_POINT => disk::probe().map(drop).map_err(cause),
+            THREADS => threads::probe().map(drop).map_err(cause),
+            _ if Trait::NeedsDisk.is_of(fault) => disk::probe().map(drop).map_err(cause),
             // Signals and packet filters are tested when the testbed is set up, which names what is refused.
             _ => Ok(()),
         }
@@ -171,6 +178,7 @@ impl Machines for LocalMachines {
                 Some(process) => drop(self.subreapers.borrow_mut().insert(node.clone(), process.identity)),
                 None => drop(self.subreapers.borrow_mut().remove(node)),
             }
+            self.threads.follow(node, self.subreaper(node).ok());
             // A limit applies to the node, so also to its new processes.
             match self.restrictions.borrow().get(node) {
                 Some(restriction) => restriction.add_processes(&self.processes(node)).map_err(cause),
@@ -183,6 +191,7 @@ impl Machines for LocalMachines {
         Box::pin(async move {
             Ok(match action {
                 NodeAction::Kill => NodeEffect::Processes(Some(self.kill(node, true).await?)),
+                NodeAction::Signal(name) => NodeEffect::Affected(signal::send(self.subreaper(node)?, &name)?),
                 NodeAction::Pause => tokio::select! {
                     paused = self.supervisor.pause(node) => NodeEffect::Processes(Some(paused.map_err(cause)?)),
                     never = self.crash_points.end_stall(node, self.disks.disk(node).ok()) => never,
@@ -224,6 +233,11 @@ impl Machines for LocalMachines {
                 }
                 NodeAction::Other(name, _) if name == STRICT_DISK => {
                     NodeEffect::Undone(self.disks.disk(node)?.take_undone())
+                }
+                NodeAction::Other(name, fault) if name == THREADS => {
+                    let holds = fault.map(|fault| fault.mode().unwrap_or_default());
+                    let (count, text) = self.threads.set(node, holds).await?;
+                    NodeEffect::Described(count, text)
                 }
                 // Each later fault has an arm above this one, guarded by its name.
                 NodeAction::Other(..) => return Err(action.impossible()),

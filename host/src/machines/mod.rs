@@ -82,6 +82,8 @@ pub trait Machines {
 pub enum NodeAction {
     /// Kills all processes of the node; done once none is left.
     Kill,
+    /// Sends the signal of this name, such as `SIGTERM`, to the node's server.
+    Signal(String),
     /// Pauses all processes of the node; done once every one is stopped.
     Pause,
     /// Resumes all processes of the node.
@@ -149,6 +151,7 @@ impl NodeAction {
             NodeAction::Other(kind, _) => Some(NodeCondition::Other(kind.clone())),
             NodeAction::Kill
             | NodeAction::ReadClock
+            | NodeAction::Signal(_)
             | NodeAction::PowerOff(_)
             | NodeAction::Damage(_)
             | NodeAction::DamageFiles(..) => None,
@@ -174,7 +177,9 @@ impl NodeAction {
             NodeAction::Damage(_) | NodeAction::DamageFiles(..) => "file damage is",
             NodeAction::Limit(_) => "resource limits are",
             NodeAction::PacketFault(_) => "packet faults are",
-            NodeAction::Kill | NodeAction::Pause | NodeAction::Resume => "signals are",
+            NodeAction::Kill | NodeAction::Pause | NodeAction::Resume | NodeAction::Signal(_) => {
+                "signals are"
+            }
             NodeAction::Other(kind, _) => &format!("`{kind}` is"),
         };
         format!("{what} not supported here").into()
@@ -191,6 +196,8 @@ pub enum NodeEffect {
     Processes(Option<ProcessCounts>),
     /// How many packets, calls or processes the condition that ends with this action has affected.
     Affected(u64),
+    /// As `Affected`, with the text for the proof.
+    Described(u64, String),
     /// How far ahead of the true time the node reads its clock, in nanoseconds; `None` if it has not read the clock
     /// since it was changed.
     ClockOffset(Option<i64>),
@@ -220,7 +227,7 @@ impl NodeEffect {
     /// How much a condition has affected.
     pub fn affected(self) -> Result<HeldBack, Cause> {
         match self {
-            NodeEffect::Affected(count) => Ok(HeldBack { count }),
+            NodeEffect::Affected(count) | NodeEffect::Described(count, _) => Ok(HeldBack { count }),
             NodeEffect::CrashPoints { reached, .. } => Ok(HeldBack { count: reached.is_some().into() }),
             other => Err(other.unexpected()),
         }

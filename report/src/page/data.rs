@@ -30,6 +30,9 @@ pub fn render(content: &Content) -> Markup {
         .iter()
         .map(|l| json!([l.time, shorten(&l.node, NAME_CHARS_MAX), shorten(&l.term, NAME_CHARS_MAX)]))
         .collect();
+    let versions = content.events.iter().filter(|event| event.kind == "version");
+    let versions =
+        Vec::from_iter(versions.map(|event| json!([event.time, shorten(&event.text, NAME_CHARS_MAX)])));
     let functions: Vec<String> =
         content.operations.functions.iter().map(|name| shorten(name, NAME_CHARS_MAX)).collect();
     let lanes: Vec<String> = (0..content.operations.lanes).map(|lane| content.lane_name(lane)).collect();
@@ -50,6 +53,7 @@ pub fn render(content: &Content) -> Markup {
         "nodes": content.nodes,
         "bands": bands,
         "leaders": leaders,
+        "versions": versions,
         "anomalies": anomalies,
         "series": { "step": series.step, "ended": series.ended, "latency": series.latency, "open": series.open },
         "texts": content.texts,

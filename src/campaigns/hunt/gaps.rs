@@ -2,19 +2,11 @@
 
 use super::Space;
 use super::space::Choice;
-use crate::check::timing::DEPOSING;
 use crate::plan::TrialSpec;
 use crate::store::results::Rows;
 use elenchus_core::client::Capability;
-use elenchus_nemeses::{FaultKind, FaultName};
-
-/// Each fault, and what a system must promise for it.
-const FAULTS: [(&str, &str); 4] = [
-    ("power", "writes are synced before they are acknowledged"),
-    ("crash-point", "a node recovers from a crash at any file operation"),
-    ("disk", "a full or failing disk loses no data"),
-    ("membership", "members can be replaced"),
-];
+use elenchus_core::fault_traits::Trait;
+use elenchus_nemeses::{Definition, FaultKind, FaultName};
 
 /// The entry of a known system already has all that the system promises.
 pub(crate) fn of(space: &Space<'_>) -> Vec<String> {
@@ -23,9 +15,14 @@ pub(crate) fn of(space: &Space<'_>) -> Vec<String> {
     let Some(cluster) = base.cluster.as_ref().filter(|_| !is_known) else { return Vec::new() };
     let is_replicated = base.nodes.len() > 1;
     let mut gaps = Vec::new();
-    for (name, promise) in FAULTS {
-        let fault: FaultKind = name.parse().expect("it is built in");
-        if space.faults.contains(&fault) || fault == FaultName::Membership && !is_replicated {
+    for fault in FaultKind::builtin() {
+        let Definition { name, promise: Some(promise), .. } = fault.definition() else { continue };
+        let is_in_each_trial =
+            space.plan(&Choice::default(), base.seed).is_ok_and(|plan| plan.nemesis.contains(&fault));
+        if is_in_each_trial
+            || space.faults.contains(&fault)
+            || fault == FaultName::Membership && !is_replicated
+        {
             continue;
         }
         gaps.push(match space.plan(&Choice { faults: vec![fault], ..Choice::default() }, base.seed) {
@@ -46,7 +43,7 @@ pub(crate) fn of(space: &Space<'_>) -> Vec<String> {
 /// Whether faults that can replace a leader have hit, and none did.
 pub(crate) fn lacks_failover(base: &TrialSpec, rows: &Rows) -> bool {
     let has_leader = base.nodes.len() > 1 && base.cluster.as_ref().is_some_and(|it| it.has_leader(None));
-    let disturbed = rows.values().filter(|row| row.hit.iter().any(|kind| DEPOSING.contains(&&**kind)));
+    let disturbed = rows.values().filter(|row| row.hit.iter().any(|kind| Trait::Abrupt.is_of(kind)));
     let timings = Vec::from_iter(disturbed.filter_map(|row| row.timing.as_ref()));
     has_leader && !timings.is_empty() && timings.iter().all(|timing| timing.failover_ms.is_empty())
 }

@@ -89,7 +89,10 @@ impl<'a> Space<'a> {
         // A system that does not sync its writes promises nothing about a failed sync either.
         let syncs = space.faults.contains(&FaultName::Power.into());
         space.settings.retain(|it| it.key() != STRICT_DISK || it.at.is_some() || syncs);
-        space.scenarios = space.tolerated_scenarios();
+        // Each trial has the upgrade then, which would keep the steps of a scenario from hitting.
+        if selection.upgrade_to.is_none() {
+            space.scenarios = space.tolerated_scenarios();
+        }
         space.faults.retain(|kind| *kind != FaultKind::Scenarios);
         space.final_restart = space.killed_roles();
         Ok(space)
@@ -239,7 +242,10 @@ impl<'a> Space<'a> {
     }
 
     fn has_limits(&self, kind: &FaultKind) -> bool {
-        self.setup.campaign().nemesis_options.get(kind).is_some_and(|it| it.settings != Default::default())
+        let Some(table) = self.setup.campaign().nemesis_options.get(kind) else { return false };
+        let mut limits = table.settings.clone();
+        limits.functions = None;
+        limits != Default::default()
     }
 
     /// Whether the hunt may fit a key to the system, because the user has neither fixed it nor listed its values.

@@ -54,6 +54,7 @@ impl Failure<'_> {
         let restarted = if exit.was_restarted { " and was restarted" } else { "" };
         let faults = match &exit.faults[..] {
             _ if is_expected => String::new(),
+            _ if exit.during_shutdown => ", while it was shutting down".into(),
             [] if exit.follows_final_restart => ", when the audit had started it again".into(),
             [] => ", while no fault was active on it".into(),
             faults => format!(", while `{}` was active on it", faults.join("`, `")),

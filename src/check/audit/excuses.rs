@@ -117,7 +117,7 @@ impl Hardship {
             None if fails_call && may_have_hit => Kind::DiskError,
             Some(Fault::Resources { limit: Limit::Memory { .. }, .. }) => Kind::MemoryLimit,
             Some(Fault::Clock { .. }) => Kind::Clock,
-            Some(Fault::Membership { .. }) => Kind::Removal,
+            _ if span.fault == elenchus_nemeses::FaultName::Membership.as_str() => Kind::Removal,
             Some(Fault::Damage { .. }) => Kind::Damage,
             None if plan.command_faults.contains_key(&span.fault) => Kind::Command,
             _ => return None,

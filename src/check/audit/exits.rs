@@ -29,6 +29,7 @@ pub(super) struct Exit {
     /// Its last few lines. Nothing else is read of a Compose service that is no node.
     pub last_lines: Vec<String>,
     pub during_startup: bool,
+    pub during_shutdown: bool,
     pub was_restarted: bool,
     /// Whether the audit had started the instance again.
     pub follows_final_restart: bool,
@@ -63,6 +64,7 @@ impl Exit {
             log_bytes: number(LOG_BYTES_FIELD),
             last_lines: note.field("last").unwrap_or_default().lines().map(str::to_owned).collect(),
             during_startup: figure["during_startup"] == true,
+            during_shutdown: note.field("during") == Some(crate::run::live::DURING_SHUTDOWN),
             was_restarted: figure["restarted"] == true,
             follows_final_restart: restarts.any(|it| it.field("node") == note.field("node")),
             how: how.into(),

@@ -76,6 +76,8 @@ impl<'t> Failures<'t> {
             let failure = sighting.failure(None);
             all.push(Failure { excuse: excuses.of_report(&failure), ..failure });
         }
+        // Without a panic, the exit code of a shutdown means nothing.
+        all.retain(|it| it.cause.class != "exit" || it.exit.is_none_or(|exit| !exit.during_shutdown));
         // Small servers and clients do that in every trial, so only a campaign that asks for an audit hears of it.
         all.retain(|failure| failure.excuse != Some(LOST_CONNECTION) || trial.plan.has_strict_audit());
         Failures { all, lines: search.lines, gaps: search.gaps }

@@ -8,7 +8,7 @@
 //! | `excuses` | says whether a node stopped on purpose |
 //! | `crashes`, `assertions` | the verdicts on those failures, and on the output of the Antithesis SDKs |
 //! | `down_nodes` | adds the nodes that were down in the end to the verdict `recovery` |
-//! | `steps` | the verdicts `replicas`, `restart` and `data-check` |
+//! | `steps` | the verdicts `replicas`, `members`, `restart` and `data-check` |
 
 mod assertions;
 mod cause;
@@ -43,8 +43,8 @@ use std::path::Path;
 use std::time::Duration;
 
 /// The checkers of this module. A shortage of the testbed can make any of them fail.
-pub(crate) const CHECKERS: [&str; 5] =
-    [crashes::CHECKER, assertions::CHECKER, REPLICAS, RESTART, steps::DATA_CHECK];
+pub(crate) const CHECKERS: [&str; 6] =
+    [steps::MEMBERS, crashes::CHECKER, assertions::CHECKER, REPLICAS, RESTART, steps::DATA_CHECK];
 
 /// Whether every failure that a verdict lets pass has an excuse. A hunt does not list such trials.
 pub(crate) const EXPECTED: figure::Figure<bool> = figure::Figure::new("expected");

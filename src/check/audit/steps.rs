@@ -1,4 +1,4 @@
-//! The verdicts on what the audit did with the nodes: `replicas`, `restart` and `data-check`.
+//! The verdicts on what the audit did with the nodes: `replicas`, `members`, `restart` and `data-check`.
 
 use super::cause::stable;
 use super::{Trial, regex, skipped, summary};
@@ -11,6 +11,7 @@ use std::collections::BTreeSet;
 
 pub(crate) const REPLICAS: &str = "replicas";
 pub(crate) const RESTART: &str = "restart";
+pub(super) const MEMBERS: &str = "members";
 pub(super) const DATA_CHECK: &str = "data-check";
 
 pub(super) fn add(trial: &Trial<'_>, record: &AuditRecord, verdicts: &mut Vec<Verdict>) {
@@ -30,7 +31,7 @@ pub(super) fn add(trial: &Trial<'_>, record: &AuditRecord, verdicts: &mut Vec<Ve
             Step::Stalled(why) | Step::Undecided(why) if !record.down.is_empty() => {
                 skipped(checker, format!("not finished: {why} (see `{}`)", recovery::NAME))
             }
-            Step::Diverged(why) => violation(checker, "diverged-replicas", why),
+            Step::Diverged(why) => violation(checker, &format!("diverged-{checker}"), why),
             Step::Stalled(why) if plan.require_recovery => violation(checker, stall_class, why),
             Step::Stalled(why) | Step::Undecided(why) => Verdict::new(checker, Validity::Unknown, why),
         };
@@ -39,6 +40,9 @@ pub(super) fn add(trial: &Trial<'_>, record: &AuditRecord, verdicts: &mut Vec<Ve
     };
     if has_news_of_replicas(trial, &record.replicas, verdicts) {
         verdicts.push(verdict(REPLICAS, &record.replicas, "not compared", "stuck-replica"));
+    }
+    if let Some(step) = &record.members {
+        verdicts.push(verdict(MEMBERS, step, "not compared", "diverged-members"));
     }
     if plan.has_strict_audit() || plan.audit.as_ref().is_some_and(|audit| !audit.restart.is_empty()) {
         verdicts.push(verdict(RESTART, &record.restart, "not done", "no-recovery"));

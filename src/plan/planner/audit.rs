@@ -4,12 +4,9 @@ use super::{Impossible, impossible};
 use crate::files::logs::Pattern;
 use crate::plan::{AuditSpec, Testbed, TrialSpec};
 use crate::settings::Campaign;
-use elenchus_core::crash_point::CRASH_POINT;
 use elenchus_core::fault::Target;
+use elenchus_core::fault_traits::Trait;
 use elenchus_core::process::NodeId;
-
-/// The faults after which a node is started again, and expected to have its data.
-const RESTARTING: [&str; 4] = ["kill", "power", "disk", CRASH_POINT];
 
 /// The audit of this plan, unless it has none. `kills` checks that nodes can be killed.
 pub(super) fn spec(
@@ -36,7 +33,7 @@ pub(super) fn spec(
     if !has_audit {
         return Ok(None);
     }
-    let strict = campaign.audit.unwrap_or(plan.audit_table().is_some());
+    let strict = campaign.audit.unwrap_or(plan.audit_table().is_some() || plan.has_trait(Trait::Audited));
     let restart = if !campaign.final_restart.is_empty() {
         named(plan, &campaign.final_restart).map_err(|why| impossible("final-restart", why))?
     } else if (strict || plan.require_recovery) && !plan.testbed().can().shared {
@@ -75,8 +72,9 @@ fn named(plan: &TrialSpec, names: &[String]) -> Result<Vec<NodeId>, String> {
 fn may_be_killed(plan: &TrialSpec, instance: &NodeId) -> bool {
     let has_role =
         |roles: &[String]| roles.is_empty() || roles.iter().any(|role| instance.role() == Some(role));
-    let mut drawn = plan.nemesis.iter().filter(|kind| RESTARTING.contains(&kind.as_str()));
-    let mut scheduled = plan.schedule.iter().map(|it| &it.fault).filter(|it| RESTARTING.contains(&it.name()));
+    let mut drawn = plan.nemesis.iter().filter(|kind| Trait::KeepsData.is_of(kind.as_str()));
+    let mut scheduled =
+        plan.schedule.iter().map(|it| &it.fault).filter(|it| Trait::KeepsData.is_of(it.name()));
     let is_named = |target: &Target| matches!(target, Target::Nodes(nodes) if nodes.contains(instance) || nodes.contains(&instance.node()));
     drawn.any(|kind| plan.nemesis_options.as_ref().is_some_and(|options| has_role(&options.of(kind).roles)))
         || scheduled.any(|fault| has_role(&fault.roles) && fault.nodes().is_some_and(is_named))
@@ -88,7 +86,9 @@ fn check_table(plan: &TrialSpec) -> Result<(), String> {
     let instances = plan.audited_instances();
     let first = instances.first().ok_or("role: no node has this role")?;
     let role = first.role().filter(|_| plan.has_roles());
-    for (key, command) in [("digest", &table.digest), ("data-check", &table.data_check)] {
+    for (key, command) in
+        [("digest", &table.digest), ("members", &table.members), ("data-check", &table.data_check)]
+    {
         let Some(command) = command else { continue };
         command
             .check(&[], |text| cluster.role_template(role, text))

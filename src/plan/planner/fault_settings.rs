@@ -16,6 +16,9 @@ use std::time::Duration;
 /// How long a command without `heal` counts as in force, so that plots show it and operations overlap it.
 const ONE_SHOT: Span = Span(Duration::from_millis(500));
 
+pub(super) const SIMULATED_MEMBERSHIP: &str =
+    "the simulator chooses its own membership changes: remove the mode";
+
 /// The settings of these kinds, with all their shapes and targets listed.
 pub(super) fn options(
     campaign: &Campaign,
@@ -53,11 +56,20 @@ fn settings(
         settings.max_duration.get_or_insert(ONE_SHOT);
     }
     let is_by_command = *kind == FaultName::Clock && campaign.testbed() == plan::Testbed::External;
-    let possible = if is_by_command { super::control::CLOCK_MODES } else { kind.modes() };
+    let possible = if is_by_command {
+        super::control::CLOCK_MODES
+    } else if *kind == elenchus_nemeses::upgrade::kind() {
+        &super::upgrade::modes(campaign)
+    } else {
+        kind.modes()
+    };
+    if *kind == FaultName::Membership && campaign.cluster.is_none() && !settings.modes.is_empty() {
+        return Err(("modes", SIMULATED_MEMBERSHIP.into()));
+    }
     if table.place("modes").is_some() {
         let modes: Vec<&str> = settings.modes.iter().map(String::as_str).collect();
         check_list(&modes, possible).map_err(|why| ("modes", why))?;
-    } else if is_by_command {
+    } else if is_by_command || possible != kind.modes() {
         settings.modes = possible.iter().map(ToString::to_string).collect();
     }
     if let Some(pattern) = &settings.files {

@@ -150,6 +150,9 @@ pub(super) fn check_fault(
     if campaign.testbed() == Testbed::External {
         control::check_fault(fault)?;
     }
+    if Definition::has_steps(fault) && campaign.cluster.is_none() {
+        return Err(super::fault_settings::SIMULATED_MEMBERSHIP.into());
+    }
     check_roles(campaign, &kind, &fault.roles)?;
     let definition = campaign.nemesis_options.get(&kind).filter(|table| table.command.is_some());
     if let Some(own) = definition.map(|table| &table.settings.roles).filter(|own| !own.is_empty())
@@ -218,6 +221,9 @@ pub(super) fn check_kind(
         }
         Some(ClusterDescription { membership: None, .. }) if *fault == FaultName::Membership => {
             Err("`cluster.membership` is missing".to_owned())
+        }
+        Some(ClusterDescription { upgrade: None, .. }) if *fault == elenchus_nemeses::upgrade::kind() => {
+            Err("pass --upgrade-to, or add `[cluster.upgrade]`".to_owned())
         }
         None if *fault == FaultName::Membership && !protocol.changes_members => {
             Err(format!("the protocol `{}` does not support membership changes", protocol.name))

@@ -39,6 +39,7 @@ mod scenarios;
 mod simulation;
 pub(crate) mod swarm;
 mod timing;
+mod upgrade;
 mod workload;
 
 pub use crate::settings::Impossible;
@@ -247,6 +248,7 @@ impl TrialSpec {
                 .map_err(|why| impossible("cluster", format!("{}: {}", why.key, why.what)))?;
         }
         protocol::check(protocol, &plan)?;
+        upgrade::check(campaign, &plan)?;
         plan.progress = progress::spec(campaign, protocol, &plan)?;
         plan.drawn = long_fault::faults(&plan).or(plan.drawn.take());
         cluster::check_names(&plan)?;

@@ -2,13 +2,13 @@
 
 use super::record::Step;
 use super::replicas::{Patience, by_value};
-use super::{Auditor, Runner, Stop, await_task, command_timeout, list};
+use super::{Auditor, Runner, Stop, list};
 use elenchus_checkers::convergence::CONVERGENCE_TIME_MAX;
 use elenchus_core::process::NodeId;
 use elenchus_core::time::Time;
 use elenchus_systems::described::command::one_line;
-use futures_util::future::join_all;
-use std::collections::{BTreeMap, BTreeSet};
+
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// What the command prints before a reason, if this machine lacks what it needs.
@@ -25,17 +25,9 @@ impl Auditor<'_> {
         let (Some(command), Some(system), 2..) = (command, &self.servers.described, instances.len()) else {
             return Ok(None);
         };
-        let limit = command_timeout(self.plan);
-        let ask = |instance: &NodeId| {
-            let invocation = system.invocation(command, instance, &[], &BTreeMap::new());
-            let (host, directory) = system.machine(instance);
-            let directory = directory.to_owned();
-            async move { invocation?.run(&*host, &directory, limit).await }
-        };
         let mut digests = Digests::new(&instances, runner.now());
         loop {
-            let outputs = await_task(runner, join_all(instances.iter().map(ask)))?;
-            let outputs = Vec::from_iter(outputs.into_iter().map(|it| it.map_err(|why| why.to_string())));
+            let outputs = self.ask_each(runner, system, command)?;
             if let Some(step) = digests.add(&outputs, runner.now()) {
                 return Ok(Some(step));
             }

@@ -7,6 +7,7 @@
 //! |---|---|
 //! | `liveness` | finds the instances that are down |
 //! | `replicas` | gives the replicas time to converge, and compares them by `digests` or by `peeks` |
+//! | `members` | compares the nodes' member lists |
 //! | `restart` | restarts the nodes one at a time, and reads them again |
 //! | `data_check` | runs the campaign's check of each data directory |
 //! | `record` | the results, in `audit.json` |
@@ -14,6 +15,7 @@
 mod data_check;
 mod digests;
 mod liveness;
+mod members;
 mod peeks;
 pub(crate) mod record;
 mod replicas;
@@ -32,7 +34,10 @@ use crate::plan::{AuditSpec, TrialSpec};
 use elenchus_core::client::{Capability, Connector};
 use elenchus_core::process::NodeId;
 use elenchus_systems::described::DescribedSystem;
+use elenchus_systems::described::command::UserCommand;
+use futures_util::future::join_all;
 use record::{AuditRecord, Step};
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -110,6 +115,7 @@ impl<'t> Auditor<'t> {
             let prevented = || Step::Prevented(why.into());
             return Ok(AuditRecord::new(down, prevented(), prevented()));
         }
+        let mut members = self.compare_members(runner)?;
         let mut replicas = self.compare_replicas(runner)?;
         let restart = match replicas {
             Step::Diverged(_) | Step::Stalled(_) if self.plan.accept.is_empty() => {
@@ -126,9 +132,32 @@ impl<'t> Auditor<'t> {
                 (_, again) => again,
             };
             replicas = again.after_restart();
+            if matches!(members, Some(Step::Passed(_))) {
+                members = self.compare_members(runner)?.map(Step::after_restart);
+            }
             down = self.find_down(runner, false)?;
         }
-        Ok(AuditRecord::new(down, replicas, restart))
+        let mut record = AuditRecord::new(down, replicas, restart);
+        record.members = members;
+        Ok(record)
+    }
+
+    /// What a command of `[cluster.audit]` prints for each audited instance.
+    fn ask_each(
+        &self,
+        runner: &mut Runner<'_>,
+        system: &DescribedSystem,
+        command: &UserCommand,
+    ) -> Result<Vec<Result<String, String>>, Stop> {
+        let limit = command_timeout(self.plan);
+        let ask = |instance: &NodeId| {
+            let invocation = system.invocation(command, instance, &[], &BTreeMap::new());
+            let (host, directory) = system.machine(instance);
+            let directory = directory.to_owned();
+            async move { invocation?.run(&*host, &directory, limit).await }
+        };
+        let outputs = await_task(runner, join_all(self.plan.audited_instances().iter().map(ask)))?;
+        Ok(outputs.into_iter().map(|output| output.map_err(|why| why.to_string())).collect())
     }
 
     /// Why the audit would only repeat what another verdict says, slowly.

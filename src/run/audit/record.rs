@@ -14,6 +14,8 @@ pub(crate) struct AuditRecord {
     version: u32,
     pub down: Vec<Down>,
     pub replicas: Step,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub members: Option<Step>,
     pub restart: Step,
     pub data_checks: Vec<DataCheck>,
 }
@@ -53,7 +55,7 @@ pub(crate) struct DataCheck {
 
 impl AuditRecord {
     pub(super) fn new(down: Vec<Down>, replicas: Step, restart: Step) -> AuditRecord {
-        AuditRecord { version: 1, down, replicas, restart, data_checks: Vec::new() }
+        AuditRecord { version: 1, down, replicas, members: None, restart, data_checks: Vec::new() }
     }
 
     pub fn read(folder: &Path) -> Result<AuditRecord, String> {

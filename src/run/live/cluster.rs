@@ -5,18 +5,22 @@ pub(super) mod exits;
 mod hooks;
 mod processes;
 mod ready;
+pub(super) mod shutdown;
 mod strict_disk;
+pub(super) mod upgrade;
 
 use super::leaders;
 use super::restart::{Change, Restarts};
 use super::watch::{Leaders, Notes, RecordNote};
 use crate::files::file;
 use crate::plan::TrialSpec;
+use crate::plan::operations::READY_LIMIT;
 use crate::run::commands::CommandFaults;
 use crate::run::earlier_logs::EarlierLogs;
 use crate::run::log_lines::AwaitedLines;
 use crate::run::private_tmp;
 use elenchus_core::LocalFuture;
+use elenchus_core::cluster::Upgrades;
 use elenchus_core::cluster::{Cluster, FaultPhase, HeldBack, Lost, ProcessCounts};
 use elenchus_core::crash_point::{CRASH_POINT, CrashPoint};
 use elenchus_core::fault::{
@@ -29,12 +33,15 @@ use elenchus_core::system::System;
 use elenchus_host::local;
 use elenchus_host::machines::{Machines, NodeAction, NodeEffect};
 use elenchus_systems::described::DescribedSystem;
+use elenchus_systems::described::command::UserCommand;
+use elenchus_systems::described::description::Upgrade;
 use elenchus_systems::proxy::ConnectionProxy;
 use std::cell::{OnceCell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::time::Duration;
+use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout_at};
 
 /// How long adding a member may take until it is ready. It is below the limit of a fault, so that the error has the reason.
@@ -63,6 +70,11 @@ pub struct LiveCluster {
     private_tmp: BTreeMap<NodeId, local::PrivateTmp>,
     restarts: Restarts,
     hooks: Option<hooks::Hooks>,
+    /// The system again, if this trial starts the processes of a described one.
+    described: Option<Rc<DescribedSystem>>,
+    upgrade: Option<Upgrade>,
+    /// Who awaits the exit of each instance that was asked to shut down.
+    stopping: RefCell<BTreeMap<NodeId, oneshot::Sender<local::Status>>>,
     /// The `interval` of each instance's leader probe, if it has one.
     pub(super) probe_intervals: BTreeMap<NodeId, Duration>,
     commands: OnceCell<CommandFaults>,
@@ -76,8 +88,8 @@ pub struct LiveCluster {
     dead: RefCell<BTreeMap<NodeId, String>>,
     /// The processes that the last kill, pause or power failure of each node affected.
     affected: RefCell<BTreeMap<NodeId, ProcessCounts>>,
-    /// The crash point that each instance reached, until a proof has named it.
-    reached: RefCell<BTreeMap<NodeId, String>>,
+    /// Where a kind of fault has hit each instance, until a proof has named it.
+    reached: RefCell<BTreeMap<(String, NodeId), String>>,
     /// The disk fault that each instance has.
     disk_faults: RefCell<BTreeMap<NodeId, Option<DiskFault>>>,
     output: Box<dyn Fn(&NodeId) -> PathBuf>,
@@ -114,6 +126,13 @@ impl LiveCluster {
             machines,
             restarts: Restarts::of(plan),
             hooks: None,
+            described: None,
+            upgrade: plan
+                .cluster
+                .as_ref()
+                .filter(|_| plan.has_upgrade())
+                .and_then(|cluster| cluster.upgrade.clone()),
+            stopping: RefCell::default(),
             probe_intervals: leaders::intervals(plan),
             ready_lines: ready::ReadyLine::of_instances(plan),
             commands: OnceCell::new(),
@@ -144,9 +163,37 @@ impl LiveCluster {
         LiveCluster { earlier_logs, ..self }
     }
 
-    /// The same cluster, which runs the `after-restart` commands of a described system.
-    pub(in crate::run) fn with_restart_hooks(self, system: Option<Rc<DescribedSystem>>) -> LiveCluster {
-        LiveCluster { hooks: system.map(hooks::Hooks::new), ..self }
+    /// The same cluster, which runs a described system's commands for restarts and upgrades.
+    pub(in crate::run) fn with_commands_of(self, described: Option<Rc<DescribedSystem>>) -> LiveCluster {
+        LiveCluster { hooks: described.clone().map(hooks::Hooks::new), described, ..self }
+    }
+
+    fn described(&self) -> Result<&DescribedSystem, Cause> {
+        self.described.as_deref().ok_or_else(|| "this cluster has no commands".into())
+    }
+
+    /// Runs a command of the campaign in the instance's directory.
+    async fn run_for(
+        &self,
+        instance: &NodeId,
+        command: &UserCommand,
+        limit: Duration,
+    ) -> Result<String, Cause> {
+        let system = self.described()?;
+        let (host, directory) = system.machine(instance);
+        system.invocation(command, instance, &[], &BTreeMap::new())?.run(&*host, directory, limit).await
+    }
+
+    /// Adds to the proof of a healed fault where it hit.
+    fn name_points(&self, kind: &str, mut proof: Proof) -> Proof {
+        let mut reached = self.reached.borrow_mut();
+        let name =
+            |node: &NodeId| Some(format!("{node}: {}", reached.remove(&(kind.to_owned(), node.clone()))?));
+        let points = Vec::from_iter(proof.nodes.iter().filter_map(name));
+        if !points.is_empty() {
+            proof.text = points.join("; ");
+        }
+        proof
     }
 
     /// The same cluster, whose output is on the hosts of this system.
@@ -206,6 +253,7 @@ impl LiveCluster {
             self.save_logs(node).await;
         }
         log::debug!("starting {node}");
+        self.stopping.borrow_mut().remove(node);
         let is_restart = self.first_start(node).is_some() && self.uptime(node).is_none();
         let mut spawn = self.system.spawn(node);
         self.processes.starts(node, &mut spawn);
@@ -474,6 +522,12 @@ impl Cluster for LiveCluster {
             if let NodeEffect::CrashPoints { reached, learnt } = &effect {
                 self.record_points(node, reached.as_ref(), learnt);
             }
+            if let NodeEffect::CrashPoints { reached: Some(place), .. } | NodeEffect::Described(_, place) =
+                &effect
+                && !place.is_empty()
+            {
+                self.reached.borrow_mut().insert((kind.to_owned(), node.clone()), place.clone());
+            }
             if kind == CRASH_POINT {
                 let was_reached = matches!(effect, NodeEffect::CrashPoints { reached: Some(_), .. });
                 self.processes.replace_point(node, point, was_reached);
@@ -481,6 +535,18 @@ impl Cluster for LiveCluster {
             }
             effect.affected()
         })
+    }
+
+    fn shut_down<'a>(&'a self, node: &'a NodeId) -> LocalFuture<'a, Result<String, Cause>> {
+        Box::pin(self.stop_gracefully(node))
+    }
+
+    fn await_ready<'a>(&'a self, node: &'a NodeId) -> LocalFuture<'a, bool> {
+        Box::pin(async move { tokio::time::timeout(READY_LIMIT, self.becomes_ready(node)).await == Ok(true) })
+    }
+
+    fn upgrades(&self) -> Option<&dyn Upgrades> {
+        self.upgrade.as_ref().map(|_| self as &dyn Upgrades)
     }
 
     fn leave<'a>(&'a self, node: &'a NodeId) -> LocalFuture<'a, Result<(), Cause>> {
@@ -558,7 +624,7 @@ impl Cluster for LiveCluster {
             let proof = self.machines.confirm(id, fault, phase, proof);
             match self.commands.get().filter(|_| phase == FaultPhase::Inject) {
                 Some(commands) => commands.prove(id, fault.name(), proof).await,
-                None if fault.name() == CRASH_POINT => self.name_points(proof),
+                None if phase == FaultPhase::Heal => self.name_points(fault.name(), proof),
                 None => proof,
             }
         })

@@ -57,6 +57,10 @@ impl<W: Workload + ?Sized> Readiness<W> {
             Some(cluster) => cluster.await_restarts(self.start_timeout).await,
             None => Vec::new(),
         };
+        if let Some(cluster) = cluster {
+            // The verdict `upgrade` reports a version that is missing.
+            let _ = cluster.record_versions(&not_ready).await;
+        }
         // The final operations report what fails here.
         let _ = timeout(self.opening_time.get() * REOPENING_FACTOR, self.clients.open(self.patience)).await;
         let names: Vec<&str> = not_ready.iter().map(NodeId::as_str).collect();

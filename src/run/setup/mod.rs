@@ -80,6 +80,12 @@ impl<'a> Setup<'a> {
         if selection.binary.is_some() && about.program.is_empty() {
             return Err("--binary: the campaign has no `program` in `[about]` to replace".into());
         }
+        if setup.new_binary().is_some() && about.program.is_empty() {
+            return Err(
+                "an upgrade to another binary needs `program` in `[about]`, and `{binary}` in the command"
+                    .into(),
+            );
+        }
         if let Err(why) = setup.campaign().testbed().check_platform() {
             // The campaign can still be planned.
             let (why, remedy) = why.split_once("; ").unwrap_or((&why, ""));
@@ -199,6 +205,7 @@ impl<'a> Setup<'a> {
                 if self.executes(&binary) {
                     site.check_executable(&binary)?;
                 }
+                self.find_new_binary(site, self.executes(&binary))?;
             }
             Some(Lookup::Missing(machines)) => {
                 let why = format!("{} was not found on {machines}", candidates.join(" or "));
@@ -213,6 +220,23 @@ impl<'a> Setup<'a> {
             None => {}
         }
         Ok(())
+    }
+
+    /// The program that the nodes are upgraded to.
+    fn new_binary(&self) -> Option<&String> {
+        self.campaign().cluster.as_ref()?.upgrade.as_ref()?.binary.as_ref()
+    }
+
+    fn find_new_binary(&self, site: &Site, is_executed: bool) -> Result<(), String> {
+        let Some(new) = self.new_binary() else { return Ok(()) };
+        Lookup::found(new.clone())?;
+        match site.find(std::slice::from_ref(new))? {
+            Lookup::Missing(machines) => {
+                Err(format!("cannot upgrade to {new}: there is no such file on {machines}"))
+            }
+            Lookup::Found(_) if is_executed => site.check_executable(new),
+            Lookup::Found(_) => Ok(()),
+        }
     }
 
     /// Replaces the campaign's users by those that can run its servers.

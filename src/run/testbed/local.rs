@@ -82,7 +82,7 @@ impl RunningTestbed for Local {
         let output = output(trial.folder);
         let cluster = LiveCluster::new(plan, system.clone(), machines.clone(), trial.folder, output);
         let cluster = cluster.map_err(Failed::Setup)?.with_earlier_logs(logs.earlier(plan));
-        let cluster = cluster.with_restart_hooks(described.clone());
+        let cluster = cluster.with_commands_of(described.clone());
         let cluster = Rc::new(cluster.with_proxy(trial.proxy.clone()));
         let connector: Rc<dyn Connector> = Rc::new(SystemConnector(system.clone()));
         let workload = trial.workload.clone();

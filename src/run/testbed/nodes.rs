@@ -58,6 +58,7 @@ impl Nodes {
                 within_limit(plan, setup, async |setup| {
                     start_nodes(cluster, &**system, described.as_deref(), plan, setup, prepare_workload)
                         .await?;
+                    cluster.record_versions(&[]).await.map_err(|why| Failed::Setup(why.to_string()))?;
                     machines.settle().await.map_err(|why| Failed::Setup(why.to_string()))
                 })
                 .await?;

@@ -191,7 +191,7 @@ impl Ssh {
                 Box::pin(async move { hosts.fetch_existing(node, paths, to).await })
             });
         let cluster = cluster.map_err(Failed::Setup)?.with_earlier_logs(self.earlier_logs.clone());
-        let cluster = cluster.with_restart_hooks(Some(described.clone()));
+        let cluster = cluster.with_commands_of(Some(described.clone()));
         let cluster = Rc::new(cluster.with_proxy(trial.proxy.clone()).on_hosts(described.clone()));
         let nodes = self.nodes.insert(Nodes {
             system,

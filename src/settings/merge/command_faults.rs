@@ -1,6 +1,7 @@
 //! Settles which command faults a merged document defines.
 
 use crate::settings::layers::{self, Table};
+use crate::settings::vary::Vary;
 use crate::settings::{Campaign, Faults};
 use elenchus_nemeses::FaultKind;
 use serde_json::{Value, json};
@@ -12,9 +13,10 @@ const DEFINITIONS: [&str; 2] = ["nemesis", "fault"];
 /// The keys whose values name faults.
 const USES: [&str; 3] = ["nemesis", "schedule", "scenario"];
 
-/// Turns each `[fault.NAME]` that is used into a `[nemesis.NAME]`, and drops the others.
-pub(super) fn define_used(table: &mut Table, flags: &Campaign) {
-    let Some(library) = layers::table_mut(table, "fault").map(std::mem::take) else { return };
+/// Turns each `[fault.NAME]` that is used into a `[nemesis.NAME]`, and drops the others. Its `cluster` goes into the
+/// campaign's. Returns whether the file's list of faults had to grow by one that only the flags select.
+pub(super) fn define_used(table: &mut Table, flags: &Campaign) -> bool {
+    let Some(library) = layers::table_mut(table, "fault").map(std::mem::take) else { return false };
     table.remove("fault");
     let keys = Value::from(layers::to_json(table));
     let listed = match &keys["nemesis"] {
@@ -25,27 +27,46 @@ pub(super) fn define_used(table: &mut Table, flags: &Campaign) {
         list => list.clone(),
     };
     // A mistake in the list is reported when the campaign is read.
-    let Ok(faults) = serde_json::from_value::<Faults>(listed) else { return };
+    let Ok(mut faults) = serde_json::from_value::<Faults>(listed) else { return false };
     let uses = json!(USES.map(|key| &keys[key])).to_string();
-    for (name, definition) in library {
-        let mut named = flags.nemesis.iter().chain([&faults]).flat_map(Faults::named);
-        let is_used =
-            named.any(|kind| kind.as_str() == name.get_ref()) || uses.contains(&format!("\"{name}\":{{"));
-        if is_used && keys["nemesis"][&**name.get_ref()]["inject"].is_null() {
-            let mut tables = Table::from_iter([(name, definition)]);
-            layers::set(&mut tables, "faults", layers::string(faults.to_string()));
-            layers::merge(
-                &mut tables,
-                layers::table_mut(table, "nemesis").map(std::mem::take).unwrap_or_default(),
-            );
-            layers::set(table, "nemesis", DeValue::Table(tables));
+    let mut has_grown = false;
+    for (name, mut definition) in library {
+        let is_named = |faults: &Faults| faults.named().iter().any(|kind| kind.as_str() == name.get_ref());
+        let is_drawn = flags.nemesis.iter().chain([&faults]).any(is_named);
+        let is_used = is_drawn || uses.contains(&format!("\"{name}\":{{"));
+        if !is_used || !keys["nemesis"][&**name.get_ref()]["inject"].is_null() {
+            continue;
         }
+        if let Some(cluster) = layers::as_table(&mut definition).and_then(|own| own.remove_entry("cluster")) {
+            let mut below = Table::from_iter([cluster]);
+            layers::merge(&mut below, std::mem::take(table));
+            *table = below;
+        }
+        // Unlike a command, a built-in fault may have a table only if it is listed.
+        match FaultKind::builtin().find(|kind| kind.as_str() == name.get_ref()) {
+            Some(_) if !is_drawn => continue,
+            Some(kind) if !is_named(&faults) => {
+                faults = faults.with(kind);
+                has_grown = true;
+            }
+            _ => {}
+        }
+        let mut tables = Table::from_iter([(name, definition)]);
+        layers::merge(
+            &mut tables,
+            layers::table_mut(table, "nemesis").map(std::mem::take).unwrap_or_default(),
+        );
+        if has_grown || !tables.contains_key("faults") {
+            layers::set(&mut tables, "faults", layers::string(faults.to_string()));
+        }
+        layers::set(table, "nemesis", DeValue::Table(tables));
     }
+    has_grown
 }
 
 /// Renames a command fault to `own-NAME` if a fault of its name was built in later, so that its campaign still runs.
 /// Returns the flags with the same change.
-pub(super) fn rename_clashing(table: &mut Table, flags: &Campaign) -> Campaign {
+pub(super) fn rename_clashing(table: &mut Table, flags: &Campaign, vary: &mut Vary) -> Campaign {
     let mut flags = flags.clone();
     for name in FaultKind::builtin().filter(|kind| matches!(kind, FaultKind::Other { .. })).map(String::from)
     {
@@ -57,6 +78,13 @@ pub(super) fn rename_clashing(table: &mut Table, flags: &Campaign) -> Campaign {
                     .get_mut(key)
                     .into_iter()
                     .for_each(|value| rename(value.get_mut(), &list, DEFINITIONS.contains(&key)));
+            }
+            for varied in vary.listed.iter_mut().filter(|varied| varied.key() == "nemesis") {
+                varied
+                    .values
+                    .iter_mut()
+                    .filter(|value| **value == name)
+                    .for_each(|value| *value = word(&name).into());
             }
             flags.nemesis = flags.nemesis.map(|faults| list(&faults.to_string()).parse().unwrap_or(faults));
         }

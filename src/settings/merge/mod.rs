@@ -1,5 +1,6 @@
 //! Merges the layers of a campaign: a known system, a variant, a file and flags, each above the one before.
 
+mod binary;
 mod command_faults;
 
 use super::about::Variant;
@@ -48,13 +49,13 @@ impl Source {
         let (keys, variant) = name.map(|name| self.variant(name, at)).transpose()?.unzip();
         let keys = keys.unwrap_or_default();
         let is_single_server = self.is_single_server(&keys);
-        let Files { mut table, stripped, vary, containers, is_adapted } =
+        let Files { mut table, stripped, mut vary, containers, is_adapted } =
             self.merge_files(name, keys, selection)?;
         images::set(&mut table, &selection.image, &containers).map_err(CampaignError::Invalid)?;
-        let flags = &command_faults::rename_clashing(&mut table, flags);
-        command_faults::define_used(&mut table, flags);
+        let flags = &command_faults::rename_clashing(&mut table, flags, &mut vary);
+        let has_longer_list = command_faults::define_used(&mut table, flags);
         selection.set_nodes(&mut table);
-        fill_binary(&mut table, binary.or(selection.binary.as_deref()));
+        binary::fill(&mut table, binary.or(selection.binary.as_deref()), &self.directory);
         // A mistake in a file is reported even if a flag replaces it.
         let mut below = Campaign::from_table(table.clone()).map_err(|error| self.unparsed(error))?;
         if let Some((flag, ..)) = selection.client().next() {
@@ -76,12 +77,16 @@ impl Source {
             self.entry.iter().filter(|_| self.names_entry).map(|it| ("system".into(), it.name().into())),
         );
 
+        inherited.extend(has_longer_list.then(|| ("nemesis".into(), Value::Null)));
         // The tables of faults belong to the file's own list, and stay in force whichever faults a flag selects.
         let mut rest = table.clone();
         rest.remove("nemesis");
         let mut campaign = Campaign::from_table(rest).map_err(|error| self.unparsed(error))?;
         campaign.nemesis = flags.nemesis.clone().or(below.nemesis);
         campaign.nemesis_options = below.nemesis_options;
+        if selection.upgrade_to.is_some() {
+            binary::select_upgrade(&mut campaign)?;
+        }
         if let Some(entry) = self.entry.as_ref().filter(|_| is_single_server)
             && campaign.nodes.as_ref().is_some_and(|nodes| nodes.0.len() > 1)
         {
@@ -273,25 +278,6 @@ impl Source {
 
 fn is_one(table: &Table) -> bool {
     table.get("nodes").and_then(|nodes| nodes.get_ref().as_integer()).is_some_and(|n| n.as_str() == "1")
-}
-
-/// Replaces `{binary}` and `{bindir}`. A program that has not been found is planned as its first candidate.
-fn fill_binary(campaign: &mut Table, found: Option<&str>) {
-    let first =
-        layers::get(campaign, "about.program").and_then(|list| list.get_ref().get(0)?.get_ref().as_str());
-    let Some(binary) = first.map(|first| found.unwrap_or(first).to_owned()) else { return };
-    let fill = |text: &str| {
-        let text = layers::fill(text, "{binary}", &binary);
-        match binary.rsplit_once('/') {
-            Some((directory, _)) => layers::fill(&text, "{bindir}", directory),
-            None => layers::fill(&layers::fill(&text, "{bindir}/", ""), "{bindir}", "."),
-        }
-    };
-    for key in ["cluster", "requires", "nemesis"] {
-        campaign.get_mut(key).into_iter().for_each(|value| layers::map_strings(value, &fill));
-    }
-    let version = layers::table_mut(campaign, "about").and_then(|about| about.get_mut("version"));
-    version.into_iter().for_each(|value| layers::map_strings(value, &fill));
 }
 
 #[cfg(test)]

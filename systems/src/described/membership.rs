@@ -20,9 +20,17 @@ impl DescribedSystem {
         described.ok_or_else(|| "the cluster description has no `membership`".into())
     }
 
+    /// Fills a text in which `{peers:…}` and its like stand for this node and the present members.
+    pub(super) fn fill_with_members(&self, me: usize, text: &str) -> String {
+        let is_listed = |at: &usize| *at == me || !self.removed.borrow().contains(&self.nodes[*at]);
+        let members =
+            Vec::from_iter((0..self.nodes.len()).filter(is_listed).map(|at| self.variables[at].clone()));
+        self.description.fill(self.for_release(me, text), (0..me).filter(is_listed).count(), &members)
+    }
+
     async fn change(&self, step: &str, node: &NodeId) -> Result<(), Cause> {
         let me = self.index(node);
-        let step = self.description.fill(step, me, &self.variables);
+        let step = self.fill_with_members(me, step);
         let placement = &self.placements[me];
         probe::shell(&step, &*placement.host, &placement.folder, None, probe::INSTALL_MAX).await?;
         Ok(())
@@ -31,12 +39,17 @@ impl DescribedSystem {
 
 impl system::Membership for DescribedSystem {
     fn remove<'a>(&'a self, node: &'a NodeId) -> LocalFuture<'a, Result<(), Cause>> {
-        Box::pin(async move { self.change(&self.described()?.remove, node).await })
+        Box::pin(async move {
+            self.change(&self.described()?.remove, node).await?;
+            self.removed.borrow_mut().insert(node.clone());
+            Ok(())
+        })
     }
 
     fn add<'a>(&'a self, node: &'a NodeId) -> LocalFuture<'a, Result<(), Cause>> {
         Box::pin(async move {
             self.change(&self.described()?.add, node).await?;
+            self.removed.borrow_mut().remove(node);
             self.joined.borrow_mut().insert(node.clone());
             Ok(())
         })

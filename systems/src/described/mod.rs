@@ -27,6 +27,7 @@ use client::{AnyConnector, ClientNodes};
 use description::{ClusterDescription, Content, RoleDescription, Secret};
 use elenchus_core::LocalFuture;
 use elenchus_core::client::Connector;
+use elenchus_core::cluster::Release;
 use elenchus_core::host::Host;
 use elenchus_core::outcome::Cause;
 use elenchus_core::process::NodeId;
@@ -54,6 +55,10 @@ pub struct DescribedSystem {
     dialer: Option<Dialer>,
     /// Nodes that were added to the running cluster.
     joined: RefCell<BTreeSet<NodeId>>,
+    /// Nodes that are not members now.
+    removed: RefCell<BTreeSet<NodeId>>,
+    /// Instances that have the new version.
+    upgraded: RefCell<BTreeSet<NodeId>>,
     /// The results of the `setup` commands that have succeeded. A second attempt continues after them.
     set_up: RefCell<Vec<String>>,
 }
@@ -111,6 +116,8 @@ impl DescribedSystem {
             connector,
             dialer: None,
             joined: RefCell::default(),
+            removed: RefCell::default(),
+            upgraded: RefCell::default(),
             set_up: RefCell::default(),
         })
     }
@@ -251,7 +258,40 @@ impl DescribedSystem {
     }
 
     fn filled(&self, me: usize, texts: &[String]) -> Vec<String> {
-        texts.iter().map(|text| self.description.fill(text, me, &self.variables)).collect()
+        texts.iter().map(|text| self.fill(me, text)).collect()
+    }
+
+    fn fill(&self, me: usize, text: &str) -> String {
+        self.description.fill(self.for_release(me, text), me, &self.variables)
+    }
+
+    /// A text as it is for the version that the instance has.
+    fn for_release<'t>(&'t self, me: usize, text: &'t str) -> &'t str {
+        let upgrade =
+            self.description.upgrade.as_ref().filter(|_| self.upgraded.borrow().contains(&self.nodes[me]));
+        upgrade.map_or(text, |upgrade| upgrade.replaced(text))
+    }
+
+    /// The version that the instance has; `None` if no upgrade changes it.
+    #[doc(hidden)]
+    pub fn release(&self, instance: &NodeId) -> Option<Release> {
+        let release = if self.upgraded.borrow().contains(instance) { Release::New } else { Release::Old };
+        self.description.upgrades(instance).then_some(release)
+    }
+
+    /// Chooses the version for the instance's commands from now on.
+    #[doc(hidden)]
+    pub fn set_release(&self, instance: &NodeId, release: Release) {
+        match release {
+            Release::New => self.upgraded.borrow_mut().insert(instance.clone()),
+            Release::Old => self.upgraded.borrow_mut().remove(instance),
+        };
+    }
+
+    /// What it was made from.
+    #[doc(hidden)]
+    pub fn description(&self) -> &ClusterDescription {
+        &self.description
     }
 }
 
@@ -323,12 +363,15 @@ impl System for DescribedSystem {
 
     fn spawn(&self, node: &NodeId) -> Spawn {
         let me = self.index(node);
-        let value = |secret: &Secret| secret.value(|text| self.description.fill(text, me, &self.variables));
+        let value = |secret: &Secret| secret.value(|text| self.fill(me, text));
         let settings = &self.settings[me];
         let added = self.description.membership.as_ref().and_then(|membership| membership.command.as_ref());
         let added = added.filter(|_| self.joined.borrow().contains(node));
         Spawn {
-            argv: self.filled(me, added.unwrap_or(&settings.command)),
+            argv: match added {
+                Some(command) => command.iter().map(|word| self.fill_with_members(me, word)).collect(),
+                None => self.filled(me, &settings.command),
+            },
             env: settings.env.iter().map(|(name, secret)| (name.clone(), value(secret))).collect(),
             cwd: Some(PathBuf::from(&self.variables[me].dir)),
             user: settings.user.clone(),
@@ -369,7 +412,7 @@ impl System for DescribedSystem {
     fn ready<'a>(&'a self, node: &'a NodeId) -> LocalFuture<'a, Result<(), Cause>> {
         let me = self.index(node);
         Box::pin(async move {
-            let fill = |text: &String| self.description.fill(text, me, &self.variables);
+            let fill = |text: &String| self.fill(me, text);
             probe::ready(&self.settings[me].ready, fill, self.target(me)).await
         })
     }
@@ -393,7 +436,7 @@ impl Primaries for DescribedSystem {
         Box::pin(async move {
             let leader =
                 self.settings[me].leader.as_ref().ok_or("the cluster description has no `leader`")?;
-            let fill = |text: &String| self.description.fill(text, me, &self.variables);
+            let fill = |text: &String| self.fill(me, text);
             let answer = probe::leads(leader, fill, self.target(me));
             let Some(role) = self.description.role_of(node) else { return answer.await };
             // The caller knows only the longest limit of all roles.

@@ -35,7 +35,7 @@ mod patch;
 mod probe;
 mod registers;
 mod stub;
-mod tracee;
+pub(super) mod tracee;
 mod variables;
 mod waits;
 

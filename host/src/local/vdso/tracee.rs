@@ -6,6 +6,7 @@
 //! kernel may hold a thread as long as a disk or a network file system takes.
 
 use super::registers::{self, Registers};
+use crate::local::threads::Claim;
 use nix::errno::Errno;
 use nix::libc;
 use nix::sys::ptrace::{self, Options};
@@ -88,6 +89,7 @@ pub struct Tracee {
     threads: BTreeMap<i32, ThreadState>,
     /// Signals that arrived while a thread was made to run, to be sent again.
     postponed: Vec<(i32, i32)>,
+    _claim: Claim,
 }
 
 /// The state of a traced thread.
@@ -113,7 +115,8 @@ enum Event {
 impl Tracee {
     /// Stops all threads of a process.
     pub fn new(pid: i32, deadline: Instant) -> Result<Tracee, TraceError> {
-        let mut tracee = Tracee { pid, deadline, threads: BTreeMap::new(), postponed: vec![] };
+        let mut tracee =
+            Tracee { pid, deadline, threads: BTreeMap::new(), postponed: vec![], _claim: Claim::new(pid) };
         // A stopped thread starts no others: once a round finds no new thread, all are stopped.
         while tracee.stop_new_threads()? {}
         while tracee.stopped().is_empty() {
@@ -147,12 +150,15 @@ impl Tracee {
         let new: Vec<i32> = all.into_iter().filter(|thread| !self.threads.contains_key(thread)).collect();
         let (mut seized, mut found) = (vec![], false);
         for thread in &new {
+            let was_ours = is_traced_by_us(self.pid, *thread);
             match seize(self.pid, *thread) {
                 Ok(()) => seized.push(*thread),
                 // It has just ended; a dead first thread stays listed while others live.
                 Err(_) if has_ended(self.pid, *thread) => {}
                 // Another thread of this process traced it and is about to end.
-                Err(Errno::EPERM) if is_traced_by_us(self.pid, *thread) && Instant::now() < self.deadline => {
+                Err(Errno::EPERM)
+                    if (was_ours || is_traced_by_us(self.pid, *thread)) && Instant::now() < self.deadline =>
+                {
                     std::thread::sleep(Duration::from_micros(200));
                     found = true;
                 }
@@ -389,7 +395,7 @@ impl Drop for Tracee {
 }
 
 /// The threads of a process; `None` if there is no such process.
-fn thread_ids(pid: i32) -> Option<Vec<i32>> {
+pub(crate) fn thread_ids(pid: i32) -> Option<Vec<i32>> {
     let entries = fs::read_dir(format!("/proc/{pid}/task")).ok()?;
     Some(entries.filter_map(|entry| entry.ok()?.file_name().to_str()?.parse().ok()).collect())
 }
@@ -400,7 +406,7 @@ fn state(pid: i32, thread: i32) -> Option<u8> {
     stat.rsplit_once(") ")?.1.bytes().next()
 }
 
-fn has_ended(pid: i32, thread: i32) -> bool {
+pub(crate) fn has_ended(pid: i32, thread: i32) -> bool {
     matches!(state(pid, thread), None | Some(b'Z' | b'X'))
 }
 
@@ -489,7 +495,7 @@ fn stop(thread: i32) -> Event {
 }
 
 /// Continues a stopped thread, and delivers the signal that it stopped for.
-fn resume(request: libc::c_uint, thread: i32, signal: i32) -> Result<(), Errno> {
+pub(crate) fn resume(request: libc::c_uint, thread: i32, signal: i32) -> Result<(), Errno> {
     // SAFETY: these requests take no pointers; the last argument is a number.
     let done = unsafe { libc::ptrace(request, thread, 0_usize, signal as usize) };
     Errno::result(done).map(drop)

@@ -1,7 +1,7 @@
 //! Records which crash points the nodes have, and at which ones faults hit.
 
 use super::LiveCluster;
-use elenchus_core::fault::Proof;
+
 use elenchus_core::process::NodeId;
 use elenchus_core::world::Note;
 
@@ -15,17 +15,5 @@ impl LiveCluster {
             fields.extend(reached.map(|point| ("reached", point.clone())));
             self.notes.add(Note { f: CRASH_POINTS_NOTE, fields });
         }
-        self.reached.borrow_mut().extend(reached.map(|point| (instance.clone(), point.clone())));
-    }
-
-    /// Adds to the proof of a healed fault where it hit.
-    pub(super) fn name_points(&self, mut proof: Proof) -> Proof {
-        let mut reached = self.reached.borrow_mut();
-        let mut name = |node| Some(format!("{node}: {}", reached.remove(node)?));
-        let points = Vec::from_iter(proof.nodes.iter().filter(|_| proof.hit).filter_map(&mut name));
-        if !points.is_empty() {
-            proof.text = points.join("; ");
-        }
-        proof
     }
 }

@@ -27,7 +27,8 @@ impl LiveCluster {
         let cluster = self.clone();
         tokio::task::spawn_local(async move {
             while let Some(local::Exit { node, status, expected, .. }) = exits.recv().await {
-                if expected {
+                let awaiting = cluster.stopping.borrow_mut().remove(&node);
+                if awaiting.map(|sender| sender.send(status)).is_some() || expected {
                     continue;
                 }
                 let status = status.to_string();
@@ -54,7 +55,7 @@ impl LiveCluster {
     }
 
     /// The size of the instance's output, by which the last lines of each process are found later.
-    async fn output_size(&self, instance: &NodeId) -> Option<u64> {
+    pub(super) async fn output_size(&self, instance: &NodeId) -> Option<u64> {
         let path = self.log(instance);
         let Some(system) = &self.remote else { return Some(path.metadata().ok()?.len()) };
         // A start-up that fails quotes the exits at once.

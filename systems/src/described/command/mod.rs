@@ -129,6 +129,11 @@ impl DescribedSystem {
         let me = self.index(instance);
         let binds = self.description.binds(&self.variables);
         let fill = |text: &str, nodes: &[NodeVariables]| self.description.fill_bound(text, me, nodes, &binds);
+        let current = |word: &String| self.for_release(me, word).to_owned();
+        let command = match command {
+            UserCommand::Shell(script) => UserCommand::Shell(current(script)),
+            UserCommand::Argv(argv) => UserCommand::Argv(argv.iter().map(current).collect()),
+        };
         let mut invocation = command.resolve(&self.variables, extra, fill)?;
         for (name, value) in env {
             let value = match value {

@@ -12,10 +12,13 @@ pub struct Audit {
     /// Prints the position of a node's own copy, and then its digest.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub digest: Option<UserCommand>,
+    /// Prints the members that a node knows, one per line.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub members: Option<UserCommand>,
     /// Fails if the data directory of a stopped node is damaged.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub data_check: Option<UserCommand>,
-    /// The role for which both run; by default the one that has clients.
+    /// The role for which they run; by default the one that has clients.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub role: Option<String>,
     /// The time limit of each.

@@ -52,6 +52,9 @@ impl ClusterDescription {
         {
             return Err(invalid("membership.command", "names no program"));
         }
+        if self.stop_timeout.is_some_and(|span| !(1..=600).contains(&span.0.as_secs())) {
+            return Err(invalid("stop-timeout", "must be between 1s and 10m"));
+        }
         self.client.check()?;
         for (prefix, section) in self.sections() {
             section.check(self.start_limit()).map_err(|(key, what)| invalid(&(prefix + &key), &what))?;
@@ -215,6 +218,9 @@ impl RoleDescription {
         if self.stop.as_ref().is_some_and(Vec::is_empty) {
             return invalid("stop", "names no program");
         }
+        if self.stop_signal.as_deref().is_some_and(|name| !STOP_SIGNALS.contains(&name)) {
+            return invalid("stop-signal", &format!("expected one of {}", STOP_SIGNALS.join(", ")));
+        }
         if let Some(leader) = &self.leader
             && leader.http.is_some() == leader.command.is_some()
         {
@@ -291,6 +297,8 @@ impl RoleDescription {
         texts
     }
 }
+
+const STOP_SIGNALS: [&str; 6] = ["SIGTERM", "SIGINT", "SIGHUP", "SIGQUIT", "SIGUSR1", "SIGUSR2"];
 
 /// The error for settings that belong to the file of a systemd unit.
 const UNIT_FILE: &str = "belongs in the unit file (`systemctl edit UNIT`): remove it";

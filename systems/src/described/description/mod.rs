@@ -11,6 +11,7 @@
 //! | `kubernetes` | `[cluster.kubernetes]`: nodes that are pods |
 //! | `control` | `[cluster.control]`: the commands for faults of an external cluster |
 //! | `audit` | `[cluster.audit]`: how the nodes' state is checked |
+//! | `upgrade` | `[cluster.upgrade]`: how a node runs the new version |
 //! | `check`, `check_roles` | find the mistakes that the types of the keys allow |
 //! | `resolve` | what the description takes from outside: files and secrets |
 
@@ -27,6 +28,7 @@ mod probes;
 mod resolve;
 mod roles;
 mod stages;
+mod upgrade;
 
 pub use crate::exec::options::Offered;
 #[allow(deprecated)]
@@ -43,6 +45,8 @@ pub use kubernetes::{Kubernetes, Pods};
 pub use probes::{LeaderProbe, Ready};
 pub(crate) use resolve::secrets;
 pub use roles::{Restart, RoleDescription, RoleNodes};
+#[doc(hidden)]
+pub use upgrade::Upgrade;
 
 use super::client::ClientSpec;
 use super::hosts::{Hosts, Ssh};
@@ -84,9 +88,19 @@ pub struct ClusterDescription {
     /// The user of the nodes and their install steps; requires root.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub user: Option<String>,
-    /// The command that shuts a node down at the end of the trial, before it is killed.
+    /// The command that shuts a node down, before it is killed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stop: Option<Vec<String>>,
+    /// The signal by which a fault shuts a node down if there is no `stop`; by default `SIGTERM`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stop_signal: Option<String>,
+    /// How long a node may then take.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stop_timeout: Option<Span>,
+    /// How the nodes are upgraded.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub upgrade: Option<Upgrade>,
     /// Shell commands that run after each start of a node but its first, each until it succeeds.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub after_restart: Vec<String>,

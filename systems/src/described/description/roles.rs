@@ -65,9 +65,12 @@ pub struct RoleDescription {
     /// How to find its leader, if it has one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub leader: Option<LeaderProbe>,
-    /// The command that shuts an instance down at the end of the trial.
+    /// The command that shuts an instance down.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub stop: Option<Vec<String>>,
+    /// The signal by which a fault does so if there is no `stop`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub stop_signal: Option<String>,
     /// Shell commands that run after each start of an instance but its first, each until it succeeds.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub after_restart: Vec<String>,
@@ -175,6 +178,7 @@ impl ClusterDescription {
                 image: role.image.or(shared.image),
                 install_timeout: role.install_timeout.or(shared.install_timeout),
                 restart: role.restart.or(shared.restart),
+                stop_signal: role.stop_signal.or(shared.stop_signal),
                 private_tmp: role.private_tmp.or(shared.private_tmp),
                 ..role
             },
@@ -214,6 +218,7 @@ impl ClusterDescription {
             ready: self.ready.clone(),
             leader: self.leader.clone(),
             stop: self.stop.clone(),
+            stop_signal: self.stop_signal.clone(),
             after_restart: self.after_restart.clone(),
             logs: self.logs.clone(),
             restart: self.restart,

@@ -1,0 +1,38 @@
+//! The mode of the fault `threads`.
+
+use serde::{Deserialize, Serialize};
+
+/// The name of the fault.
+pub const THREADS: &str = "threads";
+
+/// The longest hold, unless the fault sets another.
+pub const HOLD_MS_MAX: u64 = 100;
+
+/// Where the threads of a node are held, and for how long.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, default, expecting = "a table such as { action = \"freeze\" }")]
+pub struct Holds {
+    /// What the other threads do meanwhile.
+    pub action: Action,
+    /// Only functions whose names contain this text are held, and no system calls.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub functions: Option<String>,
+    /// The longest hold.
+    pub ms: u64,
+}
+
+impl Default for Holds {
+    fn default() -> Holds {
+        Holds { action: Action::Hold, functions: None, ms: HOLD_MS_MAX }
+    }
+}
+
+/// What happens when a thread reaches the chosen point.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Action {
+    /// It waits while the others run. This repeats until the fault heals.
+    Hold,
+    /// All threads wait until the fault heals, and this one resumes last.
+    Freeze,
+}

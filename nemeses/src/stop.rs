@@ -1,0 +1,96 @@
+//! Graceful stops: a server is asked to shut down, and healing starts it again.
+//!
+//! A rolling restart stops its first node for the duration of the fault, and its healing goes through the others.
+
+use crate::Colours;
+use crate::draw::Drawer;
+use crate::kind::{Definition, Selection, optional_mode};
+use crate::node_state::NodeFault;
+use crate::operator::{self, Operator, Procedure, at_once};
+use crate::target::{self, Reach};
+use elenchus_core::fault::Target;
+use elenchus_core::fault_spec::FaultSpec;
+use elenchus_core::outcome::Cause;
+use elenchus_core::process::NodeId;
+use serde::{Deserialize, Serialize};
+
+const NAME: &str = "stop";
+
+pub(crate) const KIND: Definition = Definition {
+    name: NAME,
+    description: "shut nodes down gracefully and restart them, at once or one after the other",
+    promise: Some("a node shuts down cleanly on SIGTERM"),
+    colours: Some(Colours { light: 0xb45309, dark: 0xfbbf24 }),
+    describe: |fault| is_rolling(fault).then(|| "one after the other".into()),
+    selection: Selection::Named,
+    keys: &["targets", "roles", "modes", "max-duration"],
+    modes: &["at-once", "rolling"],
+    check: |fault| optional_mode::<Mode>(fault).map(drop),
+    draw,
+    deposes_leaders: true,
+    ends_processes: true,
+    procedure: Some(Procedure {
+        inject: |operator| Box::pin(at_once(first_and_rest(operator).0, |node| stop(operator, node))),
+        heal: |operator| Box::pin(heal(operator)),
+        needs_calm: true,
+    }),
+    support: |place| {
+        operator::support(place, "`cluster.stop` or a signal, and SIGKILL after the grace period")
+    },
+    ..Definition::USUAL
+};
+
+#[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+enum Mode {
+    #[default]
+    AtOnce,
+    Rolling,
+}
+
+fn is_rolling(fault: &FaultSpec) -> bool {
+    fault.mode() == Some(Mode::Rolling)
+}
+
+fn draw(drawer: &mut Drawer<'_>, nodes: &[NodeId], reach: Reach) -> FaultSpec {
+    if reach == Reach::Primaries || drawer.mode() != "rolling" {
+        return FaultSpec::other(NAME, target::draw(&mut drawer.rng, nodes, reach), Mode::AtOnce);
+    }
+    let mut order = nodes.to_vec();
+    drawer.rng.shuffle(&mut order);
+    FaultSpec::other(NAME, Target::Nodes(order), Mode::Rolling)
+}
+
+/// The instances that the injection stops, and those that follow.
+fn first_and_rest<'a>(operator: &Operator<'a>) -> (&'a [NodeId], &'a [NodeId]) {
+    let rolling = operator.targets.split_at_checked(1).filter(|_| is_rolling(operator.fault));
+    rolling.unwrap_or((operator.targets, &[]))
+}
+
+async fn stop(operator: &Operator<'_>, node: &NodeId) -> Result<(), Cause> {
+    let (hit, ending) = operator.take_down(node, NodeFault::Shutdown).await?;
+    operator.report(node, hit, &ending);
+    Ok(())
+}
+
+async fn restart(operator: &Operator<'_>, node: &NodeId) -> Result<(), Cause> {
+    if operator.keeps_down(node).await {
+        let runs = operator.bring_back(node).await?;
+        operator.report(node, false, if runs { "restarted" } else { "held by another fault" });
+    }
+    Ok(())
+}
+
+async fn heal(operator: &Operator<'_>) -> Result<(), Cause> {
+    at_once(operator.targets, |node| restart(operator, node)).await?;
+    let (_, rest) = first_and_rest(operator);
+    for (previous, node) in operator.targets.iter().zip(rest) {
+        if !operator.cluster.await_ready(previous).await {
+            operator.report(previous, false, "not ready, so the rolling restart ends here");
+            break;
+        }
+        stop(operator, node).await?;
+        restart(operator, node).await?;
+    }
+    Ok(())
+}

@@ -1,0 +1,70 @@
+//! Thread timing: one thread of a node waits at a function entry or after a system call.
+
+use crate::draw::Drawer;
+use crate::kind::{Definition, Injection, Place, Selection, optional_mode};
+use crate::node_state::Condition;
+use crate::target::{self, Reach};
+use crate::{Colours, operator, pause, wording};
+use elenchus_core::fault_spec::FaultSpec;
+use elenchus_core::process::NodeId;
+use elenchus_core::threads::{Action, HOLD_MS_MAX, Holds, THREADS};
+
+/// A longer hold is a pause.
+const LIMIT_MS: u64 = 1_000;
+
+pub(crate) const KIND: Definition = Definition {
+    name: THREADS,
+    description: "hold one thread at a function entry or after a system call, or freeze its process there",
+    promise: Some("the server has several threads"),
+    colours: Some(Colours { light: 0x6d28d9, dark: 0xc4b5fd }),
+    describe: |fault| Some(describe(holds(fault))),
+    selection: Selection::Named,
+    keys: &["targets", "roles", "modes", "functions", "max-delay", "max-duration"],
+    modes: &["hold", "freeze"],
+    check: |fault| match optional_mode::<Holds>(fault)?.ms {
+        1..=LIMIT_MS => Ok(()),
+        _ => Err("a thread can be held for 1ms to 1s".into()),
+    },
+    draw,
+    duration_ms_min: pause::KIND.duration_ms_min,
+    disables_nodes: |fault| holds(fault).action == Action::Freeze,
+    deposes_leaders: true,
+    injection: Injection::Condition(Condition {
+        set: |cluster, node, fault| cluster.set_condition(node, THREADS, fault.cloned()),
+        may_end_node: false,
+    }),
+    injected: |fault, effects| format!("{}: {}", wording::nodes(effects), wording::mode(fault)),
+    healed: |effect| wording::affected(effect, "thread"),
+    support: |place| match place {
+        Place::Simulation => Err("simulated nodes have no threads"),
+        Place::Bundled => Ok(HOW),
+        _ => operator::support(place, HOW),
+    },
+    remedy: "permission to use ptrace",
+    ..Definition::USUAL
+};
+
+const HOW: &str = "ptrace, with breakpoints if the program has symbols";
+
+fn holds(fault: &FaultSpec) -> Holds {
+    fault.mode().unwrap_or_default()
+}
+
+fn draw(drawer: &mut Drawer<'_>, nodes: &[NodeId], reach: Reach) -> FaultSpec {
+    // A freeze matters most to a leader, which is replaced meanwhile. Wider targets hold its threads often enough.
+    let prefers_freeze = reach == Reach::Primaries && drawer.settings.modes.is_empty();
+    let holds = Holds {
+        action: if prefers_freeze || drawer.mode() == "freeze" { Action::Freeze } else { Action::Hold },
+        functions: drawer.settings.functions.clone(),
+        ms: drawer.settings.max_delay_ms().map_or(HOLD_MS_MAX, |ms| ms.min(LIMIT_MS)),
+    };
+    FaultSpec::other(THREADS, target::draw(&mut drawer.rng, nodes, reach), holds)
+}
+
+fn describe(Holds { action, functions, ms }: Holds) -> String {
+    let place = functions.map(|text| format!(" in {text}")).unwrap_or_default();
+    match action {
+        Action::Hold => format!("holds of up to {ms} ms{place}"),
+        Action::Freeze => format!("freeze{place}"),
+    }
+}

@@ -1,0 +1,119 @@
+//! The verdicts `shutdown` and `upgrade`.
+
+use super::signature::{self, Finding};
+use super::verdicts::RecordedTrial;
+use crate::plan::TrialSpec;
+use crate::run::live::{HANG_NOTE, VERSION_NOTE};
+use elenchus_core::fault_log::{self, Noted, Span};
+use elenchus_core::fault_traits::Trait;
+use elenchus_core::figure::{FIRST_NS, WARNINGS};
+use elenchus_core::process::NodeId;
+use elenchus_core::verdict::{Validity, Verdict};
+use elenchus_nemeses::upgrade;
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::time::Duration;
+
+pub(super) const SHUTDOWN: &str = "shutdown";
+
+pub(super) fn review(directory: &Path, plan: &TrialSpec, verdicts: &mut Vec<Verdict>) {
+    if !plan.has_trait(Trait::Audited) {
+        return;
+    }
+    // The checkers have read the same file, and reported any error.
+    let Ok(RecordedTrial { history, .. }) = RecordedTrial::read(directory) else { return };
+    let notes = fault_log::notes(&history);
+    let spans = fault_log::spans(&history);
+    verdicts.extend(shutdown(&notes, &spans));
+    if plan.has_upgrade() {
+        let upgrades = Vec::from_iter(spans.iter().filter(|span| span.fault == upgrade::NAME));
+        let is_rolled_back =
+            upgrades.iter().all(|span| span.spec(&history).is_some_and(|it| upgrade::is_rollback(&it)));
+        verdicts.push(match upgraded(plan, &notes, &upgrades, is_rolled_back) {
+            Ok(what) => Verdict::new(upgrade::NAME, Validity::Valid, what),
+            Err(why) => Verdict::new(upgrade::NAME, Validity::Unknown, why),
+        });
+    }
+}
+
+/// `None` if every instance stopped in time.
+fn shutdown(notes: &[Noted], spans: &[Span]) -> Option<Verdict> {
+    let hangs = notes.iter().filter(|note| note.f == HANG_NOTE);
+    let hang = hangs.min_by_key(|hang| excuse(hang, spans).is_some())?;
+    let what = format!(
+        "{} still ran {} s after it was asked to shut down",
+        hang.field("node")?,
+        waited(hang).as_secs()
+    );
+    if let Some(excuse) = excuse(hang, spans) {
+        let why = format!("{what}, which is no violation because {excuse}");
+        return Some(Verdict::new(SHUTDOWN, Validity::Valid, &why).with(WARNINGS, vec![why]));
+    }
+    let sentence =
+        format!("{what}, in a healthy cluster; if that is intended, set `stop-timeout` or `stop-signal`");
+    let verdict = Verdict::new(SHUTDOWN, Validity::Invalid, &sentence).with(FIRST_NS, hang.time.0);
+    let finding = Finding { signature: format!("{SHUTDOWN}/hang"), class: "hang".into(), sentence };
+    Some(signature::with_findings(verdict, vec![finding]))
+}
+
+fn waited(hang: &Noted) -> Duration {
+    Duration::from_millis(hang.field("waited-ms").and_then(|ms| ms.parse().ok()).unwrap_or(0))
+}
+
+fn excuse<'n>(hang: &'n Noted, spans: &[Span]) -> Option<&'n str> {
+    let overlaps = |span: &&Span| {
+        let has_lasted = span.fault == "damage" || span.proof_healed.is_none();
+        span.inject.is_some_and(|(index, _)| index < hang.index)
+            && (has_lasted || span.healed.is_none_or(|(_, time)| time + waited(hang) > hang.time))
+    };
+    // One of them has asked for the shutdown.
+    let has_other_fault = spans.iter().filter(overlaps).count() > 1;
+    hang.field("excuse").or(has_other_fault.then_some("another fault was active"))
+}
+
+/// What the versions show; an error if that is not a whole upgrade.
+fn upgraded(
+    plan: &TrialSpec,
+    notes: &[Noted],
+    upgrades: &[&Span],
+    is_rolled_back: bool,
+) -> Result<String, String> {
+    let last = upgrades.last().ok_or("the trial ended before the upgrade")?;
+    if last.proof_healed.is_none() {
+        return Err(format!(
+            "the upgrade did not finish ({})",
+            last.errors.last().map_or("the trial ended", |it| it)
+        ));
+    }
+    let mut planned = plan.drawn_faults(false).into_iter().map(|timed| timed.fault);
+    if is_rolled_back && planned.any(|it| it.name() == upgrade::NAME && !upgrade::is_rollback(&it)) {
+        return Err("the trial ended after the rollback, before the upgrade: raise --time-limit".into());
+    }
+    let mut instances = plan.instances();
+    instances.retain(|instance| plan.cluster.iter().any(|cluster| cluster.upgrades(instance)));
+    if is_rolled_back {
+        instances.retain(|instance| last.proof().is_some_and(|proof| proof.nodes.contains(instance)));
+    }
+    let changes: BTreeSet<String> =
+        instances.iter().map(|instance| change(instance, notes)).collect::<Result<_, _>>()?;
+    let names = Vec::from_iter(instances.iter().map(NodeId::as_str)).join(", ");
+    let back = if is_rolled_back { ", and back" } else { "" };
+    Ok(format!("{names} went {}{back}", Vec::from_iter(changes).join(", or ")))
+}
+
+fn change(instance: &NodeId, notes: &[Noted]) -> Result<String, String> {
+    let version = |release: &str| {
+        let mut own = notes
+            .iter()
+            .filter(|note| note.f == VERSION_NOTE && note.field("node") == Some(instance.as_str()));
+        let version =
+            own.rfind(|note| note.field("release") == Some(release)).and_then(|note| note.field("version"));
+        version.ok_or_else(|| format!("{instance} never reported its {release} version"))
+    };
+    match (version("old")?, version("new")?) {
+        (old, new) if old == new => Err(format!(
+            "{instance} reported `{old}` before and after its upgrade; `cluster.upgrade.version` must tell the two apart"
+        )),
+        (old, new) => Ok(format!("from `{old}` to `{new}`")),
+    }
+}
