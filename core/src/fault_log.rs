@@ -13,6 +13,7 @@
 use crate::event::{Event, Index, Kind};
 use crate::fault::{Fault, FaultId, Proof, UNFIT};
 use crate::fault_spec::FaultSpec;
+use crate::fault_traits::Trait;
 use crate::history::{EventRef, History};
 use crate::outcome::Cause;
 use crate::plain::{from_value, to_value};
@@ -303,6 +304,7 @@ pub fn spans(history: &History) -> Vec<Span> {
         };
         spans[at].add_phase(phase, &event);
         match phase {
+            "injected" if Trait::Gradual.is_of(event.f) && in_force.contains(&at) => {}
             "inject" | "injected" => {
                 spans[at].operations = open;
                 in_force.retain(|&other| other != at);

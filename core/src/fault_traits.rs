@@ -1,12 +1,14 @@
 //! The part of each fault's definition that checkers and hosts need, which do not depend on `elenchus-nemeses`.
 
-use Trait::{Abrupt, Audited, KeepsData, NeedsDisk, Restarts};
+use Trait::{Abrupt, Audited, Gradual, KeepsData, NeedsDisk, Restarts};
 
 /// A property of a kind of fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Trait {
     /// It silences a node at once and without notice, so its effect on a leader shows the failover time.
     Abrupt,
+    /// It has its effect while it is being injected, so the operations of that time count.
+    Gradual,
     /// Its healing starts the nodes that have exited.
     Restarts,
     /// A campaign that has it expects its nodes to survive a kill with their data.
@@ -27,8 +29,8 @@ const TRAITS: &[(&str, &[Trait])] = &[
     ("resources", &[Restarts]),
     ("crash-point", &[Restarts, KeepsData, NeedsDisk]),
     ("delete-pod", &[Restarts]),
-    ("stop", &[Restarts, Audited]),
-    ("upgrade", &[Restarts, Audited]),
+    ("stop", &[Gradual, Restarts, Audited]),
+    ("upgrade", &[Gradual, Restarts, Audited]),
     ("threads", &[Audited]),
 ];
 

@@ -7,6 +7,8 @@ pub const THREADS: &str = "threads";
 
 /// The longest hold, unless the fault sets another.
 pub const HOLD_MS_MAX: u64 = 100;
+/// A longer hold is a pause.
+pub const LIMIT_MS: u64 = 1_000;
 
 /// Where the threads of a node are held, and for how long.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -4,6 +4,7 @@
 package main
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/json"
 	"errors"
@@ -21,8 +22,10 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// A request is a read if it has no value.
-type request struct{ Key, Value string }
+// A request is a read if it has no To, and a compare-and-set if it has From.
+type request struct{ Key, From, To string }
+
+func (r request) isRefused(held string) bool { return r.From != "" && r.From != held }
 
 type machine struct {
 	mu     sync.Mutex
@@ -41,10 +44,11 @@ func (m *machine) Apply(entry *raft.Log) any {
 	defer m.mu.Unlock()
 	m.index = entry.Index
 	m.hash = sha256.Sum256(append(m.hash[:], entry.Data...))
-	if r.Value != "" {
-		m.values[r.Key] = r.Value
+	held := cmp.Or(m.values[r.Key], "null")
+	if r.To != "" && !r.isRefused(held) {
+		m.values[r.Key] = r.To
 	}
-	return m.values[r.Key]
+	return held
 }
 
 func (m *machine) Snapshot() (raft.FSMSnapshot, error) { return nil, errors.ErrUnsupported }
@@ -93,16 +97,19 @@ func serveKey(node *raft.Raft, w http.ResponseWriter, r *http.Request) {
 		httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: host + ":" + port}).ServeHTTP(w, r)
 		return
 	}
-	value, err := io.ReadAll(r.Body)
-	if err != nil {
+	var body struct{ From, To json.RawMessage }
+	if err := json.NewDecoder(r.Body).Decode(&body); err != nil && r.Method != http.MethodGet {
 		http.Error(w, err.Error(), http.StatusBadRequest)
 		return
 	}
-	data, _ := json.Marshal(request{r.PathValue("key"), string(value)})
+	command := request{r.PathValue("key"), string(body.From), string(body.To)}
+	data, _ := json.Marshal(command)
 	switch applied := node.Apply(data, time.Second); {
 	case applied.Error() != nil:
 		http.Error(w, applied.Error().Error(), http.StatusInternalServerError)
-	case applied.Response() == "":
+	case command.isRefused(applied.Response().(string)):
+		w.WriteHeader(http.StatusConflict)
+	case command.To == "" && applied.Response() == "null":
 		w.WriteHeader(http.StatusNotFound)
 	default:
 		fmt.Fprintf(w, `{"value": %s}`, applied.Response())

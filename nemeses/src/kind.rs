@@ -34,6 +34,8 @@ pub struct Definition {
     pub(crate) bound: fn(&mut Drawer<'_>, &mut FaultSpec, u64),
     /// A drawn fault that leaves a majority lasts at least so long: less has no visible effect.
     pub(crate) duration_ms_min: u64,
+    /// The least duration of this drawn fault, even if the system fails over at once.
+    pub(crate) needs_ms: fn(&FaultSpec) -> u64,
     /// Whether a drawn fault that leaves no majority can be short instead.
     pub(crate) can_be_short: bool,
     /// Whether a majority has to do without the affected nodes.
@@ -156,6 +158,7 @@ impl Definition {
         bound: |_, _, _| {},
         // The other nodes notice within so long that a node is dead.
         duration_ms_min: 1_500,
+        needs_ms: |_| 0,
         can_be_short: true,
         disables_nodes: |_| true,
         deposes_leaders: false,

@@ -1,7 +1,7 @@
 //! The steps of faults that go from node to node, as an operator does.
 
 use crate::Place;
-use crate::node_state::{NodeFault, NodeStates, RunState};
+use crate::node_state::{Effect, NodeFault, NodeStates};
 use elenchus_core::LocalFuture;
 use elenchus_core::cluster::Cluster;
 use elenchus_core::fault::{FaultId, Proof};
@@ -74,11 +74,9 @@ impl<'a> Operator<'a> {
         Ok((effect.hit, effect.detail.unwrap_or_else(|| "was down or paused".into())))
     }
 
-    /// Returns whether the node runs now, which another fault may prevent.
-    pub async fn bring_back(&self, node: &NodeId) -> Result<bool, Cause> {
-        let effect =
-            self.states.remove(self.cluster, node, self.id).await.map_err(|why| format!("{node}: {why}"))?;
-        Ok(effect.run_state == RunState::Running)
+    /// Starts the node again, unless another fault prevents that.
+    pub async fn bring_back(&self, node: &NodeId) -> Result<Effect, Cause> {
+        self.states.remove(self.cluster, node, self.id).await.map_err(|why| format!("{node}: {why}").into())
     }
 
     pub async fn keeps_down(&self, node: &NodeId) -> bool {

@@ -393,6 +393,7 @@ impl<'o> Planner<'o> {
         let long = drawer.rng.between(low, (low * 5 / 3).max(self.interval_ms * 3 / 2));
         let short = drawer.rng.between(SHORT_MS / 2, SHORT_MS).min(long);
         let lasts_ms = if load > room && definition.can_be_short { short } else { long };
+        let lasts_ms = lasts_ms.max((definition.needs_ms)(&fault));
         let lasts_ms = lasts_ms.min(self.until_ms.saturating_sub(now)).min(drawer.settings.max_duration_ms());
         (definition.bound)(drawer, &mut fault, lasts_ms);
         let mut timed = TimedFault::new(now, lasts_ms, fault);

@@ -258,8 +258,7 @@ impl FaultSchedule {
     fn has_covered_all(&self) -> bool {
         let mut unfinished = self.waiting.iter().chain(self.active.iter().map(|active| &active.planned));
         self.missing.is_empty()
-            && !unfinished
-                .any(|planned| planned.written || Definition::of(&planned.scheduled.fault).plan.is_some())
+            && !unfinished.any(|planned| planned.written || planned.happens_once())
             && self.scenarios.as_ref().is_none_or(|player| player.is_finished)
     }
 
@@ -283,7 +282,9 @@ impl FaultSchedule {
 
     /// Moves all drawn faults, so that those that were drawn apart stay apart.
     fn postpone(&mut self, delay: Duration) {
-        for planned in self.waiting.iter_mut().filter(|planned| !planned.written) {
+        // Once faults have begun, an upgrade keeps its time, or the others could push it out of the trial.
+        let is_fixed = |planned: &Planned| planned.written || planned.happens_once() && self.next_id > 0;
+        for planned in self.waiting.iter_mut().filter(|planned| !is_fixed(planned)) {
             planned.scheduled.at_ms += delay.as_millis() as u64;
         }
         if let Some(pace) = &self.pace {
@@ -522,7 +523,7 @@ impl FaultSchedule {
                 self.missing.remove(planned.scheduled.fault.name());
             }
             self.rest_after(&planned, now);
-            if Definition::of(&planned.scheduled.fault).plan.is_some() {
+            if planned.happens_once() {
                 // What happens only once leaves a new cluster, which needs some load too.
                 let elapsed = now.since(self.start.unwrap_or(now));
                 self.soft_limit = self.soft_limit.map(|limit| limit.max(elapsed + limit / 4));
@@ -560,16 +561,21 @@ fn share_a_node(one: &FaultSpec, other: &FaultSpec) -> bool {
 }
 
 impl Planned {
+    fn happens_once(&self) -> bool {
+        Definition::of(&self.scheduled.fault).plan.is_some()
+    }
+
     fn new(scheduled: &TimedFault, written: bool) -> Planned {
         Planned { scheduled: scheduled.clone(), tries: 0, written }
     }
 }
 
-/// The same fault on one node, if this one affects the leaders.
+/// The same fault on one node, if this one affects the leaders, or members that may not be removable.
 fn substitute_for(scheduled: &TimedFault, nodes: &[NodeId], seed: Seed) -> Option<FaultSpec> {
     let mut rng = seed.nth(scheduled.at_ms).rng();
     let mut fault = scheduled.fault.clone();
-    if !fault.is_at_leaders()
+    let is_refusable = fault.name() == membership::KIND.name && Definition::has_steps(&fault);
+    if !(fault.is_at_leaders() || is_refusable)
         || !fault.roles.is_empty()
         || matches!(fault.action, FaultAction::Command { .. })
     {

@@ -4,6 +4,7 @@
 
 use crate::Colours;
 use crate::draw::Drawer;
+use crate::kill;
 use crate::kind::{Definition, Selection, optional_mode};
 use crate::node_state::NodeFault;
 use crate::operator::{self, Operator, Procedure, at_once};
@@ -75,8 +76,10 @@ async fn stop(operator: &Operator<'_>, node: &NodeId) -> Result<(), Cause> {
 
 async fn restart(operator: &Operator<'_>, node: &NodeId) -> Result<(), Cause> {
     if operator.keeps_down(node).await {
-        let runs = operator.bring_back(node).await?;
-        operator.report(node, false, if runs { "restarted" } else { "held by another fault" });
+        let effect = operator.bring_back(node).await?;
+        // The verdict quotes the last proof of a fault that has missed.
+        let miss = effect.detail.as_ref().filter(|_| !effect.hit).map(|why| format!("{why}; "));
+        operator.report(node, false, &(miss.unwrap_or_default() + &kill::healed(&effect)));
     }
     Ok(())
 }

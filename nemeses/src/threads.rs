@@ -7,10 +7,10 @@ use crate::target::{self, Reach};
 use crate::{Colours, operator, pause, wording};
 use elenchus_core::fault_spec::FaultSpec;
 use elenchus_core::process::NodeId;
-use elenchus_core::threads::{Action, HOLD_MS_MAX, Holds, THREADS};
+use elenchus_core::threads::{Action, HOLD_MS_MAX, Holds, LIMIT_MS, THREADS};
 
-/// A longer hold is a pause.
-const LIMIT_MS: u64 = 1_000;
+/// Rare functions need time to run.
+const HOLDING_MS_MIN: u64 = 4_000;
 
 pub(crate) const KIND: Definition = Definition {
     name: THREADS,
@@ -27,6 +27,7 @@ pub(crate) const KIND: Definition = Definition {
     },
     draw,
     duration_ms_min: pause::KIND.duration_ms_min,
+    needs_ms: |fault| if holds(fault).action == Action::Hold { HOLDING_MS_MIN } else { 0 },
     disables_nodes: |fault| holds(fault).action == Action::Freeze,
     deposes_leaders: true,
     injection: Injection::Condition(Condition {
@@ -51,13 +52,16 @@ fn holds(fault: &FaultSpec) -> Holds {
 }
 
 fn draw(drawer: &mut Drawer<'_>, nodes: &[NodeId], reach: Reach) -> FaultSpec {
-    // A freeze matters most to a leader, which is replaced meanwhile. Wider targets hold its threads often enough.
+    // A freeze matters most to a leader, which is replaced meanwhile.
     let prefers_freeze = reach == Reach::Primaries && drawer.settings.modes.is_empty();
     let holds = Holds {
         action: if prefers_freeze || drawer.mode() == "freeze" { Action::Freeze } else { Action::Hold },
         functions: drawer.settings.functions.clone(),
-        ms: drawer.settings.max_delay_ms().map_or(HOLD_MS_MAX, |ms| ms.min(LIMIT_MS)),
+        ms: drawer.settings.max_delay_ms().unwrap_or(HOLD_MS_MAX),
     };
+    // Holds leave a node working, so nothing is gained by sparing some.
+    let may_reach_all = drawer.settings.targets.as_ref().is_none_or(|targets| targets.contains(&Reach::All));
+    let reach = if holds.action == Action::Hold && may_reach_all { Reach::All } else { reach };
     FaultSpec::other(THREADS, target::draw(&mut drawer.rng, nodes, reach), holds)
 }
 

@@ -33,7 +33,10 @@ pub struct FaultRow {
 impl FaultRow {
     /// The row of a fault in a trial that ended at `end`. `fault` is its [`Span::spec`].
     pub fn of(span: &Span, fault: Option<&FaultSpec>, end: Time) -> FaultRow {
-        let (from, until) = span.interval(end);
+        let (injected, until) = span.interval(end);
+        // The steps of a shutdown or an upgrade disturb the cluster long before its injection has ended.
+        let first_step = span.inject.filter(|_| fault.is_some_and(elenchus_nemeses::Definition::has_steps));
+        let from = first_step.map_or(injected, |(_, time)| time);
         let affected = span.proof().map(|proof| proof.nodes.as_slice()).unwrap_or_default();
         let mut target = fault.map_or_else(String::new, elenchus_nemeses::describe);
         if fault.is_some_and(FaultSpec::is_at_leaders) && !affected.is_empty() {

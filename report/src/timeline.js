@@ -85,7 +85,7 @@ class Timeline {
   floor() { return this.height - this.axis; }
 
   paintShades(ctx, colours) {
-    ctx.globalAlpha = Number(colours.interval);
+    ctx.globalAlpha = Number(colours.shade);
     for (const [kind, from, until] of this.data.bands) {
       if (until < this.view[0] || from > this.view[1]) continue;
       const x0 = Math.max(this.left, this.x(from));
@@ -245,7 +245,7 @@ class Timeline {
     const ctx = sized(this.overview, width, height);
     const room = width - this.left;
     const x = (time) => this.left + time / this.whole[1] * room;
-    ctx.globalAlpha = Number(colours.interval);
+    ctx.globalAlpha = Number(colours.shade);
     for (const [kind, from, until] of this.data.bands) {
       ctx.fillStyle = colours.fault(kind);
       ctx.fillRect(x(from), 0, Math.max(1, x(until) - x(from)), height);

@@ -110,6 +110,11 @@ fn change(instance: &NodeId, notes: &[Noted]) -> Result<String, String> {
             own.rfind(|note| note.field("release") == Some(release)).and_then(|note| note.field("version"));
         version.ok_or_else(|| format!("{instance} never reported its {release} version"))
     };
+    if version("stale").is_ok() {
+        return Err(format!(
+            "{instance} still ran the old binary after its upgrade: start it by `{{binary}}`"
+        ));
+    }
     match (version("old")?, version("new")?) {
         (old, new) if old == new => Err(format!(
             "{instance} reported `{old}` before and after its upgrade; `cluster.upgrade.version` must tell the two apart"

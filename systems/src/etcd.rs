@@ -86,18 +86,26 @@ impl Connector for EtcdConnector {
         Box::pin(async move {
             let known = self.nodes.iter().find(|(name, _)| name == node);
             let (_, gateway) = known.ok_or_else(|| format!("{node} is not a node of this cluster"))?;
-            let connection = gateway.open().await?;
+            let unused = Some(gateway.open().await?);
             let (gateway, serializable) = (gateway.clone(), self.serializable);
             let locks = Locks::new(gateway.clone());
-            Ok(Box::new(EtcdClient { gateway, connection, serializable, locks, streams: Default::default() })
-                as Box<dyn Client>)
+            Ok(Box::new(EtcdClient {
+                gateway,
+                unused,
+                connection: None,
+                serializable,
+                locks,
+                streams: Default::default(),
+            }) as Box<dyn Client>)
         })
     }
 }
 
 struct EtcdClient {
     gateway: Arc<Gateway>,
-    connection: Connection,
+    /// The first connection, until the first call ends. etcd never shuts down while one that has sent nothing is open.
+    unused: Option<Connection>,
+    connection: Option<Connection>,
     serializable: bool,
     locks: Locks,
     streams: streams::Streams,
@@ -106,29 +114,36 @@ struct EtcdClient {
 impl Client for EtcdClient {
     fn call<'a>(&'a mut self, request: &'a Request) -> LocalFuture<'a, Outcome<Response>> {
         Box::pin(async move {
-            match request {
+            let outcome = match request {
                 Request::Lock { key, ttl, wait } => self.locks.lock(key, *ttl, *wait).await,
                 Request::Unlock { key } => self.locks.unlock(key).await,
                 Request::Watch { prefix, from, changes_max, time_max } => {
                     watch::watch(&self.gateway, prefix, *from, *changes_max, *time_max).await
                 }
                 request => self.call_on_keys(request).await,
-            }
+            };
+            self.unused = None;
+            outcome
         })
     }
 
     fn call_custom<'a>(&'a mut self, call: &'a Call) -> LocalFuture<'a, Outcome<Value>> {
-        Box::pin(serve(call, async |prefix, op| self.coordinate(prefix, op).await))
+        Box::pin(async move {
+            let outcome = serve(call, async |prefix, op| self.coordinate(prefix, op).await).await;
+            self.unused = None;
+            outcome
+        })
     }
 }
 
 impl EtcdClient {
     async fn post(&mut self, path: &str, body: &serde_json::Value) -> Result<serde_json::Value, CallError> {
         // The connection ends with the node; this request was not sent yet, so it can use a new connection.
-        if self.connection.is_closed() {
-            self.connection = self.gateway.connect().await?;
-        }
-        self.gateway.post(&mut self.connection, path, body).await
+        let connection = match self.connection.take().or(self.unused.take()) {
+            Some(open) if !open.is_closed() => open,
+            _ => self.gateway.connect().await?,
+        };
+        self.gateway.post(self.connection.insert(connection), path, body).await
     }
 
     async fn call_on_keys(&mut self, request: &Request) -> Outcome<Response> {

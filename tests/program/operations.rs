@@ -45,7 +45,11 @@ fn gate_only_a_shutdown_must_neither_crash_nor_hang() {
         .edit("command = [", "command = ['sh', '-c', '\"$@\" | cat', 'sh',")
         .expect("", 0, &["n3: exited with code 0"]);
     let followers = case(&store, "stop = { nodes = ['n2', 'n3'], mode = 'rolling' }", 1);
-    followers.expect("--variant early-close", 1, &["while it was shutting down"]);
+    followers.edit("command = [", "command = ['bash', '-c', 'trap : EXIT; \"$@\"', 'bash',").expect(
+        "--variant early-close",
+        1,
+        &["while it was shutting down"],
+    );
     case(&store, "stop.nodes = 'n2'", 1).expect("--variant stuck-shutdown", 1, &["shutdown/hang"]);
     case(&store, "stop.nodes = ['n2', 'n3']", 2).expect(
         "--variant stuck-shutdown",
@@ -103,6 +107,17 @@ fn gate_only_holds_open_a_narrow_race_in_a_stripped_go_program() {
         2,
         &["no function has `typo`"],
     );
+}
+
+#[test]
+#[ignore = "builds a Go program: the gate runs it"]
+fn gate_only_a_node_must_run_the_new_binary() {
+    let Some(store) = go_service(&[]) else { return };
+    fs::copy(store.0.join("go-service"), store.0.join("new")).unwrap();
+    let upgrade =
+        || case(&store, "upgrade.nodes = 'n2'", 1).edit("[about]", "[about]\nprogram = ['./go-service']");
+    upgrade().expect("--upgrade-to new", 2, &["still ran the old binary"]);
+    upgrade().edit("{campaign}/go-service", "{binary}").expect("--upgrade-to new", 0, &["to `release 2`"]);
 }
 
 #[test]

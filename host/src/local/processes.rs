@@ -9,6 +9,7 @@ use nix::unistd::Pid;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::fs;
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 /// Identifies a process within one boot, even if its pid is reused.
@@ -107,6 +108,16 @@ pub(crate) fn status(pid: i32, field: &str) -> Option<String> {
 pub(crate) fn has_signal(pid: i32, set: &str, signal: Signal) -> bool {
     let mask = status(pid, set).and_then(|mask| u64::from_str_radix(&mask, 16).ok());
     mask.is_some_and(|mask| mask >> (signal as i32 - 1) & 1 == 1)
+}
+
+/// Whether a process runs this executable, or is the interpreter of this script.
+pub(crate) fn runs(pid: i32, program: &Path) -> bool {
+    let arguments = fs::read_to_string(format!("/proc/{pid}/cmdline")).unwrap_or_default();
+    let script = arguments.split('\0').skip(1).find(|word| !word.starts_with('-')).unwrap_or_default();
+    let files = [format!("/proc/{pid}/exe").into(), Path::new(&format!("/proc/{pid}/cwd")).join(script)];
+    program
+        .canonicalize()
+        .is_ok_and(|program| files.iter().flat_map(fs::canonicalize).any(|file| file == program))
 }
 
 /// The id of the current boot.

@@ -191,7 +191,16 @@ impl Machines for LocalMachines {
         Box::pin(async move {
             Ok(match action {
                 NodeAction::Kill => NodeEffect::Processes(Some(self.kill(node, true).await?)),
+                NodeAction::Thaw => {
+                    self.threads.thaw(node);
+                    NodeEffect::Done
+                }
                 NodeAction::Signal(name) => NodeEffect::Affected(signal::send(self.subreaper(node)?, &name)?),
+                NodeAction::CountRunning(program) => {
+                    let running =
+                        self.processes(node).into_iter().filter(|pid| processes::runs(*pid, &program));
+                    NodeEffect::Affected(running.count() as u64)
+                }
                 NodeAction::Pause => tokio::select! {
                     paused = self.supervisor.pause(node) => NodeEffect::Processes(Some(paused.map_err(cause)?)),
                     never = self.crash_points.end_stall(node, self.disks.disk(node).ok()) => never,

@@ -84,6 +84,10 @@ pub enum NodeAction {
     Kill,
     /// Sends the signal of this name, such as `SIGTERM`, to the node's server.
     Signal(String),
+    /// Ends a freeze of the fault `threads` early.
+    Thaw,
+    /// Counts the node's processes that run this executable or script.
+    CountRunning(PathBuf),
     /// Pauses all processes of the node; done once every one is stopped.
     Pause,
     /// Resumes all processes of the node.
@@ -152,6 +156,8 @@ impl NodeAction {
             NodeAction::Kill
             | NodeAction::ReadClock
             | NodeAction::Signal(_)
+            | NodeAction::Thaw
+            | NodeAction::CountRunning(_)
             | NodeAction::PowerOff(_)
             | NodeAction::Damage(_)
             | NodeAction::DamageFiles(..) => None,
@@ -176,10 +182,13 @@ impl NodeAction {
             NodeAction::PowerOff(_) => "power failures are",
             NodeAction::Damage(_) | NodeAction::DamageFiles(..) => "file damage is",
             NodeAction::Limit(_) => "resource limits are",
+            NodeAction::CountRunning(_) => "listing processes is",
             NodeAction::PacketFault(_) => "packet faults are",
-            NodeAction::Kill | NodeAction::Pause | NodeAction::Resume | NodeAction::Signal(_) => {
-                "signals are"
-            }
+            NodeAction::Kill
+            | NodeAction::Pause
+            | NodeAction::Resume
+            | NodeAction::Signal(_)
+            | NodeAction::Thaw => "signals are",
             NodeAction::Other(kind, _) => &format!("`{kind}` is"),
         };
         format!("{what} not supported here").into()

@@ -14,13 +14,13 @@ pub(crate) fn of(space: &Space<'_>) -> Vec<String> {
     let is_known = base.server.as_ref().is_some_and(|server| server.system.is_some());
     let Some(cluster) = base.cluster.as_ref().filter(|_| !is_known) else { return Vec::new() };
     let is_replicated = base.nodes.len() > 1;
+    let in_each_trial =
+        space.plan(&Choice::default(), base.seed).map(|plan| plan.nemesis).unwrap_or_default();
     let mut gaps = Vec::new();
     for fault in FaultKind::builtin() {
         let Definition { name, promise: Some(promise), .. } = fault.definition() else { continue };
-        let is_in_each_trial =
-            space.plan(&Choice::default(), base.seed).is_ok_and(|plan| plan.nemesis.contains(&fault));
-        if is_in_each_trial
-            || space.faults.contains(&fault)
+        let is_it = |kind: &FaultKind| kind.as_str().trim_start_matches("own-") == *name;
+        if space.faults.iter().chain(&in_each_trial).any(is_it)
             || fault == FaultName::Membership && !is_replicated
         {
             continue;

@@ -73,6 +73,8 @@ pub struct LiveCluster {
     /// The system again, if this trial starts the processes of a described one.
     described: Option<Rc<DescribedSystem>>,
     upgrade: Option<Upgrade>,
+    /// The server's program before the upgrade.
+    old_binary: Option<String>,
     /// Who awaits the exit of each instance that was asked to shut down.
     stopping: RefCell<BTreeMap<NodeId, oneshot::Sender<local::Status>>>,
     /// The `interval` of each instance's leader probe, if it has one.
@@ -127,6 +129,7 @@ impl LiveCluster {
             restarts: Restarts::of(plan),
             hooks: None,
             described: None,
+            old_binary: plan.server.as_ref().and_then(|server| server.binary.clone()),
             upgrade: plan
                 .cluster
                 .as_ref()

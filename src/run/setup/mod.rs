@@ -80,7 +80,7 @@ impl<'a> Setup<'a> {
         if selection.binary.is_some() && about.program.is_empty() {
             return Err("--binary: the campaign has no `program` in `[about]` to replace".into());
         }
-        if setup.new_binary().is_some() && about.program.is_empty() {
+        if about.program.is_empty() && setup.has_unused_new_binary() {
             return Err(
                 "an upgrade to another binary needs `program` in `[about]`, and `{binary}` in the command"
                     .into(),
@@ -225,6 +225,13 @@ impl<'a> Setup<'a> {
     /// The program that the nodes are upgraded to.
     fn new_binary(&self) -> Option<&String> {
         self.campaign().cluster.as_ref()?.upgrade.as_ref()?.binary.as_ref()
+    }
+
+    /// A campaign that was merged before has its replacements, and needs no `{binary}` any more.
+    fn has_unused_new_binary(&self) -> bool {
+        let Some(binary) = self.new_binary() else { return false };
+        let mut pairs = self.campaign().cluster.iter().flat_map(|it| &it.upgrade).flat_map(|it| &it.replace);
+        !pairs.any(|(_, new)| new.contains(binary))
     }
 
     fn find_new_binary(&self, site: &Site, is_executed: bool) -> Result<(), String> {

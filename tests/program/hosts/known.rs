@@ -9,7 +9,28 @@ super::on_hosts! {
     no_command_touches_a_server_that_already_has_the_port => owners_server;
     a_host_is_locked_until_its_trial_ends => locked;
     #[ignore = "slow: the full suite runs it"]
+    full_only_hosts_have_restarts_upgrades_members_threads_and_strict_disks => operated_there;
+    #[ignore = "slow: the full suite runs it"]
     full_only_a_sql_script_is_confirmed_on_the_hosts => confirmed_there;
+}
+
+fn operated_there(testbed: &Testbed) {
+    if !has_etcd() {
+        return;
+    }
+    let wrap = r#"cp "$(command -v etcd)" /var/tmp/copy &&
+        printf '#!/bin/sh\n[ "$1" = --version ] && exec echo 99\n/var/tmp/copy "$@"\n' | install /dev/stdin /var/tmp/new"#;
+    (1..=3).for_each(|host| assert!(testbed.shell(host, wrap).status.success()));
+    let flags = "--hosts root@10.77.0.1,root@10.77.0.2,root@10.77.0.3 --upgrade-to /var/tmp/new --rate 30 --seed 1 \
+                 --nemesis stop,threads,membership,power --strict-disk true --time-limit 160s --soft-time-limit 20s";
+    let trial = begin_with(testbed, "--system=etcd", "operated", &Vec::from_iter(flags.split_whitespace()));
+    let output = trial.child.wait_with_output().expect("a child process");
+    let said = crate::common::text(&[output.stdout, output.stderr].concat());
+    assert!(
+        output.status.success() && said.contains("to `99`") && said.contains("the same members"),
+        "{said}"
+    );
+    (1..=3).for_each(|host| expect_nothing_left(testbed, host));
 }
 
 fn confirmed_there(testbed: &Testbed) {

@@ -83,6 +83,15 @@ impl Threads {
         *lock(&self.ancestor(node)) = ancestor;
     }
 
+    /// Ends the node's freeze early, if it has one.
+    pub fn thaw(&self, node: &NodeId) {
+        if let Some(active) = self.active.borrow().get(node)
+            && active.fault.holds.action == Action::Freeze
+        {
+            active.fault.is_healed.store(true, Ordering::Relaxed);
+        }
+    }
+
     fn ancestor(&self, node: &NodeId) -> Ancestor {
         self.ancestors.borrow_mut().entry(node.clone()).or_default().clone()
     }

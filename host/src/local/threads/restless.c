@@ -48,15 +48,23 @@ static void send_signal(void) {
     assert(!raise(SIGRTMIN) && handled == before + 1);
 }
 
+static void block_signals(void) {
+    sigset_t all, now;
+    sigfillset(&all);
+    pthread_sigmask(SIG_SETMASK, &all, NULL);
+    pthread_sigmask(SIG_SETMASK, NULL, work(&now));
+    assert(sigismember(&now, SIGTRAP));
+}
+
 static void *repeat(void *step) {
     for (;; usleep(3000)) ((void (*)(void))step)();
 }
 
 int main(void) {
     signal(SIGRTMIN, handle);
-    void *steps[] = {create_thread, create_process, run_program, send_signal};
+    void *steps[] = {create_thread, create_process, run_program, send_signal, block_signals};
     pthread_t thread;
-    for (int i = 0; i < 4; i++) assert(!pthread_create(&thread, NULL, repeat, steps[i]));
+    for (int i = 0; i < 5; i++) assert(!pthread_create(&thread, NULL, repeat, steps[i]));
     printf("%d\n", getpid());
     fflush(stdout);
     return getchar() != EOF;

@@ -9,7 +9,7 @@ use super::TICK;
 use super::breakpoints::Breakpoints;
 use super::kernel::{self, Call, Event, Waiter};
 use crate::local::processes;
-use crate::local::vdso::tracee::{TraceError, has_ended, resume, thread_ids};
+use crate::local::vdso::tracee::{TraceError, has_ended, resume, signal_mask, thread_ids};
 use nix::errno::Errno;
 use nix::sys::ptrace::{self, Options};
 use nix::sys::signal::Signal;
@@ -44,6 +44,8 @@ struct Thread {
     /// Why it waits for the tracer, if it does.
     stop: Option<Event>,
     call: Option<&'static str>,
+    /// The signals that it blocked at its first stop.
+    first_mask: u64,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -186,13 +188,16 @@ impl<'t> Tracer<'t> {
             self.adopt(id);
         }
         let thread = self.threads.get_mut(&id)?;
-        thread.has_stopped = true;
+        if !std::mem::replace(&mut thread.has_stopped, true) {
+            thread.first_mask = signal_mask(id, None).unwrap_or(0);
+        }
         thread.stop = Some(event);
         let entered = thread.call.take();
         match event {
             Event::Signal(libc::SIGTRAP) => {
                 let site = kernel::rewind(id, |address| self.breakpoints.site_at(address))?;
                 self.breakpoints.remove(thread.pid, site);
+                block_trap_again(id, thread.first_mask);
                 thread.stop = Some(Event::Other);
                 Some(Point::Function(site))
             }
@@ -246,6 +251,17 @@ impl<'t> Tracer<'t> {
 /// Whether the calling thread traces this one.
 pub(super) fn is_traced_here(thread: i32) -> bool {
     processes::status(thread, "TracerPid") == Some(gettid().to_string())
+}
+
+/// A trap unblocks SIGTRAP, and the kernel does not say whether it had to. It did if the mask is otherwise as it was
+/// before, or if the thread blocks even SIGILL.
+fn block_trap_again(thread: i32, first_mask: u64) {
+    let bit = |signal: i32| 1 << (signal - 1);
+    let Ok(mask) = signal_mask(thread, None) else { return };
+    let with_trap = mask | bit(libc::SIGTRAP);
+    if with_trap == first_mask || mask != first_mask && mask & bit(libc::SIGILL) != 0 {
+        let _ = signal_mask(thread, Some(with_trap));
+    }
 }
 
 fn has_pending_trap(thread: i32) -> bool {

@@ -17,6 +17,9 @@ pub struct Threads {}
 
 impl Threads {
     /// Does nothing.
+    pub fn thaw(&self, _node: &NodeId) {}
+
+    /// Does nothing.
     pub fn follow(&self, _node: &NodeId, _ancestor: Option<Identity>) {}
 
     /// Says why threads cannot be held.

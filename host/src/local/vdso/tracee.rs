@@ -502,7 +502,7 @@ pub(crate) fn resume(request: libc::c_uint, thread: i32, signal: i32) -> Result<
 }
 
 /// Sets or reads the blocked signals of a stopped thread.
-fn signal_mask(thread: i32, set: Option<u64>) -> Result<u64, Errno> {
+pub(crate) fn signal_mask(thread: i32, set: Option<u64>) -> Result<u64, Errno> {
     let mut mask = set.unwrap_or_default();
     let request = if set.is_some() { libc::PTRACE_SETSIGMASK } else { libc::PTRACE_GETSIGMASK };
     // SAFETY: the kernel reads or writes as many bytes as the third argument states, the size of `mask`.

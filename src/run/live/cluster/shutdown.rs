@@ -3,6 +3,7 @@
 use super::{Change, LiveCluster};
 use crate::plan::operations::grace_period;
 use crate::run::live::watch;
+
 use elenchus_core::outcome::Cause;
 use elenchus_core::process::NodeId;
 use elenchus_core::world::Note;
@@ -39,6 +40,8 @@ impl LiveCluster {
     pub(super) async fn stop_gracefully(&self, instance: &NodeId) -> Result<String, Cause> {
         let grace = grace_period(self.described()?.description());
         let _no_restart = self.restarts.begin(instance, Change::Kill).await;
+        // A freeze could not be healed while the node stops.
+        self.machines.act(instance, NodeAction::Thaw).await?;
         let was_ready = matches!(timeout(PROBE_LIMIT, self.probe(instance)).await, Ok(Ok(())));
         if self.died(instance).is_some() {
             return Err("had already exited".into());

@@ -7,12 +7,14 @@ use elenchus_core::cluster::{Release, Upgrades};
 use elenchus_core::outcome::Cause;
 use elenchus_core::process::NodeId;
 use elenchus_core::world::Note;
+use elenchus_host::machines::NodeAction;
 use elenchus_systems::described::command::one_line;
 use futures_util::future::join_all;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-/// The note with the fields `node`, `version`, and `release`, which is `old` or `new`.
+/// The note with the fields `node`, `version`, and `release`, which is `old`, `new`, or `stale` if the node should
+/// run the new binary and runs the old one.
 pub(crate) const VERSION_NOTE: &str = "version";
 
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
@@ -21,6 +23,13 @@ const VERSION_CHARS_MAX: usize = 200;
 impl LiveCluster {
     fn upgraded_instances(&self) -> impl Iterator<Item = &NodeId> {
         self.instances.iter().filter(|instance| self.upgrade.is_some() && self.installed(instance).is_some())
+    }
+
+    /// The version command may only ask the file, which a start script need not use.
+    async fn runs_replaced_binary(&self, instance: &NodeId) -> Result<bool, Cause> {
+        let has_new_binary = self.upgrade.as_ref().is_some_and(|table| table.binary.is_some());
+        let Some(old) = self.old_binary.as_ref().filter(|_| has_new_binary) else { return Ok(false) };
+        Ok(self.machines.act(instance, NodeAction::CountRunning(old.into())).await?.affected()?.count > 0)
     }
 
     /// Records the version of each instance that the trial upgrades, except on these nodes.
@@ -48,8 +57,14 @@ impl Upgrades for LiveCluster {
             let output = self.run_for(instance, command, COMMAND_LIMIT).await.map_err(failed)?;
             let line = output.lines().find(|line| line.contains(|c: char| c.is_ascii_digit()));
             let line = line.ok_or_else(|| failed("its standard output has no digit".into()))?;
-            let version = one_line(line, VERSION_CHARS_MAX);
-            let release = if self.installed(instance) == Some(Release::New) { "new" } else { "old" };
+            let reported = one_line(line, VERSION_CHARS_MAX);
+            let (release, version) = match self.installed(instance) {
+                Some(Release::New) if self.runs_replaced_binary(instance).await? => {
+                    ("stale", "the old binary".into())
+                }
+                Some(Release::New) => ("new", reported),
+                _ => ("old", reported),
+            };
             let fields = vec![
                 ("node", instance.to_string()),
                 ("version", version.clone()),
