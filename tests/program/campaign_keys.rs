@@ -25,6 +25,7 @@ const NOT_IN_PLANS: &[(&str, &str)] = &[
     ("[cluster]", "start-timeout"),
     ("[cluster]", "restart"),
     ("[cluster]", "private-tmp"),
+    ("[cluster]", "stop-signal"),
     ("[cluster.leader]", "timeout"),
     ("[cluster.audit]", "timeout"),
     ("[cluster.ssh]", "known-hosts"),
@@ -105,7 +106,7 @@ fn campaigns(heading: &str) -> Vec<String> {
         "[cluster.client.OPERATION]" => http + get,
         "[nemesis.NAME]" => format!("{etcd}{leader}[nemesis.own]\ninject = 'true'\n"),
         "[cluster]" => etcd,
-        "[cluster.audit]" => etcd + "[cluster.audit]\n",
+        "[cluster.audit]" | "[cluster.upgrade]" => format!("{etcd}{heading}\n"),
         "[cluster.leader]" => etcd + leader,
         "[cluster.role.NAME]" => "[cluster]\nclient.kind = 'etcd'\n\
             role.db = { command = ['db'], ports = { client = 1 }, clients = true }\n\

@@ -96,10 +96,18 @@ impl Holder<'_, '_> {
         self.next_turn <= now + OVERDRAFT && self.rng.below(self.rare.len() as u64) < HOLDS_PER_BURST
     }
 
-    fn hold(&mut self, arrival: Arrival) {
-        // Log-uniform, because nothing is known about the width of a race.
+    /// Busy points can try every order of magnitude. A rare one has few chances, so its holds are seldom short.
+    fn length(&mut self, point: Point) -> Duration {
+        let longest_ms = self.fault.holds.ms;
+        if matches!(point, Point::Function(site) if self.rare.contains(&site)) {
+            return Duration::from_millis(self.rng.between(1, longest_ms));
+        }
         let exponent = self.rng.between(0, 1000) as f64 / 1000.0;
-        let length = Duration::from_millis(1).mul_f64((self.fault.holds.ms as f64).powf(exponent));
+        Duration::from_millis(1).mul_f64((longest_ms as f64).powf(exponent))
+    }
+
+    fn hold(&mut self, arrival: Arrival) {
+        let length = self.length(arrival.point);
         let now = Instant::now();
         self.held = Some((arrival.thread, now + length));
         self.next_turn = self.next_turn.max(now) + length * DUTY;
