@@ -115,8 +115,8 @@ async fn shrink(operator: &Operator<'_>) -> Result<(), Cause> {
 async fn grow(operator: &Operator<'_>) -> Result<(), Cause> {
     for node in operator.targets.iter().rev() {
         if operator.keeps_down(node).await {
-            operator.bring_back(node).await?;
-            operator.report(node, false, "is a member again");
+            let effect = operator.bring_back(node).await?;
+            operator.report(node, false, &(KIND.healed)(&effect));
         }
     }
     Ok(())
