@@ -15,6 +15,7 @@
 //! | [`docker`] | the containers of a Docker engine |
 //! | [`kubernetes`] | the pods of a Kubernetes namespace |
 //! | [`sidecar`] | the process that injects faults into any container or pod, and its client |
+//! | [`redirect`] | leads a client program's connections to other addresses |
 //! | [`signals`] | Ctrl-C, SIGTERM and SIGHUP |
 //! | [`platform`] | whether this is Linux |
 //! | [`logs`], [`shell`], [`directory`], [`lock`] | collected node logs; shell quoting; recursive removal; file locks |
@@ -31,6 +32,7 @@ pub mod lock;
 pub mod logs;
 pub mod machines;
 pub mod platform;
+pub mod redirect;
 pub mod shell;
 pub mod sidecar;
 pub mod signals;

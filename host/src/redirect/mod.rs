@@ -1,0 +1,92 @@
+//! Leads a program's TCP connections to other addresses, whatever its language and protocol.
+//!
+//! A driver connects to the addresses that its servers advertise, and so bypasses any proxy that it was told about.
+//! Packet filters would need root and affect other programs, and a preloaded library misses Go. Instead, seccomp
+//! hands each `connect` to a thread of this process, which connects the program's socket in its place.
+
+#[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
+#[path = "seccomp.rs"]
+mod kernel;
+
+#[cfg(not(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64"))))]
+mod kernel {
+    pub fn intercept(_: &super::Redirects) -> std::io::Result<()> {
+        Err(std::io::ErrorKind::Unsupported.into())
+    }
+}
+
+use std::net::{SocketAddr, ToSocketAddrs};
+
+/// Where a program's connections go instead.
+#[derive(Clone, Debug, Default)]
+pub struct Redirects {
+    /// Each address, with the port on 127.0.0.1 that replaces it.
+    routes: Vec<(SocketAddr, u16)>,
+    /// Whether the program may lose the use of `sudo`, which the kernel demands unless we have `CAP_SYS_ADMIN`.
+    pub may_drop_privileges: bool,
+}
+
+impl Redirects {
+    /// Leads the connections to a `host:port` to this port of 127.0.0.1. No program can connect to a name that does not
+    /// resolve, so that is ignored.
+    pub fn add(&mut self, address: &str, port: u16) {
+        let resolved = address.to_socket_addrs().into_iter().flatten();
+        self.routes.extend(resolved.map(|address| (address, port)));
+    }
+
+    /// Calls `start`, and redirects the processes that it starts, and their children. Also returns whether the kernel
+    /// has refused that, in which case they connect directly.
+    pub fn apply<T: Send>(&self, start: impl FnOnce() -> T + Send) -> (T, bool) {
+        if self.routes.is_empty() {
+            return (start(), false);
+        }
+        // A filter cannot be removed, but belongs to one thread and its descendants.
+        let filtered = || {
+            let is_refused = kernel::intercept(self).is_err();
+            (start(), is_refused)
+        };
+        let ended = std::thread::scope(|scope| scope.spawn(filtered).join());
+        ended.unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+    }
+
+    fn port_for(&self, wanted: SocketAddr) -> Option<u16> {
+        // Java connects to IPv4 addresses through IPv6 sockets.
+        let wanted = SocketAddr::new(wanted.ip().to_canonical(), wanted.port());
+        self.routes.iter().find(|(address, _)| *address == wanted).map(|(_, port)| *port)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::io::Read;
+    use std::net::TcpListener;
+    use std::process::Command;
+
+    #[test]
+    fn only_the_programs_connections_to_the_listed_address_are_redirected() {
+        let [listed, proxy, other] = [(); 3].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
+        let port = |listener: &TcpListener| listener.local_addr().unwrap().port();
+        let send = |text: &str, listener| {
+            let script = format!("(printf {text} >/dev/tcp/127.0.0.1/{}); exit", port(listener));
+            assert!(Command::new("bash").args(["-c", &script]).status().unwrap().success());
+        };
+        let mut redirects = Redirects { may_drop_privileges: true, ..Redirects::default() };
+        redirects.add(&format!("localhost:{}", port(&listed)), port(&proxy));
+
+        let ((), is_refused) = redirects.apply(|| {
+            send("redirected", &listed);
+            send("unlisted", &other);
+        });
+        if is_refused {
+            return crate::needs::skip("ptrace", "the kernel refuses seccomp notifications");
+        }
+        send("afterwards", &listed);
+
+        for (listener, expected) in [(&listed, "afterwards"), (&proxy, "redirected"), (&other, "unlisted")] {
+            let mut text = String::new();
+            listener.accept().unwrap().0.read_to_string(&mut text).unwrap();
+            assert_eq!(text, expected);
+        }
+    }
+}
