@@ -21,7 +21,7 @@ use crate::plan::support::TestbedKind;
 use crate::plan::{Testbed, TrialSpec};
 use crate::settings::{self, Campaign, Impossible};
 use elenchus_core::client::Capability;
-use elenchus_core::coordination::Extension;
+use elenchus_core::client::Extension;
 use elenchus_reference::protocols::{self, Protocol};
 use elenchus_systems::catalogue::{ENTRIES, Entry};
 use elenchus_systems::described::client::{self, ClientKind};

@@ -9,7 +9,7 @@ fn main() -> io::Result<()> {
     let mut code = String::from("&[");
     for system in names(Path::new("catalogue"), Path::is_dir)? {
         let _ = write!(code, "Entry {{ name: {system:?}, files: &[");
-        for file in names(&Path::new("catalogue").join(&system), Path::is_file)? {
+        for file in files(&Path::new("catalogue").join(&system))? {
             let path = format!("/catalogue/{system}/{file}");
             let _ =
                 write!(code, "({file:?}, include_str!(concat!(env!(\"CARGO_MANIFEST_DIR\"), {path:?}))),");
@@ -18,6 +18,15 @@ fn main() -> io::Result<()> {
     }
     let out = env::var_os("OUT_DIR").expect("Cargo sets it");
     fs::write(Path::new(&out).join("catalogue.rs"), code + "]")
+}
+
+/// The files at any depth, through the links to the client libraries too.
+fn files(directory: &Path) -> io::Result<Vec<String>> {
+    let mut found = names(directory, Path::is_file)?;
+    for inner in names(directory, |path| path.is_dir() && !path.ends_with("__pycache__"))? {
+        found.extend(files(&directory.join(&inner))?.iter().map(|file| format!("{inner}/{file}")));
+    }
+    Ok(found)
 }
 
 /// The sorted names in a directory, without hidden files and editors' backups.

@@ -11,7 +11,11 @@ use crate::value::Value;
 use crate::watch::Seen;
 use std::time::Duration;
 
-/// A feature that a client offers, or that a workload needs.
+mod extension;
+
+pub use extension::Extension;
+
+/// A feature that a client offers, or that a workload needs. Further ones are in [`Extension`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Capability {
     /// `Get`, `Put`, `Cas`, `Delete` on single keys.
@@ -164,8 +168,7 @@ pub trait Client {
     /// Sends a request once and waits for its outcome. The caller sets the deadline, and may drop the future.
     fn call<'a>(&'a mut self, request: &'a Request) -> LocalFuture<'a, Outcome<Response>>;
 
-    /// Sends an operation of a custom workload once, as it is. The result is the system's answer,
-    /// unchanged. Only client programs support this.
+    /// Sends a request of an [`Extension`] once. The result is the system's answer, unchanged.
     fn call_custom<'a>(&'a mut self, _call: &'a crate::workload::Call) -> LocalFuture<'a, Outcome<Value>> {
         Box::pin(async { Outcome::not_done("this client does not support custom operations") })
     }
@@ -174,6 +177,12 @@ pub trait Client {
     /// whose answer says nothing about the client's own node.
     fn answered_by(&self) -> Option<NodeId> {
         None
+    }
+
+    /// Whether the next process may use this client after the `info` that it has just returned. A late reply must then
+    /// never be taken for that of a later request, and the client must hold no lock, message or stream.
+    fn survives_info(&self) -> bool {
+        false
     }
 
     /// Transactions in which a request may depend on the answers to earlier ones, if the system has them.

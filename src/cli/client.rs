@@ -20,7 +20,7 @@ use crate::settings::quantity::Span;
 use crate::settings::selection::Selection;
 use clap::{Args, Subcommand};
 use elenchus_core::client::Capability;
-use elenchus_core::coordination::Extension;
+use elenchus_core::client::Extension;
 use elenchus_core::sorting::CollectMap;
 use elenchus_systems::conformance::{
     Check, Extras, Program as Running, Report, Subject, TESTED_EXTENSIONS, TestedClient,

@@ -52,8 +52,9 @@ pub(crate) fn with_servers() -> impl Iterator<Item = &'static Entry> {
     ENTRIES.iter().filter(|entry| !entry.campaign().contains("\nexternal = true"))
 }
 
-/// Writes a file that must not exist yet. A script becomes executable.
+/// Writes a file that must not exist yet, and its directory. A script becomes executable.
 pub(crate) fn create(path: &Path, bytes: &[u8]) -> io::Result<()> {
+    path.parent().map_or(Ok(()), std::fs::create_dir_all)?;
     let mode = if bytes.starts_with(b"#!") { 0o777 } else { 0o666 };
     OpenOptions::new().write(true).create_new(true).mode(mode).open(path)?.write_all(bytes)
 }

@@ -1,5 +1,6 @@
 //! Edits parsed TOML before it becomes a campaign. Values keep their positions, for later errors.
 
+use super::server_setting::INHERITED;
 use super::{Consistency, workloads};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -53,7 +54,8 @@ pub(super) fn apply(base: &mut Table, mut layer: Table, written: &Table) -> Resu
     Ok(())
 }
 
-/// Merges tables into tables. Other values replace, and so do the tables of `ready` and `hosts`.
+/// Merges tables into tables, and extends a list by one that begins with `"..."`. Other values replace, and so do the
+/// tables of `ready` and `hosts`.
 pub(super) fn merge(base: &mut Table, layer: Table) {
     for (key, value) in layer {
         let is_whole = ["ready", "hosts"].contains(&&**key.get_ref());
@@ -64,6 +66,11 @@ pub(super) fn merge(base: &mut Table, layer: Table) {
             (Some(DeValue::Table(mut old)), DeValue::Table(new)) => {
                 merge(&mut old, new);
                 DeValue::Table(old)
+            }
+            (Some(DeValue::Array(old)), DeValue::Array(new))
+                if new.first().and_then(|it| it.get_ref().as_str()) == Some(INHERITED) =>
+            {
+                DeValue::Array(old.into_iter().chain(new.into_iter().skip(1)).collect())
             }
             (_, new) => new,
         };

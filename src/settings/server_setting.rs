@@ -11,7 +11,7 @@ use toml::de::{DeTable, DeValue};
 /// The keys that can be set, for messages.
 pub(super) const KEYS: &str = "`command`, `env.NAME` or `files.\"NAME\"` of `cluster` or `cluster.role.NAME`, or `cluster.client.statements`";
 /// As the first word of a command, it stands for the campaign's command.
-const INHERITED: &str = "...";
+pub(super) const INHERITED: &str = "...";
 
 /// A key of the servers' configuration, and its value.
 #[derive(Clone, Debug, PartialEq)]

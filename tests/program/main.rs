@@ -16,6 +16,7 @@ mod check;
 mod ci;
 mod cli;
 mod client_check;
+mod client_libraries;
 mod clients;
 mod cluster;
 mod command_faults;

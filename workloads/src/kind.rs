@@ -5,7 +5,7 @@ use crate::option::{AnyOption, OptionValues, WorkloadOption};
 use crate::transactions::KEY_COUNT;
 use elenchus_checkers::transactions::Level;
 use elenchus_core::client::Capability;
-use elenchus_core::coordination::Extension;
+use elenchus_core::client::Extension;
 use elenchus_core::process::NodeId;
 use elenchus_core::workload::Workload;
 use serde::de::DeserializeOwned;

@@ -6,6 +6,7 @@
 mod deserializer;
 mod vocabulary;
 
+pub use crate::client::Extension;
 pub use vocabulary::{Coordination, send, serve};
 
 use serde::{Deserialize, Serialize};
@@ -14,52 +15,6 @@ use serde::{Deserialize, Serialize};
 pub type Key = u32;
 /// A position in the order of all writes. Zero is before the first.
 pub type Revision = i64;
-
-/// A capability beyond those of the frozen [`Capability`](crate::client::Capability).
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum Extension {
-    /// `commit`, and `read-range` of the current revision.
-    Revisions,
-    /// Ranges with a `revision` or a `limit`, and inside a `commit`.
-    OldRevisions,
-    Compaction,
-    /// `open-stream` and `poll-stream`.
-    Streams,
-    /// `grant`, `renew`, `revoke` and `read-lease`.
-    Lease,
-    /// Transactions on [rows](crate::rows).
-    Predicates,
-    /// The requests of the `queue` workload.
-    Queue,
-    /// Those of the `log` workload.
-    Log,
-    /// `commit-offset` and `read-offset`.
-    Offsets,
-}
-
-impl Extension {
-    pub const ALL: [Extension; 9] = {
-        use Extension::*;
-        [Revisions, OldRevisions, Compaction, Streams, Lease, Predicates, Queue, Log, Offsets]
-    };
-    pub const COORDINATION: [Extension; 5] =
-        [Self::Revisions, Self::OldRevisions, Self::Compaction, Self::Streams, Self::Lease];
-
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Revisions => "revisions",
-            Self::OldRevisions => "old-revisions",
-            Self::Compaction => "compaction",
-            Self::Streams => "streams",
-            Self::Lease => "lease",
-            Self::Predicates => "predicates",
-            Self::Queue => "queue",
-            Self::Log => "log",
-            Self::Offsets => "offsets",
-        }
-    }
-}
 
 /// Names sort as their numbers do.
 pub fn key_name(prefix: &str, key: Key) -> String {

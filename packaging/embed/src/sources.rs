@@ -44,8 +44,11 @@ impl Sources {
     pub fn manual(&self) -> io::Result<Vec<String>> {
         let mut files = [self.files("docs")?, self.files("examples")?].concat();
         // A checkout may hold files that must not be shipped, such as the credentials for an example.
-        if let Some(tracked) = self.git(&["ls-files", "docs", "examples"]) {
-            files.retain(|file| tracked.lines().any(|line| line == file));
+        if let Some(tracked) = self.git(&["ls-files", "docs", "examples", "clients"]) {
+            // Examples link to the client libraries.
+            let real = |name: &str| self.root.join(name).canonicalize().ok();
+            let tracked = Vec::from_iter(tracked.lines().filter_map(real));
+            files.retain(|file| real(file).is_some_and(|file| tracked.contains(&file)));
         }
         Ok(files)
     }

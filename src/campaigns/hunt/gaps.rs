@@ -5,6 +5,7 @@ use super::space::Choice;
 use crate::plan::TrialSpec;
 use crate::store::results::Rows;
 use elenchus_core::client::Capability;
+use elenchus_core::client::Extension;
 use elenchus_core::fault_traits::Trait;
 use elenchus_nemeses::{Definition, FaultKind, FaultName};
 
@@ -30,7 +31,8 @@ pub(crate) fn of(space: &Space<'_>) -> Vec<String> {
             Err(why) => format!("`{name}`; {why}"),
         });
     }
-    let has_digest = base.audit_table().is_some_and(|table| table.digest.is_some());
+    let has_digest = base.audit_table().is_some_and(|table| table.digest.is_some())
+        || cluster.client.offers(Extension::Digest);
     if is_replicated && !has_digest && !cluster.client.capabilities().contains(&Capability::Peek) {
         gaps.push("comparing replicas; set `cluster.audit.digest`, or give the client `peek`".into());
     }

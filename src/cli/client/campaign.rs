@@ -14,7 +14,7 @@ use crate::run::client_check::{self, Client};
 use crate::run::setup::{Reach, Setup};
 use crate::settings::{Campaign, Nodes};
 use elenchus_core::client::Capability;
-use elenchus_core::coordination::Extension;
+use elenchus_core::client::Extension;
 use elenchus_host::local::{self, Status, TestbedRequest};
 use elenchus_systems::described::DescribedSystem;
 use elenchus_systems::exec::{Node, START_LIMIT};
@@ -76,7 +76,7 @@ fn plan(
     nodes: Option<Nodes>,
     registry: &Registry,
 ) -> Result<(TrialSpec, Option<TrialSpec>), String> {
-    let campaign = setup.campaign().clone();
+    let campaign = setup.campaign().with_implemented().into_owned();
     let client = campaign.cluster.as_ref().map(|description| &description.client);
     let offers = |capability| client.is_some_and(|client| client.capabilities().contains(&capability));
     let has = |extension| client.is_some_and(|client| client.extensions().contains(&extension));

@@ -50,9 +50,8 @@ pub fn write(embedded: &[File], name: &str, directory: &Path) -> Ended {
         )));
     }
     for (path, bytes) in &missing {
-        let written =
-            path.parent().map_or(Ok(()), fs::create_dir_all).and_then(|()| catalogue::create(path, bytes));
-        written.map_err(|error| usage(format!("cannot write {}: {error}", path.display())))?;
+        catalogue::create(path, bytes)
+            .map_err(|error| usage(format!("cannot write {}: {error}", path.display())))?;
     }
     let place = directory.join(name);
     match missing.len() {

@@ -19,8 +19,9 @@ use std::path::{Path, PathBuf};
 /// Arguments of `init`.
 #[derive(Debug, Args)]
 pub struct InitArgs {
-    /// Template: bundled, http, exec or a known system; or a path in examples/ or docs/
+    /// Template: python, go, java, bundled, http, exec or a known system; or a path in examples/ or docs/
     ///
+    /// `python`, `go` and `java` write a small project with a client library.
     /// `http` is for a store with an HTTP API, and `exec` for your own system with a client program.
     /// `elenchus list systems` shows the known systems.
     /// The default is `bundled`.
@@ -64,11 +65,13 @@ pub fn run(args: &InitArgs, program: &str, embedded: &[File]) -> Ended {
     let files = match (catalogue::named(name).filter(|_| draft.is_none()), starter) {
         (Some(entry), _) => entry.files.to_vec(),
         (None, Some(text)) => vec![(CAMPAIGN, text)],
+        (None, None) if LANGUAGES.contains(&name) => project(embedded, name),
         (None, None) => {
             let starters = STARTERS.map(|starter| format!("{} ({})", starter.name, starter.about));
             let known: Vec<&str> = starters
                 .iter()
                 .map(String::as_str)
+                .chain(LANGUAGES)
                 .chain(ENTRIES.iter().map(|e| e.name))
                 .chain(["examples", "docs"])
                 .collect();
@@ -85,13 +88,30 @@ pub fn run(args: &InitArgs, program: &str, embedded: &[File]) -> Ended {
         )));
     }
     for (path, text) in &files {
-        std::fs::create_dir_all(directory)
-            .and_then(|()| catalogue::create(path, text.as_bytes()))
+        catalogue::create(path, text.as_bytes())
             .map_err(|error| usage(format!("cannot write {}: {error}", path.display())))?;
     }
-    let written: Vec<String> = files.iter().map(|(path, _)| path.display().to_string()).collect();
-    output!("wrote {}. Edit it, then run: {program} doctor {}", written.join(", "), output.display());
+    let top = |(path, _): &(PathBuf, &str)| {
+        path.ancestors().find(|it| it.parent() == Some(directory)).unwrap_or(path).display().to_string()
+    };
+    let mut written: Vec<String> = files.iter().map(top).collect();
+    written.dedup();
+    let next = match LANGUAGES.contains(&name) {
+        true => format!("Try it with: {program} test"),
+        false => format!("Edit it, then run: {program} doctor"),
+    };
+    output!("wrote {}. {next} {}", written.join(", "), output.display());
     Ok(Exit::Valid)
+}
+
+/// The languages that have a client library.
+const LANGUAGES: [&str; 3] = ["python", "go", "java"];
+
+/// The files of a language's starter project.
+fn project(embedded: &[File], language: &str) -> Vec<(&'static str, &'static str)> {
+    let directory = format!("examples/starters/{language}/");
+    let file = |&(path, bytes): &File| Some((path.strip_prefix(&directory)?, str::from_utf8(bytes).ok()?));
+    embedded.iter().filter_map(file).collect()
 }
 
 /// The campaign for a compose file or a namespace, if one is asked for.

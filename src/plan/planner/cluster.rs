@@ -7,6 +7,7 @@ use elenchus_core::host::IsolationRequest;
 use elenchus_core::process::NodeId;
 use elenchus_reference::protocols::Protocol;
 use elenchus_systems::described::description::{ClusterDescription, InvalidDescription};
+use std::borrow::Cow;
 
 /// A described cluster needs namespaces, because its nodes find each other by address.
 pub(super) fn isolation(campaign: &Campaign) -> IsolationRequest {
@@ -197,4 +198,14 @@ fn strangers(description: &ClusterDescription, nodes: &[NodeId]) -> Result<(), I
         return Err(impossible("cluster", format!("addresses: {node} has no address")));
     }
     Ok(())
+}
+
+impl Campaign {
+    /// The campaign with the capabilities and the leader probe that its client program turns out to have.
+    pub(crate) fn with_implemented(&self) -> Cow<'_, Campaign> {
+        match self.cluster.as_ref().and_then(|cluster| cluster.with_implemented(&self.folder)) {
+            Some(cluster) => Cow::Owned(Campaign { cluster: Some(cluster), ..self.clone() }),
+            None => Cow::Borrowed(self),
+        }
+    }
 }

@@ -6,6 +6,7 @@ use crate::plan::TrialSpec;
 use crate::settings::custom::WorkloadTable;
 use crate::settings::custom::is_model_file;
 use crate::settings::{Campaign, Consistency};
+use elenchus_core::client::Extension;
 use elenchus_workloads::custom::{self, CustomSpec, Model, ModelError, OperationSpec};
 use elenchus_workloads::{AnyOption, FINAL_WAIT};
 use std::num::NonZeroU16;
@@ -28,7 +29,7 @@ pub(super) fn spec(campaign: &Campaign) -> Result<Option<CustomSpec>, Impossible
     let Some(whole) = table(campaign) else { return Ok(None) };
     let table = whole.get_ref();
     check_operations(whole)?;
-    if campaign.cluster.as_ref().is_none_or(|cluster| cluster.client.program().is_none()) {
+    if campaign.cluster.as_ref().is_none_or(|cluster| !cluster.client.offers(Extension::Custom)) {
         return Err(refuse(whole, "a custom workload needs `[cluster.client]` with `kind = \"exec\"`"));
     }
     if table.model.is_none() && campaign.checker.is_empty() {

@@ -71,6 +71,7 @@ impl CampaignPlan {
         seed: u64,
         file: Option<&str>,
     ) -> Result<CampaignPlan, Impossible> {
+        let campaign = &*campaign.with_implemented();
         registry.check_names(campaign)?;
         let first = Seed(campaign.seed.unwrap_or(seed));
         let count = campaign.test_count();

@@ -6,6 +6,7 @@ use crate::registry::{Registry, extensions};
 use crate::settings::quantity::Span;
 use crate::settings::{Campaign, Consistency};
 use elenchus_checkers::transactions::Order;
+use elenchus_core::client::Extension;
 use elenchus_reference::protocols::Protocol;
 use elenchus_systems::sql::usage::Route;
 use elenchus_workloads::{AnyOption, FINAL_WAIT, Guarantees, OptionValues, WorkloadInfo};
@@ -50,8 +51,8 @@ pub(super) fn complete(
     workload: &WorkloadInfo,
     plan: &mut TrialSpec,
 ) -> Result<(), Impossible> {
-    let has_program = plan.cluster.as_ref().is_some_and(|cluster| cluster.client.program().is_some());
-    let can_send = has_program || plan.testbed().can().any_request || registry.maker_of(plan).is_some();
+    let is_offered = plan.cluster.as_ref().is_some_and(|cluster| cluster.client.offers(Extension::Custom));
+    let can_send = is_offered || plan.testbed().can().any_request || registry.maker_of(plan).is_some();
     if let Some(nodes) = workload.needs.filter(|_| !can_send) {
         let what = format!("`{}` needs {nodes}, or `[cluster.client]` with `kind = \"exec\"`", workload.name);
         return Err(impossible("workload", what));

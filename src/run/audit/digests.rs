@@ -4,6 +4,7 @@ use super::record::Step;
 use super::replicas::{Patience, by_value};
 use super::{Auditor, Runner, Stop, list};
 use elenchus_checkers::convergence::CONVERGENCE_TIME_MAX;
+use elenchus_core::client::Extension;
 use elenchus_core::process::NodeId;
 use elenchus_core::time::Time;
 use elenchus_systems::described::command::one_line;
@@ -18,16 +19,17 @@ const CONFIRMATION: Duration = Duration::from_secs(5);
 const LINE_CHARS_MAX: usize = 300;
 
 impl Auditor<'_> {
-    /// `None` if the campaign has no such command, or there is only one replica.
+    /// `None` if nothing reports digests, or there is only one replica.
     pub(super) fn compare_digests(&self, runner: &mut Runner<'_>) -> Result<Option<Step>, Stop> {
         let instances = self.plan.audited_instances();
         let command = self.plan.audit_table().and_then(|table| table.digest.as_ref());
-        let (Some(command), Some(system), 2..) = (command, &self.servers.described, instances.len()) else {
+        let source = self.source(command, Extension::Digest);
+        let (Some(source), Some(system), 2..) = (source, &self.servers.described, instances.len()) else {
             return Ok(None);
         };
         let mut digests = Digests::new(&instances, runner.now());
         loop {
-            let outputs = self.ask_each(runner, system, command)?;
+            let outputs = self.ask_each(runner, system, source)?;
             if let Some(step) = digests.add(&outputs, runner.now()) {
                 return Ok(Some(step));
             }

@@ -3,6 +3,7 @@
 use super::record::Step;
 use super::replicas::Patience;
 use super::{Auditor, Runner, Stop, list};
+use elenchus_core::client::Extension;
 use elenchus_core::process::NodeId;
 use elenchus_systems::described::command::one_line;
 use std::collections::BTreeSet;
@@ -10,14 +11,15 @@ use std::collections::BTreeSet;
 const LINE_CHARS_MAX: usize = 200;
 
 impl Auditor<'_> {
-    /// `None` if the campaign has no such command.
+    /// `None` if nothing reports them.
     pub(super) fn compare_members(&self, runner: &mut Runner<'_>) -> Result<Option<Step>, Stop> {
         let command = self.plan.audit_table().and_then(|table| table.members.as_ref());
-        let (Some(command), Some(system)) = (command, &self.servers.described) else { return Ok(None) };
+        let source = self.source(command, Extension::Members);
+        let (Some(source), Some(system)) = (source, &self.servers.described) else { return Ok(None) };
         let mut patience = Patience::new(runner.now());
         let mut last = None;
         loop {
-            let step = compare(&self.plan.audited_instances(), &self.ask_each(runner, system, command)?);
+            let step = compare(&self.plan.audited_instances(), &self.ask_each(runner, system, source)?);
             if matches!(step, Step::Diverged(_)) && last.as_ref() != Some(&step) {
                 patience.saw_change(runner.now());
             }

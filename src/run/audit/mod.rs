@@ -31,6 +31,8 @@ use super::final_operations::FinalOperations;
 use super::live::LiveCluster;
 use crate::files::EARLY_VIOLATION;
 use crate::plan::{AuditSpec, TrialSpec};
+use elenchus_core::LocalFuture;
+use elenchus_core::client::Extension;
 use elenchus_core::client::{Capability, Connector};
 use elenchus_core::process::NodeId;
 use elenchus_systems::described::DescribedSystem;
@@ -68,6 +70,13 @@ pub(super) struct Auditor<'t> {
     plan: &'t TrialSpec,
     spec: &'t AuditSpec,
     servers: &'t Servers,
+}
+
+/// What answers one of the audit's questions.
+#[derive(Clone, Copy)]
+enum Source<'t> {
+    Command(&'t UserCommand),
+    Client(Extension),
 }
 
 /// Why the audit has no result.
@@ -142,19 +151,32 @@ impl<'t> Auditor<'t> {
         Ok(record)
     }
 
-    /// What a command of `[cluster.audit]` prints for each audited instance.
+    /// The campaign's command, or else a client that has this capability and connects to the audited instances.
+    fn source(&self, command: Option<&'t UserCommand>, question: Extension) -> Option<Source<'t>> {
+        let cluster = self.plan.cluster.as_ref()?;
+        let is_connected = self.plan.audited_instances().iter().all(|instance| cluster.has_clients(instance));
+        let client = (is_connected && cluster.client.offers(question)).then_some(Source::Client(question));
+        command.map(Source::Command).or(client)
+    }
+
+    /// The answer for each audited instance.
     fn ask_each(
         &self,
         runner: &mut Runner<'_>,
         system: &DescribedSystem,
-        command: &UserCommand,
+        source: Source<'_>,
     ) -> Result<Vec<Result<String, String>>, Stop> {
         let limit = command_timeout(self.plan);
-        let ask = |instance: &NodeId| {
-            let invocation = system.invocation(command, instance, &[], &BTreeMap::new());
-            let (host, directory) = system.machine(instance);
-            let directory = directory.to_owned();
-            async move { invocation?.run(&*host, &directory, limit).await }
+        let ask = |instance: &NodeId| -> LocalFuture<'static, _> {
+            match source {
+                Source::Client(question) => Box::pin(system.ask_client_for_text(instance, question, limit)),
+                Source::Command(command) => {
+                    let invocation = system.invocation(command, instance, &[], &BTreeMap::new());
+                    let (host, directory) = system.machine(instance);
+                    let directory = directory.to_owned();
+                    Box::pin(async move { invocation?.run(&*host, &directory, limit).await })
+                }
+            }
         };
         let outputs = await_task(runner, join_all(self.plan.audited_instances().iter().map(ask)))?;
         Ok(outputs.into_iter().map(|output| output.map_err(|why| why.to_string())).collect())

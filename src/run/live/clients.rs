@@ -182,7 +182,10 @@ impl<W: Workload + ?Sized> ClientTask<W> {
                 () = given_up.reached(process) => None,
             };
             if outcome.as_ref().is_none_or(Outcome::is_info) {
-                self.connection = None;
+                if let Some((_, client)) = self.connection.take() {
+                    let survives = outcome.is_some() && client.survives_info();
+                    self.opened = survives.then_some(client);
+                }
                 self.next_process = Process(process.0.saturating_add(self.concurrency));
             }
             let Some(outcome) = outcome else { continue };

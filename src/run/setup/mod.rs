@@ -231,7 +231,9 @@ impl<'a> Setup<'a> {
     fn has_unused_new_binary(&self) -> bool {
         let Some(binary) = self.new_binary() else { return false };
         let mut pairs = self.campaign().cluster.iter().flat_map(|it| &it.upgrade).flat_map(|it| &it.replace);
-        !pairs.any(|(_, new)| new.contains(binary))
+        // A command may use only `{bindir}`.
+        let directory = binary.rsplit_once('/').map_or(binary.as_str(), |(directory, _)| directory);
+        !pairs.any(|(_, new)| new.contains(directory))
     }
 
     fn find_new_binary(&self, site: &Site, is_executed: bool) -> Result<(), String> {

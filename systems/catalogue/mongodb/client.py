@@ -6,9 +6,11 @@ built here, because pymongo's transactions repeat a commit even with retryWrites
 """
 import argparse
 import contextlib
-import json
 import os
 import sys
+
+import elenchus
+from elenchus import Refused, Step
 
 SYSTEM_PYTHON = "/usr/bin/python3"
 try:
@@ -31,11 +33,7 @@ NOT_PRIMARY = (10107, 13435, 13436)
 UNAUTHORIZED = 13
 
 
-class Refused(Exception):
-    """A compare-and-set found another value."""
-
-
-class Failed(Exception):
+class CommandError(Exception):
     """A command got an error, or no reply. Unless `is_uncertain`, it has had no effect."""
 
     def __init__(self, text, code=None, is_uncertain=True):
@@ -71,10 +69,10 @@ class Member(pymongo.monitoring.CommandListener):
             details = details if isinstance(details, dict) else {}
             was_sent = next(iter(command)) in self.sent
             text = describe(details) or str(error).partition(", Topology Description")[0]
-            raise Failed(text, details.get("code"), is_uncertain=was_sent)
+            raise CommandError(text, details.get("code"), is_uncertain=was_sent)
         # The server has executed the command, so the code must not be mistaken for a rejection.
         if "writeConcernError" in reply:
-            raise Failed("write concern: " + describe(reply["writeConcernError"]))
+            raise CommandError("write concern: " + describe(reply["writeConcernError"]))
         return reply
 
 
@@ -82,9 +80,9 @@ def describe(error):
     return " ".join(str(error[key]) for key in ("code", "codeName", "errmsg") if key in error)
 
 
-def execute_on_key(member, request, fields):
+def execute_on_key(member, step, fields):
     """Executes a request on one key, with these additional fields in its command."""
-    op, query = request["op"], {"_id": request["key"]}
+    op, query = step.op, {"_id": step.key}
     if op == "get":
         # Over a direct connection, pymongo would otherwise allow a secondary to answer.
         reply = member.run({"find": COLLECTION, "filter": query, "limit": 1, "singleBatch": True,
@@ -92,11 +90,11 @@ def execute_on_key(member, request, fields):
         return next((document.get("value") for document in reply["cursor"]["firstBatch"]), None)
     old = {"$ifNull": ["$value", None]}
     if op == "append":
-        new = {"$concat": [{"$toString": {"$ifNull": ["$value", ""]}}, {"$literal": request["text"]}]}
+        new = {"$concat": [{"$toString": {"$ifNull": ["$value", ""]}}, {"$literal": step.value}]}
     elif op == "cas":
-        new = {"$cond": [{"$eq": [old, {"$literal": request["from"]}]}, {"$literal": request["to"]}, old]}
+        new = {"$cond": [{"$eq": [old, {"$literal": step.expected}]}, {"$literal": step.value}, old]}
     else:
-        new = {"$literal": request["value"] if op == "put" else None}
+        new = {"$literal": step.value}
     # A no-op update is not replicated, so a deposed primary could acknowledge it, or reject a
     # compare-and-set based on a stale value. The counter turns every update into a change.
     update = [{"$set": {"value": new, "writes": {"$add": [{"$ifNull": ["$writes", 0]}, 1]}}}]
@@ -104,71 +102,95 @@ def execute_on_key(member, request, fields):
                         "fields": {"value": op == "cas"}, **fields})
     if op == "cas":
         found = (reply["value"] or {}).get("value")
-        if found != request["from"]:
+        if found != step.expected:
             raise Refused(found)
     return None
 
 
-def execute_transaction(member, requests):
+def execute_transaction(member, steps):
     member.transactions += 1
     inside = {"txnNumber": Int64(member.transactions), "autocommit": False}
     # Transactions have no read concern "linearizable".
     level = "snapshot" if ARGS.read_concern == "linearizable" else ARGS.read_concern
     first = {**inside, "startTransaction": True, "readConcern": {"level": level}}
     try:
-        results = [execute_on_key(member, one, inside if n else first) for n, one in enumerate(requests)]
+        results = [execute_on_key(member, one, inside if n else first) for n, one in enumerate(steps)]
     except Refused:
-        with contextlib.suppress(Failed):
+        with contextlib.suppress(CommandError):
             member.run({"abortTransaction": 1, **inside}, "admin")
         raise
-    except Failed as error:
+    except CommandError as error:
         # Without a commit it never takes effect. The session's next transaction aborts it.
-        raise Failed(str(error), error.code, is_uncertain=False)
+        raise CommandError(str(error), error.code, is_uncertain=False)
     try:
-        if requests:
+        if steps:
             member.run({"commitTransaction": 1, "writeConcern": WRITE_CONCERN, **inside}, "admin")
-    except Failed as error:
-        raise Failed(f"commit: {error}", is_uncertain=error.is_uncertain)
+    except CommandError as error:
+        raise CommandError(f"commit: {error}", is_uncertain=error.is_uncertain)
     return results
 
 
-def execute(member, request):
-    if request["op"] == "txn":
-        return execute_transaction(member, request["requests"])
-    if request["op"] == "get":
-        return execute_on_key(member, request, {"readConcern": {"level": ARGS.read_concern}, "maxTimeMS": 2500})
-    return execute_on_key(member, request, {"writeConcern": WRITE_CONCERN})
+def execute_alone(member, steps):
+    [step] = steps
+    if step.op == "get":
+        return execute_on_key(member, step, {"readConcern": {"level": ARGS.read_concern}, "maxTimeMS": 2500})
+    return execute_on_key(member, step, {"writeConcern": WRITE_CONCERN})
 
 
-class Client:
-    def __init__(self, own):
-        self.own, self.members = own, {}
-        self.others = [address for address in ARGS.members.split(",") if address not in ("", own)]
+class Mongo(elenchus.Client):
+    def __init__(self, node):
+        self.own = node.address
+        self.others = [address for address in ARGS.members.split(",") if address not in ("", self.own)]
+        self.connections = {}
+        try:
+            self.member(self.own).run({"ping": 1})
+        except CommandError as error:
+            self.close()
+            raise elenchus.Failed(error) from error
+
+    def close(self):
+        for member in self.connections.values():
+            member.client.close()
 
     def member(self, address):
-        if address not in self.members:
-            self.members[address] = Member(address)
-        return self.members[address]
+        if address not in self.connections:
+            self.connections[address] = Member(address)
+        return self.connections[address]
 
-    def answer(self, request):
-        steps = request["requests"] if request["op"] == "txn" else [request]
-        if any(step["op"] not in ("get", "put", "cas", "append", "delete") for step in steps):
-            return {"fail": "unknown request"}
-        only_reads = all(step["op"] == "get" for step in steps)
+    def on_primary(self, execute, *steps):
         for address in [self.own, *self.others]:
             try:
-                return {"ok": execute(self.member(address), request)}
-            except Refused as refusal:
-                return {"refused": refusal.args[0]}
-            except Failed as error:
+                return execute(self.member(address), steps)
+            except CommandError as error:
                 # Members that fail move to the end, which leaves the primary first.
                 if address != self.own:
                     self.others.remove(address)
                     self.others.append(address)
-                if error.code not in NOT_PRIMARY:
-                    is_certain = only_reads or not error.is_uncertain or error.code == UNAUTHORIZED
-                    return {"fail" if is_certain else "info": str(error)}
-        return {"fail": "no member is the primary"}
+                if error.code in NOT_PRIMARY:
+                    continue
+                if all(step.op == "get" for step in steps) or not error.is_uncertain or error.code == UNAUTHORIZED:
+                    raise elenchus.Failed(error) from error
+                raise
+        raise elenchus.Failed("no member is the primary")
+
+    def get(self, key):
+        return self.on_primary(execute_alone, Step("get", key))
+
+    def put(self, key, value):
+        self.on_primary(execute_alone, Step("put", key, value))
+
+    def cas(self, key, expected, value):
+        self.on_primary(execute_alone, Step("cas", key, value, expected))
+        return True
+
+    def append(self, key, text):
+        self.on_primary(execute_alone, Step("append", key, text))
+
+    def delete(self, key):
+        self.on_primary(execute_alone, Step("delete", key))
+
+    def txn(self, steps):
+        return self.on_primary(execute_transaction, *steps)
 
 
 def parse_arguments():
@@ -207,25 +229,7 @@ def login_options():
     return options
 
 
-def main():
-    client = None
-    for line in sys.stdin:
-        request = json.loads(line)
-        if request["op"] != "open":
-            answer = client.answer(request)
-        else:
-            client = Client(request["addresses"]["client"])
-            try:
-                client.member(client.own).run({"ping": 1})
-                answer = {"ok": None}
-            except Failed as error:
-                answer = {"fail": str(error)}
-        print(json.dumps({"id": request["id"], **answer}), flush=True)
-    # pymongo's cleanup would wait for servers that do not answer.
-    os._exit(0)
-
-
 ARGS = parse_arguments()
 LOGIN = login_options()
 WRITE_CONCERN = {"w": int(ARGS.write_concern) if ARGS.write_concern.isdigit() else ARGS.write_concern}
-main()
+elenchus.serve(Mongo)

@@ -1,4 +1,4 @@
-"""A NATS JetStream client for Elenchus (docs/guides/clients.md). It needs no library.
+"""A NATS JetStream client for Elenchus (docs/guides/clients.md). It needs no driver.
 
 A log is a stream, and registers are keys in a key-value bucket. Every request goes to the client's
 own server, which routes it. No write is sent twice.
@@ -12,9 +12,12 @@ import os
 import re
 import socket
 import ssl
-import sys
 import time
+from collections.abc import Iterator
+from contextlib import contextmanager
 from typing import Any, NamedTuple
+
+from elenchus import Client, Failed, Node, Refused, Request, handler, serve
 
 TIMEOUT = 2.0
 # A read returns what it has after this many seconds.
@@ -23,10 +26,6 @@ REPLICAS_MAX = 5
 NANOSECONDS = 10**9
 NO_MESSAGE, NO_STREAM, WRONG_SEQUENCE = (10037,), (10059,), (10071, 10164)
 DELETE = {"KV-Operation": "DEL"}
-
-
-class Failed(Exception):
-    """The request has had no effect, and never will."""
 
 
 class ApiError(Exception):
@@ -83,6 +82,10 @@ class Connection:
         self.socket.sendall(f"CONNECT {json.dumps(options)}\r\nPING\r\n".encode())
         while self.read_line() != "PONG":
             pass
+
+    def close(self) -> None:
+        self.input.close()
+        self.socket.close()
 
     def read_line(self) -> str:
         line = self.input.readline().decode(errors="replace")
@@ -252,10 +255,10 @@ class Register:
         body, headers = (b"", DELETE) if value is None else (json.dumps(value).encode(), {})
         self.nats.request(self.subject, body, {**headers, **(condition or {})})
 
-    def compare_and_set(self, expected: Any, new: Any) -> dict[str, Any]:
+    def compare_and_set(self, expected: Any, new: Any) -> None:
         revision, value = self.entry()
         if value != expected:
-            return {"refused": value}
+            raise Refused(value)
         try:
             self.put(new, {"Nats-Expected-Last-Subject-Sequence": str(revision)})
         except ApiError as error:
@@ -263,37 +266,72 @@ class Register:
             if error.code in WRONG_SEQUENCE:
                 raise Failed("the key changed after it was read") from error
             raise
-        return {"ok": None}
 
 
-def execute_on_log(log: Log, op: str, value: Any) -> dict[str, Any]:
-    try:
-        if op == "create-log":
+class Nats(Client):
+    def __init__(self, node: Node) -> None:
+        self.address = node.address
+        self.connection: Connection | None = Connection(self.address)
+
+    def close(self) -> None:
+        if self.connection:
+            self.connection.close()
+        self.connection = None
+
+    @contextmanager
+    def connected(self, is_read: bool = False) -> Iterator[Connection]:
+        try:
+            self.connection = self.connection or Connection(self.address)
+            yield self.connection
+        except (ApiError, OSError) as error:
+            is_certain = is_read or not self.connection
+            if isinstance(error, OSError):
+                self.close()
+            if is_certain:
+                raise Failed(error) from error
+            raise
+
+    @contextmanager
+    def log(self, request: Request, is_read: bool = False) -> Iterator[Log]:
+        with self.connected(is_read) as nats:
+            try:
+                yield Log(nats, request.key)
+            except ApiError as error:
+                if error.code in NO_STREAM:
+                    raise Refused("not-found") from error
+                raise
+
+    def get(self, key: str) -> Any:
+        with self.connected(is_read=True) as nats:
+            return Register(nats, key).entry()[1]
+
+    def put(self, key: str, value: str | None) -> None:
+        with self.connected() as nats:
+            Register(nats, key).put(value)
+
+    def cas(self, key: str, expected: str | None, value: str) -> bool:
+        with self.connected() as nats:
+            Register(nats, key).compare_and_set(expected, value)
+        return True
+
+    def delete(self, key: str) -> None:
+        self.put(key, None)
+
+    @handler
+    def create_log(self, request: Request) -> None:
+        with self.log(request) as log:
             log.create()
-            return {"ok": None}
-        if op == "append-message":
-            return {"ok": log.append(value)}
-        read = log.read_replica if value["local"] else log.read_leader
-        return {"ok": read(max(value["offset"], 1), value["limit"])}
-    except ApiError as error:
-        if error.code in NO_STREAM:
-            return {"refused": "not-found"}
-        raise
 
+    @handler
+    def append_message(self, request: Request) -> int:
+        with self.log(request) as log:
+            return log.append(request.value)
 
-def execute(nats: Connection, request: dict[str, Any]) -> dict[str, Any]:
-    op = request["op"]
-    if op in ("create-log", "append-message", "read-log"):
-        return execute_on_log(Log(nats, request["key"]), op, request.get("value"))
-    if op == "get":
-        return {"ok": Register(nats, request["key"]).entry()[1]}
-    if op == "cas":
-        return Register(nats, request["key"]).compare_and_set(request["from"], request["to"])
-    if op in ("put", "delete"):
-        Register(nats, request["key"]).put(request["value"] if op == "put" else None)
-    elif op != "open":
-        raise Failed("unknown request")
-    return {"ok": None}
+    @handler
+    def read_log(self, request: Request) -> list[tuple[int, Any]]:
+        with self.log(request, is_read=True) as log:
+            read = log.read_replica if request.value["local"] else log.read_leader
+            return read(max(request.value["offset"], 1), request.value["limit"])
 
 
 def parse_arguments() -> argparse.Namespace:
@@ -326,24 +364,7 @@ def tls_context() -> ssl.SSLContext:
     return context
 
 
-def main() -> None:
-    address, nats = "", None
-    for line in sys.stdin:
-        request = json.loads(line)
-        if request["op"] == "open":
-            address = request["addresses"]["client"]
-        try:
-            nats = nats or Connection(address)
-            answer = execute(nats, request)
-        except (Failed, ApiError, OSError) as error:
-            is_certain = isinstance(error, Failed) or not nats or request["op"] in ("get", "read-log")
-            answer = {"fail" if is_certain else "info": str(error)}
-            if isinstance(error, OSError):
-                nats = None
-        print(json.dumps({"id": request["id"], **answer}), flush=True)
-
-
 ARGS = parse_arguments()
 LOGIN = login_options()
 BUCKETS: set[str] = set()
-main()
+serve(Nats)

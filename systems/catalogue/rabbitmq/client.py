@@ -1,19 +1,21 @@
-"""A RabbitMQ client for Elenchus (docs/guides/clients.md). It needs no library.
+"""A RabbitMQ client for Elenchus (docs/guides/clients.md). It needs no driver.
 
 It speaks AMQP 0-9-1 on one channel to its own node, and sends nothing twice.
 """
 from __future__ import annotations
 
 import argparse
-import json
 import os
 import socket
 import ssl
 import struct
-import sys
 import time
 from collections import defaultdict
+from collections.abc import Iterator
+from contextlib import contextmanager
 from typing import Any
+
+from elenchus import Client, Failed, Node, Refused, Request, handler, serve
 
 TIMEOUT = 4.0
 # A receive returns what it has after this many seconds.
@@ -33,12 +35,8 @@ GET, GET_OK, GET_EMPTY, ACK, NACK = (60, 70), (60, 71), (60, 72), (60, 80), (60,
 CONSUME, CANCEL, DELIVER = (60, 20), (60, 30), (60, 60)
 
 
-class Failed(Exception):
-    """The request has had no effect, and never will."""
-
-
 class Uncertain(Exception):
-    """The request may have had an effect. The connection is still usable."""
+    """The request may have had an effect."""
 
 
 class NotFound(Exception):
@@ -95,6 +93,10 @@ class Connection:
         self.call(CONNECTION_OPEN, short_string(ARGS.database) + b"\0\0")
         self.call(CHANNEL_OPEN, b"\0")
         self.call(CONFIRM_SELECT, b"\0")
+
+    def close(self) -> None:
+        self.input.close()
+        self.socket.close()
 
     def read(self, size: int) -> bytes:
         data = self.input.read(size)
@@ -204,19 +206,53 @@ class Connection:
             raise Uncertain("some were not received on this connection")
 
 
-def execute(broker: Connection, request: dict[str, Any]) -> Any:
-    op = request["op"]
-    if op == "receive":
-        return broker.receive(request["key"], request["value"])
-    if op == "create-queue":
-        broker.declare(request["key"])
-    elif op == "publish":
-        broker.publish(request["key"], request["value"])
-    elif op in ("acknowledge", "release"):
-        broker.settle(request["value"], ACK if op == "acknowledge" else NACK)
-    elif op != "open":
-        raise Failed("unknown request")
-    return None
+class RabbitMQ(Client):
+    def __init__(self, node: Node) -> None:
+        self.address = node.address
+        self.connection: Connection | None = Connection(self.address)
+
+    def close(self) -> None:
+        """The server then requeues what the client held."""
+        if self.connection:
+            self.connection.close()
+        self.connection = None
+
+    @contextmanager
+    def connected(self) -> Iterator[Connection]:
+        try:
+            self.connection = self.connection or Connection(self.address)
+        except OSError as error:
+            raise Failed(error) from error
+        try:
+            yield self.connection
+        except NotFound:
+            self.close()
+            raise Refused("not-found") from None
+
+    @handler
+    def create_queue(self, request: Request) -> None:
+        with self.connected() as broker:
+            broker.declare(request.key)
+
+    @handler
+    def publish(self, request: Request) -> None:
+        with self.connected() as broker:
+            broker.publish(request.key, request.value)
+
+    @handler
+    def receive(self, request: Request) -> list[int | str]:
+        with self.connected() as broker:
+            return broker.receive(request.key, request.value)
+
+    @handler
+    def acknowledge(self, request: Request) -> None:
+        with self.connected() as broker:
+            broker.settle(request.value, ACK)
+
+    @handler
+    def release(self, request: Request) -> None:
+        with self.connected() as broker:
+            broker.settle(request.value, NACK)
 
 
 def parse_arguments() -> argparse.Namespace:
@@ -242,27 +278,6 @@ def tls_context() -> ssl.SSLContext:
     return context
 
 
-def main() -> None:
-    address, broker = "", None
-    for line in sys.stdin:
-        request = json.loads(line)
-        if request["op"] == "open":
-            address = request["addresses"]["client"]
-        try:
-            broker = broker or Connection(address)
-            answer = {"ok": execute(broker, request)}
-        except Failed as error:
-            answer = {"fail": str(error)}
-        except Uncertain as error:
-            answer = {"info": str(error)}
-        # Dropping the connection closes it, and the server requeues what the client held.
-        except NotFound:
-            answer, broker = {"refused": "not-found"}, None
-        except OSError as error:
-            answer, broker = {"info" if broker else "fail": str(error)}, None
-        print(json.dumps({"id": request["id"], **answer}), flush=True)
-
-
 ARGS = parse_arguments()
 PASSWORD = os.environ[ARGS.password_env] if ARGS.password_env else "guest"
-main()
+serve(RabbitMQ)

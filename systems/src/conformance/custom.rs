@@ -113,7 +113,7 @@ pub(super) async fn all(
     };
     report.checks.push(clients.check(without_node, no_node(&clients, program, &probe).await));
     let reconnects = async {
-        let mut relayed = Relayed::open(&clients, None, None).await?;
+        let mut relayed = Relayed::open(&clients, None).await?;
         match relayed.attempt(&probe).await? {
             outcome if outcome.is_info() => return Err(no_relay(&describe(&outcome))),
             _ => relayed.settle().await?,

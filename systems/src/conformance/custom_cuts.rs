@@ -91,7 +91,7 @@ async fn check(run: &mut Run<'_>, writes: &mut [(&str, u32)], symptom: Symptom) 
 /// the planned break.
 async fn cut(run: &mut Run<'_>, f: &str, planned: Break) -> Result<Option<Cut>, Status> {
     'clients: for _ in 0..CLIENTS_MAX {
-        let mut relayed = Relayed::open(run.clients, None, None).await?;
+        let mut relayed = Relayed::open(run.clients, None).await?;
         let process = run.new_process();
         let mut is_connected = false;
         let call = loop {

@@ -10,6 +10,7 @@
 //! | `operations`, `locks`, `queue`, `log` | the answers to each operation that the client offers |
 //! | `custom` | the answers to the operations of a custom workload |
 //! | `protocol` | how a program follows the protocol: ids, order, unknown operations, the end of its input |
+//! | `multiplexing` | that the connections of one process are independent |
 //! | `unavailable` | the answers of a client if its node cannot be reached or does not answer |
 //! | `custom_cuts` | the same for the operations of a custom workload |
 //! | `writes` | the writes that `unavailable` interrupts, and how they are read back |
@@ -24,7 +25,7 @@ mod custom;
 mod custom_cuts;
 mod locks;
 mod log;
-mod mirror;
+mod multiplexing;
 mod operations;
 mod protocol;
 mod queue;
@@ -43,9 +44,10 @@ use crate::described::DescribedSystem;
 use crate::exec::{self, Node};
 use crate::lease::LEASE_TOO_SHORT;
 use client::{AnyRequest, Connection, TestClient, Transcript};
+use elenchus_core::client::Extension;
 use elenchus_core::client::{Capability, Connector};
-use elenchus_core::coordination::Extension;
 use elenchus_core::process::{NodeId, Process};
+use elenchus_host::redirect::Redirects;
 use session::Session;
 use std::cell::Cell;
 use std::time::Duration;
@@ -321,7 +323,17 @@ impl Subject<'_> {
     }
 
     fn start(&self, program: &Program<'_>, node: &Node, lines: Transcript) -> Result<Session, Violation> {
-        Session::start(&(program.program)(node), (self.timeout, self.start_timeout), lines)
+        self.start_redirected(program, node, Redirects::default(), lines)
+    }
+
+    fn start_redirected(
+        &self,
+        program: &Program<'_>,
+        node: &Node,
+        redirects: Redirects,
+        lines: Transcript,
+    ) -> Result<Session, Violation> {
+        Session::start(&(program.program)(node), redirects, (self.timeout, self.start_timeout), lines)
             .or_else(|why| violation(why.to_string(), "check that the program exists and is executable"))
     }
 

@@ -14,7 +14,7 @@ pub(super) const MUST_SUCCEED: &str =
 /// Tests all operations that the client claims to offer.
 pub(super) async fn all(subject: &Subject<'_>, findings: &mut Vec<Check>) {
     let key = |name: &str| subject.key(name);
-    if subject.offers(Capability::Kv) {
+    if subject.offers(Capability::Kv) || subject.offers(Capability::ReadWrite) {
         let absent = get(&key("absent"));
         let gets = subject.check_client("get", async |client, _| {
             holds(client, &absent, &Value::Nil).await?;
@@ -22,6 +22,8 @@ pub(super) async fn all(subject: &Subject<'_>, findings: &mut Vec<Check>) {
         });
         findings.push(gets.await);
         findings.push(subject.check_client("put", async |client, _| puts(client, &key("put")).await).await);
+    }
+    if subject.offers(Capability::Kv) {
         findings.push(subject.check_client("cas", async |client, _| sets(client, &key("cas")).await).await);
         let is_offered = subject.offers(Capability::Append);
         let appends = subject

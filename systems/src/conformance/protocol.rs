@@ -38,11 +38,12 @@ pub(super) async fn all(
     if let AnyRequest::Standard(_) = probe {
         findings.push(together(subject).await);
     }
+    findings.extend(super::multiplexing::check(subject, program, probe).await);
     findings.push(subject.check_opened("end", program, async |session| end(session).await).await);
 }
 
 /// Checks that the probe is served.
-async fn serves(session: &mut Session, probe: &AnyRequest) -> Result<(), Violation> {
+pub(super) async fn serves(session: &mut Session, probe: &AnyRequest) -> Result<(), Violation> {
     let call = match probe {
         AnyRequest::Standard(get) => return holds(session, get, &Value::Nil).await,
         AnyRequest::Custom(call) => call,
@@ -59,12 +60,6 @@ fn is_expected(probe: &AnyRequest, outcome: &Outcome<Response>) -> bool {
     outcome.is_ok() || matches!(probe, AnyRequest::Custom(_)) && is_served(outcome)
 }
 
-fn line_with_id(probe: &AnyRequest, id: u64) -> String {
-    let mut message = probe.encode();
-    message.insert("id".into(), id.into());
-    Json::from(message).to_string()
-}
-
 async fn ids(session: &mut Session, probe: &AnyRequest) -> CheckResult {
     for last in [41, 1_000_000_006, 6] {
         session.last = last;
@@ -74,7 +69,7 @@ async fn ids(session: &mut Session, probe: &AnyRequest) -> CheckResult {
 }
 
 async fn order(session: &mut Session, probe: &AnyRequest) -> CheckResult {
-    let requests: Vec<String> = (2..=4).map(|id| line_with_id(probe, id)).collect();
+    let requests: Vec<String> = (2..=4).map(|id| session.line(probe.encode(), id)).collect();
     session.send_line(&requests.join("\n")).await;
     for id in 2..=4 {
         let output = session.read_line().await;
@@ -129,7 +124,7 @@ async fn garbage(session: &mut Session, probe: &AnyRequest) -> CheckResult {
     }
     // The program may end later.
     session.last += 1;
-    session.send_line(&line_with_id(probe, session.last)).await;
+    session.send_line(&session.line(probe.encode(), session.last)).await;
     loop {
         match session.read_line().await {
             Output::End(how) => return Ok(format!("exits on an invalid line ({how})")),

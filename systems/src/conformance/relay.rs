@@ -1,10 +1,11 @@
 //! A TCP relay between a client and its running node, which breaks their connections at a chosen point.
 
-use super::mirror::Mirror;
 use crate::exec::Node;
 use crate::proxy::{ConnectionProxy, Dialer};
 use elenchus_core::random::Seed;
+use elenchus_host::redirect::Redirects;
 use std::cell::Cell;
+use std::collections::BTreeSet;
 use std::future::pending;
 use std::io;
 use std::rc::Rc;
@@ -46,13 +47,14 @@ pub(super) struct Break {
 pub(super) struct Relay {
     /// The node, with the relay's addresses.
     pub node: Node,
+    /// Leads a program to the relay if it connects to the addresses that the servers advertise.
+    pub redirects: Redirects,
     state: Rc<State>,
     _listeners: JoinSet<()>,
 }
 
 #[derive(Default)]
 struct State {
-    mirror: Option<Mirror>,
     planned: Cell<Option<Break>>,
     /// The replies since the break was planned, on all connections.
     replies: Cell<u32>,
@@ -64,20 +66,23 @@ struct State {
 }
 
 impl Relay {
-    pub(super) async fn start(to: &Node, mirror: Option<Mirror>) -> io::Result<Relay> {
+    /// `cluster` has the addresses of all nodes, as far as they are known.
+    pub(super) async fn start(to: &Node, cluster: Vec<String>) -> io::Result<Relay> {
         let mut node = to.clone();
-        let state = Rc::new(State { mirror, ..State::default() });
+        let state = Rc::new(State::default());
         let mut listeners = JoinSet::new();
-        for (name, address) in &to.addresses {
+        let mut redirects = Redirects::default();
+        for address in BTreeSet::from_iter(to.addresses.values().chain(&cluster)) {
             let listener = TcpListener::bind("127.0.0.1:0").await?;
-            node.addresses.insert(name.clone(), listener.local_addr()?.to_string());
+            let local = listener.local_addr()?;
+            redirects.add(address, local.port());
+            for (name, _) in to.addresses.iter().filter(|(_, own)| *own == address) {
+                node.addresses.insert(name.clone(), local.to_string());
+            }
             listeners.spawn_local(accept(listener, address.clone(), state.clone()));
         }
-        for (twin, address) in state.mirror.iter().flat_map(Mirror::routes) {
-            listeners.spawn_local(accept(TcpListener::bind(twin).await?, address.clone(), state.clone()));
-        }
         node.ip = "127.0.0.1".into();
-        Ok(Relay { node, state, _listeners: listeners })
+        Ok(Relay { node, redirects, state, _listeners: listeners })
     }
 
     /// Closes the open connections. New ones work.
@@ -183,7 +188,7 @@ async fn forward(client: &mut TcpStream, node: &mut TcpStream, state: &State) ->
                 length => {
                     state.is_used.set(true);
                     awaits_reply = true;
-                    state.mirror.iter().for_each(|mirror| mirror.rewrite_request(&mut request[..length]));
+
                     node.write_all(&request[..length]).await?;
                 }
             },
@@ -197,7 +202,7 @@ async fn forward(client: &mut TcpStream, node: &mut TcpStream, state: &State) ->
                 if length == 0 || state.broken.get().is_some() {
                     return Ok(());
                 }
-                state.mirror.iter().for_each(|mirror| mirror.rewrite_reply(&mut reply[..length]));
+
                 client.write_all(&reply[..length]).await?;
             }
         }

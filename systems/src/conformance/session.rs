@@ -2,19 +2,27 @@
 
 use super::client::{Answer, AnyRequest, TestClient, Transcript};
 use super::{DELAY_MAX, Line, Violation, violation};
-use crate::exec::{Node, Program, protocol, start};
+use crate::exec::process::Running;
+use crate::exec::{Program, protocol};
 use elenchus_core::LocalFuture;
 use elenchus_core::client::Request;
 use elenchus_core::outcome::Outcome;
 use elenchus_core::process::Process;
+use elenchus_host::redirect::Redirects;
 use serde_json::{Map, Value as Json};
 use std::time::{Duration, Instant};
-use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, Lines};
+use tokio::io::{AsyncWriteExt, BufReader, Lines};
 use tokio::process::{Child, ChildStdin, ChildStdout};
 
 /// One run of the program.
 pub(super) struct Session {
-    node: Node,
+    program: Program,
+    /// Its redirects, if the kernel has refused them.
+    refused: Option<Redirects>,
+    /// The connection that requests are for, if the program has greeted.
+    pub connection: Option<u64>,
+    /// The requests whose answers are ignored.
+    pub abandoned: Vec<u64>,
     child: Child,
     input: Option<ChildStdin>,
     output: Lines<BufReader<ChildStdout>>,
@@ -41,14 +49,26 @@ pub(super) enum Output {
 impl Session {
     pub(super) fn start(
         program: &Program,
+        redirects: Redirects,
         (timeout, start_timeout): (Duration, Duration),
         lines: Transcript,
     ) -> Result<Session, elenchus_core::outcome::Cause> {
-        let mut child = start(program)?;
-        let input = child.stdin.take();
-        let output = BufReader::new(child.stdout.take().expect("it is piped")).lines();
-        let (node, took) = (program.node.clone(), Duration::ZERO);
-        Ok(Session { node, child, input, output, timeout, start_timeout, lines, last: 0, took })
+        let Running { program, child, input, output, lacks_redirects, .. } =
+            Running::start(program, &redirects)?;
+        Ok(Session {
+            program,
+            refused: lacks_redirects.then_some(redirects),
+            connection: None,
+            abandoned: Vec::new(),
+            child,
+            input: Some(input),
+            output,
+            timeout,
+            start_timeout,
+            lines,
+            last: 0,
+            took: Duration::ZERO,
+        })
     }
 
     /// Sends `open` with the node, and checks that the program accepts it.
@@ -62,11 +82,61 @@ impl Session {
 
     /// As [`Session::open`]; the inner error is the program's refusal.
     pub(super) async fn try_open(&mut self) -> Result<Result<(), String>, Violation> {
-        let message = protocol::open(&self.node, Process(0));
         let timeout = std::mem::replace(&mut self.timeout, self.start_timeout);
-        let line = self.exchange(message).await;
+        let line = self.answer_to_open().await;
         self.timeout = timeout;
-        Ok(protocol::opened(&line?).map_err(|why| why.to_string()))
+        Ok(protocol::opened(&line?, 1).map_err(|why| why.to_string()))
+    }
+
+    /// Treats a greeting as a trial does.
+    async fn answer_to_open(&mut self) -> Result<String, Violation> {
+        loop {
+            let first = self.exchange(protocol::open(&self.program.node, Process(0))).await?;
+            if tokio::time::timeout(self.timeout, self.greets(first.clone())).await != Ok(true) {
+                return Ok(first);
+            }
+            let Some(mut redirects) = self.refused.take().filter(|it| !it.may_drop_privileges) else {
+                self.connection = Some(self.last);
+                return self.answer().await;
+            };
+            redirects.may_drop_privileges = true;
+            let again = Session::start(
+                &self.program,
+                redirects,
+                (self.timeout, self.start_timeout),
+                self.lines.clone(),
+            );
+            *self = again
+                .or_else(|why| violation(why.to_string(), "check that the program can be started twice"))?;
+        }
+    }
+
+    async fn greets(&mut self, mut line: String) -> bool {
+        while protocol::is_stray(&line) {
+            let Output::Line(next) = self.read_line().await else { return false };
+            line = next;
+        }
+        protocol::Greeting::of(&line).is_some()
+    }
+
+    /// A request for the current connection, without its newline.
+    pub(super) fn line(&self, mut message: Map<String, Json>, id: u64) -> String {
+        message.extend(self.connection.map(|connection| ("connection".to_owned(), connection.into())));
+        protocol::line(message, id).trim_end().to_owned()
+    }
+
+    /// The next line, except those that a trial would ignore.
+    async fn next_line(&mut self) -> std::io::Result<Option<String>> {
+        while let Some(line) = self.output.next_line().await? {
+            let is_awaited = |header: protocol::Header| {
+                Some(header.connection) == self.connection && !self.abandoned.contains(&header.id)
+            };
+            if self.connection.is_none() || protocol::Header::of(&line).is_some_and(is_awaited) {
+                return Ok(Some(line));
+            }
+            self.lines.borrow_mut().extend((!line.is_empty()).then_some(Line::Received(line)));
+        }
+        Ok(None)
     }
 
     /// Sends a request and reads the line that answers it.
@@ -92,12 +162,19 @@ impl Session {
     }
 
     /// Sends a message with the next id, and reads one line.
-    pub(super) async fn exchange(&mut self, mut message: Map<String, Json>) -> Result<String, Violation> {
+    pub(super) async fn exchange(&mut self, message: Map<String, Json>) -> Result<String, Violation> {
         self.last += 1;
-        message.insert("id".into(), self.last.into());
-        self.send_line(&Json::from(message).to_string()).await;
+        self.send_line(&self.line(message, self.last)).await;
+        self.answer().await
+    }
+
+    async fn answer(&mut self) -> Result<String, Violation> {
         match self.read_line().await {
             Output::Line(line) => Ok(line),
+            Output::Silence if self.connection.is_some() => violation(
+                format!("no answer within {:?}", self.timeout),
+                "answer every request promptly, with its `id` and `connection`",
+            ),
             Output::Silence => violation(
                 format!("no answer within {:?}", self.timeout),
                 "answer every line promptly, and flush the output after each answer",
@@ -140,7 +217,7 @@ impl Session {
         let (began, delayed) = (Instant::now(), self.processor_delay());
         let mut left = limit;
         let line = loop {
-            let line = tokio::time::timeout(left, self.output.next_line()).await;
+            let line = tokio::time::timeout(left, self.next_line()).await;
             self.took = began.elapsed().saturating_sub(self.processor_delay().saturating_sub(delayed));
             left = limit.saturating_sub(self.took);
             if line.is_ok() || left < Duration::from_millis(1) {

@@ -9,7 +9,7 @@
 //! trial.
 
 use super::client::{Answer, AnyRequest, Connection, TestClient, describe, is_served};
-use super::mirror::Mirror;
+
 use super::operations::get;
 use super::relay::{Break, Relay, Symptom};
 use super::writes::{self, Target};
@@ -50,16 +50,10 @@ pub(super) async fn all(
     }
     let clients = MoreClients::of(subject);
     for &target in targets {
-        let mut tester = Tester::new(&clients, None, target);
+        let mut tester = Tester::new(&clients, described, target);
         let names = target.checks();
         checks.push(clients.check(names[0], no_node(&clients, program, &tester.next_write()).await));
-        let mut hang_up = tester.broken_write(Symptom::HangUp).await;
-        if matches!(hang_up, Err(Status::NotRun(_))) {
-            let own = || program.node.addresses.values().cloned().collect();
-            let mirror = Mirror::of(&program.node.ip, described.map_or_else(own, DescribedSystem::addresses));
-            hang_up = tester.hang_up_through(mirror).await.unwrap_or(hang_up);
-        }
-        checks.push(clients.check(names[1], hang_up));
+        checks.push(clients.check(names[1], tester.broken_write(Symptom::HangUp).await));
         checks.push(clients.check(names[2], tester.broken_write(Symptom::Silence).await));
         let request = match target {
             Target::Kv => AnyRequest::Standard(get(&subject.key("reconnect"))),
@@ -132,19 +126,20 @@ impl Relayed {
     pub(super) async fn open(
         clients: &MoreClients<'_>,
         described: Option<&DescribedSystem>,
-        mirror: Option<Mirror>,
     ) -> Result<Relayed, Status> {
         let (subject, lines) = (clients.subject, clients.lines.clone());
         match (&subject.client, described) {
             (TestedClient::Program(program), _) => {
-                let relay = Relay::start(&program.node, mirror).await.map_err(no_port)?;
-                let mut session = subject.start(program, &relay.node, lines)?;
+                let cluster = described.map(DescribedSystem::addresses).unwrap_or_default();
+                let relay = Relay::start(&program.node, cluster).await.map_err(no_port)?;
+                let mut session =
+                    subject.start_redirected(program, &relay.node, relay.redirects.clone(), lines)?;
                 session.open().await.map_err(|bad| no_relay(&bad.what))?;
                 Ok(Relayed { client: Box::new(session), relay, _proxy: None })
             }
             (TestedClient::Any { node, .. }, Some(system)) => {
                 let direct = system.node_info(node);
-                let relay = Relay::start(&direct, None).await.map_err(no_port)?;
+                let relay = Relay::start(&direct, Vec::new()).await.map_err(no_port)?;
                 let proxy = relay.proxy(&direct).map_err(no_port)?;
                 let connector = system.connector_through(&proxy).map_err(|why| no_relay(&why.0))?;
                 let client = Connection::open(&*connector, node, Process(0), subject.timeout, lines).await;
@@ -209,7 +204,6 @@ struct Tester<'a> {
     number: i64,
     /// The reply that acknowledges a write, once it is known. Each try with silence takes a timeout, so it starts here.
     last_reply: u32,
-    mirror: Option<Mirror>,
 }
 
 impl<'a> Tester<'a> {
@@ -218,15 +212,7 @@ impl<'a> Tester<'a> {
         described: Option<&'a DescribedSystem>,
         target: Target,
     ) -> Tester<'a> {
-        Tester { clients, described, target, number: writes::FIRST, last_reply: 1, mirror: None }
-    }
-
-    /// Tries a mirror, and keeps it if the check then runs. It is the second choice, because it breaks checksums.
-    async fn hang_up_through(&mut self, mirror: Option<Mirror>) -> Option<Passed> {
-        self.mirror = Some(mirror?);
-        let passed = self.broken_write(Symptom::HangUp).await;
-        self.mirror.take_if(|_| matches!(passed, Err(Status::NotRun(_))));
-        self.mirror.is_some().then_some(passed)
+        Tester { clients, described, target, number: writes::FIRST, last_reply: 1 }
     }
 
     fn next_write(&mut self) -> AnyRequest {
@@ -304,11 +290,7 @@ impl<'a> Tester<'a> {
 
     /// A client that has written once through a new relay.
     async fn connect(&mut self) -> Result<Relayed, Status> {
-        if self.mirror.is_some() {
-            // The tasks of the previous relay must end, to free its ports.
-            sleep(PAUSE).await;
-        }
-        let mut relayed = Relayed::open(self.clients, self.described, self.mirror.clone()).await?;
+        let mut relayed = Relayed::open(self.clients, self.described).await?;
         match relayed.attempt(&self.next_write()).await.map_err(|bad| no_relay(&bad.what))? {
             Outcome::Ok(_) => relayed.settle().await.map(|()| relayed),
             other => Err(no_relay(&describe(&other))),

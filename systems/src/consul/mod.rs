@@ -21,8 +21,8 @@ use crate::described::client::{AnyConnector, ClientKind, ClientNodes, ClientOpti
 use crate::described::description::Secret;
 use api::Agent;
 use elenchus_core::LocalFuture;
+use elenchus_core::client::Extension;
 use elenchus_core::client::{Capability, Client, Connector, Request, Response};
-use elenchus_core::coordination::Extension;
 use elenchus_core::coordination::serve;
 use elenchus_core::outcome::{Cause, Outcome};
 use elenchus_core::process::{NodeId, Process};

@@ -51,6 +51,7 @@ pub struct DescribedSystem {
     variables: Vec<NodeVariables>,
     placements: Vec<Placement>,
     connector: Rc<dyn AnyConnector>,
+    questions: client::Questions,
     /// How probes reach the nodes, if not directly.
     dialer: Option<Dialer>,
     /// Nodes that were added to the running cluster.
@@ -104,6 +105,7 @@ impl DescribedSystem {
             variables: &variables,
             placements: &placements[..names.len()],
             proxy: None,
+            redirects: Default::default(),
         };
         let connector =
             description.client.connector(&nodes).map_err(|why| format!("cluster.client: {why}"))?;
@@ -113,6 +115,7 @@ impl DescribedSystem {
             settings,
             variables,
             placements,
+            questions: client::Questions::new(connector.clone()),
             connector,
             dialer: None,
             joined: RefCell::default(),
@@ -437,7 +440,12 @@ impl Primaries for DescribedSystem {
             let leader =
                 self.settings[me].leader.as_ref().ok_or("the cluster description has no `leader`")?;
             let fill = |text: &String| self.fill(me, text);
-            let answer = probe::leads(leader, fill, self.target(me));
+            let answer = async {
+                match leader.asks_client() {
+                    true => self.ask_client_for_leader(node).await,
+                    false => probe::leads(leader, fill, self.target(me)).await,
+                }
+            };
             let Some(role) = self.description.role_of(node) else { return answer.await };
             // The caller knows only the longest limit of all roles.
             let limit = leader.time_limit();

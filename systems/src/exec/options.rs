@@ -7,7 +7,7 @@ use crate::described::client::{
 use crate::described::description::{InvalidDescription, Secret};
 use crate::tls::Tls;
 use elenchus_core::client::Capability;
-use elenchus_core::coordination::Extension;
+use elenchus_core::client::Extension;
 use elenchus_core::outcome::Cause;
 use elenchus_core::quantity::Span;
 use serde::{Deserialize, Serialize};
@@ -15,7 +15,7 @@ use std::path::PathBuf;
 use std::rc::Rc;
 
 pub(crate) const KIND: ClientKind =
-    ClientKind::new::<ExecOptions>("exec", "your own program in any language, one process per client")
+    ClientKind::new::<ExecOptions>("exec", "your own program in any language")
         .requiring("command = [\"PROGRAM\"]")
         .with_tls();
 
@@ -81,7 +81,10 @@ pub(crate) fn login_arguments(client: &ClientSpec) -> Vec<String> {
 
 impl ClientOptions for ExecOptions {
     fn capabilities(&self) -> Vec<Capability> {
-        self.capabilities.iter().filter_map(Declared::standard).map(Offered::capability).collect()
+        let standard = self.capabilities.iter().filter_map(Declared::standard).map(Offered::capability);
+        standard
+            .chain(self.capabilities.contains(&Declared::ReadWrite).then_some(Capability::ReadWrite))
+            .collect()
     }
 
     fn extensions(&self) -> Vec<Extension> {
@@ -97,7 +100,7 @@ impl ClientOptions for ExecOptions {
 
     fn connector(&self, nodes: &ClientNodes<'_>) -> Result<Rc<dyn AnyConnector>, Cause> {
         let connector = ExecConnector::new(nodes.programs(&self.command), self.capabilities());
-        Ok(Rc::new(connector.with_start_limit(self.start_timeout.0)))
+        Ok(Rc::new(connector.with_start_limit(self.start_timeout.0).with_redirects(nodes.redirects.clone())))
     }
 
     fn check(&self) -> Result<(), InvalidDescription> {
@@ -189,7 +192,10 @@ impl Offered {
 #[serde(try_from = "String", into = "String")]
 pub(crate) enum Declared {
     Standard(Offered),
+    ReadWrite,
     Extension(Extension),
+    /// What the program implements. A plan has that instead.
+    Auto,
 }
 
 impl Declared {
@@ -203,7 +209,11 @@ impl TryFrom<String> for Declared {
 
     fn try_from(name: String) -> Result<Declared, String> {
         let all = || {
-            Offered::ALL.map(Declared::Standard).into_iter().chain(Extension::ALL.map(Declared::Extension))
+            Offered::ALL
+                .map(Declared::Standard)
+                .into_iter()
+                .chain(Extension::ALL.map(Declared::Extension))
+                .chain([Declared::ReadWrite, Declared::Auto])
         };
         all().find(|known| String::from(*known) == name).ok_or_else(|| {
             let known = Vec::from_iter(all().map(String::from)).join("`, `");
@@ -217,6 +227,8 @@ impl From<Declared> for String {
         match declared {
             Declared::Standard(offered) => offered.capability().name().into(),
             Declared::Extension(extension) => extension.name().into(),
+            Declared::ReadWrite => Capability::ReadWrite.name().into(),
+            Declared::Auto => "auto".into(),
         }
     }
 }

@@ -10,10 +10,11 @@ use elenchus_core::process::Process;
 use elenchus_core::value::Value;
 use elenchus_core::watch::{Change, End, Seen};
 use elenchus_core::workload::Call;
+use serde::Deserialize;
 use serde_json::{Map, Value as Json, json};
 use std::time::Duration;
 
-type Object = Map<String, Json>;
+pub(crate) type Object = Map<String, Json>;
 
 fn object(json: Json) -> Object {
     match json {
@@ -33,9 +34,65 @@ pub(crate) fn open(node: &Node, process: Process) -> Object {
     }))
 }
 
-/// Checks the answer to the first request.
-pub(crate) fn opened(line: &str) -> Result<(), Cause> {
-    let answer = parsed(line, 1)?;
+/// The last request of a connection, if the program serves many.
+pub(crate) fn close() -> Object {
+    object(json!({ "op": "close" }))
+}
+
+/// A request as it is sent.
+pub(crate) fn line(mut request: Object, id: u64) -> String {
+    request.insert("id".into(), id.into());
+    serde_json::to_string(&request).expect("it is JSON") + "\n"
+}
+
+/// The line by which a program offers to serve many connections.
+#[derive(Deserialize)]
+pub(crate) struct Greeting {
+    multiplex: bool,
+    /// The names of the requests that it implements.
+    #[serde(default)]
+    pub requests: Vec<String>,
+}
+
+impl Greeting {
+    pub fn of(line: &str) -> Option<Greeting> {
+        fields(line).filter(|greeting: &Greeting| greeting.multiplex)
+    }
+}
+
+/// What tells an answer of such a program from its other output.
+#[derive(Deserialize)]
+pub(crate) struct Header {
+    pub id: u64,
+    pub connection: u64,
+}
+
+impl Header {
+    pub fn of(line: &str) -> Option<Header> {
+        fields(line)
+    }
+}
+
+/// Serde would also take a list for a struct.
+fn fields<'l, T: Deserialize<'l>>(line: &'l str) -> Option<T> {
+    line.trim_start().starts_with('{').then(|| serde_json::from_str(line).ok())?
+}
+
+/// Whether one of a program's first lines is neither a greeting nor meant as an answer.
+pub(crate) fn is_stray(line: &str) -> bool {
+    let has_outcome =
+        |answer: Object| ["ok", "refused", "fail", "info"].iter().any(|key| answer.contains_key(*key));
+    Greeting::of(line).is_none() && !fields(line).is_some_and(has_outcome)
+}
+
+/// Whether an `info` says that its connection can be used again.
+pub(crate) fn survives(line: &str) -> bool {
+    fields(line).is_some_and(|answer: Json| answer["survives"] == true)
+}
+
+/// Checks the answer to `open`.
+pub(crate) fn opened(line: &str, id: u64) -> Result<(), Cause> {
+    let answer = parsed(line, id)?;
     match (answer.contains_key("ok"), reason(&answer)) {
         (true, _) => Ok(()),
         (false, Some(why)) => Err(format!("the client failed to open: {why}").into()),

@@ -95,9 +95,23 @@ impl ConnectionProxy {
         Ok(self.route(node, address)?.local)
     }
 
+    /// The same for probes, which no fault affects.
+    pub(crate) fn listen_without_faults(&self, node: &NodeId, address: &str) -> Result<SocketAddr, Cause> {
+        Ok(self.start_route(node, address, Arc::new(NodeFaults::new(self.seed)))?.local)
+    }
+
     fn route(&self, node: &NodeId, address: &str) -> Result<Arc<Route>, Cause> {
         let new = || Arc::new(NodeFaults::new(self.seed.stream(node.as_str())));
         let faults = self.nodes.borrow_mut().entry(node.clone()).or_insert_with(new).clone();
+        self.start_route(node, address, faults)
+    }
+
+    fn start_route(
+        &self,
+        node: &NodeId,
+        address: &str,
+        faults: Arc<NodeFaults>,
+    ) -> Result<Arc<Route>, Cause> {
         let _inside = self.runtime.enter();
         let route = Route::start(address, Access::to(node, &self.dialer), faults);
         route.map_err(|error| format!("the proxy for {node} cannot listen on loopback: {error}").into())

@@ -6,7 +6,7 @@ use super::{CAPABILITIES, SqlConnector};
 use crate::described::client::{AnyConnector, ClientKind, ClientNodes, ClientOptions};
 use crate::described::description::{InvalidDescription, Secret};
 use elenchus_core::client::Capability;
-use elenchus_core::coordination::Extension;
+use elenchus_core::client::Extension;
 use elenchus_core::outcome::Cause;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;

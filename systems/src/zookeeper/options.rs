@@ -5,7 +5,7 @@ use super::{CAPABILITIES, ZooKeeperConnector};
 use crate::described::client::{AnyConnector, ClientKind, ClientNodes, ClientOptions, default_address};
 use crate::described::description::{InvalidDescription, Secret};
 use elenchus_core::client::Capability;
-use elenchus_core::coordination::Extension;
+use elenchus_core::client::Extension;
 use elenchus_core::outcome::Cause;
 use serde::{Deserialize, Serialize};
 use std::rc::Rc;

@@ -10,7 +10,7 @@ mod store;
 mod trial;
 
 use elenchus_core::client::Capability;
-use elenchus_core::coordination::Extension;
+use elenchus_core::client::Extension;
 use elenchus_core::process::NodeId;
 use elenchus_core::random::Seed;
 use elenchus_core::verdict::{Validity, Verdict};

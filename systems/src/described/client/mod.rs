@@ -36,23 +36,26 @@
 //! }
 //! ```
 
+mod implemented;
 mod kind;
 mod nodes;
 mod proxied;
+mod questions;
 mod spec;
 
 pub use kind::ClientKind;
 #[doc(hidden)]
 pub use kind::{install, kinds};
 pub use nodes::ClientNodes;
+pub(super) use questions::Questions;
 pub use spec::ClientSpec;
 #[doc(hidden)]
 pub use spec::{MissingKind, check_stored};
 
 use super::description::{InvalidDescription, Secret};
 use crate::sql::description::{Protocol, SqlDescription};
+use elenchus_core::client::Extension;
 use elenchus_core::client::{Capability, Connector};
-use elenchus_core::coordination::Extension;
 use elenchus_core::outcome::Cause;
 use std::any::Any;
 use std::fmt::Debug;
@@ -70,8 +73,7 @@ pub trait ClientOptions: Any + Debug + Send + Sync {
     /// The capabilities that its clients offer. A workload that needs others is refused.
     fn capabilities(&self) -> Vec<Capability>;
 
-    /// What they offer beside those.
-    #[doc(hidden)]
+    /// What they offer beside those: queues, logs, leases and so on.
     fn extensions(&self) -> Vec<Extension> {
         Vec::new()
     }

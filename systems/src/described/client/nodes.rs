@@ -9,6 +9,7 @@ use crate::proxy::{ConnectionProxy, Endpoint};
 use crate::tls::TlsOptions;
 use elenchus_core::outcome::Cause;
 use elenchus_core::process::NodeId;
+use elenchus_host::redirect::Redirects;
 
 /// The nodes that a connector is made for: with roles, those that clients connect to. A node's index is its position in
 /// [`names`](Self::names); a method panics if there is no node with the index.
@@ -18,6 +19,8 @@ pub struct ClientNodes<'s> {
     pub(in crate::described) variables: &'s [NodeVariables],
     pub(in crate::described) placements: &'s [Placement],
     pub(in crate::described) proxy: Option<&'s ConnectionProxy>,
+    /// Leads a program from the nodes' own addresses to the proxy.
+    pub(crate) redirects: Redirects,
 }
 
 impl ClientNodes<'_> {

@@ -1,15 +1,18 @@
 //! Points the clients of a described cluster at the proxy of the fault `connections`.
 //!
 //! Built-in connectors route their own address. Client programs and added kinds know nothing of the proxy,
-//! and get its address as `{ip}` and `{port.NAME}`.
+//! and get its address as `{ip}` and `{port.NAME}`. A program that connects to a node's own address is redirected.
 
+use super::Questions;
 use super::{AnyConnector, ClientNodes, ClientSpec};
 use crate::described::DescribedSystem;
 use crate::described::description::InvalidDescription;
 use crate::proxy::ConnectionProxy;
+use elenchus_core::client::Extension;
 use elenchus_core::outcome::Cause;
 use elenchus_core::process::NodeId;
-use std::net::Ipv4Addr;
+use elenchus_host::redirect::Redirects;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::rc::Rc;
 
 impl DescribedSystem {
@@ -18,28 +21,45 @@ impl DescribedSystem {
     pub fn with_proxy(mut self, proxy: &ConnectionProxy) -> Result<DescribedSystem, Cause> {
         self.dialer.clone_from(&proxy.dialer);
         self.connector = self.connector_through(proxy)?;
+        let questions = [Extension::Leader, Extension::Digest, Extension::Members];
+        if proxy.dialer.is_some() && questions.into_iter().any(|it| self.description.client.offers(it)) {
+            self.questions =
+                Questions::new(self.connector_with(proxy, ConnectionProxy::listen_without_faults)?);
+        }
         Ok(self)
     }
 
     /// Another connector, whose clients connect through this proxy.
     pub(crate) fn connector_through(&self, proxy: &ConnectionProxy) -> Result<Rc<dyn AnyConnector>, Cause> {
+        self.connector_with(proxy, ConnectionProxy::listen)
+    }
+
+    fn connector_with(
+        &self,
+        proxy: &ConnectionProxy,
+        listen: fn(&ConnectionProxy, &NodeId, &str) -> Result<SocketAddr, Cause>,
+    ) -> Result<Rc<dyn AnyConnector>, Cause> {
         let description = &self.description;
         description.client.check_proxied().map_err(|invalid| invalid.to_string())?;
         let with_clients = self.nodes.iter().filter(|instance| description.has_clients(instance));
         let names: Vec<NodeId> = with_clients.map(|instance| description.node_of(instance)).collect();
         let mut variables = self.variables.clone();
         let routes_itself = description.client.routes_itself();
+        let mut redirects = Redirects::default();
         if !routes_itself {
             for (node, variables) in names.iter().zip(&mut variables) {
                 for port in variables.ports.values_mut() {
-                    *port = proxy.listen(node, &format!("{}:{port}", variables.ip))?.port();
+                    let address = format!("{}:{port}", variables.ip);
+                    *port = listen(proxy, node, &address)?.port();
+                    redirects.add(&address, *port);
                 }
                 variables.ip = Ipv4Addr::LOCALHOST.to_string();
             }
         }
         let proxy = routes_itself.then_some(proxy);
         let placements = &self.placements[..names.len()];
-        let nodes = ClientNodes { description, names: &names, variables: &variables, placements, proxy };
+        let nodes =
+            ClientNodes { description, names: &names, variables: &variables, placements, proxy, redirects };
         description.client.connector(&nodes)
     }
 }

@@ -4,6 +4,7 @@ use super::kind::{kinds, named};
 use super::{ClientKind, ClientOptions};
 use crate::described::description::InvalidDescription;
 use crate::tls::TlsOptions;
+use elenchus_core::client::Extension;
 use serde::de::value::SeqAccessDeserializer;
 use serde::de::{Deserializer, Error, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Serialize};
@@ -54,6 +55,16 @@ impl ClientSpec {
     /// Its options, if they have this type.
     pub fn options<T: ClientOptions>(&self) -> Option<&T> {
         (&*self.options as &dyn Any).downcast_ref()
+    }
+
+    pub(crate) fn options_mut<T: ClientOptions>(&mut self) -> Option<&mut T> {
+        (&mut *self.options as &mut dyn Any).downcast_mut()
+    }
+
+    /// Whether its clients have this capability.
+    #[doc(hidden)]
+    pub fn offers(&self, extension: Extension) -> bool {
+        self.extensions().contains(&extension) || extension == Extension::Custom && self.program().is_some()
     }
 
     /// [`ClientOptions::check`], and the same for the TLS keys.

@@ -1,5 +1,6 @@
 //! Finds the mistakes in a description that the types of its keys allow.
 
+use super::LeaderProbe;
 use super::nodes::split;
 use super::{ClusterDescription, Content, Membership, Ready, RoleDescription, Secret, Wipe};
 use crate::described::template::TemplateError;
@@ -221,10 +222,8 @@ impl RoleDescription {
         if self.stop_signal.as_deref().is_some_and(|name| !STOP_SIGNALS.contains(&name)) {
             return invalid("stop-signal", &format!("expected one of {}", STOP_SIGNALS.join(", ")));
         }
-        if let Some(leader) = &self.leader
-            && leader.http.is_some() == leader.command.is_some()
-        {
-            return invalid("leader", "needs either `http` or `command`");
+        if let Some(Err(what)) = self.leader.as_ref().map(LeaderProbe::check) {
+            return invalid("leader", what);
         }
         // Looking up the leader is part of injecting a fault, which must be done within `FAULT_TIMEOUT`.
         let timeout = self.leader.as_ref().and_then(|leader| leader.timeout);

@@ -19,6 +19,8 @@ impl ClusterDescription {
         }
         self.compose.iter_mut().try_for_each(|compose| compose.resolve(folder))?;
         self.client.resolve(folder)?;
+        self.find_capabilities()?;
+        self.add_leader_probe()?;
         self.check_private_tmp()?;
         Ok(self)
     }

@@ -22,7 +22,7 @@ pub(super) use generator::{FinalReads, Traffic};
 
 use crate::WorkloadSetup;
 use crate::recorded::{Findings, Op, Recorded, count, json, precedes};
-use elenchus_core::coordination::Extension;
+use elenchus_core::client::Extension;
 use elenchus_core::figure;
 use elenchus_core::history::History;
 use elenchus_core::sorting::OrderBy;

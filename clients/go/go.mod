@@ -1,0 +1,3 @@
+module elenchus/clients/go
+
+go 1.21

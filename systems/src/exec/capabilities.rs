@@ -1,0 +1,124 @@
+//! Finds the capabilities of a program, from the requests that its greeting lists.
+
+use super::options::Declared;
+use super::process::kill_group;
+use super::protocol::Greeting;
+use crate::described::command::one_line;
+use std::collections::BTreeMap;
+use std::io::{self, Read, Seek};
+use std::os::unix::process::CommandExt;
+use std::process::{Command, Stdio};
+use std::sync::{Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+/// Each capability, with the requests that it needs. The others promise more than a request, and must be declared.
+const IMPLIED: &[(&str, &[&str])] = &[
+    ("kv", &["get", "put", "cas"]),
+    ("read-write", &["get", "put"]),
+    ("append", &["append"]),
+    ("peek", &["peek"]),
+    ("txn", &["txn"]),
+    ("lock", &["lock", "unlock"]),
+    ("watch", &["publish", "watch"]),
+    ("revisions", &["commit", "read-range"]),
+    ("compaction", &["compact"]),
+    ("streams", &["open-stream", "poll-stream"]),
+    ("lease", &["grant", "renew", "revoke", "read-lease"]),
+    ("queue", &["create-queue", "publish", "receive", "acknowledge", "release"]),
+    ("log", &["create-log", "append-message", "read-log"]),
+    ("offsets", &["commit-offset", "read-offset"]),
+    ("leader", &["leader"]),
+    ("digest", &["digest"]),
+    ("members", &["members"]),
+];
+
+/// The first run may have to download and compile a driver.
+const GREETING_MAX: Duration = Duration::from_secs(300);
+/// The most bytes of its output that are read, and the most lines that an error shows.
+const OUTPUT_MAX: u64 = 1 << 20;
+const SHOWN_LINES_MAX: usize = 15;
+const LINE_CHARS_MAX: usize = 300;
+
+type Answer = Result<Vec<Declared>, String>;
+
+/// The answer of each command. A hunt plans thousands of trials.
+static KNOWN: Mutex<BTreeMap<Vec<String>, Answer>> = Mutex::new(BTreeMap::new());
+
+/// Runs the program without requests.
+pub(crate) fn of(command: &[String]) -> Answer {
+    let mut known = KNOWN.lock().unwrap_or_else(PoisonError::into_inner);
+    known.entry(command.to_vec()).or_insert_with(|| ask(command)).clone()
+}
+
+fn ask(command: &[String]) -> Answer {
+    let (output, ending) = run(command).map_err(|error| format!("cannot run {}: {error}", command[0]))?;
+    if let Some(greeting) = output.lines().find_map(Greeting::of) {
+        return Ok(implied_by(&greeting.requests));
+    }
+    let lines = Vec::from_iter(output.lines().map(|line| one_line(line, LINE_CHARS_MAX)));
+    let details = match &lines[lines.len().saturating_sub(SHOWN_LINES_MAX)..] {
+        [] => "use a client library, or list the capabilities".to_owned(),
+        last => format!("it printed:\n  {}", last.join("\n  ")),
+    };
+    Err(format!("the client did not say what it implements ({ending}); {details}"))
+}
+
+fn implied_by(requests: &[String]) -> Vec<Declared> {
+    let is_implemented = |needed: &&str| requests.iter().any(|request| request == needed);
+    let implied = IMPLIED.iter().filter(|(_, needed)| needed.iter().all(is_implemented));
+    // `read-write` means that there is no `cas`.
+    let names =
+        implied.map(|(name, _)| *name).filter(|name| *name != "read-write" || !is_implemented(&"cas"));
+    names.map(|name| name.to_owned().try_into().expect("it is a capability")).collect()
+}
+
+/// Returns the output, and how the program ended. It uses no thread or signal handler, because the caller may fork.
+fn run(command: &[String]) -> io::Result<(String, String)> {
+    let mut output = tempfile::tempfile()?;
+    let mut program = Command::new(&command[0]);
+    program.args(&command[1..]).stdin(Stdio::null()).stdout(output.try_clone()?).stderr(output.try_clone()?);
+    let mut child = program.process_group(0).spawn()?;
+    let began = Instant::now();
+    let ending = loop {
+        if let Some(status) = child.try_wait()? {
+            break status.to_string();
+        }
+        if began.elapsed() > GREETING_MAX || output.metadata()?.len() > OUTPUT_MAX {
+            kill_group(child.id());
+            child.wait()?;
+            break "it did not exit at the end of its input".to_owned();
+        }
+        std::thread::sleep(Duration::from_millis(5));
+    };
+    let mut bytes = Vec::new();
+    output.rewind()?;
+    output.take(OUTPUT_MAX).read_to_end(&mut bytes)?;
+    Ok((String::from_utf8_lossy(&bytes).into_owned(), ending))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn names(requests: &str) -> Vec<String> {
+        implied_by(&Vec::from_iter(requests.split(' ').map(String::from)))
+            .into_iter()
+            .map(String::from)
+            .collect()
+    }
+
+    #[test]
+    fn a_capability_needs_all_its_requests() {
+        assert_eq!(names("get put lock publish helper"), ["read-write"]);
+        assert_eq!(names("get put cas leader"), ["kv", "leader"]);
+        for (name, needed) in IMPLIED {
+            assert_eq!(names(&needed.join(" ")), [*name]);
+        }
+    }
+
+    #[test]
+    fn the_error_of_a_program_is_shown() {
+        let error = of(&["sh", "-c", "echo no such driver >&2; exit 3"].map(String::from)).unwrap_err();
+        assert!(error.contains("exit status: 3") && error.ends_with("no such driver"), "{error}");
+    }
+}
