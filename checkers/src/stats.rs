@@ -62,7 +62,9 @@ impl Checker for Stats {
         let main_ok = working_calls(history).filter(|call| ended(history, *call) == Kind::Ok).count();
         let mut verdict = judge(&all, main_ok as u64, &by_f);
         let errors = errors(history);
-        match (verdict.validity, errors.first()) {
+        // A refusal is an answer, and so is not why a function never succeeded.
+        let cause = errors.iter().find(|(error, _)| error != "refused").or(errors.first());
+        match (verdict.validity, cause) {
             (_, None) => {}
             (Validity::Unknown, Some((error, count))) => {
                 verdict.why.push_str(&format!("; most common error ({count} times): {}", quoted(error)));

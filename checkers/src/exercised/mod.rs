@@ -11,6 +11,7 @@ use crate::exhibits::count;
 use counts::Counts;
 use elenchus_core::budget::Budget;
 use elenchus_core::checker::Checker;
+use elenchus_core::event::Kind;
 use elenchus_core::fault_log::{self, Noted};
 use elenchus_core::fault_traits::Trait;
 use elenchus_core::figure;
@@ -96,6 +97,19 @@ fn missed_failover(history: &History) -> Option<String> {
         .then(|| format!("{} hit the leader, but it was never replaced, {advice}", count(faults, "fault")))
 }
 
+/// A warning for a trial without faults. A client that cannot decode damaged data reports it as indeterminate.
+fn unexplained_errors(history: &History) -> Option<String> {
+    const ONE_IN: usize = 50;
+    let completions = || history.invocations().filter_map(|call| history.partner(call));
+    let indeterminate = completions().filter(|done| history.kind(*done) == Kind::Info).count();
+    (indeterminate * ONE_IN > completions().count()).then(|| {
+        format!(
+            "{} ended indeterminate without any fault, and may hide a violation; see `stats`",
+            count(indeterminate, "operation")
+        )
+    })
+}
+
 impl Checker for Exercised {
     fn name(&self) -> &str {
         NAME
@@ -124,6 +138,9 @@ impl Checker for Exercised {
             .with_figure("writes_read_back", counts.read_back)
             .with_figure("leader_changes", leader_changes);
         let mut warnings = self.warnings(&counts, &notes);
+        if self.expects_races && !counts.has_faults {
+            warnings.extend(unexplained_errors(history));
+        }
         if self.expects_failover && leader_changes == Some(0) {
             warnings.extend(missed_failover(history));
         }

@@ -29,7 +29,7 @@ class StoreClient(elenchus.Client):
     def call(self, op: str, key: str, value: str = "", expected: str = "") -> str:
         self.stream.write(f"{op}\t{key}\t{value}\t{expected}\n".encode())
         self.stream.flush()
-        reply = self.stream.readline().decode()
+        reply = self.stream.readline().decode(errors="replace")  # Damaged data must reach the checker.
         if not reply.endswith("\n"):
             raise ConnectionError("the store hung up")
         return reply[:-1]

@@ -80,6 +80,12 @@ pub fn run(args: &InitArgs, program: &str, embedded: &[File]) -> Ended {
     };
     let path = |name| if name == CAMPAIGN { output.to_owned() } else { output.with_file_name(name) };
     let files: Vec<(PathBuf, &str)> = files.into_iter().map(|(name, text)| (path(name), text)).collect();
+    if files.iter().filter(|(path, _)| path.starts_with(output)).count() > 1 {
+        return Err(usage(format!(
+            "the template has its own {}; give the campaign another name",
+            output.display()
+        )));
+    }
     if let Some((path, _)) = files.iter().find(|(path, _)| path.symlink_metadata().is_ok()) {
         let other = if *path == output { "another file" } else { "a file in another directory" };
         return Err(usage(format!(

@@ -245,6 +245,9 @@ impl Subject<'_> {
         operations::all(self, checks).await;
         let has = |extension| extensions.contains(&extension);
         let is_kv = self.offers(Capability::Kv) || self.offers(Capability::ReadWrite);
+        if is_kv && !self.offers(Capability::Kv) {
+            report.unchecked.push("`cas`, which the client does not offer".into());
+        }
         let mut targets = Vec::new();
         if is_kv {
             targets.push(Target::Kv);

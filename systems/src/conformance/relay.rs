@@ -59,6 +59,8 @@ struct State {
     /// The replies since the break was planned, on all connections.
     replies: Cell<u32>,
     broken: Cell<Option<Break>>,
+    holds_replies: Cell<bool>,
+    released: Notify,
     is_used: Cell<bool>,
     is_used_after_break: Cell<bool>,
     /// Ends the forwarding on all open connections.
@@ -88,6 +90,12 @@ impl Relay {
     /// Closes the open connections. New ones work.
     pub(super) fn close_connections(&self) {
         self.state.cut.notify_waiters();
+    }
+
+    /// Keeps the node's replies back, or delivers them.
+    pub(super) fn hold_replies(&self, holds: bool) {
+        self.state.holds_replies.set(holds);
+        self.state.released.notify_waiters();
     }
 
     pub(super) fn plan(&self, planned: Break) {
@@ -179,32 +187,33 @@ async fn forward(client: &mut TcpStream, node: &mut TcpStream, state: &State) ->
     let (mut is_sending, mut awaits_reply) = (true, false);
     loop {
         tokio::select! {
-            read = client.read(&mut request), if is_sending => match read? {
-                0 => {
-                    is_sending = false;
-                    node.shutdown().await?;
-                }
-                _ if state.breaks() => return Ok(()),
-                length => {
-                    state.is_used.set(true);
-                    awaits_reply = true;
+                    read = client.read(&mut request), if is_sending => match read? {
+                        0 => {
+                            is_sending = false;
+                            node.shutdown().await?;
+                        }
+                        _ if state.breaks() => return Ok(()),
+                        length => {
+                            state.is_used.set(true);
+                            awaits_reply = true;
 
-                    node.write_all(&request[..length]).await?;
-                }
-            },
-            read = node.read(&mut reply) => {
-                let length = read?;
-                // The protocol is unknown, so a reply is whatever the node sends first after the client.
-                if length > 0 && std::mem::take(&mut awaits_reply) && state.planned.get().is_some() {
-                    state.replies.set(state.replies.get() + 1);
-                    state.breaks();
-                }
-                if length == 0 || state.broken.get().is_some() {
-                    return Ok(());
-                }
+                            node.write_all(&request[..length]).await?;
+                        }
+                    },
+                    read = node.read(&mut reply) => {
+                        let length = read?;
+                        // The protocol is unknown, so a reply is whatever the node sends first after the client.
+                        if length > 0 && std::mem::take(&mut awaits_reply) && state.planned.get().is_some() {
+                            state.replies.set(state.replies.get() + 1);
+                            state.breaks();
+                        }
+                        if length == 0 || state.broken.get().is_some() {
+                            return Ok(());
+                        }
 
-                client.write_all(&reply[..length]).await?;
-            }
-        }
+                        while state.holds_replies.get() { state.released.notified().await; }
+        client.write_all(&reply[..length]).await?;
+                    }
+                }
     }
 }

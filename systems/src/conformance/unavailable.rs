@@ -8,7 +8,10 @@
 //! After `fail` a client is used again. It must then reconnect, or its slot would be silent for the rest of the
 //! trial.
 
+use super::Line;
 use super::client::{Answer, AnyRequest, Connection, TestClient, describe, is_served};
+use super::operations::put;
+use crate::exec::protocol;
 
 use super::operations::get;
 use super::relay::{Break, Relay, Symptom};
@@ -16,8 +19,10 @@ use super::writes::{self, Target};
 use super::{Check, MoreClients, Passed, Program, Report, Status, Subject, TestedClient, failed};
 use crate::described::DescribedSystem;
 use crate::proxy::ConnectionProxy;
+use elenchus_core::client::Response;
 use elenchus_core::outcome::Outcome;
 use elenchus_core::process::Process;
+use elenchus_core::value::Value;
 use std::time::Duration;
 use tokio::net::TcpListener;
 use tokio::time::sleep;
@@ -55,6 +60,10 @@ pub(super) async fn all(
         checks.push(clients.check(names[0], no_node(&clients, program, &tester.next_write()).await));
         checks.push(clients.check(names[1], tester.broken_write(Symptom::HangUp).await));
         checks.push(clients.check(names[2], tester.broken_write(Symptom::Silence).await));
+        let survives = checks.last().is_some_and(|silence| has_survived(&silence.lines));
+        if survives && matches!(target, Target::Kv) {
+            checks.push(clients.check("late-reply", tester.late_reply().await));
+        }
         let request = match target {
             Target::Kv => AnyRequest::Standard(get(&subject.key("reconnect"))),
             _ => tester.next_write(),
@@ -112,6 +121,10 @@ pub(super) async fn no_node(
         }
         other => Ok(describe(&other)),
     }
+}
+
+fn has_survived(lines: &[Line]) -> bool {
+    lines.iter().any(|line| matches!(line, Line::Received(answer) if protocol::survives(answer)))
 }
 
 /// A client whose connections pass through its own relay.
@@ -285,6 +298,26 @@ impl<'a> Tester<'a> {
             ),
             Outcome::Info(why) => Ok(Cut::Indeterminate { why: why.to_string(), is_written: copies > 0 }),
             Outcome::Ok(_) | Outcome::Fail(_) => Ok(Cut::Correct),
+        }
+    }
+
+    /// Delivers the reply to a read after the client has given up on it, and has kept its connection.
+    async fn late_reply(&mut self) -> Passed {
+        let mut relayed = self.connect().await?;
+        let [written, absent] = ["late", "never-written"].map(|name| self.clients.subject.key(name));
+        relayed.attempt(&AnyRequest::Standard(put(&written, Value::Int(1)))).await?;
+        relayed.relay.hold_replies(true);
+        let first = relayed.attempt(&AnyRequest::Standard(get(&written))).await?;
+        if first.is_info() && !has_survived(&self.clients.lines.borrow()) {
+            return Ok("the connection is replaced".into());
+        }
+        relayed.relay.hold_replies(false);
+        match relayed.attempt(&AnyRequest::Standard(get(&absent))).await? {
+            Outcome::Ok(Response::Value(found)) if !found.is_nil() => failed(
+                "after a timeout, the client took the late reply for that of its next request",
+                "do not let it survive `info`, or reconnect after a timeout",
+            ),
+            _ => Ok("a late reply is not taken for the next".into()),
         }
     }
 

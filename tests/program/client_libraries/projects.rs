@@ -65,6 +65,33 @@ fn connections_that_share_their_socket_fail_the_check() {
 }
 
 #[test]
+fn a_survivor_that_mixes_up_replies_fails_the_check() {
+    let Some(project) = python("survivor") else { return };
+    let _turn = turn();
+    project.replace("client.py", ".makefile(\"rwb\")", "; self.survives_info = True");
+    project.replace("client.py", "stream.write", "stream.sendall");
+    project.replace("client.py", "self.stream.flush()", "");
+    project.replace("client.py", "readline()", "recv(1000)");
+    let Some(said) = project.expect(CHECK, 1) else { return };
+    assert!(said.contains("took the late reply"), "{said}");
+}
+
+#[test]
+fn a_method_with_the_wrong_signature_is_an_error() {
+    for (language, file, right, wrong) in [
+        ("python", "client.py", "def delete(self, key: str)", "def delete(self)"),
+        ("go", "client.go", ") CAS(", ") Cas("),
+        ("java", "src/StoreClient.java", "@Override\n  public boolean cas", "public boolean CAS"),
+    ] {
+        if has_toolchain(language) {
+            let project = Project::init(language, "signature");
+            project.replace(file, right, wrong);
+            assert!(project.expect("plan campaign.toml", 254).unwrap().contains(" must "));
+        }
+    }
+}
+
+#[test]
 fn the_client_answers_the_leader_probe_and_the_audit() {
     let Some(project) = python("questions") else { return };
     let _turn = turn();

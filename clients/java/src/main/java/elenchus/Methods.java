@@ -2,6 +2,7 @@ package elenchus;
 
 import java.lang.reflect.InvocationTargetException;
 import java.lang.reflect.Method;
+import java.lang.reflect.Modifier;
 import java.nio.charset.StandardCharsets;
 import java.time.Duration;
 import java.util.List;
@@ -34,6 +35,20 @@ final class Methods {
         method.setAccessible(true);
         String name = method.getName().replaceAll("([a-z0-9])([A-Z])", "$1-$2");
         calls.put(name.toLowerCase(Locale.ROOT), (client, request) -> invoke(method, client, request));
+      }
+    }
+    for (Method own : type.getDeclaredMethods()) {
+      rejectNearMiss(own);
+    }
+  }
+
+  /** The request would silently go untested. */
+  private void rejectNearMiss(Method own) {
+    for (Method standard : Client.class.getMethods()) {
+      String name = standard.getName();
+      boolean isMissing = !NOT_REQUESTS.contains(name) && !calls.containsKey(name);
+      if (isMissing && name.equalsIgnoreCase(own.getName()) && !Modifier.isPrivate(own.getModifiers())) {
+        throw new IllegalArgumentException(own + " must be private, or override " + standard);
       }
     }
   }
