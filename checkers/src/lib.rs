@@ -65,6 +65,8 @@ pub mod states;
 pub mod stats;
 #[doc(hidden)]
 pub mod stored_values;
+#[doc(hidden)]
+pub mod story;
 pub mod synthetic;
 pub mod transactions;
 pub mod watch;

@@ -26,6 +26,8 @@ pub enum By {
     Reader,
     /// They were published through it.
     Publisher,
+    /// It is not a node, but their partition.
+    Partition,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

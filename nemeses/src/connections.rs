@@ -47,6 +47,8 @@ fn draw(drawer: &mut Drawer<'_>, nodes: &[NodeId], reach: Reach) -> FaultSpec {
         "drop-request" => ConnectionFault::DropRequest { percent },
         "delay-request" => {
             let most = drawer.settings.max_delay_ms().unwrap_or(DELAY_MS_MAX);
+            // Longer delays are rarer, or a client that needs many round trips would finish nothing.
+            let percent = (u64::from(percent) * DELAY_MS_MAX).div_ceil(most.max(DELAY_MS_MAX)) as u8;
             ConnectionFault::DelayRequest { percent, ms: rng.between(most.div_ceil(10), most) }
         }
         "drop-reply" => ConnectionFault::DropReply { percent },

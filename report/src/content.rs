@@ -15,6 +15,7 @@ use crate::transactions::{Isolation, TRANSACTIONS_MAX, summary};
 use elenchus_checkers::anomaly_name;
 use elenchus_checkers::losses::Losses;
 use elenchus_checkers::revisions::Chart;
+use elenchus_checkers::story::Story;
 use elenchus_checkers::transactions::witness::{self, Witness};
 use elenchus_core::event::Index;
 use elenchus_core::fault_log;
@@ -99,6 +100,8 @@ pub struct ShownAnomaly {
     pub sentence: String,
     /// Its transactions and their dependencies, if it is an anomaly of transactions.
     pub witness: Option<Witness>,
+    /// The same in the system's own words, if its checker tells that.
+    pub story: Option<Story>,
     /// The revisions around it, if the store has any.
     pub revisions: Option<crate::transactions::graph::Graph>,
     /// The nodes of its operations by their calls, where they are known.
@@ -171,6 +174,7 @@ impl Content {
                     .as_ref()
                     .map_or_else(|| anomaly.sentence.clone(), |one| summary::sentence(anomaly, one)),
                 scene,
+                story: Story::of(verdict, at),
                 revisions: Chart::of(verdict, at).as_ref().map(crate::revisions::layout),
                 nodes,
                 witness,

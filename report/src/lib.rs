@@ -35,6 +35,7 @@ pub mod secrets;
 pub mod series;
 pub mod sql;
 pub mod statistics;
+mod story;
 pub mod transactions;
 
 pub use content::Content;

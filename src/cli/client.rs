@@ -27,6 +27,7 @@ use elenchus_systems::conformance::{
 };
 use elenchus_systems::described::description::Offered;
 use elenchus_systems::described::template::{NodeVariables, Template};
+use elenchus_systems::exec::capabilities;
 use elenchus_systems::exec::{Node, Program, START_LIMIT};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -78,7 +79,8 @@ struct CheckArgs {
     port: Vec<(String, u16)>,
     /// What the program supports
     ///
-    /// A comma-separated list of kv, append, peek, txn, lock, fencing, watch, queue, log and offsets.
+    /// A comma-separated list of kv, append, peek, txn, lock, fencing, watch, queue, log, offsets and read-write; or auto, for
+    /// what a client library reports.
     #[arg(long, value_name = "LIST", value_delimiter = ',', default_value = "kv", value_parser = claim)]
     capabilities: Vec<Claim>,
     /// Number of nodes to start [default: one, or all if that is not enough]
@@ -112,13 +114,20 @@ fn port(text: &str) -> Result<(String, u16), String> {
 enum Claim {
     Standard(Capability),
     Extension(Extension),
+    Auto,
 }
 
 fn claim(text: &str) -> Result<Claim, String> {
-    let standard = Offered::named(text).map(|offered| Claim::Standard(offered.capability()));
+    let standard = match text {
+        "auto" => Some(Claim::Auto),
+        "read-write" => Some(Claim::Standard(Capability::ReadWrite)),
+        _ => Offered::named(text).map(|offered| Claim::Standard(offered.capability())),
+    };
     let extension = TESTED_EXTENSIONS.into_iter().find(|extension| extension.name() == text);
     standard.or(extension.map(Claim::Extension)).ok_or_else(|| {
-        let names = [Offered::names(), TESTED_EXTENSIONS.map(Extension::name).to_vec()].concat();
+        let names =
+            [Offered::names(), TESTED_EXTENSIONS.map(Extension::name).to_vec(), vec!["read-write", "auto"]]
+                .concat();
         format!("expected one of {}", names.join(", "))
     })
 }
@@ -144,8 +153,9 @@ fn check_program(args: &CheckArgs) -> Ended {
     let program = |node: &Node| args.program(&words, node);
     let client = TestedClient::Program(Running { program: &program, node: args.node() });
     let (mut capabilities, mut extras) = (Vec::new(), Extras::default());
-    for claim in &args.capabilities {
-        match *claim {
+    for claim in args.claims(&program(&args.node()).command).map_err(usage)? {
+        match claim {
+            Claim::Auto => {}
             Claim::Standard(capability) => capabilities.push(capability),
             Claim::Extension(extension) => extras.extensions.push(extension),
         }
@@ -155,6 +165,21 @@ fn check_program(args: &CheckArgs) -> Ended {
 }
 
 impl CheckArgs {
+    /// `--capabilities`, with those that `auto` stands for.
+    fn claims(&self, command: &[String]) -> Result<Vec<Claim>, String> {
+        let mut claims = self.capabilities.clone();
+        if claims.iter().any(|claim| matches!(claim, Claim::Auto)) {
+            let extension =
+                |name: &str| Extension::ALL.into_iter().find(|it| it.name() == name).map(Claim::Extension);
+            claims.extend(
+                capabilities::names_of(command)?
+                    .iter()
+                    .filter_map(|name| claim(name).ok().or(extension(name))),
+            );
+        }
+        Ok(claims)
+    }
+
     /// The client to be tested.
     fn subject<'a>(
         &self,

@@ -81,7 +81,8 @@ impl Generator<Opaque, Opaque> for Running<'_> {
 fn overtime(workload: &AnyWorkload, plan: &TrialSpec) -> Duration {
     let checks_durability = workload.checkers().iter().any(|checker| checker.name() == durability::NAME);
     let retires_keys = plan.custom_workload.is_none()
-        && ["register", "set", "counter", "decide", "queue", "log"].contains(&plan.workload.as_str());
+        && ["register", "set", "counter", "decide", "queue", "log", "topics"]
+            .contains(&plan.workload.as_str());
     let rounds = if checks_durability || retires_keys { plan.client_nodes().len() as u32 } else { 0 };
     plan.time_limit.0.saturating_mul(rounds)
 }

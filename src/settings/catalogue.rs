@@ -31,6 +31,8 @@ const FIRST_VARIANTS: &[(&str, &str)] = &[
     ("patroni", "asynchronous etcd3 predicates replica-reads"),
     ("rabbitmq", "backlog ordered power transient"),
     ("s3", "counter listing"),
+    ("kafka", "acks-1 idempotent late-commit log power read-uncommitted transactions-v1 unclean-election"),
+    ("cassandra", "one paxos-v2 quorum set set-paxos-v2 timestamps"),
     ("seaweedfs", "listing long-pause store-crash versioned versioned-crash"),
 ];
 

@@ -12,8 +12,8 @@ pub(crate) struct Selection {
     /// Variant of the system or campaign file (see `elenchus list systems`)
     #[arg(long, value_name = "NAME")]
     pub variant: Option<String>,
-    /// Server executable to use instead of the installed one
-    #[arg(long, value_name = "PATH", conflicts_with = "at")]
+    /// Server executable to use instead of the installed one, or the directory of a release
+    #[arg(long, value_name = "PATH")]
     pub binary: Option<String>,
     /// Upgrade the nodes to this server executable in each trial
     #[arg(long, value_name = "PATH", value_parser = absolute, conflicts_with = "at")]

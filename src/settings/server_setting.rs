@@ -9,7 +9,7 @@ use std::str::FromStr;
 use toml::de::{DeTable, DeValue};
 
 /// The keys that can be set, for messages.
-pub(super) const KEYS: &str = "`command`, `env.NAME` or `files.\"NAME\"` of `cluster` or `cluster.role.NAME`, or `cluster.client.statements`";
+pub(super) const KEYS: &str = "`command`, `env.NAME` or `files.\"NAME\"` of `cluster` or `cluster.role.NAME`, `cluster.client.command` or `cluster.client.statements`";
 /// As the first word of a command, it stands for the campaign's command.
 pub(super) const INHERITED: &str = "...";
 
@@ -24,7 +24,7 @@ impl ServerSetting {
     /// Whether a key configures the servers, or chooses among equivalent statements. The others say what is tested, or where.
     pub(super) fn has_key(path: &[String]) -> bool {
         match &Vec::from_iter(path.iter().map(String::as_str))[..] {
-            ["cluster", "client", "statements"] => true,
+            ["cluster", "client", "statements" | "command"] => true,
             ["cluster", "role", _, rest @ ..] | ["cluster", rest @ ..] => {
                 matches!(rest, ["command"] | ["env" | "files", _])
             }
@@ -72,9 +72,9 @@ impl FromStr for ServerSetting {
 /// Refuses a value that does not fit its key.
 pub(super) fn check(path: &[String], value: &Value) -> Result<(), &'static str> {
     // The keys of `env` and `files` have one more part.
-    let is_command = matches!(path.len(), 2 | 4);
+    let is_command = matches!(path.len(), 2 | 4) || path[1..] == ["client", "command"];
     match value.as_array().filter(|words| words.iter().all(Value::is_string)) {
-        words if path[1] == "client" => {
+        words if path[1] == "client" && !is_command => {
             words.map(drop).ok_or(r#"expected a list of forms, such as ["upsert"]"#)
         }
         _ if path[path.len() - 2] == "env" && value["env"].is_string() => Ok(()),

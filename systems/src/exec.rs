@@ -14,7 +14,8 @@
 //! | `client` | one connection, in either kind of process |
 //! | `protocol` | encodes requests and decodes answers |
 
-pub(crate) mod capabilities;
+#[doc(hidden)]
+pub mod capabilities;
 mod client;
 mod launcher;
 mod multiplexer;

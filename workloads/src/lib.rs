@@ -21,6 +21,7 @@
 //! | `lease` | grant, renew and revoke leases, and read their keys | lease |
 //! | `queue` | publish, receive and acknowledge messages | queue |
 //! | `log` | append messages, read them by offset, and commit offsets | log |
+//! | `topics` | Kafka's producers, transactions and consumer groups | kafka |
 //! | `maelstrom` | the ten workloads of Maelstrom, sent as its messages | those of Maelstrom, and stricter ones |
 
 #[doc(hidden)]
@@ -83,5 +84,6 @@ pub fn builtin(list: &mut impl KindList) {
     list.add(&coordination::LEASE);
     list.add(&messages::QUEUE);
     list.add(&messages::LOG);
+    list.add(&messages::topics::KIND);
     maelstrom::add_all(list);
 }

@@ -1,5 +1,6 @@
 //! A history as the checkers of Maelstrom's workloads, queues and logs see it, and the parts of their verdicts.
 
+use crate::messages::topics::steps::Step;
 use elenchus_core::event::{Index, Kind};
 use elenchus_core::fault_log;
 use elenchus_core::history::{EventRef, History};
@@ -46,7 +47,7 @@ pub fn final_phase(history: &History) -> Option<Index> {
         return Some(note.index);
     }
     let is_marked = |call: &Index| {
-        let mut extra = history.event(*call).extra.iter();
+        let mut extra = history.event_without_value(*call).extra.iter();
         extra.any(|(name, value)| {
             ["final?", "seek-to-beginning?"].contains(&&**name) && *value == Value::Bool(true)
         })
@@ -67,6 +68,8 @@ pub(crate) struct Op<'h> {
     pub done: Option<EventRef<'h>>,
     /// Whether it was invoked after the nodes had time to converge.
     pub is_final: bool,
+    /// Its sends and polls, in Kafka's histories.
+    pub steps: &'h [Step],
 }
 
 impl<'h> Op<'h> {
@@ -91,15 +94,16 @@ pub(crate) fn precedes(one: &Op<'_>, other: &Op<'_>) -> bool {
     one.done.is_some_and(|done| done.kind != Kind::Info && done.index < other.call.index)
 }
 
-/// The operations of a history, with completions that `completion` reads.
+/// The operations of a history, whose events `event` reads.
 pub(crate) fn operations<'h>(
     history: &'h History,
-    completion: fn(&'h History, Index) -> EventRef<'h>,
+    event: fn(&'h History, Index) -> EventRef<'h>,
 ) -> impl Iterator<Item = Op<'h>> {
     let final_phase = final_phase(history).unwrap_or(Index::MAX);
     history.invocations().map(move |call| Op {
-        call: history.event(call),
-        done: history.partner(call).map(|done| completion(history, done)),
+        call: event(history, call),
+        steps: &[],
+        done: history.partner(call).map(|done| event(history, done)),
         is_final: call >= final_phase,
     })
 }
@@ -127,6 +131,10 @@ impl<'h> Recorded<'h> {
 
     pub fn with(ops: Vec<Op<'h>>, history: &'h History, placement: &'h Placement) -> Recorded<'h> {
         Recorded { ops, may_end_anywhere: false, history, placement, describe: None }
+    }
+
+    pub fn described_by(self, describe: fn(&Op<'_>) -> String) -> Recorded<'h> {
+        Recorded { describe: Some(describe), ..self }
     }
 
     /// The length of the history.
@@ -310,6 +318,13 @@ impl<'r, 'h> Findings<'r, 'h> {
         *self.counts.entry(class).or_default() += 1;
         self.examples.insert(0, self.recorded.anomaly(class, sentence, ops));
         self.has_lead = true;
+    }
+
+    /// Moves the examples of these classes to the front, in this order.
+    pub fn prefer(&mut self, classes: &[&str]) {
+        self.examples.order_by_key(|anomaly| {
+            classes.iter().position(|class| *class == anomaly.class).unwrap_or(classes.len())
+        });
     }
 
     pub fn verdict(self, name: &str, otherwise: Result<String, String>) -> Verdict {

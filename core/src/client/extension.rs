@@ -50,11 +50,17 @@ pub enum Extension {
     Digest,
     /// `members`, by which the audit compares member lists.
     Members,
+    /// `create-topics`, `send`, `poll`, `assign`, `subscribe` and `seek`.
+    Topics,
+    /// `transact`, on those topics.
+    TopicTransactions,
+    /// `clean-up`, which removes what a trial has created in an external cluster.
+    CleanUp,
 }
 
 impl Extension {
     #[doc(hidden)]
-    pub const ALL: [Extension; 13] = {
+    pub const ALL: [Extension; 16] = {
         use Extension::*;
         [
             Revisions,
@@ -70,6 +76,9 @@ impl Extension {
             Leader,
             Digest,
             Members,
+            Topics,
+            TopicTransactions,
+            CleanUp,
         ]
     };
 
@@ -93,6 +102,9 @@ impl Extension {
             Self::Leader => "leader",
             Self::Digest => "digest",
             Self::Members => "members",
+            Self::Topics => "topics",
+            Self::TopicTransactions => "topic-transactions",
+            Self::CleanUp => "clean-up",
         }
     }
 }

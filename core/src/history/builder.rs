@@ -330,7 +330,7 @@ impl HistoryBuilder {
             }
             let History { packed, keys, processes, .. } = &mut self.history;
             if steps.is_empty()
-                && documents::FUNCTIONS.contains(&f)
+                && documents::is_meant(f, &value)
                 && let Some(number) = packed.documents.push(&value)
             {
                 *mark |= DOCUMENT;

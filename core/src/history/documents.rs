@@ -1,4 +1,4 @@
-//! The nested values of the `revisions` workload in a compact form.
+//! The nested values of the workloads `revisions` and `topics` in a compact form.
 //!
 //! Each part is one varint with its type in the low bits. An integer is stored as its difference from the last one in
 //! the same place of a list, and a text as its number. So a watch event takes about 4 bytes, instead of 104.
@@ -8,8 +8,15 @@ use crate::varint;
 use rustc_hash::FxHashMap;
 use std::sync::OnceLock;
 
-/// The functions whose values are stored here. Their checker reads each value once, and borrows none.
-pub(super) const FUNCTIONS: [&str; 4] = ["commit", "read-range", "open-stream", "poll-stream"];
+/// Whether a value of this function is stored here. Its checker reads it once, and does not borrow it.
+pub(super) fn is_meant(f: &str, value: &Value) -> bool {
+    let first_step = || value.as_items()?.first()?.as_items()?.first()?.as_text();
+    match f {
+        "commit" | "read-range" | "open-stream" | "poll-stream" => true,
+        "send" | "poll" | "txn" => matches!(first_step(), Some("send" | "poll")),
+        _ => false,
+    }
+}
 const CHUNK_LENGTH: usize = 256;
 
 /// The types of parts.

@@ -71,6 +71,14 @@ fn proof(number: usize, shown: &ShownAnomaly, content: &Content) -> Markup {
             }
         }
         @if let Some(proof) = &shown.witness { (witness::graph(anomaly, proof)) }
+        @if let Some(story) = &shown.story {
+            figure.graph {
+                div.scroll tabindex="0" role="group" aria-label="Calls of the anomaly" {
+                    (witness::svg("tall", "The calls and their results", &crate::story::layout(story)))
+                }
+                figcaption { (shorten(&story.caption, TEXT_CHARS_MAX)) }
+            }
+        }
         @if let Some(grid) = &shown.revisions {
             figure.graph {
                 div.scroll tabindex="0" role="group" aria-label="Revisions of the anomaly" {

@@ -13,6 +13,7 @@ const RANGES_MAX: usize = 20;
 
 pub(crate) fn title(losses: &Losses) -> &'static str {
     match losses.by {
+        By::Partition => "Missing messages, by partition and time of sending",
         By::Reader => "Messages that each node lacks, by the time they were sent",
         By::Publisher => "Lost messages, by the node and the time of their publishing",
     }
@@ -46,9 +47,9 @@ pub fn render(content: &Content) -> Markup {
                 ul.legend { (fault_entries(&content.fault_kinds())) }
                 (plot(content, false, bars, names))
             }
-            div.scroll tabindex="0" role="group" aria-label="Missing messages by node" {
+            div.scroll tabindex="0" role="group" aria-label="Missing messages" {
                 table {
-                    thead { tr { th { "node" } th.n { "missing" } th.n { "of" } th { "messages" } } }
+                    thead { tr { th { @if losses.by == By::Partition { "partition" } @else { "node" } } th.n { "missing" } th.n { "of" } th { "messages" } } }
                     tbody {
                         @for row in &losses.rows {
                             tr {

@@ -28,7 +28,8 @@ pub fn draw(content: &Content) -> Result<Option<Picture>, PictureError> {
         .witness
         .as_ref()
         .and_then(|one| Graph::wide(anomaly, one).or_else(|| Graph::tall(anomaly, one)))
-        .or_else(|| shown.revisions.clone());
+        .or_else(|| shown.revisions.clone())
+        .or_else(|| shown.story.as_ref().map(crate::story::layout));
     let graph_top = TEXT_TOP + paragraphs.iter().map(|(_, prose)| prose.height() + SPACING).sum::<f64>();
     let top = graph_top + graph.as_ref().map_or(0.0, |graph| graph.height + 28.0) + 26.0;
     let picture = Picture::paint(width as u32, (top + scene.height + 34.0).max(420.0) as u32, |brush| {

@@ -9,6 +9,7 @@ use elenchus_core::budget::Budget;
 use elenchus_core::checker::Checker;
 use elenchus_core::figure;
 use elenchus_core::verdict::{Validity, Verdict};
+use elenchus_workloads::broker_files;
 use elenchus_workloads::maelstrom::{Challenge, Placement};
 use std::borrow::Cow;
 use std::path::Path;
@@ -22,7 +23,10 @@ pub(super) fn with_workload<'j>(job: Cow<'j, Job>, input: &Input) -> (Cow<'j, Jo
         }
     };
     let Some(challenge) = found else { return (job, None) };
-    let note = job.model.is_none().then(|| format!("checking Maelstrom's workload {}", challenge.name()));
+    let is_of_jepsen =
+        challenge == Challenge::Kafka && broker_files::kafka_checker(&input.functions()).is_some();
+    let note = (job.model.is_none() && !is_of_jepsen)
+        .then(|| format!("checking Maelstrom's workload {}", challenge.name()));
     let mut job = job.into_owned();
     if matches!(challenge, Challenge::ListAppend | Challenge::RwRegister) && job.conditions.is_empty() {
         job.conditions.push("strict-serializable".into());
@@ -92,7 +96,7 @@ fn of_functions(input: &Input) -> Option<Challenge> {
         ["echo"] => Some(Challenge::Echo),
         ["generate"] => Some(Challenge::UniqueIds),
         ["broadcast"] | ["broadcast", "read"] => Some(Challenge::Broadcast),
-        _ if functions.contains(&"send")
+        _ if functions.iter().any(|f| ["send", "txn"].contains(f))
             && functions.iter().any(|f| ["poll", "assign", "subscribe"].contains(f)) =>
         {
             Some(Challenge::Kafka)
@@ -108,13 +112,15 @@ pub(super) fn candidate(job: &Job, challenge: Challenge, input: &Input) -> Resul
     if !job.conditions.is_empty() || job.initial.is_some() {
         return refuse(format!("--consistency and --initial do not apply to the workload {name}"));
     }
+    if challenge == Challenge::Kafka
+        && let Some(checker) = broker_files::kafka_checker(&input.functions())
+    {
+        return Ok(Candidate { name: name.into(), checkers: vec![checker], is_lenient: false, doubt: None });
+    }
     if let Some(other) = input.functions().into_iter().find(|f| !challenge.functions().contains(f)) {
-        return refuse(match (challenge, other) {
-            (Challenge::Kafka, "subscribe" | "txn") => {
-                format!("unsupported operation `{other}`: kafka cannot check consumer groups or transactions")
-            }
-            _ => format!("the workload {name} has no operation `{other}`; choose another model with --model"),
-        });
+        return refuse(format!(
+            "the workload {name} has no operation `{other}`; choose another model with --model"
+        ));
     }
     let placement = input
         .recording

@@ -13,7 +13,17 @@ use elenchus_workloads::maelstrom::Challenge;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Extra fields that say where or when an operation ran, or why it failed.
-const METADATA: [&str; 6] = ["node", "exception", "index", "process", "final?", "seek-to-beginning?"];
+const METADATA: [&str; 9] = [
+    "node",
+    "exception",
+    "index",
+    "process",
+    "final?",
+    "seek-to-beginning?",
+    "rebalance-log",
+    "poll-ms",
+    "unseen",
+];
 /// Other names for `value` and `key`, in lower case.
 const VALUE_NAMES: &str = "value values val v result output out ret return response input arg args argument";
 const KEY_NAMES: &str = "key keys k object obj register";

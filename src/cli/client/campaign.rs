@@ -87,6 +87,7 @@ fn plan(
         () if offers(Capability::Watch) => "watch",
         () if has(Extension::Queue) => "queue",
         () if has(Extension::Log) => "log",
+        () if has(Extension::Topics) => "topics",
         () => "register",
     };
     let is_custom = campaign.custom_workload.is_some()
@@ -210,6 +211,11 @@ async fn examine(args: &CheckArgs, registry: &Registry, plan: &TrialSpec, client
     let extras =
         Extras { extensions: extensions(plan), described: client.described, custom: custom::workload(plan) };
     let mut report = subject.run_with(extras).await;
+    if let Some(system) = client.described
+        && let Err(why) = system.clean_up(&subject.prefix).await
+    {
+        message!("warning: {why}");
+    }
     if program_client.is_none() && report.checks.iter().any(|check| check.violation().is_some()) {
         message!(
             "elenchus: with a built-in client, a failed check points to the store or to `[cluster.client]`"

@@ -8,6 +8,7 @@ use crate::settings::{Campaign, Consistency};
 use elenchus_checkers::transactions::Order;
 use elenchus_core::client::Extension;
 use elenchus_reference::protocols::Protocol;
+use elenchus_systems::exec::capabilities::requests_of;
 use elenchus_systems::sql::usage::Route;
 use elenchus_workloads::{AnyOption, FINAL_WAIT, Guarantees, OptionValues, WorkloadInfo};
 use serde::Deserialize;
@@ -163,5 +164,12 @@ pub(super) fn capable(registry: &Registry, plan: &TrialSpec) -> Result<(), Impos
         lacking.join(", "),
         offered.join(", ")
     );
-    Err(impossible("workload", what))
+    let requests = Vec::from_iter(lacking.iter().flat_map(|name| requests_of(name)).copied());
+    let is_program = plan.cluster.as_ref().is_some_and(|cluster| cluster.client.program().is_some());
+    let hint = if is_program && !requests.is_empty() {
+        format!("; it must implement {}", requests.join(", "))
+    } else {
+        String::new()
+    };
+    Err(impossible("workload", what + &hint))
 }

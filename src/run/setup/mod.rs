@@ -96,6 +96,12 @@ impl<'a> Setup<'a> {
             return Err(why.to_string());
         }
         let can = setup.campaign().testbed().can();
+        if setup.is_program_only_for_client(selection) {
+            if let Err(why) = setup.find_server(&Site::Here, &about, selection) {
+                setup.problem = Some(Finding::missing(SERVER, why, ""));
+            }
+            return Ok(setup);
+        }
         if selection.binary.is_some() && !can.starts_nodes {
             return Err("--binary: the cluster is already running".into());
         }
@@ -123,6 +129,20 @@ impl<'a> Setup<'a> {
             setup.problem = Some(Finding::missing(SERVER, why, ""));
         }
         Ok(setup)
+    }
+
+    /// Whether the servers are already running, but the client takes its driver from a release of theirs.
+    fn is_program_only_for_client(&self, selection: &Selection) -> bool {
+        const DIRECTORY: &str = "/the-directory-of-the-program";
+        let has_program = self.campaign().about.as_ref().is_some_and(|about| !about.program.is_empty());
+        if !has_program || self.campaign().testbed() != Testbed::External {
+            return false;
+        }
+        let merged = self.source.merge(selection, self.flags, Some(&format!("{DIRECTORY}/program")));
+        let cluster = merged.ok().and_then(|merged| merged.campaign.cluster);
+        cluster.is_some_and(|cluster| {
+            cluster.client.templates().iter().any(|(_, text)| text.contains(DIRECTORY))
+        })
     }
 
     /// Looks for the program in the image of the main role, and puts it into the campaign.
@@ -199,7 +219,9 @@ impl<'a> Setup<'a> {
             .binary
             .clone()
             .map_or_else(|| about.program.iter().map(beside_file).collect(), |one| vec![one]);
-        match (!candidates.is_empty()).then(|| site.find(&candidates)).transpose()? {
+        let inside = selection.binary.iter().flat_map(|directory| in_release(directory, &about.program));
+        let searched = Vec::from_iter(candidates.iter().cloned().chain(inside));
+        match (!searched.is_empty()).then(|| site.find(&searched)).transpose()? {
             Some(Lookup::Found(binary)) => {
                 self.use_binary(binary.clone(), selection)?;
                 if self.executes(&binary) {
@@ -211,7 +233,8 @@ impl<'a> Setup<'a> {
                 let why = format!("{} was not found on {machines}", candidates.join(" or "));
                 let remedy = match selection.binary {
                     Some(_) => {
-                        "--binary takes the path of the server's executable, not its directory".to_owned()
+                        "--binary takes the path of the server's executable, or of a directory that has it"
+                            .to_owned()
                     }
                     None => about.remedy() + "; or pass its path with --binary",
                 };
@@ -439,6 +462,18 @@ impl<'a> Setup<'a> {
         };
         self.problem.clone().map(explained).or_else(found)
     }
+}
+
+/// Where these programs would be in an unpacked release, or in a directory that has them.
+fn in_release(directory: &str, programs: &[String]) -> Vec<String> {
+    let places = |program: &String| {
+        let mut parts = program.rsplit('/');
+        let name = parts.next().unwrap_or_default();
+        let parent = parts.next().unwrap_or("bin");
+        let directory = directory.trim_end_matches('/');
+        [format!("{directory}/{name}"), format!("{directory}/{parent}/{name}")]
+    };
+    programs.iter().flat_map(places).collect()
 }
 
 const SERVER: &str = "the server";

@@ -3,7 +3,7 @@
 use super::options::Declared;
 use super::process::kill_group;
 use super::protocol::Greeting;
-use crate::described::command::one_line;
+
 use std::collections::BTreeMap;
 use std::io::{self, Read, Seek};
 use std::os::unix::process::CommandExt;
@@ -27,6 +27,9 @@ const IMPLIED: &[(&str, &[&str])] = &[
     ("queue", &["create-queue", "publish", "receive", "acknowledge", "release"]),
     ("log", &["create-log", "append-message", "read-log"]),
     ("offsets", &["commit-offset", "read-offset"]),
+    ("topics", &["create-topics", "send", "poll", "assign", "subscribe", "seek"]),
+    ("topic-transactions", &["transact"]),
+    ("clean-up", &["clean-up"]),
     ("leader", &["leader"]),
     ("digest", &["digest"]),
     ("members", &["members"]),
@@ -50,14 +53,26 @@ pub(crate) fn of(command: &[String]) -> Answer {
     known.entry(command.to_vec()).or_insert_with(|| ask(command)).clone()
 }
 
+/// The names of a program's capabilities.
+pub fn names_of(command: &[String]) -> Result<Vec<String>, String> {
+    Ok(of(command)?.into_iter().map(String::from).collect())
+}
+
+/// The requests that a capability stands for.
+pub fn requests_of(capability: &str) -> &'static [&'static str] {
+    IMPLIED.iter().find(|(name, _)| *name == capability).map_or(&[], |(_, requests)| requests)
+}
+
 fn ask(command: &[String]) -> Answer {
     let (output, ending) = run(command).map_err(|error| format!("cannot run {}: {error}", command[0]))?;
     if let Some(greeting) = output.lines().find_map(Greeting::of) {
         return Ok(implied_by(&greeting.requests));
     }
-    let lines = Vec::from_iter(output.lines().map(|line| one_line(line, LINE_CHARS_MAX)));
+    let shown =
+        |line: &str| String::from_iter(line.replace(char::is_control, " ").chars().take(LINE_CHARS_MAX));
+    let lines = Vec::from_iter(output.lines().map(shown));
     let details = match &lines[lines.len().saturating_sub(SHOWN_LINES_MAX)..] {
-        [] => "use a client library, or list the capabilities".to_owned(),
+        [] => "call `serve` of a client library, or list the capabilities".to_owned(),
         last => format!("it printed:\n  {}", last.join("\n  ")),
     };
     Err(format!("the client did not say what it implements ({ending}); {details}"))

@@ -3,6 +3,7 @@
 mod dot;
 mod flags;
 mod foreign;
+mod kafka;
 mod large;
 mod meanings;
 #[path = "../../common/registers.rs"]

@@ -4,10 +4,12 @@
 
 #![allow(dead_code)] // Not every system needs every helper.
 
+mod cassandra;
 mod consul;
 mod distributed_sql;
 mod etcd;
 mod galera;
+mod kafka;
 mod mechanism;
 mod mongodb;
 mod mysql;
@@ -76,11 +78,28 @@ pub fn client_check(system: &str) -> Option<String> {
     output(User::Myself, &["client", "check", "--system", system], 0)
 }
 
+/// Runs a command that must succeed, for a system that no package installs.
+#[track_caller]
+fn from_jars(system: &str, words: &str) -> Option<String> {
+    let variable = format!("ELENCHUS_{}", system.to_uppercase());
+    let Ok(jars) = std::env::var(&variable) else {
+        skip(system, &format!("{variable} does not name its jars; see .ci/server"));
+        return None;
+    };
+    let store = Store::new(system);
+    let mut arguments = Vec::from_iter(words.split(' ').chain(["--system", system, "--binary", &jars]));
+    if arguments[0] == "test" {
+        arguments.extend(["--store", store.0.to_str().expect("text")]);
+    }
+    output(User::Myself, &arguments, 0)
+}
+
 #[track_caller]
 fn output(user: User, arguments: &[&str], code: i32) -> Option<String> {
     // Three nodes of these fill two cores when they start or recover.
     let is_heavy = ["mongodb", "rabbitmq"].iter().any(|system| arguments.contains(system));
-    let _turn = if is_heavy && arguments.contains(&"--expected") { alone() } else { turn() };
+    let has_jvms = ["kafka", "cassandra"].iter().any(|system| arguments.contains(system));
+    let _turn = if has_jvms || is_heavy && arguments.contains(&"--expected") { alone() } else { turn() };
     let output = command(user, arguments).output().expect("the program starts");
     let said = text(&output.stdout) + &text(&output.stderr);
     if said.contains("no isolation") {

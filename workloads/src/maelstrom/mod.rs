@@ -18,7 +18,7 @@ mod kafka;
 mod lin_kv;
 mod replies;
 mod requests;
-mod rule;
+pub(crate) mod rule;
 mod set;
 #[cfg(test)]
 mod tests;

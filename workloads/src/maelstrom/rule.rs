@@ -1,16 +1,18 @@
 //! Runs a check of one of these workloads on each key of a history, once its operations are known to be well formed.
 
 use super::{Challenge, kafka};
+use crate::messages::topics::steps::Steps;
 use crate::recorded::{Op, Placement, Recorded, json, operations};
 use elenchus_core::budget::Budget;
 use elenchus_core::checker::Checker;
+use elenchus_core::event::{Index, Kind};
 use elenchus_core::history::{EventRef, History, Malformed};
 use elenchus_core::value::Value;
 use elenchus_core::verdict::{Validity, Verdict};
 use std::collections::BTreeMap;
 
 /// Refuses an event unless its value `fits`, which means that it is `what`.
-pub(super) fn expect(event: &EventRef<'_>, fits: bool, what: &str) -> Result<(), Malformed> {
+pub(crate) fn expect(event: &EventRef<'_>, fits: bool, what: &str) -> Result<(), Malformed> {
     let what = || format!("expected {what} in `{}`, found {}", event.f, json(event.value));
     if fits { Ok(()) } else { Err(Malformed { index: event.index, what: what() }) }
 }
@@ -43,6 +45,14 @@ pub(super) struct Rule {
     pub placement: Placement,
 }
 
+fn without_result(history: &History, index: Index) -> EventRef<'_> {
+    if history.kind(index) == Kind::Invoke {
+        history.event(index)
+    } else {
+        history.event_without_value(index)
+    }
+}
+
 impl Checker for Rule {
     fn name(&self) -> &str {
         self.name
@@ -50,16 +60,22 @@ impl Checker for Rule {
 
     fn check(&self, history: &History, _budget: &Budget) -> Result<Verdict, Malformed> {
         let has_sets = matches!(self.challenge, Challenge::Broadcast | Challenge::GSet);
-        let completion = if has_sets { History::event_without_value } else { History::event };
+        let event = if has_sets { without_result } else { History::event };
         let mut objects: BTreeMap<Option<&Value>, Vec<Op<'_>>> = BTreeMap::new();
-        for op in operations(history, completion) {
+        for op in operations(history, event) {
             validate(history, self.challenge, &op)?;
             // Replies are well formed or not, whatever their keys.
             let key = op.call.key.filter(|key| !key.is_nil() && self.name != super::REPLIES);
             objects.entry(key).or_default().push(op);
         }
-        let (keys, check) =
-            (objects.len(), |ops| (self.check)(self.name, &Recorded::with(ops, history, &self.placement)));
+        let keys = objects.len();
+        let check = |ops: Vec<Op<'_>>| {
+            let polls =
+                if self.challenge == Challenge::Kafka { Steps::of_polls(&ops) } else { Steps::default() };
+            let mut recorded = Recorded::with(ops, history, &self.placement);
+            polls.attach(&mut recorded.ops);
+            (self.check)(self.name, &recorded)
+        };
         let verdicts = objects.into_iter().map(|(key, ops)| (key, check(ops)));
         let Some((key, mut worst)) = verdicts.rev().max_by_key(|(_, verdict)| verdict.validity) else {
             return Ok(check(Vec::new()));

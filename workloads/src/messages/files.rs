@@ -54,6 +54,13 @@ pub fn checker(
     Ok(Box::new(File { guarantee, placement }))
 }
 
+/// The checker `kafka` for a history with these functions, if they are those of a real Kafka driver. Maelstrom's
+/// consumers choose their own offsets, and its verdicts must be kept.
+pub fn kafka_checker(functions: &BTreeSet<&str>) -> Option<Box<dyn Checker>> {
+    let has_driver = ["txn", "subscribe", "debug-topic-partitions"].iter().any(|f| functions.contains(f));
+    has_driver.then(|| Box::new(super::topics::Kafka { loss_timeout: LOSS_TIMEOUT_DEFAULT }) as _)
+}
+
 struct File {
     /// `None` for a log.
     guarantee: Option<queue::Guarantee>,

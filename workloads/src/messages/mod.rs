@@ -1,11 +1,11 @@
-//! The `queue` and `log` workloads, for message brokers (`docs/guides/brokers.md`).
+//! The `queue`, `log` and `topics` workloads, for message brokers (`docs/guides/brokers.md`).
 //!
 //! Their requests go to a client program as they are. Messages are integers that count up, so that a report can name
 //! ranges of them.
 //!
 //! | module | contents |
 //! |---|---|
-//! | `queue`, `log` | the operations and the checker of each |
+//! | `queue`, `log`, `topics` | the operations and the checker of each |
 //! | `files` | the same checkers for a history without a plan |
 //! | `ending` | when the final reads have waited long enough, for their generators and checkers alike |
 
@@ -15,6 +15,7 @@ pub(crate) mod log;
 mod queue;
 #[cfg(test)]
 mod tests;
+pub(crate) mod topics;
 
 use crate::recorded::{Op, Placement, Recorded, json};
 use crate::{OptionValues, WorkloadKind, WorkloadOption, WorkloadSetup};
@@ -58,7 +59,7 @@ static LOSS_TIMEOUT: WorkloadOption<Span> = WorkloadOption::new(
     "loss-timeout",
     "DURATION",
     Span(LOSS_TIMEOUT_DEFAULT),
-    "queue, log: how long the final reads wait for a missing message",
+    "queue, log, topics: how long the final reads wait for a missing message",
 )
 .tuning()
 .checked(|time| match (1..=86_400).contains(&time.0.as_secs()) {

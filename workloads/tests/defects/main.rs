@@ -7,6 +7,7 @@ mod broker;
 mod coordination;
 mod rows;
 mod store;
+mod topics;
 mod trial;
 
 use elenchus_core::client::Capability;
@@ -40,12 +41,12 @@ const ROWS: &[(&str, Form, &str)] = &[
     (
         "amnesia",
         Constant,
-        "register, set, decide, counter, bank, append, wr, long-fork, write-skew, predicate, lock, watch, revisions, lease, queue, log",
+        "register, set, decide, counter, bank, append, wr, long-fork, write-skew, predicate, lock, watch, revisions, lease, queue, log, topics",
     ),
-    ("late-sync", Constant, "register, bank, wr, watch, queue, log"),
+    ("late-sync", Constant, "register, bank, wr, watch, queue, log, topics"),
     ("ack-before-sync", Constant, "register, set, decide, counter, bank, append, wr"),
     ("new-keys-unsynced", Constant, "register, bank"),
-    ("dropped-write", Rare, "register, set, counter, append, wr, queue, log"),
+    ("dropped-write", Rare, "register, set, counter, append, wr, queue, log, topics"),
     ("dropped-write", AfterFault, "register, set"),
     ("ignored-delete", Constant, "register, predicate, lease"),
     ("resurrection", Constant, "register"),
@@ -57,7 +58,7 @@ const ROWS: &[(&str, Form, &str)] = &[
     ("previous-version", AfterFault, "register, wr"),
     ("cached-absence", Constant, "register, decide"),
     ("ack-before-apply", Constant, "register"),
-    ("applied-twice", Rare, "set, append, queue --delivery=exactly-once, log"),
+    ("applied-twice", Rare, "set, append, queue --delivery=exactly-once, log, topics"),
     ("replayed-log", Constant, "set, append"),
     ("late-retry", Constant, "register"),
     ("late-retry", Rare, "register"),
@@ -102,7 +103,11 @@ const ROWS: &[(&str, Form, &str)] = &[
     ("forgotten-acks", Constant, "queue --delivery=exactly-once"),
     ("vanished-stream", Constant, "queue, log"),
     ("damaged-replica", Constant, "log"),
-    ("forgotten-offsets", Constant, "log"),
+    ("forgotten-offsets", Constant, "log, topics"),
+    ("late-end", Rare, "topics"),
+    ("zombie-producer", Constant, "topics"),
+    ("hanging-transaction", Constant, "topics"),
+    ("offsets-survive-abort", Constant, "topics"),
 ];
 
 /// A trial that runs when the list of workloads comes to its own.

@@ -6,6 +6,7 @@
 use crate::broker::Broker;
 use crate::coordination::Coordinator;
 use crate::rows;
+use crate::topics::Topics;
 use elenchus_core::LocalFuture;
 use elenchus_core::client::{Client, Request, Response};
 use elenchus_core::coordination::serve;
@@ -72,6 +73,7 @@ pub struct Store {
     coordinator: RefCell<Coordinator>,
     rows: RefCell<rows::Rows>,
     broker: RefCell<Broker>,
+    topics: RefCell<Topics>,
 }
 
 impl Store {
@@ -87,6 +89,7 @@ impl Store {
             state,
             rows: RefCell::default(),
             broker: RefCell::default(),
+            topics: RefCell::default(),
             coordinator: Coordinator::new(shape.seed).into(),
         }
     }
@@ -129,6 +132,7 @@ impl Store {
             _ => Time::MAX,
         };
         self.broker.borrow_mut().crash(name, node, now, lost_after);
+        self.topics.borrow_mut().crash(name, lost_after);
         state.changes.retain(|(at, _)| *at < lost_after);
         state.token *= i64::from(name != "token-reset");
         for versions in state.keys.values_mut() {
@@ -438,6 +442,9 @@ impl Client for Connection<'_> {
                     (this.node(), this.process),
                     call,
                 );
+            }
+            if call.key == Some(Value::str("p/topics")) {
+                return store.topics.borrow_mut().execute(this.defect, store.now(), this.process, call);
             }
             if call.f == "rows" {
                 let pause = async || this.hop().await;

@@ -24,7 +24,9 @@ use control::ExternalMachines;
 use elenchus_core::client::Connector;
 use elenchus_core::system::System;
 use elenchus_host::signals::Listening;
+use elenchus_systems::described::DescribedSystem;
 use elenchus_systems::described::description::ClusterDescription;
+use std::cell::OnceCell;
 use std::rc::Rc;
 
 /// Printed when a second Ctrl-C ends the process, and when faults cannot be undone in the end.
@@ -35,6 +37,8 @@ pub(super) struct External {
     // Dropped in this order: signals have their default effect, and logs are collected, after the last client has ended.
     started: Option<(LiveWorld<AnyWorkload>, Listening)>,
     logs: Option<Collector>,
+    /// The cluster, once the trial may have created something in it.
+    prepared: OnceCell<Rc<DescribedSystem>>,
 }
 
 impl RunningTestbed for External {
@@ -68,6 +72,7 @@ impl RunningTestbed for External {
             described::check_bucket(&described, plan).await?;
             described::set_up_sql(sql.as_deref(), setup).await?;
             setup.line(PREPARING);
+            self.prepared.get_or_init(|| described.clone());
             prepare(&**workload, &*connector, plan, tokio::time::sleep).await
         };
         let readiness = world.readiness(plan);
@@ -105,6 +110,11 @@ impl RunningTestbed for External {
         let errors: Vec<String> =
             results.into_iter().filter_map(|ran| Some(ran.err()?.to_string())).collect();
         errors.iter().for_each(|error| trial.setup.line(&format!("healing: {error}")));
+        if let Some(system) = self.prepared.get()
+            && let Err(why) = world.block_on(system.clean_up(&trial.record.prefix))
+        {
+            message!("warning: {why}");
+        }
         let Some(first) = errors.first() else { return Ok(()) };
         let error = std::io::Error::other(format!("{HEAL_LATER} ({first})"));
         Err(Failed::Folder { path: trial.folder.into(), error })

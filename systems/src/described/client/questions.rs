@@ -20,6 +20,8 @@ const ASKER: Process = Process(i32::MAX as u32);
 /// A connection is replaced if its answer about the leader takes longer than this.
 const LEADER_MAX: Duration = Duration::from_secs(5);
 
+const CLEAN_UP_MAX: Duration = Duration::from_secs(60);
+
 type Slot = Rc<Mutex<Option<Box<dyn Client>>>>;
 
 /// One connection to each node, which no fault affects.
@@ -96,12 +98,29 @@ impl DescribedSystem {
     pub(crate) async fn ask_client_for_leader(&self, instance: &NodeId) -> Result<Leadership, Cause> {
         match self.ask_client(instance, Extension::Leader, LEADER_MAX).await? {
             Value::Bool(leads) => Ok(Leadership { leads, term: 0 }),
-            Value::Int(term @ 0..) => Ok(Leadership { leads: true, term: term as u64 }),
+            Value::Int(term @ 0..) => Ok(Leadership { leads: term > 0, term: term as u64 }),
             other => Err(format!(
                 "the client answered `leader` with {other}; expected true, false or a leader's term"
             )
             .into()),
         }
+    }
+
+    /// Lets the client remove what it has created for the keys below `prefix`, if it can.
+    #[doc(hidden)]
+    pub async fn clean_up(&self, prefix: &str) -> Result<(), String> {
+        if prefix.is_empty() || !self.description.client.offers(Extension::CleanUp) {
+            return Ok(());
+        }
+        let call = Call {
+            f: Extension::CleanUp.name(),
+            key: Some(Value::str(&format!("{prefix}/"))),
+            value: Value::Nil,
+        };
+        let answer = self.questions.ask(self.description.node_of(&self.nodes[0]), call, CLEAN_UP_MAX).await;
+        answer
+            .map(drop)
+            .map_err(|why| format!("cannot remove the test data, whose names contain `{prefix}`: {why}"))
     }
 
     /// The client's answer to `digest` or `members`, as a command of the audit would print it.

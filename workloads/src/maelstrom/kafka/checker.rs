@@ -1,19 +1,19 @@
 //! The checkers of `kafka`: the rules of any log, and those for consumers. The classes have Maelstrom's names.
 
 use super::final_polls::{Pass, passes, why_incomplete};
-use super::{acknowledged, keys, polled, rewinds, steps};
+use super::{acknowledged, keys, rewinds, steps};
 use crate::maelstrom::NOTES;
 use crate::maelstrom::requests::COMMIT_FAILED;
-use crate::messages::log::rules::{self, Key, Log, Logs, Step, collect, messages};
+use crate::messages::log::rules::{self, Key, Log, Logs, Step, collect};
+use crate::messages::topics::order::check_polls;
 use crate::recorded::{Findings, Op, Recorded, count, json};
 use elenchus_core::process::Process;
 use elenchus_core::verdict::Verdict;
 use std::collections::BTreeMap;
 
-/// Finds offsets that go back, and polls that pass over a message, for each process.
-fn check_order<'r, 'h>(findings: &mut Findings<'r, 'h>, logs: &Logs<'r, 'h>) {
-    // For each process, the last offset of each key that it has sent to or polled.
-    type Positions<'r, 'h> = BTreeMap<(&'h str, Key<'h>), (i64, &'r Op<'h>)>;
+/// Finds the sends of a process whose offsets go back. As in Maelstrom, an `assign` forgets the other keys.
+fn check_sends<'r, 'h>(findings: &mut Findings<'r, 'h>, logs: &Logs<'r, 'h>) {
+    type Positions<'r, 'h> = BTreeMap<Key<'h>, (i64, &'r Op<'h>)>;
     let mut positions: BTreeMap<Process, Positions<'r, 'h>> = BTreeMap::new();
     let recorded = findings.recorded;
     for op in &recorded.ops {
@@ -22,10 +22,10 @@ fn check_order<'r, 'h>(findings: &mut Findings<'r, 'h>, logs: &Logs<'r, 'h>) {
             last.clear();
         } else if op.call.f == "assign" && !op.has_failed() {
             let assigned: Vec<Key<'_>> = keys(op.call.value).collect();
-            last.retain(|(_, key), _| assigned.contains(key));
+            last.retain(|key, _| assigned.contains(key));
         }
         for (key, offset, _) in acknowledged(op) {
-            let Some((before, earlier)) = last.insert(("send", key), (offset, op)) else { continue };
+            let Some((before, earlier)) = last.insert(key, (offset, op)) else { continue };
             if offset <= before {
                 logs[&key].report(findings, "nonmonotonic-send", &[earlier, op], || {
                     format!(
@@ -33,12 +33,6 @@ fn check_order<'r, 'h>(findings: &mut Findings<'r, 'h>, logs: &Logs<'r, 'h>) {
                         node()
                     )
                 });
-            }
-        }
-        for (key, pairs) in polled(op) {
-            for (offset, _) in messages(pairs) {
-                let Some(before) = last.insert(("poll", key), (offset, op)) else { continue };
-                rules::check_next(findings, &logs[&key], before, (offset, op));
             }
         }
     }
@@ -75,7 +69,8 @@ fn check_delivery<'r, 'h>(findings: &mut Findings<'r, 'h>, log: &Log<'r, 'h>, pa
 pub(in crate::maelstrom) fn logs(name: &str, recorded: &Recorded<'_>) -> Verdict {
     let mut findings = Findings::new(recorded);
     let logs = collect(&mut findings, steps);
-    check_order(&mut findings, &logs);
+    check_sends(&mut findings, &logs);
+    check_polls(&mut findings, &logs);
     let passes = passes(recorded);
     logs.values().for_each(|log| check_delivery(&mut findings, log, &passes));
     let all = || logs.values().flat_map(|log| &log.messages);

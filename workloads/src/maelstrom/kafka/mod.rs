@@ -20,6 +20,7 @@ pub(super) use generator::{FinalPolls, Traffic};
 use super::entries;
 use super::rule::expect;
 use crate::messages::log::rules::{Key, Step, messages, offset_and_message};
+use crate::messages::topics::steps::{keys, rewinds};
 use crate::recorded::Op;
 use elenchus_core::history::Malformed;
 use elenchus_core::value::Value;
@@ -76,19 +77,6 @@ fn steps<'h>(op: &Op<'h>) -> Vec<Step<'h>> {
     polled(op)
         .map(|(key, pairs)| Step::Read { key, from: asked.remove(&key).and_then(Value::as_int), pairs })
         .collect()
-}
-
-/// The keys of an `assign` or a `seek`.
-fn keys(value: &Value) -> impl Iterator<Item = Key<'_>> {
-    value.as_items().unwrap_or_default().iter().map(Key::of)
-}
-
-/// Whether an operation moves a consumer to the beginning of its logs.
-fn rewinds(op: &Op<'_>) -> bool {
-    let is_mark = |(name, value): &(std::sync::Arc<str>, Value)| {
-        &**name == "seek-to-beginning?" && *value == Value::Bool(true)
-    };
-    op.call.f == "seek" || op.call.extra.iter().any(is_mark)
 }
 
 /// Refuses an operation of which the functions above would skip a part.

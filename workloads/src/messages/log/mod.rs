@@ -21,11 +21,11 @@ pub(crate) mod rules;
 pub(super) use generator::{FinalReads, Traffic};
 
 use crate::WorkloadSetup;
-use crate::recorded::{Findings, Op, Recorded, count, json, precedes};
+use crate::recorded::{Findings, Op, Recorded, count, json};
 use elenchus_core::client::Extension;
 use elenchus_core::figure;
 use elenchus_core::history::History;
-use elenchus_core::sorting::OrderBy;
+
 use elenchus_core::value::Value;
 use elenchus_core::verdict::Verdict;
 use rules::{Key, Step};
@@ -69,28 +69,6 @@ fn steps<'h>(op: &Op<'h>) -> Option<Step<'h>> {
         APPEND => Some(Step::Append { key, message: op.call.value, offset: answer.and_then(Value::as_int) }),
         READ => Some(Step::Read { key, from: asked(op.call.value), pairs: answer? }),
         _ => None,
-    }
-}
-
-/// An append that begins after another was acknowledged gets a higher offset.
-fn check_append_order<'r, 'h>(findings: &mut Findings<'r, 'h>) {
-    let recorded = findings.recorded;
-    let appends = recorded.ops.iter().filter(|op| op.call.f == APPEND);
-    let appends: Vec<(&Op<'_>, i64)> =
-        appends.filter_map(|op| Some((op, op.ok()?.value.as_int()?))).collect();
-    let mut ended = appends.clone();
-    ended.order_by_key(|(op, _)| op.ok().map(|done| done.index));
-    let (mut ended, mut highest) = (ended.into_iter().peekable(), None::<(&Op<'_>, i64)>);
-    for (op, offset) in appends {
-        while let Some(earlier) = ended.next_if(|(earlier, _)| precedes(earlier, op)) {
-            highest = highest.filter(|(_, highest)| *highest > earlier.1).or(Some(earlier));
-        }
-        if let Some((earlier, before)) = highest.filter(|(_, before)| offset < *before) {
-            findings.add("reordered", &[earlier, op], || {
-                let (first, second) = (json(earlier.call.value), json(op.call.value));
-                format!("message {second} got offset {offset}, after message {first} had been acknowledged at {before}")
-            });
-        }
     }
 }
 
@@ -163,7 +141,7 @@ pub(super) fn check(name: &str, recorded: &Recorded<'_>, settings: Settings, tim
             .zip(offsets().skip(1))
             .for_each(|(before, next)| rules::check_next(&mut findings, log, before, next));
     }
-    check_append_order(&mut findings);
+    rules::check_append_order(&mut findings, log);
     let offsets: Result<String, String> = match offsets::check(&mut findings) {
         _ if !settings.has_offsets => Ok("the client has no committed offsets".into()),
         0 => {

@@ -1,4 +1,4 @@
-//! The rules of any log, for the workloads `log` and `kafka`. The classes of anomalies have Maelstrom's names.
+//! The rules of any log, for the workloads `log`, `topics` and `kafka`. The classes of anomalies have Maelstrom's names.
 //!
 //! Offsets may have gaps, so a read skips something only if a message is known at an offset in between.
 
@@ -46,6 +46,8 @@ pub(crate) enum Step<'h> {
     Append { key: Key<'h>, message: &'h Value, offset: Option<i64> },
     /// A successful read, from this offset if the history says so.
     Read { key: Key<'h>, from: Option<i64>, pairs: &'h Value },
+    /// The same from wherever its consumer was.
+    Poll { key: Key<'h>, records: &'h [(i64, Value)] },
 }
 
 pub(crate) fn offset_and_message(pair: &Value) -> Option<(i64, &Value)> {
@@ -89,6 +91,11 @@ impl<'r, 'h> Log<'r, 'h> {
         self.places[message]
     }
 
+    /// What is known about a message that the history mentions.
+    pub fn get(&self, message: &Value) -> &Message<'r, 'h> {
+        &self.messages[self.place(message)]
+    }
+
     /// Adds an anomaly of this log.
     pub fn report(
         &self,
@@ -114,8 +121,18 @@ impl<'r, 'h> Log<'r, 'h> {
         &mut self.messages[place]
     }
 
+    fn read(&mut self, findings: &mut Findings<'r, 'h>, op: &'r Op<'h>, offset: i64, message: &'h Value) {
+        let known = self.message(message);
+        known.read.get_or_insert(op);
+        let is_confirmed = known.seen.is_some_and(|(seen, _)| seen == offset);
+        self.end = self.end.filter(|(end, _)| *end >= offset).or(Some((offset, op)));
+        if !is_confirmed {
+            self.see(findings, op, offset, message);
+        }
+    }
+
     /// Notes that an operation saw a message at an offset, and finds what that contradicts.
-    fn see(&mut self, findings: &mut Findings<'r, 'h>, op: &'r Op<'h>, offset: i64, message: &'h Value) {
+    pub fn see(&mut self, findings: &mut Findings<'r, 'h>, op: &'r Op<'h>, offset: i64, message: &'h Value) {
         let recorded = findings.recorded;
         let (other, first) = *self.entries.entry(offset).or_insert((message, op));
         if other != message {
@@ -150,7 +167,7 @@ pub(crate) fn collect<'r, 'h, S: IntoIterator<Item = Step<'h>>>(
     let mut logs = Logs::new();
     for op in &findings.recorded.ops {
         for step in steps(op) {
-            let (Step::Append { key, .. } | Step::Read { key, .. }) = step;
+            let (Step::Append { key, .. } | Step::Read { key, .. } | Step::Poll { key, .. }) = step;
             let new = || Log {
                 key,
                 messages: Vec::new(),
@@ -169,11 +186,10 @@ pub(crate) fn collect<'r, 'h, S: IntoIterator<Item = Step<'h>>>(
                     offset.into_iter().for_each(|offset| log.see(findings, op, offset, message));
                 }
                 Step::Read { pairs, .. } => {
-                    for (offset, message) in messages(pairs) {
-                        log.message(message).read.get_or_insert(op);
-                        log.end = log.end.filter(|(end, _)| *end >= offset).or(Some((offset, op)));
-                        log.see(findings, op, offset, message);
-                    }
+                    messages(pairs).for_each(|(offset, message)| log.read(findings, op, offset, message))
+                }
+                Step::Poll { records, .. } => {
+                    records.iter().for_each(|(offset, message)| log.read(findings, op, *offset, message))
                 }
             }
         }
@@ -215,9 +231,20 @@ pub(crate) fn check_start(
     from: Option<i64>,
     pairs: &Value,
 ) {
-    let (Some(from), Some((first, _)), recorded) = (from, messages(pairs).next(), findings.recorded) else {
-        return;
-    };
+    if let Some((from, (first, _))) = from.zip(messages(pairs).next()) {
+        check_first(findings, log, op, from, first);
+    }
+}
+
+/// The same for a read whose first offset is known.
+pub(crate) fn check_first(
+    findings: &mut Findings<'_, '_>,
+    log: &Log<'_, '_>,
+    op: &Op<'_>,
+    from: i64,
+    first: i64,
+) {
+    let recorded = findings.recorded;
     let start = || format!("{} was read from offset {from} and began at {first}", recorded.node(op));
     if first < from {
         log.report(findings, "wrong-start", &[op], start);
@@ -249,5 +276,32 @@ pub(crate) fn check_next(
         log.report(findings, skip, &[witness, earlier, op], || {
             format!("{}, but offset {at} has message {}", step(), json(message))
         });
+    }
+}
+
+/// An append that begins after another was acknowledged gets a higher offset.
+pub(crate) fn check_append_order(findings: &mut Findings<'_, '_>, log: &Log<'_, '_>) {
+    let acknowledged = log.messages.iter().filter(|it| it.append.is_some_and(|op| op.ok().is_some()));
+    let mut appends = Vec::from_iter(
+        acknowledged.filter_map(|it| Some((it.append?, it.acknowledged.unwrap_or(it.seen?.0), it.value))),
+    );
+    appends.sort_by_key(|(op, ..)| op.call.index);
+    let mut ended = appends.clone();
+    ended.sort_by_key(|(op, ..)| op.ok().map(|done| done.index));
+    let mut ended = ended.into_iter().peekable();
+    let mut highest: Option<(&Op<'_>, i64, &Value)> = None;
+    for (op, offset, second) in appends {
+        while let Some(earlier) = ended.next_if(|(earlier, ..)| precedes(earlier, op)) {
+            highest = highest.filter(|(_, highest, _)| *highest > earlier.1).or(Some(earlier));
+        }
+        if let Some((earlier, before, first)) = highest.filter(|(_, before, _)| offset < *before) {
+            log.report(findings, "reordered", &[earlier, op], || {
+                format!(
+                    "message {} got offset {offset}, after message {} had been acknowledged at {before}",
+                    json(second),
+                    json(first)
+                )
+            });
+        }
     }
 }

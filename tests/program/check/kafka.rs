@@ -1,0 +1,66 @@
+//! Kafka's histories, with transactions and consumer groups.
+
+use crate::common::{Store, elenchus, is_here, program, text};
+use std::process::Command;
+
+#[test]
+fn the_checker_agrees_with_an_independent_simulator() {
+    if !is_here("python3") {
+        return;
+    }
+    let simulator = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/kafka/histories.py");
+    let output = Command::new("python3").args([simulator, "compare", program(), "2000"]).output().unwrap();
+    assert!(output.status.success(), "{}{}", text(&output.stdout), text(&output.stderr));
+}
+
+/// Checks these operations, each an `f`, its value, its outcome and its result. Returns the output and the report.
+#[track_caller]
+fn check(operations: &[[&str; 4]], code: i32) -> String {
+    let store = Store::new("kafka");
+    let mut history = String::new();
+    for [f, value, outcome, result] in operations {
+        let process = u8::from(*f == "txn");
+        let extra = if *f == "assign" { ":seek-to-beginning? true" } else { "" };
+        for (kind, value) in [(&"invoke", value), (outcome, result)] {
+            history += &format!("{{:type :{kind} :process {process} :f :{f} :value {value} {extra}}}\n");
+        }
+    }
+    let [path, report] = ["history.edn", "out"].map(|name| store.0.join(name));
+    std::fs::write(&path, history).unwrap();
+    let output = elenchus(&["check", path.to_str().unwrap(), "--report", report.to_str().unwrap()]);
+    let said = text(&output.stdout) + &text(&output.stderr);
+    assert_eq!(output.status.code(), Some(code), "{said}");
+    said + &std::fs::read_to_string(report.join("report/index.html")).unwrap_or_default()
+}
+
+const SENDS: &str = "[[:send 0 1] [:send 0 2]]";
+const COMMITTED: [&str; 4] = ["txn", SENDS, "ok", "[[:send 0 [0 1]] [:send 0 [1 2]]]"];
+const REWIND: [&str; 4] = ["assign", "[0]", "ok", "[0]"];
+
+fn poll(result: &str) -> [&str; 4] {
+    ["poll", "[[:poll]]", "ok", result]
+}
+
+#[test]
+fn a_torn_transaction_is_drawn_as_calls_of_the_driver() {
+    for transaction in [COMMITTED, ["txn", SENDS, "info", SENDS]] {
+        let said = check(&[transaction, REWIND, poll("[[:poll {0 [[1 2]]}]]")], 1);
+        for words in [
+            "torn transaction",
+            "beginTransaction()",
+            "send(0, 1)",
+            "nothing, but later messages",
+            "2 at offset 1",
+        ] {
+            assert!(said.contains(words), "{words}");
+        }
+    }
+}
+
+#[test]
+fn final_polls_that_stop_early_prove_nothing() {
+    let whole = poll("[[:poll {0 [[0 1] [1 2]]}]]");
+    check(&[COMMITTED, REWIND, whole], 0);
+    check(&[COMMITTED, whole], 2);
+    check(&[COMMITTED, whole, REWIND, poll("[[:poll {0 [[0 1]]}]]"), poll("[[:poll {}]]")], 2);
+}
