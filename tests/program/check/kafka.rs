@@ -62,5 +62,7 @@ fn final_polls_that_stop_early_prove_nothing() {
     let whole = poll("[[:poll {0 [[0 1] [1 2]]}]]");
     check(&[COMMITTED, REWIND, whole], 0);
     check(&[COMMITTED, whole], 2);
+    let other = ["txn", "[[:send 0 3]]", "ok", "[[:send 0 [0 3]]]"];
+    check(&[other, ["txn", SENDS, "info", SENDS], REWIND, poll("[[:poll {0 [[0 3] [2 1]]}]]")], 2);
     check(&[COMMITTED, whole, REWIND, poll("[[:poll {0 [[0 1]]}]]"), poll("[[:poll {}]]")], 2);
 }

@@ -16,7 +16,7 @@ record Driver(Settings settings, String bootstrap) {
 
   /** A name that only this trial uses: a key of the workload, as Kafka allows it. */
   static String name(String key) {
-    return "elenchus." + key.replace('/', '.').replaceAll("[^A-Za-z0-9.]", "-");
+    return "elenchus." + key.replaceFirst("^elenchus/", "").replace('/', '.').replaceAll("[^A-Za-z0-9.]", "-");
   }
 
   /** The number in a message, or its text if it is damaged. */

@@ -37,7 +37,9 @@ final class Log {
     if (offset >= reading(() -> consumer.endOffsets(Set.of(find()))).get(partition)) {
       return List.of();
     }
-    consumer.seek(partition, offset);
+    // If the broker has deleted messages, the checker must see the gap.
+    long first = reading(() -> consumer.beginningOffsets(Set.of(partition))).get(partition);
+    consumer.seek(partition, Math.max(offset, first));
     var records = reading(() -> consumer.poll(POLL_TIME)).records(partition);
     if (records.isEmpty()) {
       throw new FailedException("the leader has more messages, but did not deliver them");

@@ -118,9 +118,9 @@ impl DescribedSystem {
             value: Value::Nil,
         };
         let answer = self.questions.ask(self.description.node_of(&self.nodes[0]), call, CLEAN_UP_MAX).await;
-        answer
-            .map(drop)
-            .map_err(|why| format!("cannot remove the test data, whose names contain `{prefix}`: {why}"))
+        // A client may have replaced the slashes.
+        let unique = prefix.rsplit('/').next().unwrap_or(prefix);
+        answer.map(drop).map_err(|why| format!("test data with `{unique}` in its name may be left: {why}"))
     }
 
     /// The client's answer to `digest` or `members`, as a command of the audit would print it.

@@ -5,6 +5,7 @@
 
 use super::order::may_move;
 use super::steps::{Step, each, has, is_aborted, is_committed, keys, polled, rewinds};
+use super::transactions::first_visible;
 use crate::messages::log::rules::{Key, Logs, Message};
 use crate::recorded::{Findings, Op, Recorded, count, json};
 use elenchus_checkers::losses::{By, Losses, Row};
@@ -110,7 +111,15 @@ impl<'r, 'h> FinalReads<'r, 'h> {
         for (key, log) in logs {
             let mut expected = Vec::new();
             for (message, is_returned) in log.messages.iter().zip(&self.partitions[key].returned) {
-                let Some(witness) = witness(message) else { continue };
+                let Some(witness) = witness(message) else {
+                    // The rest of an indeterminate transaction is owed once a part of it is visible.
+                    let is_owed = message
+                        .append
+                        .is_some_and(|send| !is_aborted(send) && first_visible(send, logs).is_some());
+                    due += usize::from(is_owed);
+                    unchecked += usize::from(is_owed);
+                    continue;
+                };
                 let absence = if *is_returned { None } else { self.absence(*key, message, witness) };
                 if let Some((class, poll, how)) = &absence {
                     log.report(findings, class, &[witness, poll], || {
