@@ -20,7 +20,7 @@ const CHECKED: &str = "plan.json trial.json history.jsonl verdicts.json report r
 /// The other files of a trial. `**` is anything below a directory, where nodes choose the names.
 const RUN: &str = "campaign.toml settings.toml setup.log journal.jsonl undo.jsonl hosts.json kubernetes.json logs.json \
     consensus.json states.json sql-servers.json sql.jsonl repro.sql shrunk.json story.svg story.txt \
-    log-sizes.jsonl trace trace/*.jsonl system system/* compose compose/* logs logs/*/** data data/*/** \
+    log-sizes.jsonl trace trace/*.jsonl system/** compose compose/* logs logs/*/** data data/*/** \
     trace/*.jsonl.gz .early-violation audit.json";
 
 /// Whether Elenchus created this directory for a trial. Users have files named `plan.json` too.
@@ -137,5 +137,14 @@ mod tests {
             assert!(!has(Path::new(other), false, true), "{other}");
         }
         assert!(has(Path::new("data/n1"), true, true) && !has(Path::new("data/n1"), true, false));
+    }
+
+    #[test]
+    fn every_file_of_a_known_system_belongs_to_its_trial() {
+        for entry in elenchus_systems::catalogue::ENTRIES {
+            for (name, _) in entry.files {
+                assert!(has(&Path::new("system").join(name), false, true), "{name}");
+            }
+        }
     }
 }
