@@ -284,7 +284,9 @@ impl FaultSchedule {
     fn postpone(&mut self, delay: Duration) {
         // Once faults have begun, an upgrade keeps its time, or the others could push it out of the trial.
         let is_fixed = |planned: &Planned| planned.written || planned.happens_once() && self.next_id > 0;
-        for planned in self.waiting.iter_mut().filter(|planned| !is_fixed(planned)) {
+        // An active fault moves too, or this delay would be added again when it heals.
+        let active = self.active.iter_mut().map(|active| &mut active.planned);
+        for planned in self.waiting.iter_mut().chain(active).filter(|planned| !is_fixed(planned)) {
             planned.scheduled.at_ms += delay.as_millis() as u64;
         }
         if let Some(pace) = &self.pace {
@@ -1009,5 +1011,19 @@ mod tests {
         assert_eq!(paced_kills(0, 40, true), [10, 111, 212], "it works for as long as it was down");
         assert_eq!(paced_kills(0, 999, true), [10, 95, 180, 265], "the wait is limited");
         assert_eq!(paced_kills(0, 40, false), planned, "a kind must hit first");
+    }
+
+    #[test]
+    fn a_delay_during_a_fault_is_not_added_again_when_it_heals() {
+        let plan = [0, 3_000].map(|at_ms| scheduled(at_ms, 1_000, kill()).into());
+        let until = Duration::from_secs(300);
+        let mut schedule = FaultSchedule::of(plan.into(), until).paced(until);
+        schedule.pace.as_mut().unwrap().hit.insert("kill".into());
+        assert!(matches!(schedule.step(Time::ZERO), FaultStep::Inject(..)));
+        schedule.postpone(Duration::from_secs(50));
+
+        let slow = schedule.active.remove(0).planned;
+        schedule.rest_after(&slow, Time::ZERO + Duration::from_secs(61));
+        assert_eq!(due(&schedule.waiting[0]), Duration::from_secs(63));
     }
 }

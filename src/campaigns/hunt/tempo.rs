@@ -9,6 +9,9 @@ const INTERVAL_MIN: Duration = Duration::from_millis(200);
 /// A trial lasts so many start-ups, and so many failovers, so that most of its time is spent under faults.
 const STARTS: u32 = 8;
 const FAILOVERS: u32 = 6;
+/// A system that is slow to start gets fewer, or a hunt would have too few trials to vary anything.
+const STARTS_MIN: u32 = 3;
+const STARTS_LENGTH_MAX: Duration = Duration::from_secs(90);
 /// The length of a fast trial of a quick system.
 const FAST_LENGTH: Duration = Duration::from_secs(20);
 /// One run of each scenario of a trial takes at most this long, or so many failovers.
@@ -34,7 +37,7 @@ impl Tempo {
         let own = plan.nemesis_interval.0;
         let failover = plan.failover_time.map_or(own / 2, |time| time.0);
         let restarts = plan.nemesis.iter().any(|kind| kind.definition().ends_processes);
-        let recovery = failover.max(measured.catch_up.filter(|_| restarts).unwrap_or_default());
+        let recovery = if restarts { failover.max(catch_up(plan, measured)) } else { failover };
         let interval = match self {
             Tempo::Fast => (recovery / 2).max(INTERVAL_MIN).min(own),
             Tempo::Steady => recovery.max(own),
@@ -48,9 +51,17 @@ impl Tempo {
             Tempo::Fast => plan.time_limit.0.min(FAST_LENGTH),
             Tempo::Steady => plan.time_limit.0,
         };
-        let needed = (measured.start_up * STARTS).max(measured.failover.unwrap_or_default() * FAILOVERS);
+        let starts = (measured.start_up * STARTS).min(STARTS_LENGTH_MAX.max(measured.start_up * STARTS_MIN));
+        let needed = starts.max(measured.failover.unwrap_or_default() * FAILOVERS);
         usual.max(Duration::from_secs(needed.as_secs()))
     }
+}
+
+/// How long a restarted node is away. A driver hides that by asking another node, so the start-up is a second estimate.
+fn catch_up(plan: &TrialSpec, measured: &Calibration) -> Duration {
+    let seen = measured.catch_up.unwrap_or_default();
+    let has_driver = plan.cluster.as_ref().is_some_and(|cluster| cluster.client.program().is_some());
+    if has_driver { seen.max(measured.start_up / 2) } else { seen }
 }
 
 /// About how long one run of each of the plan's scenarios takes.

@@ -3,6 +3,8 @@
 # Cassandra's own script would read the machine's configuration, and take half of its memory.
 jars=$1; shift
 options=(-Xms256m -Xmx512m -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -XX:-UsePerfData)
+# Verifying its classes takes a good part of every start.
+options+=(-XX:+UnlockDiagnosticVMOptions -XX:-BytecodeVerificationRemote)
 for package in java.base/java.{io,nio,lang,lang.reflect,math,net,util,util.concurrent,util.concurrent.atomic} \
     java.base/{sun.nio.ch,jdk.internal.misc,jdk.internal.ref} java.rmi/sun.rmi.{registry,server} \
     java.management/com.sun.jmx.remote.security java.management.rmi/com.sun.jmx.remote.internal.rmi \
