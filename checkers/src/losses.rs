@@ -42,6 +42,9 @@ pub struct Row {
     pub range_count: usize,
     /// When the missing messages were sent, all of them.
     pub periods: Vec<(Time, Time)>,
+    /// When the others were sent.
+    #[serde(default)]
+    pub survived: Vec<(Time, Time)>,
 }
 
 /// Successive messages, leaving aside those that need not exist.
@@ -68,10 +71,11 @@ impl Row {
     pub fn of<M: fmt::Display>(node: String, messages: impl Iterator<Item = (M, Time, bool)>) -> Row {
         let (mut expected, mut times, mut end) = (0, Vec::new(), Time::ZERO);
         let (mut runs, mut is_in_run) = (Vec::<(M, Option<M>)>::new(), false);
-        let mut periods: Vec<(Time, Time)> = Vec::new();
+        let mut others = Vec::new();
         for (message, sent, is_missing) in messages {
             (expected, end) = (expected + 1, end.max(sent));
             times.extend(is_missing.then_some(sent));
+            others.extend((!is_missing).then_some(sent));
             match runs.last_mut().filter(|_| is_in_run) {
                 _ if !is_missing => {}
                 Some((_, last)) => *last = Some(message),
@@ -79,20 +83,23 @@ impl Row {
             }
             is_in_run = is_missing;
         }
-        times.sort_unstable();
+
         let gap: Duration = end.since(Time::ZERO) / RESOLUTION;
-        for &time in &times {
-            match periods.last_mut().filter(|(_, until)| time.since(*until) <= gap) {
-                Some((_, until)) => *until = time,
-                None => periods.push((time, time)),
-            }
-        }
+
         let range = |(first, last): &(M, Option<M>)| Range {
             first: first.to_string(),
             last: last.as_ref().unwrap_or(first).to_string(),
         };
         let ranges = runs.iter().take(RANGES_MAX).map(range).collect();
-        Row { node, expected, missing: times.len(), ranges, range_count: runs.len(), periods }
+        Row {
+            node,
+            expected,
+            missing: times.len(),
+            ranges,
+            range_count: runs.len(),
+            periods: periods(times, gap),
+            survived: periods(others, gap),
+        }
     }
 
     /// `3–17, 20 and 5 more ranges`
@@ -106,6 +113,13 @@ impl Row {
             more => format!("{} and {}", shown.join(", "), crate::exhibits::count(more, "more range")),
         }
     }
+}
+
+/// Joins the times that are at most `gap` apart.
+fn periods(mut times: Vec<Time>, gap: Duration) -> Vec<(Time, Time)> {
+    times.sort_unstable();
+    let runs = times.chunk_by(|one, next| next.since(*one) <= gap);
+    runs.map(|run| (run[0], run[run.len() - 1])).collect()
 }
 
 #[cfg(test)]
@@ -125,5 +139,6 @@ mod tests {
         let many = row(100_000, |n| n % 2 == 0);
         assert_eq!((many.range_count, many.ranges.len()), (50_000, RANGES_MAX));
         assert_eq!(many.periods, [(Time(2000), Time(100_000_000))]);
+        assert_eq!(many.survived, [(Time(1000), Time(99_999_000))]);
     }
 }

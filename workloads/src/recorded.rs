@@ -175,6 +175,12 @@ impl<'h> Recorded<'h> {
         self.placement.node(process).map_or_else(|| format!("process {process}"), ToString::to_string)
     }
 
+    /// `on n1`, or else `for process 4`.
+    pub fn place(&self, op: &Op<'_>) -> String {
+        let preposition = if self.placed(op).is_some() { "on" } else { "for" };
+        format!("{preposition} {}", self.node(op))
+    }
+
     /// The node that served an operation, if the history says so.
     pub fn placed(&self, op: &Op<'_>) -> Option<&'h NodeId> {
         self.placement.node(op.call.process)

@@ -14,6 +14,8 @@ pub(super) const FIGURE: &str = "charts";
 const REACH: usize = 3;
 const NODES_MAX: usize = 7;
 const WATCHES_MAX: usize = 2;
+/// The classes in which a node has the wrong write at a revision.
+const DISPUTES: [&str; 3] = ["rejected-write-applied", "revision-conflict", "unwritten-value"];
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Chart {
@@ -23,6 +25,9 @@ pub struct Chart {
     pub rows: Vec<(String, Vec<Vec<String>>)>,
     /// The row and the revision of the violation.
     pub marked: (String, Revision),
+    /// The nodes that reported the disputed write at that revision, and those that reported another one.
+    #[serde(default)]
+    pub sides: [Vec<String>; 2],
 }
 
 impl Chart {
@@ -52,9 +57,13 @@ impl Chart {
                 nodes.entry(who).or_default().insert((revision, write));
             }
         }
-        let mut chart = Chart { revisions, rows: Vec::new(), marked: (guilty, middle) };
+        let mut chart =
+            Chart { revisions, rows: Vec::new(), marked: (guilty, middle), sides: Default::default() };
         for (node, writes) in nodes {
             chart.add_row(node, &mut writes.into_iter());
+        }
+        if DISPUTES.contains(&violation.class) {
+            chart.sides = chart.sides();
         }
         let name =
             |watch: &Watch<'_>| format!("watch on {} from {}", log.checker.who(watch.open), watch.start);
@@ -66,6 +75,32 @@ impl Chart {
             chart.add_row(name(watch), &mut watch.events().map(|(_, it)| (it.revision, (it.key, it.value))));
         }
         chart
+    }
+
+    /// A range may show only a part of a transaction, so nodes agree if they have one value in common.
+    fn sides(&self) -> [Vec<String>; 2] {
+        let (guilty, revision) = &self.marked;
+        let column = self.revisions.partition_point(|other| other < revision);
+        let claims = || self.rows.iter().map(|(node, cells)| (node, &cells[column]));
+        let value = |write: &String| write.rsplit('=').next().map(str::to_owned);
+        let disputed = Vec::from_iter(
+            claims().filter(|(node, _)| *node == guilty).flat_map(|(_, writes)| writes).map(value),
+        );
+        let mut sides: [Vec<String>; 2] = Default::default();
+        for (node, writes) in claims().filter(|(_, writes)| !writes.is_empty()) {
+            let differs = writes.iter().all(|write| !disputed.contains(&value(write)));
+            sides[usize::from(differs)].push(node.clone());
+        }
+        sides
+    }
+
+    /// What to add to the sentence of the violation, if the nodes disagree.
+    pub(super) fn divergence(&self) -> Option<String> {
+        let [one, other] = self.sides.each_ref().map(|nodes| nodes.join(", "));
+        let revision = self.marked.1;
+        (!one.is_empty() && !other.is_empty()).then(|| {
+            format!("; the replicas have diverged: revision {revision} on {one} differs from that on {other}")
+        })
     }
 
     fn add_row(&mut self, name: String, writes: &mut dyn Iterator<Item = (Revision, (Key, Option<i64>))>) {

@@ -115,6 +115,19 @@ impl<'h> Log<'h> {
         self.records[..earlier].last().copied()
     }
 
+    /// The first compaction at `revision` or above that an operation may have met. It proves nothing, but a reader
+    /// needs it to repeat the violation.
+    pub fn compaction(&self, revision: Revision, before: &Operation) -> Option<&'h Operation> {
+        let mut earlier = self.operations.iter().take_while(|it| it.call < before.done);
+        earlier.find(|it| matches!(self.request(it), Op::Compact(at) if at >= revision))
+    }
+
+    /// The compaction that has removed the revision which a failed transaction reads.
+    fn rejecting_compaction(&self, write: &Operation) -> Option<&'h Operation> {
+        let read_at = self.commit(write).filter(|_| !write.is_ok())?.read?.revision?;
+        self.compaction(read_at.saturating_add(1), write)
+    }
+
     /// Enters all revisions that clients were told of.
     pub fn fill(&mut self) -> Result<(), Violation<'h>> {
         let filled = (0..self.answers.len()).try_for_each(|at| self.enter_answer(self.answers[at]));
@@ -123,7 +136,11 @@ impl<'h> Log<'h> {
             let all =
                 self.answers.iter().flat_map(|answer| answer.changes().map(move |change| (*answer, change)));
             let mut aborted = all.filter_map(|(answer, change)| self.writer(answer, change).err());
-            aborted.find(|it| it.proof.iter().any(|write| write.call < first.guilty.done)).unwrap_or(first)
+            let violation = aborted
+                .find(|it| it.proof.iter().any(|write| write.call < first.guilty.done))
+                .unwrap_or(first);
+            let compaction = violation.proof.iter().find_map(|write| self.rejecting_compaction(write));
+            violation.given(compaction)
         })?;
         // The later steps need the memory.
         self.writers = Vec::new();

@@ -68,6 +68,30 @@ impl<'h> Violation<'h> {
         self.proof.extend(proof);
         self
     }
+
+    fn anomaly(&self, log: &Log<'_>, watches: &[Watch<'_>]) -> Anomaly {
+        let proof = Vec::from_iter(self.proof.iter().map(|operation| log.decoded(operation)));
+        let mut anomaly =
+            anomaly(self.class, self.sentence.clone(), &log.decoded(self.guilty), proof.iter().collect());
+        for operation in self.proof.iter().chain([&self.guilty]) {
+            let of_watch = self.watch.and_then(|at| watches[at].describe(operation, self.revision));
+            let text =
+                of_watch.or_else(|| words::events(operation.messages().iter(), self.revision_in(operation)));
+            let exhibit = anomaly.operations.iter_mut().find(|exhibit| exhibit.call == operation.call);
+            if let Some((exhibit, text)) = exhibit.zip(text) {
+                exhibit.text = text;
+            }
+        }
+        anomaly
+    }
+
+    /// The revision that a poll is shown for. Another replica may have a write of the proof at another one.
+    fn revision_in(&self, poll: &Operation) -> Revision {
+        let is_in_proof = |write| self.proof.iter().any(|operation| operation.writes.contains(&write));
+        let put =
+            poll.changes().find(|change| change.value.is_some() && is_in_proof((change.key, change.value)));
+        put.filter(|_| poll.call != self.guilty.call).map_or(self.revision, |change| change.revision)
+    }
 }
 
 /// Why the log cannot be completed.
@@ -105,10 +129,10 @@ impl Checker for Revisions {
             Err(Stop::Unknown(why)) => return Ok(Verdict::new(NAME, Validity::Unknown, why)),
         };
         let charts = Vec::from_iter(violations.iter().map(|violation| Chart::new(&log, &watches, violation)));
-        let anomalies = violations.into_iter().map(|it| {
-            let proof = Vec::from_iter(it.proof.iter().map(|operation| log.decoded(operation)));
-            let mut anomaly = anomaly(it.class, it.sentence, &log.decoded(it.guilty), proof.iter().collect());
-            it.watch.into_iter().for_each(|at| watches[at].focus(&mut anomaly.operations));
+        let anomalies = violations.iter().zip(&charts).map(|(violation, chart)| {
+            let mut anomaly = violation.anomaly(&log, &watches);
+            // The rows of a recorded history are processes.
+            anomaly.sentence.extend(chart.divergence().filter(|_| !self.0.nodes.is_empty()));
             anomaly
         });
         Ok(match invalid(NAME, anomalies.collect()) {

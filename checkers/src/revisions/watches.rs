@@ -7,7 +7,7 @@ use crate::exhibits::count;
 use elenchus_core::coordination::{Change, Op, Revision};
 use elenchus_core::history::Malformed;
 use elenchus_core::sorting::OrderBy;
-use elenchus_core::verdict::Exhibit;
+
 use rustc_hash::FxHashMap;
 
 /// The classes of violations, the worst first.
@@ -44,16 +44,13 @@ impl<'h> Watch<'h> {
         self.messages.iter().flat_map(|&(poll, message)| message.changes().map(move |it| (poll, it)))
     }
 
-    /// Leaves the other watches of its stream out of these exhibits.
-    pub fn focus(&self, exhibits: &mut [Exhibit]) {
-        for exhibit in exhibits {
-            let own = self.messages.iter().filter(|(poll, _)| poll.call == exhibit.call);
-            match words::messages(own.map(|(_, message)| *message)) {
-                _ if exhibit.call == self.open.call => exhibit.text = format!("watch from {}", self.start),
-                text if !text.is_empty() => exhibit.text = format!("poll → {text}"),
-                _ => {}
-            }
+    /// An operation of its stream, without the other watches.
+    pub fn describe(&self, operation: &Operation, about: Revision) -> Option<String> {
+        if operation.call == self.open.call {
+            return Some(format!("watch from revision {}", self.start));
         }
+        let own = self.messages.iter().filter(|(poll, _)| poll.call == operation.call);
+        words::events(own.map(|(_, message)| *message), about)
     }
 
     fn receive(&mut self, poll: &'h Operation, message: &'h Message) {
@@ -212,10 +209,7 @@ fn gap<'h>(
         None if first == watch.start && more == 0 => ("missed-first-event", never),
         None => ("missed-event", never),
     };
-    // It is no part of the proof, but the likely cause.
-    let is_cause =
-        |it: &&Operation| it.call < poll.done && matches!(log.request(it), Op::Compact(at) if at >= first);
-    let compaction = log.operations.iter().find(is_cause).filter(|_| late.is_none());
+    let compaction = log.compaction(first, poll).filter(|_| late.is_none());
     Violation::new(class, poll, first, sentence).given(entry.proof()).given(late).given(compaction)
 }
 

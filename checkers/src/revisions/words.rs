@@ -1,8 +1,8 @@
-//! Operations and writes as text.
+//! Operations and writes in the words of etcd's API.
 
 use super::Decoded;
 use super::operations::Message;
-use elenchus_core::coordination::{Key, Op, Range, Reply, Revision};
+use elenchus_core::coordination::{Change, Key, Op, Range, Reply, Revision};
 use elenchus_core::outcome::{Failure, Outcome};
 
 const ITEMS_MAX: usize = 6;
@@ -30,9 +30,9 @@ pub(super) fn state(key: Key, revision: Revision) -> String {
 }
 
 fn range(range: &Range) -> String {
-    let at = range.revision.map(|revision| format!(" at {revision}")).unwrap_or_default();
+    let at = range.revision.map(|revision| format!(" at revision {revision}")).unwrap_or_default();
     let limit = range.limit.map(|limit| format!(" limit {limit}")).unwrap_or_default();
-    format!("read k{}..k{}{at}{limit}", range.start, range.end)
+    format!("get k{}..k{}{at}{limit}", range.start, range.end)
 }
 
 fn request(op: &Op) -> String {
@@ -40,48 +40,72 @@ fn request(op: &Op) -> String {
         Op::Commit(commit) => {
             let condition =
                 commit.if_revision.map(|revision| format!("if {}", state(commit.key(), revision)));
-            let verb = if commit.is_delete() { "" } else { "put " };
-            let writes = format!("{verb}{}", list(commit.writes.iter().map(write)));
-            Vec::from_iter(condition.into_iter().chain(commit.read.as_ref().map(range)).chain([writes]))
-                .join(", ")
+            let read = commit.read.as_ref().map(range);
+            match &Vec::from_iter(condition.into_iter().chain(read).chain([command(&commit.writes)]))[..] {
+                [alone] if commit.writes.len() == 1 => alone.clone(),
+                steps => format!("Txn({})", steps.join(", ")),
+            }
         }
         Op::ReadRange(read) => range(read),
-        Op::Compact(revision) => format!("compact at {revision}"),
+        Op::Compact(revision) => format!("compact at revision {revision}"),
         Op::OpenStream(open) => {
-            let start = |start: &Revision| if *start > 0 { start.to_string() } else { "now".into() };
-            format!("watch from {}", list(open.watches.iter().map(start)))
+            let start =
+                |start: &Revision| if *start > 0 { format!("revision {start}") } else { "now".into() };
+            format!(
+                "watch from {}",
+                Vec::from_iter(open.watches.iter().take(ITEMS_MAX).map(start)).join(", ")
+            )
         }
-        Op::PollStream(_) => "poll".into(),
-        Op::Grant(lease) => format!("grant {:?}", lease.keys),
-        Op::Renew(lease) => format!("renew {:?}", lease.keys),
-        Op::Revoke(lease) => format!("revoke {:?}", lease.keys),
-        Op::ReadLease(lease) => format!("read {:?}", lease.keys),
+        Op::PollStream(_) => "wait for watch events".into(),
+        Op::Grant(lease) => format!("grant a lease on keys {:?}", lease.keys),
+        Op::Renew(lease) => format!("renew the lease on keys {:?}", lease.keys),
+        Op::Revoke(lease) => format!("revoke the lease on keys {:?}", lease.keys),
+        Op::ReadLease(lease) => format!("get keys {:?}", lease.keys),
     }
 }
 
-pub(super) fn messages<'h>(all: impl Iterator<Item = &'h Message>) -> String {
-    list(all.filter_map(message))
+/// `put k1=5 k2=5`, `delete k1`
+fn command(all: &[(Key, Option<i64>)]) -> String {
+    let verb = if all.iter().any(|(_, value)| value.is_some()) { "put " } else { "" };
+    format!("{verb}{}", list(all.iter().map(write)))
 }
 
-fn message(message: &Message) -> Option<String> {
+/// What these messages say of one revision, or else of those on both sides of it. `None` if they say nothing.
+pub(super) fn events<'h>(messages: impl Iterator<Item = &'h Message>, about: Revision) -> Option<String> {
+    let all = Vec::from_iter(messages.flat_map(notifications));
+    let nearest = all.iter().position(|(revision, _)| *revision >= about).or(all.len().checked_sub(1))?;
+    let first = if all[nearest].0 > about { nearest.saturating_sub(1) } else { nearest };
+    let texts = Vec::from_iter(all[first..=nearest].iter().map(|(_, text)| text.as_str()));
+    let before = if first > 0 { "… " } else { "" };
+    let after = if nearest + 1 < all.len() { " …" } else { "" };
+    let plural = if all.len() > 1 { "s" } else { "" };
+    Some(format!("watch event{plural}: {before}{}{after}", texts.join(", ")))
+}
+
+fn notifications(message: &Message) -> Vec<(Revision, String)> {
     if let Message::Progress(revision) = message {
-        return Some(format!("progress {revision}"));
+        return vec![(*revision, format!("progress up to revision {revision}"))];
     }
-    let first = message.changes().next()?.revision;
-    let last = message.changes().last()?.revision;
-    Some(if first == last { first.to_string() } else { format!("{first}..{last}") })
+    let event = |changes: &[Change]| {
+        let revision = changes[0].revision;
+        let writes = Vec::from_iter(changes.iter().map(|change| (change.key, change.value)));
+        (revision, format!("{} at revision {revision}", command(&writes)))
+    };
+    Vec::from_iter(message.changes()).chunk_by(|one, next| one.revision == next.revision).map(event).collect()
 }
 
 pub(super) fn describe(operation: &Decoded) -> String {
     let reply = match &operation.outcome {
         Outcome::Ok(Reply::Snapshot(reply)) => {
-            let entries =
-                reply.entries.iter().map(|it| format!("{}@{}", write(&(it.key, it.value)), it.revision));
+            let entries = reply
+                .entries
+                .iter()
+                .map(|it| format!("{} (rev {})", write(&(it.key, it.value)), it.revision));
             let refused =
                 if matches!(operation.op, Op::Commit(_)) && !reply.applied { "not applied, " } else { "" };
             format!("{refused}revision {} {}", reply.revision, list(entries))
         }
-        Outcome::Ok(Reply::Messages(all)) => list(all.iter().filter_map(|it| message(&Message::of(it)?))),
+
         Outcome::Ok(Reply::Granted(granted)) => format!("TTL {} ms", granted.ttl_ms),
         Outcome::Ok(Reply::Renewed(ttl_ms)) => format!("TTL {ttl_ms} ms"),
         Outcome::Ok(Reply::Keys(keys)) => format!("{keys:?}"),

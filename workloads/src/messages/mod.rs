@@ -150,7 +150,7 @@ fn describe(op: &Op<'_>) -> String {
     };
     let (f, value) = (op.call.f, op.call.value);
     let call = match log::asked(value) {
-        Some(offset) => format!("{f} from {offset}"),
+        Some(offset) => format!("{f} from offset {offset}"),
         None if value.is_nil() => f.into(),
         None => format!("{f} {}", list(value)),
     };
@@ -159,8 +159,22 @@ fn describe(op: &Op<'_>) -> String {
         _ if op.has_failed() => format!("{call} failed"),
         _ if op.ok().is_none() => format!("{call} (indeterminate)"),
         Some(done) if f == log::APPEND => format!("{call} → offset {}", json(done.value)),
+        Some(done) if f == log::READ => format!("{call} → {}", describe_page(done.value)),
         Some(done) if expected(f).is_some() => format!("{call} → {}", list(done.value)),
         _ => call,
+    }
+}
+
+/// The pair `[1,402]` would read as one number.
+fn describe_page(page: &Value) -> String {
+    const LISTED_MAX: usize = 4;
+    let entry = |(offset, message): &(i64, &Value)| format!("message {} at offset {offset}", json(message));
+    match &Vec::from_iter(log::rules::messages(page))[..] {
+        [] => "no messages".into(),
+        all @ [first, .., last] if all.len() > LISTED_MAX => {
+            format!("{}, … {} ({} in all)", entry(first), entry(last), all.len())
+        }
+        all => Vec::from_iter(all.iter().map(entry)).join(", "),
     }
 }
 

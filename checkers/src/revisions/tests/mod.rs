@@ -5,6 +5,7 @@ mod oracle;
 use super::*;
 use crate::leases::Leases;
 use crate::synthetic;
+use elenchus_core::event::Event;
 use elenchus_core::fault::{ClockFault, Fault, FaultId, Target};
 use elenchus_core::outcome::Outcome;
 use elenchus_core::plain::parse_json;
@@ -213,4 +214,37 @@ fn watches_from_the_future_that_never_fire_are_no_pass() {
         let verdict = check(&history(&[&WRITES[..], &[LIST], &[open, &poll].repeat(5)].concat()));
         assert_eq!(verdict.validity, expected, "{}", verdict.why);
     }
+}
+
+#[test]
+fn a_split_is_told_in_the_words_of_etcd_with_its_compaction_and_both_sides() {
+    let served = [
+        (0, WRITES[0]),
+        (0, "compact 2 -> ?"),
+        (0, "commit {'writes':[[1,7]],'read':{'start':0,'end':2,'revision':1}} -> x"),
+        (2, "open-stream {'stream':0,'watches':[3],'wait_ms':1} -> null"),
+        (
+            2,
+            "poll-stream {'stream':0,'progress':false,'limit':9,'wait_ms':1} -> \
+             [{'created':{'watch':0,'revision':2}},{'events':{'watch':0,'changes':[[1,7,3]]}}]",
+        ),
+        (1, "read-range {'start':1,'end':2} -> {'revision':3,'entries':[[1,7,3]]}"),
+        (0, "commit {'writes':[[0,8]]} -> {'revision':3,'applied':true}"),
+    ];
+    let on_one_node = history(&served.map(|(_, line)| line));
+    let events = on_one_node.events().map(|event| {
+        let (node, _) = served[event.index as usize / 2];
+        Event { process: Process(3 * event.process.0 + node), ..event.to_event() }
+    });
+    let checker = Revisions::new(NodeId::numbered(3), 3);
+    let verdict = checker.check(&History::seal(events).unwrap(), &Budget::unlimited()).unwrap();
+    assert!(verdict.why.ends_with("revision 3 on n2, n3 differs from that on n1"), "{}", verdict.why);
+    assert_eq!(
+        Vec::from_iter(verdict.anomalies[0].operations.iter().map(|operation| &operation.text)),
+        [
+            "compact at revision 2",
+            "Txn(get k0..k2 at revision 1, put k1=7) → rejected",
+            "watch event: put k1=7 at revision 3"
+        ]
+    );
 }

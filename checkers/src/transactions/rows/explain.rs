@@ -44,7 +44,11 @@ impl Statements {
                         Ok(())
                     })?;
                     let more = if rows.len() > ROWS_MAX { ", …" } else { "" };
-                    format!("{{{}{more}}}", rows[..rows.len().min(ROWS_MAX)].join(", "))
+                    if rows.is_empty() {
+                        "no rows".into()
+                    } else {
+                        format!("{{{}{more}}}", rows[..rows.len().min(ROWS_MAX)].join(", "))
+                    }
                 }
                 Verb::Delete => String::new(),
                 _ if from.is_nil() => shortened(value, &[]),

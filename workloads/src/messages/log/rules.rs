@@ -73,12 +73,28 @@ pub(crate) struct Message<'r, 'h> {
     pub read: Option<&'r Op<'h>>,
 }
 
+/// A message as the key of a table. Following a reference to compare a number would miss the cache.
+#[derive(PartialEq, Eq, Hash)]
+enum MessageId<'h> {
+    Number(i64),
+    Other(&'h Value),
+}
+
+impl<'h> MessageId<'h> {
+    fn of(message: &'h Value) -> Self {
+        match message {
+            Value::Int(number) => MessageId::Number(*number),
+            other => MessageId::Other(other),
+        }
+    }
+}
+
 /// What is known about one log.
 pub(crate) struct Log<'r, 'h> {
     pub key: Key<'h>,
     /// In the order in which the history mentions them.
     pub messages: Vec<Message<'r, 'h>>,
-    places: FxHashMap<&'h Value, usize>,
+    places: FxHashMap<MessageId<'h>, usize>,
     /// The first message that was seen at each offset, with the operation that saw it.
     pub entries: BTreeMap<i64, (&'h Value, &'r Op<'h>)>,
     /// The highest offset that was read.
@@ -88,7 +104,7 @@ pub(crate) struct Log<'r, 'h> {
 impl<'r, 'h> Log<'r, 'h> {
     /// The position in `messages` of one that the history mentions.
     pub fn place(&self, message: &Value) -> usize {
-        self.places[message]
+        self.places[&MessageId::of(message)]
     }
 
     /// What is known about a message that the history mentions.
@@ -114,7 +130,7 @@ impl<'r, 'h> Log<'r, 'h> {
     }
 
     fn message(&mut self, value: &'h Value) -> &mut Message<'r, 'h> {
-        let place = *self.places.entry(value).or_insert_with(|| {
+        let place = *self.places.entry(MessageId::of(value)).or_insert_with(|| {
             self.messages.push(Message { value, append: None, acknowledged: None, seen: None, read: None });
             self.messages.len() - 1
         });
@@ -137,15 +153,15 @@ impl<'r, 'h> Log<'r, 'h> {
         let (other, first) = *self.entries.entry(offset).or_insert((message, op));
         if other != message {
             self.report(findings, "inconsistent-offsets", &[first, op], || {
-                let (one, two) = (recorded.node(first), recorded.node(op));
-                format!("offset {offset} has message {} on {one} and {} on {two}", json(other), json(message))
+                let (one, two) = (recorded.place(first), recorded.place(op));
+                format!("offset {offset} has message {} {one} and {} {two}", json(other), json(message))
             });
         }
         let (other, first) = *self.message(message).seen.get_or_insert((offset, op));
         if other != offset {
             self.report(findings, "duplicate", &[first, op], || {
-                let (one, two) = (recorded.node(first), recorded.node(op));
-                format!("message {} has offset {other} on {one} and {offset} on {two}", json(message))
+                let (one, two) = (recorded.place(first), recorded.place(op));
+                format!("message {} has offset {other} {one} and {offset} {two}", json(message))
             });
         }
     }
@@ -245,7 +261,7 @@ pub(crate) fn check_first(
     first: i64,
 ) {
     let recorded = findings.recorded;
-    let start = || format!("{} was read from offset {from} and began at {first}", recorded.node(op));
+    let start = || format!("a read from offset {from} {} began at {first}", recorded.place(op));
     if first < from {
         log.report(findings, "wrong-start", &[op], start);
     } else if let Some((at, message, witness)) = log.skipped(Bound::Included(from), first) {

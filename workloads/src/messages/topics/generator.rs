@@ -148,11 +148,8 @@ impl FinalPolls {
     }
 
     fn before_polls(&self, (f, partition): (&'static str, &str), now: Time) -> Next<Call> {
-        let (slot, reader) = (0..)
-            .map(Slot)
-            .zip(&self.readers)
-            .min_by_key(|(_, reader)| reader.due)
-            .expect("a trial has a client");
+        let readers = (0..).map(Slot).zip(&self.readers);
+        let (slot, reader) = readers.min_by_key(|(_, reader)| reader.due).expect("a trial has a client");
         if reader.due > now {
             return Next::Wait(Some(reader.due));
         }

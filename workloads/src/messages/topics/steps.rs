@@ -131,7 +131,7 @@ pub fn is_transaction(op: &Op<'_>) -> bool {
 
 /// Whether its messages must never be visible.
 pub fn is_aborted(op: &Op<'_>) -> bool {
-    op.has_failed() || has(op, Step::Abort) || has(op, Step::Fence)
+    op.has_failed() || op.steps.iter().any(|step| matches!(step, Step::Abort | Step::Fence))
 }
 
 pub fn is_committed(op: &Op<'_>) -> bool {

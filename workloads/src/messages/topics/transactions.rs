@@ -86,13 +86,14 @@ pub(super) fn check_origins(findings: &mut Findings<'_, '_>, log: &Log<'_, '_>) 
 pub(super) fn check_cycles<'r, 'h>(findings: &mut Findings<'r, 'h>, logs: &Logs<'r, 'h>) {
     let is_mixed = |op: &&Op<'_>| sends(op).next().is_some() && polled(op).next().is_some();
     let mixed = Vec::from_iter(findings.recorded.ops.iter().filter(is_mixed));
+    let calls = Vec::from_iter(mixed.iter().map(|op| op.call.index));
     let mut edges = Vec::new();
     for (reader, &op) in mixed.iter().enumerate() {
         for (key, records) in polled(op) {
             let log = &logs[&key];
             for (_, message) in each(records) {
                 let Some(send) = log.get(message).append else { continue };
-                match mixed.binary_search_by_key(&send.call.index, |op| op.call.index) {
+                match calls.binary_search(&send.call.index) {
                     Ok(writer) if writer == reader => {
                         log.report(findings, "precommitted-read", &[op], || {
                             format!(
@@ -106,6 +107,10 @@ pub(super) fn check_cycles<'r, 'h>(findings: &mut Findings<'r, 'h>, logs: &Logs<
                 }
             }
         }
+    }
+    // No cycle leads only forwards.
+    if edges.iter().all(|(writer, reader)| writer < reader) {
+        return;
     }
     let graph = DiGraph::<(), ()>::from_edges(edges);
     let component =
