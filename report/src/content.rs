@@ -3,7 +3,7 @@
 //! A report never checks. Its validity is the worst verdict in `verdicts.json`, and problems with plots or
 //! tables do not change it.
 
-use crate::faults::{ClusterEvent, FaultRow, Leader, cluster_events, leaders};
+use crate::faults::{self, ClusterEvent, FaultRow, Leader, cluster_events, leaders};
 use crate::folder::Folder;
 use crate::operations::{Operations, Role, node_of, text_of};
 use crate::scale::{count, counted, duration};
@@ -18,12 +18,12 @@ use elenchus_checkers::revisions::Chart;
 use elenchus_checkers::story::Story;
 use elenchus_checkers::transactions::witness::{self, Witness};
 use elenchus_core::event::Index;
-use elenchus_core::fault_log;
+
 use elenchus_core::figure;
 use elenchus_core::figure::Caveat;
 use elenchus_core::sorting::{CollectMap, OrderBy};
 use elenchus_core::store::sql_sessions;
-use elenchus_core::time::Time;
+
 use elenchus_core::verdict::{Anomaly, Exhibit, Validity, Verdict};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -38,6 +38,8 @@ pub struct Content {
     pub validity: Validity,
     /// The reason, in a sentence.
     pub why: String,
+    /// The web page that documents the system's guarantee.
+    pub guarantee: Option<String>,
     /// The verdict of each checker.
     pub verdicts: Vec<Verdict>,
     /// Limits of this report that the reader must know.
@@ -141,12 +143,9 @@ impl Content {
         let (anomalies, anomalies_left_out) = collect_anomalies(&folder.verdicts);
         mark_roles(&mut operations, &anomalies);
 
-        let spans = fault_log::spans(history);
-        let (mut notes, secrets) = (fault_log::notes(history), &folder.secrets);
-        notes.iter_mut().flat_map(|note| &mut note.fields).for_each(|(_, text)| *text = secrets.hide(text));
-        let mut faults: Vec<FaultRow> =
-            spans.iter().map(|span| FaultRow::of(span, span.spec(history).as_ref(), Time(end))).collect();
-        faults.iter_mut().for_each(|fault| fault.proof = secrets.hide(&fault.proof));
+        let secrets = &folder.secrets;
+        let notes = faults::notes(folder);
+        let faults = faults::rows(folder);
         let in_force: Vec<FaultInterval> = faults.iter().filter_map(FaultRow::interval).collect();
         let nodes = folder.slot_nodes();
         let shown = |(verdict, at): (&Verdict, usize)| {
@@ -193,6 +192,7 @@ impl Content {
             facts: facts(folder, &operations, timed.then_some(end)),
             validity: folder.validity,
             why: why(folder.validity, &folder.verdicts, folder.plan.entry("bugs")),
+            guarantee: folder.guarantee.clone(),
             verdicts: folder.verdicts.clone(),
             remarks: remarks(folder, &operations, drawn.len(), timed),
             anomalies: anomalies.into_iter().map(shown).collect(),

@@ -1,8 +1,9 @@
 //! The faults and the cluster's events as text, for tables and plots.
 
 use crate::escape::shorten;
+use crate::folder::Folder;
 use crate::scene::FaultInterval;
-use elenchus_core::fault_log::{Noted, Span};
+use elenchus_core::fault_log::{self, Noted, Span};
 use elenchus_core::fault_spec::FaultSpec;
 use elenchus_core::process::NodeId;
 use elenchus_core::time::Time;
@@ -62,6 +63,26 @@ impl FaultRow {
         let shade = FaultInterval { fault: self.fault.clone(), from: self.from, until: self.until };
         (self.until > self.from).then_some(shade)
     }
+}
+
+/// The faults of a trial, without secrets.
+pub(crate) fn rows(folder: &Folder) -> Vec<FaultRow> {
+    let history = &folder.history;
+    let end = history.latest_time();
+    let row = |span: &Span| {
+        let row = FaultRow::of(span, span.spec(history).as_ref(), end);
+        FaultRow { proof: folder.secrets.hide(&row.proof), ..row }
+    };
+    fault_log::spans(history).iter().map(row).collect()
+}
+
+/// The notes of a trial, without secrets.
+pub(crate) fn notes(folder: &Folder) -> Vec<Noted> {
+    let mut notes = fault_log::notes(&folder.history);
+    for (_, text) in notes.iter_mut().flat_map(|note| &mut note.fields) {
+        *text = folder.secrets.hide(text);
+    }
+    notes
 }
 
 /// A leader that was observed.

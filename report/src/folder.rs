@@ -41,6 +41,8 @@ pub struct Folder {
     pub messages: Option<String>,
     /// The instances that have an output file in `logs/`.
     pub logs: Vec<String>,
+    /// The web page that documents the system's guarantee.
+    pub guarantee: Option<String>,
     /// Problems with the files.
     pub remarks: Vec<String>,
     /// The secrets of the plan. Only the history still has them.
@@ -130,6 +132,7 @@ impl Folder {
             verdicts: verdicts.verdicts,
             diagram: fs::read_to_string(path.join(file::DIAGRAM)).ok(),
             messages: fs::read_to_string(path.join(MESSAGES_DIAGRAM)).ok(),
+            guarantee: guarantee(path),
             remarks,
             secrets,
         })
@@ -142,6 +145,19 @@ impl Folder {
         let is_whole = self.header.concurrency.is_some_and(|slots| slots as usize == scripted.len());
         if is_whole { scripted } else { self.header.nodes.clone() }
     }
+}
+
+/// The merged settings of a trial.
+pub const SETTINGS: &str = "settings.toml";
+
+/// `about.source`, if a page can safely link to it.
+fn guarantee(directory: &Path) -> Option<String> {
+    let text = fs::read_to_string(directory.join(SETTINGS)).ok()?;
+    let settings: serde_json::Value = toml::from_str(&text).ok()?;
+    let source = settings["about"]["source"].as_str()?;
+    let is_web = source.starts_with("https://") || source.starts_with("http://");
+    let is_plain = source.chars().all(|c| c.is_ascii_graphic() && !"<>\"".contains(c));
+    (is_web && is_plain).then(|| source.to_owned())
 }
 
 /// The entry of a plan with the nodes of a script's client slots.

@@ -14,6 +14,7 @@
 //! | [`operations`], [`series`], [`statistics`], [`faults`], [`scene`], [`transactions`], [`sql`], [`log_lines`] | compute its parts |
 //! | [`page`] | renders the HTML page |
 //! | [`pictures`] | renders the PNG images |
+//! | [`timeline`] | tells the events before a violation as text |
 //! | [`index`] | renders the pages that list many trials |
 //! | [`fault_colours`], [`escape`], [`scale`] | colours, escaped text, axes and numbers |
 
@@ -36,6 +37,7 @@ pub mod series;
 pub mod sql;
 pub mod statistics;
 mod story;
+pub mod timeline;
 pub mod transactions;
 
 pub use content::Content;

@@ -28,7 +28,8 @@ pub(crate) fn layout(chart: &Chart) -> Graph {
     for (name, cells) in rows() {
         let bottom =
             top + 2.0 * PADDING + LINE * cells.iter().map(Vec::len).fold(1, usize::max).min(LINES_MAX) as f64;
-        let ink = |is_marked| if is_marked && *name == chart.marked.0 { Ink::Marked } else { Ink::Text };
+        let is_involved = *name == chart.marked.0 || chart.sides[0].contains(name);
+        let ink = |is_marked| if is_marked && is_involved { Ink::Marked } else { Ink::Text };
         shapes.push((ink(true), Shape::Text((0.0, middle(top, 0)), shorten(name, NAME_CHARS_MAX))));
         for ((at, revision), lines) in columns().zip(cells) {
             let (ink, from, until) =

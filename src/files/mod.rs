@@ -4,6 +4,7 @@
 //! that a trial that was killed can be found too. Every stage reads only its trial's folder, so that a folder
 //! can be moved and judged again.
 
+pub(crate) mod commands;
 pub(crate) mod lock;
 pub(crate) mod logs;
 pub(crate) mod open_files;

@@ -10,7 +10,7 @@ use std::path::Path;
 use std::{fs, io};
 
 /// The merged settings of a trial.
-pub(crate) const SETTINGS: &str = "settings.toml";
+pub(crate) const SETTINGS: &str = elenchus_report::folder::SETTINGS;
 /// The directory of a trial that has the files of its known system.
 const TRIAL_FILES: &str = "system";
 

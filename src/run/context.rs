@@ -207,7 +207,14 @@ impl SetupLog {
         SetupLog { path: folder.join(file::SETUP), file: None, began: Instant::now(), last: String::new() }
     }
 
+    /// Adds a step, which an error may quote.
     pub fn line(&mut self, text: &str) {
+        self.record(text);
+        text.clone_into(&mut self.last);
+    }
+
+    /// Adds a line that stays in the file.
+    pub fn record(&mut self, text: &str) {
         if self.file.is_none() {
             self.file = File::create(&self.path).ok();
         }
@@ -215,7 +222,6 @@ impl SetupLog {
             // The log only explains. A trial does not fail because it cannot be written.
             let _ = writeln!(file, "{:8.3}s {text}", self.began.elapsed().as_secs_f64());
         }
-        text.clone_into(&mut self.last);
     }
 
     /// The error of a cluster that is not ready within `limit`.

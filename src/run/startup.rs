@@ -4,6 +4,7 @@ use super::Failed;
 use super::context::SetupLog;
 use super::live::leaders::{self, LeaderGroup};
 use super::live::{LiveCluster, last_lines};
+use crate::files::commands;
 use crate::files::file;
 use crate::plan::TrialSpec;
 use elenchus_core::LocalFuture;
@@ -118,6 +119,7 @@ async fn start_stage(
     setup: &mut SetupLog,
 ) -> Result<(), Failed> {
     for instance in stage {
+        setup.record(&commands::line(instance, &system.spawn(instance).argv));
         cluster.start(instance).await.map_err(|e| Failed::Setup(format!("{instance}: {e}")))?;
         setup.line(&format!("{instance} started"));
     }

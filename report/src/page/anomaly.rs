@@ -84,7 +84,7 @@ fn proof(number: usize, shown: &ShownAnomaly, content: &Content) -> Markup {
                 div.scroll tabindex="0" role="group" aria-label="Revisions of the anomaly" {
                     (witness::svg("tall", "Revisions by node and watch", grid))
                 }
-                figcaption { "What each node and each watch reported for a revision. The red cell is the violation." }
+                figcaption { "What each node and each watch reported for a revision. Red cells show the violation." }
             }
         }
         @if let Some(scene) = &shown.scene {
@@ -156,7 +156,7 @@ fn backdrop(scene: &Scene) -> Markup {
             rect class={ "band " (fault_colours::class(&band.fault)) } x=(px(band.from)) y="4"
                 width=(px(band.until - band.from)) height=(px(floor - 4.0))
             {
-                title { (band.fault) " active" }
+                title { (band.fault) " fault" }
             }
         }
         @for tick in &scene.ticks {

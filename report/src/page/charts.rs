@@ -74,10 +74,17 @@ fn shades_legend(content: &Content) -> Markup {
             @if kinds.is_empty() {
                 li { "no faults in this history" }
             }
-            @if !content.leaders.is_empty() {
-                @let mark = html! { path d="M9 0V12" stroke="currentColor" stroke-dasharray="3 3" {} };
-                (legend_entry(mark, "leader observed (node · term)"))
-            }
+            (leader_entry(content))
+        }
+    }
+}
+
+/// The legend of the dashed lines that every plot has.
+pub(super) fn leader_entry(content: &Content) -> Markup {
+    html! {
+        @if !content.leaders.is_empty() {
+            @let mark = html! { path d="M9 0V12" stroke="currentColor" stroke-dasharray="3 3" {} };
+            (legend_entry(mark, "leader observed (node · term)"))
         }
     }
 }

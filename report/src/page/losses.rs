@@ -1,7 +1,7 @@
 //! The messages that are missing from a queue or a log: when they were sent, and their ranges by node.
 
-use super::charts::{labels, place, plot, x, y};
-use super::parts::fault_entries;
+use super::charts::{labels, leader_entry, place, plot, x, y};
+use super::parts::{fault_entries, legend_entry};
 use crate::content::Content;
 use crate::escape::shorten;
 use crate::scale::count;
@@ -10,6 +10,8 @@ use maud::{Markup, html};
 
 /// The ranges that the table lists for each node.
 const RANGES_MAX: usize = 20;
+/// The bars of the other messages are lower, so that colour is not the only difference.
+pub(crate) const SURVIVED_HEIGHT: f64 = 0.35;
 
 pub(crate) fn title(losses: &Losses) -> &'static str {
     match losses.by {
@@ -31,10 +33,12 @@ pub fn render(content: &Content) -> Markup {
     let bars = html! {
         @for ((middle, half), row) in lanes() {
             line.grid x1="0" x2="1000" y1=(y(middle)) y2=(y(middle)) {}
-            @for (from, until) in &row.periods {
-                @let (from, until) = (place(content, from.0), place(content, until.0));
-                rect.d-guilty x=(x(from)) y=(y(middle + half)) width=(x((until - from).max(0.002)))
-                    height=(format!("{:.2}", 200.0 * half)) {}
+            @for (periods, half, class) in [(&row.survived, half * SURVIVED_HEIGHT, "d-ok"), (&row.periods, half, "d-guilty")] {
+                @for (from, until) in periods {
+                    @let (from, until) = (place(content, from.0), place(content, until.0));
+                    rect class=(class) x=(x(from)) y=(y(middle + half)) width=(x((until - from).max(0.002)))
+                        height=(format!("{:.2}", 200.0 * half)) {}
+                }
             }
         }
     };
@@ -44,7 +48,12 @@ pub fn render(content: &Content) -> Markup {
             h2 { "Missing messages" }
             figure.chart {
                 h3 { (title(&losses)) }
-                ul.legend { (fault_entries(&content.fault_kinds())) }
+                ul.legend {
+                    (legend_entry(html! { rect.d-guilty width="18" height="12" {} }, "missing"))
+                    (legend_entry(html! { rect.d-ok y="4" width="18" height="4" {} }, "not missing"))
+                    (fault_entries(&content.fault_kinds()))
+                    (leader_entry(content))
+                }
                 (plot(content, false, bars, names))
             }
             div.scroll tabindex="0" role="group" aria-label="Missing messages" {

@@ -63,7 +63,7 @@ pub fn fault_entries(kinds: &[&str]) -> Markup {
     html! {
         @for kind in kinds {
             @let mark = html! { rect width="18" height="12" class=(fault_colours::class(kind)) {} };
-            (legend_entry(mark, &format!("{kind} active")))
+            (legend_entry(mark, &format!("{kind} fault")))
         }
     }
 }

@@ -32,6 +32,9 @@ pub fn render(content: &Content, failures: &[MissingPicture]) -> Markup {
                 } @else {
                     p #why { (prose(&shorten(&content.why, WORDS_MAX))) }
                 }
+                @if let Some(url) = content.guarantee.as_ref().filter(|_| content.validity == Validity::Invalid) {
+                    p #guarantee { "The system's documented guarantee: " a href=(url) rel="noreferrer" { (url) } }
+                }
             }
             dl.facts {
                 @for (name, value) in &content.facts {

@@ -98,7 +98,7 @@ fn legend(brush: &mut Brush<'_>, scene: &Scene, y: f64) -> Result<(), PictureErr
         entries.push(entry(Mark::Patch, colour::OUTCOMES[3], "context"));
     }
     for kind in scene.fault_kinds() {
-        entries.push(entry(Mark::Patch, colour::of_fault(kind), format!("{kind} active")));
+        entries.push(entry(Mark::Patch, colour::of_fault(kind), format!("{kind} fault")));
     }
     super::canvas::legend(brush, y, &entries)
 }

@@ -3,13 +3,15 @@
 use super::scrub::Scrubber;
 use super::sources::Sources;
 use crate::check::signature;
+use crate::files::commands;
 use crate::plan::TrialSpec;
 use crate::settings::toml_text;
 use crate::store::results::{self, Ending, Row};
 use elenchus_core::figure;
 use elenchus_core::verdict::Validity;
-use elenchus_report::Content;
 use elenchus_report::escape::shorten;
+use elenchus_report::folder::Folder;
+use elenchus_report::{Content, timeline};
 use serde_json::Value;
 use std::path::Path;
 
@@ -44,7 +46,7 @@ const TRACES_MAX: usize = 3;
 
 pub(super) fn markdown(
     (plan, directory): (&TrialSpec, &Path),
-    content: &Content,
+    (folder, content): (&Folder, &Content),
     sources: &Sources,
     scrubber: &Scrubber,
 ) -> String {
@@ -112,6 +114,9 @@ pub(super) fn markdown(
         page.quote("The output of a failure:", [heading].into_iter().chain(trace.lines));
     }
 
+    let events = timeline::of(folder, LINES_MAX).into_iter();
+    page.quote("## Timeline", events.map(|(time, what)| format!("{time:>10}  {what}")));
+
     page.say("## Faults");
     let seen =
         first.and_then(|shown| crate::reproduce::shrink::seen_at(&shown.anomaly)).map_or(u64::MAX, |at| at.0);
@@ -136,10 +141,13 @@ pub(super) fn markdown(
     } else {
         page.quote(&lead, lines)
     }
-    let leaders = content.leaders.iter().filter(|it| it.time <= seen).take(LINES_MAX);
-    page.quote("The leaders:", leaders.map(|it| format!("{}  {}", seconds(it.time), it.node)));
 
     page.quote("## Server configuration", configuration(&sources.settings["cluster"], "cluster"));
+    let started = commands::read(directory).into_iter().take(LINES_MAX);
+    page.quote(
+        "Each node was started with:",
+        started.map(|(node, command)| scrubber.log(&format!("{node}: {command}"))),
+    );
     page.say("## How to reproduce it");
     if !sources.settings.is_null() {
         let binary = if about["program"].is_null() { "" } else { " --binary /path/to/the/server" };
@@ -150,7 +158,7 @@ pub(super) fn markdown(
             "This is a single trial. How often its result recurs was not measured.".into()
         }),
     );
-    page.quote("These files are missing or were changed:", sources.remarks.clone());
+    page.quote("Notes on the archive:", sources.remarks.clone());
 
     page.say("## Logs");
     page.say("The archive has the logs in `logs/`, every operation in `history.jsonl`, and a timeline in `report/index.html`.");

@@ -5,10 +5,12 @@
 //! | `issue` | writes the bug report |
 //! | `sources` | collects the campaign and its files, for use on another machine |
 //! | `used` | finds those files |
+//! | `damaged` | finds the data files of the failure |
 //! | `scrub` | removes secrets and local paths |
 //!
-//! Only text is packed, because nothing else can be searched for secrets.
+//! Apart from those data files, only text is packed, because nothing else can be redacted.
 
+mod damaged;
 mod issue;
 mod scrub;
 mod sources;
@@ -30,6 +32,7 @@ use std::time::UNIX_EPOCH;
 
 /// The largest file that is packed.
 const BYTES_MAX: u64 = 256 << 20;
+const PRIVATE_KEY: &str = "PRIVATE KEY-----";
 /// The files of the trial besides its logs.
 const RECORDS: [&str; 4] = [file::HISTORY, file::VERDICTS, "report/index.html", "repro.sql"];
 
@@ -38,7 +41,7 @@ pub(crate) struct Bundle {
     pub path: PathBuf,
     /// Every file in it.
     pub packed: Vec<PathBuf>,
-    /// The files that it lacks or has in a changed form, each with the reason.
+    /// What it lacks, has in a changed form or has not redacted, each with the reason.
     pub remarks: Vec<String>,
 }
 
@@ -58,20 +61,26 @@ pub(crate) fn write(directory: &Path, output: Option<&Path>, included: &[PathBuf
         sources.remarks.push(format!("campaign/{}: left out: {why}", name.display()));
     }
     let scrubber = Scrubber::new(&plan, directory, &sources)?;
-    let mut content = Content::of(&Folder::read(directory).map_err(|why| why.to_string())?);
+    if plan.cluster.is_some() && plan.server.as_ref().is_none_or(|server| server.version.is_none()) {
+        sources
+            .remarks
+            .push("the server's version is unknown: add it to ISSUE.md, or set `about.version`".into());
+    }
+    let folder = Folder::read(directory).map_err(|why| why.to_string())?;
+    let mut content = Content::of(&folder);
     content.excerpts = log_lines::excerpts(&content, directory);
 
     let mut packed = Vec::new();
     let mut pack = || -> io::Result<()> {
         let unfinished = tempfile::NamedTempFile::new_in(std::path::absolute(&path)?.with_file_name(""))?;
         let mut archive = tar::Builder::new(GzEncoder::new(unfinished, Compression::default()));
-        let mut add = |path: &Path, text: &str| {
+        let mut add = |path: &Path, bytes: &[u8]| {
             packed.push(path.to_owned());
             let mut header = tar::Header::new_gnu();
-            header.set_size(text.len() as u64);
-            header.set_mode(if text.starts_with("#!") { 0o755 } else { 0o644 });
+            header.set_size(bytes.len() as u64);
+            header.set_mode(if bytes.starts_with(b"#!") { 0o755 } else { 0o644 });
             header.set_mtime(UNIX_EPOCH.elapsed().unwrap_or_default().as_secs());
-            archive.append_data(&mut header, Path::new(&name).join(path), text.as_bytes())
+            archive.append_data(&mut header, Path::new(&name).join(path), bytes)
         };
         for (path, text) in &sources.files {
             let clean = scrubber.source(path, text);
@@ -80,7 +89,7 @@ pub(crate) fn write(directory: &Path, output: Option<&Path>, included: &[PathBuf
                     .remarks
                     .push(format!("campaign/{}: a secret or local path was replaced", path.display()));
             }
-            add(&Path::new("campaign").join(path), &clean)?;
+            add(&Path::new("campaign").join(path), clean.as_bytes())?;
         }
         for path in
             RECORDS.into_iter().chain([file::LOGS]).flat_map(|name| files_in(directory, name.as_ref()))
@@ -88,12 +97,23 @@ pub(crate) fn write(directory: &Path, output: Option<&Path>, included: &[PathBuf
             let is_compressed = path.extension().is_some_and(|it| it == "gz" || it == "zst");
             let name = if is_compressed { path.with_extension("txt") } else { path.clone() };
             match text_of(&directory.join(&path)) {
-                Ok(text) if path.starts_with(file::LOGS) => add(&name, &scrubber.log(&text))?,
-                Ok(text) => add(&name, &scrubber.record(&path, &text))?,
+                Ok(text) if path.starts_with(file::LOGS) => add(&name, scrubber.log(&text).as_bytes())?,
+                Ok(text) => add(&name, scrubber.record(&path, &text).as_bytes())?,
                 Err(why) => sources.remarks.push(format!("{}: left out: {why}", path.display())),
             }
         }
-        add("ISSUE.md".as_ref(), &issue::markdown((&plan, directory), &content, &sources, &scrubber))?;
+        for path in damaged::find(&plan, directory, &content) {
+            let remark = match damaged::read(directory, &path, &scrubber) {
+                Ok(bytes) => {
+                    add(&path, &bytes)?;
+                    "a fault or a failure names it; packed as it was at the end of the trial, and not redacted".into()
+                }
+                Err(why) => format!("left out: {why}"),
+            };
+            sources.remarks.push(format!("{}: {remark}", path.display()));
+        }
+        let issue = issue::markdown((&plan, directory), (&folder, &content), &sources, &scrubber);
+        add("ISSUE.md".as_ref(), issue.as_bytes())?;
         Ok(archive.into_inner()?.finish()?.persist_noclobber(&path).map(drop)?)
     };
     pack().map_err(|why| format!("cannot write {}: {why}", path.display()))?;
@@ -121,7 +141,7 @@ fn text_of(path: &Path) -> io::Result<String> {
         "it is larger than 256 MiB"
     } else if bytes.iter().take(1 << 10).any(|byte| *byte == 0) {
         "it is not text"
-    } else if text.contains("PRIVATE KEY-----") {
+    } else if text.contains(PRIVATE_KEY) {
         "it has a private key"
     } else {
         return Ok(text.into_owned());

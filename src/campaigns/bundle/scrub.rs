@@ -67,6 +67,10 @@ impl Scrubber {
         })
     }
 
+    pub fn finds_secret(&self, text: &str) -> bool {
+        self.secrets.hide(text) != text
+    }
+
     /// Removes local paths, and the secrets whose values are known.
     pub fn text(&self, text: &str) -> String {
         self.without_paths(&self.secrets.hide(text))

@@ -108,10 +108,9 @@ impl Sources {
     }
 
     fn add(&mut self, path: &Path, name: &Path) {
-        let lower = name.to_string_lossy().to_lowercase();
-        if SECRET_NAMES.iter().any(|word| lower.contains(word)) {
+        if suggests_secret(name) {
             self.leave_out(name, "its name suggests a secret");
-        } else if lower.split('/').any(|part| part.starts_with('.')) {
+        } else if name.to_string_lossy().split('/').any(|part| part.starts_with('.')) {
             self.leave_out(name, "it is hidden");
         } else if let Err(why) = self.read(path, name) {
             self.leave_out(name, &why);
@@ -133,6 +132,11 @@ impl Sources {
     fn leave_out(&mut self, name: &Path, why: &str) {
         self.left_out.insert(name.into(), why.into());
     }
+}
+
+pub(super) fn suggests_secret(name: &Path) -> bool {
+    let lower = name.to_string_lossy().to_lowercase();
+    SECRET_NAMES.iter().any(|word| lower.contains(word))
 }
 
 pub(super) fn is_installed(path: &Path) -> bool {
