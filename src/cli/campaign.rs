@@ -176,8 +176,14 @@ pub(super) fn interrupted(has_seed: bool, folder: &Path, seed: u64) -> String {
 
 /// All trials, ordered by seed, and whether the user chose the seed.
 fn plan(args: &CampaignArgs, registry: &Registry) -> Result<(Vec<TrialSpec>, bool), String> {
-    if args.plan.campaign.test_count.is_some() {
+    if args.plan.gives("test-count") {
         return Err("--test-count: use --count to set the number of seeds in a campaign".into());
+    }
+    let is_replaced = |key: &String| {
+        key == "workload" && !args.workloads.is_empty() || key == "nemesis" && !args.nemeses.is_empty()
+    };
+    if let Some(key) = args.plan.selection.set_keys().into_iter().find(is_replaced) {
+        return Err(format!("--set {key}: --workloads or --nemeses replaces it, so list it there"));
     }
     let flags = &args.plan.campaign;
     if !args.workloads.is_empty() && flags.workload.as_ref().is_some_and(|one| !args.workloads.contains(one))

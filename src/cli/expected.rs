@@ -91,6 +91,14 @@ fn variants(
             [Variant::DEFAULT.to_owned()].into_iter().chain(setup.source.variants()).collect()
         }
     };
+    // Arguments of the client may be no more than its login.
+    let changes_subject = |key: &String| {
+        Effect::of(key) == Effect::Subject
+            && !["cluster.client.command", "cluster.client.statements"].contains(&&**key)
+    };
+    if let Some(key) = args.selection.set_keys().into_iter().find(changes_subject) {
+        return Err(format!("--expected: --set changes `{key}`, so the documented verdicts do not apply"));
+    }
     let is_chosen_by_file = args.selection.variant.is_none() && setup.source.chosen().is_some();
     let one = |name: String| {
         let variant = match &*name {
@@ -160,7 +168,7 @@ fn run_variant(
         .into_iter()
         .map(|(key, _)| key)
         .filter(matters)
-        .chain(args.plan.selection.set.first().map(|_| "set".into()))
+        .chain(args.plan.selection.set_keys().iter().any(matters).then(|| "set".into()))
         .chain(args.plan.selection.compose.as_ref().map(|_| "compose".into()))
         .map(|key| format!("--{key}"));
     let conditions = Conditions {

@@ -20,12 +20,10 @@ pub fn markdown() -> String {
         let _ = writeln!(page, "\n### `{fault}`\n");
         page.push_str(&item(&format!("**Effect:** {}", fault.describe())));
         page.push_str(&item(&format!("**Selected:** {}", selection(&fault))));
-        for (method, testbeds) in grouped(COLUMNS.iter().map(|c| (c.method(&fault), c.title))) {
-            let testbeds = testbeds.join(" / ");
-            page.push_str(&item(&match method {
-                Ok(how) => format!("*{testbeds}:* {how}"),
-                Err(why) => format!("*{testbeds}:* unavailable ({why})"),
-            }));
+        let methods = COLUMNS.iter().filter_map(|column| Some((column.method(&fault).ok()?, column.title)));
+        for (method, testbeds) in grouped(methods) {
+            let testbeds = testbeds.join(" / ").replace("local, root / local, no root", "local");
+            page.push_str(&item(&format!("*{testbeds}:* {method}")));
         }
     }
     page.push_str(AIMS);
@@ -105,6 +103,7 @@ operation is in flight. You can also [schedule faults](schedule.md) or define yo
 If you name a fault that is unavailable, Elenchus rejects it and says why when it plans the trial
 (on SSH hosts, before the first operation). `all` simply leaves it out. `elenchus doctor` reports
 anything that your machine lacks, such as a kernel feature or access to `/dev/fuse`.
+`elenchus list --faults` gives the reason for each *no*.
 
 ";
 

@@ -1,7 +1,7 @@
-//! The layout of the help. `--help` has every flag, in groups, and examples; `-h` fits on one screen.
+//! The layout of the help. `-h` fits on one screen, `--help` lists every flag in groups, and `help` explains them.
 
 use crate::settings::{KEYS, workloads};
-use clap::{Arg, Command};
+use clap::{Arg, ArgAction, Command};
 
 /// Headings, each with its flags in order. A flag that is not listed appears first, under "Options".
 type Groups = &'static [(&'static str, &'static str)];
@@ -156,6 +156,16 @@ const PAGES: &[Page] = &[
     },
 ];
 
+/// The commands by task.
+const TASKS: Groups = &[
+    ("Set up", "init list doctor client plan completions"),
+    ("Run trials", "test campaign hunt maelstrom merge"),
+    ("Investigate a finding", "report serve shrink replay"),
+    ("Check recordings", "check check-trace"),
+    ("Study the bundled protocols", "gallery diagram"),
+    ("Clean up", "heal store"),
+];
+
 /// The commands that the program's own `-h` leaves out.
 const RARE_COMMANDS: [&str; 9] =
     ["plan", "report", "store", "heal", "merge", "gallery", "diagram", "check-trace", "completions"];
@@ -165,7 +175,7 @@ pub(super) fn arranged(root: Command, is_short: bool) -> Command {
     let program = root.get_name().to_owned();
     let root = root.mut_subcommands(|command| arrange(command, &program, "", is_short));
     if !is_short {
-        return root;
+        return by_task(root);
     }
     root.after_help(format!("`{program} --help` lists all commands and the exit codes."))
         .disable_help_subcommand(true)
@@ -173,6 +183,41 @@ pub(super) fn arranged(root: Command, is_short: bool) -> Command {
             let is_hidden = command.is_hide_set() || RARE_COMMANDS.contains(&command.get_name());
             command.hide(is_hidden)
         })
+}
+
+/// Clap has no headings for commands.
+fn by_task(root: Command) -> Command {
+    let heading = *root.get_styles().get_header();
+    let literal = *root.get_styles().get_literal();
+    let mut template = String::from("{about}\n\n{usage-heading} {usage}\n");
+    for (task, names) in TASKS {
+        template += &format!("\n{heading}{task}:{heading:#}\n");
+        for command in names.split(' ').filter_map(|name| root.find_subcommand(name)) {
+            let about = command.get_about().unwrap_or_default();
+            template += &format!("  {literal}{:12}{literal:#} {about}\n", command.get_name());
+        }
+    }
+    root.help_template(format!("{template}\n{heading}Options:{heading:#}\n{{options}}{{after-help}}"))
+}
+
+/// Whether a command has a flag of campaigns only to say why it does not apply.
+fn is_refused(path: &str, flag: &str) -> bool {
+    match path {
+        "diagram" => flag != "output" && !super::diagram::USED.contains(&&*format!("--{flag}")),
+        "hunt" => ["test-count", "leave-running", "sim", "vary", "swarm", "priorities"].contains(&flag),
+        "campaign" | "replay" => ["test-count", "leave-running"].contains(&flag),
+        _ => false,
+    }
+}
+
+/// Makes `--help` show only the first paragraph of each flag, beside its name.
+fn compact(command: Command) -> Command {
+    let summarise = |arg: Arg| {
+        let text = arg.get_long_help().or(arg.get_help()).unwrap_or_default().to_string();
+        arg.help(text.split("\n\n").next().unwrap_or_default().to_owned())
+    };
+    let help = Arg::new("help").long("help").action(ArgAction::HelpShort).hide(true);
+    command.mut_args(summarise).disable_help_flag(true).arg(help)
 }
 
 fn arrange(command: Command, program: &str, parents: &str, is_short: bool) -> Command {
@@ -191,12 +236,19 @@ fn arrange(command: Command, program: &str, parents: &str, is_short: bool) -> Co
     let example =
         |(about, arguments): &(&str, &str)| format!("\n  # {about}\n  {program} {path} {arguments}");
     let examples: Vec<String> = page.examples.iter().map(example).collect();
-    let command = grouped(command, page.groups);
+    let command = grouped(command, page.groups).mut_args(|arg| {
+        let is_hidden = arg.is_hide_set() || arg.get_long().is_some_and(|flag| is_refused(&path, flag));
+        arg.hide(is_hidden)
+    });
     let style = *command.get_styles().get_header();
-    match examples.is_empty() {
-        true => command,
-        false => command.after_help(format!("{style}Examples:{style:#}{}", examples.join("\n"))),
+    let examples =
+        (!examples.is_empty()).then(|| format!("{style}Examples:{style:#}{}", examples.join("\n")));
+    if page.groups != TRIAL_GROUPS {
+        return examples.into_iter().fold(command, Command::after_help);
     }
+    let examples = examples.unwrap_or_default();
+    let footer = format!("{examples}\n\n`{program} help {path}` explains each flag.");
+    compact(command).after_help(footer.trim_start().to_owned()).after_long_help(examples)
 }
 
 fn grouped(mut command: Command, groups: Groups) -> Command {
@@ -267,6 +319,25 @@ mod tests {
                 let parsed = command(&Registry::builtin()).try_get_matches_from(line.split(' '));
                 assert!(parsed.is_ok(), "{line}: {parsed:?}");
             }
+        }
+    }
+
+    #[test]
+    fn every_command_has_a_task() {
+        let listed = help("", "--help");
+        for command in
+            command(&Registry::builtin()).get_subcommands().filter(|command| !command.is_hide_set())
+        {
+            assert!(listed.contains(&format!("\n  {command} ")), "add {command} to TASKS");
+        }
+    }
+
+    #[test]
+    fn a_command_does_not_list_the_flags_that_it_refuses() {
+        for (path, flag) in
+            [("diagram", "--check-memory <"), ("hunt", "--priorities <"), ("campaign", "--test-count <")]
+        {
+            assert!(help("test", "--help").contains(flag) && !help(path, "--help").contains(flag), "{path}");
         }
     }
 }

@@ -137,7 +137,7 @@ fn check(args: &HuntArgs, campaign: &Campaign) -> Result<(), &'static str> {
         "a hunt runs live trials; to vary simulated ones, use `campaign --sim --vary --swarm`"
     } else if args.budget.0.as_secs() == 0 {
         "--budget must be at least 1s"
-    } else if args.plan.campaign.test_count.is_some() {
+    } else if args.plan.gives("test-count") {
         "--test-count: a hunt runs trials until its --budget is spent"
     } else if campaign.leave_running {
         "--leave-running: a hunt stops each cluster; rerun one of its trials with `test`"
@@ -167,7 +167,9 @@ fn default_jobs(base: &TrialSpec) -> usize {
 fn print_space(space: &Space<'_>) {
     test::print_server(&space.base);
     let keys: Vec<String> = space.settings.iter().map(|varied| varied.key()).collect();
-    let faults = Faults::Named(space.faults.clone()).to_string().replace(',', ", ");
+    let mut kinds = space.faults.clone();
+    kinds.dedup();
+    let faults = Faults::Named(kinds).to_string().replace(',', ", ");
     let lines =
         [("varying: ", keys.join(", ")), ("faults: ", faults), ("scenarios: ", space.scenarios.join(", "))];
     let gaps = hunt::gaps::of(space).into_iter().map(|gap| ("not tried: ", gap));

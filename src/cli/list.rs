@@ -80,8 +80,10 @@ pub fn run(args: &ListArgs, registry: &Registry) -> Ended {
     if let Some((_, rows)) = sections.iter_mut().find(|(title, _)| *title == BUGS && !is_whole(title)) {
         *rows = registry.protocols().flat_map(|protocol| described_bug(protocol, word)).collect();
     }
+    let named = known.iter().find(|status| status.name == word);
+    let variants = named.map(|status| ("variants", described_variants(status)));
     let known = (!known.is_empty()).then(|| (KNOWN, known.iter().flat_map(known_system).collect()));
-    known.into_iter().chain(sections).for_each(print);
+    known.into_iter().chain(variants).chain(sections).for_each(print);
     Ok(Exit::Valid)
 }
 
@@ -166,6 +168,16 @@ fn known_system(status: &Status) -> Vec<Row> {
         .into_iter()
         .chain(details)
         .collect()
+}
+
+/// What each variant of a known system tests, the default first.
+fn described_variants(status: &Status) -> Vec<Row> {
+    let mut rows = vec![("default".to_owned(), status.guarantee.clone())];
+    for variant in &status.variants {
+        let expected = variant.expect.map(|verdict| format!(" (expected: {verdict})"));
+        rows.push((variant.name.clone(), format!("{}{}", variant.about, expected.unwrap_or_default())));
+    }
+    rows
 }
 
 /// For each testbed, how each fault is injected, or why it is not possible.

@@ -31,6 +31,7 @@ mod replay;
 mod report;
 mod serve;
 mod shrink;
+mod spelling;
 mod store;
 mod summary;
 mod test;
@@ -270,7 +271,7 @@ pub(crate) fn run(registry: &Registry, embedded: Embedded, arguments: Vec<std::f
             let is_short = arguments.iter().any(|word| word == "-h");
             help::arranged(command(), is_short).try_get_matches_from(&arguments)
         }
-        _ => Err(error),
+        _ => Err(spelling::with_tip(error, &command(), &arguments)),
     });
     let cli = match parsed.and_then(|matches| Cli::from_arg_matches(&matches)) {
         Ok(cli) => cli,
@@ -370,6 +371,12 @@ impl PlanArgs {
     /// The campaign with its flags applied.
     fn setup<'a>(&'a self, registry: &'a Registry, reach: Reach) -> Result<Setup<'a>, String> {
         Setup::new(registry, self.file.as_deref(), (&self.campaign, &self.selection), reach)
+    }
+
+    /// Whether the command line has this top-level key, as its flag or in `--set`.
+    fn gives(&self, key: &str) -> bool {
+        let flags = self.campaign.given().into_iter().map(|(flag, _)| flag);
+        flags.chain(self.selection.set_keys()).any(|given| given == key)
     }
 
     /// Refuses the first given flag that is not among the `used` ones.

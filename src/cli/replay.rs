@@ -46,7 +46,7 @@ pub fn run(args: &ReplayArgs, registry: &Registry) -> Ended {
         let why = "a stored trial or plan is replayed as it is; to change it, pass its settings.toml instead";
         args.plan.refuse_flags_except(&["--sim"], why)?;
     }
-    if args.plan.campaign.test_count.is_some_and(|count| count != 1) {
+    if args.plan.gives("test-count") && args.plan.campaign.test_count != Some(1) {
         return Err(usage("--test-count: `replay` runs one trial; use `test --sim` for several"));
     }
     if let Some(path) = args.plan.file.as_ref().filter(|path| replay::is_script(path)) {

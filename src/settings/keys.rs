@@ -88,7 +88,7 @@ keys! {
         ///
         /// Faults that target the leader outlast it, others may be as short as --nemesis-interval, and scenarios are timed
         /// by it. A hunt measures it.
-        pub(crate) failover_time: Option<Span>, value("DURATION"), see("../guides/hunting.md#calibration");
+        pub(crate) failover_time: Option<Span>, value("DURATION"), see("hunts.md");
 
         /// Whether disks also lose unsynced names, and the data of a failed sync
         ///

@@ -1,6 +1,6 @@
 //! Edits parsed TOML before it becomes a campaign. Values keep their positions, for later errors.
 
-use super::server_setting::INHERITED;
+use super::setting::INHERITED;
 use super::{Consistency, workloads};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;

@@ -39,6 +39,9 @@ impl Source {
             (Some(at), _) => self.invalid((at, impossible.to_string())).to_string(),
             // The file calls this table `cluster`.
             (None, Some(file)) if *key == "simulation" => format!("{}: cluster: {what}", file.display()),
+            (None, _) if merged.set_keys.iter().any(|set| set.split('.').next() == Some(key)) => {
+                format!("--set {impossible}")
+            }
             (None, _) => format!("--{impossible}"),
         }
     }
@@ -55,8 +58,9 @@ impl Source {
             let variant =
                 variants.iter().find(|(_, keys)| keys.iter().any(|(_, it)| it.span() == value.span()));
             let variant = variant.map(|(name, _)| format!(", variant {name}")).unwrap_or_default();
-            let origin =
-                self.place(value.span().start).map_or_else(|| Selection::flag_of(&key), |it| it + &variant);
+            let flag =
+                || if merged.set_keys.contains(&key) { "--set".into() } else { Selection::flag_of(&key) };
+            let origin = self.place(value.span().start).map_or_else(flag, |it| it + &variant);
             let value = find(&hidden, &key).map(toml_text::inline).unwrap_or_default();
             rows.push((format!("{key} = {}", value.replace('\n', "\\n")), origin));
         }

@@ -20,12 +20,15 @@ pub(super) fn changed_keys(layer: &Table) -> Vec<(usize, String)> {
 
 /// A key with which a layer changes the servers, and its position.
 pub(super) fn server_key(layer: &Table) -> Option<(usize, String)> {
-    // Without its leader probe, a running cluster is the same.
-    let mut keys = changed_keys(layer).into_iter().filter(|(_, key)| key != "cluster.leader");
-    keys.find_map(|(at, key)| {
-        let key = key.strip_prefix("cluster.")?.split('.').next()?;
-        (!INDEPENDENT.contains(&key)).then(|| (at, format!("cluster.{key}")))
-    })
+    changed_keys(layer).into_iter().find_map(|(at, key)| Some((at, of_servers(&key)?)))
+}
+
+/// The key of `[cluster]` with which a dotted key changes the servers, if it does.
+pub(super) fn of_servers(dotted: &str) -> Option<String> {
+    let key = dotted.strip_prefix("cluster.")?.split('.').next()?;
+    // A running cluster is the same with other probes.
+    let is_probe = ["leader", "ready"].contains(&key);
+    (!is_probe && !INDEPENDENT.contains(&key)).then(|| format!("cluster.{key}"))
 }
 
 /// Removes what starts the servers. Without control commands the faults go too.

@@ -1,8 +1,9 @@
 //! The flags that choose a campaign's variant and say where its cluster runs.
 
-use super::ServerSetting;
+use super::Setting;
 use super::containers::images::RoleImage;
 use super::layers::{self, Table, string};
+use super::running;
 use elenchus_systems::described::hosts::HostAddress;
 use toml::de::DeValue;
 
@@ -18,11 +19,11 @@ pub(crate) struct Selection {
     /// Upgrade the nodes to this server executable in each trial
     #[arg(long, value_name = "PATH", value_parser = absolute, conflicts_with = "at")]
     pub upgrade_to: Option<String>,
-    /// Change the servers' command, environment or files, or the SQL statements; repeatable
+    /// Set any key of the campaign, as in cluster.start-timeout=60s; repeatable
     ///
-    /// The value is TOML, as in 'cluster.env.LOG="debug"'. A command that begins with "..." extends the campaign's.
-    #[arg(long, value_name = "KEY=VALUE", conflicts_with = "at")]
-    pub set: Vec<ServerSetting>,
+    /// The value is TOML, or plain text. A list that begins with "..." extends the campaign's.
+    #[arg(long, value_name = "KEY=VALUE")]
+    pub set: Vec<Setting>,
     /// Run the nodes on these SSH hosts, comma-separated
     #[arg(long, value_name = "USER@HOST:PORT", value_delimiter = ',', value_parser = host, conflicts_with = "at")]
     pub hosts: Vec<String>,
@@ -144,13 +145,7 @@ impl Selection {
             {
                 "--compose".into()
             }
-            Some(("cluster", rest))
-                if ["command", "env", "files", "role", "client.statements"]
-                    .iter()
-                    .any(|it| rest.starts_with(it)) =>
-            {
-                "--set".into()
-            }
+
             Some(("cluster", _)) => of_client.map_or("--at", |it| it.0).into(),
             Some((table, _)) => format!("--{table}"),
             None => format!("--{key}"),
@@ -174,9 +169,27 @@ impl Selection {
         own.chain(self.client().map(|(flag, _, value)| (flag, value.clone()))).collect()
     }
 
-    /// Writes `--set`, `--upgrade-to`, `--hosts` and `--at` into a campaign.
+    /// The keys of `--set` as the topmost file, without the servers' configuration.
+    pub(super) fn layer(&self) -> Table {
+        let mut layer = Table::new();
+        for setting in self.set.iter().filter(|setting| !Setting::is_of_servers(&setting.path)) {
+            setting.apply(&mut layer);
+        }
+        layer
+    }
+
+    /// The dotted keys of `--set`.
+    pub(crate) fn set_keys(&self) -> Vec<String> {
+        let mut all = Table::new();
+        self.set.iter().for_each(|setting| setting.apply(&mut all));
+        running::changed_keys(&all).into_iter().map(|(_, key)| key).collect()
+    }
+
+    /// Writes the servers' configuration from `--set`, and `--upgrade-to`, `--hosts` and `--at` into a campaign.
     pub(super) fn set_nodes(&self, campaign: &mut Table) {
-        self.set.iter().for_each(|setting| setting.apply(campaign));
+        for setting in self.set.iter().filter(|setting| Setting::is_of_servers(&setting.path)) {
+            setting.apply(campaign);
+        }
         if let Some(binary) = &self.upgrade_to {
             layers::set(campaign, "cluster.upgrade.binary", string(binary));
         }

@@ -1,7 +1,7 @@
 //! The table `[vary]`: the values from which a hunt draws the settings of each trial.
 
 use super::layers::{self, Table};
-use super::server_setting::{self, ServerSetting};
+use super::setting::{self, Setting};
 use super::{toml_text, workloads};
 use serde_json::Value;
 
@@ -42,7 +42,7 @@ impl Varied {
     }
 
     pub fn is_server_setting(&self) -> bool {
-        ServerSetting::has_key(&self.path)
+        Setting::is_of_servers(&self.path)
     }
 }
 
@@ -76,12 +76,12 @@ fn check(varied: &Varied) -> Result<(), String> {
     let key = varied.key();
     let is_load = KEYS.contains(&&*key) || workloads::option(&key).is_some_and(|it| it.spec().is_tuning);
     if !is_load && !varied.is_server_setting() {
-        let (load, server) = (KEYS.join(", "), server_setting::KEYS);
+        let (load, server) = (KEYS.join(", "), setting::SERVER_KEYS);
         return Err(format!("this key cannot vary: expected {load}, a size such as key-count, or {server}"));
     }
     if varied.values.is_empty() || varied.values.iter().any(|it| it.is_null() || it.is_object()) {
         return Err("expected a list of one or more values to draw from".into());
     }
     let mut of_server = varied.values.iter().filter(|_| !is_load);
-    Ok(of_server.try_for_each(|value| server_setting::check(&varied.path, value))?)
+    Ok(of_server.try_for_each(|value| setting::check(&varied.path, value))?)
 }

@@ -22,7 +22,8 @@ command = ["sh", "-c", 'echo "<b>up</b> with $DB_PASSWORD in $PWD"; exec "$@"', 
     let (code, said) = store.run("report --bundle store/latest");
     assert!(code == Some(0) && said.starts_with("db-1.tar.gz\npacked: "), "{said}");
     let notes = Vec::from_iter(said.lines().filter(|line| line.starts_with("note: ")));
-    assert_eq!(notes, ["note: campaign/campaign.toml: a secret or local path was replaced"]);
+    assert!(notes[0].contains("version is unknown"), "{said}");
+    assert_eq!(notes[1..], ["note: campaign/campaign.toml: a secret or local path was replaced"]);
 
     let archive = || GzDecoder::new(fs::File::open(store.0.join("db-1.tar.gz")).unwrap());
     let all = io::read_to_string(archive()).unwrap();
@@ -32,9 +33,13 @@ command = ["sh", "-c", 'echo "<b>up</b> with $DB_PASSWORD in $PWD"; exec "$@"', 
     tar::Archive::new(archive()).unpack(&vendor.0).unwrap();
     let read = |name: &str| fs::read_to_string(vendor.0.join("db-1").join(name)).unwrap();
     let issue = read("ISSUE.md");
-    for part in
-        ["linearizability: ", "kill: n1", "was not measured", "    <b>up</b> with [redacted] in [trial]/"]
-    {
+    for part in [
+        "linearizability: ",
+        "kill: n1 (until ",
+        "    n1: sh -c ",
+        "was not measured",
+        "    <b>up</b> with [redacted] in [trial]/",
+    ] {
         assert!(issue.contains(part), "{part}: {issue}");
     }
     assert!(read("report/index.html").contains("&lt;b&gt;up&lt;/b&gt; with [redacted]"));
@@ -84,6 +89,7 @@ fn no_command_prints_a_secret_of_its_flags() {
         "plan --system etcd --set cluster.env.DB_PASSWORD=hunter2",
         "plan --system etcd --set cluster.env.DB_PASSWORD='hunter' --explain",
         "plan --system etcd --set cluster.env.DB_PASSWORD='hunter'",
+        "plan --system postgres --set cluster.client.password=hunter2",
         "plan --system redis --at redis://:hunter2@127.0.0.1:1",
     ] {
         let (_, said) = store.run(words);
@@ -91,4 +97,38 @@ fn no_command_prints_a_secret_of_its_flags() {
     }
     let (code, said) = store.run("plan --system etcd --set cluster.env.DB_PASSWORD={env='PATH'}");
     assert!(code == Some(0) && said.contains(r#"DB_PASSWORD={env=\"PATH\"}"#), "{said}");
+}
+
+#[test]
+fn a_bundle_has_the_data_file_that_a_crash_names_unless_it_has_a_secret() {
+    if !is_here("python3") {
+        return;
+    }
+    let _turn = live::turn();
+    let store = Store::new("bundle-data");
+    let crashes = r#"env.DB_PASSWORD = "s3_cret"
+command = ["sh", "-c", '''
+if [ -e {data}/a.wal ]; then echo "panic: bad checksum in {data}/a.wal and b.wal"; exit 2; fi
+printf '\0\377' | tee {data}/a.wal > {data}/c.wal
+echo $DB_PASSWORD > {data}/b.wal
+exec "$@"''', "sh", "#;
+    let campaign = detached("kill.nodes = 'n1'", "forget").replacen("command = [", crashes, 1);
+    fs::write(store.0.join("db.toml"), campaign).unwrap();
+    let (code, said) = store
+        .run("test db.toml --seed 1 --name db --audit true --set about.source=https://example.org/promise");
+    assert_eq!(code, Some(1), "{said}");
+    let (_, timeline) = said.split_once("\ntimeline:").expect(&said);
+    for part in ["kill: n1", "n1 exited unexpectedly", "guarantee: https://example.org/promise"] {
+        assert!(timeline.contains(part), "{part}: {said}");
+    }
+
+    let (_, said) = store.run("report --bundle store/latest");
+    let data = Vec::from_iter(said.lines().filter(|line| line.starts_with("packed: data/")));
+    assert_eq!(data, ["packed: data/n1/data/a.wal"], "{said}");
+    assert!(said.contains("b.wal: left out: it has a secret"), "{said}");
+    let archive = GzDecoder::new(fs::File::open(store.0.join("db-1.tar.gz")).unwrap());
+    tar::Archive::new(archive).unpack(&store.0).unwrap();
+    assert_eq!(fs::read(store.0.join("db-1/data/n1/data/a.wal")).unwrap(), [0, 255]);
+    let page = fs::read_to_string(store.0.join("db-1/report/index.html")).unwrap();
+    assert!(page.contains(r#"href="https://example.org/promise""#));
 }

@@ -257,3 +257,37 @@ fn the_flags_that_are_not_keys_are_listed() {
     let listed = rows.flat_map(|row| quoted(row.split(" | ").next().unwrap()));
     assert_eq!(&flags - &accepted(TOP), listed.map(|flag| flag[2..].to_owned()).collect());
 }
+
+#[test]
+fn any_key_can_be_set_on_the_command_line() {
+    let store = crate::common::Store::new("set");
+    let explained = |flags: &str| {
+        let (code, said) = store.run(&format!("plan --explain {flags}"));
+        assert_eq!(code, Some(0), "{said}");
+        Vec::from_iter(said.split_whitespace().filter(|word| *word != "#")).join(" ")
+    };
+    for (flags, line) in [
+        ("--set rate=5", "rate = 5 --set"),
+        ("--set rate=5 --rate 7", "rate = 7.0 --rate"),
+        ("--system etcd --set cluster.start-timeout=61s", r#"cluster.start-timeout = "61s" --set"#),
+        ("--system kafka --variant acks-1 --set time-limit=20s", r#"time-limit = "20s" --set"#),
+        ("--system kafka --set nemesis.kill.targets=['one']", r#"nemesis.faults = ["partition", "kill""#),
+        ("--system kafka --set nemesis=['...','stop']", r#""pause", "stop"] --set"#),
+        (
+            "--system etcd --at 127.0.0.1:1 --set cluster.client.serializable=true",
+            "serializable = true --set",
+        ),
+    ] {
+        let said = explained(flags);
+        assert!(said.contains(line), "{flags}: {said}");
+    }
+    for (words, part) in [
+        ("plan --set rat=5", "--set: unknown field `rat`"),
+        ("plan --system etcd --set cluster.start-timeout=true", "start-timeout"),
+        ("plan --system etcd --at 127.0.0.1:1 --set cluster.env.A=b", "already running"),
+        ("test --system etcd --expected --set workload=set", "do not apply"),
+    ] {
+        let (code, said) = store.run(words);
+        assert!(code == Some(254) && said.contains(part), "{words}: {said}");
+    }
+}

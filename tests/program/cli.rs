@@ -326,6 +326,7 @@ fn init_writes_examples_and_pages_and_replaces_no_file() {
     assert!(
         std::fs::read_to_string(page).unwrap() == "mine" && !store.0.join("manual/docs/reference").exists()
     );
+    expect("list kafka", 0, "get aborted messages (expected: invalid)");
     expect("man manual", 254, "cannot create");
     expect("man pages", 0, "");
     assert!(std::fs::read_to_string(store.0.join("pages/elenchus-test.1")).unwrap().contains("nemesis"));

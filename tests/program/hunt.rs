@@ -43,7 +43,7 @@ fn what_a_hunt_would_ignore_is_refused() {
         ("hunt --test-count 2", "--test-count"),
         ("hunt --shard 1/2", "--seed"),
         ("hunt --system etcd --at 127.0.0.1:1 --jobs 2", "one at a time"),
-        ("hunt --system etcd --set cluster.client.serializable=true", "campaign file"),
+        ("hunt --set test-count=2", "--test-count"),
     ] {
         refused(&Vec::from_iter(words.split(' ')), &[part]);
     }

@@ -6,7 +6,7 @@ use crate::plan::TrialSpec;
 use crate::run::setup::Setup;
 use crate::settings::quantity::Concurrency;
 use crate::settings::selection::Selection;
-use crate::settings::{Campaign, Faults, ServerSetting, Varied, scenario, toml_text, workloads};
+use crate::settings::{Campaign, Faults, Setting, Varied, scenario, toml_text, workloads};
 use crate::store::results::{Ending, Rows};
 use elenchus_core::random::Seed;
 use elenchus_host::local::disk::undone::STRICT_DISK;
@@ -285,7 +285,7 @@ impl<'a> Space<'a> {
         keys.retain(|key, _| key != "nemesis" && key != "seed");
         for &(varied, value) in choice.values.iter().filter(|(_, value)| !value.is_null()) {
             match varied.is_server_setting() {
-                true => selection.set.push(ServerSetting { path: varied.path.clone(), value: value.clone() }),
+                true => selection.set.push(Setting { path: varied.path.clone(), value: value.clone() }),
                 false => drop(keys.insert(varied.key(), value.clone())),
             }
         }

@@ -77,10 +77,10 @@ pub struct CheckArgs {
     /// Time limit per file [default: 60s]
     ///
     /// The time to read the file does not count.
-    #[arg(long, value_name = "DURATION")]
+    #[arg(long, alias = "check-timeout", value_name = "DURATION")]
     timeout: Option<Span>,
     /// Memory limit, including the history [default: 2GiB plus the history]
-    #[arg(long, value_name = "BYTES")]
+    #[arg(long, alias = "check-memory", value_name = "BYTES")]
     memory: Option<Bytes>,
     /// Run the checker programs named in a trial's plan.json; only for trials that you trust
     #[arg(long)]

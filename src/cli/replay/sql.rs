@@ -151,7 +151,8 @@ fn is_elsewhere(args: &ReplayArgs) -> Result<bool, String> {
     let places = ["--at", "--binary", "--compose", "--hosts", "--image", "--variant"];
     let is_elsewhere =
         flags.system.is_some() || selection.flags().iter().any(|(flag, _)| places.contains(flag));
-    let given: Vec<String> = flags.given().into_iter().map(|(key, _)| key).collect();
+    let set = selection.set_keys().into_iter().filter(|key| !key.starts_with("cluster."));
+    let given: Vec<String> = flags.given().into_iter().map(|(key, _)| key).chain(set).collect();
     let of_cluster =
         "system nodes isolation port-base sudo username ssh-private-key strict-host-key-checking";
     let mut others = given.iter().filter(|key| *key != "session-isolation");

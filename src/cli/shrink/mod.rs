@@ -39,7 +39,7 @@ pub struct ShrinkArgs {
     /// Output directory [default: `shrunk` in the trial directory]
     ///
     /// For a simulated trial it must be new or empty, or contain only an earlier result.
-    #[arg(long, value_name = "DIR")]
+    #[arg(long, short = 'o', alias = "output", value_name = "DIR")]
     out: Option<PathBuf>,
     #[command(flatten)]
     live: live::LiveArgs,

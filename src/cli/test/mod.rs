@@ -81,7 +81,7 @@ pub fn run(args: &TestArgs, registry: &Registry) -> Exit {
         let plans = (0..attempts(args, &setup)).map(|_| setup.runnable_plan(fresh_seed()));
         let plans: Vec<CampaignPlan> = plans.collect::<Result<_, _>>()?;
         let has_disks = plans.iter().flat_map(|plan| &plan.trials).any(TrialSpec::needs_disks);
-        if args.plan.campaign.strict_disk == Some(true) && !has_disks {
+        if args.plan.gives("strict-disk") && setup.campaign().strict_disk == Some(true) && !has_disks {
             return Err(format!("{}: add one to --nemesis", strict_disk::WITHOUT_EFFECT));
         }
         if !args.json {
@@ -269,6 +269,9 @@ pub(super) fn one(
     // The user need not wait for the report.
     if let Style::Text { is_terse, .. } = style {
         show::print_verdicts(&verdicts.verdicts, is_terse);
+    }
+    if is_text && verdicts.validity == Validity::Invalid {
+        show::print_timeline(folder);
     }
     sql::after_trial(trial, folder, &verdicts);
     if let Err(e) = judge.report(folder) {

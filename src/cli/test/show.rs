@@ -14,6 +14,8 @@ use elenchus_core::figure::Caveat;
 use elenchus_core::store::sql_sessions;
 use elenchus_core::verdict::Anomaly;
 use elenchus_core::verdict::{Validity, Verdict};
+use elenchus_report::folder::Folder;
+use elenchus_report::timeline;
 use std::path::Path;
 
 /// The checkers that only report numbers when they are valid.
@@ -134,6 +136,22 @@ pub(in crate::cli) fn print_verdicts(verdicts: &[Verdict], is_terse: bool) {
         output!();
         terminal::wrapped("signature: ", &signatures.join(", "));
     }
+}
+
+/// Prints what led up to the violation, and where the guarantee is documented.
+pub(super) fn print_timeline(directory: &Path) {
+    const LINES_MAX: usize = 12;
+    /// This process reads the history once more, and without a memory limit.
+    const HISTORY_BYTES_MAX: u64 = 256 << 20;
+    if !directory.join(file::HISTORY).metadata().is_ok_and(|history| history.len() <= HISTORY_BYTES_MAX) {
+        return;
+    }
+    let Ok(folder) = Folder::read(directory) else { return };
+    output!("\ntimeline:");
+    for (time, what) in timeline::of(&folder, LINES_MAX) {
+        terminal::wrapped(&format!("{time:>12}  "), &terminal::in_line(&what));
+    }
+    folder.guarantee.iter().for_each(|url| output!("\nguarantee: {url}"));
 }
 
 /// Whether the terse form may leave out this verdict's reason.

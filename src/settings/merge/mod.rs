@@ -10,7 +10,7 @@ use super::running::{self, Stripped};
 use super::selection::Selection;
 use super::since;
 use super::source::Source;
-use super::{Campaign, CampaignError, Document, Server, Vary};
+use super::{Campaign, CampaignError, Document, Server, Setting, Vary};
 use elenchus_nemeses::FaultKind;
 use serde_json::{Map, Value};
 use toml::Spanned;
@@ -25,6 +25,8 @@ pub(crate) struct Merged {
     pub is_adapted: bool,
     /// The document, with the positions of its values.
     pub(super) table: Table,
+    /// The dotted keys whose values are from `--set`.
+    pub(super) set_keys: Vec<String>,
 }
 
 /// The entry, the file and the variant, merged.
@@ -57,7 +59,16 @@ impl Source {
         selection.set_nodes(&mut table);
         binary::fill(&mut table, binary.or(selection.binary.as_deref()), &self.directory);
         // A mistake in a file is reported even if a flag replaces it.
-        let mut below = Campaign::from_table(table.clone()).map_err(|error| self.unparsed(error))?;
+        let mut below = Campaign::from_table(table.clone()).map_err(|error| {
+            if error.span() == Some(layers::NOWHERE) && !selection.set.is_empty() {
+                // Without a text to quote, its second line names the key.
+                return CampaignError::Invalid(format!(
+                    "--set: {}",
+                    error.to_string().trim_end().replace('\n', ", ")
+                ));
+            }
+            self.unparsed(error)
+        })?;
         if let Some((flag, ..)) = selection.client().next() {
             if !running::is_external(&table) && !orchestrated::is_orchestrated(&table) {
                 let what = "only applies to a cluster that is already running, or to a compose file: add --at or --compose";
@@ -140,7 +151,9 @@ impl Source {
             Document { keys, inherited, selected: system.chain(selection.flags()).collect() }.into();
         let variant =
             variant.or_else(|| Some(campaign.about.as_ref()?.default_variant())).unwrap_or_default();
-        Ok(Merged { campaign, variant, vary, containers, is_adapted, table })
+        let mut set_keys = selection.set_keys();
+        set_keys.retain(|key| flags.given().iter().all(|(flag, _)| flag != key));
+        Ok(Merged { campaign, variant, vary, containers, is_adapted, table, set_keys })
     }
 
     /// The entry, the file and the variant of this name, which has these keys.
@@ -158,6 +171,8 @@ impl Source {
             layers::apply(&mut table, layer, &self.base).map_err(|error| self.invalid(error))?;
         }
         let above_overlay = for_version(&mut overlay)?;
+        let mut topmost = selection.layer();
+        layers::merge(&mut overlay, Table::from_iter(topmost.remove_entry("containers")));
         let (containers, own) =
             Containers::take(&mut table, &mut overlay).map_err(|error| self.unparsed(error))?;
         if let (Some(name), Some(base), false) =
@@ -169,8 +184,10 @@ impl Source {
             table.remove("name");
             table.insert(Spanned::new(at, "name".into()), name);
         }
+        let sets_servers = selection.set.iter().any(|setting| Setting::is_of_servers(&setting.path));
+        let needs_cluster = |flag: &str| flag != "--variant" && (flag != "--set" || sets_servers);
         if !table.contains_key("cluster")
-            && let Some((flag, _)) = selection.flags().into_iter().find(|(flag, _)| *flag != "--variant")
+            && let Some((flag, _)) = selection.flags().into_iter().find(|(flag, _)| needs_cluster(flag))
         {
             let what =
                 "needs a known system (--system; see `elenchus list systems`) or a campaign with `[cluster]`";
@@ -180,16 +197,18 @@ impl Source {
         if let Some(file) = &selection.compose {
             layers::set(&mut overlay, "cluster.compose.file", layers::string(file));
         }
+        // The user's file and flags say where the nodes are.
+        let mut chosen = overlay.clone();
+        layers::merge(&mut chosen, topmost.clone());
         let mut stripped = Stripped::default();
-        let is_adapted = orchestrated::is_orchestrated(&overlay) && !orchestrated::is_orchestrated(&table);
+        let is_adapted = orchestrated::is_orchestrated(&chosen) && !orchestrated::is_orchestrated(&table);
         if is_adapted {
             let mut placed = self.layout.clone();
-            layers::merge(&mut placed, overlay.clone());
+            layers::merge(&mut placed, chosen.clone());
             orchestrated::adapt(&mut table, own.orchestrated, (name.unwrap_or_default(), &mut keys), &placed)
                 .map_err(|error| self.invalid(error))?;
             layers::merge(&mut table, self.layout.clone());
-        } else if (!selection.at.is_empty() || running::is_external(&overlay))
-            && !running::is_external(&table)
+        } else if (!selection.at.is_empty() || running::is_external(&chosen)) && !running::is_external(&table)
         {
             if let Some((at, key)) = running::server_key(&keys) {
                 let what = format!(
@@ -198,21 +217,25 @@ impl Source {
                 );
                 return Err(self.invalid((at, what)));
             }
+            if let Some(key) = selection.set_keys().iter().find_map(|key| running::of_servers(key)) {
+                let what = "cannot be changed on a cluster that is already running";
+                return Err(CampaignError::Invalid(format!("--set: `{key}` {what}")));
+            }
             running::strip_machine(&mut keys);
-            stripped = running::strip(&mut table, layers::get(&overlay, "cluster.control").is_some());
-        } else if !selection.hosts.is_empty() || layers::get(&overlay, "cluster.hosts").is_some() {
+            stripped = running::strip(&mut table, layers::get(&chosen, "cluster.control").is_some());
+        } else if !selection.hosts.is_empty() || layers::get(&chosen, "cluster.hosts").is_some() {
             // The hosts are the nodes, except that a single server needs only the first.
             if !is_one(if keys.contains_key("nodes") { &keys } else { &table }) {
                 table.remove("nodes");
                 keys.remove("nodes");
             }
-        } else if !selection.image.is_empty() || [&table, &overlay, &keys].into_iter().any(images::has_images)
+        } else if !selection.image.is_empty() || [&table, &chosen, &keys].into_iter().any(images::has_images)
         {
             images::adapt(&mut table, own.image).map_err(|error| self.invalid(error))?;
         }
 
         // A hunt must not compact a store that was there before.
-        if layers::paths(&overlay)
+        if layers::paths(&chosen)
             .iter()
             .any(|(path, _)| path[0] == "cluster" && path.ends_with(&["unit".into()]))
         {
@@ -223,10 +246,14 @@ impl Source {
         // A variant that a flag selects is above the file; one that the file selects is below it.
         let mut upper = [vec![overlay], above_overlay].concat();
         upper.insert(if selection.variant.is_some() { upper.len() } else { 0 }, keys);
+
         for layer in upper {
             vary.fix(&mut table, &layer);
             layers::apply(&mut table, layer, &self.base).map_err(|error| self.invalid(error))?;
         }
+        align_nemesis([&mut table, &mut topmost]);
+        vary.fix(&mut table, &topmost);
+        layers::apply(&mut table, topmost, &self.base).map_err(|error| self.invalid(error))?;
         if is_adapted {
             orchestrated::complete_roles(&mut table);
         }
@@ -273,6 +300,20 @@ impl Source {
         is_one(&self.base)
             && (is_one(keys) || !keys.contains_key("nodes"))
             && ["cluster.command", "cluster.role"].iter().all(|key| layers::get(&self.overlay, key).is_none())
+    }
+}
+
+/// If `nemesis` is a table in one layer, makes it one in the other. Otherwise a limit for one fault would replace the
+/// list of all, and a list would drop the limits.
+fn align_nemesis(both: [&mut Table; 2]) {
+    let has_table = |layer: &Table| layer.get("nemesis").is_some_and(|value| value.get_ref().is_table());
+    if !both.iter().any(|layer| has_table(layer)) {
+        return;
+    }
+    for layer in both.into_iter().filter(|layer| !has_table(layer)) {
+        if let Some(list) = layer.remove("nemesis") {
+            layers::set(layer, "nemesis.faults", list.into_inner());
+        }
     }
 }
 

@@ -10,7 +10,9 @@ const SHORT: &str = "test campaign.toml --time-limit 2s --nemesis none";
 const CHECK: &str = "client check --campaign campaign.toml";
 
 fn starter_works(language: &str) -> Option<()> {
-    has_toolchain(language).then_some(())?;
+    if !has_toolchain(language) {
+        return None;
+    }
     let _turn = turn();
     let project = Project::init(language, "starter");
     project.expect(SHORT, 0)?;
@@ -114,7 +116,9 @@ fn the_client_answers_the_leader_probe_and_the_audit() {
 }
 
 fn driver_works(language: &str, client: &str, system: &str) -> Option<()> {
-    has_toolchain(language).then_some(())?;
+    if !has_toolchain(language) {
+        return None;
+    }
     binary(system)?;
     let _turn = turn();
     let directory = format!("examples/drivers/{language}");

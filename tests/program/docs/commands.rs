@@ -106,10 +106,10 @@ fn every_command_is_accepted() {
 }
 
 #[test]
-fn the_rust_example_of_the_readme_is_a_test() {
+fn the_rust_example_of_the_library_guide_is_a_test() {
     let test = std::fs::read_to_string(root().join("checkers/tests/checkers/recorder/readme.rs")).unwrap();
     let test = test.replace("#[should_panic = \"invalid: not linearizable\"]\n", "");
-    assert!(Page::read(&root().join("README.md")).blocks.iter().any(|block| block.text == test));
+    assert!(Page::read(&root().join("docs/guides/library.md")).blocks.iter().any(|block| block.text == test));
     assert!(test.lines().count() <= 16);
 }
 
