@@ -11,6 +11,7 @@ use elenchus_core::world::FINAL_RESTART_NOTE;
 
 const NOTES: [&str; 5] = ["exit", "restart", "shutdown-hang", "strict-disk", FINAL_RESTART_NOTE];
 const CHARS_MAX: usize = 120;
+const OPERATIONS_MAX: usize = 3;
 
 struct Line {
     time: u64,
@@ -50,19 +51,22 @@ fn seconds(nanoseconds: u64) -> String {
     format!("{:.3} s", nanoseconds as f64 / 1e9)
 }
 
-/// Its first and its last operation.
+/// Its first operation and its last ones, by their ends.
 fn of_anomaly(anomaly: &Anomaly) -> Vec<Line> {
-    let ended = |operation: &&Exhibit| operation.ended.unwrap_or(operation.called).0;
-    let line = |operation: &Exhibit, suffix: String| Line {
-        time: ended(&operation),
-        text: format!("process {}: {}{suffix}", operation.process, shorten(&operation.text, CHARS_MAX)),
+    let line = |operation: &Exhibit| Line {
+        time: operation.ended.unwrap_or(operation.called).0,
+        text: format!("process {}: {}", operation.process, shorten(&operation.text, CHARS_MAX)),
         is_symptom: true,
     };
-    let first = anomaly.operations.iter().min_by_key(ended).filter(|_| anomaly.operations.len() > 1);
-    let first = first.map(|operation| line(operation, String::new()));
-    let last = anomaly.operations.iter().max_by_key(ended);
-    let last = last.map(|operation| line(operation, format!(" ← {}", anomaly_name(&anomaly.class))));
-    first.into_iter().chain(last).collect()
+    let mut lines = Vec::from_iter(anomaly.operations.iter().map(line));
+    lines.order_by_key(|line| line.time);
+    if lines.len() > OPERATIONS_MAX {
+        lines.drain(1..=lines.len() - OPERATIONS_MAX);
+    }
+    if let Some(last) = lines.last_mut() {
+        last.text += &format!(" ← {}", anomaly_name(&anomaly.class));
+    }
+    lines
 }
 
 fn of_fault(fault: &FaultRow) -> Line {

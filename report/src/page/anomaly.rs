@@ -134,6 +134,7 @@ fn svg(number: usize, scene: &Scene) -> Markup {
     let (width, height) = (format!("{:.0}", scene.width), format!("{:.0}", scene.height));
     html! {
         svg id={ "scene-" (number) } width=(width) height=(height) viewBox={ "0 0 " (width) " " (height) }
+            style={ "min-width:" (px(scene.width * SCALE_MIN)) "px" }
             role="img" aria-labelledby={ "scene-title-" (number) }
         {
             title id={ "scene-title-" (number) } {
@@ -233,6 +234,8 @@ fn exhibit_row(exhibit: &Exhibit, node: Option<&String>, timed: bool) -> Markup 
     }
 }
 
+/// A diagram shrinks this far before it scrolls, since its last operation matters most.
+const SCALE_MIN: f64 = 0.7;
 const NODE_CHARS_MAX: usize = 40;
 const EXHIBITS_MAX: usize = 100;
 const TEXT_CHARS_MAX: usize = 400;
