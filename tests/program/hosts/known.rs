@@ -12,6 +12,8 @@ super::on_hosts! {
     full_only_hosts_have_restarts_upgrades_members_threads_and_strict_disks => operated_there;
     #[ignore = "slow: the full suite runs it"]
     full_only_a_sql_script_is_confirmed_on_the_hosts => confirmed_there;
+    #[ignore = "slow: the full suite runs it"]
+    full_only_kafka_and_cassandra_run_on_the_hosts => jars_there;
 }
 
 fn operated_there(testbed: &Testbed) {
@@ -31,6 +33,17 @@ fn operated_there(testbed: &Testbed) {
         "{said}"
     );
     (1..=3).for_each(|host| expect_nothing_left(testbed, host));
+}
+
+fn jars_there(testbed: &Testbed) {
+    for system in ["kafka", "cassandra"] {
+        let Some(jars) = crate::systems::jars(system) else { continue };
+        let flags = ["--hosts", "root@10.77.0.1,root@10.77.0.2,root@10.77.0.3", "--binary", &jars];
+        let trial = begin_with(testbed, &format!("--system={system}"), system, &flags);
+        let output = trial.child.wait_with_output().expect("a child process");
+        assert!(output.status.success(), "{}", crate::common::text(&[output.stdout, output.stderr].concat()));
+        (1..=3).for_each(|host| expect_nothing_left(testbed, host));
+    }
 }
 
 fn confirmed_there(testbed: &Testbed) {

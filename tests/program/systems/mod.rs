@@ -81,17 +81,23 @@ pub fn client_check(system: &str) -> Option<String> {
 /// Runs a command that must succeed, for a system that no package installs.
 #[track_caller]
 fn from_jars(system: &str, words: &str) -> Option<String> {
-    let variable = format!("ELENCHUS_{}", system.to_uppercase());
-    let Ok(jars) = std::env::var(&variable) else {
-        skip(system, &format!("{variable} does not name its jars; see .ci/server"));
-        return None;
-    };
+    let jars = jars(system)?;
     let store = Store::new(system);
     let mut arguments = Vec::from_iter(words.split(' ').chain(["--system", system, "--binary", &jars]));
     if arguments[0] == "test" {
         arguments.extend(["--store", store.0.to_str().expect("text")]);
     }
     output(User::Myself, &arguments, 0)
+}
+
+/// The directory with the jars of Kafka or Cassandra. Without it, the test is skipped.
+pub fn jars(system: &str) -> Option<String> {
+    let variable = format!("ELENCHUS_{}", system.to_uppercase());
+    let jars = std::env::var(&variable).ok();
+    if jars.is_none() {
+        skip(system, &format!("{variable} does not name its jars; see .ci/server"));
+    }
+    jars
 }
 
 #[track_caller]

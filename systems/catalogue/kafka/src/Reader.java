@@ -16,6 +16,8 @@ final class Reader {
   enum Mode { ASSIGNED, SUBSCRIBED, REWOUND }
 
   private static final Duration POLL_TIME = Duration.ofMillis(20);
+  /** A rebalance takes several round trips, which advance only while every member is in a poll. */
+  private static final Duration JOIN_TIME = Duration.ofSeconds(1);
 
   final Mode mode;
   private final Topics topics;
@@ -48,7 +50,7 @@ final class Reader {
   Map<String, List<List<Object>>> poll() {
     forget();
     Map<String, List<List<Object>>> polled = new TreeMap<>();
-    for (var next : consumer.poll(POLL_TIME)) {
+    for (var next : consumer.poll(consumer.assignment().isEmpty() ? JOIN_TIME : POLL_TIME)) {
       var partition = new TopicPartition(next.topic(), next.partition());
       firstOffsets.putIfAbsent(partition, next.offset());
       nextOffsets.put(partition, new OffsetAndMetadata(next.offset() + 1));

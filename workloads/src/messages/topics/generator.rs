@@ -31,6 +31,10 @@ fn poll() -> Call {
     call(POLL, Value::vector([step(POLL)]))
 }
 
+fn has_polled(results: &Value) -> bool {
+    syntax::named(results, POLL).flat_map(syntax::records).next().is_some()
+}
+
 /// The clients in even slots form the consumer group, and the others assign themselves partitions.
 pub(super) struct Traffic {
     has_transactions: bool,
@@ -38,6 +42,8 @@ pub(super) struct Traffic {
     sent: i64,
     has_consumer: Vec<bool>,
     changed: Time,
+    /// Whether a member has polled a message since the last one joined.
+    is_group_working: bool,
 }
 
 impl Traffic {
@@ -49,6 +55,7 @@ impl Traffic {
             sent: 0,
             has_consumer: vec![false; shape.concurrency as usize],
             changed: Time::ZERO,
+            is_group_working: false,
         }
     }
 
@@ -85,7 +92,10 @@ impl Generator<Call, Value> for Traffic {
     fn next(&mut self, cx: &mut Context) -> Next<Call> {
         let Some(slot) = cx.pick() else { return Next::Wait(None) };
         let is_member = slot.0.is_multiple_of(2);
-        let op = if !self.has_consumer[slot.0 as usize] || cx.now.since(self.changed) > CHANGE_INTERVAL {
+        let is_change_due =
+            cx.now.since(self.changed) > CHANGE_INTERVAL && (!is_member || self.is_group_working);
+        let op = if !self.has_consumer[slot.0 as usize] || is_change_due {
+            self.is_group_working &= !is_member;
             self.changed = cx.now;
             if is_member { call(SUBSCRIBE, all_partitions()) } else { call(ASSIGN, self.assignment()) }
         } else {
@@ -103,6 +113,11 @@ impl Generator<Call, Value> for Traffic {
         let What::Done(op, outcome) = &event.what else { return };
         if outcome.is_info() || !syntax::has_steps(op.f) {
             self.has_consumer[event.slot.0 as usize] = outcome.is_ok();
+        }
+        if let Outcome::Ok(results) = outcome
+            && event.slot.0.is_multiple_of(2)
+        {
+            self.is_group_working |= has_polled(results);
         }
     }
 }

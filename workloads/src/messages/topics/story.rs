@@ -42,7 +42,10 @@ fn calls<'h>(op: &Op<'h>) -> Vec<DriverCall<'h>> {
             }
             (Step::CommitOffsets, _) => ("sendOffsetsToTransaction()".into(), None),
             (Step::Abort, _) => ("abortTransaction()".into(), None),
-            (Step::Fence, _) => ("commitTransaction() when fenced".into(), None),
+            (Step::Fence, _) => {
+                let answer = if has(op, Step::Unfenced) { "success" } else { "an error" };
+                ("commitTransaction() when fenced".into(), op.ok().map(|_| answer.into()))
+            }
             _ => return None,
         };
         Some(DriverCall { text, answer, sent })
