@@ -71,7 +71,7 @@ fn of_anomaly(anomaly: &Anomaly) -> Vec<Line> {
 
 fn of_fault(fault: &FaultRow) -> Line {
     let until = if fault.healed { format!("until {}", seconds(fault.until)) } else { "not healed".into() };
-    let missed = if fault.hit { "" } else { "; it did not hit" };
+    let missed = if fault.hit { "" } else { "; it hit no operation" };
     let text = format!("{}: {} ({until}{missed})", fault.fault, shorten(&fault.target, CHARS_MAX));
     Line { time: fault.from, text, is_symptom: false }
 }

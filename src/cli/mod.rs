@@ -47,7 +47,7 @@ use crate::run::setup::{Reach, Setup};
 use crate::settings::selection::Selection;
 use crate::settings::{Campaign, workloads};
 use crate::terminal;
-use clap::error::ErrorKind;
+use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 use elenchus_report::secrets::Secrets;
 use std::convert::identity;
@@ -271,7 +271,7 @@ pub(crate) fn run(registry: &Registry, embedded: Embedded, arguments: Vec<std::f
             let is_short = arguments.iter().any(|word| word == "-h");
             help::arranged(command(), is_short).try_get_matches_from(&arguments)
         }
-        _ => Err(spelling::with_tip(error, &command(), &arguments)),
+        _ => Err(spelling::with_tip(without_set_value(error), &command(), &arguments)),
     });
     let cli = match parsed.and_then(|matches| Cli::from_arg_matches(&matches)) {
         Ok(cli) => cli,
@@ -339,6 +339,17 @@ fn without_secrets_in(arguments: &[std::ffi::OsString], error: &str) -> String {
         for quoted in [value].into_iter().chain(value.split(',')) {
             error = error.replace(quoted, &Secrets::default().hide_in_command(quoted));
         }
+    }
+    error
+}
+
+/// Quotes only the key of a malformed `--set`, because a secret in its value cannot be recognised.
+fn without_set_value(mut error: clap::Error) -> clap::Error {
+    let context = |kind| error.get(kind).map(ToString::to_string).unwrap_or_default();
+    let is_set = context(ContextKind::InvalidArg).starts_with("--set ");
+    let setting = context(ContextKind::InvalidValue);
+    if let (true, Some((key, _))) = (is_set, setting.split_once('=')) {
+        error.insert(ContextKind::InvalidValue, ContextValue::String(format!("{key}=…")));
     }
     error
 }

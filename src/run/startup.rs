@@ -20,7 +20,7 @@ use elenchus_systems::described::command::one_line;
 use elenchus_systems::described::description::ClusterDescription;
 use std::path::Path;
 use std::rc::Rc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// How long a cluster without a description may take to come up.
 const SETUP_LIMIT: Duration = Duration::from_secs(30);
@@ -285,7 +285,15 @@ pub(super) async fn await_nodes(
     for node in &plan.nodes {
         setup.line(&format!("waiting for {node}"));
         log::debug!("waiting until {node} is ready");
+        // A running cluster should answer at once, so the address is probably wrong.
+        let mut notice = Some(Instant::now() + EXTERNAL_PATIENCE);
         while let Err(why) = system.ready(node).await {
+            if notice.take_if(|due| *due <= Instant::now()).is_some() {
+                message!(
+                    "{node} does not answer; check its address (waiting up to {:?})",
+                    start_timeout(plan)
+                );
+            }
             setup.line(&format!("{node} is not ready: {why}"));
             tokio::time::sleep(POLL).await;
         }

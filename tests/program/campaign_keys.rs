@@ -282,6 +282,7 @@ fn any_key_can_be_set_on_the_command_line() {
         assert!(said.contains(line), "{flags}: {said}");
     }
     for (words, part) in [
+        ("plan --system etcd --set cluster.client.password={hunter2", "'cluster.client.password=…'"),
         ("plan --set rat=5", "--set: unknown field `rat`"),
         ("plan --system etcd --set cluster.start-timeout=true", "start-timeout"),
         ("plan --system etcd --at 127.0.0.1:1 --set cluster.env.A=b", "already running"),

@@ -230,7 +230,9 @@ impl<'a> Setup<'a> {
                 self.find_new_binary(site, self.executes(&binary))?;
             }
             Some(Lookup::Missing(machines)) => {
-                let why = format!("{} was not found on {machines}", candidates.join(" or "));
+                let is_directory = selection.binary.iter().any(|path| Path::new(path).is_dir());
+                let inside = if is_directory { "the server in " } else { "" };
+                let why = format!("{inside}{} was not found on {machines}", candidates.join(" or "));
                 let remedy = match selection.binary {
                     Some(_) => {
                         "--binary takes the path of the server's executable, or of a directory that has it"

@@ -257,7 +257,7 @@ pub enum Content {
 
 /// A text, or the name of an environment variable with a secret.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(untagged)]
+#[serde(untagged, expecting = "expected a string in quotes, or a table with `env`")]
 pub enum Secret {
     /// The text, with placeholders.
     Plain(String),
