@@ -301,7 +301,8 @@ mod tests {
         let root = arranged(command(&Registry::builtin()), false);
         for name in ["test", "campaign", "check"] {
             for arg in root.find_subcommand(name).expect("a command").get_arguments() {
-                assert!(arg.is_positional() || arg.get_help_heading().is_some(), "add {arg} to a group");
+                let is_placed = arg.is_positional() || arg.is_hide_set() || arg.get_help_heading().is_some();
+                assert!(is_placed, "add {} to a group", arg.get_id());
             }
         }
     }

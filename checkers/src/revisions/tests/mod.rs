@@ -233,7 +233,7 @@ fn a_split_is_told_in_the_words_of_etcd_with_its_compaction_and_both_sides() {
     ];
     let on_one_node = history(&served.map(|(_, line)| line));
     let events = on_one_node.events().map(|event| {
-        let (node, _) = served[event.index as usize / 2];
+        let (node, _) = served[(event.time.0 / 100_000_000) as usize];
         Event { process: Process(3 * event.process.0 + node), ..event.to_event() }
     });
     let checker = Revisions::new(NodeId::numbered(3), 3);
