@@ -18,9 +18,12 @@ final class Log {
 
   private final TopicPartition partition;
   private final KafkaConsumer<String, String> consumer;
+  private final boolean keepsLateOffsets;
+  private boolean isFetchPending;
 
   Log(Driver driver, Topics topics) {
     partition = topics.partition(KEY);
+    keepsLateOffsets = driver.settings().keepsLateOffsets;
     consumer = driver.consumer(topics.group(), "none");
   }
 
@@ -59,9 +62,19 @@ final class Log {
     }
   }
 
+    /** After a timeout, the driver answers with the reply to the earlier call. The broker is not to blame for that. */
   Long readOffset() {
+    if (isFetchPending && !keepsLateOffsets) {
+      fetchOffset();
+    }
+    return fetchOffset();
+  }
+
+  private Long fetchOffset() {
+    isFetchPending = true;
     OffsetAndMetadata committed = reading(() -> consumer.committed(Set.of(find()))).get(partition);
-    return committed == null ? null : committed.offset();
+        isFetchPending = false;
+return committed == null ? null : committed.offset();
   }
 
   void close() {

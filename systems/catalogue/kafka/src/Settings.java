@@ -20,6 +20,7 @@ final class Settings {
   final Map<String, String> topic = new HashMap<>();
   int brokers = 1;
   int replicas;
+  boolean keepsLateOffsets;
 
   private final Properties file = new Properties();
   private final Map<String, String> driver = new HashMap<>();
@@ -42,7 +43,9 @@ final class Settings {
       brokers = value.split(",").length;
     } else if (name.equals("--replicas")) {
       replicas = Integer.parseInt(value);
-    } else if (name.startsWith("topic.")) {
+        } else if (name.equals("--late-offsets")) {
+      keepsLateOffsets = true;
+} else if (name.startsWith("topic.")) {
       topic.put(name.substring("topic.".length()), value);
     } else if (isOfDriver && Stream.of(IDENTITIES).noneMatch(name::equals)) {
       driver.put(name, value);
