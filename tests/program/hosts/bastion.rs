@@ -61,7 +61,8 @@ fn stale_reads(testbed: &Testbed) {
     let cut = "schedule = [{ at = '1s', for = '18s', fault.partition.cut = 'n1|n2,n3' }]";
     write_campaign(testbed, &format!("variant = 'serializable-reads'\ntimeout = '1s'\n{cut}"));
     let said = lab.run("test db.toml --fail-fast --rate 200", 1);
-    assert!(said.contains("stale read"), "{said}");
+    // If the two writes overlap, either read may be the stale one, and the class does not name it.
+    assert!(said.contains("INVALID linearizability"), "{said}");
     assert_eq!(logins() - before, 2, "the command and the trial's process each log in to the bastion once");
 }
 

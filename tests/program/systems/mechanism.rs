@@ -136,7 +136,11 @@ fn a_running_cluster_keeps_only_the_client() {
     assert_eq!(trial["cluster"]["addresses"]["n2"], "127.0.0.1:2");
     assert!(trial["cluster"]["command"].is_null() && trial["server"]["not-run"][0].is_string(), "{trial}");
     assert!(trial["again"].as_str().unwrap().contains("--variant replicas --at 127.0.0.1:1,127.0.0.1:2"));
-    refused(&store, "plan c.toml --at 127.0.0.1:1 --variant quiet", &["line 35", "cluster.ready"]);
+    refused(
+        &store,
+        "plan c.toml --at 127.0.0.1:1 --variant quiet",
+        &["line 35", "ready.log", "already running"],
+    );
     refused(&store, "plan c.toml --at 127.0.0.1:1 --nemesis kill", &["--nemesis", "control"]);
     refused(&store, "plan c.toml --at me:secret@127.0.0.1:1", &["HOST:PORT"]);
     refused(&store, "plan c.toml --tls require", &["--tls", "--at"]);

@@ -5,7 +5,7 @@ mod oracle;
 use super::*;
 use crate::leases::Leases;
 use crate::synthetic;
-use elenchus_core::event::Event;
+use elenchus_core::event::{Event, Kind};
 use elenchus_core::fault::{ClockFault, Fault, FaultId, Target};
 use elenchus_core::outcome::Outcome;
 use elenchus_core::plain::parse_json;
@@ -234,7 +234,8 @@ fn a_split_is_told_in_the_words_of_etcd_with_its_compaction_and_both_sides() {
     let on_one_node = history(&served.map(|(_, line)| line));
     let events = on_one_node.events().map(|event| {
         let (node, _) = served[(event.time.0 / 100_000_000) as usize];
-        Event { process: Process(3 * event.process.0 + node), ..event.to_event() }
+        let error = (event.kind == Kind::Fail).then(|| parse_json(r#""rejected""#).unwrap());
+        Event { process: Process(3 * event.process.0 + node), error, ..event.to_event() }
     });
     let checker = Revisions::new(NodeId::numbered(3), 3);
     let verdict = checker.check(&History::seal(events).unwrap(), &Budget::unlimited()).unwrap();
