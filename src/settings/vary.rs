@@ -76,7 +76,8 @@ fn check(varied: &Varied) -> Result<(), String> {
     let key = varied.key();
     let is_load = KEYS.contains(&&*key) || workloads::option(&key).is_some_and(|it| it.spec().is_tuning);
     if !is_load && !varied.is_server_setting() {
-        let (load, server) = (KEYS.join(", "), setting::SERVER_KEYS);
+        let load = KEYS.join(", ");
+        let server = setting::SERVER_KEYS;
         return Err(format!("this key cannot vary: expected {load}, a size such as key-count, or {server}"));
     }
     if varied.values.is_empty() || varied.values.iter().any(|it| it.is_null() || it.is_object()) {

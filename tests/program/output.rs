@@ -137,7 +137,8 @@ fn the_defaults_in_the_help_are_the_real_ones() {
         plan["trials"][0]["again"].take();
         Some(plan)
     };
-    let (help, default) = (text(&elenchus(&["help", "plan"]).stdout), plan(&[]));
+    let help = text(&elenchus(&["help", "plan"]).stdout);
+    let default = plan(&[]);
     let words: Vec<&str> = help.split_whitespace().collect();
     let (mut flag, mut compared) = ("", 0);
     for pair in words.windows(2) {

@@ -18,8 +18,8 @@ final class Coordinator {
   private static final TimestampGenerator CLOCK = new AtomicMonotonicTimestampGenerator();
   private static final int REQUEST_MILLIS = 3000;
   private static final int SCHEMA_MILLIS = 30_000;
-    private static final int RING_MILLIS = 10_000;
-private static final int PAUSE_MILLIS = 250;
+  private static final int RING_MILLIS = 10_000;
+  private static final int PAUSE_MILLIS = 250;
 
   private static volatile boolean hasTable;
 
@@ -70,7 +70,7 @@ private static final int PAUSE_MILLIS = 250;
 
   /** Elenchus opens its first client alone. Nodes that do not know the whole ring yet would form smaller quorums. */
   private void createTable() throws InterruptedException {
-        for (int waited = 0; ringSize() < options.nodes(); waited += PAUSE_MILLIS) {
+    for (int waited = 0; ringSize() < options.nodes(); waited += PAUSE_MILLIS) {
       if (waited >= RING_MILLIS) {
         throw new IllegalStateException(
             "the ring has only " + ringSize() + " of the " + options.nodes() + " nodes: list each node once");

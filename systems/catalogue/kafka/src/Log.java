@@ -62,7 +62,7 @@ final class Log {
     }
   }
 
-    /** After a timeout, the driver answers with the reply to the earlier call. The broker is not to blame for that. */
+  /** After a timeout, the driver answers with the reply to the earlier call. The broker is not to blame for that. */
   Long readOffset() {
     if (isFetchPending && !keepsLateOffsets) {
       fetchOffset();
@@ -73,8 +73,8 @@ final class Log {
   private Long fetchOffset() {
     isFetchPending = true;
     OffsetAndMetadata committed = reading(() -> consumer.committed(Set.of(find()))).get(partition);
-        isFetchPending = false;
-return committed == null ? null : committed.offset();
+    isFetchPending = false;
+    return committed == null ? null : committed.offset();
   }
 
   void close() {

@@ -43,9 +43,9 @@ final class Settings {
       brokers = value.split(",").length;
     } else if (name.equals("--replicas")) {
       replicas = Integer.parseInt(value);
-        } else if (name.equals("--late-offsets")) {
+    } else if (name.equals("--late-offsets")) {
       keepsLateOffsets = true;
-} else if (name.startsWith("topic.")) {
+    } else if (name.startsWith("topic.")) {
       topic.put(name.substring("topic.".length()), value);
     } else if (isOfDriver && Stream.of(IDENTITIES).noneMatch(name::equals)) {
       driver.put(name, value);
