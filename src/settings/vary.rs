@@ -6,7 +6,7 @@ use super::{toml_text, workloads};
 use serde_json::Value;
 
 /// The top-level keys that can vary, besides the options that tune a workload. None changes what is promised.
-const KEYS: [&str; 9] = [
+const KEYS: [&str; 10] = [
     "workload",
     "nodes",
     "rate",
@@ -15,6 +15,7 @@ const KEYS: [&str; 9] = [
     "time-limit",
     "nemesis",
     "nemesis-interval",
+    "scenarios",
     "strict-disk",
 ];
 

@@ -50,6 +50,10 @@ pub(super) struct Choice<'s> {
     pub fitted: Vec<(&'static str, Value)>,
 }
 
+fn builtin_scenarios() -> Vec<String> {
+    scenario::BUILTIN.all().map(|(name, _)| name.clone()).collect()
+}
+
 impl<'a> Space<'a> {
     /// It is an error if a value in the user's own `[vary]` is not possible.
     pub fn new(
@@ -78,10 +82,13 @@ impl<'a> Space<'a> {
         });
         all.sort_by_cached_key(|it| it.key() != "workload");
         space.faults = space.base.nemesis.clone();
+        let mut builtin = builtin_scenarios();
         for varied in all {
             let values = space.possible(&varied)?;
             if varied.key() == "nemesis" {
                 space.faults = values.iter().filter_map(|name| name.as_str()?.parse().ok()).collect();
+            } else if varied.key() == "scenarios" {
+                builtin.retain(|name| values.iter().any(|value| value == name));
             } else if values.iter().any(|value| !value.is_null() && *value != space.base.workload) {
                 space.settings.push(Varied { values, ..varied });
             }
@@ -91,7 +98,7 @@ impl<'a> Space<'a> {
         space.settings.retain(|it| it.key() != STRICT_DISK || it.at.is_some() || syncs);
         // Each trial has the upgrade then, which would keep the steps of a scenario from hitting.
         if selection.upgrade_to.is_none() {
-            space.scenarios = space.tolerated_scenarios();
+            space.scenarios = space.tolerated_scenarios(builtin);
         }
         space.faults.retain(|kind| *kind != FaultKind::Scenarios);
         space.final_restart = space.killed_roles();
@@ -187,6 +194,11 @@ impl<'a> Space<'a> {
             let fault = value.as_str().ok_or("expected the name of a fault")?.parse()?;
             return plans(Choice { faults: vec![fault], ..Choice::default() });
         }
+        if key == "scenarios" {
+            let names = builtin_scenarios();
+            let is_known = names.iter().any(|name| value == name);
+            return if is_known { Ok(()) } else { Err(format!("expected one of {}", names.join(", "))) };
+        }
         // These are written for their nodes.
         let testbed = self.base.testbed();
         let makes_nodes = testbed.can().local_processes || testbed == crate::plan::Testbed::Images;
@@ -203,7 +215,7 @@ impl<'a> Space<'a> {
     }
 
     /// The scenarios that the campaign selects. Unless it names them, also the built-in ones that need only its faults.
-    fn tolerated_scenarios(&self) -> Vec<String> {
+    fn tolerated_scenarios(&self, builtin: Vec<String>) -> Vec<String> {
         let planned = |scenarios: Vec<String>| {
             let choice = Choice { faults: vec![FaultKind::Scenarios], scenarios, ..Choice::default() };
             self.plan(&choice, self.base.seed).ok().and_then(|plan| plan.scenarios).map(|it| it.scenarios)
@@ -218,7 +230,7 @@ impl<'a> Space<'a> {
         // A scenario would ignore the limits in a fault's table.
         let free: Vec<&str> =
             self.faults.iter().filter(|kind| !self.has_limits(kind)).map(FaultKind::as_str).collect();
-        let builtin = scenario::BUILTIN.all().filter_map(|(name, _)| planned(vec![name.clone()])).flatten();
+        let builtin = builtin.into_iter().filter_map(|name| planned(vec![name])).flatten();
         let tolerated = builtin.filter(|it| it.faults().all(|fault| free.contains(&fault.name())));
         let further = Vec::from_iter(tolerated.map(|it| it.name).filter(|name| !selected.contains(name)));
         [selected, further].concat()

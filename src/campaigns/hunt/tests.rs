@@ -90,6 +90,17 @@ fn trials_stay_within_the_guarantee_and_the_faults_of_their_campaign() {
 }
 
 #[test]
+fn a_campaign_can_limit_the_built_in_scenarios() {
+    let scenarios = |name: &str| {
+        with_space(&format!("system = 'etcd'\nvary.scenarios = ['{name}']"), "", |space| {
+            space.scenarios.clone()
+        })
+    };
+    assert_eq!(scenarios("dead-leader").unwrap(), ["dead-leader"]);
+    assert!(scenarios("dead").unwrap_err().contains("expected one of"));
+}
+
+#[test]
 fn a_single_node_gets_no_fault_that_needs_peers() {
     let text = "system = 'etcd'\nvary = { nodes = [1, 3], nemesis = ['move-leader'] }";
     let mut trials = drawn(text, "", 10, &Rows::new());
