@@ -35,8 +35,9 @@ impl FaultRow {
     /// The row of a fault in a trial that ended at `end`. `fault` is its [`Span::spec`].
     pub fn of(span: &Span, fault: Option<&FaultSpec>, end: Time) -> FaultRow {
         let (injected, until) = span.interval(end);
-        // The steps of a shutdown or an upgrade disturb the cluster long before its injection has ended.
-        let first_step = span.inject.filter(|_| fault.is_some_and(elenchus_nemeses::Definition::has_steps));
+        // A shutdown, an upgrade or the kill before damage disturbs the cluster long before the injection has ended.
+        let has_steps = span.fault == "damage" || fault.is_some_and(elenchus_nemeses::Definition::has_steps);
+        let first_step = span.inject.filter(|_| has_steps);
         let from = first_step.map_or(injected, |(_, time)| time);
         let affected = span.proof().map(|proof| proof.nodes.as_slice()).unwrap_or_default();
         let mut target = fault.map_or_else(String::new, elenchus_nemeses::describe);

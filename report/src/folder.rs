@@ -235,7 +235,9 @@ fn text(value: &serde_json::Value) -> String {
         Value::String(text) => text.clone(),
         Value::Null => String::new(),
         Value::Array(items) if items.iter().all(|item| !item.is_array() && !item.is_object()) => {
-            items.iter().map(text).collect::<Vec<_>>().join(", ")
+            let texts = Vec::from_iter(items.iter().map(text));
+            let has_commas = texts.iter().any(|text| text.contains(", "));
+            texts.join(if has_commas { " · " } else { ", " })
         }
         other => other.to_string(),
     };

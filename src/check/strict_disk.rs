@@ -59,9 +59,14 @@ fn describe(losses: &[Noted], seen_at: Index) -> String {
         if earlier.is_empty() { Vec::from_iter(later) } else { earlier.iter().rev().collect() };
     let mut known = BTreeSet::new();
     suspects.retain(|&note| known.insert(note.field("lost")));
+    let mut remarks = BTreeSet::new();
     let describe = |note: &&Noted| {
         let [node, lost, ext4] = ["node", "lost", "ext4"].map(|name| note.field(name).unwrap_or_default());
-        format!("on {node} {lost} ({ext4})")
+        if remarks.insert(ext4.to_owned()) {
+            format!("on {node} {lost} ({ext4})")
+        } else {
+            format!("on {node} {lost}")
+        }
     };
     let mut listed = Vec::from_iter(suspects.iter().take(LISTED_MAX).map(describe));
     if suspects.len() > LISTED_MAX {

@@ -26,6 +26,8 @@ const CLASSES: [&str; 8] = [
 pub(super) struct Watch<'h> {
     pub open: &'h Operation,
     pub start: Revision,
+    /// Whether it was requested without a revision.
+    is_from_now: bool,
     /// The server's revision when it was created.
     pub created: Revision,
     /// The last operation on its stream.
@@ -44,10 +46,18 @@ impl<'h> Watch<'h> {
         self.messages.iter().flat_map(|&(poll, message)| message.changes().map(move |it| (poll, it)))
     }
 
+    /// Where it was to start, as its client knows that.
+    fn origin(&self) -> String {
+        match self.is_from_now {
+            true => format!("now (created at revision {})", self.created),
+            false => format!("revision {}", self.start),
+        }
+    }
+
     /// An operation of its stream, without the other watches.
     pub fn describe(&self, operation: &Operation, about: Revision) -> Option<String> {
         if operation.call == self.open.call {
-            return Some(format!("watch from revision {}", self.start));
+            return Some(format!("watch from {}", self.origin()));
         }
         let own = self.messages.iter().filter(|(poll, _)| poll.call == operation.call);
         words::events(own.map(|(_, message)| *message), about)
@@ -91,10 +101,12 @@ pub(super) fn collect<'h>(log: &Log<'h>) -> Result<Vec<Watch<'h>>, Malformed> {
                     let place = created.get_mut(watch).filter(|place| place.is_none());
                     *place.ok_or_else(|| malformed("one `created` for each watch, numbered from 0"))? =
                         Some(all.len());
-                    let start = if starts[watch] > 0 { starts[watch] } else { revision + 1 };
+                    let is_from_now = starts[watch] <= 0;
+                    let start = if is_from_now { revision + 1 } else { starts[watch] };
                     all.push(Watch {
                         open,
                         start,
+                        is_from_now,
                         created: revision,
                         last_poll: operation,
                         messages: Vec::new(),
@@ -123,8 +135,8 @@ pub(super) fn check<'h>(log: &Log<'h>, watches: &[Watch<'h>]) -> Vec<Violation<'
         let mut early = None;
         let last = follow(log, watch, &mut early).err();
         for violation in last.into_iter().chain(early).chain(stale_progress(watch)) {
-            let (who, start) = (log.checker.who(watch.open), watch.start);
-            let sentence = format!("the watch on {who} from revision {start} {}", violation.sentence);
+            let who = log.checker.who(watch.open);
+            let sentence = format!("the watch on {who} from {} {}", watch.origin(), violation.sentence);
             all.push(Violation { sentence, watch: Some(at), ..violation }.given([watch.open]));
         }
     }

@@ -52,6 +52,11 @@ fn card(number: usize, shown: &ShownAnomaly, content: &Content) -> Markup {
     }
 }
 
+/// Whether the first word is the name of a node, such as `n1`, which must keep its case.
+fn begins_with_name(sentence: &str) -> bool {
+    sentence.chars().take_while(|c| *c != ' ').any(|c| c.is_ascii_digit() || c == '/')
+}
+
 /// The sentence of an anomaly, and the operations that prove it.
 fn proof(number: usize, shown: &ShownAnomaly, content: &Content) -> Markup {
     let anomaly = &shown.anomaly;
@@ -61,7 +66,7 @@ fn proof(number: usize, shown: &ShownAnomaly, content: &Content) -> Markup {
             @if shown.witness.is_some() {
                 h3.capital { (shorten(&shown.name(), TEXT_CHARS_MAX)) }
             }
-            p.sentence { (prose(&shorten(&shown.sentence, SENTENCE_CHARS_MAX))) }
+            p.sentence.verbatim[begins_with_name(&shown.sentence)] { (prose(&shorten(&shown.sentence, SENTENCE_CHARS_MAX))) }
             @if let Some(proof) = &shown.witness { (witness::lines(proof)) }
         }
         p.soft.small {

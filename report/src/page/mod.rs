@@ -117,6 +117,9 @@ fn header(content: &Content) -> Markup {
             @if content.isolation.is_some() {
                 a href="#isolation" { "Isolation" }
             }
+            @if !content.excerpts.is_empty() {
+                a href="#log-lines" { "Logs" }
+            }
             @if !content.verdicts.is_empty() {
                 a href="#checks" { "Checks" }
             }

@@ -97,6 +97,24 @@ pub(super) fn is_fatal(line: &str) -> bool {
     FATAL.is_match(line)
 }
 
+/// What a log line in JSON says, without its level, time and stack trace. `hide` removes secrets.
+pub(super) fn structured_message(line: &str, hide: impl Fn(&str) -> String) -> Option<String> {
+    const CHARS_MAX: usize = 160;
+    let fields: serde_json::Value = serde_json::from_str(line).ok()?;
+    let text = |names: [&str; 2]| names.into_iter().find_map(|name| fields[name].as_str());
+    let message = text(["msg", "message"])?;
+    // Without an error, any other field may have the reason.
+    let error = text(["error", "err"])?;
+    let whole = hide(&format!("{message}: {error}"));
+    match whole.rsplit_once(": ") {
+        // A wrapped error ends with its root cause.
+        Some((context, root)) if whole.chars().count() > CHARS_MAX => {
+            Some(format!("{}: {root}", elenchus_report::escape::shorten(context, CHARS_MAX / 2)))
+        }
+        _ => Some(whole),
+    }
+}
+
 /// The parts of a report that identify it.
 struct Essence<'r> {
     quote: &'r str,

@@ -59,7 +59,15 @@ impl Failure<'_> {
             [] => ", while no fault was active on it".into(),
             faults => format!(", while `{}` was active on it", faults.join("`, `")),
         };
-        format!("{instance} exited{manner} {when} ({}){}{restarted}{faults}", exit.how, self.evidence(trial))
+        let uptime = exit.time.as_secs_f64() - exit.started.as_secs_f64();
+        // What the process met at its start is often the cause, although that fault has healed.
+        let is_young = uptime < exit.started.as_secs_f64() && !exit.during_startup;
+        let age = if is_young { format!("; its process was {uptime:.1} s old") } else { String::new() };
+        format!(
+            "{instance} exited{manner} {when} ({}){}{restarted}{faults}{age}",
+            exit.how,
+            self.evidence(trial)
+        )
     }
 }
 

@@ -101,7 +101,8 @@ impl<'t> Trial<'t> {
     /// Text of a node as a sentence quotes it.
     fn quoted(&self, text: &str) -> String {
         const CHARS_MAX: usize = 400;
-        let text = self.secrets.hide_in_command(text.trim()).replace('`', "'");
+        let hide = |text: &str| self.secrets.hide_in_command(text.trim());
+        let text = cause::structured_message(text, hide).unwrap_or_else(|| hide(text)).replace('`', "'");
         format!("`{}`", elenchus_report::escape::shorten(&text, CHARS_MAX))
     }
 

@@ -101,6 +101,12 @@ impl Report {
     /// Takes the line, if it continues the report.
     fn take(&mut self, line: &str, end: u64) -> bool {
         let Compiled { proof, body, format, .. } = self.compiled;
+        // Another thread may log into the last traceback. No exception's name begins like a time.
+        let is_interruption =
+            format.layout == Layout::PythonAtExit && line.starts_with(|c: char| c.is_ascii_digit());
+        if is_interruption && self.awaits_message {
+            return true;
+        }
         if !self.is_proven && proof.as_ref().is_some_and(|proof| proof.is_match(line)) {
             self.is_proven = true;
         } else if self.awaits_message

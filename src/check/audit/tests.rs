@@ -134,6 +134,33 @@ fn each_failure_has_one_signature_in_every_run_and_quotes_its_cause() {
 }
 
 #[test]
+fn a_log_line_in_json_is_quoted_with_its_root_cause() {
+    let error = format!("bad peers {}: member count is unequal", "{ID:7}".repeat(80));
+    let line =
+        json!({ "level": "fatal", "caller": "etcd.go:157", "msg": "discovery failed", "error": error });
+    let why = node().logs(&format!("{line}\n")).exits("1").verdict("crashes").why;
+    assert!(
+        why.contains("`discovery failed: bad peers") && why.contains("…: member count is unequal`"),
+        "{why}"
+    );
+}
+
+#[test]
+fn a_log_line_inside_the_last_traceback_does_not_change_its_signature() {
+    let whole = sample("python-main.1.txt").replace("\n1\n", "\n");
+    let interrupted = whole.replace("    apply()\n", "    apply()\n07:28:04,198 ERROR: no peers\n");
+    assert_ne!(interrupted, whole);
+    assert_eq!(node().logs(&interrupted).exits("1").signatures(), node().fails("python-main.2").signatures());
+}
+
+#[test]
+fn an_exit_soon_after_a_restart_has_the_age_of_its_process() {
+    let why = |story: Story| story.fails("go-index.1").verdict("crashes").why;
+    assert!(why(full_disk().restarts()).contains("its process was 0.0 s old"));
+    assert!(!why(full_disk()).contains(" s old"));
+}
+
+#[test]
 fn every_header_has_a_hint() {
     let hint = regex(&[formats::HINTS]);
     formats::FORMATS.iter().for_each(|format| assert!(hint.is_match(format.header), "{}", format.header));

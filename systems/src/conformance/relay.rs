@@ -187,33 +187,34 @@ async fn forward(client: &mut TcpStream, node: &mut TcpStream, state: &State) ->
     let (mut is_sending, mut awaits_reply) = (true, false);
     loop {
         tokio::select! {
-                    read = client.read(&mut request), if is_sending => match read? {
-                        0 => {
-                            is_sending = false;
-                            node.shutdown().await?;
-                        }
-                        _ if state.breaks() => return Ok(()),
-                        length => {
-                            state.is_used.set(true);
-                            awaits_reply = true;
-
-                            node.write_all(&request[..length]).await?;
-                        }
-                    },
-                    read = node.read(&mut reply) => {
-                        let length = read?;
-                        // The protocol is unknown, so a reply is whatever the node sends first after the client.
-                        if length > 0 && std::mem::take(&mut awaits_reply) && state.planned.get().is_some() {
-                            state.replies.set(state.replies.get() + 1);
-                            state.breaks();
-                        }
-                        if length == 0 || state.broken.get().is_some() {
-                            return Ok(());
-                        }
-
-                        while state.holds_replies.get() { state.released.notified().await; }
-        client.write_all(&reply[..length]).await?;
-                    }
+            read = client.read(&mut request), if is_sending => match read? {
+                0 => {
+                    is_sending = false;
+                    node.shutdown().await?;
                 }
+                _ if state.breaks() => return Ok(()),
+                length => {
+                    state.is_used.set(true);
+                    awaits_reply = true;
+                    node.write_all(&request[..length]).await?;
+                }
+            },
+            read = node.read(&mut reply) => {
+                let length = read?;
+                // The protocol is unknown, so a reply is whatever the node sends first after the client.
+                if length > 0 && std::mem::take(&mut awaits_reply) && state.planned.get().is_some() {
+                    state.replies.set(state.replies.get() + 1);
+                    state.breaks();
+                }
+                if length == 0 || state.broken.get().is_some() {
+                    return Ok(());
+                }
+
+                while state.holds_replies.get() {
+                    state.released.notified().await;
+                }
+                client.write_all(&reply[..length]).await?;
+            }
+        }
     }
 }

@@ -164,6 +164,9 @@ pub(super) async fn shell(
         None => ["sh", "-c", step].map(str::to_owned).to_vec(),
         Some(user) => ["sh", "-c", RUN_AS, "sh", user, step].map(str::to_owned).to_vec(),
     };
+    // A whole script would bury its error.
+    let step =
+        step.trim().split_once('\n').map_or_else(|| step.to_owned(), |(first, _)| format!("{first} …"));
     let ran = host.run(&command, folder, limit).await.map_err(|why| format!("{step}: {why}"))?;
     let ended = with_output(&ran);
     if ran.is_success { Ok(ended) } else { Err(format!("{step}: {ended}")) }

@@ -240,6 +240,7 @@ fn final_reads_tell_losses_from_divergence_and_from_lag() {
     }
     let stuck =
         verdict(&LOG, |setup| setup.requires_recovery = true, &format!("{whole} {}", reads(1, &[1], true)));
+    assert_eq!(stuck.anomalies[0].operations.len(), 2, "the append, and the read that lacks it");
     assert!(stuck.why.ends_with("of 3 messages, n2 lacks 2 (2–3)") && result(stuck) == "stuck-replica");
     assert_eq!(result(verdict(&LOG, |setup| setup.concurrency = 1, &whole)), "Unknown");
 }

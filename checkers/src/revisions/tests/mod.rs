@@ -128,6 +128,8 @@ fn each_violation_of_a_watch_has_its_class() {
     ] {
         assert_eq!(word(watched(start, messages)), expected, "{messages}");
     }
+    let early = watched(0, "[0,1,2],[1,1,2]").why;
+    assert!(early.contains("from now (created at revision 2) delivered"), "{early}");
     let both = watched(3, "4 [1,2,4]");
     assert_eq!(
         both.why,

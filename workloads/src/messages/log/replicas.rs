@@ -247,7 +247,9 @@ pub(super) fn check<'r, 'h>(
         all.replicas.iter().zip(&rows).filter(|(replica, _)| replica.quiet.settled(timeout).is_some());
     let stuck = settled.find(|(_, row)| row.missing > lost.missing).and_then(|(replica, _)| {
         let sentence = format!("{} stayed behind for {timeout:?} after healing{counts}", replica.node);
-        Some(("stuck-replica", vec![replica.last?], sentence))
+        let (_, first, append) = all.known.iter().find(|known| replica.lacks(known))?;
+        let ops = [Some(*append), first.read.filter(|_| first.acknowledged.is_none()), replica.last];
+        Some(("stuck-replica", Vec::from_iter(ops.into_iter().flatten()), sentence))
     });
     let whole = all.whole(stuck.as_ref().map(|(.., sentence)| sentence.as_str()));
     let divergence = all.divergence(conflict).map(|(ops, sentence)| ("divergence", ops, sentence + &counts));
