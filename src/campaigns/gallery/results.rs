@@ -271,7 +271,7 @@ mod tests {
         let page = markdown(&results, "elenchus gallery", "a laptop");
         for expected in [
             "| [raft](#raft) | 2 of 2 | 2 | 2 | 0 | 1 | 0 |\n| [zab](#zab) | 0 of 0 |",
-            "| stale-read | 2 | 1 of 2 | 5.0 s | 0.25 s | 1 | 0 (0 first) | 1 / 3 / 3 |",
+            "| stale-read | 2 | 1 of 2 | 1 / 3 / 3 |",
             "measured on a laptop",
             "\n| forget-vote |",
             "`consensus-class` (2)",

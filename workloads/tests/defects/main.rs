@@ -201,32 +201,37 @@ fn every_row_is_caught_within_a_few_seeds() {
     }
 }
 
-#[test]
-#[ignore = "takes a minute"]
-fn full_only_every_row_is_caught_in_enough_of_20_seeds() {
-    let mut table =
-        String::from("| defect | class | form | caught in 20 seeds, at one / three addresses | source |\n");
-    table += "|---|---|---|---|---|\n";
-    let mut missed = Vec::new();
-    for &(name, form, workloads) in ROWS {
-        let (word, least) = match form {
-            Constant => ("constant", 19),
-            Rare => ("rare", 15),
-            AfterFault => ("after a fault", 19),
-        };
-        let mut cells = Vec::new();
-        for workload in workloads.split(", ") {
-            let is_caught = |nodes, seed| is_caught(workload, nodes, seed, Defect { name, form });
-            let [one, three] =
-                by_addresses(|nodes| (1..=SEEDS).filter(|seed| is_caught(nodes, *seed)).count());
-            cells.push(format!("`{workload}` {one}/{three}"));
-            missed.extend(
-                (one.min(three) < least).then(|| format!("{name}, {word}: {workload} {one}/{three}")),
-            );
+/// Says for the page how often the workloads catch the defect. Those that do too seldom are added to `missed`.
+fn measure(defect: Defect, workloads: &str, missed: &mut Vec<String>) -> String {
+    let (form, least) = match defect.form {
+        Constant => ("", 19),
+        Rare => ("rare: ", 15),
+        AfterFault => ("after a fault: ", 19),
+    };
+    let mut cells = Vec::new();
+    for workload in workloads.split(", ") {
+        let count =
+            |nodes| (1..=SEEDS).filter(|seed| is_caught(workload, nodes, *seed, defect)).count() as u64;
+        let [one, three] = by_addresses(count);
+        let fewest = one.min(three);
+        let counts = if fewest < SEEDS { format!(" {one}/{three}") } else { String::new() };
+        cells.push(format!("`{workload}`{counts}"));
+        if fewest < least {
+            missed.push(format!("{}: {form}{workload}{counts}", defect.name));
         }
-        let [_, class, what, source, address] =
-            described().find(|row| row[0] == name).expect("it is described");
-        table += &format!("| {what} | {class} | {word} | {} | [{source}]({address}) |\n", cells.join(", "));
+    }
+    format!("{form}{}", cells.join(", "))
+}
+
+#[test]
+#[ignore = "takes minutes"]
+fn full_only_every_row_is_caught_in_enough_of_20_seeds() {
+    let mut table = String::from("| defect | caught by | source |\n|---|---|---|\n");
+    let mut missed = Vec::new();
+    for [name, _, what, source, address] in described() {
+        let rows = ROWS.iter().filter(|row| row.0 == name);
+        let cells = rows.map(|&(_, form, workloads)| measure(Defect { name, form }, workloads, &mut missed));
+        table += &format!("| {what} | {} | [{source}]({address}) |\n", Vec::from_iter(cells).join("; "));
     }
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/defects.md");
     let page = std::fs::read_to_string(path).expect("the page exists");

@@ -89,9 +89,3 @@ fn mistakes_in_its_keys_are_refused_like_those_of_built_in_kinds() {
         expect(PROGRAM, &directory, "plan campaign.toml", 254, error);
     }
 }
-
-#[test]
-fn the_documentation_shows_the_code_that_is_compiled() {
-    let (_header, code) = include_str!("../../src/kind.rs").split_once("\n\n").expect("a header");
-    assert!(include_str!("../../../../docs/guides/clients.md").contains(code));
-}

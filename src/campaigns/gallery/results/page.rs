@@ -26,10 +26,6 @@ const LEGEND: &str = "\
 |---|---|
 | first seed | seeds tried until the first violation |
 | found in | seeds that showed a violation; the search stops after `--finds` of them |
-| simulated | median simulated time from the start of a trial to its first anomaly |
-| real | median wall-clock time of such a trial, including the check |
-| clients | violations visible in the client history |
-| invariants | violations visible in the traces, and how many before any client could notice |
 | shrunk to | faults / operations / nodes left by `elenchus shrink`, for the earliest violation |
 | reported as | the most frequent anomaly classes, with their counts |";
 
@@ -54,9 +50,7 @@ pub fn markdown(results: &[(&Protocol, Vec<BuildResult>)], command: &str, machin
     ];
     for (protocol, builds) in results {
         let bugs = || builds.iter().filter(|build| build.bug.is_some());
-        let columns =
-            [&COLUMN_NAMES[..3], &["simulated", "real", "clients", "invariants", "shrunk to", "reported as"]]
-                .concat();
+        let columns = [&COLUMN_NAMES[..3], &["shrunk to", "reported as"]].concat();
         blocks.extend([format!("## {}", protocol.name), table(&columns, bugs().map(row))]);
     }
     blocks.join("\n\n") + "\n"
@@ -78,12 +72,12 @@ fn totals(protocol: &Protocol, builds: &[BuildResult]) -> Vec<String> {
 }
 
 fn row(build: &BuildResult) -> Vec<String> {
-    let [name, first, found, simulated, real, clients, invariants, ..] = build.cells();
+    let [name, first, found, ..] = build.cells();
     let size = |Size { faults, operations, nodes }| format!("{faults} / {operations} / {nodes}");
     let shrunk = build.shrunk.map_or_else(|| "-".into(), size);
     let classes = build.classes().into_iter().take(3).map(|(class, count)| format!("`{class}` ({count})"));
     let classes = classes.collect::<Vec<_>>().join(", ");
-    vec![name, first, found, simulated, real, clients, invariants, shrunk, classes]
+    vec![name, first, found, shrunk, classes]
 }
 
 fn table(columns: &[&str], rows: impl Iterator<Item = Vec<String>>) -> String {
