@@ -88,9 +88,8 @@ impl Secrets {
     /// Also the values of its other variables, whatever their names: a server may log its whole environment.
     pub fn for_logs(folder: &Path) -> Secrets {
         let (mut secrets, values) = Secrets::with_variables(folder);
-        secrets
-            .values
-            .extend(values.into_iter().filter(|value| value.len() >= CHARS_MIN && !is_harmless("", value)));
+        let values = values.into_iter().filter(|value| value.len() >= CHARS_MIN && !is_harmless("", value));
+        secrets.values.extend(values.flat_map(spellings));
         secrets.values.order_by_key(|value| std::cmp::Reverse(value.len()));
         secrets
     }
@@ -107,6 +106,7 @@ impl Secrets {
         let (mut values, mut public) = (Vec::new(), Vec::new());
         take("", plan, &mut values, &mut public);
         values.retain(|value| value.len() >= CHARS_MIN && !public.contains(value));
+        let mut values = Vec::from_iter(values.into_iter().flat_map(spellings));
         values.order_by_key(|value| std::cmp::Reverse(value.len()));
         let secrets = Secrets { values };
         secrets.hide_in_json(plan);
@@ -168,6 +168,19 @@ impl Secrets {
             }
         }
     }
+}
+
+/// A secret, and how a log in JSON may spell it. Python's escapes all that is not ASCII.
+fn spellings(secret: String) -> Vec<String> {
+    let quoted = Value::from(secret.as_str()).to_string();
+    let json = &quoted[1..quoted.len() - 1];
+    let escape = |unit: u16| match u8::try_from(unit) {
+        Ok(byte) if byte.is_ascii() => char::from(byte).to_string(),
+        _ => format!("\\u{unit:04x}"),
+    };
+    let mut all = vec![secret, json.into(), json.encode_utf16().map(escape).collect()];
+    all.dedup();
+    all
 }
 
 /// Replaces each `{ env = "NAME" }` with the variable's value, which a server may repeat in its errors.
@@ -350,6 +363,14 @@ fn replaced(text: &str, ranges: &[Range<usize>]) -> String {
 mod tests {
     use super::*;
     use serde_json::json;
+
+    #[test]
+    fn a_secret_is_hidden_as_a_log_in_json_spells_it() {
+        let secrets = Secrets::take_from(&mut json!({ "password": "Zebraü\"1" }));
+        assert_eq!(secrets.hide(r#"Zebra\u00fc\"1 Zebraü\"1"#), format!("{MARK} {MARK}"));
+        // A history quotes such a log.
+        assert_eq!(secrets.with_those_in(Vec::new()).hide(r#"Zebra\\u00fc\\\"1"#), MARK);
+    }
 
     #[test]
     fn the_value_of_a_secret_variable_is_hidden_too() {

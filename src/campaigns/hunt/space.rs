@@ -82,13 +82,13 @@ impl<'a> Space<'a> {
         });
         all.sort_by_cached_key(|it| it.key() != "workload");
         space.faults = space.base.nemesis.clone();
-        let mut builtin = builtin_scenarios();
+        let mut listed: Option<Vec<String>> = None;
         for varied in all {
             let values = space.possible(&varied)?;
             if varied.key() == "nemesis" {
                 space.faults = values.iter().filter_map(|name| name.as_str()?.parse().ok()).collect();
             } else if varied.key() == "scenarios" {
-                builtin.retain(|name| values.iter().any(|value| value == name));
+                listed = Some(values.iter().filter_map(Value::as_str).map(str::to_owned).collect());
             } else if values.iter().any(|value| !value.is_null() && *value != space.base.workload) {
                 space.settings.push(Varied { values, ..varied });
             }
@@ -98,7 +98,12 @@ impl<'a> Space<'a> {
         space.settings.retain(|it| it.key() != STRICT_DISK || it.at.is_some() || syncs);
         // Each trial has the upgrade then, which would keep the steps of a scenario from hitting.
         if selection.upgrade_to.is_none() {
-            space.scenarios = space.tolerated_scenarios(builtin);
+            space.scenarios = space.tolerated_scenarios(listed.clone().unwrap_or_else(builtin_scenarios));
+        }
+        for name in listed.iter().flatten().filter(|name| !space.scenarios.contains(name)) {
+            space.left_out.push(format!(
+                "scenarios = \"{name}\": it needs other faults than this hunt's, or a leader probe"
+            ));
         }
         space.faults.retain(|kind| *kind != FaultKind::Scenarios);
         space.final_restart = space.killed_roles();
@@ -227,6 +232,7 @@ impl<'a> Space<'a> {
                 return selected;
             }
         }
+        selected.retain(|name| builtin.contains(name));
         // A scenario would ignore the limits in a fault's table.
         let free: Vec<&str> =
             self.faults.iter().filter(|kind| !self.has_limits(kind)).map(FaultKind::as_str).collect();

@@ -91,13 +91,16 @@ fn trials_stay_within_the_guarantee_and_the_faults_of_their_campaign() {
 
 #[test]
 fn a_campaign_can_limit_the_built_in_scenarios() {
-    let scenarios = |name: &str| {
-        with_space(&format!("system = 'etcd'\nvary.scenarios = ['{name}']"), "", |space| {
-            space.scenarios.clone()
-        })
+    let scenarios = |name: &str, fault: &str| {
+        let text = format!("system = 'etcd'\nvary.scenarios = ['{name}']\nnemesis = '{fault}'");
+        with_space(&text, "", |space| (space.scenarios.join(" "), space.left_out.join(" ")))
     };
-    assert_eq!(scenarios("dead-leader").unwrap(), ["dead-leader"]);
-    assert!(scenarios("dead").unwrap_err().contains("expected one of"));
+    for fault in ["kill", "scenarios"] {
+        assert_eq!(scenarios("dead-leader", fault).unwrap().0, "dead-leader");
+    }
+    let (drawn, left_out) = scenarios("dead-leader", "pause").unwrap();
+    assert!(drawn.is_empty() && left_out.contains("dead-leader"), "{drawn}; {left_out}");
+    assert!(scenarios("dead", "kill").unwrap_err().contains("expected one of"));
 }
 
 #[test]

@@ -73,6 +73,14 @@ impl Cause {
         })
     }
 
+    /// Its lines for a report. Those of a plain exit begin long before the one that matters.
+    pub fn shown_lines(&self) -> &[String] {
+        const LEAD_LINES: usize = 10;
+        let fatal =
+            self.lines.iter().rposition(|line| self.class == "exit" && *line == self.quote && is_fatal(line));
+        &self.lines[fatal.map_or(0, |position| position.saturating_sub(LEAD_LINES))..]
+    }
+
     /// The cause of an exit after these `lines`, none of which is a known report.
     pub fn of_exit(status: Status, lines: Vec<String>, nodes: &[NodeId]) -> Cause {
         let mut prose = lines.iter().rev().filter(|line| !FILLER.is_match(line));

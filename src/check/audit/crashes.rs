@@ -146,7 +146,7 @@ pub(super) fn verdict(trial: &Trial<'_>, failures: &Failures<'_>) -> Option<Verd
     }
     let traces = groups.iter().map(|group| {
         let Failure { source, cause, .. } = group.failures[0];
-        trial.trace(&group.signature, source, &cause.lines)
+        trial.trace(&group.signature, source, cause.shown_lines())
     });
     let validity = if doubts.is_empty() { Validity::Valid } else { Validity::Unknown };
     let mut verdict = Verdict::new(CHECKER, validity, why)

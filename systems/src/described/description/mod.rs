@@ -239,7 +239,7 @@ impl Wipe {
 
 /// The content of a file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(untagged)]
+#[serde(untagged, expecting = "expected a text or { file = \"PATH\" }; a file name with a dot needs quotes")]
 pub enum Content {
     /// A text with placeholders.
     Text(String),
