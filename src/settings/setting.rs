@@ -111,9 +111,10 @@ pub(super) fn check(path: &[String], value: &Value) -> Result<(), &'static str> 
             words.map(drop).ok_or(r#"expected a list of forms, such as ["upsert"]"#)
         }
         _ if path[path.len() - 2] == "env" && value["env"].is_string() => Ok(()),
-        _ if !is_command => {
-            value.as_str().map(drop).ok_or(r#"expected a string, such as "10" (in a shell, '"10"')"#)
-        }
+        _ if !is_command => value
+            .as_str()
+            .map(drop)
+            .ok_or(r#"expected a string in quotes, such as "10" (in a shell, '"10"')"#),
         None => Err(r#"each command is a list of strings, such as ["...", "-v"]"#),
         Some(words) if words.iter().skip(1).any(|word| word == INHERITED) => {
             Err(r#""..." must be the first word"#)
