@@ -61,7 +61,7 @@ impl Failure<'_> {
         };
         let uptime = exit.time.as_secs_f64() - exit.started.as_secs_f64();
         // What the process met at its start is often the cause, although that fault has healed.
-        let is_young = uptime < exit.started.as_secs_f64() && !exit.during_startup;
+        let is_young = uptime < exit.started.as_secs_f64() && !exit.during_startup && !is_expected;
         let age = if is_young { format!("; its process was {uptime:.1} s old") } else { String::new() };
         format!(
             "{instance} exited{manner} {when} ({}){}{restarted}{faults}{age}",
