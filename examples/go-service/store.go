@@ -108,7 +108,9 @@ func (s *store) replicate(e entry) {
 func (s *store) commit(e, stored entry) {
 	if err := appendLog(s.file, stored); err != nil {
 		// Nobody knows what the file holds now, so stopping is right.
-		log.Panicf("cannot write the log: %v", err)
+		// The HTTP server would recover from a panic in this goroutine.
+		go log.Panicf("cannot write the log: %v", err)
+		select {}
 	}
 	s.entries = append(s.entries, e)
 	s.values[e.Key] = e.Value
