@@ -7,6 +7,13 @@ static KNOWN: Mutex<Vec<Secrets>> = Mutex::new(Vec::new());
 
 /// Hides the secrets in these settings from now on.
 pub(crate) fn hide_secrets_of(mut settings: serde_json::Value) {
+    // A hunt plans hundreds of trials of the same cluster.
+    static SEARCHED: Mutex<serde_json::Value> = Mutex::new(serde_json::Value::Null);
+    let mut searched = SEARCHED.lock().unwrap_or_else(PoisonError::into_inner);
+    if *searched == settings {
+        return;
+    }
+    searched.clone_from(&settings);
     let secrets = Secrets::take_from(&mut settings).with_those_in(Vec::new());
     let mut known = KNOWN.lock().unwrap_or_else(PoisonError::into_inner);
     if !secrets.is_empty() && !known.contains(&secrets) {

@@ -6,6 +6,8 @@ use regex_automata::meta::Regex;
 use regex_automata::nfa::thompson;
 use regex_automata::util::start;
 use regex_syntax::hir::{Hir, HirKind};
+use std::collections::BTreeSet;
+use std::sync::{Mutex, PoisonError};
 
 /// The size limit of a compiled expression, as in the `regex` crate.
 const COMPILED_MAX: usize = 10 << 20;
@@ -43,6 +45,16 @@ impl Pattern {
             .build(text)
             .map_err(|_| too_large())?;
         Ok(Pattern { text: text.into(), regex, dfa })
+    }
+
+    /// Checks that an expression compiles. A hunt plans hundreds of trials with the same ones, so they are remembered.
+    pub fn check(text: &str) -> Result<(), String> {
+        static VALID: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
+        let mut valid = VALID.lock().unwrap_or_else(PoisonError::into_inner);
+        if !valid.contains(text) {
+            valid.insert(Pattern::new(text)?.text);
+        }
+        Ok(())
     }
 
     /// The end of the first match in a whole line.

@@ -101,7 +101,7 @@ fn check_table(plan: &TrialSpec) -> Result<(), String> {
         return Err("timeout: must be greater than 0".into());
     }
     for pattern in &table.expected_exits {
-        Pattern::new(pattern).map_err(|why| format!("expected-exits: {why}"))?;
+        Pattern::check(pattern).map_err(|why| format!("expected-exits: {why}"))?;
     }
     Ok(())
 }

@@ -11,7 +11,7 @@ pub(super) fn chosen(campaign: &Campaign) -> Result<Vec<String>, Impossible> {
     let checked = |key, pattern: &Spanned<String>| {
         let refused = |what| Impossible { key, what, at: Some(pattern.span().start) };
         has_logs(campaign).map_err(|why| refused(why.into()))?;
-        Pattern::new(pattern.get_ref()).map_err(refused)?;
+        Pattern::check(pattern.get_ref()).map_err(refused)?;
         Ok(pattern.get_ref().clone())
     };
     campaign.log_events.values().try_for_each(|pattern| checked("log-events", pattern).map(drop))?;

@@ -104,7 +104,7 @@ impl Cluster<'_> {
                 }
             }
             Step::Wait { event: Awaited::Log { pattern, node }, .. } => {
-                Pattern::new(pattern)?;
+                Pattern::check(pattern)?;
                 let can = self.plan.testbed().can();
                 if !can.local_processes && !can.virtual_time {
                     return Err(
