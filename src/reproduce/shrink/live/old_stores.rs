@@ -1,6 +1,6 @@
 //! Turns the plan of a trial without `settings.toml` back into the keys of a campaign.
 //!
-//! This is frozen: a trial that has a later key also has that file.
+//! A trial with a later key also has that file, so only the keys that known systems use are added here.
 
 use crate::plan::TrialSpec;
 use crate::registry::{DESCRIBED, Registry};
@@ -10,7 +10,7 @@ use serde_json::{Map, Value, json};
 
 /// Campaign keys that are written only if their default gives another plan, with their places in a plan. The
 /// planner refuses many of them where they have no effect.
-const OPTIONAL: [(&str, &str); 18] = [
+const OPTIONAL: [(&str, &str); 22] = [
     ("protocol-options", "/protocol-options"),
     ("bug", "/bugs"),
     ("trace", "/trace"),
@@ -29,6 +29,10 @@ const OPTIONAL: [(&str, &str); 18] = [
     ("silence-max", "/silence-max"),
     ("check-timeout", "/check-timeout"),
     ("check-memory", "/check-memory"),
+    ("fail-fast", "/fail-fast"),
+    ("strict-disk", "/strict-disk"),
+    ("rto-min", "/rto-min"),
+    ("compress-traces", "/compress-traces"),
 ];
 
 /// The optional keys in which the `wanted` plan differs from that of the required keys alone.
