@@ -29,6 +29,8 @@ static PYTHON_EXCEPTION: LazyLock<Regex> = LazyLock::new(|| regex(&[r"^[^\s:(-]+
 /// A line of a stack trace, or one without words.
 static FILLER: LazyLock<Regex> =
     LazyLock::new(|| regex(&[r"^\s|^[^a-zA-Z]*$|\[0x\w+\]$|^#\d|^\S+\([^()]*\)$|^Aborted"]));
+/// After this line, MySQL and MariaDB print pages about the machine.
+static CRASH_HANDLER: LazyLock<Regex> = LazyLock::new(|| regex(&[r" got signal \d+ ;$"]));
 static FATAL: LazyLock<Regex> = LazyLock::new(|| {
     regex(&[concat!(
         r"\b(FATAL|PANIC|EMER|EMERG|CRIT|CRITICAL|FTL|ASSERTION FAILED)\b|^F\d{4}|^(Caused by: )?(\w+\.)+\w*(Exception|Error)\b",
@@ -87,7 +89,8 @@ impl Cause {
         let fatal = prose.clone().take(EPILOGUE_LINES).find(|line| FATAL.is_match(line));
         // A program says why it exits or aborts. Any other signal comes after an arbitrary line.
         let last = prose.next().filter(|_| status.is_voluntary());
-        let quote = fatal.or(last).cloned().unwrap_or_default();
+        let handler = lines.iter().rfind(|line| status.is_fatal_signal() && CRASH_HANDLER.is_match(line));
+        let quote = fatal.or(handler).or(last).cloned().unwrap_or_default();
         let frames = lines.iter().filter_map(|line| captured(&C_FRAME, line));
         let frames = Vec::from_iter(frames.filter(|function| !COMMON.is_match(function)).take(C_FRAMES));
         Cause {

@@ -161,6 +161,14 @@ fn an_exit_soon_after_a_restart_has_the_age_of_its_process() {
 }
 
 #[test]
+fn an_abort_is_not_explained_by_the_last_line_of_a_crash_handler() {
+    let limits = "Max open files 1024\n".repeat(60);
+    let output = format!("[ERROR] mariadbd got signal 6 ;\n{limits}Kernel version: Linux\n");
+    let why = node().logs(&output).exits("134").verdict("crashes").why;
+    assert!(why.contains("got signal 6") && !why.contains("Kernel"), "{why}");
+}
+
+#[test]
 fn every_header_has_a_hint() {
     let hint = regex(&[formats::HINTS]);
     formats::FORMATS.iter().for_each(|format| assert!(hint.is_match(format.header), "{}", format.header));
