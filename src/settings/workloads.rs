@@ -6,7 +6,7 @@ use clap::{Arg, ArgAction, ArgMatches};
 use elenchus_core::registered::Registered;
 use elenchus_workloads::{AnyOption, Guarantees, OptionValues, WorkloadInfo, custom};
 use serde::Deserialize;
-use serde::de::value::{MapAccessDeserializer, StringDeserializer};
+use serde::de::value::{MapAccessDeserializer, StrDeserializer};
 use serde::de::{self, DeserializeSeed, Deserializer, MapAccess, Visitor};
 use serde_json::Value;
 use std::fmt;
@@ -169,13 +169,22 @@ impl<'de, K: DeserializeSeed<'de>> DeserializeSeed<'de> for KeySeed<K> {
         if let Some(option) = option(&key) {
             return Ok(Key::Option(option, self.0));
         }
-        // The error ends with the list of fields.
-        self.0.deserialize(StringDeserializer::<de::value::Error>::new(key)).map(Key::Field).map_err(
-            |unknown| {
-                let names: Vec<&str> = options().iter().map(|option| option.spec().name).collect();
-                de::Error::custom(format!("{unknown}, `{}`", names.join("`, `")))
-            },
-        )
+        let field = self.0.deserialize(StrDeserializer::<de::value::Error>::new(&key));
+        field.map(Key::Field).map_err(|error| de::Error::custom(unknown_key(&key, &error)))
+    }
+}
+
+/// Suggests a similar key, or else adds the options to the list of fields with which the `error` ends.
+fn unknown_key(key: &str, error: &de::value::Error) -> String {
+    const SIMILARITY_MIN: f64 = 0.75;
+    let options: Vec<&str> = options().iter().map(|option| option.spec().name).collect();
+    let message = format!("{error}, `{}`", options.join("`, `"));
+    let expected = message.rsplit("expected one of ").next().unwrap_or_default();
+    let names = expected.split(", ").map(|name| name.trim_matches('`'));
+    let similar = names.map(|name| (strsim::normalized_damerau_levenshtein(name, key), name));
+    match similar.max_by(|one, other| one.0.total_cmp(&other.0)) {
+        Some((SIMILARITY_MIN.., meant)) => format!("unknown field `{key}`; did you mean `{meant}`?"),
+        _ => message,
     }
 }
 

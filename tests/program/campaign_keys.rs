@@ -283,12 +283,24 @@ fn any_key_can_be_set_on_the_command_line() {
     }
     for (words, part) in [
         ("plan --system etcd --set cluster.client.password={hunter2", "'cluster.client.password=…'"),
-        ("plan --set rat=5", "--set: unknown field `rat`"),
+        ("plan --set rat=5", "--set: unknown field `rat`; did you mean `rate`?"),
+        ("plan --set velocity=5", "expected one of `system`"),
         ("plan --system etcd --set cluster.start-timeout=true", "start-timeout"),
         ("plan --system etcd --at 127.0.0.1:1 --set cluster.env.A=b", "already running"),
         ("test --system etcd --expected --set workload=set", "do not apply"),
     ] {
         let (code, said) = store.run(words);
         assert!(code == Some(254) && said.contains(part), "{words}: {said}");
+    }
+}
+
+#[test]
+fn the_table_of_membership_changes_applies_if_all_faults_include_them() {
+    let store = crate::common::Store::new("all-faults");
+    for (flags, is_applied) in
+        [("etcd --nemesis all", true), ("etcd --nemesis kill", false), ("zookeeper --nemesis all", false)]
+    {
+        let (code, plan) = store.run(&format!("plan --system {flags}"));
+        assert_eq!((code, plan.contains("\"members\":")), (Some(0), is_applied), "{flags}: {plan}");
     }
 }

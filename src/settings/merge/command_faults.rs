@@ -33,7 +33,11 @@ pub(super) fn define_used(table: &mut Table, flags: &Campaign) -> bool {
     for (name, mut definition) in library {
         let is_named = |faults: &Faults| faults.named().iter().any(|kind| kind.as_str() == name.get_ref());
         let is_drawn = flags.nemesis.iter().chain([&faults]).any(is_named);
-        let is_used = is_drawn || uses.contains(&format!("\"{name}\":{{"));
+        let has_all = !matches!(flags.nemesis.as_ref().unwrap_or(&faults), Faults::Named(_));
+        // `all` includes membership changes if the cluster describes them even without this table.
+        let is_implied =
+            has_all && name.get_ref() == "membership" && keys["cluster"]["membership"].is_object();
+        let is_used = is_drawn || is_implied || uses.contains(&format!("\"{name}\":{{"));
         if !is_used || !keys["nemesis"][&**name.get_ref()]["inject"].is_null() {
             continue;
         }
