@@ -195,8 +195,7 @@ class Log:
                 return consumer
         raise Failed("no consumer was placed on this server")
 
-    def read_replica(self, offset: int, limit: int) -> list[tuple[int, Any]]:
-        consumer = self.local_consumer(offset)
+    def read_replica(self, consumer: dict[str, Any], offset: int, limit: int) -> list[tuple[int, Any]]:
         if not consumer["num_pending"]:
             return []
         name, page = f"{self.name}.{consumer['name']}", []
@@ -270,6 +269,7 @@ class Register:
 
 class Nats(Client):
     def __init__(self, node: Node) -> None:
+        self.name = node.name
         self.address = node.address
         self.connection: Connection | None = Connection(self.address)
 
@@ -329,9 +329,15 @@ class Nats(Client):
 
     @handler
     def read_log(self, request: Request) -> list[tuple[int, Any]]:
+        offset = max(request.value["offset"], 1)
+        limit = request.value["limit"]
         with self.log(request, is_read=True) as log:
-            read = log.read_replica if request.value["local"] else log.read_leader
-            return read(max(request.value["offset"], 1), request.value["limit"])
+            if not request.value["local"]:
+                return log.read_leader(offset, limit)
+            consumer = log.local_consumer(offset)
+            if consumer.get("cluster", {}).get("leader") == log.nats.server:
+                request.answered_by = self.name
+            return log.read_replica(consumer, offset, limit)
 
 
 def parse_arguments() -> argparse.Namespace:
