@@ -111,6 +111,9 @@ is_unfetched=1
 say "started the Job $name; the results go to $out"
 wait_for_job
 kube logs --selector="elenchus-fleet=$name" --prefix --tail=-1 --ignore-errors >"$out/logs/shards.log" || true
+# A shard that could not start has no output.
+columns='POD:.metadata.name,CODE:.status..exitCode,REASON:.status..reason,MESSAGE:.status..message'
+kube get pods --selector="elenchus-fleet=$name" --output="custom-columns=$columns" >"$out/logs/pods.log" || true
 remove job || fail "cannot delete the Job $name, which may still be running"
 
 start_copy_pod

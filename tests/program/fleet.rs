@@ -86,9 +86,12 @@ impl<'a> Fleet<'a> {
     }
 
     /// Waits until the second shard has a result.
-    fn wait_for_result(&self) {
-        let has_result = |store: PathBuf| !rows(&store, "-2of4").is_empty();
-        wait_until("a result of shard 2", || self.engine.store(&self.out).is_some_and(has_result));
+    fn wait_for_result(mut self) -> Fleet<'a> {
+        let has_result =
+            || self.engine.store(&self.out).is_some_and(|store| !rows(&store, "-2of4").is_empty());
+        wait_until("a result of shard 2", || has_result() || matches!(self.child.try_wait(), Ok(Some(_))));
+        assert!(has_result(), "the script has ended: {:?}", self.child.wait_with_output());
+        self
     }
 
     #[track_caller]
@@ -108,8 +111,7 @@ fn words(text: &str) -> Vec<&str> {
 #[track_caller]
 fn equals_one_run(engine: &dyn Engine, work: &Store, out: &str, command: &[&str], code: i32, keys: &[&str]) {
     let command = [command, &["--json"]].concat();
-    let fleet = Fleet::start(engine, work, out, &[&command[..], &["--jobs", "1"]].concat());
-    fleet.wait_for_result();
+    let fleet = Fleet::start(engine, work, out, &[&command[..], &["--jobs", "1"]].concat()).wait_for_result();
     engine.disrupt();
     let (merged, logs) = fleet.end(code);
     let mut whole = with_program(Command::new(program()), work);
@@ -135,8 +137,8 @@ fn runs_fleets(engine: &dyn Engine, work: &Store) {
     equals_one_run(engine, work, "live one", &command, 0, &keys[..6]);
 
     // The complete results of the same campaign must not stand in for those of a lost shard.
-    let fleet = Fleet::start(engine, work, "lost", &[&command[..], &["--fail-on", "never"]].concat());
-    fleet.wait_for_result();
+    let fleet = Fleet::start(engine, work, "lost", &[&command[..], &["--fail-on", "never"]].concat())
+        .wait_for_result();
     engine.cancel();
     assert!(text(&fleet.end(2).0.stderr).contains("trials are missing"));
 
