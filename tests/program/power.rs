@@ -75,7 +75,8 @@ fn full_only_etcd_without_fsync_loses_acknowledged_writes() {
 }
 
 #[test]
-fn etcd_with_fsync_loses_nothing() {
+#[ignore = "slow: the full suite runs it"]
+fn full_only_etcd_with_fsync_loses_nothing() {
     let Some(_turn) = turn() else { return };
     if !is_here("etcd") {
         return;

@@ -22,7 +22,7 @@ macro_rules! rows {
 
 rows! {
     gate_only_hardened_hosts_behind_a_bastion => "aliases bastion talkative hardened";
-    gate_only_certificates_through_a_node => "certificates jump-is-a-node talkative";
+    full_only_certificates_through_a_node => "certificates jump-is-a-node talkative";
     full_only_aliases => "aliases";
     full_only_names => "names used-by-root";
     full_only_ipv6 => "ipv6";

@@ -19,8 +19,8 @@ super::on_hosts! {
     full_only_trial_ends_and_names_a_host_without_network => link_down;
     #[ignore = "slow: the full suite runs it"]
     full_only_trial_ends_and_names_a_host_without_sshd => sshd_killed_and_disk_filled;
-    #[ignore = "slow: the gate runs it"]
-    gate_only_trial_etcd_is_valid_under_partitions_kills_and_pauses => etcd;
+    #[ignore = "slow: the full suite runs it"]
+    full_only_trial_etcd_is_valid_under_partitions_kills_and_pauses => etcd;
     #[ignore = "slow: the full suite runs it"]
     full_only_trial_etcd_is_valid_under_membership_changes => members;
     #[ignore = "slow: the full suite runs it"]
