@@ -132,12 +132,7 @@ pub(crate) fn compare(
 ) -> (Outcome, String) {
     let changed = conditions.changed.join(", ");
     let (outcome, why) = match trials.last() {
-        Some(Seen::Invalid(violations)) => match with_violations(variant, expect, violations, conditions) {
-            own @ (Outcome::NotAsDocumented, _) if variant.known_bug.is_some() => {
-                as_bug_of_default(violations, conditions).unwrap_or(own)
-            }
-            own => own,
-        },
+        Some(Seen::Invalid(violations)) => with_violations(variant, expect, violations, conditions),
         _ => without_violation(variant, expect, trials, conditions),
     };
     let settings =
@@ -157,16 +152,6 @@ pub(crate) fn compare(
         ),
         _ => (outcome, why),
     }
-}
-
-/// The faults that aim at one known bug can trigger another, which this version has even with default settings.
-fn as_bug_of_default(
-    violations: &[(String, BTreeSet<String>)],
-    conditions: &Conditions<'_>,
-) -> Option<(Outcome, String)> {
-    let default = conditions.about?.default_variant();
-    let (outcome, why) = with_violations(&default, Expect::Valid, violations, conditions);
-    (outcome == Outcome::KnownBug).then_some((outcome, why))
 }
 
 fn with_violations(
@@ -341,27 +326,6 @@ mod tests {
                 let conditions = Conditions { not_run: &["faults".into()], ..Conditions::default() };
                 assert_eq!(compare(&variant, Expect::Valid, &trials, &conditions).0, Outcome::NotRun);
             }
-        }
-    }
-
-    #[test]
-    fn the_known_bug_of_the_default_can_only_take_the_place_of_another() {
-        let about: About = toml::from_str("known-bug = 'a'\nanomaly = 'lost'\naffects = ['2.0']").unwrap();
-        let buggy = "expect = 'valid'\nknown-bug = 'b'\nanomaly = 'stale'";
-        for (keys, violation, version, expected) in [
-            (buggy, "set/lost", "2.0.1", Outcome::KnownBug),
-            (buggy, "set/lost", "2.1.0", Outcome::NotAsDocumented),
-            (buggy, "set/lost/other", "2.0.1", Outcome::NotAsDocumented),
-            ("expect = 'valid'", "set/lost", "2.0.1", Outcome::NotAsDocumented),
-            ("expect = 'invalid'\nanomaly = 'stale'", "set/lost", "2.0.1", Outcome::NotAsDocumented),
-        ] {
-            let conditions =
-                Conditions { about: Some(&about), version: Some(version), ..Conditions::default() };
-            assert_eq!(
-                outcome(keys, invalid(&[violation]), &conditions),
-                expected,
-                "{keys}: {violation}, {version}"
-            );
         }
     }
 }

@@ -17,6 +17,5 @@ fn full_only_the_client_passes_its_check() {
 #[test]
 #[ignore = "slow: the full suite runs it"]
 fn full_only_maintenance_keeps_the_guarantee() {
-    // Each command starts a JVM, which can take most of the default time limit.
-    from_jars("cassandra", "test --nemesis flush,compact,repair --time-limit 2m --soft-time-limit 24s");
+    from_jars("cassandra", "test --nemesis flush,compact,repair");
 }

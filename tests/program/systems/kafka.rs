@@ -17,8 +17,6 @@ fn full_only_the_client_passes_its_check() {
 #[test]
 #[ignore = "slow: the full suite runs it"]
 fn full_only_replicas_that_were_moved_have_the_same_log() {
-    // Each command starts a JVM, which can take most of the default time limit.
-    let words = "test --nemesis elect-leaders,reassign --time-limit 3m --soft-time-limit 40s";
-    let Some(said) = from_jars("kafka", words) else { return };
+    let Some(said) = from_jars("kafka", "test --nemesis elect-leaders,reassign") else { return };
     assert!(said.contains("have the same digest"), "{said}");
 }
