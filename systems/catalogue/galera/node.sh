@@ -7,7 +7,8 @@ if [ "$index" = 1 ] && [ ! -e "$data/founded" ]; then
     touch "$data/founded"
     peers=
 fi
-exec "$server" --no-defaults --datadir="$data/db" --socket="$data/socket" --tmpdir="$data" \
+# The path of a socket is limited to 107 bytes, so it is relative to --datadir.
+exec "$server" --no-defaults --datadir="$data/db" --socket=../socket --tmpdir="$data" \
     --bind-address="$ip" --port="$port" --init-file="$PWD/users.sql" \
     --binlog-format=ROW --innodb-autoinc-lock-mode=2 --innodb-lock-wait-timeout=2 --skip-name-resolve \
     --wsrep-on=ON --wsrep-provider="$PWD/galera.so" --wsrep-cluster-name=elenchus \

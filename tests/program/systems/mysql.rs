@@ -1,7 +1,7 @@
 //! The entry of MySQL or MariaDB, whichever is installed. The gate's trials are in `databases`:
 //! they run the examples that name this entry.
 
-use super::{client_check, expected};
+use super::{binary, client_check, expected};
 use crate::common::live::User;
 
 #[test]
@@ -21,6 +21,18 @@ fn full_only_the_index_is_replaced_under_load() {
     for workload in ["append", "predicate"] {
         let words = format!("test --system mysql --workload {workload} --nemesis reindex --time-limit 10s");
         let (code, said) = crate::common::Store::new("reindex").run(&words);
+        assert_eq!(code, Some(0), "{said}");
+    }
+}
+
+#[test]
+#[ignore = "slow: .ci/full runs it"]
+fn full_only_the_path_of_the_store_may_be_longer_than_that_of_a_socket() {
+    let _turn = crate::common::live::turn();
+    let long_name = "d".repeat(110);
+    for system in ["mysql", "galera"].into_iter().filter(|system| binary(system).is_some()) {
+        let words = format!("test --system {system} --time-limit 5s --store {long_name}");
+        let (code, said) = crate::common::Store::new("long-path").run(&words);
         assert_eq!(code, Some(0), "{said}");
     }
 }
