@@ -12,6 +12,8 @@
 //! in force, and no other fault waits for it. The same goes for the steps of a scenario, which are never tried
 //! again.
 
+mod repeats;
+
 use crate::hits::Hits;
 use crate::kind::Definition;
 use crate::pace::Pace;
@@ -26,6 +28,7 @@ use elenchus_core::process::NodeId;
 use elenchus_core::random::Seed;
 use elenchus_core::time::Time;
 use elenchus_core::world::Note;
+use repeats::Repeats;
 use std::collections::BTreeSet;
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -74,6 +77,7 @@ pub struct FaultSchedule {
     held_until: Option<Duration>,
     pace: Option<Pace>,
     hits: Hits,
+    repeats: Repeats,
     /// The drawn kinds that have not hit yet.
     missing: BTreeSet<String>,
     soft_limit: Option<Duration>,
@@ -174,6 +178,7 @@ impl FaultSchedule {
             held_until: None,
             pace: None,
             hits: Hits::default(),
+            repeats: Repeats::default(),
             missing: plan.iter().map(|scheduled| scheduled.fault.name().to_owned()).collect(),
             soft_limit: None,
             has_ended_early: false,
@@ -330,6 +335,9 @@ impl FaultSchedule {
         if let Some(elapsed) = elapsed.filter(|_| self.held_until.is_some()) {
             self.release(elapsed + rest.min(self.until / 4));
         }
+        if let Some(elapsed) = elapsed {
+            self.repeat_after_write(elapsed);
+        }
         if let Some(player) = &mut self.scenarios {
             self.idle_until = None;
             player.acknowledged_write(now, rest);
@@ -372,7 +380,7 @@ impl FaultSchedule {
         }
         let soft_limit = self.soft_limit.filter(|_| !is_overtime);
         let is_used_up = self.waiting.is_empty() && self.active.is_empty() && self.scenarios.is_none();
-        if is_used_up && soft_limit.is_none() {
+        if is_used_up && self.repeats.is_empty() && soft_limit.is_none() {
             return FaultStep::Done;
         }
         let end = start + soft_limit.map_or(self.until, |limit| limit.min(self.until));
@@ -479,6 +487,7 @@ impl FaultSchedule {
         let ready = |planned: &Planned| due(planned) <= elapsed && !self.must_wait(planned);
         let at = self.waiting.iter().position(ready)?;
         let planned = self.waiting.remove(at)?;
+        self.note_injection(&planned, elapsed);
         let (id, fault) = (FaultId(self.next_id), planned.scheduled.fault.clone());
         self.next_id += 1;
         self.active.push(Active { id, planned, state: State::Injecting, heals: 0 });

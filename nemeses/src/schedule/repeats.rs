@@ -1,0 +1,121 @@
+//! Repeats a kind of fault that has only met a cluster that was down, and is not planned again.
+//!
+//! A slow server may still be restarting when the next faults are due. They then test nothing, and without another
+//! turn the trial would be `unknown`.
+
+use super::{FaultSchedule, Planned, RETRY, due};
+use crate::{TimedFault, kill, partition, pause, power};
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+/// A cluster counts as down after this long without a write.
+const OUTAGE_MIN: Duration = Duration::from_secs(1);
+/// Other kinds are left to the plan, which may limit how many nodes they harm for good.
+const REPEATABLE: [&str; 4] = [kill::KIND.name, partition::KIND.name, pause::KIND.name, power::KIND.name];
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct Repeats {
+    /// The kinds that have met a working cluster.
+    tested: BTreeSet<String>,
+    /// The latest fault of each other kind.
+    pending: BTreeMap<String, TimedFault>,
+}
+
+impl Repeats {
+    pub fn is_empty(&self) -> bool {
+        self.pending.is_empty()
+    }
+
+    fn mark_tested(&mut self, kind: &str) {
+        self.pending.remove(kind);
+        self.tested.insert(kind.to_owned());
+    }
+}
+
+impl FaultSchedule {
+    /// Notes whether the cluster works as this fault begins.
+    pub(super) fn note_injection(&mut self, planned: &Planned, elapsed: Duration) {
+        let Some(pace) = self.pace.as_ref().filter(|_| !planned.written) else { return };
+        let kind = planned.scheduled.fault.name();
+        let is_down = pace.last_write.is_some_and(|write| write + OUTAGE_MIN < elapsed);
+        if !is_down {
+            self.repeats.mark_tested(kind);
+        } else if REPEATABLE.contains(&kind) && !self.repeats.tested.contains(kind) {
+            self.repeats.pending.insert(kind.to_owned(), planned.scheduled.clone());
+        }
+    }
+
+    /// Plans a repeat now that a write has succeeded. It overlaps no fault, and delays only kinds that are tested.
+    pub(super) fn repeat_after_write(&mut self, elapsed: Duration) {
+        let Some(pace) = self.pace.as_ref().filter(|_| !self.repeats.is_empty()) else { return };
+        for active in &self.active {
+            self.repeats.mark_tested(active.planned.scheduled.fault.name());
+        }
+        let is_needed = |planned: &Planned| {
+            let is_tested = self.repeats.tested.contains(planned.scheduled.fault.name());
+            planned.written || !is_tested && due(planned) < self.until
+        };
+        let begin = elapsed + RETRY;
+        if begin >= pace.until || !self.active.is_empty() || self.waiting.iter().any(is_needed) {
+            return;
+        }
+        let Some((_, mut fault)) = self.repeats.pending.pop_first() else { return };
+        let length = Duration::from_millis(fault.lasts_ms).min(pace.until - begin);
+        fault.at_ms = begin.as_millis() as u64;
+        fault.lasts_ms = length.as_millis() as u64;
+        self.postpone_to(begin + length + RETRY);
+        self.waiting.push_front(Planned::new(&fault, false));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::schedule::FaultStep;
+    use elenchus_core::fault::{Fault, Proof, Target};
+    use elenchus_core::fault_spec::FaultSpec;
+    use elenchus_core::generator::{Context, Event, What};
+    use elenchus_core::process::Process;
+    use elenchus_core::time::Time;
+
+    /// When faults begin, in tenths of a second. A kill at 10 stops all writes until `recovered`, and pauses follow it.
+    fn injections(pauses: &[u64], recovered: u64) -> Vec<u64> {
+        let timed = |tick: u64, fault: Fault| TimedFault::new(tick * 100, 1_000, FaultSpec::from(fault));
+        let mut plan = vec![timed(10, Fault::Kill { nodes: Target::Primaries })];
+        plan.extend(pauses.iter().map(|tick| timed(*tick, Fault::Pause { nodes: Target::Primaries })));
+        let until = Duration::from_secs(30);
+        let mut schedule = FaultSchedule::of(plan, until).paced(until);
+        let proof = || Ok(Proof { nodes: vec![], links: vec![], hit: true, text: String::new() });
+        let mut injections = Vec::new();
+        for tick in 0..300 {
+            let time = Time(tick * 100_000_000);
+            if !(10..recovered).contains(&tick) {
+                schedule.acknowledged_write(time);
+            }
+            let what: What<(), ()> = match schedule.step(time) {
+                FaultStep::Inject(id, _) => {
+                    injections.push(tick);
+                    What::Injected(id, proof())
+                }
+                FaultStep::Heal(id) => What::Healed(id, proof()),
+                FaultStep::Done => break,
+                _ => continue,
+            };
+            schedule.update(&Event { time, slot: Context::NEMESIS, process: Process::NEMESIS, what });
+        }
+        injections
+    }
+
+    #[test]
+    fn a_kind_that_only_met_an_outage_is_repeated_once_the_cluster_works() {
+        assert_eq!(injections(&[40], 100), [10, 40, 105]);
+    }
+
+    #[test]
+    fn no_other_fault_is_repeated() {
+        assert_eq!(injections(&[40], 30), [10, 40], "the cluster had recovered");
+        assert_eq!(injections(&[40], 45), [10, 40], "it recovered during the pause");
+        assert_eq!(injections(&[40, 200], 100), [10, 40, 200], "another pause is planned");
+        assert_eq!(injections(&[40], 298), [10, 40], "no time is left");
+    }
+}
