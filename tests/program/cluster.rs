@@ -8,6 +8,7 @@ use crate::common::{
     required, skip, text,
 };
 use nix::sys::signal::Signal;
+use serde_json::Value;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 use std::time::{Duration, Instant};
@@ -145,12 +146,18 @@ fn an_interrupted_trial_of_an_external_cluster_is_judged() {
     assert!(outside.0.try_wait().expect("it is ours").is_none(), "the external store was killed");
 }
 
-/// Whether two reads were answered after a write was acknowledged. One of the two clients wrote, so that the
-/// second read at the latest began after the acknowledgement.
+/// Whether two reads of a key were answered after a write to it was acknowledged. One of the two clients wrote, so
+/// the second read at the latest began after the acknowledgement.
 fn was_read_after_a_write(folder: &Path) -> bool {
     let history = std::fs::read_to_string(folder.join("history.jsonl")).unwrap_or_default();
-    let mut after = history.lines().skip_while(|line| !line.contains(r#""type":"ok","f":"write""#));
-    after.by_ref().filter(|line| line.contains(r#""type":"ok","f":"read""#)).nth(1).is_some()
+    // The last line may be incomplete.
+    let events = history.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok());
+    let answers: Vec<Value> = events.filter(|event| event["type"] == "ok").collect();
+    let mut writes = answers.iter().enumerate().filter(|(_, answer)| answer["f"] == "write");
+    writes.any(|(position, write)| {
+        let reads_its_key = |later: &&Value| later["f"] == "read" && later["key"] == write["key"];
+        answers[position..].iter().filter(reads_its_key).count() >= 2
+    })
 }
 
 #[test]
