@@ -107,7 +107,7 @@ final class KafkaClient implements Client {
 
   public void createLog(Request request) throws Exception {
     Topics topics = Topics.of(request.key());
-    topics.create(driver, List.of(topics.partition(Log.KEY)));
+    topics.create(driver, topics.partitions(List.of(Log.KEY, Log.BARRIER_KEY)));
   }
 
   public long appendMessage(Request request) throws Exception {

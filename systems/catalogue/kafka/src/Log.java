@@ -10,19 +10,23 @@ import org.apache.kafka.clients.consumer.OffsetAndMetadata;
 import org.apache.kafka.common.KafkaException;
 import org.apache.kafka.common.TopicPartition;
 
-/** The consumer of the `log` workload, which has one partition. */
+/** The consumer of the `log` workload, whose messages are in one partition. */
 final class Log {
   static final String KEY = "log-0";
+  /** An empty partition, whose committed offset nobody reads. */
+  static final String BARRIER_KEY = "log-1";
 
   private static final Duration POLL_TIME = Duration.ofSeconds(2);
 
   private final TopicPartition partition;
+  private final TopicPartition barrier;
   private final KafkaConsumer<String, String> consumer;
   private final boolean keepsLateOffsets;
   private boolean isFetchPending;
 
   Log(Driver driver, Topics topics) {
     partition = topics.partition(KEY);
+    barrier = topics.partition(BARRIER_KEY);
     keepsLateOffsets = driver.settings().keepsLateOffsets;
     consumer = driver.consumer(topics.group(), "none");
   }
@@ -52,7 +56,7 @@ final class Log {
 
   /** Unlike commitSync, this sends the request only once. A late copy would undo later commits. */
   void commit(long offset) throws Exception {
-    readOffset();
+    fetchOffset();
     Exception[] outcome = {new KafkaException("the commit was not answered")};
     consumer.commitAsync(Map.of(partition, new OffsetAndMetadata(offset)), (offsets, error) -> outcome[0] = error);
     // Without offsets, it only waits for the callback.
@@ -62,12 +66,29 @@ final class Log {
     }
   }
 
-  /** After a timeout, the driver answers with the reply to the earlier call. The broker is not to blame for that. */
   Long readOffset() {
-    if (isFetchPending && !keepsLateOffsets) {
+    if (keepsLateOffsets) {
+      return fetchOffset();
+    }
+    // After a timeout, the driver answers with the reply to the earlier call. The broker is not to blame for that.
+    if (isFetchPending) {
       fetchOffset();
     }
+    confirmCoordinator();
     return fetchOffset();
+  }
+
+  /**
+   * A deposed coordinator still answers from its cache, but cannot acknowledge a commit:
+   * https://kafka.apache.org/documentation/#impl_offsettracking
+   */
+  private void confirmCoordinator() {
+    find();
+    try {
+      consumer.commitSync(Map.of(barrier, new OffsetAndMetadata(0)));
+    } catch (KafkaException error) {
+      throw new FailedException(error);
+    }
   }
 
   private Long fetchOffset() {
