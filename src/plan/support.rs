@@ -13,6 +13,8 @@ use elenchus_core::fault::PacketFault;
 use elenchus_host::local::proxy;
 use elenchus_host::machines::LocalMachines;
 use elenchus_nemeses::{FaultKind, FaultName, Place};
+use std::collections::BTreeSet;
+use std::sync::{Mutex, PoisonError};
 
 /// A column of the table: a testbed, and whether Elenchus runs as root.
 #[derive(Clone, Copy, Debug)]
@@ -85,9 +87,9 @@ impl Testbed {
         if !self.can().local_processes || is_bundled && *fault == FaultName::Clock {
             return Ok(());
         }
-        LocalMachines::probe(fault.as_str()).map_err(|why| match is_bundled && *fault == FaultName::Packets {
+        probe_machine(fault.as_str()).map_err(|why| match is_bundled && *fault == FaultName::Packets {
             true => format!("{why}; `--isolation proxy` can still delay and throttle connections"),
-            false => why.to_string(),
+            false => why,
         })
     }
 
@@ -104,6 +106,18 @@ impl Testbed {
         // The proxy slows streams down itself and needs nothing of the machine.
         if *fault == FaultName::Packets { Ok(()) } else { self.probe(fault) }
     }
+}
+
+/// A probe forks, and a hunt plans many candidates for each trial, so a success is remembered. A failure may be
+/// temporary.
+fn probe_machine(fault: &str) -> Result<(), String> {
+    static POSSIBLE: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
+    let possible = || POSSIBLE.lock().unwrap_or_else(PoisonError::into_inner);
+    if !possible().contains(fault) {
+        LocalMachines::probe(fault).map_err(|why| why.to_string())?;
+        possible().insert(fault.to_owned());
+    }
+    Ok(())
 }
 
 #[cfg(test)]
