@@ -108,6 +108,23 @@ fn mistakes_on_a_broken_connection_to_a_broker_are_found() {
     ]);
 }
 
+/// Kafka's driver fetches metadata before some writes, but not before others.
+#[test]
+fn the_acknowledgement_is_found_again_if_writes_take_fewer_round_trips() {
+    let sends = "        answer = self.send(request)\n";
+    // The first search for the acknowledgement ends with the message 107.
+    let asks_first = r#"        if request["op"] == "append-message" and request["value"] <= 107:
+            if "info" in self.send({**request, "op": "read-offset"}):
+                return {"fail": "no metadata"}
+        answer = self.send(request)
+"#;
+    let edits = [(sends, asks_first)];
+    let twice = ["log-hang-up", "log-silence"].map(|name| (name, "stored 2 times"));
+    let correct_passes = || drop(broker("log", CORRECT, &edits, &[]));
+    let retry_is_found = || drop(broker("log", ["no-bug", "retry"], &edits, &twice));
+    concurrently(&[&correct_passes, &retry_is_found]);
+}
+
 #[test]
 fn wrong_answers_about_queues_and_logs_are_found() {
     let no_limits = [("self.holders), value))", "self.holders), 99))"), ("first + value[\"limit\"]", "None")];

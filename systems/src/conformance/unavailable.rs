@@ -31,6 +31,8 @@ use tokio::time::sleep;
 const PAUSE: Duration = Duration::from_millis(100);
 /// The most round trips of one write.
 pub(super) const REPLIES_MAX: u32 = 16;
+/// How often the reply that acknowledges a write is searched for.
+const SEARCHES_MAX: usize = 3;
 /// How often a client may fail after its connection broke.
 const FAILURES_MAX: usize = 5;
 
@@ -233,8 +235,26 @@ impl<'a> Tester<'a> {
         self.target.write(self.clients.subject, self.number)
     }
 
-    /// Loses the request of a write, then each of its replies in turn, until the write takes effect.
+    /// A driver may add round trips to some writes, such as a metadata request. If `last_reply` was learned from such a
+    /// write, others end before it, so the search starts over.
     async fn broken_write(&mut self, symptom: Symptom) -> Passed {
+        for _ in 0..SEARCHES_MAX {
+            if let Some(passed) = self.cut_each_reply(symptom).await? {
+                return Ok(passed);
+            }
+            if self.last_reply == 1 {
+                break;
+            }
+            self.last_reply = 1;
+        }
+        let unseen = "the acknowledgement of a write could not be intercepted; does the client send writes to \
+             another node?";
+        Err(Status::NotRun(unseen.into()))
+    }
+
+    /// Loses the request of a write, then each of its replies in turn, until the write takes effect. Returns `None` if
+    /// no cut hit the acknowledgement.
+    async fn cut_each_reply(&mut self, symptom: Symptom) -> Result<Option<String>, Status> {
         let mut passed = None;
         for reply in [0].into_iter().chain(self.last_reply..=REPLIES_MAX) {
             let planned = Break { reply, symptom, heals: false };
@@ -254,16 +274,14 @@ impl<'a> Tester<'a> {
                 Cut::Indeterminate { .. } | Cut::Correct => {}
             }
         }
-        let unseen = "the acknowledgement of a write could not be intercepted; does the client send writes to \
-             another node?";
-        let passed = passed.ok_or_else(|| Status::NotRun(unseen.into()))?;
+        let Some(passed) = passed else { return Ok(None) };
         if !self.target.has_messages() {
-            return Ok(passed);
+            return Ok(Some(passed));
         }
         // So far no retry could have reached the node.
         match self.cut_write(Break { reply: self.last_reply, symptom, heals: true }).await? {
-            Cut::Missed => Err(Status::NotRun(unseen.into())),
-            _ => Ok(format!("{passed}; the message is not stored twice")),
+            Cut::Missed => Ok(None),
+            _ => Ok(Some(format!("{passed}; the message is not stored twice"))),
         }
     }
 
