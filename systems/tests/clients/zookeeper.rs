@@ -14,6 +14,7 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::{LocalSet, spawn_local};
 
@@ -116,18 +117,45 @@ async fn relay(server: u16, trap: Trap) -> (u16, Rc<Cell<u32>>) {
     (port, count)
 }
 
+/// A request or a reply, with the length that precedes it.
+async fn read_message(from: &mut OwnedReadHalf) -> std::io::Result<Vec<u8>> {
+    let length = from.read_u32().await?;
+    let mut message = [&length.to_be_bytes()[..], &vec![0; length as usize]].concat();
+    from.read_exact(&mut message[4..]).await?;
+    Ok(message)
+}
+
+/// The number of a request, which its reply repeats.
+fn xid(message: &[u8]) -> i32 {
+    i32::from_be_bytes(message[4..8].try_into().expect("four bytes"))
+}
+
+/// Cuts the connection only when the `lost` reply arrives: ZooKeeper drops the queued requests of a closed connection.
+async fn forward_replies(
+    mut from_server: OwnedReadHalf,
+    mut to_client: OwnedWriteHalf,
+    lost: Rc<Cell<Option<i32>>>,
+) -> std::io::Result<()> {
+    loop {
+        let reply = read_message(&mut from_server).await?;
+        if lost.get() == Some(xid(&reply)) {
+            return Ok(());
+        }
+        to_client.write_all(&reply).await?;
+    }
+}
+
 async fn forward(client: TcpStream, port: u16, trap: Trap, seen: Rc<Cell<u32>>) -> std::io::Result<()> {
-    let (mut from_client, mut to_client) = client.into_split();
-    let (mut from_server, mut to_server) = TcpStream::connect(("127.0.0.1", port)).await?.into_split();
-    let replies = spawn_local(async move { tokio::io::copy(&mut from_server, &mut to_client).await });
-    while let Ok(length) = from_client.read_u32().await {
-        let mut request = [&length.to_be_bytes()[..], &vec![0; length as usize]].concat();
-        from_client.read_exact(&mut request[4..]).await?;
+    let (mut from_client, to_client) = client.into_split();
+    let (from_server, mut to_server) = TcpStream::connect(("127.0.0.1", port)).await?.into_split();
+    let lost = Rc::new(Cell::new(None));
+    let replies = spawn_local(forward_replies(from_server, to_client, lost.clone()));
+    while let Ok(request) = read_message(&mut from_client).await {
         if request.windows(MARK.len()).any(|bytes| bytes == MARK.as_bytes()) {
             seen.set(seen.get() + 1);
             match &trap {
                 Trap::LoseRequest => break,
-                Trap::LoseReply => replies.abort(),
+                Trap::LoseReply => lost.set(Some(xid(&request))),
                 Trap::Overtake(requests) => {
                     let mut other = connect(port, "").await;
                     for request in requests {
@@ -153,7 +181,7 @@ fn a_write_whose_connection_is_cut_is_indeterminate_and_sent_once() {
                 let mut client = connect(port, "").await;
                 let outcome = client.call(&write).await;
                 assert!(outcome.is_info(), "{outcome:?}");
-                // The same client works again. The server may still be busy with the write.
+                // The same client works again, once it has reconnected.
                 let began = Instant::now();
                 while client.call(&get("k")).await != saw(after.clone()) {
                     assert!(began.elapsed() < LONG, "the key is not {after}");
