@@ -19,6 +19,13 @@ struct Injected {
 }
 
 impl Hits {
+    /// The fault that this event heals, if it was injected but had no effect. Ask before [`Hits::ends_a_hit`].
+    pub fn ends_without_effect<O, R>(&self, event: &Event<O, R>) -> Option<FaultId> {
+        let What::Healed(id, Ok(proof)) = &event.what else { return None };
+        let had_effect = self.active.get(id)?.has_effect || proof.hit;
+        if had_effect { None } else { Some(*id) }
+    }
+
     /// Sees an event. Returns whether it heals a fault that had an effect while an operation was open.
     pub fn ends_a_hit<O, R>(&mut self, event: &Event<O, R>) -> bool {
         match &event.what {

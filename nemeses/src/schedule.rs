@@ -397,6 +397,9 @@ impl FaultSchedule {
             let own = self.active.iter().filter(|active| active.id == *id && proof.hit);
             pace.hit.extend(own.map(|active| active.planned.scheduled.fault.name().to_owned()));
         }
+        if let Some(id) = self.hits.ends_without_effect(event) {
+            self.note_no_effect(id);
+        }
         let has_hit = self.hits.ends_a_hit(event);
         match &event.what {
             What::Injected(id, result) => {
