@@ -70,6 +70,12 @@ pub trait World<O, R> {
         false
     }
 
+    /// A task that waits until these processes, one for each slot, have open clients. `None`: there is no wait.
+    #[doc(hidden)]
+    fn reopen_clients(&self, _processes: &[Process]) -> Option<LocalFuture<'static, ()>> {
+        None
+    }
+
     /// Runs a task beside the clients, and ends the current [`World::wait`] when it is done. A simulation drops it.
     #[doc(hidden)]
     fn spawn(&mut self, _task: LocalFuture<'static, ()>) {}

@@ -235,8 +235,11 @@ fn the_main_phase_waits_for_its_clients() {
     // The first client prepares the workload.
     let slow = after_script(&quiet, "client", "mkdir {dir}/first || sleep 3");
     let Some((_, said)) = run(&store, "test --store .", &slow) else { return };
-    let first =
-        events(&store.latest()).into_iter().find(|it| it["process"].is_number() && it["type"] != "invoke");
+    let events = events(&store.latest());
+    // The client is replaced after it has failed the delete, and the new one starts as slowly.
+    let left_out = events.iter().filter(|it| it["f"] == "left-out").map(|it| &it["value"]["request"]);
+    assert_eq!(Vec::from_iter(left_out), ["delete"], "{said}");
+    let first = events.iter().find(|it| it["process"].is_number() && it["type"] != "invoke");
     let first = first.expect(&said);
     assert!(first["type"] == "ok" || first["error"][0] == "refused", "{first}");
     let broken = after_script(&quiet, "client", "mkdir {dir}/first || exit 1");

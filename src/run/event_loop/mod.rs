@@ -343,6 +343,15 @@ impl<'t, V: Vocabulary + ?Sized> Runner<'t, V> {
         self.log.flush().map_err(EventLoopError::Log)
     }
 
+    /// Waits until the clients that replace those of failed operations are open.
+    pub(super) fn reopen_clients(&mut self) -> Result<End, EventLoopError> {
+        let slots = (0..self.cx.concurrency()).map(Slot);
+        let processes = Vec::from_iter(slots.map(|slot| self.cx.process(slot)));
+        let Some(reopening) = self.world.reopen_clients(&processes) else { return Ok(End::Completed) };
+        let reopened = self.await_task(reopening)?;
+        Ok(reopened.map_or(End::Interrupted, |()| End::Completed))
+    }
+
     /// Runs a task in a live world, and records what happens meanwhile. `None`: the trial was interrupted.
     pub(super) fn await_task<T: 'static>(
         &mut self,

@@ -37,6 +37,8 @@ struct ClientHandle<O> {
 
 enum Order<O> {
     Perform(Process, O),
+    /// The slot's next operation belongs to this process, so close the connection of an earlier one.
+    Assign(Process),
     /// Open a connection unless there is one, and report the result. Dropping the receiver ends the wait.
     Open(Patience, oneshot::Sender<Result<(), String>>),
 }
@@ -104,6 +106,13 @@ impl<W: Workload + ?Sized> Clients<W> {
         let _ = self.slots[slot.0 as usize].orders.send(Order::Perform(process, op));
     }
 
+    /// Tells each slot the process of its next operation.
+    pub(super) fn assign(&self, processes: &[Process]) {
+        for (slot, process) in self.slots.iter().zip(processes) {
+            let _ = slot.orders.send(Order::Assign(*process));
+        }
+    }
+
     /// Opens a connection in each slot that has none, and returns the result of each slot.
     pub(super) async fn open(&self, patience: Patience) -> Vec<Result<(), String>> {
         let open = async |slot: &ClientHandle<W::Op>| {
@@ -166,6 +175,11 @@ impl<W: Workload + ?Sized> ClientTask<W> {
         while let Some(order) = inbox.recv().await {
             let (process, op) = match order {
                 Order::Perform(process, op) => (process, op),
+                Order::Assign(process) => {
+                    self.connection.take_if(|(owner, _)| *owner != process);
+                    self.next_process = process;
+                    continue;
+                }
                 Order::Open(patience, mut result) => {
                     self.patience = patience;
                     tokio::select! {

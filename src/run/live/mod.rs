@@ -251,6 +251,12 @@ impl<W: Workload + ?Sized> World<W::Op, W::Ret> for LiveWorld<W> {
         true
     }
 
+    fn reopen_clients(&self, processes: &[Process]) -> Option<LocalFuture<'static, ()>> {
+        let readiness = self.readiness.clone()?;
+        self.clients.assign(processes);
+        Some(Box::pin(async move { readiness.reopen_clients().await }))
+    }
+
     fn spawn(&mut self, task: LocalFuture<'static, ()>) {
         let wake = self.wake.clone();
         self.tasks.spawn_local(async move {

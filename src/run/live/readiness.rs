@@ -51,6 +51,12 @@ impl<W: Workload + ?Sized> Readiness<W> {
         if late.is_some() || errors.len() == results.len() { Err(Failed::Setup(why)) } else { Ok(()) }
     }
 
+    /// Waits for the clients that have lost their connections. Their next operations report what fails here.
+    pub(super) async fn reopen_clients(&self) {
+        let limit = self.opening_time.get() * REOPENING_FACTOR;
+        let _ = timeout(limit, self.clients.open(self.patience)).await;
+    }
+
     /// Waits for the healed nodes, and then for the clients that have lost their connections.
     pub(super) async fn after_healing(&self, cluster: Option<&LiveCluster>) -> Note {
         let not_ready = match cluster {
@@ -61,8 +67,7 @@ impl<W: Workload + ?Sized> Readiness<W> {
             // The verdict `upgrade` reports a version that is missing.
             let _ = cluster.record_versions(&not_ready).await;
         }
-        // The final operations report what fails here.
-        let _ = timeout(self.opening_time.get() * REOPENING_FACTOR, self.clients.open(self.patience)).await;
+        self.reopen_clients().await;
         let names: Vec<&str> = not_ready.iter().map(NodeId::as_str).collect();
         let field = (!names.is_empty()).then(|| (NOT_READY_FIELD, names.join(" ")));
         Note { f: READY_NOTE, fields: field.into_iter().collect() }

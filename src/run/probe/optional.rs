@@ -2,7 +2,7 @@
 //!
 //! A client that was written for a release may fail such a request, exit or never answer. Each is
 //! therefore tried on a spare key, outside the history. The event loop replaces a client that did not
-//! succeed.
+//! succeed. Neither the next request nor the main phase begins before the new one is open.
 
 use super::super::any_workload::{AnyWorkload, Opaque};
 use super::super::event_loop::{End, EventLoopError, Runner, stored_error};
@@ -26,7 +26,7 @@ pub(in crate::run) fn try_optional(
     requests: &[OptionalRequest],
     prefix: &str,
 ) -> Result<End, EventLoopError> {
-    let until = runner.now() + PATIENCE;
+    let mut until = runner.now() + PATIENCE;
     for (number, &request) in requests.iter().enumerate() {
         let key = format!("{prefix}/spare-{number}");
         let put = Request::Put { key: key.clone(), value: Value::Int(1) };
@@ -48,6 +48,11 @@ pub(in crate::run) fn try_optional(
                 runner.note(&Note { f: OptionalRequest::NOTE, fields })?;
             }
         }
+        let reopening_began = runner.now();
+        if runner.reopen_clients()? == End::Interrupted {
+            return Ok(End::Interrupted);
+        }
+        until = until + runner.now().since(reopening_began);
     }
     Ok(End::Completed)
 }
