@@ -3,7 +3,9 @@
 use super::live::{Turn, alone, is_root};
 use super::{in_path, program, skip, text};
 use std::ffi::OsStr;
+use std::fs;
 use std::io::Write;
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
@@ -13,6 +15,15 @@ pub const CONTEXT: &str = "test";
 const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/kubernetes.sh");
 const PROGRAMS: &str = "kubectl kubelet kube-apiserver kube-controller-manager kube-scheduler kube-proxy etcd \
     coredns containerd ctr runc busybox ip iptables openssl tini strip";
+
+/// Stands before the real `kubectl` in PATH. The stream of a sidecar stays whole.
+const LOSSY_KUBECTL: &str = r#"#!/bin/sh
+case "$*" in *' agent pod '*) ;; *' exec '*'--stdin '*)
+    losses=$(cat "$0.losses")
+    if [ "$losses" -gt 0 ]; then echo $((losses - 1)) >"$0.losses"; exec </dev/null; fi
+esac
+PATH=${PATH#*"${0%/*}":} exec kubectl "$@"
+"#;
 
 /// A running cluster. It is stopped and deleted when this is dropped.
 pub struct Kubernetes {
@@ -59,9 +70,19 @@ impl Kubernetes {
     /// A command that runs beside the cluster, with `kubectl` and DNS set up. The program is a child of the process
     /// that is spawned, and runs in the cluster's PID namespace.
     pub fn exec(&self, program: impl AsRef<OsStr>) -> Command {
+        let path = format!("{}/bin:{}", self.directory.display(), std::env::var("PATH").expect("a PATH"));
         let mut command = Command::new(SCRIPT);
-        command.arg("exec").arg(&self.directory).arg(program);
+        command.arg("exec").arg(&self.directory).arg(program).env("PATH", path);
         command
+    }
+
+    /// Makes the next calls of `kubectl exec --stdin` lose their input, as they can on a busy node.
+    pub fn lose_inputs(&self, count: usize) {
+        let bin = self.directory.join("bin");
+        fs::create_dir_all(&bin).expect("a writable directory");
+        fs::write(bin.join("kubectl.losses"), count.to_string()).expect("a writable directory");
+        fs::write(bin.join("kubectl"), LOSSY_KUBECTL).expect("a writable directory");
+        fs::set_permissions(bin.join("kubectl"), fs::Permissions::from_mode(0o755)).expect("our own file");
     }
 
     /// Runs `kubectl`, which must succeed, and returns its output.

@@ -305,6 +305,25 @@ fn full_only_faults_reach_through_services_and_end_without_their_controller() {
 
 #[test]
 #[ignore = "starts Kubernetes"]
+fn full_only_a_command_that_kubectl_loses_is_sent_again_and_never_taken_for_done() {
+    let Some(db) = Namespace::redis() else { return };
+    db.write(&redis(
+        "workload = 'set'\ntime-limit = '12s'\nschedule = [{ at = '1s', for = '3s', fault.mark.nodes = 'all' }]\n\
+         [fault.mark]\nenv.FILE = '/data/mark'\ninject = 'touch $FILE $FILE.seen'\nheal = 'rm -f $FILE'\n\
+         proof = 'test -e $FILE'",
+    ));
+    db.cluster.lose_inputs(1);
+    db.run("test campaign.toml", 0);
+    assert!(db.succeeds("redis-0", "redis", "rm /data/mark.seen"));
+
+    db.cluster.lose_inputs(1000);
+    let printed = db.run("test campaign.toml", 255);
+    assert!(printed.contains("kubectl exec lost its input"), "{printed}");
+    assert!(db.succeeds("redis-0", "redis", "test ! -e /data/mark.seen"));
+}
+
+#[test]
+#[ignore = "starts Kubernetes"]
 fn full_only_doctor_names_missing_permissions_and_pod_security_limits() {
     let Some(db) = Namespace::etcd() else { return };
     fs::copy(format!("{EXAMPLE}/campaign.toml"), db.store.0.join("campaign.toml")).unwrap();
