@@ -42,6 +42,17 @@ kube() { kubectl --context="$context" --namespace="$namespace" "$@"; }
 create() { kube create --filename="$out/kubernetes.yaml" --selector="part=$1" >/dev/null; }
 remove() { kube delete "$1" "$name" --ignore-not-found --cascade=foreground --timeout="$timeout" >/dev/null; }
 
+# kubectl exec can lose a stream, or its end, and still exit with 0. gzip notices that, so every copy is compressed.
+upload() { tar -chzf - "${@:2}" | kube exec --stdin "$name" -- tar -xzf - -C "$1"; }
+fetch() { kube exec "$name" -- tar -czf - -C "/results/$name" store | tar -xzf - -C "$out" --no-same-owner; }
+retry() {
+    for _ in 1 2; do
+        "$@" && return
+        say "the $1 failed; trying again"
+    done
+    "$@"
+}
+
 start_copy_pod() {
     create copy || fail "cannot create a pod; for Pod Security and permissions, see $(dirname "$0")/README.md"
     kube wait "pod/$name" --for=condition=Ready --timeout="$timeout" >/dev/null && return
@@ -97,11 +108,11 @@ fi
 trap clean_up EXIT
 trap 'exit 255' INT TERM
 start_copy_pod
-kube exec --stdin "$name" -- sh -c 'mkdir "$0" "$0/files" "$0/store" && cat >"$0/shard.sh"' "/results/$name" \
-    <"$out/shard.sh" || fail "cannot write to the claim; the image needs sh, and user 65534 needs write access"
+kube exec "$name" -- mkdir "/results/$name"{,/files,/store} ||
+    fail "cannot write to the claim; the image needs mkdir, and user 65534 needs write access"
+retry upload "/results/$name" -C "$out" shard.sh || fail "cannot upload shard.sh; the image needs tar and gzip"
 if ((${#uploads[@]})); then
-    tar -chzf - -- "${uploads[@]}" | kube exec --stdin "$name" -- tar -xzf - -C "/results/$name/files" ||
-        fail "cannot upload ${uploads[*]}; the image needs tar and gzip"
+    retry upload "/results/$name/files" -- "${uploads[@]}" || fail "cannot upload ${uploads[*]}"
 fi
 remove pod || fail "cannot delete the pod $name"
 
@@ -117,8 +128,6 @@ kube get pods --selector="elenchus-fleet=$name" --output="custom-columns=$column
 remove job || fail "cannot delete the Job $name, which may still be running"
 
 start_copy_pod
-# gzip notices a stream that was cut short.
-kube exec "$name" -- tar -czf - -C "/results/$name" store | tar -xzf - -C "$out" --no-same-owner ||
-    fail "cannot fetch the results into $out"
+retry fetch || fail "cannot fetch the results into $out"
 is_unfetched=''
 merge_shards

@@ -31,7 +31,9 @@ nemesis = "none"
 /// A command that finds the program under test as `elenchus`, and runs in the directory of `work`.
 fn with_program(mut command: Command, work: &Store) -> Command {
     let directory = Path::new(program()).parent().expect("a directory");
-    let path = format!("{}:{}", directory.display(), std::env::var("PATH").expect("a PATH"));
+    let own_path = command.get_envs().find_map(|(name, value)| value.filter(|_| name == "PATH"));
+    let rest = own_path.map(OsStr::to_owned).or_else(|| std::env::var_os("PATH")).expect("a PATH");
+    let path = format!("{}:{}", directory.display(), rest.display());
     command.env("PATH", path).current_dir(&work.0);
     command
 }
@@ -262,12 +264,15 @@ fn full_only_a_fleet_on_kubernetes_equals_one_run_despite_an_eviction() {
     assert_eq!(children(&pods.volume).len(), 6, "the user's file, and the results of five runs");
     assert_eq!(pods.volume.join("notes").metadata().expect("the user's file").gid(), 0);
 
-    // Pod Security admits only simulated trials here. A claim that the script created goes away either way.
-    for (class, command, code, part) in [
-        ("refused", "campaign --system etcd", 255, "violates PodSecurity"),
-        ("admitted", "campaign --sim --count 2 --time-limit 5s --nemesis none", 0, "2 of 2 trials"),
+    // Pod Security admits only simulated trials here. A claim that the script created goes away in every case.
+    let simulated = "campaign --sim --count 2 --time-limit 5s --nemesis none";
+    for (class, command, lost_inputs, code, part) in [
+        ("refused", "campaign --system etcd", 0, 255, "violates PodSecurity"),
+        ("lost", simulated, 3, 255, "cannot upload shard.sh"),
+        ("admitted", simulated, 1, 0, "2 of 2 trials"),
     ] {
         Pods::volume(&pods.cluster, class);
+        pods.cluster.lose_inputs(lost_inputs);
         let mut script = with_program(pods.script_in("strict"), &work);
         let output =
             script.args(["--storage-class", class, "--shards", "2", "--"]).args(words(command)).output();
