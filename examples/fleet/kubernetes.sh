@@ -110,9 +110,11 @@ trap 'exit 255' INT TERM
 start_copy_pod
 kube exec "$name" -- mkdir "/results/$name"{,/files,/store} ||
     fail "cannot write to the claim; the image needs mkdir, and user 65534 needs write access"
-retry upload "/results/$name" -C "$out" shard.sh || fail "cannot upload shard.sh; the image needs tar and gzip"
+retry upload "/results/$name" -C "$out" shard.sh ||
+    fail "cannot upload shard.sh; check that the image has tar and gzip, and that the node is not overloaded"
 if ((${#uploads[@]})); then
-    retry upload "/results/$name/files" -- "${uploads[@]}" || fail "cannot upload ${uploads[*]}"
+    retry upload "/results/$name/files" -- "${uploads[@]}" ||
+        fail "cannot upload ${uploads[*]}; check that they are readable, and that the claim has room"
 fi
 remove pod || fail "cannot delete the pod $name"
 
