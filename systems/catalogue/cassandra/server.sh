@@ -3,6 +3,8 @@
 # Cassandra's own script would read the machine's configuration, and take half of its memory.
 jars=$1; shift
 options=(-Xms256m -Xmx512m -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -XX:-UsePerfData)
+# As in its conf/jvm-server.options.
+options+=(-ea -da:net.openhft...)
 # Verifying its classes takes a good part of every start.
 options+=(-XX:+UnlockDiagnosticVMOptions -XX:-BytecodeVerificationRemote)
 for package in java.base/java.{io,nio,lang,lang.reflect,math,net,util,util.concurrent,util.concurrent.atomic} \
