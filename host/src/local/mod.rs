@@ -33,6 +33,8 @@ pub(crate) mod daemon;
 mod descendants;
 pub mod disk;
 #[cfg(target_os = "linux")]
+mod fatal_signals;
+#[cfg(target_os = "linux")]
 pub(crate) mod filter;
 #[cfg(target_os = "linux")]
 mod firewall;

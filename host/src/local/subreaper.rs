@@ -13,6 +13,7 @@
 //! becomes the main process.
 
 use super::descendants::{self, Descendant};
+use super::fatal_signals::{FatalSignals, SEARCH_INTERVAL};
 use super::process_tree::exit_with;
 use super::processes::Identity;
 use super::protocol::{
@@ -119,6 +120,7 @@ struct NodeProcesses<'a> {
     /// `None`: the connection to the supervisor is closed.
     socket: Option<UnixStream>,
     decoder: Decoder,
+    fatal_signals: FatalSignals,
     main: MainProcess,
     /// The pid of the first process, which is also the id of its session.
     first_pid: i32,
@@ -151,6 +153,7 @@ impl<'a> NodeProcesses<'a> {
             children: child_signals()?,
             socket: Some(socket),
             decoder: Decoder::default(),
+            fatal_signals: FatalSignals::default(),
             main: MainProcess::NotStarted,
             first_pid: 0,
             target: TargetState::Running,
@@ -175,6 +178,7 @@ impl<'a> NodeProcesses<'a> {
             self.reap();
             self.read_requests();
             let is_empty = self.reap();
+            self.fatal_signals.check();
             if is_empty && (self.socket.is_none() || !matches!(self.main, MainProcess::NotStarted)) {
                 self.finish();
                 return Ok(());
@@ -190,9 +194,8 @@ impl<'a> NodeProcesses<'a> {
         let polls = matches!(self.target, TargetState::Dead(_))
             || matches!(self.main, MainProcess::Replaced { .. })
             || !self.pauses.is_empty();
-        let timeout =
-            if polls { PollTimeout::from(CHECK_INTERVAL.as_millis() as u8) } else { PollTimeout::NONE };
-        match poll(&mut fds, timeout) {
+        let interval = if polls { CHECK_INTERVAL } else { SEARCH_INTERVAL };
+        match poll(&mut fds, PollTimeout::from(interval.as_millis() as u8)) {
             Ok(_) | Err(nix::errno::Errno::EINTR) => Ok(()),
             Err(error) => Err(error.into()),
         }
@@ -205,7 +208,9 @@ impl<'a> NodeProcesses<'a> {
         loop {
             match ended_child() {
                 Ok(Some((pid, status))) => {
-                    if matches!(self.main, MainProcess::Running(main) if main == pid) {
+                    let is_main = matches!(self.main, MainProcess::Running(main) if main == pid);
+                    self.fatal_signals.reaped(pid, status, is_main);
+                    if is_main {
                         self.replace(pid, status);
                     }
                 }
@@ -296,6 +301,7 @@ impl<'a> NodeProcesses<'a> {
 
     fn start_main(&mut self, id: u64, spawn_request: &Spawn) {
         self.groups = Groups::make(self.context.journal.token(), self.node.as_str());
+        self.fatal_signals.write_to(spawn_request.stderr.clone());
         match spawn(spawn_request, self.context, &self.groups) {
             Ok(pid) => {
                 (self.main, self.first_pid) = (MainProcess::Running(pid), pid);
