@@ -2,25 +2,45 @@
 //!
 //! It is `CHECKER/CLASS`. Where one class has many causes, as crashes do, a fingerprint of the cause follows:
 //! `crashes/panic-1a2b3c4d`. Campaigns store signatures, so a change to a fingerprint is a change of format.
+//!
+//! If the line of the source code is known, four more digits stand for it. The first eight are the short form, which
+//! earlier releases printed, and which stays the same when the code moves.
 
 use elenchus_core::figure::{self, ACCEPTED, SIGNATURES};
 use elenchus_core::verdict::{Anomaly, Validity, Verdict};
 use std::collections::BTreeSet;
 
 const FINGERPRINT_DIGITS: usize = 8;
+const SITE_DIGITS: usize = 4;
 
 /// The signature of the cause that has this `identity`.
 pub(super) fn new(checker: &str, class: &str, identity: &str) -> String {
     format!("{checker}/{class}-{:.FINGERPRINT_DIGITS$}", sha1_smol::Sha1::from(identity).hexdigest())
 }
 
-/// Whether a user means this signature by `name`, which may leave out its checker or its fingerprint.
+/// The same for a cause at this `site` in the source code, which may be empty.
+pub(super) fn at_site(signature: String, site: &str) -> String {
+    if site.is_empty() {
+        return signature;
+    }
+    format!("{signature}{:.SITE_DIGITS$}", sha1_smol::Sha1::from(site).hexdigest())
+}
+
+/// A signature without its fingerprint, if it has one.
+fn general(signature: &str) -> Option<&str> {
+    let (general, last) = signature.rsplit_once('-')?;
+    let has_length = [FINGERPRINT_DIGITS, FINGERPRINT_DIGITS + SITE_DIGITS].contains(&last.len());
+    (has_length && last.bytes().all(|it| it.is_ascii_hexdigit())).then_some(general)
+}
+
+/// A signature without the digits of its site.
+pub(crate) fn short(signature: &str) -> &str {
+    general(signature).map_or(signature, |general| &signature[..general.len() + 1 + FINGERPRINT_DIGITS])
+}
+
+/// Whether a user means this signature by `name`, which may leave out its checker, its site or its fingerprint.
 pub(crate) fn is_named(signature: &str, name: &str) -> bool {
-    let is_fingerprint =
-        |text: &str| text.len() == FINGERPRINT_DIGITS && text.bytes().all(|it| it.is_ascii_hexdigit());
-    let general =
-        signature.rsplit_once('-').filter(|(_, last)| is_fingerprint(last)).map(|(general, _)| general);
-    let mut forms = [signature].into_iter().chain(general);
+    let mut forms = [signature, short(signature)].into_iter().chain(general(signature));
     forms.any(|form| form == name || form.split_once('/').is_some_and(|(_, class)| class == name))
 }
 
@@ -80,11 +100,31 @@ pub(super) fn with_findings(verdict: Verdict, findings: Vec<Finding>) -> Verdict
 
 /// Lets the violations with these signatures pass. They stay in their verdict, and become warnings.
 pub(super) fn accept(accepted: &[String], verdict: &mut Verdict) {
+    let found = of(verdict);
+    let vague = VAGUE.of(verdict).unwrap_or_default();
+    // A short signature was accepted for one bug, so it must not hide another in the same function.
+    let is_ambiguous = |signature: &String| {
+        vague.contains(signature)
+            || found.iter().any(|other| other != signature && short(other) == short(signature))
+    };
+    let is_listed = |form: &str| accepted.iter().any(|it| it == form);
     let (known, new): (Vec<String>, Vec<String>) =
-        of(verdict).into_iter().partition(|it| accepted.contains(it));
-    if known.is_empty() {
-        return;
+        found.iter().cloned().partition(|it| is_listed(it) || is_listed(short(it)) && !is_ambiguous(it));
+    let doubtful = Vec::from_iter(new.iter().map(String::as_str).filter(|it| is_listed(short(it))));
+    if !known.is_empty() {
+        let_pass(known, &new, verdict);
     }
+    if let Some(first) = doubtful.first() {
+        verdict.why += &format!(
+            "; `accept` has {}, which can stand for several bugs in one function: if this is the known one, accept {} \
+             instead",
+            short(first),
+            doubtful.join(" or ")
+        );
+    }
+}
+
+fn let_pass(known: Vec<String>, new: &[String], verdict: &mut Verdict) {
     let mut warnings = figure::WARNINGS.of(verdict).unwrap_or_default();
     warnings.push(format!("known findings occurred, which the campaign accepts: {}", known.join(", ")));
     let mut rest = verdict.clone().with(figure::WARNINGS, warnings).with(ACCEPTED, known);
@@ -105,6 +145,9 @@ pub(super) fn accept(accepted: &[String], verdict: &mut Verdict) {
 
 /// What a check of logs could not examine. A violation outweighs that, until it is accepted.
 pub(super) const NOT_SEARCHED: figure::Figure<Vec<String>> = figure::Figure::new("not_searched");
+
+/// The signatures whose short form would fit almost any crash of their function, so that it accepts none.
+pub(super) const VAGUE: figure::Figure<Vec<String>> = figure::Figure::new("vague_signatures");
 
 /// The violations of a verdict whose anomalies have separate causes, each with its signature.
 pub(crate) fn separate(verdict: &Verdict) -> Vec<(String, &Anomaly)> {
@@ -146,6 +189,32 @@ mod tests {
         let mut alone = crashes(&["old"]);
         accept(&accepted, &mut alone);
         assert_eq!((alone.caveat(), alone.anomalies.len()), (Some(Caveat::Accepted), 1));
+    }
+
+    #[test]
+    fn a_short_signature_accepts_only_one_bug_of_its_function() {
+        let short = new("crashes", "panic", "index out of range");
+        let [first, second] = ["a.go:1", "a.go:2"].map(|site| at_site(short.clone(), site));
+        let left = |accepted: &String, found: &[&String], vague: Vec<String>| {
+            let finding = |it: &&String| Finding {
+                signature: it.to_string(),
+                class: "panic".into(),
+                sentence: "".into(),
+            };
+            let verdict = Verdict::new("crashes", Validity::Valid, "").with(VAGUE, vague);
+            let mut verdict = with_findings(verdict, found.iter().map(finding).collect());
+            accept(std::slice::from_ref(accepted), &mut verdict);
+            (of(&verdict), verdict.why)
+        };
+        assert!(left(&short, &[&first], vec![]).0.is_empty());
+        assert!(left(&first, &[&first], vec![first.clone()]).0.is_empty());
+        assert_eq!(left(&first, &[&first, &second], vec![]).0, [second.as_str()]);
+        assert_eq!(left(&short, &[&first], vec![first.clone()]).0, [first.as_str()]);
+        let (open, why) = left(&short, &[&first, &second], vec![]);
+        assert!(open.len() == 2 && why.contains(&format!("{first} or {second}")), "{why}");
+        assert!(
+            [&first, &short, "panic"].iter().all(|name| is_named(&first, name)) && !is_named(&first, &second)
+        );
     }
 
     #[test]

@@ -81,6 +81,38 @@ fn a_dead_follower_is_a_warning_until_recovery_is_required() {
     expect(&store, shrink, 2, &["not reproduced (another violation: recovery/node-down-"]);
 }
 
+/// Whether the kernel keeps the status of a process that another one has reaped.
+fn keeps_exit_statuses() -> bool {
+    let release = fs::read_to_string("/proc/sys/kernel/osrelease").unwrap_or_default();
+    Vec::from_iter(release.split('.').take(2).flat_map(str::parse::<u32>)) >= vec![6, 15]
+}
+
+#[test]
+fn a_fatal_signal_is_found_below_a_parent_that_says_nothing() {
+    let script = "ulimit -c 0; die() ( exec sh {campaign}/die.sh $1 ); (die SEGV &); die BUS & \
+                  (die FPE; die KILL; sleep 600) 2> /dev/null & true";
+    let Some(store) = campaign(script, "own", "audit = true") else { return };
+    fs::write(store.0.join("die.sh"), "sleep 0.7; kill -$1 $$").unwrap();
+    let said = expect(&store, "test c.toml", 1, &["killed by signal 11", "killed by signal 7"]);
+    assert!(said.contains("killed by signal 8") || !keeps_exit_statuses(), "{said}");
+    assert!(!said.contains("signal 9"), "{said}");
+}
+
+#[test]
+fn the_exit_code_of_a_clean_shutdown_is_no_crash() {
+    let script = "exec python3 {campaign}/server.py";
+    let keys = "audit = false\non-crash = 'fail'\nschedule = [{ at = '300ms', for = '300ms', fault.stop.nodes = 'n2' }]";
+    let Some(store) = campaign(script, "own", keys) else { return };
+    for (handler, code) in [("os._exit(2)", 0), ("{}['key']", 1)] {
+        let server = format!(
+            "import os, signal, time\nsignal.signal(signal.SIGTERM, lambda *_: {handler})\n\
+             print('up', flush=True)\ntime.sleep(600)\n"
+        );
+        fs::write(store.0.join("server.py"), server).unwrap();
+        expect(&store, "test c.toml", code, &[]);
+    }
+}
+
 #[test]
 fn the_final_restart_finds_a_crash_that_has_one_signature_everywhere() {
     let Some(store) = campaign(STALE_LOCK, "own", "final-restart = ['all']") else { return };

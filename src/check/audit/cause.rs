@@ -1,9 +1,9 @@
 //! Reduces what a program printed to the line that matters, and to an identity that is the same in every run.
 
 use super::exits::Status;
-use super::formats::{COMMON_FRAMES, CONSEQUENCES, Layout};
+use super::formats::{COMMON_FRAMES, CONSEQUENCES, HELPER_FRAMES, JAVA_MISTAKES, Layout};
 use super::scan::Report;
-use super::{captured, regex};
+use super::{captured, erlang, regex};
 use elenchus_core::process::NodeId;
 use regex_automata::meta::Regex;
 use std::sync::LazyLock;
@@ -18,6 +18,12 @@ const WORDS_MAX: usize = 24;
 const EPILOGUE_LINES: usize = 25;
 
 static COMMON: LazyLock<Regex> = LazyLock::new(|| regex(&[COMMON_FRAMES]));
+static HELPER: LazyLock<Regex> = LazyLock::new(|| regex(&[HELPER_FRAMES]));
+static JAVA_MISTAKE: LazyLock<Regex> = LazyLock::new(|| regex(&[JAVA_MISTAKES]));
+static JAVA_EXCEPTION: LazyLock<Regex> = LazyLock::new(|| regex(&[r"^([\w$]+\.)+[A-Z][\w$]*(:|$)"]));
+/// A file's name and a line in it, without the directory of the build.
+static LOCATION: LazyLock<Regex> = LazyLock::new(|| regex(&[r#"([\w.-]+\.[a-zA-Z]+(?::|", line )\d+)"#]));
+static PYTHON_LIBRARY: LazyLock<Regex> = LazyLock::new(|| regex(&[r"python\d[\d.]*/|-packages/|<frozen "]));
 static CONSEQUENCE: LazyLock<Regex> = LazyLock::new(|| regex(&[CONSEQUENCES]));
 /// Rust's own messages, which only their line numbers tell apart.
 static GENERIC: LazyLock<Regex> = LazyLock::new(|| {
@@ -27,8 +33,9 @@ static C_FRAME: LazyLock<Regex> =
     LazyLock::new(|| regex(&[r"\((\w+)\+0x\w+\) ?\[0x\w+\]$", r"^\s*(?:#\d+|@)\s+0x\w+\s+(?:in )?([\w:]+)"]));
 static PYTHON_EXCEPTION: LazyLock<Regex> = LazyLock::new(|| regex(&[r"^[^\s:(-]+(:|$)"]));
 /// A line of a stack trace, or one without words.
-static FILLER: LazyLock<Regex> =
-    LazyLock::new(|| regex(&[r"^\s|^[^a-zA-Z]*$|\[0x\w+\]$|^#\d|^\S+\([^()]*\)$|^Aborted"]));
+static FILLER: LazyLock<Regex> = LazyLock::new(|| {
+    regex(&[r"^\s|^[^a-zA-Z]*$|\[0x\w+\]$|^#\d|^\S+\([^()]*\)$|^Aborted|^elenchus: process "])
+});
 /// After this line, MySQL and MariaDB print pages about the machine.
 static CRASH_HANDLER: LazyLock<Regex> = LazyLock::new(|| regex(&[r" got signal \d+ ;$"]));
 static FATAL: LazyLock<Regex> = LazyLock::new(|| {
@@ -44,18 +51,25 @@ pub(super) struct Cause {
     pub class: &'static str,
     /// What its fingerprint is made from.
     pub identity: String,
+    /// The line of the source code, which tells the bugs of one function apart; empty if it is not known.
+    pub site: String,
     /// The line that matters; empty if there is none.
     pub quote: String,
     /// The top frames, or the location.
     pub place: String,
     pub is_accident: bool,
+    /// Whether servers end threads or Erlang processes in this way by design when a fault hits them.
+    pub is_routine: bool,
     pub lines: Vec<String>,
 }
 
 impl Cause {
     /// `None` if the report only follows from something else.
     pub fn of_report(report: Report, nodes: &[NodeId]) -> Option<Cause> {
-        let Essence { quote, message, place, frames } = Essence::of(&report)?;
+        if report.format().layout == Layout::Erlang {
+            return erlang::cause(report.lines);
+        }
+        let Essence { quote, message, place, frames, site } = Essence::of(&report)?;
         if CONSEQUENCE.is_match(message) {
             return None;
         }
@@ -68,11 +82,24 @@ impl Cause {
         Some(Cause {
             class: report.format().class,
             identity: format!("{message}\n{}", frames.join("\n")),
+            site: site.into(),
             quote: quote.into(),
             place,
             is_accident: report.format().is_accident,
+            is_routine: report.format().layout == Layout::Logged
+                && !errors(quote, &report.lines).any(|line| JAVA_MISTAKE.is_match(line)),
             lines: report.lines,
         })
+    }
+
+    /// Its message, and those of the exceptions that it wraps.
+    pub fn errors(&self) -> impl Iterator<Item = &str> {
+        errors(&self.quote, &self.lines)
+    }
+
+    /// Whether `identity` says no more than that one function has dereferenced nil somewhere.
+    pub fn is_vague(&self) -> bool {
+        self.identity.contains("nil pointer dereference") && self.identity.lines().count() <= 2
     }
 
     /// Its lines for a report. Those of a plain exit begin long before the one that matters.
@@ -96,12 +123,18 @@ impl Cause {
         Cause {
             class: if status.is_fatal_signal() { "signal" } else { "exit" },
             identity: format!("{}\n{}\n{}", status.shell_code(), stable(&quote, nodes), frames.join("\n")),
+            site: String::new(),
             quote,
             place: frames.first().copied().unwrap_or_default().into(),
             is_accident: status.is_fatal_signal() && !status.is_voluntary(),
+            is_routine: false,
             lines,
         }
     }
+}
+
+fn errors<'l>(quote: &'l str, lines: &'l [String]) -> impl Iterator<Item = &'l str> {
+    [quote].into_iter().chain(lines.iter().filter_map(|line| line.strip_prefix("Caused by: ")))
 }
 
 pub(super) fn is_fatal(line: &str) -> bool {
@@ -132,6 +165,7 @@ struct Essence<'r> {
     message: &'r str,
     place: String,
     frames: Vec<&'r str>,
+    site: &'r str,
 }
 
 impl<'r> Essence<'r> {
@@ -144,13 +178,27 @@ impl<'r> Essence<'r> {
             message,
             place: frames.first().copied().unwrap_or_default().into(),
             frames,
+            site: "",
+        };
+        let top = || {
+            let mut tops =
+                stacks.clone().map(|stack| Vec::from_iter(stack.iter().filter_map(function).take(FRAMES)));
+            tops.find(|top| !top.is_empty()).unwrap_or_default()
         };
         Some(match report.format().layout {
-            Layout::Plain | Layout::Abort | Layout::ClientExit => {
-                let mut tops =
-                    stacks.map(|stack| Vec::from_iter(stack.iter().filter_map(function).take(FRAMES)));
-                with(&lines[0], report.headline(), tops.find(|top| !top.is_empty()).unwrap_or_default())
+            Layout::Plain => Essence { site: site_of(report), ..with(&lines[0], report.headline(), top()) },
+            Layout::Abort | Layout::ChildSignal | Layout::ClientExit => {
+                with(&lines[0], report.headline(), top())
             }
+            Layout::Logged => {
+                // Some layouts have an empty line before the exception. Any other stack is that of a later entry.
+                let exception = lines[1..].iter().find(|line| !line.trim().is_empty())?;
+                if !JAVA_EXCEPTION.is_match(exception) {
+                    return None;
+                }
+                Essence { site: site_of(report), ..with(exception, exception, top()) }
+            }
+            Layout::Erlang => return None,
             Layout::Race => {
                 let mut accesses =
                     Vec::from_iter(stacks.take(2).filter_map(|stack| stack.iter().find_map(function)));
@@ -169,7 +217,10 @@ impl<'r> Essence<'r> {
                     return None;
                 }
                 let frames = lines[..end].iter().rev().filter_map(|line| report.function(line));
-                with(&lines[end], &lines[end], frames.take(FRAMES).collect())
+                let mut own = lines[..end].iter().rev().filter(|line| !PYTHON_LIBRARY.is_match(line));
+                let site = own.find_map(|line| report.function(line).and(captured(&LOCATION, line)));
+                let site = site.unwrap_or_default();
+                Essence { site, ..with(&lines[end], &lines[end], frames.take(FRAMES).collect()) }
             }
             Layout::Rust => {
                 // Before Rust 1.73, the message was in the header.
@@ -180,10 +231,29 @@ impl<'r> Essence<'r> {
                 let with_line = location.rsplit('/').next()?;
                 let frame =
                     if GENERIC.is_match(message) { with_line } else { with_line.split(':').next()? };
-                Essence { quote: message, message, place: location.into(), frames: vec![frame] }
+                Essence {
+                    quote: message,
+                    message,
+                    place: location.into(),
+                    frames: vec![frame],
+                    site: with_line,
+                }
             }
         })
     }
+}
+
+/// Where the innermost function of the program itself has failed.
+fn site_of(report: &Report) -> &str {
+    let lines = &report.lines;
+    if report.format().frame.is_none() {
+        return captured(&LOCATION, &lines[0]).unwrap_or_default();
+    }
+    let is_own = |function: &str| !COMMON.is_match(function) && !HELPER.is_match(function);
+    let frame = lines.iter().position(|line| report.function(line).is_some_and(is_own));
+    // Go has the location on the next line.
+    let mut candidates = lines.iter().skip(frame.unwrap_or(lines.len())).take(2);
+    candidates.find_map(|line| captured(&LOCATION, line)).unwrap_or_default()
 }
 
 /// A message without the values that it quotes, unless that is all it has.

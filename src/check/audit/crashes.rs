@@ -1,8 +1,9 @@
 //! The verdict `crashes`: one finding for each cause of an exit, a panic or a race.
 
 use super::failures::{Failure, Failures};
+use super::formats::SEARCHED;
 use super::{Trial, skipped, summary};
-use crate::check::signature::{self, Finding, NOT_SEARCHED};
+use crate::check::signature::{self, Finding, NOT_SEARCHED, VAGUE};
 use crate::plan::{Testbed, TrialSpec};
 use crate::settings::OnCrash;
 use elenchus_core::figure;
@@ -23,6 +24,9 @@ impl Failure<'_> {
             Some(_) if plan.on_crash == OnCrash::Fail => Validity::Invalid,
             _ if self.excuse.is_some() || !audit.strict => Validity::Valid,
             Some(_) if !audit.strict_exits => Validity::Valid,
+            None if self.child_signal.is_some() && !audit.strict_exits && plan.on_crash != OnCrash::Fail => {
+                Validity::Valid
+            }
             Some(exit) if exit.status.is_from_outside() => Validity::Unknown,
             _ => Validity::Invalid,
         }
@@ -39,6 +43,12 @@ impl Failure<'_> {
 
     fn sentence(&self, trial: &Trial<'_>) -> String {
         let Failure { instance, cause, source, .. } = self;
+        if self.child_signal.is_some() {
+            return format!(
+                "a process of {instance} died of a fatal signal: {} ({source})",
+                trial.quoted(&cause.quote)
+            );
+        }
         let Some(exit) = self.exit else {
             let who = if self.is_client { "a client of " } else { "" };
             let place = if cause.place.is_empty() { String::new() } else { format!(" in {}", cause.place) };
@@ -150,10 +160,15 @@ pub(super) fn verdict(trial: &Trial<'_>, failures: &Failures<'_>) -> Option<Verd
     });
     let validity = if doubts.is_empty() { Validity::Valid } else { Validity::Unknown };
     let mut verdict = Verdict::new(CHECKER, validity, why)
-        .with(figure::CRASHES, trial.crashes.clone())
+        .with(figure::CRASHES, real_crashes(trial, failures))
         .with(figure::TRACES, traces.collect())
         .with(NOT_SEARCHED, doubts)
         .with(super::EXPECTED, !is_unexcused);
+    let vague = groups.iter().filter(|group| group.failures[0].cause.is_vague());
+    let vague = Vec::from_iter(vague.map(|group| group.signature.clone()));
+    if !vague.is_empty() {
+        verdict = verdict.with(VAGUE, vague);
+    }
     if let [only] = Vec::from_iter(with(Validity::Invalid))[..]
         && let Some(exit) = only.failures[0].exit
     {
@@ -165,8 +180,42 @@ pub(super) fn verdict(trial: &Trial<'_>, failures: &Failures<'_>) -> Option<Verd
     ))
 }
 
+/// The figure `crashes` without the clean shutdowns.
+fn real_crashes(trial: &Trial<'_>, failures: &Failures<'_>) -> Vec<serde_json::Value> {
+    let is_real = |exit| failures.all.iter().any(|it| it.exit.is_some_and(|own| std::ptr::eq(own, exit)));
+    let is_clean = |position| trial.exits().get(position).is_some_and(|exit| !is_real(exit));
+    trial
+        .crashes
+        .iter()
+        .enumerate()
+        .filter(|(position, _)| !is_clean(*position))
+        .map(|(_, it)| it.clone())
+        .collect()
+}
+
+/// Corrects the verdict of the checker `crashes`, which sees only the exit codes of shutdowns.
+pub(super) fn discount_clean_shutdowns(
+    trial: &Trial<'_>,
+    failures: &Failures<'_>,
+    verdicts: &mut Vec<Verdict>,
+) {
+    let Some(position) = verdicts.iter().position(|verdict| figure::CRASHES.of(verdict).is_some()) else {
+        return;
+    };
+    let real = real_crashes(trial, failures);
+    if real.is_empty() {
+        verdicts.remove(position);
+    } else if real.len() < trial.crashes.len() {
+        let exits = failures.all.iter().filter(|failure| failure.exit.is_some());
+        let why = summary(&Vec::from_iter(exits.map(|failure| failure.sentence(trial))));
+        let verdict = &mut verdicts[position];
+        verdict.anomalies.iter_mut().for_each(|anomaly| anomaly.sentence.clone_from(&why));
+        *verdict = Verdict { why, ..verdict.clone() }.with(figure::CRASHES, real);
+    }
+}
+
 fn clean(trial: &Trial<'_>, lines: u64) -> Verdict {
-    let logs = format!("the logs report no panic, race or failed assertion (lines: {lines})");
+    let logs = format!("the logs report no {SEARCHED} (lines: {lines})");
     if trial.plan.testbed() != Testbed::External {
         Verdict::new(CHECKER, Validity::Valid, format!("no node exited during the trial, and {logs}"))
     } else if trial.logs.files.iter().any(|log| log.is_of(&log.instance)) {

@@ -105,7 +105,10 @@ impl<'o> Outage<'o> {
     fn finding(&self, trial: &Trial<'_>) -> Finding {
         let signature = match self.failure {
             Some(failure) if failure.validity(trial.plan) == Validity::Invalid => failure.signature(),
-            Some(failure) => signature::new(NAME, NODE_DOWN, &failure.cause.identity),
+            Some(failure) => signature::at_site(
+                signature::new(NAME, NODE_DOWN, &failure.cause.identity),
+                &failure.cause.site,
+            ),
             None => format!("{NAME}/not-ready"),
         };
         Finding { signature, class: CLASS.into(), sentence: self.sentence(trial) }

@@ -3,9 +3,9 @@
 //! An accident, such as a nil dereference on the error path, is a bug whatever preceded it.
 
 use super::cause::{self, Cause};
-use super::exits::{Exit, SIGBUS, Status};
+use super::exits::{Exit, SIGABRT, SIGBUS, Status};
 use super::failures::Failure;
-use super::{Trial, regex};
+use super::{Trial, children, network, regex};
 use crate::check::log_files::LogKind;
 use crate::files::logs::{Lines, Pattern};
 use crate::plan::TrialSpec;
@@ -43,18 +43,6 @@ static REMOVAL: LazyLock<Regex> =
 static LOGICAL_CLOCK: LazyLock<Regex> = LazyLock::new(|| regex(&[r"(?i)(vector|lamport|logical)[ _]?clock"]));
 /// A node that compares clocks cannot know whose is wrong.
 static PEER_CLOCK: LazyLock<Regex> = LazyLock::new(|| regex(&[r"(?i)skew|drift|offset|synchroni"]));
-/// What code gets whose peer is gone: an error, or a cut message that it cannot parse.
-static NETWORK: LazyLock<Regex> = LazyLock::new(|| {
-    regex(&[concat!(
-        r"(?i)connection ?(refused|reset|closed|aborted)|broken ?pipe|not ?connected|RemoteDisconnected|IncompleteRead",
-        r"|(Connect|Socket|Timeout|EOF|URL|JSONDecode)\w*(Error|Exception)|UnexpectedEof|TimedOut|socket\.timeout",
-        r"|i/o timeout|(network is|host) unreachable|no route to host",
-    )])
-});
-/// A client may also die of whatever a server under faults answers.
-static UNAVAILABLE: LazyLock<Regex> = LazyLock::new(|| {
-    regex(&[r"(?i)connect|time(d )?out|deadline|\bEOF\b|unavailable|HTTPError|end of (file|stream|input)"])
-});
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Kind {
@@ -241,16 +229,40 @@ impl<'t> Excuses<'t> {
 
     /// The excuse for a failure that a node has survived, or for that of a client.
     pub fn of_report(&self, failure: &Failure<'_>) -> Option<&'static str> {
-        let Cause { quote, is_accident, .. } = &failure.cause;
-        let excuse = match is_accident {
-            _ if self.is_listed(quote) => LISTED,
-            true => return None,
-            false if NETWORK.is_match(quote) || failure.is_client && UNAVAILABLE.is_match(quote) => {
-                LOST_CONNECTION
-            }
-            false => self.trial.blamed_fault(failure.instance, quote)?,
+        let Failure { cause, instance, .. } = failure;
+        let timeline = &self.trial.events().timeline;
+        if self.is_listed(&cause.quote) {
+            return Some(LISTED);
+        }
+        if let Some(signal) = failure.child_signal {
+            return self.of_child(failure, signal);
+        }
+        if cause.is_accident {
+            return None;
+        }
+        if network::explains(failure, timeline, self.trial.plan.instances().len() > 1) {
+            return Some(LOST_CONNECTION);
+        }
+        let blamed = cause.errors().find_map(|error| self.trial.blamed_fault(instance, error));
+        let is_routine = cause.is_routine && timeline.follows_fault(&failure.when);
+        blamed.or(is_routine.then_some("of a task that a fault interrupts"))
+    }
+
+    /// A process below the main one may stop on purpose too, but when it started is not known.
+    fn of_child(&self, failure: &Failure<'_>, signal: Status) -> Option<&'static str> {
+        if children::is_sent_by(self.trial.plan, failure.instance, signal) {
+            return Some("when the campaign sends that signal");
+        }
+        let excuses = |hardship: &&Hardship| {
+            let is_reason = match hardship.kind {
+                Kind::Damage | Kind::MemoryLimit => true,
+                Kind::DiskError => matches!(signal, Status::Signal(SIGABRT | SIGBUS)),
+                Kind::Removal => signal == Status::Signal(SIGABRT),
+                Kind::Clock | Kind::Command => false,
+            };
+            is_reason && hardship.hit(failure.instance) && hardship.injected <= *failure.when.end()
         };
-        Some(excuse)
+        self.trial.events().hardships.iter().find(excuses).map(|hardship| hardship.kind.excuse())
     }
 
     fn is_listed(&self, line: &str) -> bool {

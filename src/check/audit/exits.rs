@@ -51,6 +51,11 @@ impl Exit {
             .collect()
     }
 
+    /// Whether it only shows a bug if its output does. Servers end a requested shutdown with all kinds of codes.
+    pub fn may_be_clean(&self) -> bool {
+        self.during_shutdown && matches!(self.status, Status::Code(_))
+    }
+
     fn of(note: &Noted, figure: &Value, notes: &[Noted]) -> Exit {
         let mut restarts = notes.iter().filter(|it| it.f == FINAL_RESTART_NOTE && it.index < note.index);
         let number = |field| note.field(field)?.parse::<u64>().ok();
@@ -80,7 +85,7 @@ pub(super) enum Status {
     Signal(u32),
 }
 
-const SIGABRT: u32 = 6;
+pub(super) const SIGABRT: u32 = 6;
 pub(super) const SIGBUS: u32 = 7;
 /// SIGHUP, SIGINT, SIGKILL and SIGTERM.
 const FROM_OUTSIDE: [u32; 4] = [1, 2, 9, 15];

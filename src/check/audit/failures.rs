@@ -1,12 +1,13 @@
 //! Finds the failures of a trial: the reports in its logs and the exits in its history, matched with each other.
 
-use super::Trial;
 use super::cause::Cause;
 use super::crashes::CHECKER;
 use super::excuses::{Excuses, LOST_CONNECTION};
 use super::exits::{self, Exit, Status};
 use super::formats::Layout;
 use super::scan::{self, Report};
+use super::timeline::When;
+use super::{Trial, children};
 use crate::check::log_files::{LogFile, LogKind};
 use crate::check::signature;
 use crate::plan::Testbed;
@@ -21,6 +22,8 @@ const PLACES_MAX: usize = 10_000;
 const EPILOGUE_BYTES: u64 = 8 << 10;
 /// The same in the log of clients, up to the end of the line about the exit.
 const CLIENT_EPILOGUE_BYTES: u64 = 256;
+/// The same between a report or an exit and a note about the same death.
+const NOTE_DISTANCE_BYTES: u64 = 64 << 10;
 /// The exit code of the race detectors.
 const RACE_EXIT: Status = Status::Code(66);
 
@@ -32,6 +35,9 @@ pub(super) struct Failure<'t> {
     /// `logs/n1/output.log:17`
     pub source: String,
     pub exit: Option<&'t Exit>,
+    /// The signal, if a process below the main one has died of it.
+    pub child_signal: Option<Status>,
+    pub when: When,
     pub count: usize,
     /// Why it is no bug.
     pub excuse: Option<&'static str>,
@@ -40,7 +46,7 @@ pub(super) struct Failure<'t> {
 impl Failure<'_> {
     pub fn signature(&self) -> String {
         let class = format!("{}{}", if self.is_client { "client-" } else { "" }, self.cause.class);
-        signature::new(CHECKER, &class, &self.cause.identity)
+        signature::at_site(signature::new(CHECKER, &class, &self.cause.identity), &self.cause.site)
     }
 }
 
@@ -64,16 +70,22 @@ impl<'t> Failures<'t> {
                 search.gaps.push(format!("{instance} has no log"));
             }
         }
+        search.drop_explained_notes();
         let mut excuses = Excuses::new(trial);
         let mut all = Vec::new();
         for exit in trial.exits() {
             let last_lines = search.last_lines(exit);
             for failure in search.explain(exit, &last_lines) {
-                all.push(Failure { excuse: excuses.of_exit(exit, &failure.cause, &last_lines.1), ..failure });
+                let mut excuse = excuses.of_exit(exit, &failure.cause, &last_lines.1);
+                // A shutdown closes connections, and a thread may report that just before the exit.
+                if excuse.is_none() && exit.may_be_clean() {
+                    excuse = excuses.of_report(&failure);
+                }
+                all.push(Failure { excuse, ..failure });
             }
         }
         for sighting in search.sightings.iter().filter(|sighting| !sighting.ends.is_empty()) {
-            let failure = sighting.failure(None);
+            let failure = sighting.failure(trial, None);
             all.push(Failure { excuse: excuses.of_report(&failure), ..failure });
         }
         // Without a panic, the exit code of a shutdown means nothing.
@@ -91,16 +103,23 @@ struct Sighting<'t> {
     line: u64,
     /// Where those end that no exit has claimed.
     ends: Vec<u64>,
+    child_signal: Option<Status>,
 }
 
 impl<'t> Sighting<'t> {
-    fn failure(&self, exit: Option<&'t Exit>) -> Failure<'t> {
+    fn failure(&self, trial: &Trial<'_>, exit: Option<&'t Exit>) -> Failure<'t> {
+        let when = match exit {
+            Some(exit) => exit.time..=exit.time,
+            None => trial.events().timeline.when(self.log, &self.ends),
+        };
         Failure {
             cause: self.cause.clone(),
             instance: &self.log.instance,
             is_client: self.log.kind == LogKind::Client,
             source: format!("{}:{}", self.log.path.display(), self.line),
             exit,
+            child_signal: self.child_signal,
+            when,
             count: if exit.is_some() { 1 } else { self.ends.len() },
             excuse: None,
         }
@@ -119,11 +138,23 @@ impl<'t> Sighting<'t> {
     /// Whether such a report can end a process in this way.
     fn can_cause(&self, exit: &Exit) -> bool {
         self.log.is_of(&exit.instance)
+            && self.child_signal.is_none()
+            && !self.cause.is_routine
             && match self.cause.class {
                 "data-race" => exit.status == RACE_EXIT,
                 "signal" | "sanitizer" => !exit.status.is_from_outside(),
                 _ => exit.status.is_voluntary(),
             }
+    }
+}
+
+/// Whether an exit right after a report shows that the program did not survive what it may have caught.
+fn is_last_word(report: &Report, exit: &Exit) -> bool {
+    match report.format().layout {
+        Layout::PythonAtExit => {
+            exit.status == Status::Code(1) && (!exit.during_shutdown || report.is_whole_traceback())
+        }
+        _ => !exit.during_shutdown,
     }
 }
 
@@ -138,20 +169,21 @@ struct Search<'t, 'd> {
 impl<'t> Search<'t, '_> {
     fn scan(&mut self, log: &'t LogFile) {
         let trial = self.trial;
-        let is_journal =
-            log.kind == LogKind::Output && trial.plan.cluster.as_ref().is_some_and(|it| it.has_units());
         let exits =
             trial.exits().iter().filter(|exit| exit.instance == log.instance && log.kind == LogKind::Output);
-        let exits = exits.filter(|exit| exit.status == Status::Code(1));
-        let exit_offsets = Vec::from_iter(exits.filter_map(|exit| Some(self.output_of(exit)?.end)));
+        let exit_offsets = Vec::from_iter(exits.filter_map(|exit| Some((exit, self.output_of(exit)?.end))));
+        let ends_process = |report: &Report| {
+            exit_offsets.iter().any(|(exit, offset)| *offset == report.end && is_last_word(report, exit))
+        };
         let mut traceback: Option<Report> = None;
         let mut last_end = None;
-        let scanned = scan::scan(&trial.folder.join(&log.path), is_journal, &trial.budget, |report| {
+        let scanned = scan::scan(&trial.folder.join(&log.path), &trial.budget, |report| {
             let follows_report =
                 last_end.replace(report.end).is_some_and(|end| report.end - end <= CLIENT_EPILOGUE_BYTES);
             let previous = traceback.take().filter(|_| follows_report);
             match report.format().layout {
-                Layout::PythonAtExit if !exit_offsets.contains(&report.end) => traceback = Some(report),
+                _ if report.may_be_caught() && !ends_process(&report) => traceback = Some(report),
+                Layout::ChildSignal => self.add_child_signal(log, report),
                 Layout::ClientExit => {
                     previous.into_iter().for_each(|uncaught| self.add_report(log, uncaught));
                     self.add_client_exit(log, report, follows_report);
@@ -177,20 +209,72 @@ impl<'t> Search<'t, '_> {
         if status.is_fatal_signal() && status != SIGPIPE && !(is_explained && status.is_voluntary()) {
             let quote = report.headline().to_owned();
             let cause = Cause { quote, lines: report.lines, ..Cause::of_exit(status, Vec::new(), &[]) };
-            self.add(Sighting { cause, log, line: report.line, ends: vec![report.end] });
+            self.add(Sighting { cause, log, line: report.line, ends: vec![report.end], child_signal: None });
         }
+    }
+
+    /// Clients also log what servers tell them.
+    fn add_child_signal(&mut self, log: &'t LogFile, report: Report) {
+        if log.kind != LogKind::Client
+            && let Some(signal) = children::fatal_signal(report.headline())
+        {
+            let quote = report.lines[0].clone();
+            let cause = Cause { quote, lines: report.lines, ..Cause::of_exit(signal, Vec::new(), &[]) };
+            self.add(Sighting {
+                cause,
+                log,
+                line: report.line,
+                ends: vec![report.end],
+                child_signal: Some(signal),
+            });
+        }
+    }
+
+    /// Drops the notes about deaths that an exit or the process's own report describes.
+    fn drop_explained_notes(&mut self) {
+        for position in 0..self.sightings.len() {
+            let Sighting { log, child_signal: Some(signal), .. } = self.sightings[position] else { continue };
+            let offsets = self.explanations(log, signal);
+            let is_near = |offset: Option<u64>, end: u64| {
+                offset.is_none_or(|it| it.abs_diff(end) <= NOTE_DISTANCE_BYTES)
+            };
+            self.sightings[position].ends.retain(|end| !offsets.iter().any(|offset| is_near(*offset, *end)));
+        }
+    }
+
+    /// The offsets in a log at which its instance has died of this signal in a known way. `None` may be anywhere.
+    fn explanations(&self, log: &LogFile, signal: Status) -> Vec<Option<u64>> {
+        let exits = self.trial.exits().iter().filter(|it| it.instance == log.instance && it.status == signal);
+        let mut offsets = Vec::from_iter(exits.map(|exit| match log.kind {
+            LogKind::Output => exit.log_bytes,
+            _ => None,
+        }));
+        let explains = |it: &&Sighting<'_>| match it.cause.class {
+            _ if it.child_signal.is_some() || !it.log.is_of(&log.instance) => false,
+            "signal" | "sanitizer" => true,
+            "assertion" | "panic" | "deadlock" => signal.is_voluntary(),
+            _ => false,
+        };
+        for sighting in self.sightings.iter().filter(explains) {
+            let is_same_log = std::ptr::eq(sighting.log, log);
+            offsets.extend(sighting.ends.iter().map(|end| is_same_log.then_some(*end)));
+        }
+        offsets
     }
 
     fn add_report(&mut self, log: &'t LogFile, report: Report) {
         let Report { line, end, .. } = report;
         if let Some(cause) = Cause::of_report(report, &self.trial.plan.nodes) {
-            self.add(Sighting { cause, log, line, ends: vec![end] });
+            self.add(Sighting { cause, log, line, ends: vec![end], child_signal: None });
         }
     }
 
     fn add(&mut self, new: Sighting<'t>) {
-        let is_same =
-            |it: &Sighting<'_>| std::ptr::eq(it.log, new.log) && it.cause.identity == new.cause.identity;
+        let is_same = |it: &Sighting<'_>| {
+            std::ptr::eq(it.log, new.log)
+                && it.cause.identity == new.cause.identity
+                && it.cause.site == new.cause.site
+        };
         match self.sightings.iter().position(is_same) {
             Some(known) if self.sightings[known].ends.len() < PLACES_MAX => {
                 self.sightings[known].ends.extend(new.ends)
@@ -216,7 +300,7 @@ impl<'t> Search<'t, '_> {
             };
             if sighting.ends.iter().any(is_close) {
                 sighting.ends.retain(|end| !is_close(end));
-                failures.push(sighting.failure(Some(exit)));
+                failures.push(sighting.failure(self.trial, Some(exit)));
             }
         }
         // Nothing says when a line of another file was written, so its reports explain the exits in turn.
@@ -225,7 +309,7 @@ impl<'t> Search<'t, '_> {
         let unclaimed = untimed.filter(|it| it.can_cause(exit) && !it.ends.is_empty());
         if let Some(sighting) = unclaimed.min_by_key(|it| it.ends[0]) {
             sighting.ends.remove(0);
-            failures.push(sighting.failure(Some(exit)));
+            failures.push(sighting.failure(self.trial, Some(exit)));
         }
         if failures.is_empty() {
             let cause = Cause::of_exit(exit.status, lines.clone(), &self.trial.plan.nodes);
@@ -236,6 +320,8 @@ impl<'t> Search<'t, '_> {
                 is_client: false,
                 source,
                 exit: Some(exit),
+                child_signal: None,
+                when: exit.time..=exit.time,
                 count: 1,
                 excuse: None,
             });

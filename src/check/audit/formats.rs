@@ -1,6 +1,7 @@
 //! What runtimes print when a program fails.
 //!
 //! A header is anchored, or needs a stack trace after it, so that a logged value with the same words does not count.
+//! The expressions see a line without its wrappers.
 
 /// One kind of report.
 pub(super) struct Format {
@@ -30,11 +31,20 @@ pub(super) enum Layout {
     Python,
     /// The same, but programs also log it for exceptions that they catch. It counts only just before an exit.
     PythonAtExit,
+    /// A header from a handler of uncaught exceptions, then the exception, then the innermost frame.
+    Logged,
+    /// A header, then the reason, then the innermost frame. Processes also crash by design.
+    Erlang,
+    /// A note that a process has died of the signal in the header. It counts only if nothing else says more.
+    ChildSignal,
     /// A parent's note that a child has aborted. It counts only if no child has said why.
     Abort,
     /// The line that Elenchus adds to the log of a client that has failed.
     ClientExit,
 }
+
+/// Matches no line.
+const NOTHING: &str = r"\b\B";
 
 const LINE: Format = Format {
     class: "",
@@ -48,7 +58,7 @@ const LINE: Format = Format {
 
 const GO: Format = Format {
     class: "panic",
-    proof: Some(r"^goroutine \d+ .*\]:$|^runtime stack:$"),
+    proof: Some(r"^goroutine \d+ .*\]( \{.*\})?:$|^runtime stack:$"),
     body: r"^(\s|$|goroutine \d|created by |exit status |\[signal |runtime stack:|\.\.\.|[\w./*()\[\]%-]+\([^()]*\)$)",
     frame: Some(r"^(\S+)\([^()]*\)$"),
     ..LINE
@@ -70,14 +80,32 @@ const PYTHON: Format = Format {
     ..LINE
 };
 
+const JAVA: Format = Format {
+    class: "exception",
+    proof: Some(r"^\s+at \S+\("),
+    body: r"^(\s+\S|Caused by: )",
+    frame: Some(r"^\s+at (?:\S*/)?(\S+)\("),
+    ..LINE
+};
+
+const PYTHON_THREAD: Format =
+    Format { body: r"^(\s|$|future: |Traceback )", layout: Layout::Python, ..PYTHON };
+
+const CHILD: Format = Format { class: "signal", body: NOTHING, layout: Layout::ChildSignal, ..LINE };
+
 const POSTGRES: Format = Format { body: r"^\s|\[0x\w+\]$", ..LINE };
+
+/// What the formats cover, for a verdict.
+pub(super) const SEARCHED: &str = "Go or Rust panic, uncaught Java or Python exception, Erlang runtime error, failed C \
+    or PostgreSQL assertion, sanitizer or race report, or fatal signal";
 
 /// Every header has one of these. Searching for them first is many times as fast.
 pub(super) const HINTS: &str = "panic|PANIC|fatal error|runtime error|SIG|DATA RACE|overflowed|Sanitizer|Assertion|\
-    Check failed|TRAP|by signal|xception|Traceback|elenchus: ";
+    Check failed|TRAP|signal|xception|Traceback|elenchus: |Severe unrec| died|Process |terminating|crasher:|\
+    Error in process|Segmentation f|Aborted|Bus error|Illegal instr|Main process|exited with code|code -11|=-11";
 
 /// If several headers match, the first counts.
-pub(super) const FORMATS: [Format; 24] = [
+pub(super) const FORMATS: &[Format] = &[
     Format {
         class: "deadlock",
         header: r"^fatal error: (all goroutines are asleep)",
@@ -133,23 +161,26 @@ pub(super) const FORMATS: [Format; 24] = [
     Format { class: "panic", header: r#"^[^'"]*\[\d+\][^'"]* PANIC:  (.*)"#, ..POSTGRES },
     Format {
         class: "signal",
-        header: r#"^[^'"]*LOG:  ([^'"]* \(PID \d+\) was terminated by signal (?:[478]|11): .*)"#,
+        header: r#"^[^'"]*LOG:  ([^'"]*(?:worker "[^"]*")? \(PID \d+\) was terminated by signal (?:[478]|11): .*)"#,
         is_accident: true,
         ..LINE
     },
     Format {
         class: "signal",
-        header: r#"^[^'"]*LOG:  ([^'"]* \(PID \d+\) was terminated by signal 6: .*)"#,
+        header: r#"^[^'"]*LOG:  ([^'"]*(?:worker "[^"]*")? \(PID \d+\) was terminated by signal 6: .*)"#,
         layout: Layout::Abort,
         ..LINE
     },
+    Format { header: r#"^Exception in thread "[^"]*" (.*)"#, ..JAVA },
+    // Kafka and many others, Cassandra, and the three handlers of ZooKeeper. Loggers have too many layouts for these
+    // to be anchored.
     Format {
-        class: "exception",
-        header: r#"^Exception in thread "[^"]*" (.*)"#,
-        proof: Some(r"^\s+at \S+\("),
-        body: r"^(\s+\S|Caused by: )",
-        frame: Some(r"^\s+at (?:\S*/)?(\S+)\("),
-        ..LINE
+        header: concat!(
+            r"(?:^|[\s:\]])(Uncaught exception (?:in|from|on) thread|Exception in thread Thread\[",
+            r"|Exception occurred from thread |Severe unrecoverable error, from thread |Thread .* died$)",
+        ),
+        layout: Layout::Logged,
+        ..JAVA
     },
     Format {
         class: "signal",
@@ -160,10 +191,21 @@ pub(super) const FORMATS: [Format; 24] = [
         ..LINE
     },
     Format {
-        header: r"^(Exception in thread [^\x22].*:|Exception occurred during processing of .*|Task exception was never retrieved)$",
-        body: r"^(\s|$|future: |Traceback )",
-        layout: Layout::Python,
-        ..PYTHON
+        header: r"^(Exception in thread [^\x22].*:|Exception occurred during processing of .*)$",
+        ..PYTHON_THREAD
+    },
+    Format { header: r"(?:^|[\s:\]])(Task exception was never retrieved)$", ..PYTHON_THREAD },
+    Format {
+        header: r"^(Process .+:)$",
+        proof: Some(r#"^  File ".*multiprocess\w*/process\.py", line \d+, in _bootstrap$"#),
+        ..PYTHON_THREAD
+    },
+    Format {
+        class: "exception",
+        header: r"^\s*(crasher:|(?:\*\* )?Generic server .* terminating|Error in process <.* with exit value:)",
+        body: r"^(\s+\S|\*\* |\{)",
+        layout: Layout::Erlang,
+        ..LINE
     },
     Format { header: r"^(Traceback) \(most recent call last\):$", layout: Layout::PythonAtExit, ..PYTHON },
     Format {
@@ -172,6 +214,48 @@ pub(super) const FORMATS: [Format; 24] = [
         layout: Layout::ClientExit,
         ..LINE
     },
+    // The process may have died in the middle of a line.
+    Format { header: r"elenchus: process \d+ \(.*\) was killed by signal (\d+)$", ..CHILD },
+    // bash, also in a pipeline.
+    Format {
+        header: concat!(
+            r"^(?:\S+: line \d+:|  ) +\d+ ",
+            r"(Segmentation fault|Aborted|Bus error|Illegal instruction|Floating point exception)(?: |$)",
+        ),
+        ..CHILD
+    },
+    // dash and BusyBox. Programs print `Aborted` for other reasons.
+    Format {
+        header: r"^(Segmentation fault|Bus error|Illegal instruction|Floating point exception)(?: \(core dumped\))?$",
+        ..CHILD
+    },
+    Format { header: r"^(Aborted) \(core dumped\)$", ..CHILD },
+    // systemd.
+    Format { header: r"^\S+: Main process exited, code=(?:killed|dumped), status=(\d+)/", ..CHILD },
+    // Gunicorn, which sends SIGABRT itself to a worker that was paused.
+    Format { header: r"^Worker \(pid:\d+\) was sent (?:code )?(SIG(?:SEGV|BUS|ILL|FPE)|139)!", ..CHILD },
+    // Python's `subprocess`.
+    Format { header: r"Command '.*' died with <Signals\.(SIG\w+): \d+>\.$", ..CHILD },
+    // supervisord, foreman, s6, nginx, Apache, PHP-FPM, Redis and the like.
+    Format {
+        header: concat!(
+            r"^[^'\x22=]*\b(?i:process|child|worker|pid|exited:|stopped:|command|saving|rewrite)[^'\x22=]*",
+            r"(?:(?:terminated|killed|exited|crashed|died) (?:by|on|with|due to)|exit) ",
+            r"((?:signal )?SIG[A-Z]+|signal (?:Segmentation fault|\d+))",
+        ),
+        ..CHILD
+    },
+    Format { header: r"^terminated by (SIG[A-Z]+)", ..CHILD },
+    // The exit status as Go, Rust, Python and Compose print it.
+    Format {
+        header: concat!(
+            r"^(?:[^'\x22=]*[:(] ?)?signal: (segmentation fault|aborted|bus error|illegal instruction",
+            r"|floating point exception|\d+)(?: \(SIG\w+\))?(?: \(core dumped\))?\)?$",
+        ),
+        ..CHILD
+    },
+    Format { header: r"^[^'\x22=]*\b(?:exit ?code|exited with code|returncode|rc)[ =]-(11)\b", ..CHILD },
+    Format { header: r"^\S+ exited with code (13[2-69])\b", ..CHILD },
 ];
 
 /// The frames of runtimes and loggers, which are on top of many stacks.
@@ -184,3 +268,14 @@ pub(super) const COMMON_FRAMES: &str = concat!(
 /// Messages that follow from another failure, or from a request to stop.
 pub(super) const CONSEQUENCES: &str =
     "^(KeyboardInterrupt|SystemExit)|PoisonError|JoinError::Panic|^panic in a (function|destructor)";
+
+/// The frames of helpers that fail on behalf of their callers.
+pub(super) const HELPER_FRAMES: &str =
+    r"(?i)[.:](must|assert|require|verify|check(state|argument|notnull))\w*$";
+
+/// The exceptions of the JVM that mean a mistake in the program. Servers end their threads with others by design.
+pub(super) const JAVA_MISTAKES: &str = concat!(
+    r"\b(AssertionError|StackOverflowError|NoSuch(Method|Field)Error|(NullPointer|\w*IndexOutOfBounds|ClassCast",
+    r"|Arithmetic|ConcurrentModification|NoSuchElement|NegativeArraySize|Illegal(State|Argument|MonitorState)",
+    r"|UnsupportedOperation|Buffer(Over|Under)flow)Exception)\b",
+);

@@ -2,26 +2,34 @@
 //!
 //! | module | what it does |
 //! |---|---|
+//! | `wrappers` | removes prefixes, JSON and logfmt from a log's lines |
 //! | `formats`, `scan` | describe what runtimes print when they fail; find that in a log |
-//! | `cause` | reduces it, or a process's last lines, to one line and a fingerprint |
+//! | `cause`, `erlang` | reduce it, or a process's last lines, to one line and a fingerprint |
 //! | `exits`, `failures` | read the exits in the history; match them with what the logs have |
+//! | `children` | reads the notes that a process below the main one has died of a signal |
 //! | `excuses` | says whether a node stopped on purpose |
+//! | `network`, `timeline` | say whether a lost connection explains a failure; when its line was logged |
 //! | `crashes`, `assertions` | the verdicts on those failures, and on the output of the Antithesis SDKs |
 //! | `down_nodes` | adds the nodes that were down in the end to the verdict `recovery` |
 //! | `steps` | the verdicts `replicas`, `members`, `restart` and `data-check` |
 
 mod assertions;
 mod cause;
+mod children;
 mod crashes;
 pub(crate) mod down_nodes;
+mod erlang;
 mod excuses;
 mod exits;
 mod failures;
 mod formats;
+mod network;
 mod scan;
 mod steps;
 #[cfg(test)]
 mod tests;
+mod timeline;
+mod wrappers;
 
 pub(crate) use assertions::EVENTS;
 pub(crate) use steps::{REPLICAS, RESTART};
@@ -41,6 +49,7 @@ use failures::Failures;
 use std::cell::OnceCell;
 use std::path::Path;
 use std::time::Duration;
+use timeline::Timeline;
 
 /// The checkers of this module. A shortage of the testbed can make any of them fail.
 pub(crate) const CHECKERS: [&str; 6] =
@@ -66,6 +75,7 @@ struct Trial<'t> {
 struct Events {
     exits: Vec<Exit>,
     hardships: Vec<Hardship>,
+    timeline: Timeline,
 }
 
 impl<'t> Trial<'t> {
@@ -90,6 +100,7 @@ impl<'t> Trial<'t> {
             Events {
                 exits: Exit::all(&read.history, &self.crashes),
                 hardships: Hardship::all(&read.history, self.plan),
+                timeline: Timeline::of(&read.history, self.folder),
             }
         })
     }
@@ -115,12 +126,19 @@ impl<'t> Trial<'t> {
 /// Adds the audit's verdicts to those of the checkers. `time` limits the search of the logs.
 pub(crate) fn review(folder: &Path, plan: &TrialSpec, time: Duration, verdicts: &mut Vec<Verdict>) {
     let mut down = down_nodes::silent(verdicts);
-    if plan.audit.is_none() && down.is_empty() {
+    let has_exits = verdicts.iter().any(|verdict| figure::CRASHES.of(verdict).is_some());
+    if plan.audit.is_none() && !has_exits {
         return;
     }
     let trial = Trial::new(folder, plan, time, verdicts);
+    down.retain(|it| trial.exits().iter().any(|exit| exit.instance == it.instance && !exit.may_be_clean()));
     if plan.audit.is_none() {
-        return down_nodes::describe(&trial, &down, &Failures::of(&trial, &down), verdicts);
+        if !down.is_empty() || trial.exits().iter().any(Exit::may_be_clean) {
+            let failures = Failures::of(&trial, &down);
+            crashes::discount_clean_shutdowns(&trial, &failures, verdicts);
+            down_nodes::describe(&trial, &down, &failures, verdicts);
+        }
+        return;
     }
     let record = AuditRecord::read(folder);
     if let Ok(record) = &record {
@@ -130,9 +148,12 @@ pub(crate) fn review(folder: &Path, plan: &TrialSpec, time: Duration, verdicts: 
         down.extend(record.down.iter().cloned());
     }
     let failures = Failures::of(&trial, &down);
-    if let Some(crashes) = crashes::verdict(&trial, &failures) {
-        verdicts.retain(|verdict| figure::CRASHES.of(verdict).is_none());
-        verdicts.push(crashes);
+    match crashes::verdict(&trial, &failures) {
+        Some(crashes) => {
+            verdicts.retain(|verdict| figure::CRASHES.of(verdict).is_none());
+            verdicts.push(crashes);
+        }
+        None => crashes::discount_clean_shutdowns(&trial, &failures, verdicts),
     }
     down_nodes::describe(&trial, &down, &failures, verdicts);
     verdicts.extend(assertions::verdict(&trial));

@@ -85,7 +85,7 @@ impl Original {
     /// Whether this verdict has the same signature, or else a violation of the same checker and, if that matters, class.
     pub(super) fn is_reproduced_by(&self, verdict: &Verdict) -> bool {
         if let Some(signature) = &self.signature {
-            return signature::of(verdict).contains(signature);
+            return signature::of(verdict).iter().any(|found| signature::is_named(found, signature));
         }
         // A node that has exited is not the cluster that hung.
         if verdict.figures.contains_key(audit::down_nodes::FIGURE) {

@@ -26,8 +26,8 @@ const FAILED_REQUEST_WAIT: Duration = Duration::from_secs(2);
 
 /// SIGILL, SIGTRAP, SIGABRT, SIGBUS, SIGFPE and SIGSEGV.
 const CRASH_SIGNALS: [i32; 6] = [4, 5, 6, 7, 8, 11];
-/// Those of Go and Rust. The audit looks for the panic, since servers end a clean shutdown with all kinds of codes.
-const PANIC_CODES: [i32; 2] = [2, 101];
+/// Those of Python, Go and Rust. The audit looks for the trace, since servers end a clean shutdown with all kinds of codes.
+const PANIC_CODES: [i32; 3] = [1, 2, 101];
 
 fn may_be_crash(status: Status) -> bool {
     match status {

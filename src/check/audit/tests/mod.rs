@@ -1,5 +1,7 @@
 //! The samples are the output of real programs; `tests/failures/record` writes them.
 
+mod reports;
+
 use super::*;
 use crate::check::signature;
 use crate::files::CollectedLogs;
@@ -27,12 +29,27 @@ struct Story {
     files: Vec<(&'static str, String)>,
     events: Vec<(String, Value)>,
     started: usize,
+    /// The lines of `log-sizes.jsonl`.
+    sizes: String,
 }
 
 impl Story {
     fn logs(mut self, text: &str) -> Story {
         self.output += text;
+        self.sizes += &format!("{}\n", json!([self.events.len() * 1_000_000_000, "n1", self.output.len()]));
         self
+    }
+
+    /// Lets two seconds pass.
+    fn runs(mut self) -> Story {
+        self.events.extend(vec![("leader".into(), json!({ "node": "n1" })); 2]);
+        self
+    }
+
+    fn shuts_down(self, code: &str) -> Story {
+        let mut story = self.exits(code);
+        story.events.last_mut().unwrap().1["during"] = json!("shutdown");
+        story
     }
 
     fn with_file(mut self, name: &'static str, text: String) -> Story {
@@ -91,6 +108,7 @@ impl Story {
         for (name, text) in self.files.into_iter().chain([("output.log", self.output)]) {
             fs::write(folder.join("logs/n1").join(name), text).unwrap();
         }
+        fs::write(folder.join(elenchus_report::log_lines::LOG_SIZES), self.sizes).unwrap();
         CollectedLogs::write(folder, Vec::new());
         let line = |(index, (f, value)): (u64, (String, Value))| {
             json!({ "index": index, "time": index * 1_000_000_000, "process": "nemesis", "type": "info", "f": f, "value": value }).to_string() + "\n"
@@ -117,15 +135,16 @@ fn full_disk() -> Story {
     node().suffers("disk", json!({ "ailment": "full" }))
 }
 
-/// Campaigns accept findings by these signatures, so they must never change.
+/// Campaigns accept findings by these short signatures, so they must never change.
 #[test]
 fn each_failure_has_one_signature_in_every_run_and_quotes_its_cause() {
     let mut wrong = Vec::new();
-    for row in include_str!("../../../tests/failures/signatures.tsv").lines() {
+    for row in include_str!("../../../../tests/failures/signatures.tsv").lines() {
         let [name, expected, quote] = Vec::from_iter(row.split('\t'))[..] else { panic!("{row}") };
         let verdict =
             node().fails(&format!("{name}.1")).logs("ready\n").fails(&format!("{name}.2")).verdict("crashes");
-        let found = signature::of(&verdict).join(" ");
+        let found = Vec::from_iter(signature::of(&verdict).iter().map(|it| signature::short(it).to_owned()))
+            .join(" ");
         if found != expected || !verdict.why.contains(quote) || !verdict.why.contains("2 times") {
             wrong.push(format!("{name}\t{found}\t{}", verdict.why));
         }
@@ -171,7 +190,9 @@ fn an_abort_is_not_explained_by_the_last_line_of_a_crash_handler() {
 #[test]
 fn every_header_has_a_hint() {
     let hint = regex(&[formats::HINTS]);
-    formats::FORMATS.iter().for_each(|format| assert!(hint.is_match(format.header), "{}", format.header));
+    for format in formats::FORMATS {
+        assert!(hint.is_match(format.header), "{}", format.header);
+    }
 }
 
 #[test]

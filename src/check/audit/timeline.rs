@@ -1,0 +1,71 @@
+//! When a line was logged, and whether anything had disturbed the cluster by then.
+
+use crate::check::log_files::{LogFile, LogKind};
+use elenchus_core::fault_log;
+use elenchus_core::history::History;
+use elenchus_core::time::Time;
+use elenchus_core::world::FINAL_RESTART_NOTE;
+use elenchus_report::log_lines::LOG_SIZES;
+use std::fs;
+use std::ops::RangeInclusive;
+use std::path::Path;
+use std::time::Duration;
+
+/// How long the effects of the start may last, and how early clients may close their connections before the end.
+const MARGIN: Duration = Duration::from_millis(500);
+
+/// The earliest and the latest time at which something may have happened.
+pub(super) type When = RangeInclusive<Time>;
+
+#[derive(Default)]
+pub(super) struct Timeline {
+    /// The first fault, exit or final restart. A connection that it broke may be found at any later time.
+    first_fault: Option<Time>,
+    /// From the cluster's start to the first fault, the first failed request or the final phase.
+    quiet: Option<When>,
+    /// The sizes of the local instances' outputs, in the order of their times.
+    sizes: Vec<(u64, String, u64)>,
+}
+
+impl Timeline {
+    pub fn of(history: &History, folder: &Path) -> Timeline {
+        let notes = fault_log::notes(history);
+        let noted = |kind: &str| notes.iter().find(|note| note.f == kind).map(|note| note.time);
+        let injected = fault_log::spans(history).iter().find_map(|span| Some(span.inject?.1));
+        let first_fault = [injected, noted("exit"), noted(FINAL_RESTART_NOTE)].into_iter().flatten().min();
+        let failed =
+            history.errors().map(|(index, _)| history.event(index)).find(|event| !event.is_refusal());
+        let end = noted("phase").unwrap_or(history.latest_time());
+        let disturbed =
+            [first_fault, failed.map(|event| event.time)].into_iter().flatten().fold(end, Time::min);
+        let quiet_until = Time(disturbed.0.saturating_sub(MARGIN.as_nanos() as u64));
+        let sizes = fs::read_to_string(folder.join(LOG_SIZES)).unwrap_or_default();
+        Timeline {
+            first_fault,
+            quiet: history.events().next().map(|first| first.time + MARGIN..=quiet_until),
+            sizes: sizes.lines().flat_map(serde_json::from_str).collect(),
+        }
+    }
+
+    /// When the lines were logged that end at these ascending offsets.
+    pub fn when(&self, log: &LogFile, ends: &[u64]) -> When {
+        let time_of = |end: &u64| {
+            let mut own = self.sizes.iter().filter(|(_, instance, _)| instance == log.instance.as_str());
+            own.find(|(_, _, size)| size >= end).map(|(time, ..)| Time(*time))
+        };
+        if log.kind != LogKind::Output {
+            return Time::ZERO..=Time::MAX;
+        }
+        ends.first().and_then(time_of).unwrap_or(Time::ZERO)
+            ..=ends.last().and_then(time_of).unwrap_or(Time::MAX)
+    }
+
+    pub fn follows_fault(&self, when: &When) -> bool {
+        self.first_fault.is_some_and(|fault| fault <= *when.end())
+    }
+
+    /// Whether neither we nor our clients can have ended a connection at that time.
+    pub fn is_quiet(&self, when: &When) -> bool {
+        self.quiet.as_ref().is_some_and(|quiet| quiet.contains(when.start()) && quiet.contains(when.end()))
+    }
+}
