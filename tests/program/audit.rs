@@ -93,9 +93,11 @@ fn a_fatal_signal_is_found_below_a_parent_that_says_nothing() {
                   (die FPE; die KILL; sleep 600) 2> /dev/null & true";
     let Some(store) = campaign(script, "own", "audit = true") else { return };
     fs::write(store.0.join("die.sh"), "sleep 0.7; kill -$1 $$").unwrap();
-    let said = expect(&store, "test c.toml", 1, &["killed by signal 11", "killed by signal 7"]);
-    assert!(said.contains("killed by signal 8") || !keeps_exit_statuses(), "{said}");
-    assert!(!said.contains("signal 9"), "{said}");
+    expect(&store, "test c.toml", 1, &["a process of n1 died of a fatal signal"]);
+    let output = fs::read_to_string(store.0.join("store/latest/logs/n1/output.log")).unwrap();
+    let notes = |signal| output.matches(&format!("was killed by signal {signal}\n")).count();
+    assert_eq!([notes(11), notes(7), notes(9)], [1, 1, 0], "{output}");
+    assert!(notes(8) == 1 || !keeps_exit_statuses(), "{output}");
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! Reduces what a program printed to the line that matters, and to an identity that is the same in every run.
 
 use super::exits::Status;
-use super::formats::{COMMON_FRAMES, CONSEQUENCES, HELPER_FRAMES, JAVA_MISTAKES, Layout};
+use super::formats::{CLEARED_SOCKET, COMMON_FRAMES, CONSEQUENCES, HELPER_FRAMES, JAVA_MISTAKES, Layout};
 use super::scan::Report;
 use super::{captured, erlang, regex};
 use elenchus_core::process::NodeId;
@@ -20,6 +20,7 @@ const EPILOGUE_LINES: usize = 25;
 static COMMON: LazyLock<Regex> = LazyLock::new(|| regex(&[COMMON_FRAMES]));
 static HELPER: LazyLock<Regex> = LazyLock::new(|| regex(&[HELPER_FRAMES]));
 static JAVA_MISTAKE: LazyLock<Regex> = LazyLock::new(|| regex(&[JAVA_MISTAKES]));
+static CLEARED: LazyLock<Regex> = LazyLock::new(|| regex(&[CLEARED_SOCKET]));
 static JAVA_EXCEPTION: LazyLock<Regex> = LazyLock::new(|| regex(&[r"^([\w$]+\.)+[A-Z][\w$]*(:|$)"]));
 /// A file's name and a line in it, without the directory of the build.
 static LOCATION: LazyLock<Regex> = LazyLock::new(|| regex(&[r#"([\w.-]+\.[a-zA-Z]+(?::|", line )\d+)"#]));
@@ -79,6 +80,8 @@ impl Cause {
             true => message.split(", File: ").next().unwrap_or(message).to_owned(),
             false => stable(&without_strings(message.split(" [recovered").next().unwrap_or(message)), nodes),
         };
+        let is_mistake =
+            errors(quote, &report.lines).any(|line| JAVA_MISTAKE.is_match(line)) && !CLEARED.is_match(&place);
         Some(Cause {
             class: report.format().class,
             identity: format!("{message}\n{}", frames.join("\n")),
@@ -86,8 +89,7 @@ impl Cause {
             quote: quote.into(),
             place,
             is_accident: report.format().is_accident,
-            is_routine: report.format().layout == Layout::Logged
-                && !errors(quote, &report.lines).any(|line| JAVA_MISTAKE.is_match(line)),
+            is_routine: report.format().layout == Layout::Logged && !is_mistake,
             lines: report.lines,
         })
     }

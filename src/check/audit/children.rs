@@ -3,6 +3,7 @@
 //! Elenchus writes such a note if it sees the death, and so do many parents.
 
 use super::exits::Status;
+use super::scan::Report;
 use super::{captured, regex};
 use crate::plan::TrialSpec;
 use elenchus_core::process::NodeId;
@@ -30,6 +31,14 @@ pub(super) fn fatal_signal(text: &str) -> Option<Status> {
             || text.eq_ignore_ascii_case(description)
     };
     SIGNALS.iter().find(is_meant).map(|(number, ..)| Status::Signal(*number))
+}
+
+/// Whether two notes in a row are about one process, as those of its parent and of Elenchus are.
+pub(super) fn is_same_death(earlier: &Report, later: &Report) -> bool {
+    const DISTANCE_BYTES: u64 = 4 << 10;
+    earlier.format().header != later.format().header
+        && later.end - earlier.end <= DISTANCE_BYTES
+        && fatal_signal(earlier.headline()) == fatal_signal(later.headline())
 }
 
 /// Whether the campaign sends this signal itself: in the instance's `stop` command, or in a command fault.

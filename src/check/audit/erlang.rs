@@ -33,7 +33,7 @@ const ERRORS: [(&str, &str); 13] = [
 static REASON: LazyLock<Regex> = LazyLock::new(|| {
     regex(&[concat!(
         r"(Reason for termination == \*\*|exception (error|exit):|with exit value:|terminating\. Reason:",
-        r"|, (error|exit):) [{ ]*",
+        r"|, (error|exit):)  ?",
     )])
 });
 static ERROR: LazyLock<Regex> = LazyLock::new(|| regex(&ERRORS.map(|(_, forms)| forms)));
@@ -52,7 +52,8 @@ static FAILED_CALL: LazyLock<Regex> = LazyLock::new(|| {
 pub(super) fn cause(lines: Vec<String>) -> Option<Cause> {
     let text = Vec::from_iter(lines.iter().flat_map(|line| line.split_whitespace())).join(" ");
     let reason = &text[REASON.find(&text)?.end()..];
-    let error = ERROR.search_half(&Input::new(reason).anchored(Anchored::Yes))?;
+    let error =
+        ERROR.search_half(&Input::new(reason.trim_start_matches(['{', ' '])).anchored(Anchored::Yes))?;
     let (name, _) = ERRORS[error.pattern().as_usize()];
     let mut locations = LOCATION.captures_iter(reason).filter_map(|found| {
         let module = found.get_group(1)?;
@@ -64,14 +65,20 @@ pub(super) fn cause(lines: Vec<String>) -> Option<Cause> {
     Some(Cause {
         class: "exception",
         identity: format!("{name}\n{module}"),
-        quote: shorten(
-            details.trim_end_matches("[{file,\"").trim_end_matches([' ', '(', ',']),
-            QUOTE_CHARS_MAX,
-        ),
+        quote: shorten(without_stack(details), QUOTE_CHARS_MAX),
         place: site.clone(),
         site,
         is_accident: false,
         is_routine: FAILED_CALL.is_match(details),
         lines,
     })
+}
+
+/// The reason in `REASON in function …` or in `{REASON,[FRAME, …`.
+fn without_stack(details: &str) -> &str {
+    if let Some((reason, _)) = details.split_once(" in function ") {
+        return reason;
+    }
+    let pair = details.strip_prefix('{').and_then(|pair| pair.split_once("[{"));
+    pair.map_or(details, |(reason, _)| reason.trim_end_matches([' ', ',']))
 }

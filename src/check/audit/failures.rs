@@ -176,6 +176,7 @@ impl<'t> Search<'t, '_> {
             exit_offsets.iter().any(|(exit, offset)| *offset == report.end && is_last_word(report, exit))
         };
         let mut traceback: Option<Report> = None;
+        let mut note: Option<Report> = None;
         let mut last_end = None;
         let scanned = scan::scan(&trial.folder.join(&log.path), &trial.budget, |report| {
             let follows_report =
@@ -183,7 +184,12 @@ impl<'t> Search<'t, '_> {
             let previous = traceback.take().filter(|_| follows_report);
             match report.format().layout {
                 _ if report.may_be_caught() && !ends_process(&report) => traceback = Some(report),
-                Layout::ChildSignal => self.add_child_signal(log, report),
+                Layout::ChildSignal => {
+                    if note.take().is_none_or(|earlier| !children::is_same_death(&earlier, &report)) {
+                        self.add_child_signal(log, &report);
+                        note = Some(report);
+                    }
+                }
                 Layout::ClientExit => {
                     previous.into_iter().for_each(|uncaught| self.add_report(log, uncaught));
                     self.add_client_exit(log, report, follows_report);
@@ -214,12 +220,13 @@ impl<'t> Search<'t, '_> {
     }
 
     /// Clients also log what servers tell them.
-    fn add_child_signal(&mut self, log: &'t LogFile, report: Report) {
+    fn add_child_signal(&mut self, log: &'t LogFile, report: &Report) {
         if log.kind != LogKind::Client
             && let Some(signal) = children::fatal_signal(report.headline())
         {
             let quote = report.lines[0].clone();
-            let cause = Cause { quote, lines: report.lines, ..Cause::of_exit(signal, Vec::new(), &[]) };
+            let cause =
+                Cause { quote, lines: report.lines.clone(), ..Cause::of_exit(signal, Vec::new(), &[]) };
             self.add(Sighting {
                 cause,
                 log,

@@ -279,3 +279,8 @@ pub(super) const JAVA_MISTAKES: &str = concat!(
     r"|Arithmetic|ConcurrentModification|NoSuchElement|NegativeArraySize|Illegal(State|Argument|MonitorState)",
     r"|UnsupportedOperation|Buffer(Over|Under)flow)Exception)\b",
 );
+
+/// The frames that use a socket which ZooKeeper 3.8 clears when a follower loses its leader. That ends a thread which
+/// was about to be stopped, in many trials.
+pub(super) const CLEARED_SOCKET: &str =
+    r"^org\.apache\.zookeeper\..*\.(SendAckRequestProcessor\.|Learner\.writePacket)";

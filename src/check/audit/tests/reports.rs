@@ -142,6 +142,14 @@ fn a_handler_of_the_jvm_reports_a_mistake_always_and_other_exceptions_without_fa
 }
 
 #[test]
+fn a_follower_of_zookeeper_may_find_its_socket_cleared_after_a_fault() {
+    let header = "ERROR Severe unrecoverable error, from thread : SyncThread:3";
+    let text = java_stack(header, "java.lang.NullPointerException", "SendAckRequestProcessor.flush")
+        .replace("kv.", "org.apache.zookeeper.server.quorum.");
+    assert_eq!([quietly(&text).len(), after_pause(&text).len()], [1, 0]);
+}
+
+#[test]
 fn an_erlang_process_may_exit_but_not_fail_in_the_runtime() {
     let report = |term: &str, prose: &str| {
         let text = format!(
@@ -189,6 +197,8 @@ fn every_parent_s_note_of_a_segmentation_fault_is_the_same_finding() {
 fn an_abort_below_the_main_process_counts_once_and_only_without_a_reason() {
     let note = "elenchus: process 12 (kv) was killed by signal 6\n";
     assert_eq!(quietly(note).len(), 1);
+    let twice = format!("Aborted (core dumped)\n{note}").repeat(2);
+    assert!(node().logs(&twice).verdict("crashes").why.contains("(2 times"));
     assert_eq!(quietly(&(printed("c-assert.1") + note)), quietly(&printed("c-assert.1")));
     assert_eq!(
         node().logs("bye\n").logs(note).exits("134").signatures(),
