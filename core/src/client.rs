@@ -179,6 +179,12 @@ pub trait Client {
         None
     }
 
+    /// The results that the last request had before its outcome became indeterminate, if the client knows any.
+    #[doc(hidden)]
+    fn partial_result(&self) -> Option<Value> {
+        None
+    }
+
     /// Whether the next process may use this client after the `info` that it has just returned. A late reply must then
     /// never be taken for that of a later request, and the client must hold no lock, message or stream.
     fn survives_info(&self) -> bool {

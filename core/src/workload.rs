@@ -6,6 +6,7 @@ use crate::client::{Capability, Client};
 use crate::generator::{Generator, OptionalRequest};
 use crate::outcome::{Cause, Outcome};
 use crate::random::Seed;
+use crate::value::Value;
 pub use crate::vocabulary::{Call, Vocabulary};
 
 /// The properties of a trial that a workload needs to generate operations.
@@ -40,6 +41,12 @@ pub trait Workload: Vocabulary {
         client: &'a mut dyn Client,
         op: &'a Self::Op,
     ) -> LocalFuture<'a, Outcome<Self::Ret>>;
+
+    /// The value to record for an indeterminate operation of which the client has reported a partial result.
+    #[doc(hidden)]
+    fn encode_partial_result(&self, _op: &Self::Op, _result: &Value) -> Option<Value> {
+        None
+    }
 
     /// The operations while faults are injected. The trial limits their time and rate.
     fn generator(&self, shape: &Shape) -> Box<dyn Generator<Self::Op, Self::Ret>>;

@@ -86,6 +86,12 @@ pub trait World<O, R> {
         None
     }
 
+    /// The value to record for the slot's last operation, if that is indeterminate but has a partial result.
+    #[doc(hidden)]
+    fn partial_result(&self, _slot: Slot) -> Option<crate::value::Value> {
+        None
+    }
+
     /// Waits for the next event, or until this time, when it returns [`Wake::Timeout`]; `None`: without a
     /// limit.
     fn wait(&mut self, until: Option<Time>) -> Wake<R>;

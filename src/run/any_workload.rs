@@ -145,6 +145,10 @@ impl<W: Workload> Workload for Untyped<W> {
         })
     }
 
+    fn encode_partial_result(&self, op: &Opaque, result: &Value) -> Option<Value> {
+        self.0.encode_partial_result(op.get()?, result)
+    }
+
     fn generator(&self, shape: &Shape) -> Box<dyn Generator<Opaque, Opaque>> {
         Box::new(UntypedGenerator(self.0.generator(shape)))
     }

@@ -40,6 +40,13 @@ pub(in crate::run) fn stored_error(Cause(text): &Cause) -> Cow<'_, str> {
     format!("{}… ({} more bytes)", &text[..end], text.len() - end).into()
 }
 
+/// What a client has said about an operation, besides its outcome.
+pub(super) struct Details {
+    pub answered_by: Option<NodeId>,
+    /// It replaces the value of an indeterminate operation.
+    pub partial_result: Option<Value>,
+}
+
 /// An append-only `history.jsonl`, or the same in memory.
 pub struct Log {
     file: Box<dyn Write>,
@@ -104,9 +111,9 @@ impl Log {
         vocabulary: &V,
         op: &V::Op,
         outcome: &Outcome<V::Ret>,
-        answered_by: Option<NodeId>,
+        Details { answered_by, partial_result }: Details,
     ) {
-        let call = vocabulary.encode_op(op);
+        let mut call = vocabulary.encode_op(op);
         let (kind, error) = match outcome {
             Outcome::Ok(ret) => {
                 let value = &vocabulary.encode_ret(op, ret);
@@ -122,7 +129,10 @@ impl Log {
                 let saw = saw.as_ref().map(|ret| vocabulary.encode_ret(op, ret));
                 (Kind::Fail, Value::vector([Value::str("refused")].into_iter().chain(saw)))
             }
-            Outcome::Info(cause) => (Kind::Info, Value::str(&stored_error(cause))),
+            Outcome::Info(cause) => {
+                call.value = partial_result.unwrap_or(call.value);
+                (Kind::Info, Value::str(&stored_error(cause)))
+            }
         };
         self.line(EventRef { error: Some(&error), ..self.event(time, process, kind, &call) });
     }

@@ -565,7 +565,9 @@ impl<'t, V: Vocabulary + ?Sized> Runner<'t, V> {
             schedule.acknowledged_write(now);
         }
         if self.records {
-            self.log.completion(now, process, self.vocabulary, &op, &outcome, self.world.answered_by(slot));
+            let answered_by = self.world.answered_by(slot);
+            let details = log::Details { answered_by, partial_result: self.world.partial_result(slot) };
+            self.log.completion(now, process, self.vocabulary, &op, &outcome, details);
         }
         self.cx.release(slot, if self.records { outcome.is_info() } else { !outcome.is_ok() });
         self.show(slot, process, What::Done(op, outcome), now, generator);

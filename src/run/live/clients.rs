@@ -8,6 +8,7 @@ use elenchus_core::client::{Client, Connector};
 use elenchus_core::outcome::Outcome;
 use elenchus_core::process::{NodeId, Process, Slot};
 use elenchus_core::unsent::Unsent;
+use elenchus_core::value::Value;
 use elenchus_core::workload::Workload;
 use elenchus_core::world::Wake;
 use std::cell::Cell;
@@ -32,7 +33,14 @@ pub struct Clients<W: Workload + ?Sized> {
 struct ClientHandle<O> {
     orders: UnboundedSender<Order<O>>,
     given_up: Rc<GivenUp>,
-    answered_by: Rc<Cell<Option<NodeId>>>,
+    details: Rc<Details>,
+}
+
+/// What a client has said about its last operation, besides the outcome.
+#[derive(Default)]
+struct Details {
+    answered_by: Cell<Option<NodeId>>,
+    partial_result: Cell<Option<Value>>,
 }
 
 enum Order<O> {
@@ -79,9 +87,9 @@ impl<W: Workload + ?Sized> Clients<W> {
         let slots = (0..concurrency).map(|i| {
             let (orders, inbox) = unbounded_channel();
             let given_up = Rc::new(GivenUp::default());
-            let answered_by = Rc::new(Cell::new(None));
+            let details = Rc::new(Details::default());
             let task = ClientTask {
-                answered_by: answered_by.clone(),
+                details: details.clone(),
                 slot: Slot(i),
                 node: nodes[i as usize % nodes.len()].clone(),
                 workload: workload.clone(),
@@ -95,7 +103,7 @@ impl<W: Workload + ?Sized> Clients<W> {
                 backoff: BACKOFF_MIN,
             };
             tasks.spawn_local(task.serve(inbox, given_up.clone(), wake.clone()));
-            ClientHandle { orders, given_up, answered_by }
+            ClientHandle { orders, given_up, details }
         });
         Clients { slots: slots.collect() }
     }
@@ -125,7 +133,12 @@ impl<W: Workload + ?Sized> Clients<W> {
 
     /// The node that answered the slot's last operation, if its client has said so.
     pub(super) fn answered_by(&self, slot: Slot) -> Option<NodeId> {
-        self.slots[slot.0 as usize].answered_by.take()
+        self.slots[slot.0 as usize].details.answered_by.take()
+    }
+
+    /// The value to record for the slot's last operation, if that is indeterminate but has a partial result.
+    pub(super) fn partial_result(&self, slot: Slot) -> Option<Value> {
+        self.slots[slot.0 as usize].details.partial_result.take()
     }
 
     /// Makes the task give up the operation and the connection of this process.
@@ -162,7 +175,7 @@ struct ClientTask<W: Workload + ?Sized> {
     concurrency: u32,
     patience: Patience,
     backoff: Duration,
-    answered_by: Rc<Cell<Option<NodeId>>>,
+    details: Rc<Details>,
 }
 
 impl<W: Workload + ?Sized> ClientTask<W> {
@@ -223,7 +236,10 @@ impl<W: Workload + ?Sized> ClientTask<W> {
         self.backoff = BACKOFF_MIN;
         let (_, client) = self.connection.as_mut().expect("it was just opened");
         let outcome = self.workload.call(client.as_mut(), op).await;
-        self.answered_by.set(client.answered_by());
+        self.details.answered_by.set(client.answered_by());
+        let partial =
+            client.partial_result().and_then(|result| self.workload.encode_partial_result(op, &result));
+        self.details.partial_result.set(partial);
         outcome
     }
 

@@ -269,6 +269,10 @@ impl<W: Workload + ?Sized> World<W::Op, W::Ret> for LiveWorld<W> {
         self.clients.answered_by(slot)
     }
 
+    fn partial_result(&self, slot: Slot) -> Option<elenchus_core::value::Value> {
+        self.clients.partial_result(slot)
+    }
+
     fn wait(&mut self, until: Option<Time>) -> Wake<W::Ret> {
         if let Ok(wake) = self.wakes.try_recv() {
             return wake;

@@ -22,6 +22,8 @@ pub struct ExecClient {
     process: Process,
     link: Link,
     answered_by: Option<NodeId>,
+    /// The field `partial` of the last answer, if that was an `info`.
+    partial_result: Option<Value>,
     /// Whether the last answer was an `info` with `survives`.
     survives: bool,
     may_hold: bool,
@@ -47,6 +49,7 @@ impl ExecClient {
             process,
             link,
             answered_by: None,
+            partial_result: None,
             survives: false,
             may_hold: false,
         })
@@ -64,6 +67,7 @@ impl ExecClient {
         decode: impl FnOnce(&str, u64) -> Result<Outcome<R>, Cause>,
     ) -> Outcome<R> {
         self.survives = false;
+        self.partial_result = None;
         self.may_hold |= HOLDING.iter().any(|op| request["op"] == *op);
         if let Err(why) = self.restart_if_exited().await {
             return Outcome::not_done(why);
@@ -75,7 +79,10 @@ impl ExecClient {
         let outcome = answer.and_then(|(id, line)| {
             self.answered_by = protocol::answered_by(&line, &self.program.node);
             let outcome = decode(&line, id)?;
-            self.survives = outcome.is_info() && protocol::survives(&line);
+            if outcome.is_info() {
+                self.survives = protocol::survives(&line);
+                self.partial_result = protocol::field(&line, "partial");
+            }
             Ok(outcome)
         });
         outcome.unwrap_or_else(Outcome::Info)
@@ -96,6 +103,10 @@ impl ExecClient {
 impl Client for ExecClient {
     fn answered_by(&self) -> Option<NodeId> {
         self.answered_by.clone()
+    }
+
+    fn partial_result(&self) -> Option<Value> {
+        self.partial_result.clone()
     }
 
     fn survives_info(&self) -> bool {

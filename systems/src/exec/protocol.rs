@@ -138,12 +138,13 @@ pub(crate) fn custom_request(call: &Call) -> Result<Object, String> {
 
 /// Decodes the answer to such a request, which may be any JSON value.
 pub(crate) fn custom_outcome(line: &str, id: u64) -> Result<Outcome<Value>, Cause> {
-    // `serde_json` turns wide integers into floats.
-    let exact = |name: &str| {
-        let Value::Map(fields) = parse_json(line).ok()? else { return None };
-        fields.into_iter().find(|(key, _)| key.as_text() == Some(name)).map(|(_, value)| value)
-    };
-    decode(line, id, |_| exact("ok"), |_| exact("refused").map(Some))
+    decode(line, id, |_| field(line, "ok"), |_| field(line, "refused").map(Some))
+}
+
+/// A field of an answer, read exactly: `serde_json` turns wide integers into floats.
+pub(crate) fn field(line: &str, name: &str) -> Option<Value> {
+    let Value::Map(fields) = parse_json(line).ok()? else { return None };
+    fields.into_iter().find(|(key, _)| key.as_text() == Some(name)).map(|(_, value)| value)
 }
 
 /// Decodes the answer to the request with this id; an error if the line is not a valid answer.

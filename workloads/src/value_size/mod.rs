@@ -79,6 +79,10 @@ impl<W: Workload> Workload for WithValueSize<W> {
         }
     }
 
+    fn encode_partial_result(&self, op: &W::Op, result: &Value) -> Option<Value> {
+        self.workload.encode_partial_result(op, result)
+    }
+
     fn generator(&self, shape: &Shape) -> Box<dyn Generator<W::Op, W::Ret>> {
         self.workload.generator(shape)
     }

@@ -11,6 +11,7 @@ import org.apache.kafka.common.serialization.StringSerializer;
 /** Makes the driver's clients, which find the cluster through one broker. */
 record Driver(Settings settings, String bootstrap) {
   private static final int REQUEST_MILLIS = 500;
+  private static final int ADMIN_REQUEST_MILLIS = 10_000;
   private static final int CALL_MILLIS = 3000;
   private static final int SESSION_MILLIS = 6000;
 
@@ -25,7 +26,9 @@ record Driver(Settings settings, String bootstrap) {
   }
 
   Admin admin() {
-    return Admin.create(properties(Map.of("request.timeout.ms", 10_000, "default.api.timeout.ms", 20_000), Map.of()));
+    Properties properties = properties(Map.of("request.timeout.ms", ADMIN_REQUEST_MILLIS), Map.of());
+    properties.putIfAbsent("default.api.timeout.ms", callMillis(properties, 2 * ADMIN_REQUEST_MILLIS));
+    return Admin.create(properties);
   }
 
   /** Only an idempotent producer may retry. {@code transactionalId} may be null. */
@@ -40,9 +43,8 @@ record Driver(Settings settings, String bootstrap) {
     }
     var timeouts = Map.of("request.timeout.ms", REQUEST_MILLIS, "linger.ms", 0);
     Properties properties = properties(timeouts, tested);
-    int request = Integer.parseInt(properties.get("request.timeout.ms").toString().strip());
-    properties.putIfAbsent("delivery.timeout.ms", Math.max(CALL_MILLIS, 2 * request));
-    properties.putIfAbsent("max.block.ms", Math.max(CALL_MILLIS, 2 * request));
+    properties.putIfAbsent("delivery.timeout.ms", callMillis(properties, CALL_MILLIS));
+    properties.putIfAbsent("max.block.ms", callMillis(properties, CALL_MILLIS));
     // The driver's default can duplicate a message (the variant `rebootstrap`). The broker is not to blame for that.
     if (transactionalId == null) {
       properties.putIfAbsent("metadata.recovery.strategy", "none");
@@ -62,10 +64,10 @@ record Driver(Settings settings, String bootstrap) {
     }
     var timeouts = Map.of(
         "request.timeout.ms", 2 * REQUEST_MILLIS,
-        "default.api.timeout.ms", CALL_MILLIS,
         "fetch.max.wait.ms", 100,
         "max.poll.interval.ms", SESSION_MILLIS);
     Properties properties = properties(timeouts, tested);
+    properties.putIfAbsent("default.api.timeout.ms", callMillis(properties, CALL_MILLIS));
     // With the protocol of KIP-848, the broker sets these.
     if (!"consumer".equalsIgnoreCase(properties.getProperty("group.protocol"))) {
       properties.putIfAbsent("session.timeout.ms", SESSION_MILLIS);
@@ -78,6 +80,12 @@ record Driver(Settings settings, String bootstrap) {
   @SuppressWarnings("deprecation")
   static void close(KafkaConsumer<?, ?> consumer) {
     consumer.close(Duration.ofMillis(REQUEST_MILLIS));
+  }
+
+  /** The time for a whole call, which must outlast a request whatever timeout the user has given that. */
+  private static int callMillis(Properties properties, int least) {
+    long request = Long.parseLong(properties.get("request.timeout.ms").toString().strip());
+    return (int) Math.min(Math.max(least, 2 * request), Integer.MAX_VALUE);
   }
 
   private Properties properties(Map<String, ?> timeouts, Map<String, ?> tested) {

@@ -102,7 +102,7 @@ final class KafkaClient implements Client {
     if (reader == null) {
       reader = new Reader(driver, topics, Reader.Mode.ASSIGNED);
     }
-    return transactions.run((List<?>) request.value(), reader);
+    return transactions.run(request, reader);
   }
 
   public void createLog(Request request) throws Exception {

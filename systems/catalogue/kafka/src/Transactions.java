@@ -1,4 +1,5 @@
 import elenchus.FailedException;
+import elenchus.Request;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
@@ -27,7 +28,8 @@ final class Transactions {
   }
 
   /** Returns the result of each step. */
-  List<Object> run(List<?> steps, Reader reader) throws InterruptedException {
+  List<Object> run(Request request, Reader reader) throws InterruptedException {
+    List<?> steps = (List<?>) request.value();
     reader.forget();
     List<Object> results;
     try {
@@ -40,7 +42,11 @@ final class Transactions {
     switch (name(steps.get(steps.size() - 1))) {
       case "abort" -> abort(reader);
       case "fence" -> results.set(results.size() - 1, isCommitRejectedAfterFencing(reader));
-      default -> commit();
+      default -> {
+        // If the commit throws, the checker infers its outcome from the sends, and applies it to the polls.
+        request.partialResult(results);
+        commit();
+      }
     }
     return results;
   }

@@ -52,7 +52,7 @@ impl Checker for Kafka {
         logs.values().for_each(|log| rules::check_append_order(&mut findings, log));
         order::check_polls(&mut findings, &logs);
         order::check_starts(&mut findings, &logs);
-        let consumed = group::check(&mut findings, &logs);
+        let consumed = group::check(&mut findings, &logs, &finals);
 
         findings.prefer(&CAUSES);
         let parts: Result<Vec<Option<String>>, String> =

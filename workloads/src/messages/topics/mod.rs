@@ -153,6 +153,11 @@ impl Workload for Topics {
         Box::pin(self.send(client, op))
     }
 
+    /// If only the commit is indeterminate, the checker can tell from the sends whether the polls were consumed.
+    fn encode_partial_result(&self, op: &Call, results: &Value) -> Option<Value> {
+        if op.f == TXN { completed(&op.value, results) } else { None }
+    }
+
     fn generator(&self, shape: &Shape) -> Boxed<Call, Value> {
         Box::new(generator::Traffic::new(self.has_transactions, shape))
     }

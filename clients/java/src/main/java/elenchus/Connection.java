@@ -70,6 +70,9 @@ final class Connection {
       if (client != null && client.survivesInfo()) {
         outcome.put("survives", true);
       }
+      if (request.partialResult != null) {
+        outcome.put("partial", request.partialResult);
+      }
       return outcome;
     }
   }

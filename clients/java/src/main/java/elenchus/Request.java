@@ -6,6 +6,7 @@ import java.util.Map;
 public final class Request {
   private final Map<?, ?> fields;
   String answeredBy;
+  Object partialResult;
 
   Request(Map<?, ?> fields) {
     this.fields = fields;
@@ -29,6 +30,11 @@ public final class Request {
   /** Names the node whose data the method returns. */
   public void answeredBy(String node) {
     answeredBy = node;
+  }
+
+  /** Reports the results of a Kafka transaction's steps, in case its commit throws. */
+  public void partialResult(Object results) {
+    partialResult = results;
   }
 
   String op() {
