@@ -1,5 +1,6 @@
 //! Compares replicas by `cluster.audit.digest`, which prints a position and a digest.
 
+use super::digest_line::{Doubt, LINE_CHARS_MAX, State};
 use super::record::Step;
 use super::replicas::{Patience, by_value};
 use super::{Auditor, Runner, Stop, list};
@@ -16,7 +17,6 @@ use std::time::Duration;
 const SKIP: &str = "skip:";
 /// How long digests must differ at one position. A command seldom reads both atomically.
 const CONFIRMATION: Duration = Duration::from_secs(5);
-const LINE_CHARS_MAX: usize = 300;
 
 impl Auditor<'_> {
     /// `None` if nothing reports digests, or there is only one replica.
@@ -38,41 +38,11 @@ impl Auditor<'_> {
     }
 }
 
-#[derive(Clone, PartialEq)]
-struct State {
-    position: String,
-    digest: String,
-}
-
-impl State {
-    fn parse(output: &str) -> Result<State, String> {
-        let line = output.trim();
-        let words = Vec::from_iter(line.split_whitespace());
-        // Error pages and missing fields look the same on all nodes, and would pass.
-        let is_position = |word: &&str| word.contains(|c: char| c.is_ascii_digit());
-        match &words[..] {
-            [position @ .., digest]
-                if !position.is_empty()
-                    && position.iter().all(is_position)
-                    && !["null", "None"].contains(digest)
-                    && !line.contains('\n')
-                    && line.len() <= LINE_CHARS_MAX =>
-            {
-                Ok(State { position: position.join(" "), digest: (*digest).into() })
-            }
-            _ => Err(format!(
-                "expected one line such as `17 9f2c`, found `{}`",
-                one_line(line, LINE_CHARS_MAX)
-            )),
-        }
-    }
-}
-
 /// What the replicas have printed so far.
 struct Digests<'n> {
     instances: &'n [NodeId],
-    /// Every digest of each. Heartbeats may advance the replicas, so that no two are ever seen at the same moment.
-    seen: Vec<BTreeSet<String>>,
+    /// Every state of each. Heartbeats may advance the replicas, so that no two are ever seen at the same position.
+    seen: Vec<BTreeSet<State>>,
     last: Vec<State>,
     conflict_since: Option<Time>,
     patience: Patience,
@@ -104,15 +74,19 @@ impl<'n> Digests<'n> {
             self.last = states;
         }
         for (seen, state) in self.seen.iter_mut().zip(&self.last) {
-            seen.insert(state.digest.clone());
+            seen.insert(state.clone());
         }
         if let Some(conflict) = self.conflict() {
             let is_confirmed = now.since(*self.conflict_since.get_or_insert(now)) >= CONFIRMATION;
             return is_confirmed.then_some(Step::Diverged(conflict));
         }
         self.conflict_since = None;
-        if self.seen[0].iter().any(|digest| self.seen.iter().all(|seen| seen.contains(digest))) {
-            return Some(Step::Passed(format!("{} have the same digest", list(self.instances))));
+        match self.agreement() {
+            Some(Ok(())) => {
+                return Some(Step::Passed(format!("{} have the same digest", list(self.instances))));
+            }
+            Some(Err(doubt)) => return self.patience.is_over(now).then(|| self.undecided(doubt)),
+            None => {}
         }
         let positions = by_value(self.states().map(|(instance, state)| (instance, &*state.position)));
         if self.patience.has_settled(now) {
@@ -123,6 +97,33 @@ impl<'n> Digests<'n> {
         self.patience
             .is_over(now)
             .then(|| Step::Undecided(format!("the replicas never reached one position ({positions})")))
+    }
+
+    /// Whether a digest that every replica has printed shows that they hold the same data; `None` if there is none.
+    fn agreement(&self) -> Option<Result<(), Doubt>> {
+        let mut agreement = None;
+        for digest in BTreeSet::from_iter(self.seen[0].iter().map(|state| &state.digest)) {
+            let with_digest =
+                |seen| Vec::from_iter(BTreeSet::iter(seen).filter(|it: &&State| it.digest == *digest));
+            let sightings = Vec::from_iter(self.seen.iter().map(with_digest));
+            if sightings.iter().any(Vec::is_empty) {
+                continue;
+            }
+            match State::compare(&sightings) {
+                Ok(()) => return Some(Ok(())),
+                doubt => agreement = Some(doubt),
+            }
+        }
+        agreement
+    }
+
+    fn undecided(&self, doubt: Doubt) -> Step {
+        let lines = Vec::from_iter(self.last.iter().map(State::to_string));
+        let lines = by_value(self.instances.iter().zip(lines.iter().map(String::as_str)));
+        Step::Undecided(format!(
+            "the replicas were not compared, because {doubt} ({lines}); make `cluster.audit.digest` print the \
+             position and then a hash, as in `17 9f2c41d0`"
+        ))
     }
 
     fn states(&self) -> impl Iterator<Item = (&NodeId, &State)> {
@@ -175,5 +176,59 @@ mod tests {
         {
             assert!(matches!(compare(|_| output.into()), Step::Undecided(_)), "{output}");
         }
+    }
+
+    /// The result for two replicas, each of which prints its line at each second.
+    fn compare_both(first: impl Fn(u64) -> String, second: impl Fn(u64) -> String) -> Step {
+        let instances = NodeId::numbered(2);
+        let mut digests = Digests::new(&instances, Time::ZERO);
+        let round = |at| digests.add(&[Ok(first(at)), Ok(second(at))], Time::from(Duration::from_secs(at)));
+        (0..200).find_map(round).expect("the wait is limited")
+    }
+
+    fn compare_lines(first: &str, second: &str) -> Step {
+        compare_both(|_| first.into(), |_| second.into())
+    }
+
+    const HASH: &str = "6f1ed002ab5595859014ebf0951522d9";
+    const OTHER_HASH: &str = "0cc175b9c0f1b6a831c399e269772661";
+
+    #[test]
+    fn the_file_name_that_sha256sum_prints_is_not_the_digest() {
+        for names in [["-", "-"], ["*-", "*-"], ["kv.db", "kv.db"], ["/n1/data/kv.db", "/n2/data/kv.db"]] {
+            let first = format!("7 {HASH}  {}", names[0]);
+            let with = |hash| compare_lines(&first, &format!("7 {hash}  {}", names[1]));
+            assert!(matches!(with(HASH), Step::Passed(_)), "{names:?}");
+            assert!(matches!(with(OTHER_HASH), Step::Diverged(_)), "{names:?}");
+        }
+    }
+
+    #[test]
+    fn a_last_word_that_may_not_be_the_hash_never_passes() {
+        for (case, first, second) in [
+            ("cksum prints the size last", "7 3015617425 4096", "7 1219131554 4096"),
+            ("the position comes last", "3015617425 7", "1219131554 7"),
+            ("a long position comes last", "9f2c41d0 0000a7f3", "77c1b2e9 0000a7f3"),
+            ("only the last of two hashes is the same", "7 9f2c41d0 aa01bb02", "7 77c1b2e9 aa01bb02"),
+            ("an error page", "403 Forbidden", "403 Forbidden"),
+            ("a missing field", "7 undefined", "7 undefined"),
+            (
+                "the hash of a failed request",
+                "7 d41d8cd98f00b204e9800998ecf8427e  -",
+                "7 d41d8cd98f00b204e9800998ecf8427e  -",
+            ),
+            ("cksum of a failed request", "7 4294967295 0", "7 4294967295 0"),
+        ] {
+            assert!(matches!(compare_lines(first, second), Step::Undecided(_)), "{case}");
+        }
+        let advancing = |crc: u64| move |at| format!("{at} {crc} 4096");
+        assert!(matches!(compare_both(advancing(3015617425), advancing(1219131554)), Step::Undecided(_)));
+    }
+
+    #[test]
+    fn equal_hashes_pass_although_the_positions_never_meet() {
+        assert!(matches!(compare_lines("7 9f2c41d0", "9 9f2c41d0"), Step::Passed(_)));
+        let heartbeats = |start: u64| move |at| format!("3 {} 3015617425", start + 10 * at);
+        assert!(matches!(compare_both(heartbeats(1), heartbeats(2)), Step::Passed(_)));
     }
 }

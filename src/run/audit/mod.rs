@@ -7,12 +7,14 @@
 //! |---|---|
 //! | `liveness` | finds the instances that are down |
 //! | `replicas` | gives the replicas time to converge, and compares them by `digests` or by `peeks` |
+//! | `digest_line` | reads a digest, and decides whether equal ones prove anything |
 //! | `members` | compares the nodes' member lists |
 //! | `restart` | restarts the nodes one at a time, and reads them again |
 //! | `data_check` | runs the campaign's check of each data directory |
 //! | `record` | the results, in `audit.json` |
 
 mod data_check;
+mod digest_line;
 mod digests;
 mod liveness;
 mod members;

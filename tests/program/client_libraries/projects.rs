@@ -99,7 +99,7 @@ fn the_client_answers_the_leader_probe_and_the_audit() {
     let _turn = turn();
     let methods = "def leader(self): return self.name == 'n2'
     def members(self): return ['n1', 'n2']
-    def digest(self): return '1 same'
+    def digest(self): return '1 9f2c'
     def close";
     project.replace("client.py", "def close", methods);
     project.replace("client.py", "self.stream =", "self.name = node.name; self.stream =");
@@ -111,7 +111,7 @@ fn the_client_answers_the_leader_probe_and_the_audit() {
     let proofs = proofs(&project.path("store/latest"), "pause");
     assert!(proofs[0].0.contains("n2"), "{proofs:?}");
 
-    project.replace("client.py", "'1 same'", "'1 ' + self.name");
+    project.replace("client.py", "'1 9f2c'", "'1 ' + self.name");
     assert!(project.expect(SHORT, 1).unwrap().contains("different digests"));
 }
 
