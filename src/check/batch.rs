@@ -4,7 +4,7 @@ use super::job::Job;
 use super::judge::judge_trial;
 use super::process::watchdog::{Answer, Outcome, Watchdog};
 use super::recorded::manifest::Row;
-use super::recorded::{flags, jepsen_store, small_file};
+use super::recorded::{flags, jepsen_store, saved_options, small_file};
 use super::verdicts::Verdicts;
 use crate::files::{file, is_trial, read_json};
 use std::collections::BTreeMap;
@@ -27,6 +27,7 @@ pub fn expand(named: Vec<Row>, report: Option<&Path>) -> Result<Vec<Row>, String
     }
     let (alone, is_explained) = (rows.len() == 1, rows.len() <= EXPLAINED_MAX);
     for (number, row) in (1..).zip(&mut rows) {
+        saved_options::restore(&mut row.job)?;
         row.job.evidence |= is_explained;
         row.job.report = report.map(|folder| match alone {
             true => folder.into(),
@@ -111,8 +112,8 @@ fn judge_path(watchdog: &mut Watchdog, job: &Job) -> Outcome {
     // model replace what a trial's plan says.
     let has_plan = has(file::PLAN) || has(file::JOURNAL);
     if has(file::HISTORY) && (!has_plan || job.names_a_model()) {
-        let path = path.join(file::HISTORY).to_string_lossy().into_owned();
-        let mut outcome = watchdog.judge(&Job { path: path.into(), ..job.clone() });
+        let mut outcome = watchdog.judge(&Job { path: path.join(file::HISTORY).into(), ..job.clone() });
+        outcome.read.notes.extend(saved_options::missing(path, job));
         let note = "the options override this trial's plan: only its history is checked";
         outcome.read.notes.extend(has_plan.then(|| note.to_owned()));
         return without_programs(outcome, job);

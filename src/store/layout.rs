@@ -15,7 +15,7 @@ const PLAN_BYTES_MAX: u64 = 256 << 20;
 /// The files of a trial, and of the report of a recorded history. `*` is any one name.
 const CHECKED: &str = "plan.json trial.json history.jsonl verdicts.json report report/index.html \
     report/anomaly.dot report/anomaly.png report/timeline.png report/latency-raw.png \
-    report/latency-quantiles.png report/rate.png report/losses.png";
+    report/latency-quantiles.png report/rate.png report/losses.png check-options.json";
 
 /// The other files of a trial. `**` is anything below a directory, where nodes choose the names.
 const RUN: &str = "campaign.toml settings.toml setup.log journal.jsonl undo.jsonl hosts.json kubernetes.json logs.json \

@@ -111,8 +111,13 @@ fn failed_cas(job: &Job, model: &str, history: &History) -> Result<Option<String
     }
 }
 
+/// Whether `--nil-reads` applies to this model.
+pub(super) fn has_nil_reads(model: &str) -> bool {
+    REGISTERS.contains(&model) || NIL_READS.contains(&model)
+}
+
 fn nil_reads(job: &Job, model: &str, history: &History) -> Result<Option<String>, String> {
-    if job.nil_reads.is_none() || REGISTERS.contains(&model) || NIL_READS.contains(&model) {
+    if job.nil_reads.is_none() || has_nil_reads(model) {
         return Ok(None);
     }
     let why = format!("the {model} model has no reads without a result");

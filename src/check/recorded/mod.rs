@@ -13,6 +13,7 @@
 //! | `unused` | reports the fields and values that no checker has looked at |
 //! | `small_file` | checks a single small file without a child process |
 //! | `page` | writes the report of a recorded history |
+//! | `saved_options` | stores the options of a check beside its report, and restores them |
 
 mod brokers;
 pub(super) mod decide;
@@ -23,6 +24,7 @@ mod maelstrom;
 pub(crate) mod manifest;
 pub(crate) mod model;
 pub(super) mod page;
+pub(super) mod saved_options;
 pub(super) mod small_file;
 #[cfg(test)]
 mod tests;

@@ -1,6 +1,7 @@
 //! The report of a recorded history: the same page as for a trial, written into a directory of its own.
 
 use super::input::{Input, UNTIMED};
+use super::saved_options;
 use crate::check::dot_file::is_same_file;
 use crate::check::job::Job;
 use crate::check::report;
@@ -33,6 +34,7 @@ pub fn write(
     if !is_same_file(&history, &job.history()) {
         files::write_whole(&history, &lines(job, input, model)).map_err(|e| reason(&history, &e))?;
     }
+    saved_options::write(folder, job, input, model).map_err(|e| reason(folder, &e))?;
     let verdicts_file = folder.join(file::VERDICTS);
     files::write_json(&verdicts_file, &Verdicts::of(verdicts.to_vec()))
         .map_err(|e| reason(&verdicts_file, &e))?;

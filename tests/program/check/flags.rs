@@ -298,3 +298,33 @@ fn a_sentence_about_a_cas_is_true_of_the_history() {
     assert!(!said.contains("cas 2"), "{said}");
     expect(&store.file("earlier.edn", failed + &read), "", 1, &["aborted read", "`cas 2 → 5 failed`"]);
 }
+
+#[test]
+fn a_report_directory_is_checked_with_the_options_of_its_first_check() {
+    let store = Store::new("report-options");
+    store.file("stale.jsonl", super::STALE);
+    let nil_read = "{:process 0 :type :invoke :f :write :value 1}\n{:process 0 :type :ok :f :write :value 1}\n\
+                    {:process 0 :type :invoke :f :read}\n{:process 0 :type :ok :f :read :value 1}\n\
+                    {:process 1 :type :invoke :f :read}\n{:process 1 :type :ok :f :read :value nil}\n";
+    store.file("nil.edn", nil_read);
+    let first_read = "{:process 0 :type :invoke :f :read}\n{:process 0 :type :ok :f :read :value 7}\n";
+    store.file("seven.edn", first_read);
+    for (words, code) in [
+        ("check stale.jsonl --consistency sequential --report weak", 0),
+        ("check weak", 0),
+        ("check weak/history.jsonl", 0),
+        ("check weak --consistency linearizability", 1),
+        ("check weak --consistency linearizability --report weak", 1),
+        ("check weak", 1),
+        ("check nil.edn --report nil", 0),
+        ("check nil", 0),
+        ("check nil --nil-reads saw", 1),
+        ("check seven.edn --model register --initial 7 --report seven", 0),
+        ("check seven", 0),
+    ] {
+        let (ended, said) = store.run(words);
+        assert_eq!(ended, Some(code), "{words}: {said}");
+    }
+    std::fs::remove_file(store.0.join("weak/check-options.json")).unwrap();
+    assert!(store.run("check weak").1.contains("does not record the options"));
+}
