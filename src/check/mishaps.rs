@@ -39,7 +39,10 @@ pub(super) fn discount(folder: &Path, plan: &TrialSpec, verdicts: &mut [Verdict]
     let Ok(read) = files::read_history(&folder.join(file::HISTORY)) else { return };
     let shortage = LazyCell::new(|| reported(folder, plan, &read.history));
     for verdict in verdicts.iter_mut().filter(|verdict| is_doubtful(verdict)) {
-        let Some(reason) = noted(&read.history, &verdict.checker).or_else(|| shortage.clone()) else {
+        let Some(reason) = noted(&read.history, &verdict.checker)
+            .or_else(|| super::client_mistakes::behind(verdict, &read.history))
+            .or_else(|| shortage.clone())
+        else {
             continue;
         };
         verdict.validity = Validity::Unknown;

@@ -28,6 +28,7 @@
 pub(crate) mod agreement;
 pub(crate) mod audit;
 pub(crate) mod batch;
+mod client_mistakes;
 mod conditional_writes;
 pub(crate) mod crash_points;
 pub(crate) mod dot_file;

@@ -105,7 +105,7 @@ fn first_call(history: &History) -> Time {
     history.invocations().next().map_or(Time::ZERO, |call| history.time(call))
 }
 
-fn final_phase(notes: &[Noted]) -> Option<&Noted> {
+pub(super) fn final_phase(notes: &[Noted]) -> Option<&Noted> {
     notes.iter().find(|note| note.f == "phase")
 }
 

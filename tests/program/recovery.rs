@@ -158,3 +158,36 @@ fn gate_only_a_store_that_drops_writes_is_invalid_at_read_committed() {
     assert_eq!(verdict(&store, "durability").expect("it ran")["class"], "lost-write", "{said}");
     assert!(store.latest().join("report/anomaly.png").is_file());
 }
+
+/// A real client would take the whole time limit of the final reads, so its errors are written into a history.
+#[test]
+fn a_mistake_of_the_client_is_no_finding_against_the_server() {
+    let store = Store::new("client-mistake");
+    let (code, said) =
+        store.run("test --system memory --time-limit 300ms --rate 200 --require-recovery --store .");
+    assert_eq!(code, Some(0), "{said}");
+    let path = store.latest().join("history.jsonl");
+    let recorded = std::fs::read_to_string(&path).expect("a history");
+    for (case, fails_from_the_start, error, validity) in [
+        ("a server that stays down", false, "connection refused", "invalid"),
+        ("a read that never worked", true, "TypeError: not a string", "unknown"),
+        ("a malformed answer", false, "the client printed a line that is not a valid answer: [1]", "unknown"),
+    ] {
+        let mut is_failing = fails_from_the_start;
+        let mut history = String::new();
+        for line in recorded.lines() {
+            let mut event: Value = serde_json::from_str(line).expect("JSON lines");
+            is_failing |= event["f"] == "phase";
+            if is_failing && event["f"] == "read" && event["type"] == "ok" {
+                event["type"] = "fail".into();
+                event["error"] = error.into();
+                history += &format!("{event}\n");
+            } else {
+                history += &format!("{line}\n");
+            }
+        }
+        std::fs::write(&path, history).expect("our own directory");
+        let (_, said) = store.run("check latest");
+        assert_eq!(verdict(&store, "recovery").expect("it ran")["validity"], validity, "{case}: {said}");
+    }
+}
