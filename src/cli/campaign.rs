@@ -9,6 +9,7 @@ use crate::campaigns::examine::Keep;
 use crate::campaigns::identity;
 use crate::campaigns::scheduler::{self, Options, Stop};
 use crate::cli::exit::Exit;
+use crate::files::link_latest;
 use crate::plan::TrialSpec;
 use crate::registry::Registry;
 use crate::run::setup::Reach;
@@ -20,7 +21,7 @@ use crate::terminal;
 use clap::{Args, ValueEnum};
 use std::collections::BTreeSet;
 use std::io::IsTerminal;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
@@ -125,6 +126,7 @@ pub fn run(args: &CampaignArgs, registry: &Registry) -> Ended {
         output!("index: {}", index.display());
     }
     let rows = &pending.results.rows;
+    link_first_finding(&args.store.store, &folder, rows);
     progress_note.iter().for_each(|note| message!("{note}"));
     let exit = conclude(&args.ci, first, rows, stop, interrupted);
     if exit == Exit::Valid {
@@ -132,6 +134,18 @@ pub fn run(args: &CampaignArgs, registry: &Registry) -> Ended {
         advice.iter().for_each(|line| message!("{line}"));
     }
     Ok(args.ci.exit(exit))
+}
+
+/// Points `store/latest` at the first trial that shows a violation, so that `shrink` and `report` find it there.
+pub(super) fn link_first_finding(store: &Path, folder: &Path, rows: &Rows) -> Option<PathBuf> {
+    let invalid = rows.values().filter(|row| row.end == Ending::Invalid);
+    let trial = invalid.map(|row| folder.join(row.directory())).find(|trial| trial.is_dir())?;
+    let target = trial.canonicalize().ok()?;
+    let link = store.join("latest");
+    if let Err(error) = link_latest(store, &target) {
+        message!("warning: cannot point {} at {}: {error}", link.display(), trial.display());
+    }
+    link.canonicalize().is_ok_and(|linked| linked == target).then_some(link)
 }
 
 /// Writes the JUnit file, reports an early stop, and returns the result of all trials.

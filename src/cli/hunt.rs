@@ -1,6 +1,6 @@
 //! `elenchus hunt`: trials that draw their own settings until the time is spent, and what they found.
 
-use super::campaign::{conclude, interrupted, jobs};
+use super::campaign::{conclude, interrupted, jobs, link_first_finding};
 use super::ci::CiArgs;
 use super::publisher::Publisher;
 use super::{Ended, PlanArgs, StoreArgs, broken, summary, test, usage};
@@ -125,6 +125,15 @@ pub fn run(args: &HuntArgs, registry: &Registry) -> Ended {
     }
     if let Some(index) = publisher.finish().filter(|_| !args.json) {
         output!("index: {}", index.display());
+    }
+    if let Some(link) = link_first_finding(&args.store.store, &folder, rows)
+        && !args.json
+    {
+        output!(
+            "the first invalid trial is {0}; `{1} shrink {0}` reduces it",
+            link.display(),
+            registry.program_name()
+        );
     }
     progress_note.iter().for_each(|note| message!("{note}"));
     let interrupted = interrupted(setup.campaign().seed.is_some(), &folder, base.seed.0);

@@ -1,6 +1,7 @@
 //! The files that all stages share: the directory of a trial, `store/<name>/<UTC time>/[<seed>/]`, and what is in it.
 //!
-//! `store/current` and `store/latest` point at the trial that began last. They are set when it begins, so
+//! `store/current` and `store/latest` point at the trial that began last, or at the first finding of a hunt or a
+//! campaign. They are set when it begins, so
 //! that a trial that was killed can be found too. Every stage reads only its trial's folder, so that a folder
 //! can be moved and judged again.
 
@@ -197,7 +198,7 @@ pub(crate) fn link_latest(directory: &Path, folder: &Path) -> io::Result<()> {
         let link = root.join(name);
         // Ours leads to a trial, or did until that was removed.
         let is_ours = link.symlink_metadata().is_err()
-            || link.is_symlink() && (is_trial(&link) || link.read_link().is_ok_and(|it| has_time(&it)));
+            || link.is_symlink() && (is_trial(&link) || link.read_link().is_ok_and(|it| is_trial_path(&it)));
         if !is_ours {
             message!("elenchus: {} is not a link to a trial, and was not changed", link.display());
             return Ok(());
@@ -209,10 +210,10 @@ pub(crate) fn link_latest(directory: &Path, folder: &Path) -> io::Result<()> {
     })
 }
 
-/// Whether a path contains a time in the form of [`utc::basic`].
-fn has_time(path: &Path) -> bool {
+/// Whether a path contains a time in the form of [`utc::basic`], or the directory of a hunt or a campaign.
+fn is_trial_path(path: &Path) -> bool {
     let shape = path.to_string_lossy().replace(|c: char| c.is_ascii_digit(), "0");
-    shape.contains("00000000T000000.000Z")
+    ["00000000T000000.000Z", "/hunt-0", "/campaign-0"].iter().any(|part| shape.contains(part))
 }
 
 /// Whether a folder is that of a trial.

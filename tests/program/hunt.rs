@@ -27,6 +27,21 @@ fn a_finding_has_a_campaign_file_that_runs_it_again() {
 }
 
 #[test]
+fn store_latest_is_the_first_finding_of_a_hunt() {
+    let store = Store::new("hunt-latest");
+    expect(&store, "test --system memory --time-limit 200ms", 0, "Valid");
+    let broken = format!("{MEMORY} --workload write-skew --transaction-isolation snapshot-isolation");
+    expect(&store, &broken, 1, "shrink store/latest");
+    expect(&store, "check store/latest", 1, "G2-item");
+    expect(&store, "report --bundle store/latest", 0, "");
+
+    // The link is still ours when the hunt's directory is gone.
+    fs::rename(store.0.join("store/write-skew"), store.0.join("moved")).unwrap();
+    expect(&store, "test --system memory --time-limit 200ms", 0, "Valid");
+    expect(&store, "check store/latest", 0, "linearizab");
+}
+
+#[test]
 fn a_merged_hunt_needs_all_its_shards() {
     let store = Store::new("hunt-shards");
     expect(&store, &format!("{MEMORY} --shard 1/2 --fail-on invalid"), 0, "findings: 0");
