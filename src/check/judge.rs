@@ -94,6 +94,7 @@ pub(super) fn judge_trial(watchdog: &mut Watchdog, folder: &Path, asked: &Job) -
     if let Answer::Verdicts(verdicts) = &mut outcome.answer {
         verdicts.extend(verdicts::cut_short(folder));
         verdicts.extend(verdicts::unwiped(folder));
+        verdicts.extend(verdicts::not_run(&plan));
         verdicts.extend(crate::check::sql_sessions::verdict(folder, &plan));
         verdicts::describe_power_failures(folder, &plan, verdicts);
         super::audit::review(folder, &plan, job.timeout, verdicts);

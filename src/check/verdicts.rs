@@ -223,6 +223,15 @@ impl RecordedTrial {
     }
 }
 
+/// The line about the parts of the campaign that the trial's testbed does not allow.
+pub(crate) fn not_run(plan: &TrialSpec) -> Option<Verdict> {
+    let parts = Vec::from_iter(plan.server.as_ref()?.left_out().map(String::as_str));
+    if parts.is_empty() {
+        return None;
+    }
+    Some(Verdict::new("not-run", Validity::Valid, parts.join("; ")).with(figure::UNCHECKED, true))
+}
+
 /// The error for a directory whose history cannot be read.
 pub(crate) fn unreadable(folder: &Path, error: HistoryError) -> JudgeError {
     let path = folder.join(file::HISTORY);

@@ -168,7 +168,7 @@ pub(super) fn record(plan: &TrialSpec, isolation: Isolation, prefix: &str) -> Tr
         why: None,
         server_version: plan.server.as_ref().and_then(|server| server.version.clone()),
         overrides: plan.server.iter().flat_map(|server| server.overrides.clone()).collect(),
-        not_run: plan.server.iter().flat_map(|server| server.not_run.clone()).collect(),
+        not_run: plan.server.iter().flat_map(|server| server.left_out().cloned()).collect(),
         program: env!("CARGO_PKG_VERSION").into(),
     }
 }

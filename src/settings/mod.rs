@@ -21,6 +21,7 @@ mod command_fault;
 pub(crate) mod containers;
 pub mod custom;
 mod document;
+pub(crate) mod dropped_keys;
 mod errors;
 mod fault_table;
 mod key;

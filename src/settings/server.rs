@@ -23,10 +23,21 @@ pub(crate) struct Server {
     /// The parts of the campaign that a running cluster does not allow, each with the reason.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub not_run: Vec<String>,
+    /// The keys of the campaign that its testbed has no use for, with the reason. Unlike `not_run`, they do not
+    /// change what `--expected` expects.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub dropped: Vec<String>,
     /// The safety settings that differ from the server's defaults.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub overrides: Vec<String>,
     /// The files of the known system, until a trial has its own copy.
     #[serde(skip)]
     pub files: Option<Unpacked>,
+}
+
+impl Server {
+    /// Everything that the campaign asks for and the trial does not do, each with the reason.
+    pub fn left_out(&self) -> impl Iterator<Item = &String> {
+        self.not_run.iter().chain(&self.dropped)
+    }
 }

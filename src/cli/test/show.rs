@@ -42,7 +42,7 @@ pub(in crate::cli) fn print_server(trial: &TrialSpec) {
     let Some(server) = &trial.server else { return };
     server.version.iter().for_each(|version| output!("server: {version}"));
     server.overrides.iter().for_each(|what| terminal::wrapped("overrides: ", what));
-    server.not_run.iter().for_each(|what| terminal::wrapped("not run: ", what));
+    server.left_out().for_each(|what| terminal::wrapped("not run: ", what));
 }
 
 /// Prints the scenarios that the cluster does not support.
@@ -188,9 +188,6 @@ pub(super) fn print_closing(
         if_valid.iter().for_each(|line| output!("{line}"));
     } else {
         output!("run it again: {}{}", trial.again, store.as_flag());
-    }
-    for what in trial.server.iter().flat_map(|server| &server.not_run) {
-        terminal::wrapped("not run: ", what);
     }
     let (word, meaning) = match validity {
         Validity::Valid if has(Caveat::Accepted) => {

@@ -95,7 +95,10 @@ fn check_table(plan: &TrialSpec) -> Result<(), String> {
             .map_err(|why| format!("{key}: {why}"))?;
     }
     if table.data_check.is_some() && !matches!(plan.testbed(), Testbed::Local | Testbed::Hosts) {
-        return Err("data-check: it runs beside a stopped node, which needs local nodes or SSH hosts".into());
+        return Err(
+            "data-check: it runs beside a stopped node, which needs local nodes or SSH hosts: remove it"
+                .into(),
+        );
     }
     if table.timeout.is_some_and(|timeout| timeout.0.is_zero()) {
         return Err("timeout: must be greater than 0".into());

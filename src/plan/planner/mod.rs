@@ -19,6 +19,7 @@
 //! | `long_fault` | the fault that outlasts that bound |
 //! | `long_trial` | the defaults that grow with the time limit |
 //! | `timing` | the failover time and the soft time limit |
+//! | `unused_keys` | which keys the testbed has no use for |
 //! | `simulation` | the simulated network |
 //! | `swarm` | the subset of the faults that a seed enables, and the sizes of a series of such trials |
 
@@ -38,7 +39,10 @@ mod protocol;
 mod scenarios;
 mod simulation;
 pub(crate) mod swarm;
+#[cfg(test)]
+mod testbed_tests;
 mod timing;
+mod unused_keys;
 mod upgrade;
 mod workload;
 
@@ -179,7 +183,7 @@ impl TrialSpec {
             trace: campaign.trace(),
             cluster: cluster::described(campaign, &nodes)?,
             node_program: None,
-            server: campaign.server.clone(),
+            server: unused_keys::added_to_server(campaign),
             requires: cluster::requires(campaign)?,
             log_patterns: log_patterns::chosen(campaign)?,
             // A custom workload has no known write; its final phase tries every operation instead.

@@ -41,7 +41,6 @@ pub(in crate::settings) fn adapt(base: &mut Table, own: Table) -> Result<(), (us
     // Every container has its own `/tmp`.
     remove_everywhere(base, &["private-tmp"]);
     prefer_program_names(base);
-    super::remove_audit_commands(base);
     layers::apply(base, own, &Table::new())
 }
 

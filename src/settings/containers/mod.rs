@@ -134,10 +134,3 @@ fn prefer_program_names(campaign: &mut Table) {
         *candidates = names.into_iter().chain(paths).collect();
     }
 }
-
-/// Removes the audit's commands, which need a shell and tools that an image may lack.
-fn remove_audit_commands(campaign: &mut Table) {
-    for key in ["digest", "data-check", "role"] {
-        layers::remove(campaign, &format!("cluster.audit.{key}"));
-    }
-}

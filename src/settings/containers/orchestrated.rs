@@ -58,7 +58,6 @@ pub(in crate::settings) fn adapt(
     }
     remove_everywhere(base, &HOW_NODES_RUN);
     prefer_program_names(base);
-    super::remove_audit_commands(base);
     layers::apply(base, own, &Table::new())?;
     running::strip_machine(base);
     running::strip_machine(keys);

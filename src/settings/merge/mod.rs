@@ -5,6 +5,7 @@ mod command_faults;
 
 use super::about::Variant;
 use super::containers::{Containers, OWN_SETTINGS, images, orchestrated};
+use super::dropped_keys;
 use super::layers::{self, Table};
 use super::running::{self, Stripped};
 use super::selection::Selection;
@@ -33,6 +34,8 @@ pub(crate) struct Merged {
 struct Files {
     table: Table,
     stripped: Stripped,
+    /// The sentence about the keys that the testbed of the flags has no use for.
+    dropped: Option<String>,
     vary: Vary,
     containers: Containers,
     is_adapted: bool,
@@ -51,7 +54,7 @@ impl Source {
         let (keys, variant) = name.map(|name| self.variant(name, at)).transpose()?.unzip();
         let keys = keys.unwrap_or_default();
         let is_single_server = self.is_single_server(&keys);
-        let Files { mut table, stripped, mut vary, containers, is_adapted } =
+        let Files { mut table, stripped, dropped, mut vary, containers, is_adapted } =
             self.merge_files(name, keys, selection)?;
         images::set(&mut table, &selection.image, &containers).map_err(CampaignError::Invalid)?;
         let flags = &command_faults::rename_clashing(&mut table, flags, &mut vary);
@@ -137,6 +140,9 @@ impl Source {
         for why in stripped.not_run(campaign.nemesis.is_some() || !campaign.schedule.is_empty()) {
             campaign.server.get_or_insert_default().not_run.push(why.into());
         }
+        if let Some(sentence) = dropped {
+            campaign.server.get_or_insert_default().dropped.push(sentence);
+        }
         let mut keys = layers::to_json(&table);
         keys.insert("campaign-directory".into(), campaign.folder.to_string_lossy().into());
         if let Some((binary, about)) = binary.zip(keys.get_mut("about")) {
@@ -201,10 +207,17 @@ impl Source {
         let mut chosen = overlay.clone();
         layers::merge(&mut chosen, topmost.clone());
         let mut stripped = Stripped::default();
+        let mut written = dropped_keys::keys(&table);
+        written.retain(|key| self.entry.is_none() || dropped_keys::is_check(key));
+        let mut why_dropped = "an image may lack the tools that the known system's commands need";
         let is_adapted = orchestrated::is_orchestrated(&chosen) && !orchestrated::is_orchestrated(&table);
+        let has_images =
+            !selection.image.is_empty() || [&table, &chosen, &keys].into_iter().any(images::has_images);
         if is_adapted {
+            why_dropped = "the containers have their own settings and programs";
             let mut placed = self.layout.clone();
             layers::merge(&mut placed, chosen.clone());
+            self.remove_known_audit_commands(&mut table);
             orchestrated::adapt(&mut table, own.orchestrated, (name.unwrap_or_default(), &mut keys), &placed)
                 .map_err(|error| self.invalid(error))?;
             layers::merge(&mut table, self.layout.clone());
@@ -221,6 +234,7 @@ impl Source {
                 let what = "cannot be changed on a cluster that is already running";
                 return Err(CampaignError::Invalid(format!("--set: `{key}` {what}")));
             }
+            why_dropped = "the cluster is already running";
             running::strip_machine(&mut keys);
             stripped = running::strip(&mut table, layers::get(&chosen, "cluster.control").is_some());
         } else if !selection.hosts.is_empty() || layers::get(&chosen, "cluster.hosts").is_some() {
@@ -229,10 +243,15 @@ impl Source {
                 table.remove("nodes");
                 keys.remove("nodes");
             }
-        } else if !selection.image.is_empty() || [&table, &chosen, &keys].into_iter().any(images::has_images)
-        {
+        } else if has_images {
+            // Every container has its own `/tmp`.
+            written.retain(|key| !key.ends_with(".private-tmp"));
+            self.remove_known_audit_commands(&mut table);
             images::adapt(&mut table, own.image).map_err(|error| self.invalid(error))?;
         }
+
+        let kept = dropped_keys::keys(&table);
+        written.retain(|key| !kept.contains(key));
 
         // A hunt must not compact a store that was there before.
         if layers::paths(&chosen)
@@ -258,7 +277,20 @@ impl Source {
             orchestrated::complete_roles(&mut table);
         }
         vary.take(&mut table).map_err(|error| self.invalid(error))?;
-        Ok(Files { table, stripped, vary, containers, is_adapted })
+        let restored = dropped_keys::keys(&table);
+        written.retain(|key| !restored.contains(key));
+        let dropped = dropped_keys::sentence(written.iter().map(String::as_str), why_dropped);
+        Ok(Files { table, stripped, dropped, vary, containers, is_adapted })
+    }
+
+    /// A known system's audit needs a shell and tools that an image may lack. The user's own commands stay, and are
+    /// refused where they cannot run.
+    fn remove_known_audit_commands(&self, campaign: &mut Table) {
+        if self.entry.is_some() {
+            for key in ["digest", "data-check", "role"] {
+                layers::remove(campaign, &format!("cluster.audit.{key}"));
+            }
+        }
     }
 
     /// Adds the flags to the table, which says `below`. Returns the values that need no flag. Null marks a key whose
