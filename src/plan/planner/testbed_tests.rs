@@ -3,7 +3,7 @@
 use crate::plan::{CampaignPlan, Testbed};
 use crate::registry::Registry;
 use crate::settings::Campaign;
-use crate::settings::keys::KEYS;
+use crate::settings::KEYS;
 use crate::settings::selection::Selection;
 use crate::settings::source::Source;
 use clap::Parser;
