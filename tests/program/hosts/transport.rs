@@ -22,6 +22,7 @@ super::on_hosts! {
     a_blocked_connection_does_not_delay_healing => two_connections;
     logins_by_key_agent_and_password => logins;
     known_unknown_new_and_changed_host_keys => host_keys;
+    no_password_is_sent_to_a_host_whose_key_has_changed => changed_key;
     commands_run_as_root_by_sudo => sudo;
     a_host_is_reached_through_a_jump_host => jump;
     folders_are_uploaded_and_downloaded_with_their_modes => folders;
@@ -230,6 +231,46 @@ fn host_keys(testbed: &Testbed) {
     for rest in ["met", "met.old"] {
         let _ = fs::remove_file(testbed.folder.join(rest));
     }
+}
+
+fn changed_key(testbed: &Testbed) {
+    let write = |name: &str, text: &str| fs::write(testbed.folder.join(name), text).expect("a writable file");
+    let read = |name: &str| fs::read_to_string(testbed.folder.join(name)).expect("a file");
+    let attempts = || read("sshd2.log").matches("password for tester").count();
+    let doctor = |known: &str| {
+        write("met", &format!("{} {}", address(2), read(known)));
+        let ssh =
+            "key = 'other', password.env = 'BED_WORD', config = 'changed.conf', known-hosts-file = 'met'";
+        let cluster = format!("hosts.n1 = 'tester@{}'\nssh = {{ {ssh}, known-hosts = 'off' }}", address(2));
+        let client = "command = ['true']\nports.client = 7000\nclient.kind = 'redis'";
+        write("changed.toml", &format!("nodes = 1\nnemesis = 'none'\n[cluster]\n{cluster}\n{client}"));
+        let mut command = crate::common::program_command();
+        command.args(["doctor", "changed.toml"]).current_dir(&testbed.folder).env_remove("SSH_AUTH_SOCK");
+        let output = command.env("BED_WORD", "a guess").output().expect("the program");
+        Vec::from_iter(text(&[output.stdout, output.stderr].concat()).split_whitespace()).join(" ")
+    };
+    // Only the `ssh` program knows the second setting.
+    for config in ["", "IdentityAgent /nowhere"] {
+        write("changed.conf", config);
+        let before = attempts();
+        let said = doctor("host3.pub");
+        assert!(said.contains("CHANGED") && said.contains("the password was not sent"), "{config}: {said}");
+        assert_eq!(said.contains("ssh-keygen -R"), !config.is_empty(), "{said}");
+        assert_eq!(attempts(), before, "{config}");
+        let said = doctor("host2.pub");
+        assert!(!said.contains("CHANGED"), "{config}: {said}");
+        eventually("the known host gets the password", || attempts() > before);
+    }
+    write("met", &format!("{} {}", address(2), read("host3.pub")));
+    let by_key = Ssh {
+        password: Some(Variable { env: "BED_WORD".into() }),
+        known_hosts_file: Some(testbed.folder.join("met")),
+        known_hosts: Some(Trust::Off),
+        ..testbed.ssh()
+    };
+    let host = SshHost::new(access(testbed, 2, &by_key), false).expect("threads");
+    block_on(host.run(Purpose::Work, "true", LIMIT)).expect("a key still logs in");
+    fs::remove_file(testbed.folder.join("met")).expect("our own file");
 }
 
 /// Whether `sudo` is installed.

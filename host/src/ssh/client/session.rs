@@ -70,11 +70,27 @@ pub(super) fn open(access: &Access, deadline: Deadline) -> Result<Connection, Ss
     session
         .handshake()
         .map_err(|e| SshCause::Unreachable(format!("the SSH handshake failed: {}", e.message())))?;
-    check_host_key(&session, access, &known)?;
+    let key = check_host_key(&session, access, &known)?;
     session.set_timeout(deadline.left_ms());
-    super::login::log_in(&session, access)?;
+    match key {
+        KeyStatus::Changed(place) if access.password.is_some() => log_in_by_key(&session, access, &place)?,
+        _ => super::login::log_in(&session, access)?,
+    }
     log::debug!("{}: logged in", access.node);
     Ok(Connection { session, socket })
+}
+
+/// Logs in to a host whose key is not the one in `place`. An impostor could keep a password, but gains nothing from a
+/// signature.
+fn log_in_by_key(session: &Session, access: &Access, place: &str) -> Result<(), SshCause> {
+    let without_password = Access { password: None, ..access.clone() };
+    super::login::log_in(session, &without_password).map_err(|cause| match cause {
+        SshCause::LoginFailed(why) => SshCause::NotTrusted(format!(
+            "its host key has CHANGED: it is not the one in {place}. The connection may be intercepted, so the \
+             password was not sent; if the host was reinstalled, remove that line. Without the password, {why}"
+        )),
+        other => other,
+    })
 }
 
 fn connect(access: &Access, deadline: Deadline) -> Result<TcpStream, SshCause> {
@@ -157,20 +173,20 @@ fn set_key_preference(session: &Session, types: &[String]) {
     let _ = session.method_pref(MethodType::HostKey, &methods.collect::<Vec<_>>().join(","));
 }
 
-/// Checks the host key, which the host has proved to own.
-fn check_host_key(session: &Session, access: &Access, known: &KnownHosts) -> Result<(), SshCause> {
+/// Checks the host key, which the host has proved to own. Returns its status if the settings accept it.
+fn check_host_key(session: &Session, access: &Access, known: &KnownHosts) -> Result<KeyStatus, SshCause> {
     let Some((key, _)) = session.host_key() else {
         return Err(SshCause::NotTrusted("it sent no host key".into()));
     };
     let refuse = |why: String| Err(SshCause::NotTrusted(why));
     match (known.check(&access.host, access.port, key), access.trust) {
         (KeyStatus::Revoked(place), _) => refuse(format!("its host key is REVOKED in {place}")),
-        (KeyStatus::Known, _) | (_, Trust::Off) => Ok(()),
+        (status @ KeyStatus::Known, _) | (status, Trust::Off) => Ok(status),
         (KeyStatus::Changed(place), _) => refuse(format!(
             "its host key has CHANGED: it is not the one in {place}. The connection may be intercepted; if \
              the host was reinstalled, remove that line"
         )),
-        (KeyStatus::Unknown, Trust::AcceptNew) => store_host_key(access, key),
+        (KeyStatus::Unknown, Trust::AcceptNew) => store_host_key(access, key).map(|()| KeyStatus::Known),
         (KeyStatus::Unknown, Trust::Check) => refuse(format!(
             "its host key is unknown: it is not in {}. Log in once with `ssh`, or set known-hosts = \
              \"accept-new\"",

@@ -265,6 +265,12 @@ fn refusal(stderr: &str) -> SshCause {
     let why = format!("`ssh` failed: {}", lines[lines.len().saturating_sub(4)..].join(" "));
     if stderr.contains("Host key verification failed") {
         SshCause::NotTrusted(format!("{why} Log in once with `ssh`, and verify the key"))
+    } else if stderr.contains("Password authentication is disabled") {
+        // `ssh` itself sends no password to such a host, nor answers its prompts.
+        SshCause::NotTrusted(format!(
+            "its host key has CHANGED. The connection may be intercepted, so the password was not sent; if the \
+             host was reinstalled, remove its old key with `ssh-keygen -R`. {why}"
+        ))
     } else if stderr.contains("Permission denied (") || stderr.contains("authentication failures") {
         SshCause::LoginFailed(format!(
             "{why} If it has to prompt you, use `ssh-add`, or keep a `ControlMaster` open"
