@@ -8,7 +8,8 @@
 //! A process ends when the one above it ends: the supervisor reads end-of-file on a pipe that the outer
 //! process holds, and with namespaces the kernel kills it too; the controller is killed by the kernel, and
 //! each node by its subreaper, when the supervisor dies. Each process cleans up when the one below it ends.
-//! So `kill -9` of any single process leaves nothing.
+//! Another child of the outer process waits for the end of all these, and removes the cgroups. So `kill -9` of
+//! any single process leaves nothing.
 //!
 //! All processes are forked while there is a single thread, before the body of the controller may start
 //! threads; a later fork could copy a lock that another thread holds.
@@ -19,6 +20,7 @@ use super::journal::{Journal, Role};
 use super::namespaces::{Identity, NODES_MAX};
 use super::processes::{self, Process};
 use super::protocol::{Decoder, Report, Status, encode};
+use super::resources::sweeper::Sweeper;
 use super::setup::{Prepared, prepare};
 use super::supervisor::{StopReason, Supervisor, child_signals};
 use super::testbed::LocalTestbed;
@@ -64,6 +66,7 @@ pub fn run_trial(
         let _ = resources::controllers::enable(journal.token());
     }
     let signals = Signals::take().map_err(HostError::io("signals"))?;
+    let _sweeper = Sweeper::start(journal.token()).map_err(HostError::io("fork"))?;
     let mut outer = Outer { request, journal: Arc::new(journal), signals, body: Some(body), interrupts: 0 };
     let mut refused = vec![];
     for method in SetupMethod::all(request.isolation) {

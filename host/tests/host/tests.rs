@@ -3,7 +3,7 @@
 use crate::mimic;
 use crate::scenarios::{self, eventually};
 use elenchus_core::process::NodeId;
-use elenchus_host::local::processes::Process;
+use elenchus_host::local::processes::{self, Process};
 use elenchus_host::local::{
     HealError, Healed, HostError, IsolationRequest, TestbedRequest, heal, packets, run_trial,
 };
@@ -506,10 +506,10 @@ fn killing_the_outer_process_leaves_nothing(setting: &Setting) {
     assert!(setting.processes_left().len() >= 6, "{:?}", setting.processes_left());
     child.kill();
     setting.wait_until_no_process_is_left();
+    setting.assert_no_group_is_left();
     // Processes that it kills, if any, were about to end; the journal does not show that everything is
     // undone, so `heal` must check.
     assert!(matches!(heal(&setting.folder).unwrap(), Healed::Now { .. }));
-    setting.assert_no_group_is_left();
     assert_eq!(heal(&setting.folder).unwrap(), Healed::Already);
 }
 
@@ -536,7 +536,9 @@ fn heal_ends_processes_that_outlived_their_trial(setting: &Setting) {
     let outer = child.outer();
     // As long as the command runs, the trial is not healed.
     assert_eq!(heal(&setting.folder).unwrap(), Healed::Running { pid: outer.as_raw() });
-    let mut ancestors = vec![outer, setting.pid("supervisor")];
+    // The supervisor, and the sweeper, which would kill whatever is left in a cgroup.
+    let children = processes::children(outer.as_raw()).into_iter().map(Pid::from_raw);
+    let mut ancestors = Vec::from_iter([outer].into_iter().chain(children));
     // Without a pid namespace the subreaper of each node would kill it.
     let nodes = setting.pids("node").into_iter().filter_map(|pid| Process::find(pid.as_raw()));
     ancestors.extend(nodes.map(|node| Pid::from_raw(node.parent)));

@@ -12,6 +12,8 @@ pub mod freezer;
 #[cfg(target_os = "linux")]
 pub(crate) mod groups;
 pub mod hierarchy;
+#[cfg(target_os = "linux")]
+pub(super) mod sweeper;
 
 use elenchus_core::fault::Limit;
 use hierarchy::{CgroupError, Controller, Hierarchy, Version};
@@ -220,7 +222,8 @@ pub fn sweep(token: &str) -> io::Result<usize> {
         let (own, others): (Vec<_>, Vec<_>) =
             groups.partition(|it| it.file_name().to_string_lossy().starts_with(&prefix));
         for group in own.iter().map(fs::DirEntry::path) {
-            freezer::thaw(&group)?;
+            // `heal` and the trial's sweeper may both be at work.
+            freezer::thaw(&group).or_else(|error| if group.exists() { Err(error) } else { Ok(()) })?;
             remove(&group)?;
             swept += usize::from(!group.ends_with(group_name(token, controllers::CLAIM)));
         }
