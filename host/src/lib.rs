@@ -16,6 +16,7 @@
 //! | [`kubernetes`] | the pods of a Kubernetes namespace |
 //! | [`sidecar`] | the process that injects faults into any container or pod, and its client |
 //! | [`redirect`] | leads a client program's connections to other addresses |
+//! | [`process_group`] | runs a program outside a trial, and ends all its processes |
 //! | [`signals`] | Ctrl-C, SIGTERM and SIGHUP |
 //! | [`platform`] | whether this is Linux |
 //! | [`logs`], [`shell`], [`directory`], [`lock`] | collected node logs; shell quoting; recursive removal; file locks |
@@ -32,6 +33,7 @@ pub mod lock;
 pub mod logs;
 pub mod machines;
 pub mod platform;
+pub mod process_group;
 pub mod redirect;
 pub mod shell;
 pub mod sidecar;

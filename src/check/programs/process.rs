@@ -1,20 +1,18 @@
 //! Runs a checker program with limits on its time and output, and ends its whole process group.
 
 use crate::plan::CheckerProgram;
+use elenchus_host::process_group::ProcessGroup;
 use nix::poll::{PollFd, PollFlags, poll};
-use nix::sys::signal::{Signal, killpg};
-use nix::unistd::Pid;
 use std::fs::File;
 use std::io::{self, Read};
 use std::os::fd::{AsFd, OwnedFd};
-use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::Instant;
 
 const OUTPUT_MAX: usize = 1 << 20;
 /// How many bytes are kept of the error output.
-const ERRORS_MAX: usize = 2000;
+pub(super) const ERRORS_MAX: usize = 2000;
 /// How long to wait for output before looking whether the program has ended.
 const POLL_MS: u8 = 10;
 
@@ -42,19 +40,19 @@ pub(super) fn run(program: &CheckerProgram, trial: &Path) -> Ran {
     Ran { output, errors }
 }
 
-fn start(program: &CheckerProgram, trial: &Path) -> io::Result<(Group, Child)> {
+fn start(program: &CheckerProgram, trial: &Path) -> io::Result<(ProcessGroup, Child)> {
     let (file, arguments) = program.command.split_first().ok_or(io::Error::other("the command is empty"))?;
-    let group = Group::new()?;
+    let group = ProcessGroup::new()?;
     let mut command = Command::new(file);
-    command.args(arguments).arg(trial).current_dir(&program.directory).process_group(group.id().as_raw());
-    let child = command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn();
+    command.args(arguments).arg(trial).current_dir(&program.directory);
+    let child = group.spawn(command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()));
     Ok((group, child.map_err(|error| io::Error::other(format!("{file}: {error}")))?))
 }
 
 /// Reads until the program ends. Waiting for the pipes to close would wait for its children too.
 fn collect(
     program: &CheckerProgram,
-    group: &Group,
+    group: &ProcessGroup,
     child: &mut Child,
     errors: &mut Vec<u8>,
 ) -> Result<Vec<u8>, String> {
@@ -100,32 +98,4 @@ fn read_ready(pipes: &mut [Option<File>; 2], buffers: [&mut Vec<u8>; 2], wait_ms
         }
     }
     ready.contains(&true)
-}
-
-/// A process group that ends with this process, even after Ctrl-C or `kill -9`: its leader waits for
-/// the end of a pipe, then kills it. The leader is reaped last, so that the id cannot be reused.
-struct Group(Child);
-
-impl Group {
-    fn new() -> io::Result<Group> {
-        let mut leader = Command::new("/bin/sh");
-        leader.args(["-c", "trap '' HUP INT TERM; read -r _; kill -s KILL 0"]).process_group(0);
-        leader.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().map(Group)
-    }
-
-    fn id(&self) -> Pid {
-        Pid::from_raw(self.0.id() as i32)
-    }
-
-    fn kill(&self) {
-        // It fails only if nothing is left to kill.
-        let _ = killpg(self.id(), Signal::SIGKILL);
-    }
-}
-
-impl Drop for Group {
-    fn drop(&mut self) {
-        self.kill();
-        let _ = self.0.wait();
-    }
 }

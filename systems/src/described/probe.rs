@@ -77,7 +77,7 @@ pub(super) async fn leads(
         }
         (None, None) => return Err("`leader` has neither `http` nor `command`".into()),
     };
-    let shown = || String::from_utf8_lossy(&text).trim().chars().take(200).collect::<String>();
+    let shown = || super::command::beginning(String::from_utf8_lossy(&text).trim(), 200);
     let answer: Value = serde_json::from_slice(&text)
         .map_err(|error| format!("the answer is not JSON ({error}): `{}`", shown()))?;
     if answer.pointer(&leader.leader).is_none() {

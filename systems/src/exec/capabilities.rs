@@ -1,12 +1,11 @@
 //! Finds the capabilities of a program, from the requests that its greeting lists.
 
 use super::options::Declared;
-use super::process::kill_group;
 use super::protocol::Greeting;
-
+use crate::described::command::beginning;
+use elenchus_host::process_group::ProcessGroup;
 use std::collections::BTreeMap;
 use std::io::{self, Read, Seek};
-use std::os::unix::process::CommandExt;
 use std::process::{Command, Stdio};
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -68,8 +67,7 @@ fn ask(command: &[String]) -> Answer {
     if let Some(greeting) = output.lines().find_map(Greeting::of) {
         return Ok(implied_by(&greeting.requests));
     }
-    let shown =
-        |line: &str| String::from_iter(line.replace(char::is_control, " ").chars().take(LINE_CHARS_MAX));
+    let shown = |line: &str| beginning(&line.replace(char::is_control, " "), LINE_CHARS_MAX);
     let lines = Vec::from_iter(output.lines().map(shown));
     let details = match &lines[lines.len().saturating_sub(SHOWN_LINES_MAX)..] {
         [] => "call `serve` of a client library, or list the capabilities".to_owned(),
@@ -92,19 +90,21 @@ fn run(command: &[String]) -> io::Result<(String, String)> {
     let mut output = tempfile::tempfile()?;
     let mut program = Command::new(&command[0]);
     program.args(&command[1..]).stdin(Stdio::null()).stdout(output.try_clone()?).stderr(output.try_clone()?);
-    let mut child = program.process_group(0).spawn()?;
+    let group = ProcessGroup::new()?;
+    let mut child = group.spawn(&mut program)?;
     let began = Instant::now();
     let ending = loop {
         if let Some(status) = child.try_wait()? {
             break status.to_string();
         }
         if began.elapsed() > GREETING_MAX || output.metadata()?.len() > OUTPUT_MAX {
-            kill_group(child.id());
+            child.kill()?;
             child.wait()?;
             break "it did not exit at the end of its input".to_owned();
         }
         std::thread::sleep(Duration::from_millis(5));
     };
+    group.kill_descendants();
     let mut bytes = Vec::new();
     output.rewind()?;
     output.take(OUTPUT_MAX).read_to_end(&mut bytes)?;
@@ -128,6 +128,20 @@ mod tests {
         assert_eq!(names("get put cas leader"), ["kv", "leader"]);
         for (name, needed) in IMPLIED {
             assert_eq!(names(&needed.join(" ")), [*name]);
+        }
+    }
+
+    #[test]
+    #[cfg(target_os = "linux")]
+    fn no_descendant_of_the_program_survives() {
+        let pids = tempfile::NamedTempFile::new().unwrap();
+        let script = r#"sleep 60 & echo $! > "$0"; setsid sh -c 'sleep 60 & echo $! >> "$0"' "$0""#;
+        run(&["sh", "-c", script, pids.path().to_str().unwrap()].map(String::from)).unwrap();
+        let pids = std::fs::read_to_string(pids).unwrap();
+        assert_eq!(pids.lines().count(), 2);
+        for pid in pids.lines() {
+            // A process that has ended has no command line, even before it is reaped.
+            assert_eq!(std::fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default(), b"");
         }
     }
 

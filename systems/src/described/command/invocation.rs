@@ -77,6 +77,14 @@ impl Invocation {
     }
 }
 
+/// The first `most` characters of a text. The ellipsis also lets a secret be recognised whose end is cut off.
+pub(crate) fn beginning(text: &str, most: usize) -> String {
+    match text.char_indices().nth(most) {
+        Some((end, _)) => format!("{}…", &text[..end]),
+        None => text.into(),
+    }
+}
+
 /// The last `most` characters of a text, with control characters escaped.
 #[doc(hidden)]
 pub fn one_line(text: &str, most: usize) -> String {

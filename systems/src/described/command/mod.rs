@@ -8,6 +8,7 @@
 mod invocation;
 mod script;
 
+pub(crate) use invocation::beginning;
 pub use invocation::{Invocation, one_line};
 
 use super::DescribedSystem;
