@@ -27,6 +27,8 @@ pub mod cli;
 mod files;
 #[cfg(test)]
 mod module_order;
+#[cfg(test)]
+mod output_rules;
 pub mod plan;
 pub mod registry;
 mod released;

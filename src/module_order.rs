@@ -13,7 +13,7 @@ const ORDER: [&[&str]; 10] = [
     &["store"],
     &["reproduce"],
     &["campaigns"],
-    &["cli", "released", "lib", "main", "module_order"],
+    &["cli", "released", "lib", "main", "module_order", "output_rules"],
 ];
 
 /// The imports that the released API fixes: old items under their old paths, and `ErasedWorkload` and `Site`,

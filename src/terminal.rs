@@ -3,13 +3,11 @@
 //! Either may be closed or full: the reader of a pipe exits, a terminal is closed, a disk fills up. That must
 //! not change a verdict, so nothing here fails. Text from clients, nodes and files may contain control
 //! characters. They are escaped, and can neither change the terminal's colours nor overwrite other lines.
-
-mod secrets;
-
-pub(crate) use secrets::{hide_secrets_of, without_secrets};
+//! The known secrets are removed from all text, before it is escaped, shortened or wrapped.
 
 use anstream::{AutoStream, ColorChoice};
 use clap::builder::styling::{AnsiColor, Style};
+use elenchus_report::secrets::{self, Syntax};
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
 use std::fmt::Arguments;
@@ -31,14 +29,14 @@ macro_rules! message {
 
 /// See `output!`.
 pub(crate) fn line(text: Arguments<'_>) {
-    let line = visible(&secrets::without_unmistakable(&text.to_string())) + "\n";
-    bytes(line.as_bytes());
+    // A result is JSON or prose, and the search for JSON tells them apart.
+    write_stdout((visible(&secrets::hide_as(Syntax::Json, &text.to_string())) + "\n").as_bytes());
 }
 
 /// See `message!`.
 pub(crate) fn message(text: Arguments<'_>) {
     clear_status();
-    write_stderr(&(visible(&without_secrets(&text.to_string())) + "\n"));
+    write_stderr(&(visible(&secrets::hide(&text.to_string())) + "\n"));
 }
 
 fn write_stderr(text: &str) {
@@ -55,20 +53,23 @@ pub(crate) fn width() -> Option<usize> {
 
 /// Prints `label` and `text` as one line, which is wrapped on a terminal.
 pub(crate) fn wrapped(label: &str, text: &str) {
-    bytes(wrap(&visible(label), &visible(&in_line(&without_secrets(text))), width()).as_bytes());
+    write_stdout(wrap(&visible_label(label), &visible(&in_line(text)), width()).as_bytes());
 }
 
 /// Like [`wrapped`], with a verdict word in the label. The word is coloured unless standard output is a pipe
 /// or `NO_COLOR` is set.
 pub(crate) fn verdict(ending: impl Into<Ending>, [before, word, after]: [&str; 3], text: &str) {
-    let [before, word, after] = [before, word, after].map(visible);
-    let mut lines =
-        wrap(&format!("{before}{word}{after}"), &visible(&in_line(&without_secrets(text))), width());
+    let [before, word, after] = [before, word, after].map(visible_label);
+    let mut lines = wrap(&format!("{before}{word}{after}"), &visible(&in_line(text)), width());
     if AutoStream::choice(&std::io::stdout()) != ColorChoice::Never {
         let style = style(ending.into());
         lines.replace_range(before.len()..before.len() + word.len(), &format!("{style}{word}{style:#}"));
     }
-    bytes(lines.as_bytes());
+    write_stdout(lines.as_bytes());
+}
+
+fn visible_label(label: &str) -> String {
+    visible(&secrets::hide_as(Syntax::Code, label))
 }
 
 /// The result of a trial.
@@ -152,11 +153,15 @@ pub(crate) fn clear_status() {
 
 /// The text for the current line, with line wrapping turned off: a wrapped line could not be replaced.
 fn status_line(text: &str) -> String {
-    format!("\r\x1b[K\x1b[?7l{}\x1b[?7h", visible(text))
+    format!("\r\x1b[K\x1b[?7l{}\x1b[?7h", visible(&secrets::hide(text)))
 }
 
-/// Writes bytes to standard output as they are.
+/// Writes a script or a document to standard output, with its control characters.
 pub(crate) fn bytes(bytes: &[u8]) {
+    write_stdout(secrets::hide_as(Syntax::Code, &String::from_utf8_lossy(bytes)).as_bytes());
+}
+
+fn write_stdout(bytes: &[u8]) {
     static REPORTED: AtomicBool = AtomicBool::new(false);
     clear_status();
     let mut out = std::io::stdout().lock();
@@ -190,7 +195,8 @@ const VALUE_MAX: usize = 160;
 /// A sentence with its line ends escaped, so that recorded text stays in one line and cannot look like a line
 /// of results. Long values in it (between backticks) are shortened; JSON and the report have them whole.
 pub(crate) fn in_line(text: &str) -> Cow<'_, str> {
-    let text: Cow<'_, str> = if text.contains('\n') { text.replace('\n', "\\n").into() } else { text.into() };
+    let text = secrets::hide(text);
+    let text = if text.contains('\n') { text.replace('\n', "\\n").into() } else { text };
     if text.len() <= VALUE_MAX {
         return text;
     }
@@ -200,9 +206,10 @@ pub(crate) fn in_line(text: &str) -> Cow<'_, str> {
 
 /// The beginning of a long recorded text, with its length.
 pub(crate) fn shortened(text: &str) -> Cow<'_, str> {
+    let text = secrets::hide(text);
     match text.char_indices().nth(VALUE_MAX) {
         Some((end, _)) => format!("{}… ({} characters)", &text[..end], text.chars().count()).into(),
-        None => text.into(),
+        None => text,
     }
 }
 

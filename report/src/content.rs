@@ -18,6 +18,7 @@ use elenchus_checkers::revisions::Chart;
 use elenchus_checkers::story::Story;
 use elenchus_checkers::transactions::witness::{self, Witness};
 use elenchus_core::event::Index;
+use elenchus_core::fault_log;
 
 use elenchus_core::figure;
 use elenchus_core::figure::Caveat;
@@ -143,8 +144,7 @@ impl Content {
         let (anomalies, anomalies_left_out) = collect_anomalies(&folder.verdicts);
         mark_roles(&mut operations, &anomalies);
 
-        let secrets = &folder.secrets;
-        let notes = faults::notes(folder);
+        let notes = fault_log::notes(history);
         let faults = faults::rows(folder);
         let in_force: Vec<FaultInterval> = faults.iter().filter_map(FaultRow::interval).collect();
         let nodes = folder.slot_nodes();
@@ -183,7 +183,7 @@ impl Content {
 
         let drawn = operations.choose(DRAWN_MAX);
         let chars_max = if drawn.len() > TEXTS_LONG_MAX { TEXT_CHARS_MANY } else { TEXT_CHARS_MAX };
-        let text = |&i: &u32| text_of(history, &operations.all[i as usize], chars_max, secrets);
+        let text = |&i: &u32| text_of(history, &operations.all[i as usize], chars_max);
         let texts = drawn.iter().map(text).collect();
         let node_of_operation = |process| node_of(process, header.concurrency, &nodes);
         let statistics = statistics(&operations, &header.nodes, node_of_operation, timed);

@@ -4,6 +4,7 @@
 //! deals with the rest. Control characters and those that reverse the reading direction are shown by
 //! number, so that the page shows what is in the log.
 
+use crate::secrets;
 use maud::Render;
 use std::fmt::Write;
 
@@ -30,8 +31,9 @@ fn is_unseen(c: char) -> bool {
     c.is_control() || reorders || c == '\u{feff}'
 }
 
-/// Text without control characters, cut to `chars_max` characters with an ellipsis; for labels and tooltips.
+/// Text without secrets and control characters, cut to `chars_max` characters with an ellipsis.
 pub fn shorten(text: &str, chars_max: usize) -> String {
+    let text = secrets::hide(text);
     let mut short = String::with_capacity(text.len().min(chars_max * 4));
     for (i, c) in text.chars().enumerate() {
         if i + 1 == chars_max && text.chars().nth(i + 1).is_some() {

@@ -66,24 +66,12 @@ impl FaultRow {
     }
 }
 
-/// The faults of a trial, without secrets.
+/// The faults of a trial.
 pub(crate) fn rows(folder: &Folder) -> Vec<FaultRow> {
     let history = &folder.history;
     let end = history.latest_time();
-    let row = |span: &Span| {
-        let row = FaultRow::of(span, span.spec(history).as_ref(), end);
-        FaultRow { proof: folder.secrets.hide(&row.proof), ..row }
-    };
+    let row = |span: &Span| FaultRow::of(span, span.spec(history).as_ref(), end);
     fault_log::spans(history).iter().map(row).collect()
-}
-
-/// The notes of a trial, without secrets.
-pub(crate) fn notes(folder: &Folder) -> Vec<Noted> {
-    let mut notes = fault_log::notes(&folder.history);
-    for (_, text) in notes.iter_mut().flat_map(|note| &mut note.fields) {
-        *text = folder.secrets.hide(text);
-    }
-    notes
 }
 
 /// A leader that was observed.

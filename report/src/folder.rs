@@ -5,7 +5,7 @@
 //! are shown unchanged, so that older and newer directories can be read.
 
 use crate::escape::shorten;
-use crate::secrets::Secrets;
+use crate::secrets;
 use crate::{FileError, ReportError};
 use elenchus_core::format::{Format, Recording, encoding, jsonl};
 use elenchus_core::history::History;
@@ -45,8 +45,6 @@ pub struct Folder {
     pub guarantee: Option<String>,
     /// Problems with the files.
     pub remarks: Vec<String>,
-    /// The secrets of the plan. Only the history still has them.
-    pub secrets: Secrets,
 }
 
 /// The header of a history; all fields may be missing.
@@ -116,11 +114,11 @@ impl Folder {
         remarks.extend(recording.torn.map(|torn| format!("history.jsonl: {torn}")));
         let header = recording.header.map(Header::of).unwrap_or_default();
         let instances = if header.instances.is_empty() { &header.nodes } else { &header.instances };
-        let [mut plan, mut trial] =
-            [file::PLAN, file::TRIAL].map(|name| read_object(path, name, &mut remarks));
-        let secrets = Secrets::take_from(&mut plan);
-        secrets.hide_in_json(&mut trial);
-        verdicts.verdicts.iter_mut().for_each(|verdict| secrets.hide_in_verdict(verdict));
+        let [mut plan, trial] = [file::PLAN, file::TRIAL].map(|name| read_object(path, name, &mut remarks));
+        secrets::learn(&plan);
+        secrets::hide_in_settings(&mut plan);
+        // Those of earlier releases have secrets, and pictures cannot be searched once they are drawn.
+        verdicts.verdicts.iter_mut().for_each(secrets::hide_in_verdict);
         Ok(Folder {
             logs: instances.iter().filter(|instance| has_output(path, instance)).cloned().collect(),
             plan: document(plan),
@@ -134,7 +132,6 @@ impl Folder {
             messages: fs::read_to_string(path.join(MESSAGES_DIAGRAM)).ok(),
             guarantee: guarantee(path),
             remarks,
-            secrets,
         })
     }
 

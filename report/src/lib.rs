@@ -9,7 +9,7 @@
 //! | module | what it does |
 //! |---|---|
 //! | [`folder`] | reads a trial directory |
-//! | [`secrets`] | hides passwords and tokens |
+//! | [`secrets`] | hides passwords and tokens, in all output of Elenchus |
 //! | [`content`] | decides what the report shows |
 //! | [`operations`], [`series`], [`statistics`], [`faults`], [`scene`], [`transactions`], [`sql`], [`log_lines`] | compute its parts |
 //! | [`page`] | renders the HTML page |
@@ -93,12 +93,18 @@ pub fn build(folder: &Path, read: Folder) -> Result<Built, ReportError> {
     }
     let graph = report.join(GRAPH);
     match dot::render(&content.verdicts) {
-        Some(text) => fs::write(&graph, text).map_err(|e| ReportError::at(&graph, e))?,
+        Some(text) => write_text(&graph, &text)?,
         None => remove_old(&graph)?,
     }
     let page = report.join(PAGE);
-    fs::write(&page, page::render(&content, &drawn, &failures)).map_err(|e| ReportError::at(&page, e))?;
+    write_text(&page, &page::render(&content, &drawn, &failures))?;
     Ok(Built { page, pictures: drawn.iter().map(|name| report.join(name)).collect(), failures })
+}
+
+/// Writes a file of the report, without the known secrets.
+fn write_text(path: &Path, text: &str) -> Result<(), ReportError> {
+    let text = secrets::hide_as(secrets::Syntax::of_file(path), text);
+    fs::write(path, text.as_bytes()).map_err(|error| ReportError::at(path, error))
 }
 
 /// Draws one picture into its file; `false` if there is nothing to show. A panic of the plotting library only

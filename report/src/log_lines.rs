@@ -6,7 +6,7 @@
 use crate::content::Content;
 use crate::escape::shorten;
 use crate::folder::output_path;
-use crate::secrets::Secrets;
+use crate::secrets;
 use elenchus_core::verdict::Validity;
 use regex_automata::meta::Regex;
 use std::fs::{self, File};
@@ -42,7 +42,6 @@ pub fn excerpts(content: &Content, directory: &Path) -> Vec<Excerpt> {
     let seen = operations.map(|it| (it.guilty, it.ended.unwrap_or(it.called).0)).max().map(|(_, time)| time);
     let sizes = fs::read_to_string(directory.join(LOG_SIZES)).unwrap_or_default();
     let sizes: Vec<(u64, &str, u64)> = sizes.lines().flat_map(serde_json::from_str).collect();
-    let secrets = Secrets::for_logs(directory);
     let colour = Regex::new(r"\x1b\[[0-9;]*m").expect("the expression is valid");
     let excerpt = |instance: &String| {
         let own = Vec::from_iter(sizes.iter().filter(|it| it.1 == instance).map(|it| (it.0, it.2)));
@@ -50,7 +49,7 @@ pub fn excerpts(content: &Content, directory: &Path) -> Vec<Excerpt> {
         let mut lines = read(&directory.join(output_path(instance)), &own, around).ok()?;
         for (_, line) in &mut lines {
             let plain: String = colour.split(line.as_str()).map(|span| &line[span.range()]).collect();
-            *line = shorten(&secrets.hide_in_command(plain.trim_end()).replace('\t', "    "), CHARS_MAX);
+            *line = shorten(&secrets::hide_in_command(plain.trim_end()).replace('\t', "    "), CHARS_MAX);
         }
         (!lines.is_empty()).then(|| Excerpt { instance: instance.clone(), around, lines })
     };

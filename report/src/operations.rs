@@ -6,7 +6,6 @@
 //! if their operations do not overlap.
 
 use crate::escape::shorten;
-use crate::secrets::Secrets;
 use elenchus_core::event::{Index, Kind};
 use elenchus_core::history::History;
 use elenchus_core::process::Process;
@@ -200,7 +199,7 @@ fn outcome_of(done: Option<Kind>) -> Outcome {
 
 /// The arguments and the result of an operation in at most `chars_max` characters: `1`, `→ 3`, `[1 2] ·
 /// refused, saw 5`. The function, the key and the outcome are shown beside it.
-pub fn text_of(history: &History, op: &Op, chars_max: usize, secrets: &Secrets) -> String {
+pub fn text_of(history: &History, op: &Op, chars_max: usize) -> String {
     let asked = &*history.uncached_value(op.call);
     let done = history.partner(op.call).map(|index| history.event_without_value(index));
     let mut text = String::new();
@@ -212,7 +211,7 @@ pub fn text_of(history: &History, op: &Op, chars_max: usize, secrets: &Secrets) 
     let part = match (done.kind, done.error) {
         (Kind::Ok, _) if result == asked && !asked.is_nil() => String::new(),
         (Kind::Ok, _) => format!("→ {}", value_text(result, chars_max)),
-        (_, Some(error)) => format!("· {}", error_text(error, chars_max, secrets)),
+        (_, Some(error)) => format!("· {}", error_text(error, chars_max)),
         (_, None) => String::new(),
     };
     if !text.is_empty() && !part.is_empty() {
@@ -222,17 +221,13 @@ pub fn text_of(history: &History, op: &Op, chars_max: usize, secrets: &Secrets) 
     shorten(&text, chars_max)
 }
 
-/// How much of an error is searched for secrets.
-const ERROR_CHARS_MAX: usize = 1_000;
-
-fn error_text(error: &Value, chars_max: usize, secrets: &Secrets) -> String {
+fn error_text(error: &Value, chars_max: usize) -> String {
     match error.as_items() {
         Some([kind, saw]) if kind.as_text() == Some("refused") => {
             format!("refused, saw {}", value_text(saw, chars_max))
         }
         Some([kind]) if kind.as_text() == Some("refused") => "refused".to_owned(),
-        // A secret that is cut short would not be recognised.
-        _ => shorten(&secrets.hide(&value_text(error, ERROR_CHARS_MAX)), chars_max),
+        _ => value_text(error, chars_max),
     }
 }
 

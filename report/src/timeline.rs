@@ -78,7 +78,7 @@ fn of_fault(fault: &FaultRow) -> Line {
 
 /// Leaders, exits and restarts.
 fn of_cluster(folder: &Folder, is_first_exit_symptom: bool) -> Vec<Line> {
-    let notes = faults::notes(folder);
+    let notes = elenchus_core::fault_log::notes(&folder.history);
     let elections = Vec::from_iter(faults::leaders(&notes).iter().map(|leader| leader.time));
     let mut events = faults::cluster_events(&notes);
     events.retain(|event| {

@@ -10,7 +10,7 @@ use crate::store::heal;
 use crate::store::results::{self, Ending, Head, Identity, RESULTS, Results, Rows, Search, Shard};
 use crate::store::search::CoverageLog;
 use crate::store::search::coverage_log::COVERAGE;
-use elenchus_report::secrets::Secrets;
+use elenchus_report::secrets;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::UNIX_EPOCH;
@@ -66,7 +66,7 @@ pub fn head(trials: &[TrialSpec], search: Search, identity: Identity) -> Head {
     let (first, program) = (&trials[0], env!("CARGO_PKG_VERSION").into());
     // Results without an identity are recognised by this command, in which earlier releases named every key.
     let (command, _) = first.again.split_once(" --").unwrap_or_default();
-    let flags = Secrets::default().hide_in_command(&first.settings.flags(|_, _| true).join(" "));
+    let flags = secrets::hide_in_command(&first.settings.flags(|_, _| true).join(" "));
     let (name, first) = (first.name.clone(), format!("{command} {flags}"));
     Head { version: 1, name, program, first, trials: trials.len(), budget: None, search, identity }
 }

@@ -95,11 +95,6 @@ pub fn examine(
         Ok(verdicts) => summarize(&mut row, &verdicts),
         Err(why) => row.why = why,
     }
-    if !row.why.is_empty() {
-        let secrets = crate::check::report::secrets::Secrets::of_trial(folder);
-        let separate = row.found.iter_mut().filter_map(|found| found.why.as_mut());
-        separate.chain([&mut row.why]).for_each(|why| *why = secrets.hide(why));
-    }
     row.reached = files::read_json(&folder.join(file::STATES)).unwrap_or_default();
     row.states = row.reached.states.len();
     if keep == Keep::Nothing || (row.end == Ending::Valid && keep == Keep::Bad) {

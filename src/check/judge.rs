@@ -108,6 +108,7 @@ pub(super) fn judge_trial(watchdog: &mut Watchdog, folder: &Path, asked: &Job) -
         verdicts::drop_advice_unless_valid(verdicts);
         crate::run::testbed::review(folder, &plan, verdicts);
         verdicts.iter_mut().for_each(|verdict| super::signature::accept(&plan.accept, verdict));
+        verdicts.iter_mut().for_each(elenchus_report::secrets::hide_in_verdict);
         for verdict in verdicts.iter() {
             log::debug!("{}: {:?}", verdict.checker, verdict.validity);
         }

@@ -335,7 +335,7 @@ pub fn plan(folder: &Path) -> Result<TrialSpec, JudgeError> {
     {
         client::check_stored(&stored["cluster"]["client"])?;
     }
-    Ok(plan?)
+    Ok(plan.inspect(TrialSpec::learn_secrets)?)
 }
 
 /// Leaves `verdicts.json` in `folder`.

@@ -18,7 +18,7 @@ use crate::settings::{Campaign, Faults};
 use crate::store::results::{self, Ending, Head, Row, Rows, Search, Shard, findings};
 use crate::terminal;
 use clap::Args;
-use elenchus_report::secrets::Secrets;
+use elenchus_report::secrets;
 use std::io::IsTerminal;
 
 /// A live trial mostly waits. The load decides how many of these really run.
@@ -108,7 +108,7 @@ pub fn run(args: &HuntArgs, registry: &Registry) -> Ended {
     let stop = scheduler::run(registry, &mut pending, &mut hunt, &options).map_err(broken)?;
     let rows = &mut pending.results.rows;
     let progress_note = results::settle_progress(rows);
-    let untested = Secrets::default().hide_in_command(&space.untested(rows).join(", "));
+    let untested = secrets::hide_in_command(&space.untested(rows).join(", "));
     if !untested.is_empty() {
         message!("warning: not tested within the budget: {untested}");
     }

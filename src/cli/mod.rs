@@ -49,7 +49,7 @@ use crate::settings::{Campaign, workloads};
 use crate::terminal;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
-use elenchus_report::secrets::Secrets;
+use elenchus_report::secrets;
 use std::convert::identity;
 use std::fmt::Display;
 use std::path::PathBuf;
@@ -265,6 +265,10 @@ pub(crate) fn run(registry: &Registry, embedded: Embedded, arguments: Vec<std::f
         }
         _ => {}
     }
+    // A bundled node has no secrets, and must start quickly.
+    if arguments.get(1).is_some_and(|word| word != "node") {
+        secrets::learn(&arguments[1..].iter().map(|word| word.to_string_lossy()).collect());
+    }
     let command = || command(registry).long_version(embedded.version);
     let parsed = command().try_get_matches_from(&arguments).or_else(|error| match error.kind() {
         ErrorKind::DisplayHelp => {
@@ -337,7 +341,7 @@ fn without_secrets_in(arguments: &[std::ffi::OsString], error: &str) -> String {
         let value =
             argument.split_once('=').filter(|_| argument.starts_with('-')).map_or(&*argument, |it| it.1);
         for quoted in [value].into_iter().chain(value.split(',')) {
-            error = error.replace(quoted, &Secrets::default().hide_in_command(quoted));
+            error = error.replace(quoted, &secrets::hide_recognised(quoted));
         }
     }
     error

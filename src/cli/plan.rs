@@ -8,7 +8,7 @@ use crate::registry::Registry;
 use crate::run::setup::Reach;
 use crate::terminal::{in_line, shortened};
 use clap::Args;
-use elenchus_report::secrets::Secrets;
+use elenchus_report::secrets;
 
 /// Longer settings push their origin to the right.
 const COLUMN: usize = 48;
@@ -34,7 +34,7 @@ pub(super) fn run(args: &ShowPlanArgs, registry: &Registry) -> Ended {
         plan.trials = plan.trials.into_iter().map(TrialSpec::with_drawn).collect();
         let whole = serde_json::json!(plan);
         let mut hidden = whole.clone();
-        Secrets::take_from(&mut hidden);
+        secrets::hide_in_settings(&mut hidden);
         // Only the plan itself has its keys in their usual order.
         let text = if hidden == whole {
             serde_json::to_string_pretty(&plan)

@@ -4,6 +4,8 @@
 //! campaign. They are set when it begins, so
 //! that a trial that was killed can be found too. Every stage reads only its trial's folder, so that a folder
 //! can be moved and judged again.
+//!
+//! [`write_whole`] and [`write_json`] remove the known secrets. `src/output_rules.rs` lists who may write in another way.
 
 pub(crate) mod commands;
 pub(crate) mod lock;
@@ -11,6 +13,7 @@ pub(crate) mod logs;
 pub(crate) mod open_files;
 pub(crate) mod output;
 pub(crate) mod programs;
+pub(crate) mod redaction;
 pub(crate) mod text_file;
 pub(crate) mod traces;
 pub mod utc;
@@ -19,6 +22,7 @@ pub use elenchus_core::store::file;
 
 use elenchus_core::format::{Format, Recording};
 use elenchus_core::store::history_file::{self, HistoryError};
+use elenchus_report::secrets::{self, Syntax};
 use elenchus_systems::sql::ServerInfo;
 use nix::fcntl::OFlag;
 use serde::de::DeserializeOwned;
@@ -254,13 +258,19 @@ pub(crate) fn read_limited(path: &Path, bytes_max: u64) -> io::Result<Vec<u8>> {
 /// The file in which the checker process tells the controller of a violation. It exists only while the trial runs.
 pub(crate) const EARLY_VIOLATION: &str = ".early-violation";
 
+/// Writes a file as [`write_verbatim`] does, but without the known secrets. Its name says what syntax it has.
+pub(crate) fn write_whole(path: &Path, bytes: &[u8]) -> io::Result<()> {
+    let text = String::from_utf8_lossy(bytes);
+    write_verbatim(path, secrets::hide_as(Syntax::of_file(path), &text).as_bytes())
+}
+
 /// Replaces a file in one step: readers see the old content or the new one, never a part.
-pub fn write_whole(path: &Path, bytes: &[u8]) -> io::Result<()> {
-    write_whole_with(path, &mut |file| file.write_all(bytes))
+pub fn write_verbatim(path: &Path, bytes: &[u8]) -> io::Result<()> {
+    write_verbatim_with(path, &mut |file| file.write_all(bytes))
 }
 
 /// The same for content that need not fit into memory.
-pub(crate) fn write_whole_with(
+pub(crate) fn write_verbatim_with(
     path: &Path,
     write: &mut dyn FnMut(&mut dyn Write) -> io::Result<()>,
 ) -> io::Result<()> {
@@ -309,11 +319,21 @@ pub fn read_json<T: DeserializeOwned>(path: &Path) -> Result<T, ReadError> {
         .map_err(|e| ReadError::Format { path: path.into(), what: e.to_string() })
 }
 
+/// Writes a value as indented JSON, without the known secrets.
+pub(crate) fn write_json(path: &Path, value: &impl Serialize) -> io::Result<()> {
+    let text = serde_json::to_string_pretty(value)? + "\n";
+    write_verbatim(path, secrets::hide_as(Syntax::Json, &text).as_bytes())
+}
+
 /// Writes a value as indented JSON.
-pub fn write_json(path: &Path, value: &impl Serialize) -> io::Result<()> {
-    let mut text = serde_json::to_vec_pretty(value)?;
-    text.push(b'\n');
-    write_whole(path, &text)
+pub fn write_verbatim_json(path: &Path, value: &impl Serialize) -> io::Result<()> {
+    write_verbatim(path, (serde_json::to_string_pretty(value)? + "\n").as_bytes())
+}
+
+/// Appends a value to a file as one line of JSON, without the known secrets.
+pub(crate) fn append_json(mut file: &fs::File, value: &impl Serialize) -> io::Result<()> {
+    let line = serde_json::to_string(value)? + "\n";
+    file.write_all(secrets::hide_as(Syntax::Json, &line).as_bytes())
 }
 
 /// The folders in a folder, sorted, links left out; none if there is no such folder.

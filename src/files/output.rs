@@ -3,6 +3,7 @@
 //! In `merge --junit a.jsonl b.jsonl` the user has forgotten the file's name, and `a.jsonl` is an input.
 
 use clap::builder::{PathBufValueParser, TypedValueParser};
+use elenchus_report::secrets::{self, Syntax};
 use std::fs::{self, File};
 use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
@@ -16,20 +17,30 @@ pub(crate) struct Output {
     name: &'static str,
     /// What every release has written at the start of such a file, and near the start.
     marks: [&'static str; 2],
+    syntax: Syntax,
 }
 
 impl Output {
-    pub const JUNIT: Output = Output { name: "JUnit file", marks: ["<?xml", "<testsuite name=\"elenchus\""] };
-    pub const SUMMARY: Output = Output { name: "summary", marks: ["## Elenchus: ", ""] };
-    pub const GALLERY: Output = Output { name: "gallery", marks: ["# Bug gallery", ""] };
-    pub const GRAPH: Output = Output { name: "DOT graph", marks: ["digraph anomaly {", ""] };
-    pub const DIAGRAM: Output = Output { name: "diagram", marks: ["<svg", "<defs><marker id=\"tip\""] };
+    pub const JUNIT: Output = Output {
+        name: "JUnit file",
+        marks: ["<?xml", "<testsuite name=\"elenchus\""],
+        syntax: Syntax::Markup,
+    };
+    pub const SUMMARY: Output =
+        Output { name: "summary", marks: ["## Elenchus: ", ""], syntax: Syntax::Prose };
+    pub const GALLERY: Output =
+        Output { name: "gallery", marks: ["# Bug gallery", ""], syntax: Syntax::Prose };
+    pub const GRAPH: Output =
+        Output { name: "DOT graph", marks: ["digraph anomaly {", ""], syntax: Syntax::Code };
+    pub const DIAGRAM: Output =
+        Output { name: "diagram", marks: ["<svg", "<defs><marker id=\"tip\""], syntax: Syntax::Markup };
     pub const INDEX: Output = Output {
         name: "campaign index",
         marks: [
             "<!DOCTYPE html>",
             "default-src 'none'; style-src 'unsafe-inline'; script-src 'self'; connect-src",
         ],
+        syntax: Syntax::Markup,
     };
 
     /// The parser of a flag, so that a file is refused before anything runs.
@@ -54,13 +65,13 @@ impl Output {
         )))
     }
 
-    /// Writes the file in place, because it may be a link, a pipe or a device.
+    /// Writes the file without the known secrets. It does so in place, because it may be a link, a pipe or a device.
     pub fn write(self, path: &Path, text: &str) -> io::Result<()> {
         self.check(path)?;
         path.parent().map_or(Ok(()), fs::create_dir_all)?;
         let is_shared = self.is_shared(path);
         let file = File::options().write(true).create(true).append(is_shared).truncate(!is_shared).open(path);
-        file?.write_all(text.as_bytes())
+        file?.write_all(secrets::hide_as(self.syntax, text).as_bytes())
     }
 
     /// Whether others write to the file too: a redirected stream, or the summary of a GitHub Actions step.

@@ -15,6 +15,7 @@ pub(crate) mod operations;
 pub mod planner;
 mod progress;
 pub mod script;
+mod secrets;
 mod stored;
 pub mod support;
 mod testbed;

@@ -4,7 +4,7 @@ use super::TrialSpec;
 use crate::files::{self, file};
 use crate::settings::source::STORED_HEADER;
 use crate::settings::toml_text;
-use elenchus_report::secrets::Secrets;
+use elenchus_report::secrets;
 use serde_json::{Value, json};
 use std::path::Path;
 use std::{fs, io};
@@ -26,7 +26,7 @@ pub(crate) fn store_plan(trial: &TrialSpec, directory: &Path) -> io::Result<()> 
     };
     // The plan comes first: it shows that the directory is ours.
     let plan = moved(serde_json::to_string_pretty(&trial.clone().with_drawn())?)?;
-    files::write_whole(&directory.join(file::PLAN), (plan + "\n").as_bytes())?;
+    files::write_verbatim(&directory.join(file::PLAN), (plan + "\n").as_bytes())?;
     if let Some(settings) = settings(trial) {
         let keys: Value = serde_json::from_str(&moved(settings.to_string())?)?;
         let text =
@@ -45,6 +45,6 @@ fn settings(trial: &TrialSpec) -> Option<Value> {
             .retain(|name, _| name == "faults" || is_drawn(name) || trial.command_faults.contains_key(name));
     }
     let mut keys = json!(keys);
-    Secrets::take_from(&mut keys);
+    secrets::hide_in_settings(&mut keys);
     Some(keys)
 }

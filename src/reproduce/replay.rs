@@ -69,7 +69,7 @@ impl<'a> Replay<'a> {
     fn run(&self, name: &str) -> Result<PathBuf, String> {
         let folder = self.directory().join(name);
         fs::create_dir_all(&folder)
-            .and_then(|()| files::write_json(&folder.join(file::PLAN), self.plan))
+            .and_then(|()| files::write_verbatim_json(&folder.join(file::PLAN), self.plan))
             .map_err(|e| format!("{}: {e}", folder.display()))?;
         carry_out(self.registry, self.plan, &folder)?;
         Ok(folder)

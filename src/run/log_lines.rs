@@ -5,6 +5,7 @@ use crate::plan::TrialSpec;
 use elenchus_core::process::NodeId;
 use elenchus_core::world::Note;
 use elenchus_nemeses::scenario::LOG_NOTE;
+use elenchus_report::escape::shorten;
 
 /// How much of a line is recorded in the history.
 const CHARS_MAX: usize = 300;
@@ -31,7 +32,7 @@ impl AwaitedLines {
             fields: vec![
                 ("node", instance.to_string()),
                 ("pattern", pattern.text.clone()),
-                ("line", shown.chars().take(CHARS_MAX).collect()),
+                ("line", shorten(shown, CHARS_MAX)),
             ],
         };
         self.0.iter().filter(|pattern| pattern.find_in_either(shown, line).is_some()).map(note).collect()

@@ -20,6 +20,7 @@
 //! | `commands` | faults that a campaign's own commands inject, and the journal that undoes them |
 //! | `startup`, [`shutdown`] | starts the nodes and waits until they are ready; stops them and keeps their logs |
 //! | `earlier_logs` | keeps the logs that a restart would overwrite |
+//! | `redact` | removes the secrets from the logs |
 //! | [`workload`], `any_workload`, [`site`] | workloads without their types; the trial as a user's own system sees it |
 //! | [`client_check`] | starts a cluster only to try its client |
 //! | `database` | starts a SQL database, or connects to it, only to run a script |
@@ -50,6 +51,7 @@ mod phases;
 mod private_tmp;
 mod probe;
 pub mod progress;
+mod redact;
 pub mod script_generator;
 pub(crate) mod setup;
 pub mod shutdown;

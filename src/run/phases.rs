@@ -24,7 +24,7 @@ pub(super) fn drive(trial: &Trial<'_>, world: &mut dyn World<Opaque, Opaque>) ->
     let path = trial.folder.join(file::HISTORY);
     let log = Log::create(&path, &header(&trial.plan, &trial.record));
     let log = log.map_err(|error| Failed::Folder { path, error })?;
-    let log = if trial.plan.testbed().can().virtual_time { log.in_blocks() } else { log };
+    let log = if trial.plan.testbed().can().virtual_time { log.in_blocks() } else { log.without_secrets() };
     match &trial.plan.script {
         None => drive_drawn(trial, log, world),
         Some(script) => drive_scripted(&*trial.workload, &trial.plan, script, log, world),

@@ -4,7 +4,7 @@ use super::layers;
 use super::selection::Selection;
 use super::source::Source;
 use super::{Impossible, KEYS, Merged, lines, toml_text};
-use elenchus_report::secrets::Secrets;
+use elenchus_report::secrets;
 use serde_json::{Map, Value};
 
 impl Source {
@@ -49,7 +49,7 @@ impl Source {
     /// Each setting as `KEY = VALUE`, without secrets, and its origin. `planned` has the values that the planner chose.
     pub fn explain(&self, merged: &Merged, mut planned: Map<String, Value>) -> Vec<(String, String)> {
         let mut hidden = Value::from(layers::to_json(&merged.table));
-        Secrets::take_from(&mut hidden);
+        secrets::hide_in_settings(&mut hidden);
         let variants =
             self.variants.iter().filter_map(|(name, keys)| Some((name, keys.get_ref().as_table()?)));
         let variants: Vec<_> = variants.map(|(name, keys)| (name, layers::leaves(keys))).collect();

@@ -9,7 +9,7 @@ use super::layers::{self, Table};
 use super::selection::Selection;
 use super::{Campaign, CampaignError, old_keys};
 use crate::files::text_file;
-use elenchus_report::secrets::MARK;
+use elenchus_report::secrets::{self, MARK};
 use elenchus_systems::catalogue::Entry;
 use elenchus_systems::described::description::Compose;
 use std::path::{Path, PathBuf};
@@ -184,8 +184,7 @@ impl Source {
         let padded: &str = (" ".repeat(offset) + text).leak();
         let parsed = DeTable::parse(padded).map(Spanned::into_inner);
         self.files.push(File { name: name.clone(), offset, padded });
-        let mut table =
-            parsed.map_err(|error| CampaignError::Parse { path: name, error: Box::new(error) })?;
+        let mut table = parsed.map_err(|error| quoting(name, text, error))?;
         old_keys::rename(&mut table).map_err(|error| self.invalid(error))?;
         Ok(table)
     }
@@ -326,6 +325,12 @@ impl Source {
         };
         // With the text, the error names line and column.
         error.set_input(Some(file.padded));
-        CampaignError::Parse { path: file.name.clone(), error: Box::new(error) }
+        quoting(file.name.clone(), file.padded, error)
     }
+}
+
+/// An error that quotes a line of a file. No plan will be made from which its secrets could be learned.
+fn quoting(path: PathBuf, text: &str, error: toml::de::Error) -> CampaignError {
+    secrets::learn(&text.into());
+    CampaignError::Parse { path, error: Box::new(error) }
 }

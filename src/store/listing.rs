@@ -5,7 +5,7 @@
 
 use crate::check::report::escape::shorten;
 use crate::check::report::index::{Entry, Status};
-use crate::check::report::secrets::Secrets;
+use crate::check::report::secrets;
 use crate::files::{TrialEnd, file, is_trial, lock, read_limited, utc};
 use crate::store::results::RESULTS;
 use elenchus_core::format::encoding;
@@ -139,7 +139,7 @@ impl StoredTrial {
             seed: plan.seed,
             began: began(&directory, record.as_ref()),
             path: path.into_owned(),
-            again: shorten(&Secrets::default().hide_in_command(&plan.again), TEXT_CHARS_MAX),
+            again: shorten(&secrets::hide_in_command(&plan.again), TEXT_CHARS_MAX),
             ..Entry::default()
         };
         let end = record.as_ref().map(|record| record.end);
@@ -161,7 +161,9 @@ impl StoredTrial {
             (entry.status, entry.why) = (Status::Broken, damage.join("; "));
         }
         if !entry.why.is_empty() {
-            entry.why = shorten(&Secrets::of_trial(&directory).hide(&entry.why), TEXT_CHARS_MAX);
+            // The verdicts of earlier releases may quote the plan's secrets.
+            secrets::learn(&read_json(&directory, file::PLAN, &mut Vec::new()).unwrap_or_default());
+            entry.why = shorten(&entry.why, TEXT_CHARS_MAX);
         }
         let completed =
             record.filter(|record| record.end == TrialEnd::Completed).and_then(|record| record.ended);

@@ -10,5 +10,6 @@ pub mod search;
 pub(crate) mod serve;
 
 pub use crate::files::{
-    Store, TrialEnd, TrialRecord, file, is_trial, read_json, utc, write_json, write_whole,
+    Store, TrialEnd, TrialRecord, file, is_trial, read_json, utc, write_verbatim as write_whole,
+    write_verbatim_json as write_json,
 };

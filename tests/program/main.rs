@@ -64,6 +64,7 @@ mod resume;
 mod roles;
 mod runs;
 mod scenarios;
+mod secrets;
 mod shrink_live;
 mod sim;
 mod sql;

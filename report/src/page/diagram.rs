@@ -5,6 +5,7 @@
 
 use crate::content::Content;
 use crate::folder::MESSAGES_DIAGRAM;
+use crate::secrets::{self, Syntax};
 use maud::{Markup, html};
 
 /// The section, if the directory has a diagram.
@@ -19,7 +20,7 @@ pub fn render(content: &Content) -> Markup {
                 }
                 div style="overflow-x:auto" {
                     img alt="Lamport diagram; story.txt has the same steps as text"
-                        src={ "data:image/svg+xml," (percent(svg)) };
+                        src={ "data:image/svg+xml," (percent(&secrets::hide_as(Syntax::Markup, svg))) };
                 }
             }
         }
@@ -33,7 +34,7 @@ pub fn render(content: &Content) -> Markup {
                 }
                 div style="overflow:auto;max-height:80vh" {
                     img alt="Lamport diagram; messages.tsv has the messages as text"
-                        src={ "data:image/svg+xml," (percent(svg)) };
+                        src={ "data:image/svg+xml," (percent(&secrets::hide_as(Syntax::Markup, svg))) };
                 }
             }
         }

@@ -225,6 +225,7 @@ impl Brush<'_> {
         colour: RGBColor,
         align: Align,
     ) -> Result<(), PictureError> {
+        let words = &*crate::secrets::hide(words);
         let horizontal = match align {
             Align::Start => HPos::Left,
             Align::Middle => HPos::Center,

@@ -67,7 +67,8 @@ pub(super) fn read(directory: &Path, path: &Path, scrubber: &Scrubber) -> Result
     }
     let bytes = read_limited(&directory.join(path), BYTES_MAX).map_err(|why| why.to_string())?;
     let text = String::from_utf8_lossy(&bytes);
-    if scrubber.finds_secret(&text) || text.contains(PRIVATE_KEY) {
+    scrubber.check(&text)?;
+    if text.contains(PRIVATE_KEY) {
         return Err("it has a secret".into());
     }
     Ok(bytes)

@@ -20,7 +20,7 @@ use crate::check::verdicts;
 use crate::files::file;
 use crate::files::logs::decompressed;
 use elenchus_report::folder::Folder;
-use elenchus_report::secrets::MARK;
+use elenchus_report::secrets::{self, MARK, Syntax};
 use elenchus_report::{Content, log_lines};
 use flate2::Compression;
 use flate2::write::GzEncoder;
@@ -113,7 +113,7 @@ pub(crate) fn write(directory: &Path, output: Option<&Path>, included: &[PathBuf
             sources.remarks.push(format!("{}: {remark}", path.display()));
         }
         let issue = issue::markdown((&plan, directory), (&folder, &content), &sources, &scrubber);
-        add("ISSUE.md".as_ref(), issue.as_bytes())?;
+        add("ISSUE.md".as_ref(), secrets::hide_as(Syntax::Code, &issue).as_bytes())?;
         Ok(archive.into_inner()?.finish()?.persist_noclobber(&path).map(drop)?)
     };
     pack().map_err(|why| format!("cannot write {}: {why}", path.display()))?;

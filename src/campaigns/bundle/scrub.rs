@@ -1,9 +1,10 @@
 //! Removes secrets and local paths from the texts of a bundle.
 
 use super::sources::{Sources, is_installed};
+use crate::files::redaction::Redaction;
 use crate::plan::TrialSpec;
 use elenchus_core::sorting::OrderBy;
-use elenchus_report::secrets::{MARK, Secrets};
+use elenchus_report::secrets::{self, MARK, Secrets, Syntax};
 use regex_automata::meta::Regex;
 use regex_syntax::escape;
 use std::cmp::Reverse;
@@ -19,33 +20,37 @@ static FALLBACK: LazyLock<Regex> = LazyLock::new(|| {
     Regex::new(r#"(?i-u:env).*(?:,|\|\||\?\?| or) *["']([^"']+)["']"#).expect("the expression is valid")
 });
 
-/// In JSON, HTML and code, the first group of each match is free text. Only there is a password removed that is also
-/// an ordinary word or number.
-static FREE_TEXT: LazyLock<[Regex; 3]> = LazyLock::new(|| {
-    let json =
-        r#""(?:f|type|phase|checker|validity|class)": ?"[^"\\]*"|"(?:[^"\\]|\\.)*":|"((?:[^"\\]|\\.)*)""#;
-    let html = r"(?s)<script.*?</script>|<style.*?</style>|<[^>]*>|([^<]+)";
-    let code = r#"\[["'][a-z]*["']\]|["'][a-z]*["']:|("[^"\n]*"|'[^'\n]*')"#;
-    [json, html, code].map(|pattern| Regex::new(pattern).expect("the expression is valid"))
+/// The group of each match is a string literal in code. Only there is a password removed that is also an ordinary word.
+static LITERAL: LazyLock<Regex> = LazyLock::new(|| {
+    Regex::new(r#"\[["'][a-z]*["']\]|["'][a-z]*["']:|("[^"\n]*"|'[^'\n]*')"#)
+        .expect("the expression is valid")
 });
 
 pub(super) struct Scrubber {
     secrets: Secrets,
+    /// A variable of the campaign whose secret is gone from the logs, but is not known now.
+    unset: Option<String>,
     /// The trial's directory, then any other local one. The group of each is the path.
     paths: Regex,
 }
 
 impl Scrubber {
-    /// It is an error if a secret that the trial read from a variable is not known now.
+    /// It is an error if a secret that the trial read from a variable is still in its files, and not known now.
     pub fn new(plan: &TrialSpec, directory: &Path, sources: &Sources) -> Result<Scrubber, String> {
-        let mut lines = Vec::new();
+        let removed = Redaction::read(directory).map_err(|why| why.to_string())?.variables;
+        let mut unset = None;
         for (key, variable) in plan.cluster.iter().flat_map(|cluster| cluster.secrets()) {
-            env::var(variable).map_err(|_| {
-                format!(
+            if env::var(variable).is_ok() {
+                continue;
+            }
+            if !removed.contains(variable) {
+                return Err(format!(
                     "set {variable} as it was in the trial ({key}), so that it can be removed from the logs"
-                )
-            })?;
+                ));
+            }
+            unset = Some(variable.to_owned());
         }
+        let mut lines = Vec::new();
         for (path, text) in &sources.files {
             for line in statements(path, text).map(str::trim_end) {
                 match fallback(path, line) {
@@ -62,40 +67,44 @@ impl Scrubber {
         ];
         let known = known.iter().flatten().chain(&sources.roots).map(PathBuf::as_path).chain(binary);
         Ok(Scrubber {
-            secrets: Secrets::for_logs(directory).with_those_in(lines),
+            secrets: secrets::known().with(&lines.join("\n").into()),
+            unset,
             paths: paths(directory, known)?,
         })
     }
 
-    pub fn finds_secret(&self, text: &str) -> bool {
-        self.secrets.hide(text) != text
+    /// An error unless a file that cannot be redacted is known to have no secret.
+    pub fn check(&self, text: &str) -> Result<(), String> {
+        match &self.unset {
+            Some(variable) => Err(format!("it may have a secret; set {variable} as it was in the trial")),
+            None if self.secrets.hide_everywhere(text) != text => Err("it has a secret".into()),
+            None => Ok(()),
+        }
     }
 
     /// Removes local paths, and the secrets whose values are known.
     pub fn text(&self, text: &str) -> String {
-        self.without_paths(&self.secrets.hide(text))
+        self.without_paths(&self.secrets.hide_everywhere(text))
     }
 
     /// The same for a file whose syntax must stay whole.
     pub fn record(&self, path: &Path, text: &str) -> String {
-        let unmistakable = self.secrets.unmistakable();
-        if unmistakable == self.secrets {
-            return self.text(text);
+        let syntax = Syntax::of_file(path);
+        if !is_code(path) && path != Path::new("campaign.toml") {
+            let is_structured = matches!(syntax, Syntax::Json | Syntax::Markup);
+            return if is_structured {
+                self.without_paths(&self.secrets.hide(syntax, text))
+            } else {
+                self.text(text)
+            };
         }
-        let [json, html, code] = &*FREE_TEXT;
-        let free_text = match path.extension().and_then(|extension| extension.to_str()) {
-            Some("json" | "jsonl") => json,
-            Some("html") => html,
-            _ if is_code(path) || path == Path::new("campaign.toml") => code,
-            _ => return self.text(text),
-        };
-        let text = unmistakable.hide(text);
+        let text = self.secrets.hide(Syntax::Code, text);
         let mut clean = String::new();
         let mut done = 0;
-        for free in free_text.captures_iter(&text).filter_map(|found| found.get_group(1)) {
-            clean += &text[done..free.start];
-            clean += &self.secrets.hide(&text[free.range()]);
-            done = free.end;
+        for literal in LITERAL.captures_iter(&*text).filter_map(|found| found.get_group(1)) {
+            clean += &text[done..literal.start];
+            clean += &self.secrets.hide_everywhere(&text[literal.range()]);
+            done = literal.end;
         }
         self.without_paths(&(clean + &text[done..]))
     }
@@ -114,9 +123,7 @@ impl Scrubber {
 
     /// Also removes whatever looks like a secret.
     pub fn log(&self, text: &str) -> String {
-        self.text(&String::from_iter(
-            text.split_inclusive('\n').map(|line| self.secrets.hide_in_command(line)),
-        ))
+        self.text(&String::from_iter(text.split_inclusive('\n').map(secrets::hide_recognised)))
     }
 
     /// The same for a file of the campaign, which should still work afterwards.
@@ -138,14 +145,14 @@ fn is_code(path: &Path) -> bool {
 /// Where a line of code has the default value of a secret.
 fn fallback(path: &Path, line: &str) -> Option<std::ops::Range<usize>> {
     let literal = FALLBACK.captures_iter(line).next()?.get_group(1)?.range();
-    (is_code(path) && Secrets::default().hide_in_command(line) != line).then_some(literal)
+    (is_code(path) && secrets::hide_recognised(line) != line).then_some(literal)
 }
 
 fn without_secret(path: &Path, line: &str) -> String {
     if let Some(secret) = fallback(path, line) {
         return [&line[..secret.start], MARK, &line[secret.end..]].concat();
     }
-    let hidden = Secrets::default().hide_in_command(line);
+    let hidden = secrets::hide_recognised(line);
     let is_quoted = |(at, _)| hidden[..at].matches(['"', '\'']).count() % 2 == 1;
     let is_expression = is_code(path) && !hidden.match_indices(MARK).any(is_quoted);
     // The stored settings are free of secrets, and have escapes that must stay whole.
@@ -175,8 +182,8 @@ mod tests {
     fn local_paths_and_secrets_are_removed_in_any_form() {
         let paths =
             paths("/srv/my ci/store/t1".as_ref(), ["/opt/ann/bin", "/usr/lib/db"].map(Path::new).into_iter());
-        let secrets = Secrets::default().with_those_in(vec![r#"password = 'a<b"cd'"#.into()]);
-        let scrubber = Scrubber { secrets, paths: paths.unwrap() };
+        let secrets = Secrets::default().with(&r#"password = 'a<b"cd'"#.into());
+        let scrubber = Scrubber { secrets, unset: None, paths: paths.unwrap() };
         assert_eq!(
             scrubber.log(
                 "-d=/srv/my ci/store/t1/data /old/t1/x /opt/ann/lib /home/bo/y /usr/lib/db /tmp/z token=abc"
@@ -192,8 +199,9 @@ mod tests {
 
     #[test]
     fn a_password_that_is_an_ordinary_word_breaks_no_file() {
-        let secrets = Secrets::default().with_those_in(vec!["password=value token=12345".into()]);
-        let scrubber = Scrubber { secrets, paths: paths("/a/b/c".as_ref(), [].into_iter()).unwrap() };
+        let secrets = Secrets::default().with(&"password=value token=12345".into());
+        let scrubber =
+            Scrubber { secrets, unset: None, paths: paths("/a/b/c".as_ref(), [].into_iter()).unwrap() };
         for (name, text) in [
             ("history.jsonl", r#"{"time":12345,"value":1,"error":"bad SECRET"}"#),
             ("index.html", "<input value=1>bad SECRET<script>let value = 1</script>"),

@@ -41,7 +41,7 @@ pub(super) fn describe(trial: &Trial<'_>, down: &[Down], failures: &Failures<'_>
         false => format!("{}; {sentences}", recovery.why),
     };
     if let Some(Failure { instance, cause, .. }) = outages.iter().find_map(|outage| outage.failure) {
-        let log = Vec::from_iter(cause.quote.lines().map(|line| trial.secrets.hide_in_command(line)));
+        let log = Vec::from_iter(cause.quote.lines().map(elenchus_report::secrets::hide_in_command));
         recovery.figures.insert(FIGURE.into(), json!({ "node": instance, "log": log }));
     }
     let plan = trial.plan;

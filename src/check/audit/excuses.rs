@@ -8,6 +8,7 @@ use super::failures::Failure;
 use super::{Trial, children, network, regex};
 use crate::check::log_files::LogKind;
 use crate::files::logs::{Lines, Pattern};
+use crate::files::redaction::Redaction;
 use crate::plan::TrialSpec;
 use elenchus_core::crash_point::{Action, CRASH_POINT, CrashPoint};
 use elenchus_core::fault::{DiskFault, Fault, Limit, Target};
@@ -199,6 +200,8 @@ pub(super) struct Excuses<'t> {
 impl<'t> Excuses<'t> {
     pub fn new(trial: &'t Trial<'t>) -> Excuses<'t> {
         let texts = trial.plan.audit_table().into_iter().flat_map(|table| &table.expected_exits);
+        let redacted = Redaction::read(trial.folder).unwrap_or_default().expected_exits;
+        let texts = texts.chain(&redacted);
         Excuses {
             trial,
             patterns: texts.flat_map(|text| Pattern::new(text)).collect(),

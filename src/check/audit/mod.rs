@@ -42,7 +42,7 @@ use crate::run::audit::record::AuditRecord;
 use elenchus_core::budget::Budget;
 use elenchus_core::figure;
 use elenchus_core::verdict::{Validity, Verdict};
-use elenchus_report::secrets::Secrets;
+use elenchus_report::secrets;
 use excuses::Hardship;
 use exits::Exit;
 use failures::Failures;
@@ -63,7 +63,6 @@ struct Trial<'t> {
     folder: &'t Path,
     plan: &'t TrialSpec,
     logs: LogFiles,
-    secrets: Secrets,
     budget: Budget,
     /// The figure `crashes`, which has one entry for each exit.
     crashes: Vec<serde_json::Value>,
@@ -84,7 +83,6 @@ impl<'t> Trial<'t> {
             folder,
             plan,
             logs: LogFiles::of(folder, &plan.instances()),
-            secrets: Secrets::for_logs(folder),
             budget: Budget::new(time, usize::MAX),
             crashes: verdicts.iter().find_map(|verdict| figure::CRASHES.of(verdict)).unwrap_or_default(),
             events: OnceCell::new(),
@@ -112,13 +110,13 @@ impl<'t> Trial<'t> {
     /// Text of a node as a sentence quotes it.
     fn quoted(&self, text: &str) -> String {
         const CHARS_MAX: usize = 400;
-        let hide = |text: &str| self.secrets.hide_in_command(text.trim());
+        let hide = |text: &str| secrets::hide_in_command(text.trim());
         let text = cause::structured_message(text, hide).unwrap_or_else(|| hide(text)).replace('`', "'");
         format!("`{}`", elenchus_report::escape::shorten(&text, CHARS_MAX))
     }
 
     fn trace(&self, signature: &str, source: &str, lines: &[String]) -> figure::Trace {
-        let lines = lines.iter().map(|line| self.secrets.hide_in_command(line)).collect();
+        let lines = lines.iter().map(|line| secrets::hide_in_command(line)).collect();
         figure::Trace { signature: signature.into(), source: source.into(), lines }
     }
 }

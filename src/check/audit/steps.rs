@@ -21,7 +21,7 @@ pub(super) fn add(trial: &Trial<'_>, record: &AuditRecord, verdicts: &mut Vec<Ve
         && Verdict::merge(verdicts) == Validity::Valid
         && matches!(record.replicas, Step::Prevented(_));
     let verdict = |checker: &str, step: &Step, undone: &str, stall_class: &str| {
-        let mut verdict = match step {
+        match step {
             Step::Passed(why) => Verdict::new(checker, Validity::Valid, why),
             Step::Prevented(why) if is_unexplained => {
                 Verdict::new(checker, Validity::Unknown, format!("{undone}: {why}"))
@@ -34,9 +34,7 @@ pub(super) fn add(trial: &Trial<'_>, record: &AuditRecord, verdicts: &mut Vec<Ve
             Step::Diverged(why) => violation(checker, &format!("diverged-{checker}"), why),
             Step::Stalled(why) if plan.require_recovery => violation(checker, stall_class, why),
             Step::Stalled(why) | Step::Undecided(why) => Verdict::new(checker, Validity::Unknown, why),
-        };
-        trial.secrets.hide_in_verdict(&mut verdict);
-        verdict
+        }
     };
     if has_news_of_replicas(trial, &record.replicas, verdicts) {
         verdicts.push(verdict(REPLICAS, &record.replicas, "not compared", "stuck-replica"));

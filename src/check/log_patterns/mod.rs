@@ -9,6 +9,7 @@ mod tests;
 use super::log_files::{LogFile, LogFiles};
 use super::signature;
 use crate::files::logs::{Escapes, Lines, LongLine, PIECE_MAX, Pattern, Undecided};
+use crate::files::redaction::Redaction;
 use crate::plan::TrialSpec;
 use elenchus_core::budget::Budget;
 use elenchus_core::figure;
@@ -47,9 +48,14 @@ pub(crate) fn events(folder: &Path, plan: &TrialSpec) -> BTreeMap<String, bool> 
 }
 
 fn check(folder: &Path, nodes: &[NodeId], patterns: &[String], time: Duration) -> Verdict {
-    let LogFiles { files, gaps } = LogFiles::of(folder, nodes);
+    let LogFiles { files, mut gaps } = LogFiles::of(folder, nodes);
+    let redaction = Redaction::read(folder).unwrap_or_else(|error| {
+        gaps.push(error.to_string());
+        Redaction::default()
+    });
     let mut search = Search {
         folder,
+        redaction,
         patterns: Vec::new(),
         budget: Budget::new(time, usize::MAX),
         files: 0,
@@ -72,6 +78,7 @@ fn check(folder: &Path, nodes: &[NodeId], patterns: &[String], time: Duration) -
 
 struct Search<'f> {
     folder: &'f Path,
+    redaction: Redaction,
     patterns: Vec<Pattern>,
     budget: Budget,
     files: u64,
@@ -109,6 +116,8 @@ impl Search<'_> {
         self.files += 1;
         let mut lines = Lines::open(&self.folder.join(path))?;
         let mut is_listed = vec![false; self.patterns.len()];
+        let original =
+            Vec::from_iter(self.patterns.iter().map(|it| self.redaction.original_matches(path, &it.text)));
         // The searches in the current line, if it has several pieces; `None` once one has its answer.
         let mut long: Vec<Option<LongLine<'_>>> = Vec::new();
         let (mut line, mut undecided, mut escapes) = (1, None, Escapes::default());
@@ -127,6 +136,12 @@ impl Search<'_> {
                     Some(Some(search)) => {
                         search.find(&shown, piece.ends_line).map(|end| end.map(|end| (&*shown, end)))
                     }
+                };
+                // What counts is the line as the node wrote it, with its secrets.
+                let found = match original[index].get(&line) {
+                    Some(true) => Ok(Some((&*shown, 0))),
+                    Some(false) => Ok(None),
+                    None => found,
                 };
                 match found {
                     Ok(None) => continue,
@@ -207,6 +222,10 @@ impl Match {
 
 /// The part of a line around the match that ends at this offset.
 fn excerpt(line: &str, end: usize) -> String {
+    let hidden = elenchus_report::secrets::hide(line);
+    // Marks are shorter or longer than what they replace.
+    let end = line.get(..end).map_or(end, |before| elenchus_report::secrets::hide(before).len());
+    let line = &*hidden;
     let before = line.char_indices().take_while(|(at, _)| *at < end).count();
     let length = line.chars().count();
     let skipped = match before <= SHOWN_MAX {

@@ -61,9 +61,11 @@ fn run(folder: &Path, program: &CheckerProgram) -> Result<Verdict, String> {
     let folder = folder.canonicalize().map_err(|error| format!("{}: {error}", folder.display()))?;
     let ran = process::run(program, &folder);
     let verdict = ran.output.and_then(|output| answer::verdict(&program.name, &output, &folder));
+    // The ellipsis lets a secret be recognised whose beginning is cut off.
+    let cut = if ran.errors.len() == process::ERRORS_MAX { "…" } else { "" };
     verdict.map_err(|why| match String::from_utf8_lossy(&ran.errors).trim() {
         "" => why,
-        errors => format!("{why}; its stderr ends with: {errors}"),
+        errors => format!("{why}; its stderr ends with: {cut}{errors}"),
     })
 }
 

@@ -10,6 +10,7 @@ use crate::files::{self, file};
 use elenchus_core::format::jsonl;
 use elenchus_core::value::Value;
 use elenchus_core::verdict::Verdict;
+use elenchus_report::secrets::{self, HistoryFilter};
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -32,7 +33,11 @@ pub fn write(
     fs::create_dir_all(folder).map_err(|e| reason(folder, &e))?;
     // The history of an earlier report may be the input.
     if !is_same_file(&history, &job.history()) {
-        files::write_whole(&history, &lines(job, input, model)).map_err(|e| reason(&history, &e))?;
+        let mut lines = lines(job, input, model);
+        if let Some(mut filter) = HistoryFilter::new(secrets::known()) {
+            filter.apply(&mut lines);
+        }
+        files::write_verbatim(&history, &lines).map_err(|e| reason(&history, &e))?;
     }
     saved_options::write(folder, job, input, model).map_err(|e| reason(folder, &e))?;
     let verdicts_file = folder.join(file::VERDICTS);

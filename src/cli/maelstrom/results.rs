@@ -204,8 +204,8 @@ pub(super) fn write(trial: &TrialSpec, folder: &Path, results: &str, last_line: 
     files::write_whole(&folder.join("results.edn"), results.as_bytes())?;
     files::write_whole(&folder.join("jepsen.log"), log.as_bytes())?;
     let recording = files::read_history(&folder.join(file::HISTORY)).map_err(io::Error::other)?;
-    files::write_whole_with(&folder.join("history.edn"), &mut |in_edn| {
-        files::write_whole_with(&folder.join("history.txt"), &mut |in_columns| {
+    files::write_verbatim_with(&folder.join("history.edn"), &mut |in_edn| {
+        files::write_verbatim_with(&folder.join("history.txt"), &mut |in_columns| {
             write_histories(&recording.history, in_edn, in_columns)
         })
     })?;

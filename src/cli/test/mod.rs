@@ -126,13 +126,12 @@ pub fn run(args: &TestArgs, registry: &Registry) -> Exit {
         lacking_progress += usize::from(lacks_progress);
         // Another trial may check progress, or has done so.
         let exit = if lacks_progress && lacking_progress < total { Exit::Valid } else { exit };
-        let secrets = crate::check::report::secrets::Secrets::of_trial(&folder);
         cases.push(TestCase {
             name: format!("{}.{}", trial.name, trial.workload),
             seed: trial.seed.0,
             end: exit.into(),
-            why: secrets.hide(&why(&folder, exit, error)),
-            remark: secrets.hide(&remarks(&folder)),
+            why: why(&folder, exit, error),
+            remark: remarks(&folder),
             signatures: verdicts().map(|all| signature::of_trial(&all.verdicts)).unwrap_or_default(),
             seconds: began.elapsed().as_secs_f64(),
         });
@@ -216,7 +215,7 @@ pub(super) fn prepare(
     let prepared = store.create(&trial.name, time, member).and_then(|folder| {
         plan::store_plan(trial, &folder)?;
         if let Some(text) = text {
-            files::write_whole(&folder.join(file::CAMPAIGN), text.as_bytes())?;
+            files::write_verbatim(&folder.join(file::CAMPAIGN), text.as_bytes())?;
         }
         Ok(folder)
     });

@@ -58,7 +58,7 @@ use elenchus_core::process::NodeId;
 use elenchus_core::random::Seed;
 use elenchus_nemeses::FaultName;
 use elenchus_reference::protocols::Protocol;
-use elenchus_report::secrets::Secrets;
+use elenchus_report::secrets;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -96,12 +96,9 @@ impl CampaignPlan {
                 needless = at_defaults(registry, campaign, &trial);
             }
             trial.again = trial.settings.command(registry.program_name(), file, &needless);
-            if let Some(cluster) = &trial.cluster {
-                trial.again = Secrets::default().hide_in_command(&trial.again);
-                // Errors quote commands, and the output of servers.
-                crate::terminal::hide_secrets_of(
-                    serde_json::json!([cluster, trial.command_faults, { "name": trial.name }]),
-                );
+            trial.learn_secrets();
+            if trial.cluster.is_some() {
+                trial.again = secrets::hide_in_command(&trial.again);
             }
             trials.push(trial);
         }

@@ -41,8 +41,8 @@ pub fn write(registry: &Registry, plan: &TrialSpec, folder: &Path) -> Result<Ver
     let folder = &folder.canonicalize().unwrap_or_else(|_| folder.into());
     remove::remove(folder, Part::Contents).map_err(|why| format!("{}: {why}", folder.display()))?;
     fs::create_dir_all(folder).map_err(at)?;
-    files::write_json(&folder.join(file::PLAN), plan).map_err(at)?;
-    files::write_json(&folder.join(file::SHRUNK_PLAN), plan).map_err(at)?;
+    files::write_verbatim_json(&folder.join(file::PLAN), plan).map_err(at)?;
+    files::write_verbatim_json(&folder.join(file::SHRUNK_PLAN), plan).map_err(at)?;
     let trial =
         registry.workload_of(plan, "").ok_or_else(|| format!("unknown workload `{}`", plan.workload))?;
     let testbed = TestbedChoice::Simulated { traced: true };
@@ -51,8 +51,9 @@ pub fn write(registry: &Registry, plan: &TrialSpec, folder: &Path) -> Result<Ver
     let verdicts = Verdicts::of(run.verdicts.clone());
     files::write_json(&folder.join(file::VERDICTS), &verdicts).map_err(at)?;
     if let Some(narrative) = narrative(plan, &run)? {
-        fs::write(folder.join(file::NARRATIVE), diagram::text(&narrative)).map_err(at)?;
-        fs::write(folder.join(file::DIAGRAM), diagram::svg(&narrative)).map_err(at)?;
+        files::write_whole(&folder.join(file::NARRATIVE), diagram::text(&narrative).as_bytes())
+            .map_err(at)?;
+        files::write_whole(&folder.join(file::DIAGRAM), diagram::svg(&narrative).as_bytes()).map_err(at)?;
     }
     report::build(folder).map_err(|error| error.to_string())?;
     Ok(verdicts)

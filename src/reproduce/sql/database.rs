@@ -35,12 +35,13 @@ pub(crate) fn with<T: Serialize + DeserializeOwned>(
         ..plan.clone()
     };
     // With a plan it is a trial, which `heal` accepts.
-    files::write_json(&folder.join(file::PLAN), &plan).map_err(|e| format!("{}: {e}", folder.display()))?;
+    files::write_verbatim_json(&folder.join(file::PLAN), &plan)
+        .map_err(|e| format!("{}: {e}", folder.display()))?;
     // With local nodes, `body` runs in another process.
     let result = folder.join("result.json");
     let ran = launch::on_testbed(registry, &plan, folder, false, |choice| {
         let body = async |sql: &SqlConnector, stop: LocalFuture<'_, ()>| {
-            let written = files::write_json(&result, &body(sql, stop).await);
+            let written = files::write_verbatim_json(&result, &body(sql, stop).await);
             written.map_err(|error| Failed::Folder { path: result.clone(), error })
         };
         start(&plan, choice, folder, body).map_err(|failed| failed.to_string())

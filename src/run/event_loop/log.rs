@@ -15,6 +15,7 @@ use elenchus_core::process::Process;
 use elenchus_core::time::Time;
 use elenchus_core::value::Value;
 use elenchus_core::workload::{Call, Vocabulary};
+use elenchus_report::secrets::{self, HistoryFilter};
 use std::borrow::Cow;
 use std::cell::RefCell;
 use std::fs::File;
@@ -55,6 +56,7 @@ pub struct Log {
     index: Index,
     /// The bytes that may stay unwritten after a turn of the event loop.
     unwritten_max: usize,
+    filter: Option<HistoryFilter>,
 }
 
 impl Log {
@@ -83,6 +85,7 @@ impl Log {
             buffer: Vec::with_capacity(1 << 16),
             index: 0,
             unwritten_max: 0,
+            filter: None,
         }
     }
 
@@ -91,6 +94,12 @@ impl Log {
     #[must_use]
     pub fn in_blocks(self) -> Log {
         Log { unwritten_max: 1 << 16, ..self }
+    }
+
+    /// The same log, without the known secrets. A simulation has none, and must not depend on the environment.
+    #[must_use]
+    pub(in crate::run) fn without_secrets(self) -> Log {
+        Log { filter: HistoryFilter::new(secrets::known()), ..self }
     }
 
     /// The number of events so far.
@@ -183,6 +192,9 @@ impl Log {
     /// Writes all lines to the file.
     pub(super) fn flush(&mut self) -> io::Result<()> {
         if !self.buffer.is_empty() {
+            if let Some(filter) = &mut self.filter {
+                filter.apply(&mut self.buffer);
+            }
             self.file.write_all(&self.buffer)?;
             self.buffer.clear();
         }

@@ -47,7 +47,9 @@ pub(crate) fn carry_out_traced(
 ) -> Result<(), String> {
     if !trial.testbed().can().virtual_time {
         // A cluster that is left running must end with its terminal.
-        return process::start(folder, &[], trial.leave_running);
+        let ended = process::start(folder, &[], trial.leave_running);
+        super::redact::trial(trial, folder);
+        return ended;
     }
     carry_out_here(registry, trial, folder, traced)
 }

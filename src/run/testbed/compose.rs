@@ -314,7 +314,7 @@ fn keep(compose: &Compose, model: &Model, record: &serde_json::Value, folder: &P
         for (number, path) in compose.files().enumerate() {
             let name = if number == 0 { "compose.yaml".into() } else { format!("override-{number}.yaml") };
             let text = String::from_utf8_lossy(&std::fs::read(path)?).into_owned();
-            std::fs::write(directory.join(name), compose::redacted(&text, model))?;
+            files::write_whole(&directory.join(name), compose::redacted(&text, model).as_bytes())?;
         }
         files::write_json(&directory.join("images.json"), record)
     };

@@ -6,7 +6,6 @@
 use super::{Ending, Head, Row};
 use crate::check::report::index::campaign::{self, Campaign};
 use crate::check::report::index::{Entry, Link, Status};
-use crate::check::report::secrets::Secrets;
 use crate::files::output::Output;
 use crate::files::{self, file};
 use crate::store::results::Shard;
@@ -115,9 +114,9 @@ fn entry(head: &Head, row: &Row) -> Entry {
         path: row.directory(),
         checkers: row.found.iter().map(|found| found.checker.clone()).collect(),
         classes: classes.cloned().collect(),
-        why: Secrets::default().hide(&row.why),
+        why: row.why.clone(),
         hit: row.hit.clone(),
-        again: Secrets::default().hide_in_command(&row.again),
+        again: row.again.clone(),
         ..Entry::default()
     }
 }

@@ -1,7 +1,6 @@
 //! The results of trials as JUnit XML, for CI.
 
 use super::{Ending, Row};
-use crate::check::report::secrets::Secrets;
 use std::fmt::Write;
 
 /// One trial, as a test case.
@@ -25,14 +24,12 @@ pub struct TestCase {
 impl TestCase {
     /// A trial of this campaign. The name includes the nemesis, because several nemeses share each seed.
     pub fn of(campaign: &str, row: &Row) -> TestCase {
-        let secrets = Secrets::default();
-        let why = secrets.hide(&row.why);
         TestCase {
             name: format!("{campaign}.{}.{}", row.workload, row.nemesis),
             seed: row.seed,
             end: row.end,
-            why: format!("{why}; run it again: {}", secrets.hide_in_command(&row.again)),
-            remark: why,
+            why: format!("{}; run it again: {}", row.why, row.again),
+            remark: row.why.clone(),
             signatures: row.findings().into_keys().collect(),
             seconds: row.ms as f64 / 1e3,
         }

@@ -18,13 +18,14 @@ use crate::check::timing::Timing;
 use crate::files::Coverage;
 use crate::settings::Nodes;
 use crate::settings::quantity::Span;
+use elenchus_report::secrets;
 use nix::errno::Errno;
 use nix::fcntl::{Flock, FlockArg};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::fs::File;
-use std::io::{self, Write};
+use std::io;
 use std::path::{Path, PathBuf};
 
 /// The file's name.
@@ -89,7 +90,7 @@ fn flags(command: &str) -> BTreeSet<String> {
         Some(("nodes", nodes)) => vec![format!("nodes {:?}", nodes.parse::<Nodes>())],
         _ => vec![part.to_owned()],
     };
-    command.split(" --").flat_map(parts).collect()
+    secrets::hide_in_command(command).split(" --").flat_map(parts).collect()
 }
 
 impl Head {
@@ -353,9 +354,8 @@ impl Results {
     }
 
     fn line(&mut self, value: &impl Serialize) -> Result<(), ResultsError> {
-        let mut line = serde_json::to_vec(value).expect("results are plain data");
-        line.push(b'\n');
-        self.file.write_all(&line).map_err(|error| ResultsError::File { path: self.path.clone(), error })
+        crate::files::append_json(&self.file, value)
+            .map_err(|error| ResultsError::File { path: self.path.clone(), error })
     }
 }
 
@@ -387,7 +387,9 @@ fn parse(path: &Path, text: &str) -> Result<(Option<Head>, Rows), ResultsError> 
         if at == 0 {
             head = Some(serde_json::from_slice(line.as_bytes()).map_err(wrong)?);
         } else {
-            let row: Row = serde_json::from_slice(line.as_bytes()).map_err(wrong)?;
+            let mut row: Row = serde_json::from_slice(line.as_bytes()).map_err(wrong)?;
+            // Earlier releases stored some secrets, and no plan is at hand that would make them known.
+            row.again = secrets::hide_recognised(&row.again);
             if head.as_ref().is_some_and(|head| head.budget.is_none() && row.trial >= head.trials) {
                 let what = format!("the campaign has no trial {}", row.trial);
                 return Err(ResultsError::Line { path: path.into(), line: at + 1, what });

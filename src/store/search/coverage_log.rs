@@ -39,7 +39,7 @@ impl CoverageLog {
             }
         }
         if kept != text {
-            files::write_whole(&path, kept.as_bytes())?;
+            files::write_verbatim(&path, kept.as_bytes())?;
         }
         let file = File::options().append(true).create(true).open(&path)?;
         Ok(CoverageLog { file, known })

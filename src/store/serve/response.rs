@@ -1,5 +1,6 @@
 //! Responses: their headers, and bodies that are streamed from a blocking thread.
 
+use elenchus_report::secrets::{self, Syntax};
 use futures_util::stream;
 use http_body_util::combinators::UnsyncBoxBody;
 use http_body_util::{BodyExt, Full, StreamBody};
@@ -56,8 +57,11 @@ pub fn new(Kind(media, policy): Kind, body: Body) -> Response {
     response
 }
 
-pub fn whole(kind: Kind, text: impl Into<Bytes>) -> Response {
-    new(kind, Full::new(text.into()).map_err(|never| match never {}).boxed_unsync())
+/// A text that the server has made, without the known secrets.
+pub fn whole(kind: Kind, text: impl AsRef<str>) -> Response {
+    let syntax = if kind.0 == HTML { Syntax::Markup } else { Syntax::Code };
+    let text = secrets::hide_as(syntax, text.as_ref()).into_owned();
+    new(kind, Full::new(Bytes::from(text)).map_err(|never| match never {}).boxed_unsync())
 }
 
 pub fn error(status: StatusCode, why: String) -> Response {

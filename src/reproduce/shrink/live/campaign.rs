@@ -191,7 +191,7 @@ fn custom_workload(spec: &CustomSpec, out: &Path) -> Result<Value, String> {
         Some(Model::BuiltIn(name)) => json!(name),
         Some(Model::Table(text)) => {
             let path = out.join(if text.trim_start().starts_with('{') { "model.json" } else { "model.toml" });
-            files::write_whole(&path, text.as_bytes())
+            files::write_verbatim(&path, text.as_bytes())
                 .map_err(|e| format!("cannot write {}: {e}", path.display()))?;
             json!(path.to_string_lossy())
         }

@@ -66,7 +66,7 @@ pub(crate) fn shrink(original: &Original, runs: &mut Runs<'_>, out: &Path) -> Re
         header.extend(version.map(|version| format!("Server of the original trial: {version}")));
         let text = toml_text::comments(&header) + "\n" + &runs.template.text(&found.best);
         keep_earlier(&path, &text)
-            .and_then(|()| files::write_whole(&path, text.as_bytes()))
+            .and_then(|()| files::write_verbatim(&path, text.as_bytes()))
             .map_err(|e| format!("cannot write {}: {e}", path.display()))?;
     }
     Ok(Shrunk { candidate: found.best, file, measured, is_complete: found.is_complete })

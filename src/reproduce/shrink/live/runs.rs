@@ -25,7 +25,7 @@ use nix::fcntl::{Flock, FlockArg};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::fs::{self, File};
-use std::io::{self, Read, Write};
+use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -247,7 +247,7 @@ impl<'a> Runs<'a> {
                     let overhead_ms = (began.elapsed().as_millis() as u64).saturating_sub(candidate.limit_ms);
                     let record =
                         Record { run, campaign: self.hash(candidate), is_measurement, outcome, overhead_ms };
-                    let written = self.log.write_all(format!("{}\n", serde_json::json!(record)).as_bytes());
+                    let written = files::append_json(&self.log, &serde_json::json!(record));
                     self.records.push(record);
                     (self.on_run)(&format!("{label}: {candidate}: {text}"));
                     match written {
@@ -266,7 +266,7 @@ impl<'a> Runs<'a> {
         let path = directory.join(file::CAMPAIGN);
         let unwritable = |error: io::Error| format!("cannot write to {}: {error}", directory.display());
         fs::create_dir_all(directory).map_err(unwritable)?;
-        files::write_whole(&path, self.template.text(candidate).as_bytes()).map_err(unwritable)?;
+        files::write_verbatim(&path, self.template.text(candidate).as_bytes()).map_err(unwritable)?;
         let flags = Campaign::default();
         let setup = Setup::new(self.registry, Some(&path), (&flags, &Selection::default()), Reach::Hosts)?;
         let seed = self.original.plan.seed.stream("shrink").nth(self.records.len() as u64).0 % 1_000_000;

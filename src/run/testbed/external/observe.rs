@@ -167,7 +167,7 @@ impl ClockReading {
         let text = output.trim();
         let is_number = text.chars().all(|c| c.is_ascii_digit() || c == '.');
         let Some(time) = text.parse::<f64>().ok().filter(|time| is_number && *time < 1e11) else {
-            let shown: String = text.chars().take(80).collect();
+            let shown = elenchus_report::escape::shorten(text, 80);
             return Err(
                 format!("read-clock printed {shown:?}; expected seconds, as from `date +%s.%N`").into()
             );
