@@ -12,7 +12,7 @@
 
 use crate::event::{Event, Index, Kind};
 use crate::fault::{Fault, FaultId, Proof, UNFIT};
-use crate::fault_spec::FaultSpec;
+use crate::fault_spec::{FaultAction, FaultSpec};
 use crate::fault_traits::Trait;
 use crate::history::{EventRef, History};
 use crate::outcome::Cause;
@@ -155,6 +155,13 @@ impl Span {
     pub fn spec(&self, history: &History) -> Option<FaultSpec> {
         let (index, _) = self.inject?;
         from_value(field(history.event(index).value, "target")?).ok()
+    }
+
+    /// Whether it has this trait. A stored command fault has none, even if a later built-in fault took its name.
+    #[doc(hidden)]
+    pub fn has_trait(&self, wanted: Trait, history: &History) -> bool {
+        let is_command = |fault: FaultSpec| matches!(fault.action, FaultAction::Command { .. });
+        wanted.is_of(&self.fault) && (self.target.is_some() || !self.spec(history).is_some_and(is_command))
     }
 
     /// The beginning of the time in which it was in force: the end of its injection, or, if the log lacks
@@ -304,7 +311,7 @@ pub fn spans(history: &History) -> Vec<Span> {
         };
         spans[at].add_phase(phase, &event);
         match phase {
-            "injected" if Trait::Gradual.is_of(event.f) && in_force.contains(&at) => {}
+            "injected" if spans[at].has_trait(Trait::Gradual, history) && in_force.contains(&at) => {}
             "inject" | "injected" => {
                 spans[at].operations = open;
                 in_force.retain(|&other| other != at);

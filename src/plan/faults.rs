@@ -40,7 +40,9 @@ impl TrialSpec {
     }
 
     pub(crate) fn has_trait(&self, wanted: Trait) -> bool {
-        FaultKind::builtin().any(|kind| wanted.is_of(kind.as_str()) && self.has_fault(kind))
+        // A stored plan may have a command fault whose name a built-in one has taken since.
+        let mut kinds = FaultKind::builtin().filter(|kind| !self.command_faults.contains_key(kind.as_str()));
+        kinds.any(|kind| wanted.is_of(kind.as_str()) && self.has_fault(kind))
     }
 
     /// Whether the user asked for this kind by name or in the schedule, so that it must hit.
