@@ -12,6 +12,12 @@ const ALARM: Signal = Signal::SIGURG;
 /// The alarm repeats, because it may ring just before the wait begins.
 const ALARM_REPEAT: Duration = Duration::from_millis(1);
 
+#[cfg(target_arch = "x86_64")]
+const SYS_RENAMEAT: libc::c_long = libc::SYS_renameat;
+/// The crate `libc` lacks it for glibc.
+#[cfg(target_arch = "aarch64")]
+const SYS_RENAMEAT: libc::c_long = 38;
+
 /// The calls that others can observe, or that bring news. Idle waits are not among them.
 const CALLS: &[(libc::c_long, &str)] = &[
     (libc::SYS_read, "read"),
@@ -33,13 +39,12 @@ const CALLS: &[(libc::c_long, &str)] = &[
     (libc::SYS_fsync, "fsync"),
     (libc::SYS_fdatasync, "fdatasync"),
     (libc::SYS_ftruncate, "ftruncate"),
+    (SYS_RENAMEAT, "rename"),
     (libc::SYS_renameat2, "rename"),
     (libc::SYS_unlinkat, "unlink"),
     (libc::SYS_io_uring_enter, "io_uring_enter"),
     #[cfg(target_arch = "x86_64")]
     (libc::SYS_rename, "rename"),
-    #[cfg(target_arch = "x86_64")]
-    (libc::SYS_renameat, "rename"),
     #[cfg(target_arch = "x86_64")]
     (libc::SYS_unlink, "unlink"),
 ];
