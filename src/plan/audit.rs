@@ -1,9 +1,11 @@
 //! What the audit at the end of a live trial does (`docs/guides/audit.md`).
 
 use super::TrialSpec;
+use elenchus_core::fault_traits::Trait;
 use elenchus_core::process::NodeId;
 use elenchus_systems::described::description::Audit;
 use serde::{Deserialize, Serialize};
+use std::time::Duration;
 
 /// The audit of one trial.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -27,6 +29,16 @@ impl TrialSpec {
     /// Whether the audit may wait for the nodes, and make the trial `unknown` if they do not answer.
     pub(crate) fn requires_audit(&self) -> bool {
         self.has_strict_audit() || self.require_recovery
+    }
+
+    /// How long the campaign lets a restarted node run before it takes down another one.
+    pub(crate) fn restart_spacing(&self) -> Duration {
+        let kills = Vec::from_iter(self.schedule.iter().filter(|it| Trait::Restarts.is_of(it.fault.name())));
+        let gaps = kills.iter().flat_map(|first| {
+            let others = kills.iter().filter(|next| next.fault.nodes() != first.fault.nodes());
+            others.filter_map(|next| next.at_ms.checked_sub(first.at_ms + first.lasts_ms))
+        });
+        Duration::from_millis(gaps.min().unwrap_or(0)).max(self.nemesis_interval.0)
     }
 
     /// The table `[cluster.audit]`.

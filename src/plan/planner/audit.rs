@@ -36,7 +36,8 @@ pub(super) fn spec(
     let strict = campaign.audit.unwrap_or(plan.audit_table().is_some() || plan.has_trait(Trait::Audited));
     let restart = if !campaign.final_restart.is_empty() {
         named(plan, &campaign.final_restart).map_err(|why| impossible("final-restart", why))?
-    } else if (strict || plan.require_recovery) && !plan.testbed().can().shared {
+    } else if strict && !plan.testbed().can().shared {
+        // A campaign that has not asked for the audit gets no kills beyond its own.
         plan.instances().into_iter().filter(|instance| may_be_killed(plan, instance)).collect()
     } else {
         Vec::new()

@@ -24,6 +24,7 @@ mod replicas;
 mod restart;
 
 pub(super) use data_check::check_data;
+pub(crate) use restart::REVIVED;
 
 use super::Failed;
 use super::any_workload::AnyWorkload;
@@ -132,7 +133,7 @@ impl<'t> Auditor<'t> {
             Step::Diverged(_) | Step::Stalled(_) if self.plan.accept.is_empty() => {
                 Step::Prevented("the replicas already differed".into())
             }
-            _ => self.restart(runner, reread)?,
+            _ => self.restart(runner, reread, matches!(replicas, Step::Passed(_)))?,
         };
         let is_restarted = matches!(restart, Step::Passed(_));
         let mut down = self.find_down(runner, is_restarted)?;

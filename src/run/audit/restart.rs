@@ -1,6 +1,7 @@
 //! Restarts the nodes and reads them again, so that damage on disk shows.
 //!
-//! They are restarted one at a time, which even a cluster survives that cannot lose all its nodes at once.
+//! They are restarted one at a time, which even a cluster survives that cannot lose all its nodes at once. Each
+//! kill waits until the other nodes have recovered from their own restarts.
 
 use super::liveness::Watched;
 use super::record::Step;
@@ -19,7 +20,10 @@ use elenchus_systems::antithesis;
 use std::path::Path;
 use std::rc::Rc;
 use std::time::{Duration, SystemTime};
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
+
+/// The field of the note about a restart that is not part of the final one, since the instance had stopped.
+pub(crate) const REVIVED: &str = "revived";
 
 /// The workloads whose final operations only read, so that they can be sent twice.
 const REREADING: [&str; 9] =
@@ -51,15 +55,19 @@ impl Auditor<'_> {
             || await_task(runner, async move { watched.exited().await })?.is_some();
         if has_stopped && (self.spec.restart.contains(&instance) || self.keeps_data(&cluster, &instance)) {
             // If this fails, the node is reported as down.
+            let fields = vec![("node", instance.to_string()), (REVIVED, "true".into())];
+            runner.note(&Note { f: FINAL_RESTART_NOTE, fields })?;
             let _ = self.kill_and_start(runner, &cluster, &instance)?;
         }
         Ok(())
     }
 
+    /// `can_compare`: whether a comparison of the replicas shows that a node has caught up.
     pub(super) fn restart(
         &self,
         runner: &mut Runner<'_>,
         reread: Option<FinalOperations>,
+        can_compare: bool,
     ) -> Result<Step, Stop> {
         let Some(cluster) = self.own_cluster() else {
             return Ok(Step::Skipped("the cluster was already running".into()));
@@ -68,7 +76,8 @@ impl Auditor<'_> {
             let why = "no node is known to survive a kill; if they do, set `final-restart = [\"all\"]`";
             return Ok(Step::Skipped(why.into()));
         }
-        let instances = Vec::from_iter(self.spec.restart.iter().filter(|it| self.keeps_data(cluster, it)));
+        let mut instances =
+            Vec::from_iter(self.spec.restart.iter().filter(|it| self.keeps_data(cluster, it)));
         if instances.is_empty() {
             return Ok(Step::Skipped("the nodes wrote no file in their directories".into()));
         }
@@ -77,12 +86,22 @@ impl Auditor<'_> {
         let leaders = await_task(runner, async move { asked.leaders().await.unwrap_or_default() })?;
         let mut order = instances.clone();
         order.order_by_key(|instance| leaders.contains(instance));
-        for (number, instance) in order.into_iter().enumerate() {
+        let mut remark = "";
+        for (number, instance) in order.iter().enumerate() {
+            if let Some(failure) = self.await_others(runner, cluster, instance, number)? {
+                return Ok(failure);
+            }
+            // The next kill could take the last good copy. The audit compares them again, and reports the difference.
+            if number > 0 && can_compare && !matches!(self.compare_replicas(runner)?, Step::Passed(_)) {
+                instances.retain(|it| order[..number].contains(it));
+                remark = " (no others, since the replicas no longer agreed)";
+                break;
+            }
             if let Some(failure) = self.restart_one(runner, cluster, instance, number)? {
                 return Ok(failure);
             }
         }
-        let restarted = format!("restarted {}", list(instances));
+        let restarted = format!("restarted {}{remark}", list(instances));
         let Some(mut reread) = reread else {
             return Ok(Step::Passed(format!("{restarted}; this workload cannot repeat its final reads")));
         };
@@ -104,6 +123,27 @@ impl Auditor<'_> {
         })
     }
 
+    /// Gives the other instances as much time since their last start as the campaign's faults do. `Some` if the
+    /// cluster then does not work.
+    fn await_others(
+        &self,
+        runner: &mut Runner<'_>,
+        cluster: &LiveCluster,
+        next: &NodeId,
+        number: usize,
+    ) -> Result<Option<Step>, Stop> {
+        let others = cluster.instances().iter().filter(|other| *other != next);
+        let youngest = others.filter_map(|other| Some((cluster.uptime(other)?, other))).min();
+        let Some((uptime, youngest)) = youngest else { return Ok(None) };
+        let wait = self.plan.restart_spacing().saturating_sub(uptime);
+        if wait.is_zero() {
+            return Ok(None);
+        }
+        await_task(runner, async move { sleep(wait).await })?;
+        // Some replicas catch up only with the next write, and the campaign's faults were under load.
+        self.write_everywhere(runner, youngest, &format!("before-restart-{number}"))
+    }
+
     /// Restarts an instance, and waits until the cluster works again. `Some` if it does not.
     fn restart_one(
         &self,
@@ -112,6 +152,7 @@ impl Auditor<'_> {
         instance: &NodeId,
         number: usize,
     ) -> Result<Option<Step>, Stop> {
+        runner.note(&Note { f: FINAL_RESTART_NOTE, fields: vec![("node", instance.to_string())] })?;
         if let Err(why) = self.kill_and_start(runner, cluster, instance)? {
             return Ok(Some(Step::Undecided(format!("cannot restart {instance}: {why}"))));
         }
@@ -128,10 +169,20 @@ impl Auditor<'_> {
                 return Ok(Some(Step::Undecided(cluster.unfinished_hook(instance).unwrap_or(why))));
             }
         }
+        self.write_everywhere(runner, instance, &format!("restart-{number}"))
+    }
+
+    /// Writes keys of this name through each node, after the restart of `instance`. `Some` if no write succeeds.
+    fn write_everywhere(
+        &self,
+        runner: &mut Runner<'_>,
+        instance: &NodeId,
+        name: &str,
+    ) -> Result<Option<Step>, Stop> {
         let Some(write) = self.trial.workload.probe_write().filter(|_| self.rereads()) else {
             return Ok(None);
         };
-        let stem = format!("{}/restart-{number}", self.trial.record.prefix);
+        let stem = format!("{}/{name}", self.trial.record.prefix);
         let served = self.plan.served_nodes().len();
         let why = match probe::repeat(runner, write, served, &stem)? {
             Probed::Passed => return Ok(None),
@@ -152,7 +203,6 @@ impl Auditor<'_> {
         cluster: &Rc<LiveCluster>,
         instance: &NodeId,
     ) -> Result<Result<(), String>, Stop> {
-        runner.note(&Note { f: FINAL_RESTART_NOTE, fields: vec![("node", instance.to_string())] })?;
         let cluster = cluster.clone();
         let instance = instance.clone();
         let limit = self.plan.fault_timeout();
