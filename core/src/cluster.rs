@@ -165,7 +165,7 @@ pub trait Cluster {
     }
 
     /// Asks the node's server to shut down, and waits for its grace period at most. Returns what happened; an error
-    /// if the request did not reach a server.
+    /// if the request did not reach a server that was ready.
     #[doc(hidden)]
     fn shut_down<'a>(&'a self, _node: &'a NodeId) -> LocalFuture<'a, Result<String, Cause>> {
         cannot("shut nodes down")

@@ -35,6 +35,8 @@ pub mod machines;
 pub mod platform;
 pub mod process_group;
 pub mod redirect;
+#[cfg(target_os = "linux")]
+mod seccomp;
 pub mod shell;
 pub mod sidecar;
 pub mod signals;

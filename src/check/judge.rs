@@ -104,6 +104,7 @@ pub(super) fn judge_trial(watchdog: &mut Watchdog, folder: &Path, asked: &Job) -
         verdicts.extend(super::programs::verdicts(folder, &plan, asked.run_checkers));
         verdicts::discount_unfit(verdicts);
         super::mishaps::discount(folder, &plan, verdicts);
+        super::interventions::review(folder, &plan, verdicts);
         super::strict_disk::review(folder, &plan, verdicts);
         verdicts::drop_advice_unless_valid(verdicts);
         crate::run::testbed::review(folder, &plan, verdicts);

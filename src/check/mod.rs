@@ -11,6 +11,7 @@
 //! | `judge` | checks trials one at a time |
 //! | [`verdicts`] | chooses the checkers of a trial, and reads and writes `verdicts.json` |
 //! | `scenarios` | says which scenarios hit |
+//! | `interventions` | says when a violation follows a forced kill or the final restart |
 //! | `strict_disk` | names the unsynced operations that were lost before a violation |
 //! | `conditional_writes` | notices that compare-and-set has stopped working |
 //! | `nodes` | notes the nodes of the operations in a counterexample |
@@ -34,6 +35,7 @@ pub(crate) mod crash_points;
 pub(crate) mod dot_file;
 pub mod extra_models;
 mod growing_traces;
+mod interventions;
 pub(crate) mod job;
 pub(crate) mod judge;
 mod log_files;

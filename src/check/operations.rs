@@ -41,7 +41,7 @@ fn shutdown(notes: &[Noted], spans: &[Span]) -> Option<Verdict> {
     let hangs = notes.iter().filter(|note| note.f == HANG_NOTE);
     let hang = hangs.min_by_key(|hang| excuse(hang, spans).is_some())?;
     let what = format!(
-        "{} still ran {} s after it was asked to shut down",
+        "{} still ran {} s after it was asked to shut down, and was killed",
         hang.field("node")?,
         waited(hang).as_secs()
     );
@@ -50,7 +50,7 @@ fn shutdown(notes: &[Noted], spans: &[Span]) -> Option<Verdict> {
         return Some(Verdict::new(SHUTDOWN, Validity::Valid, &why).with(WARNINGS, vec![why]));
     }
     let sentence =
-        format!("{what}, in a healthy cluster; if that is intended, set `stop-timeout` or `stop-signal`");
+        format!("{what}; the cluster was healthy. If that is intended, set `stop-timeout` or `stop-signal`");
     let verdict = Verdict::new(SHUTDOWN, Validity::Invalid, &sentence).with(FIRST_NS, hang.time.0);
     let finding = Finding { signature: format!("{SHUTDOWN}/hang"), class: "hang".into(), sentence };
     Some(signature::with_findings(verdict, vec![finding]))

@@ -1,7 +1,9 @@
 //! Adds to each violation what the strict disks had lost before it.
 
+use super::interventions::seen_at;
 use super::verdicts::RecordedTrial;
 use crate::plan::TrialSpec;
+use crate::run::live::UNSEEN_CALLS;
 use elenchus_core::event::Index;
 use elenchus_core::fault_log::{self, Noted};
 use elenchus_core::figure::WARNINGS;
@@ -13,9 +15,11 @@ use std::path::Path;
 const LISTED_MAX: usize = 3;
 pub(crate) const WITHOUT_EFFECT: &str =
     "`strict-disk` has no effect without the fault `power`, `disk` or `crash-point`";
+const UNSEEN: &str = "that proves nothing if the server relies on `sync` or `syncfs`, which the strict disk cannot see \
+    on this machine, because it does not allow seccomp notifications";
 
 pub(super) fn review(directory: &Path, plan: &TrialSpec, verdicts: &mut [Verdict]) {
-    if !plan.strict_disk {
+    if plan.strict_disk.is_lenient() {
         return;
     }
     if !plan.needs_disks() {
@@ -29,7 +33,13 @@ pub(super) fn review(directory: &Path, plan: &TrialSpec, verdicts: &mut [Verdict
     let mut losses = fault_log::notes(&trial.history);
     losses.retain(|note| note.f == STRICT_DISK);
     for verdict in verdicts.iter_mut().filter(|verdict| verdict.validity == Validity::Invalid) {
-        verdict.why += &format!("; {}", describe(&losses, seen_at(verdict)));
+        let seen_at = seen_at(verdict);
+        if losses.iter().any(|note| note.index < seen_at && note.field(UNSEEN_CALLS).is_some()) {
+            *verdict =
+                Verdict::new(&verdict.checker, Validity::Unknown, format!("{}; {UNSEEN}", verdict.why));
+        } else {
+            verdict.why += &format!("; {}", describe(&losses, seen_at));
+        }
     }
 }
 
@@ -40,12 +50,6 @@ fn warn(verdicts: &mut [Verdict]) {
     let mut warnings = WARNINGS.of(verdict).unwrap_or_default();
     warnings.push(WITHOUT_EFFECT.into());
     *verdict = verdict.clone().with(WARNINGS, warnings);
-}
-
-/// The event that completes the first counterexample.
-fn seen_at(verdict: &Verdict) -> Index {
-    let operations = verdict.anomalies.iter().take(1).flat_map(|anomaly| &anomaly.operations);
-    operations.filter_map(|operation| operation.done).max().unwrap_or(Index::MAX)
 }
 
 /// The latest losses before an event. Failed syncs are noted only when their fault heals, so later notes count if

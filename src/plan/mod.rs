@@ -40,6 +40,7 @@ use crate::settings::{Consistency, GivenIsolation, OnCrash, Server, TraceLevel, 
 use elenchus_core::host::IsolationRequest;
 use elenchus_core::process::NodeId;
 use elenchus_core::random::Seed;
+use elenchus_host::local::disk::Strictness;
 use elenchus_nemeses::scenario::ScenarioPlan;
 use elenchus_nemeses::{FaultKind, NemesisOptions, TimedFault};
 use elenchus_reference::ballot::Quorums;
@@ -178,9 +179,9 @@ pub struct TrialSpec {
     /// After this time, the main phase ends once every fault and scenario has hit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) soft_time_limit: Option<Span>,
-    /// Whether its simulated disks keep only what was synced.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) strict_disk: bool,
+    /// How much its simulated disks may lose.
+    #[serde(default, skip_serializing_if = "Strictness::is_lenient")]
+    pub(crate) strict_disk: Strictness,
     /// What precedes the random prefix of the trial's keys.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) key_prefix: Option<String>,

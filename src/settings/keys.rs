@@ -8,6 +8,7 @@ use super::values::{StrictHostKeyChecking, TraceLevel};
 use super::{Document, Faults, Options, Server, Tolerates, WorkloadOptions};
 use super::{about, custom, log_pattern, maelstrom, scenario};
 use elenchus_core::host::IsolationRequest;
+use elenchus_host::local::disk::Strictness;
 use elenchus_reference::sim::Simulation;
 use elenchus_systems::described::description::ClusterDescription;
 use elenchus_systems::sql::description::Isolation;
@@ -92,8 +93,9 @@ keys! {
 
         /// Whether disks also lose unsynced names, and the data of a failed sync
         ///
-        /// It applies to the faults `power`, `disk` and `crash-point`. Otherwise disks forgive what ext4 usually does.
-        pub(crate) strict_disk: Option<bool>, value("BOOL"), derived("false; hunts with `power` draw it"),
+        /// It applies to the faults `power`, `disk` and `crash-point`. With `true` they lose what ext4, XFS or Btrfs
+        /// can, and with `posix` also the name of a synced file. Otherwise they forgive what ext4 usually does.
+        pub(crate) strict_disk: Option<Strictness>, value("BOOL|posix"), derived("false; hunts with `power` draw true"),
             effect(Effect::Subject), see("disks.md#the-strict-disk");
 
         /// Scenarios to run
@@ -168,7 +170,7 @@ keys! {
         pub(crate) audit: Option<bool>, value("BOOL"), derived("true in hunts and with `[cluster.audit]`"),
             see("../guides/audit.md");
         /// Nodes or roles that the audit restarts and reads again, or `all` or `none`
-        pub(crate) final_restart: Vec<String>, value("NAMES"), derived("those that the faults may kill"),
+        pub(crate) final_restart: Vec<String>, value("NAMES"), derived("with `audit`, those that the faults may kill"),
             see("../guides/audit.md#the-final-restart");
         /// Signatures of known findings, which are shown but do not fail the trial
         pub(crate) accept: Vec<String>, value("SIGNATURES"), see("../guides/audit.md#signatures");

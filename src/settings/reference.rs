@@ -24,6 +24,7 @@ fn row(key: &Key) -> String {
                 "FILE" => "path",
                 "HZ" => "number",
                 "N" | "PORT" | "SEED" | "DEPTH" => "integer",
+                "BOOL|posix" => "boolean or `posix`",
                 "N|NAMES" => "integer or list",
                 "N|Nn" | "NODES" => "integer or string",
                 "READ,WRITE" => "two integers",

@@ -393,8 +393,13 @@ async fn with_data_disk(testbed: &Testbed, lease: &str) -> Option<AgentMachines>
     testbed.serve(0, lease, &[]).await;
     let machines = AgentMachines::open(vec![testbed.host(0)]).await.unwrap();
     let node = &testbed.nodes[0];
-    let data =
-        DataFolder { path: testbed.data(0), ails: true, is_strict: false, is_damaged: true, seed: Seed(7) };
+    let data = DataFolder {
+        path: testbed.data(0),
+        ails: true,
+        strictness: Default::default(),
+        is_damaged: true,
+        seed: Seed(7),
+    };
     let stored = machines.store(node, &data).await;
     if let Availability::No(why) = &machines.hello(node).unwrap().features["disk"] {
         let refusal = stored.unwrap_err().to_string();

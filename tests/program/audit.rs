@@ -9,7 +9,7 @@ use std::process::Command;
 
 /// Like a driver that talks only to the leader, this client ignores its node: all share one file. Its argument says
 /// how n2 answers peeks.
-const CLIENT: &str = r#"
+pub(crate) const CLIENT: &str = r#"
 import json, sqlite3, sys
 db = sqlite3.connect(sys.argv[0] + ".db", isolation_level=None)
 db.executescript("PRAGMA synchronous = OFF; CREATE TABLE IF NOT EXISTS kv (k PRIMARY KEY, v)")
@@ -52,7 +52,7 @@ fn campaign(script: &str, peeks: &str, keys: &str) -> Option<Store> {
 }
 
 #[track_caller]
-fn expect(store: &Store, words: &str, code: i32, parts: &[&str]) -> String {
+pub(crate) fn expect(store: &Store, words: &str, code: i32, parts: &[&str]) -> String {
     let _turn = turn();
     let (ended, said) = store.run(words);
     assert!(
@@ -170,7 +170,26 @@ fn healthy_nodes_pass_every_step_and_damaged_data_does_not() {
 fn the_repeated_reads_find_data_that_the_restart_has_lost() {
     let forget = r#"[ ! -e data/lock ] || python3 -c "import sqlite3; sqlite3.connect(\"{campaign}/client.py.db\").executescript(\"DELETE FROM kv\")""#;
     let Some(store) = campaign(forget, "own", "final-restart = ['n1']") else { return };
-    expect(&store, "test c.toml", 1, &["INVALID  linearizability"]);
+    expect(&store, "test c.toml", 1, &["INVALID  linearizability", "only after the final restart"]);
+}
+
+#[test]
+fn the_final_restart_needs_the_audit_and_is_no_faster_than_the_schedule() {
+    let kills = "schedule = [{ at = '0s', for = '100ms', fault.kill.nodes = 'n1' }, \
+                 { at = '1600ms', for = '100ms', fault.kill.nodes = 'n2' }]\nnemesis-interval = '200ms'";
+    let Some(store) = campaign("true", "own", kills) else { return };
+    // The times of the kills that follow the last fault, and of that fault's end.
+    let restarts = || {
+        let events = events(&store.0.join("store/latest"));
+        let last_fault = events.iter().rfind(|event| event["f"] == "kill");
+        let all = last_fault.into_iter().chain(events.iter().filter(|event| event["f"] == "final-restart"));
+        Vec::from_iter(all.map(|event| event["time"].as_u64().unwrap() / 1_000_000))
+    };
+    expect(&store, "test c.toml --require-recovery", 0, &[]);
+    assert_eq!(restarts().len(), 1);
+    expect(&store, "test c.toml --audit true", 0, &["restarted n1, n2, and repeated"]);
+    let times = restarts();
+    assert!(times[1] - times[0] > 1_200 && times[2] - times[1] >= 1_500, "{times:?}");
 }
 
 #[test]

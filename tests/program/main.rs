@@ -69,5 +69,6 @@ mod shrink_live;
 mod sim;
 mod sql;
 mod startup;
+mod stop;
 mod strict_disk;
 mod systems;

@@ -6,7 +6,10 @@ use crate::common::needs::lacks_fuse;
 use crate::common::{Store, is_here};
 use std::fs;
 
+const STORE: &str = include_str!("../../examples/crash-bugs/store.py");
 const POWER: &str = "{ at = '3s', for = '100ms', fault.power = { nodes = 'n1', loss = 'unsynced' } }";
+const POWER_AFTER_SNAPSHOT: &str = "{ at = '2s', for = '2s', fault.crash-point = { nodes = 'n1', files = 'log', \
+    mode = { action = 'power', after = 'truncate' } } }";
 const FAILING: &str = "{ at = '1s', for = '1s', fault.disk = { nodes = 'n1', mode = 'failing' } }";
 const FAILED_SYNC: &str = "{ at = '1s', for = '2s', fault.crash-point = { nodes = 'n1', files = 'log', \
     mode = { action = 'fail', before = 'sync' } } }";
@@ -15,6 +18,12 @@ const KILL: &str = "{ at = '3500ms', for = '1s', fault.kill.nodes = 'n1' }";
 /// Runs the store with a bug and these faults, and expects an exit code and some words.
 #[track_caller]
 fn expect(bug: &str, faults: &[&str], is_strict: bool, code: i32, words: &str) {
+    expect_of(STORE, bug, faults, &is_strict.to_string(), code, words);
+}
+
+/// The same for a changed store, and any value of `strict-disk`.
+#[track_caller]
+fn expect_of(program: &str, bug: &str, faults: &[&str], strictness: &str, code: i32, words: &str) {
     if !is_here("python3") {
         return;
     }
@@ -24,10 +33,11 @@ fn expect(bug: &str, faults: &[&str], is_strict: bool, code: i32, words: &str) {
     let campaign = format!("schedule = [{}]\n{example}\n[cluster.env]\nBUG = '{bug}'", faults.join(", "));
     fs::write(store.0.join("c.toml"), campaign).unwrap();
     // A power loss must follow several snapshots, even on a busy machine. A failed sync must be that of a write.
-    let interval = if faults == [POWER] { "SNAPSHOT = 10" } else { "SNAPSHOT = 10_000" };
-    let program = include_str!("../../examples/crash-bugs/store.py").replace("SNAPSHOT = 40", interval);
+    let interval =
+        if matches!(faults, [POWER | POWER_AFTER_SNAPSHOT]) { "SNAPSHOT = 10" } else { "SNAPSHOT = 10_000" };
+    let program = program.replace("SNAPSHOT = 40", interval);
     fs::write(store.0.join("store.py"), program).unwrap();
-    let flags = format!("--nemesis none --time-limit 7s --require-recovery --strict-disk {is_strict}");
+    let flags = format!("--nemesis none --time-limit 7s --require-recovery --strict-disk {strictness}");
     let (ended, said) = store.run(&format!("test c.toml {flags}"));
     if lacks_fuse("the strict disk", &said) {
         return;
@@ -39,12 +49,12 @@ fn expect(bug: &str, faults: &[&str], is_strict: bool, code: i32, words: &str) {
 fn only_a_strict_disk_loses_a_rename_in_an_unsynced_directory() {
     expect(
         "no-directory-sync",
-        &[POWER],
+        &[POWER_AFTER_SNAPSHOT],
         true,
         1,
         "the rename to `snapshot`, whose directory was not synced",
     );
-    expect("no-directory-sync", &[POWER], false, 0, "");
+    expect("no-directory-sync", &[POWER_AFTER_SNAPSHOT], false, 0, "");
 }
 
 #[test]
@@ -56,6 +66,31 @@ fn a_rename_does_not_sync_its_file() {
 fn a_crash_safe_store_passes() {
     expect("", &[POWER], true, 0, "");
     expect("", &[FAILING], true, 0, "");
+}
+
+#[test]
+fn only_the_posix_rule_loses_the_name_of_a_synced_file() {
+    let program = STORE.replace(
+        "            sync_path(\".\")\n        self.log",
+        "            sync_path(\"snapshot\")\n        self.log",
+    );
+    expect_of(&program, "", &[POWER], "true", 0, "");
+    expect_of(&program, "", &[POWER], "posix", 1, "ext4, XFS and Btrfs keep the name of a synced file");
+}
+
+#[test]
+fn sync_and_syncfs_make_names_and_mapped_pages_durable() {
+    let with_mapping = r#"with open("snapshot.new", "w+b") as file:
+            text = json.dumps(self.values).encode()
+            file.truncate(len(text))
+            self.mapping = __import__("mmap").mmap(file.fileno(), 0)
+        self.mapping.write(text)"#;
+    let program = STORE.replace(r#"Path("snapshot.new").write_text(json.dumps(self.values))"#, with_mapping);
+    assert_ne!(program, STORE);
+    let syncfs =
+        program.replace("os.fsync(descriptor)", "__import__('ctypes').CDLL(None).syncfs(descriptor)");
+    expect_of(&syncfs, "no-file-sync", &[POWER], "true", 0, "");
+    expect_of(&STORE.replace("os.fsync(self.log)", "os.sync()"), "", &[POWER], "false", 0, "");
 }
 
 #[test]

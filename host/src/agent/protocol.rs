@@ -17,7 +17,7 @@ use std::net::IpAddr;
 use std::path::PathBuf;
 
 /// The version of the protocol. Both ends are the same program, unless an old agent still runs on the host.
-pub const VERSION: u32 = 7;
+pub const VERSION: u32 = 8;
 
 /// The first line on a connection to an agent's socket, written by `agent attach`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -5,12 +5,15 @@
 //! the answer, not the request.
 
 use super::protocol::write_lines;
-use super::protocol::{Decoder, Exit, Notice, NumberedRequest, Request, RequestOutcome, Spawn, encode};
+use super::protocol::{
+    Decoder, Exit, Notice, NumberedRequest, Request, RequestOutcome, Spawn, StopRequest, encode,
+};
 use elenchus_core::cluster::ProcessCounts;
 use elenchus_core::process::NodeId;
 use std::collections::BTreeMap;
 use std::io;
 use std::os::unix::net::UnixStream as Socket;
+use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::io::AsyncReadExt;
 use tokio::net::UnixStream;
@@ -69,16 +72,30 @@ pub struct Supervisor {
 impl Supervisor {
     /// Starts a node's process, unless it runs. Returns its pid in the pid namespace of the controller.
     pub async fn start(&self, node: &NodeId, spawn: &Spawn) -> Result<i32, SupervisorError> {
-        self.start_tree(node, spawn).await.map(|started| started.pid)
+        self.start_tree(node, spawn, None).await.map(|started| started.pid)
     }
 
-    /// Like [`Supervisor::start`]; also returns the subreaper of the node.
-    pub(crate) async fn start_tree(&self, node: &NodeId, spawn: &Spawn) -> Result<Started, SupervisorError> {
-        let done = self.send(Request::Start { node: node.clone(), spawn: spawn.clone() }).await?;
+    /// Like [`Supervisor::start`]; also returns the subreaper of the node. `disk` is its simulated disk.
+    pub(crate) async fn start_tree(
+        &self,
+        node: &NodeId,
+        spawn: &Spawn,
+        disk: Option<PathBuf>,
+    ) -> Result<Started, SupervisorError> {
+        let done = self.send(Request::Start { node: node.clone(), spawn: spawn.clone(), disk }).await?;
         match (done.pid, done.subreaper) {
-            (Some(pid), Some(subreaper)) => Ok(Started { pid, subreaper }),
+            (Some(pid), Some(subreaper)) => Ok(Started { pid, subreaper, misses_syncs: done.misses_syncs }),
             _ => Err(SupervisorError::Failed(format!("{node} was started but has no process"))),
         }
+    }
+
+    /// Begins to stop a node gracefully, unless that has begun. Returns its servers that still run.
+    pub(crate) async fn shut_down(
+        &self,
+        node: &NodeId,
+        stop: StopRequest,
+    ) -> Result<ProcessCounts, SupervisorError> {
+        self.send(Request::ShutDown { node: node.clone(), stop }).await.map(|done| done.processes)
     }
 
     /// Like [`Supervisor::kill`]; returns the killed processes.
@@ -117,6 +134,8 @@ pub(crate) struct Started {
     pub pid: i32,
     /// The subreaper of the node.
     pub subreaper: i32,
+    /// Whether its calls of `sync` and `syncfs` do not reach its simulated disk.
+    pub misses_syncs: bool,
 }
 
 type Answer = oneshot::Sender<Result<RequestOutcome, SupervisorError>>;

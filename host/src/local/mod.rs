@@ -38,6 +38,8 @@ mod fatal_signals;
 pub(crate) mod filter;
 #[cfg(target_os = "linux")]
 mod firewall;
+#[cfg(target_os = "linux")]
+mod graceful_stop;
 pub mod handle;
 pub mod interrupts;
 pub mod isolation;
@@ -85,7 +87,7 @@ pub use packets::{Packets, PacketsError};
 pub use private_tmp::PrivateTmp;
 #[cfg(target_os = "linux")]
 pub use process_tree::run_trial;
-pub use protocol::{Exit, Spawn, Status};
+pub use protocol::{Exit, Spawn, Status, StopRequest};
 pub use testbed::LocalTestbed;
 
 /// The testbed that a trial requests.

@@ -14,6 +14,7 @@ use std::fmt;
 use std::io::{ErrorKind, Read};
 use std::os::unix::net::UnixStream;
 use std::path::PathBuf;
+use std::time::Duration;
 use tokio::io::AsyncWriteExt;
 use tokio::net::unix::OwnedWriteHalf;
 use tokio::sync::mpsc::UnboundedReceiver;
@@ -39,6 +40,18 @@ pub struct Spawn {
     pub stderr: PathBuf,
 }
 
+/// How to stop a node gracefully.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct StopRequest {
+    /// The name of its stop signal, such as `SIGTERM`.
+    pub signal: String,
+    /// Whether a command asks the server to stop. Then only the processes that outlive the main one get the signal.
+    pub has_command: bool,
+    /// The time after which the caller kills the node.
+    pub grace: Duration,
+}
+
 /// A request of the controller to the supervisor.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -49,6 +62,16 @@ pub(super) enum Request {
         node: NodeId,
         /// Its process.
         spawn: Spawn,
+        /// Where its simulated disk is mounted, if it has one.
+        disk: Option<PathBuf>,
+    },
+    /// Begin to stop it gracefully, unless that has begun; answered at once, with its servers that still run. Its
+    /// exit is reported when none of its processes is left.
+    ShutDown {
+        /// The node.
+        node: NodeId,
+        /// How.
+        stop: StopRequest,
     },
     /// Kill all its processes; answered when none is left.
     Kill {
@@ -77,6 +100,7 @@ impl Request {
     pub fn node(&self) -> &NodeId {
         match self {
             Request::Start { node, .. }
+            | Request::ShutDown { node, .. }
             | Request::Kill { node }
             | Request::Signal { node }
             | Request::Pause { node }
@@ -113,6 +137,8 @@ pub(super) struct RequestOutcome {
     pub subreaper: Option<i32>,
     /// The processes that were killed or stopped.
     pub processes: ProcessCounts,
+    /// Whether its calls of `sync` and `syncfs` do not reach its simulated disk.
+    pub misses_syncs: bool,
 }
 
 /// A message of a subreaper to the supervisor.

@@ -15,7 +15,7 @@ use std::io;
 use std::os::fd::{AsRawFd, BorrowedFd, OwnedFd, RawFd};
 use std::os::unix::process::CommandExt;
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Command;
 use std::sync::Arc;
 
 /// The environment in which the process of a node starts.
@@ -42,10 +42,9 @@ pub(super) fn spawn(spawn: &Spawn, context: SpawnContext<'_>, groups: &Groups) -
     }
     command.args(arguments).envs(spawn.env.iter().map(|(name, value)| (name, value)));
     command.env(VARIABLE, context.journal.token());
-    command
-        .stdin(Stdio::null())
-        .stdout(open_for_append(&spawn.stdout)?)
-        .stderr(open_for_append(&spawn.stderr)?);
+    // A shell gives its background jobs a read-only input, by which a graceful stop tells them from the others.
+    let input = OpenOptions::new().read(true).write(true).open("/dev/null")?;
+    command.stdin(input).stdout(open_for_append(&spawn.stdout)?).stderr(open_for_append(&spawn.stderr)?);
     if let Some(folder) = &spawn.cwd {
         command.current_dir(folder);
     }

@@ -5,19 +5,22 @@
 //! no child, no process of the node is left. Each node has a subreaper of its own, because a common one could
 //! not determine to which node an orphan belongs.
 //!
-//! It is a single thread that waits for children and for requests. When the supervisor closes its end of the
+//! It is one thread that waits for children and for requests. When the supervisor closes its end of the
 //! socket, or dies, the subreaper kills all processes of the node and ends.
 //!
 //! The node runs as long as its main process; when that ends, all others are killed, as service managers do.
 //! A main process that exits with code 0 may have started a daemon: then a process with a session of its own
-//! becomes the main process.
+//! becomes the main process. During a graceful stop, the node runs as long as any of its processes.
 
 use super::descendants::{self, Descendant};
+use super::disk::whole_syncs::WholeSyncs;
 use super::fatal_signals::{FatalSignals, SEARCH_INTERVAL};
+use super::graceful_stop::GracefulStop;
 use super::process_tree::exit_with;
 use super::processes::Identity;
 use super::protocol::{
-    Decoder, Exit, Notice, NumberedRequest, Request, RequestOutcome, Spawn, Status, SubreaperNotice, encode,
+    Decoder, Exit, Notice, NumberedRequest, Request, RequestOutcome, Spawn, Status, StopRequest,
+    SubreaperNotice, encode,
 };
 use super::resources::groups::Groups;
 use super::resources::{freezer, freezer::Freeze};
@@ -35,6 +38,7 @@ use std::collections::BTreeMap;
 use std::io::{self, Write};
 use std::os::fd::{AsFd, AsRawFd};
 use std::os::unix::net::UnixStream;
+use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 /// How long processes may take to die or to stop. It is shorter than the timeout of a fault, so that the
@@ -44,6 +48,8 @@ const TIMEOUT: Duration = FAULT_TIMEOUT.saturating_sub(Duration::from_secs(2));
 const DAEMON_TIMEOUT: Duration = Duration::from_secs(1);
 /// How often the processes are checked while they are to stop or to die.
 const CHECK_INTERVAL: Duration = Duration::from_millis(5);
+/// How often they are checked during a graceful stop, which may take long.
+const SHUTDOWN_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Starts the subreaper of `node`, which reads requests from the returned socket; the first one must start
 /// the node.
@@ -98,6 +104,8 @@ enum MainProcess {
     Running(i32),
     /// It exited with code 0, and other processes are left. Until `until` one of them may become a daemon.
     Replaced { pid: i32, until: Instant },
+    /// It has ended during a graceful stop, which is reported once no process is left.
+    Outlived { pid: i32, status: Status },
     /// It has ended, and that was reported.
     Ended,
 }
@@ -127,6 +135,9 @@ struct NodeProcesses<'a> {
     target: TargetState,
     /// Whether a request has killed the node.
     is_killed: bool,
+    shutdown: Option<GracefulStop>,
+    /// Whether the node has a simulated disk that its calls of `sync` and `syncfs` do not reach.
+    misses_syncs: bool,
     /// The names of the processes that were killed or stopped.
     affected: BTreeMap<Identity, String>,
     /// The cgroups in which the node starts.
@@ -158,6 +169,8 @@ impl<'a> NodeProcesses<'a> {
             first_pid: 0,
             target: TargetState::Running,
             is_killed: false,
+            shutdown: None,
+            misses_syncs: false,
             affected: BTreeMap::new(),
             groups: Groups::default(),
             freeze: None,
@@ -194,7 +207,11 @@ impl<'a> NodeProcesses<'a> {
         let polls = matches!(self.target, TargetState::Dead(_))
             || matches!(self.main, MainProcess::Replaced { .. })
             || !self.pauses.is_empty();
-        let interval = if polls { CHECK_INTERVAL } else { SEARCH_INTERVAL };
+        let interval = match (polls, &self.shutdown) {
+            (true, _) => CHECK_INTERVAL,
+            (false, Some(_)) => SHUTDOWN_INTERVAL,
+            (false, None) => SEARCH_INTERVAL,
+        };
         match poll(&mut fds, PollTimeout::from(interval.as_millis() as u8)) {
             Ok(_) | Err(nix::errno::Errno::EINTR) => Ok(()),
             Err(error) => Err(error.into()),
@@ -208,6 +225,9 @@ impl<'a> NodeProcesses<'a> {
         loop {
             match ended_child() {
                 Ok(Some((pid, status))) => {
+                    if let Some(shutdown) = &mut self.shutdown {
+                        shutdown.reaped(pid, status);
+                    }
                     let is_main = matches!(self.main, MainProcess::Running(main) if main == pid);
                     self.fatal_signals.reaped(pid, status, is_main);
                     if is_main {
@@ -222,7 +242,9 @@ impl<'a> NodeProcesses<'a> {
 
     /// The main process has ended.
     fn replace(&mut self, pid: i32, status: Status) {
-        if status == Status::Exited(0) && !matches!(self.target, TargetState::Dead(_)) {
+        if self.shutdown.is_some() {
+            self.main = MainProcess::Outlived { pid, status };
+        } else if status == Status::Exited(0) && !matches!(self.target, TargetState::Dead(_)) {
             self.main = MainProcess::Replaced { pid, until: Instant::now() + DAEMON_TIMEOUT };
         } else {
             self.report_exit(pid, status);
@@ -238,8 +260,13 @@ impl<'a> NodeProcesses<'a> {
 
     /// No process is left: sends the last answers.
     fn finish(&mut self) {
-        if let MainProcess::Replaced { pid, .. } = self.main {
-            self.report_exit(pid, Status::Exited(0));
+        match self.main {
+            MainProcess::Replaced { pid, .. } => self.report_exit(pid, Status::Exited(0)),
+            MainProcess::Outlived { pid, status } => {
+                let status = self.shutdown.as_ref().and_then(GracefulStop::status).unwrap_or(status);
+                self.report_exit(pid, status);
+            }
+            _ => {}
         }
         // Processes that start in the same group later must not be frozen.
         self.thaw();
@@ -268,7 +295,8 @@ impl<'a> NodeProcesses<'a> {
 
     fn carry_out(&mut self, NumberedRequest { id, request }: NumberedRequest) {
         match request {
-            Request::Start { spawn, .. } => self.start(id, &spawn),
+            Request::Start { spawn, disk, .. } => self.start(id, &spawn, disk),
+            Request::ShutDown { stop, .. } => self.shut_down(id, &stop),
             Request::Kill { .. } => {
                 self.is_killed = true;
                 self.kills.push(id);
@@ -285,9 +313,9 @@ impl<'a> NodeProcesses<'a> {
         }
     }
 
-    fn start(&mut self, id: u64, spawn_request: &Spawn) {
+    fn start(&mut self, id: u64, spawn_request: &Spawn, disk: Option<PathBuf>) {
         match (self.main, self.target) {
-            (MainProcess::NotStarted, _) => self.start_main(id, spawn_request),
+            (MainProcess::NotStarted, _) => self.start_main(id, spawn_request, disk),
             (MainProcess::Running(pid), TargetState::Running | TargetState::Stopped(_)) => {
                 self.answer_start(id, pid)
             }
@@ -299,11 +327,14 @@ impl<'a> NodeProcesses<'a> {
         }
     }
 
-    fn start_main(&mut self, id: u64, spawn_request: &Spawn) {
+    fn start_main(&mut self, id: u64, spawn_request: &Spawn, disk: Option<PathBuf>) {
         self.groups = Groups::make(self.context.journal.token(), self.node.as_str());
         self.fatal_signals.write_to(spawn_request.stderr.clone());
+        let syncs = disk.map(WholeSyncs::intercept);
         match spawn(spawn_request, self.context, &self.groups) {
             Ok(pid) => {
+                // Only now, since the fork needs a single thread.
+                self.misses_syncs = syncs.is_some_and(|syncs| syncs.and_then(WholeSyncs::serve).is_err());
                 (self.main, self.first_pid) = (MainProcess::Running(pid), pid);
                 self.answer_start(id, pid);
             }
@@ -318,8 +349,25 @@ impl<'a> NodeProcesses<'a> {
         let subreaper = Some(std::process::id() as i32);
         self.notify(Notice::Done {
             id,
-            done: RequestOutcome { pid: Some(pid), subreaper, ..RequestOutcome::default() },
+            done: RequestOutcome {
+                pid: Some(pid),
+                subreaper,
+                misses_syncs: self.misses_syncs,
+                ..RequestOutcome::default()
+            },
         });
+    }
+
+    fn shut_down(&mut self, id: u64, request: &StopRequest) {
+        let is_running = matches!(self.target, TargetState::Running);
+        if let (None, MainProcess::Running(main), true) = (&self.shutdown, self.main, is_running) {
+            match GracefulStop::new(request, main) {
+                Ok(shutdown) => self.shutdown = Some(shutdown),
+                Err(why) => return self.fail(id, why),
+            }
+        }
+        let processes = self.shutdown.as_ref().map(GracefulStop::running_servers).unwrap_or_default();
+        self.notify(Notice::Done { id, done: RequestOutcome { processes, ..RequestOutcome::default() } });
     }
 
     fn pause(&mut self, id: u64) {
@@ -377,7 +425,7 @@ impl<'a> NodeProcesses<'a> {
             self.find_daemon(pid, until);
         }
         match self.target {
-            TargetState::Running => {}
+            TargetState::Running => self.shutdown.iter_mut().for_each(GracefulStop::advance),
             TargetState::Dead(since) => self.kill(since),
             TargetState::Stopped(_) if self.pauses.is_empty() => {}
             TargetState::Stopped(since) => self.stop(since),

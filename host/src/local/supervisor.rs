@@ -210,7 +210,8 @@ impl Supervisor {
             return self.forward(index, numbered);
         }
         let notice = match (request, &self.instances[index].unknown_because) {
-            (Request::Resume { .. }, _) | (Request::Kill { .. } | Request::Signal { .. }, None) => {
+            (Request::Resume { .. }, _)
+            | (Request::Kill { .. } | Request::Signal { .. } | Request::ShutDown { .. }, None) => {
                 Notice::Done { id, done: RequestOutcome::default() }
             }
             (_, Some(why)) => Notice::Failed { id, why: why.clone() },

@@ -5,7 +5,7 @@
 
 use crate::local::disk::damage;
 use crate::local::disk::pattern::FilePattern;
-use crate::local::disk::{Disk, Lost};
+use crate::local::disk::{Disk, Lost, Strictness};
 use elenchus_core::cluster::HeldBack;
 use elenchus_core::fault::{DiskFault, FileDamage, Loss};
 use elenchus_core::outcome::Cause;
@@ -33,9 +33,9 @@ pub struct DataFolder {
     pub path: PathBuf,
     /// Whether it has power or disk faults.
     pub ails: bool,
-    /// Whether its disk is strict.
+    /// How much its disk may lose.
     #[serde(default)]
-    pub is_strict: bool,
+    pub strictness: Strictness,
     /// Whether its files are damaged.
     pub is_damaged: bool,
     /// The random seed of its damage and crash points.
@@ -56,7 +56,7 @@ pub struct DataFolderError {
 struct Storage {
     folder: PathBuf,
     disk: Option<Arc<Disk>>,
-    is_strict: bool,
+    strictness: Strictness,
     /// The directory of earlier copies, if files may be set back.
     copies: Option<PathBuf>,
     seed: Seed,
@@ -148,15 +148,20 @@ impl Storage {
             path.push(".copy");
             PathBuf::from(path)
         });
-        Ok(Storage { folder, disk, is_strict: data.is_strict, copies, seed: data.seed, seeds: Cell::new(0) })
+        Ok(Storage {
+            folder,
+            disk,
+            strictness: data.strictness,
+            copies,
+            seed: data.seed,
+            seeds: Cell::new(0),
+        })
     }
 
     async fn settle(&self) -> Result<(), Cause> {
         if let Some(disk) = self.disk.clone() {
             // Not before, since an installation creates thousands of files.
-            if self.is_strict {
-                disk.make_strict();
-            }
+            disk.set_strictness(self.strictness);
             blocking(move || disk.settle()).await?;
         }
         if let Some(copies) = self.copies.clone() {

@@ -1,7 +1,6 @@
 //! The nodes of a trial on this machine: processes under the supervisor, on links that can be cut.
 
 mod crash_point;
-mod signal;
 
 use super::disks::Disks;
 use super::{Machines, NodeAction, NodeEffect};
@@ -173,7 +172,14 @@ impl Machines for LocalMachines {
     fn start<'a>(&'a self, node: &'a NodeId, spawn: &'a Spawn) -> LocalFuture<'a, Result<(), Cause>> {
         Box::pin(async move {
             drop(self.crash_points.crashing.write().await);
-            let started = self.supervisor.start_tree(node, spawn).await.map_err(cause)?;
+            let disk = self.disks.disk(node).ok();
+            let point = disk.as_ref().map(|disk| disk.point().to_owned());
+            let started = self.supervisor.start_tree(node, spawn, point).await.map_err(cause)?;
+            if let Some(disk) = disk
+                && started.misses_syncs
+            {
+                disk.miss_whole_syncs();
+            }
             match processes::Process::find(started.subreaper) {
                 Some(process) => drop(self.subreapers.borrow_mut().insert(node.clone(), process.identity)),
                 None => drop(self.subreapers.borrow_mut().remove(node)),
@@ -195,7 +201,10 @@ impl Machines for LocalMachines {
                     self.threads.thaw(node);
                     NodeEffect::Done
                 }
-                NodeAction::Signal(name) => NodeEffect::Affected(signal::send(self.subreaper(node)?, &name)?),
+                NodeAction::ShutDown(stop) => {
+                    let servers = self.supervisor.shut_down(node, stop).await.map_err(cause)?;
+                    NodeEffect::Affected(servers.values().sum())
+                }
                 NodeAction::CountRunning(program) => {
                     let running =
                         self.processes(node).into_iter().filter(|pid| processes::runs(*pid, &program));

@@ -10,7 +10,7 @@ pub use disks::{DataFolder, DataFolderError, Disks};
 pub use local::LocalMachines;
 
 use crate::local::disk::undone::Undone;
-use crate::local::{Exits, Spawn};
+use crate::local::{Exits, Spawn, StopRequest};
 use elenchus_core::LocalFuture;
 use elenchus_core::cluster::{FaultPhase, HeldBack, Lost, ProcessCounts};
 use elenchus_core::fault::{
@@ -82,8 +82,8 @@ pub trait Machines {
 pub enum NodeAction {
     /// Kills all processes of the node; done once none is left.
     Kill,
-    /// Sends the signal of this name, such as `SIGTERM`, to the node's server.
-    Signal(String),
+    /// Begins to stop the node gracefully, unless that has begun, and counts its servers that still run.
+    ShutDown(StopRequest),
     /// Ends a freeze of the fault `threads` early.
     Thaw,
     /// Counts the node's processes that run this executable or script.
@@ -155,7 +155,7 @@ impl NodeAction {
             NodeAction::Other(kind, _) => Some(NodeCondition::Other(kind.clone())),
             NodeAction::Kill
             | NodeAction::ReadClock
-            | NodeAction::Signal(_)
+            | NodeAction::ShutDown(_)
             | NodeAction::Thaw
             | NodeAction::CountRunning(_)
             | NodeAction::PowerOff(_)
@@ -187,7 +187,7 @@ impl NodeAction {
             NodeAction::Kill
             | NodeAction::Pause
             | NodeAction::Resume
-            | NodeAction::Signal(_)
+            | NodeAction::ShutDown(_)
             | NodeAction::Thaw => "signals are",
             NodeAction::Other(kind, _) => &format!("`{kind}` is"),
         };

@@ -299,7 +299,7 @@ impl<'d> Draft<'d> {
     /// It follows the faults, because only some have a simulated disk.
     fn pick_disk(&mut self) {
         let varied = self.space.settings.iter().find(|varied| varied.key() == STRICT_DISK);
-        if !self.plan.needs_disks() && self.plan.strict_disk {
+        if !self.plan.needs_disks() && !self.plan.strict_disk.is_lenient() {
             self.adopt(self.changed(|choice| choice.fitted.push((STRICT_DISK, json!(false)))));
         } else if let Some(varied) = varied.filter(|_| self.plan.needs_disks()) {
             self.pick_setting(varied, |_| true);

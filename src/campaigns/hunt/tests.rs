@@ -341,7 +341,9 @@ fn the_strict_disk_is_drawn_for_the_disk_faults_of_a_system_that_syncs() {
         return eprintln!("SKIPPED fuse: {why}");
     }
     let kinds = |keys: &str, flags: &str| {
-        distinct(&hunted(&format!("{CLUSTER}{keys}"), flags, 16), |it| (it.needs_disks(), it.strict_disk))
+        distinct(&hunted(&format!("{CLUSTER}{keys}"), flags, 16), |it| {
+            (it.needs_disks(), !it.strict_disk.is_lenient())
+        })
     };
     let syncing = "nemesis = 'pause,power'";
     assert_eq!(kinds(syncing, ""), [(false, false), (true, false), (true, true)]);

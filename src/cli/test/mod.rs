@@ -81,7 +81,8 @@ pub fn run(args: &TestArgs, registry: &Registry) -> Exit {
         let plans = (0..attempts(args, &setup)).map(|_| setup.runnable_plan(fresh_seed()));
         let plans: Vec<CampaignPlan> = plans.collect::<Result<_, _>>()?;
         let has_disks = plans.iter().flat_map(|plan| &plan.trials).any(TrialSpec::needs_disks);
-        if args.plan.gives("strict-disk") && setup.campaign().strict_disk == Some(true) && !has_disks {
+        let is_strict = setup.campaign().strict_disk.is_some_and(|it| !it.is_lenient());
+        if args.plan.gives("strict-disk") && is_strict && !has_disks {
             return Err(format!("{}: add one to --nemesis", strict_disk::WITHOUT_EFFECT));
         }
         if !args.json {

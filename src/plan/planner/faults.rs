@@ -11,6 +11,7 @@ use elenchus_core::fault::{Cut, Target};
 use elenchus_core::fault_spec::FaultSpec;
 use elenchus_core::host::IsolationRequest;
 use elenchus_core::process::NodeId;
+use elenchus_host::local::disk::Strictness;
 use elenchus_nemeses::{Definition, FaultKind, FaultName, Place, Selection, TimedFault, byzantine};
 use elenchus_reference::protocols::Protocol;
 use elenchus_reference::replica::Reads;
@@ -18,16 +19,17 @@ use elenchus_systems::described::description::ClusterDescription;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-/// Whether the trial's disks are strict; an error where it can have no such disks.
-pub(super) fn strict_disk(campaign: &Campaign) -> Result<bool, Impossible> {
-    if campaign.strict_disk != Some(true) {
-        return Ok(false);
+/// How strict the trial's disks are; an error where it can have no strict ones.
+pub(super) fn strict_disk(campaign: &Campaign) -> Result<Strictness, Impossible> {
+    let strictness = campaign.strict_disk.unwrap_or_default();
+    if strictness.is_lenient() {
+        return Ok(strictness);
     }
     let testbed = campaign.testbed();
     if testbed.can().virtual_time {
         return Err(impossible("strict-disk", "simulated nodes have no files"));
     }
-    testbed.method(&FaultName::Disk.into()).map(|_| true).map_err(|why| impossible("strict-disk", why))
+    testbed.method(&FaultName::Disk.into()).map(|_| strictness).map_err(|why| impossible("strict-disk", why))
 }
 
 /// The kinds of faults that a trial injects, and whether the user named all of them.

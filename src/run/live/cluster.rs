@@ -6,7 +6,7 @@ mod hooks;
 mod processes;
 mod ready;
 pub(super) mod shutdown;
-mod strict_disk;
+pub(super) mod strict_disk;
 pub(super) mod upgrade;
 
 use super::leaders;
@@ -151,7 +151,7 @@ impl LiveCluster {
             output: Box::new(output),
             seen: Leaders::default(),
             knows_failover: plan.failover_time.is_some(),
-            has_strict_disks: plan.strict_disk,
+            has_strict_disks: !plan.strict_disk.is_lenient(),
             joining: RefCell::default(),
         })
     }

@@ -18,7 +18,7 @@ pub(in crate::run) fn data_folders(
         let path = system.data(node);
         let path = path.ok_or_else(|| format!("the data directory of {node} is unknown"))?;
         let seed = plan.seed.stream("harm").nth(nth);
-        Ok((node.clone(), DataFolder { path, ails, is_strict: plan.strict_disk, is_damaged, seed }))
+        Ok((node.clone(), DataFolder { path, ails, strictness: plan.strict_disk, is_damaged, seed }))
     };
     (0..).zip(&plan.instances()).filter(|_| ails || is_damaged).map(folder).collect()
 }

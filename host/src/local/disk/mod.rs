@@ -12,8 +12,8 @@
 //!   in their order. A missing sync of a directory is not detected.
 //! - **Bytes** are durable by `fsync`, `fdatasync`, `msync(MS_SYNC)`, a write to a file opened with `O_SYNC`
 //!   or `O_DSYNC` or with `RWF_SYNC` or `RWF_DSYNC`; always all bytes of the file. `O_DIRECT`, `close`,
-//!   `munmap`, `msync(MS_ASYNC)` and `sync_file_range` guarantee nothing. `sync` and `syncfs` do not reach a
-//!   FUSE file system, so they make nothing durable, either, which is stricter than ext4.
+//!   `munmap`, `msync(MS_ASYNC)` and `sync_file_range` guarantee nothing. `sync` and `syncfs` make
+//!   everything durable.
 //! - **Sizes**: appended bytes count once they are durable. `ftruncate` and `fallocate` change metadata: they
 //!   are durable at once, and bytes within the size that were not synced read as the previous content, or
 //!   zeroes.
@@ -32,6 +32,8 @@
 //! | `unsynced` | the bytes of a file that are not synced yet |
 //! | `node`, `tree` | the files of a directory, with their durable and their unsynced part |
 //! | `names`, [`undone`] | the changes to names that a strict disk can lose; what it has lost |
+//! | `strictness` | how much a disk may lose |
+//! | `whole_syncs` | brings `sync` and `syncfs` to the disk |
 //! | `faults` | the disk fault in force |
 //! | [`points`] | learns the crash points, and holds the call at one |
 //! | `server` | answers the FUSE requests of the kernel |
@@ -56,6 +58,7 @@ pub mod pattern;
 pub mod points;
 #[cfg(target_os = "linux")]
 mod server;
+mod strictness;
 #[cfg(target_os = "linux")]
 mod tree;
 pub mod undone;
@@ -63,12 +66,15 @@ pub mod undone;
 mod unsupported;
 #[cfg(target_os = "linux")]
 mod unsynced;
+#[cfg(target_os = "linux")]
+pub(super) mod whole_syncs;
 
 pub use elenchus_core::cluster::Lost;
 #[cfg(target_os = "linux")]
 pub use mount::{ProbeError, probe, probe_current_process, unmount};
 #[cfg(target_os = "linux")]
 pub use mounted::Disk;
+pub use strictness::Strictness;
 #[cfg(not(target_os = "linux"))]
 pub use unsupported::{Disk, probe, probe_current_process};
 

@@ -1,11 +1,11 @@
 //! A mounted disk: serves it, and injects faults.
 
-use super::Lost;
 use super::mount::Mount;
 use super::points::Points;
 use super::server::{Server, State};
 use super::tree::Tree;
 use super::undone::Undone;
+use super::{Lost, Strictness};
 use elenchus_core::fault::{DiskFault, Loss};
 use elenchus_core::random::Seed;
 use std::io;
@@ -53,9 +53,14 @@ impl Disk {
         self.state.tree().sync_all()
     }
 
-    /// Applies the rules of a strict disk from now on.
-    pub fn make_strict(&self) {
-        self.state.tree().make_strict();
+    /// Applies these rules from now on.
+    pub fn set_strictness(&self, strictness: Strictness) {
+        self.state.tree().set_strictness(strictness);
+    }
+
+    /// Notes that `sync` and `syncfs` do not reach it, so that it may lose what they made durable.
+    pub fn miss_whole_syncs(&self) {
+        self.state.tree().miss_whole_syncs();
     }
 
     /// Makes all changes to names durable.

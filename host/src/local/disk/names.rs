@@ -1,14 +1,16 @@
 //! The changes to names that a strict disk has not made durable yet.
 //!
 //! A change is made in the real directory at once, and a power loss undoes it. The changes of one directory become
-//! durable in their order, and a rename is atomic.
+//! durable in their order, and a rename is atomic. POSIX makes a change durable only by a sync of its directory. ext4,
+//! XFS and Btrfs also do so by a sync of the file that it names, or of one below it.
 
+use super::Strictness;
 use super::node::{Node, descriptor_path};
 use super::undone::{OnExt4, Undone};
 use nix::fcntl::{AT_FDCWD, AtFlags, RenameFlags, readlinkat, renameat2};
-use nix::sys::stat::{Mode, SFlag, mknod};
+use nix::sys::stat::{Mode, SFlag, fstatat, mknod};
 use nix::unistd::linkat;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ffi::{OsStr, OsString};
 use std::fs::{self, File};
 use std::io;
@@ -44,6 +46,10 @@ pub(super) enum Change {
 struct Pending {
     change: Change,
     description: String,
+    /// The inodes that it has given a name.
+    named: Vec<u64>,
+    /// Whether only the rule of POSIX keeps it from being durable.
+    is_kept_by_linux: bool,
     made: Instant,
     removed_bytes: u64,
 }
@@ -65,6 +71,17 @@ impl Change {
 
     fn is_in(&self, directory: u64) -> bool {
         self.names().iter().any(|name| name.parent == directory)
+    }
+
+    /// The inodes that it has just given a name.
+    fn named(&self) -> Vec<u64> {
+        let names = match self {
+            Change::Create(name) | Change::Rename { to: name, .. } => vec![name],
+            Change::Exchange(first, second) => vec![first, second],
+            Change::Remove(..) => Vec::new(),
+        };
+        let stat = |name: &Name| fstatat(&*name.directory, &*name.name, AtFlags::AT_SYMLINK_NOFOLLOW).ok();
+        names.into_iter().filter_map(stat).map(|stat| stat.st_ino).collect()
     }
 
     fn removed(&self) -> Option<&Node> {
@@ -96,7 +113,16 @@ impl UnsyncedNames {
     pub fn push(&mut self, change: Change, description: String) {
         let removed = change.removed().and_then(|node| node.file.metadata().ok());
         let removed_bytes = removed.map_or(0, |metadata| metadata.len());
-        self.pending.push_back(Pending { change, description, made: Instant::now(), removed_bytes });
+        let named = change.named();
+        let made = Instant::now();
+        self.pending.push_back(Pending {
+            change,
+            description,
+            named,
+            is_kept_by_linux: false,
+            made,
+            removed_bytes,
+        });
         while self.pending.len() > CHANGES_MAX || self.removed_bytes() > REMOVED_BYTES_MAX {
             self.pending.pop_front();
         }
@@ -110,16 +136,56 @@ impl UnsyncedNames {
         self.pending.len()
     }
 
-    pub fn is_synced(&self, inode: u64) -> bool {
-        !self.pending.iter().any(|pending| pending.change.is_in(inode))
+    /// Whether a sync of the first of these inodes, which the others contain, would change nothing.
+    pub fn is_synced(&self, lineage: &[u64]) -> bool {
+        self.pending.iter().all(|pending| !pending.change.is_in(lineage[0]))
+            && self.naming(lineage, true).is_empty()
     }
 
-    /// A program has synced this file or directory.
-    pub fn sync(&mut self, inode: u64) {
+    /// A program has synced the first of these inodes. The others are the directories above it.
+    ///
+    /// ext4 skips its journal for an `fdatasync` of overwritten blocks, unless the file is new. Such a sync does not
+    /// cover renames.
+    pub fn sync(&mut self, lineage: &[u64], strictness: Strictness, covers_renames: bool) {
         self.last_sync = Some(Instant::now());
-        let spans = |pending: &Pending| pending.change.is_in(inode) && pending.change.spans_directories();
-        self.keep_oldest(self.pending.iter().rposition(spans).unwrap_or(0));
-        self.pending.retain(|pending| !pending.change.is_in(inode));
+        let mut durable = self.naming(lineage, covers_renames);
+        if strictness == Strictness::Posix {
+            durable.iter().for_each(|index| self.pending[*index].is_kept_by_linux = true);
+            durable.clear();
+        }
+        durable.extend((0..self.count()).filter(|index| self.pending[*index].change.is_in(lineage[0])));
+        self.keep(&durable);
+    }
+
+    /// The positions of the changes that have named these inodes, or a directory in which one has a new name.
+    fn naming(&self, inodes: &[u64], with_renames: bool) -> BTreeSet<usize> {
+        let mut inodes = BTreeSet::from_iter(inodes.iter().copied());
+        let mut positions = BTreeSet::new();
+        for (position, pending) in self.pending.iter().enumerate().rev() {
+            let counts = with_renames || matches!(pending.change, Change::Create(_));
+            if counts && pending.named.iter().any(|inode| inodes.contains(inode)) {
+                positions.insert(position);
+                inodes.extend(pending.change.names().map(|name| name.parent));
+            }
+        }
+        positions
+    }
+
+    /// Makes the changes at these positions durable, with the earlier ones that they rely on.
+    fn keep(&mut self, positions: &BTreeSet<usize>) {
+        let mut directories = BTreeSet::new();
+        for position in (0..self.count()).rev() {
+            let change = &self.pending[position].change;
+            let parents = change.names().map(|name| name.parent);
+            if !positions.contains(&position) && !parents.iter().any(|parent| directories.contains(parent)) {
+                continue;
+            }
+            if change.spans_directories() {
+                return self.keep_oldest(position + 1);
+            }
+            directories.extend(parents);
+            self.pending.remove(position);
+        }
     }
 
     /// Makes so many changes durable.
@@ -137,10 +203,14 @@ impl UnsyncedNames {
         let mut undone = Vec::new();
         // Their descriptors stay open until the end, so that no copy gets one of their inode numbers.
         let all = std::mem::take(&mut self.pending);
-        for Pending { change, description, made, .. } in all.iter().rev() {
+        for Pending { change, description, made, is_kept_by_linux, .. } in all.iter().rev() {
             rollback.undo(change)?;
             let is_committed = self.last_sync > Some(*made) || made.elapsed() > EXT4_COMMIT_INTERVAL;
-            let on_ext4 = if is_committed { OnExt4::Committed } else { OnExt4::AlsoLost };
+            let on_ext4 = match (is_kept_by_linux, is_committed) {
+                (true, _) => OnExt4::Kept,
+                (false, true) => OnExt4::Committed,
+                (false, false) => OnExt4::AlsoLost,
+            };
             undone.push(Undone { operation: description.clone(), on_ext4 });
         }
         Ok(undone)

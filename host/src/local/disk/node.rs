@@ -5,6 +5,7 @@ use nix::errno::Errno;
 use nix::fcntl::{AtFlags, OFlag, openat};
 use nix::sys::stat::{FileStat, Mode, SFlag, fstat, fstatat, futimens, utimensat};
 use nix::sys::time::TimeSpec;
+use nix::unistd::{Whence, lseek};
 use std::ffi::OsStr;
 use std::fs::File;
 use std::io;
@@ -27,6 +28,8 @@ pub(super) struct Node {
     pub is_replaced: bool,
     /// Whether only a strict disk has left it unsynced when it replaced other contents.
     pub is_replacement: bool,
+    /// Whether it was truncated or preallocated since it was last synced.
+    pub is_resized: bool,
     pub failed_sync: Option<FailedSync>,
 }
 
@@ -63,6 +66,7 @@ impl Node {
             modified: None,
             is_replaced: false,
             is_replacement: false,
+            is_resized: false,
             failed_sync: None,
         }
     }
@@ -90,10 +94,21 @@ impl Node {
         }
     }
 
+    /// Whether a sync would only overwrite blocks that it has, for which a file system needs no journal commit.
+    pub fn is_only_overwritten(&self) -> bool {
+        if self.kind != SFlag::S_IFREG || self.is_resized {
+            return false;
+        }
+        let Ok(length) = self.file.length() else { return false };
+        let has_hole = lseek(&self.file, 0, Whence::SeekHole) != Ok(length as i64);
+        !has_hole && self.unsynced.size(length) == length
+    }
+
     /// Makes its data durable.
     pub fn sync(&mut self) -> io::Result<()> {
         self.is_replaced = false;
         self.is_replacement = false;
+        self.is_resized = false;
         if self.unsynced.bytes() == 0 {
             return Ok(());
         }

@@ -9,7 +9,8 @@
 
 use super::faults::{Delayed, FaultState, Sync};
 use super::points::{Points, Side};
-use super::tree::{Entry, NewEntry, Ownership, Tree};
+use super::tree::{Entry, NewEntry, Ownership, SyncKind, Tree};
+use super::whole_syncs;
 use elenchus_core::crash_point::FileOperation;
 use fuser::{
     BsdFileFlags, Errno, FileAttr, FileHandle, FileType, Filesystem, FopenFlags, Generation, INodeNo,
@@ -64,8 +65,9 @@ impl State {
         pass(Side::After).map(|()| result)
     }
 
-    fn sync_now(&self, inode: u64, handle: u64) -> io::Result<()> {
-        let sync = |tree: &mut Tree| tree.sync(inode).map(|()| tree.report_failed_sync(inode, handle));
+    fn sync_now(&self, inode: u64, handle: u64, kind: SyncKind) -> io::Result<()> {
+        let sync =
+            |tree: &mut Tree| tree.sync_as(inode, kind).map(|()| tree.report_failed_sync(inode, handle));
         match self.change(FileOperation::Sync, (inode, None), sync) {
             Ok(reported) => Ok(reported?),
             Err(error) if error.raw_os_error() == Some(libc::EIO) => self.fail_sync(inode, handle),
@@ -83,33 +85,40 @@ impl State {
         self: &Arc<State>,
         inode: u64,
         handle: u64,
+        kind: SyncKind,
         answer: impl FnOnce(io::Result<()>) + Send + 'static,
     ) {
         match self.fault_state.sync() {
-            Sync::Immediate => answer(self.sync_now(inode, handle)),
+            Sync::Immediate => answer(self.sync_now(inode, handle, kind)),
             Sync::Fails => answer(self.fail_sync(inode, handle)),
             // After a write to a file opened with O_DSYNC the kernel also asks for a sync, which then has
             // nothing to do: only the first of both takes the disk's time.
             Sync::Delayed(_) if self.tree().is_synced(inode) => answer(Ok(())),
-            Sync::Delayed(slow) => self.sync_later(slow, inode, handle, answer),
+            Sync::Delayed(slow) => {
+                self.sync_later(slow, move |state| state.sync_now(inode, handle, kind), answer)
+            }
+        }
+    }
+
+    /// As [`State::sync`], for the whole disk.
+    fn sync_all(self: &Arc<State>, answer: impl FnOnce(io::Result<()>) + Send + 'static) {
+        match self.fault_state.sync() {
+            Sync::Immediate => answer(self.tree().sync_all()),
+            Sync::Fails => answer(Err(nix::errno::Errno::EIO.into())),
+            Sync::Delayed(slow) => self.sync_later(slow, |state| state.tree().sync_all(), answer),
         }
     }
 
     fn sync_later(
         self: &Arc<State>,
         slow: Delayed,
-        inode: u64,
-        handle: u64,
+        sync: impl FnOnce(&State) -> io::Result<()> + Send + 'static,
         answer: impl FnOnce(io::Result<()>) + Send + 'static,
     ) {
         let state = self.clone();
         let wait = move || {
             let has_power = state.fault_state.wait(slow);
-            answer(if has_power {
-                state.sync_now(inode, handle)
-            } else {
-                Err(nix::errno::Errno::EIO.into())
-            });
+            answer(if has_power { sync(&state) } else { Err(nix::errno::Errno::EIO.into()) });
         };
         // If no thread can be started, `answer` is dropped, and the reply in it then returns an error: the
         // kernel does not wait forever.
@@ -202,6 +211,9 @@ impl Filesystem for Server {
     // ---- names ----------------------------------------------------------------------------------------
 
     fn lookup(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
+        if name == whole_syncs::REQUEST {
+            return self.state.sync_all(|result| reply.error(result.map_or_else(errno, |()| Errno::ENOENT)));
+        }
         let found = self.tree().look_up(parent.0, name);
         answer_entry(found, reply);
     }
@@ -349,7 +361,7 @@ impl Filesystem for Server {
     }
 
     fn fsyncdir(&self, _: &Request, inode: INodeNo, handle: FileHandle, _: bool, reply: ReplyEmpty) {
-        self.state.sync(inode.0, handle.0, |result| answer(result, reply));
+        self.state.sync(inode.0, handle.0, SyncKind::Full, |result| answer(result, reply));
     }
 
     // ---- attributes -----------------------------------------------------------------------------------
@@ -453,14 +465,16 @@ impl Filesystem for Server {
             Err(error) => reply.error(errno(error)),
         };
         // O_SYNC includes the bit of O_DSYNC.
+        let kind = if flags.0 & libc::O_SYNC == libc::O_SYNC { SyncKind::Full } else { SyncKind::Data };
         match written {
-            Ok(()) if flags.0 & libc::O_DSYNC != 0 => self.state.sync(inode.0, handle.0, done),
+            Ok(()) if flags.0 & libc::O_DSYNC != 0 => self.state.sync(inode.0, handle.0, kind, done),
             other => done(other),
         }
     }
 
-    fn fsync(&self, _: &Request, inode: INodeNo, handle: FileHandle, _: bool, reply: ReplyEmpty) {
-        self.state.sync(inode.0, handle.0, |result| answer(result, reply));
+    fn fsync(&self, _: &Request, inode: INodeNo, handle: FileHandle, only_data: bool, reply: ReplyEmpty) {
+        let kind = if only_data { SyncKind::Data } else { SyncKind::Full };
+        self.state.sync(inode.0, handle.0, kind, |result| answer(result, reply));
     }
 
     fn flush(&self, _: &Request, inode: INodeNo, _: FileHandle, _: LockOwner, reply: ReplyEmpty) {

@@ -1,7 +1,8 @@
 //! The strict tree: which names and bytes survive.
 
+use super::Strictness;
 use super::tests::ownership;
-use super::tree::{NewEntry, ROOT, Tree};
+use super::tree::{NewEntry, ROOT, SyncKind, Tree};
 use super::undone::OnExt4;
 use elenchus_core::fault::Loss;
 use elenchus_core::random::{Rng, Seed};
@@ -17,9 +18,13 @@ use tempfile::TempDir;
 type Listing = BTreeMap<String, (SFlag, Vec<u8>)>;
 
 fn strict_tree() -> (Tree, TempDir) {
+    tree_with(Strictness::Linux)
+}
+
+fn tree_with(strictness: Strictness) -> (Tree, TempDir) {
     let directory = tempfile::tempdir().unwrap();
     let mut tree = Tree::open(directory.path()).unwrap();
-    tree.make_strict();
+    tree.set_strictness(strictness);
     (tree, directory)
 }
 
@@ -84,7 +89,7 @@ fn change(tree: &mut Tree, rng: &mut Rng) {
 fn names_return_to_the_last_sync_of_all_directories() {
     let mut losses = 0;
     for seed in 0..100 {
-        let (mut tree, _directory) = strict_tree();
+        let (mut tree, _directory) = tree_with(Strictness::Posix);
         let mut rng = Seed(seed).rng();
         (0..30).for_each(|_| change(&mut tree, &mut rng));
         directories(&mut tree).into_iter().for_each(|inode| tree.sync(inode).unwrap());
@@ -99,8 +104,8 @@ fn names_return_to_the_last_sync_of_all_directories() {
 
 #[test]
 fn a_directory_returns_to_a_state_that_it_had_since_its_own_sync() {
-    for seed in 0..150 {
-        let (mut tree, _directory) = strict_tree();
+    for seed in 0..200 {
+        let (mut tree, _directory) = tree_with([Strictness::Linux, Strictness::Posix][seed as usize % 2]);
         let mut rng = Seed(seed).rng();
         let mut allowed = vec![Listing::new()];
         for _ in 0..60 {
@@ -142,6 +147,55 @@ fn a_replacement_needs_a_sync_of_its_file_and_of_its_directory() {
     assert_eq!(replace(true, true), (b"new".into(), None));
     assert_eq!(replace(true, false).0, b"old");
     assert_eq!(replace(false, true), (vec![], Some(OnExt4::WrittenOut)));
+}
+
+#[test]
+fn a_sync_of_a_file_keeps_its_path_except_under_the_posix_rule() {
+    let after_power_loss = |strictness| {
+        let (mut tree, _directory) = tree_with(strictness);
+        let ownership = super::tree::Ownership { mode: 0o755, ..ownership() };
+        let outer = tree.make(ROOT, "a".as_ref(), NewEntry::Folder, ownership).unwrap().st_ino;
+        let inner = tree.make(outer, "b".as_ref(), NewEntry::Folder, ownership).unwrap().st_ino;
+        let file = tree.make(inner, "new".as_ref(), NewEntry::File, ownership).unwrap().st_ino;
+        tree.sync(file).unwrap();
+        tree.rename((inner, "new".as_ref()), (inner, "log".as_ref()), RenameFlags::empty(), true).unwrap();
+        tree.rename((ROOT, "a".as_ref()), (ROOT, "c".as_ref()), RenameFlags::empty(), true).unwrap();
+        assert!(!tree.is_synced(file));
+        tree.sync(file).unwrap();
+        tree.remove(inner, "log".as_ref(), UnlinkatFlags::NoRemoveDir).unwrap();
+        tree.lose(Loss::Unsynced).unwrap();
+        let is_beyond_linux = tree.take_undone().iter().any(|undone| undone.on_ext4 == OnExt4::Kept);
+        (Vec::from_iter(listing(&mut tree).into_keys()).join(" "), is_beyond_linux)
+    };
+    assert_eq!(after_power_loss(Strictness::Linux), (" /c /c/b /c/b/log".into(), false));
+    assert_eq!(after_power_loss(Strictness::Posix), (String::new(), true));
+}
+
+#[test]
+fn an_fdatasync_covers_a_rename_unless_it_only_overwrites() {
+    let keeps_rename = |kind, length: Option<u64>, offset| {
+        let (mut tree, _directory) = strict_tree();
+        let file = write(&mut tree, "new", b"old");
+        length.inspect(|length| tree.truncate(file, *length).unwrap());
+        tree.sync_as(file, SyncKind::Data).unwrap();
+        tree.rename((ROOT, "new".as_ref()), (ROOT, "db".as_ref()), RenameFlags::empty(), true).unwrap();
+        tree.write(file, offset, b"new").unwrap();
+        tree.sync_as(file, kind).unwrap();
+        tree.lose(Loss::Unsynced).unwrap();
+        listing(&mut tree).contains_key("/db")
+    };
+    assert!(!keeps_rename(SyncKind::Data, None, 0));
+    assert!(keeps_rename(SyncKind::Full, None, 0));
+    assert!(keeps_rename(SyncKind::Data, None, 3), "an append");
+    assert!(keeps_rename(SyncKind::Data, Some(1 << 20), 1 << 19), "a write to preallocated space");
+}
+
+#[test]
+fn a_disk_that_cannot_see_syncfs_says_so_at_a_power_loss() {
+    let (mut tree, _directory) = strict_tree();
+    tree.miss_whole_syncs();
+    tree.lose(Loss::Torn).unwrap();
+    assert_eq!(tree.take_undone()[0].on_ext4, OnExt4::Unknown);
 }
 
 #[test]

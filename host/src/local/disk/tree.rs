@@ -8,10 +8,10 @@
 
 mod strict;
 
-use super::Lost;
 use super::names::UnsyncedNames;
 use super::node::{Node, kind};
 use super::undone::Undone;
+use super::{Lost, Strictness};
 use elenchus_core::fault::Loss;
 use elenchus_core::random::Rng;
 use nix::dir::Dir;
@@ -45,11 +45,22 @@ pub(super) struct Tree {
     writes: u64,
     /// The number of unsynced bytes of all files.
     unsynced: u64,
-    is_strict: bool,
+    strictness: Strictness,
+    /// Whether `sync` and `syncfs` do not reach it.
+    misses_whole_syncs: bool,
     names: UnsyncedNames,
     undone: Vec<Undone>,
     /// The number of files that were opened so far.
     handles: u64,
+}
+
+/// What a program asks of a sync.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum SyncKind {
+    /// `fsync` or `O_SYNC`.
+    Full,
+    /// `fdatasync` or `O_DSYNC`, which leave out the metadata that reading the data does not need.
+    Data,
 }
 
 /// The type of a new entry.
@@ -93,7 +104,8 @@ impl Tree {
             nodes: BTreeMap::from([(ROOT, root)]),
             writes: 0,
             unsynced: 0,
-            is_strict: false,
+            strictness: Strictness::Lenient,
+            misses_whole_syncs: false,
             names: UnsyncedNames::default(),
             undone: Vec::new(),
             handles: 0,
@@ -247,7 +259,7 @@ impl Tree {
 
     /// Does what ext4's `auto_da_alloc` does. A strict tree only remembers that it would.
     fn write_out_replacement(&mut self, inode: u64) -> io::Result<()> {
-        if !self.is_strict {
+        if !self.is_strict() {
             return self.sync(inode);
         }
         self.node_mut(inode)?.is_replacement = true;
@@ -359,12 +371,18 @@ impl Tree {
     /// Whether a sync has nothing to write or to report.
     pub fn is_synced(&self, inode: u64) -> bool {
         self.node(inode).is_ok_and(|node| node.unsynced.bytes() == 0 && node.failed_sync.is_none())
-            && self.names.is_synced(inode)
+            && self.names.is_synced(&self.lineage(inode))
     }
 
-    /// Makes the bytes of a file durable, or the names in a directory.
+    /// Makes the bytes of a file durable, or the names in a directory, and on most disks the path that leads to it.
     pub fn sync(&mut self, inode: u64) -> io::Result<()> {
-        self.names.sync(inode);
+        self.sync_as(inode, SyncKind::Full)
+    }
+
+    /// As [`Tree::sync`], for either kind of call.
+    pub fn sync_as(&mut self, inode: u64, kind: SyncKind) -> io::Result<()> {
+        let covers_renames = kind == SyncKind::Full || !self.node(inode)?.is_only_overwritten();
+        self.names.sync(&self.lineage(inode), self.strictness, covers_renames);
         if self.node(inode)?.must_be_file().is_err() {
             return Ok(());
         }
@@ -379,6 +397,7 @@ impl Tree {
             node.unsynced.truncate(&node.file, length)?;
             node.modified = None;
             node.is_replaced |= length == 0;
+            node.is_resized = true;
             Ok(())
         })
     }
@@ -393,6 +412,7 @@ impl Tree {
             FallocateFlags::FALLOC_FL_ZERO_RANGE,
         );
         self.with_file(inode, |node| {
+            node.is_resized = true;
             if flags == FallocateFlags::empty() {
                 // A hole reads like allocated space, and uses none.
                 let durable = node.file.metadata()?.len();
@@ -429,7 +449,7 @@ impl Tree {
 
     /// Makes some unsynced pages of each file durable, and the names up to some change.
     pub fn write_back_some(&mut self, rng: &mut Rng) -> io::Result<()> {
-        if self.is_strict {
+        if self.is_strict() {
             self.names.keep_oldest(rng.between(0, self.names.count() as u64) as usize);
         }
         let mut dirty = self.nodes.values().filter(|node| node.unsynced.bytes() > 0);

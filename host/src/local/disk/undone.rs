@@ -24,6 +24,10 @@ pub enum OnExt4 {
     Committed,
     /// It starts to write out a file that replaces another.
     WrittenOut,
+    /// It keeps the name of a file that was synced, as XFS and Btrfs do.
+    Kept,
+    /// It depends on whether the program has called `sync` or `syncfs`, which could not be seen.
+    Unknown,
 }
 
 impl OnExt4 {
@@ -31,8 +35,12 @@ impl OnExt4 {
     pub fn describe(self) -> &'static str {
         match self {
             OnExt4::AlsoLost => "ext4 can lose that too",
-            OnExt4::Committed => "ext4's defaults usually hide that, by a later journal commit",
+            OnExt4::Committed => {
+                "Btrfs can lose that; ext4's defaults usually hide it, by a later journal commit"
+            }
             OnExt4::WrittenOut => "ext4's defaults usually hide that, by `auto_da_alloc`",
+            OnExt4::Kept => "POSIX allows that, but ext4, XFS and Btrfs keep the name of a synced file",
+            OnExt4::Unknown => "unless the server called `sync` or `syncfs`",
         }
     }
 }

@@ -34,7 +34,12 @@ impl Disk {
     }
 
     /// Cannot be called.
-    pub fn make_strict(&self) {
+    pub fn set_strictness(&self, _strictness: super::Strictness) {
+        match self.0 {}
+    }
+
+    /// Cannot be called.
+    pub fn miss_whole_syncs(&self) {
         match self.0 {}
     }
 

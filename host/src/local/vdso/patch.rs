@@ -262,9 +262,14 @@ fn map_block(tracee: &mut Tracee, syscall: u64) -> Result<u64, PatchError> {
     Ok(block)
 }
 
-/// Whether the process has more seccomp filters than this one.
+/// Whether the process has more seccomp filters than it got from us. Its subreaper adds one for a simulated disk.
 fn is_sandboxed(pid: i32) -> bool {
-    seccomp_filters(&format!("/proc/{pid}/status")) > seccomp_filters("/proc/self/status")
+    let filters = |pid: i32| seccomp_filters(&format!("/proc/{pid}/status"));
+    let own_program = fs::read_link("/proc/self/exe").unwrap_or_default();
+    let is_ours = |pid: &i32| fs::read_link(format!("/proc/{pid}/exe")).is_ok_and(|it| it == own_program);
+    let parent = |pid: &i32| crate::local::processes::Process::find(*pid).map(|process| process.parent);
+    let subreaper = std::iter::successors(parent(&pid), parent).find(is_ours);
+    filters(pid) > subreaper.map_or(0, filters).max(seccomp_filters("/proc/self/status"))
 }
 
 /// The number of seccomp filters of a process; on old kernels only whether it has any.

@@ -69,16 +69,20 @@ impl LiveCluster {
         self.system.ready(instance).await
     }
 
+    /// Whether the instance's current process is ready.
+    pub(super) async fn is_ready(&self, instance: &NodeId) -> bool {
+        // The output of a node on an SSH host is not here.
+        let is_printed = |line: &ReadyLine| line.is_in(&self.log(instance)).unwrap_or(true);
+        self.ready_lines.get(instance).is_none_or(is_printed)
+            && self.unfinished_hook(instance).is_none()
+            && self.probe(instance).await.is_ok()
+    }
+
     /// Waits until the instance is ready, or has ended for good.
     pub(in crate::run) async fn becomes_ready(&self, instance: &NodeId) -> bool {
         let began = std::time::Instant::now();
         while self.died(instance).is_none() || self.is_restarted(instance) {
-            // The output of a node on an SSH host is not here.
-            let is_printed = |line: &ReadyLine| line.is_in(&self.log(instance)).unwrap_or(true);
-            if self.ready_lines.get(instance).is_none_or(is_printed)
-                && self.unfinished_hook(instance).is_none()
-                && self.system.ready(instance).await.is_ok()
-            {
+            if self.is_ready(instance).await {
                 return true;
             }
             // Probes compete with a server that is slow to start.

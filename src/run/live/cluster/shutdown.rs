@@ -7,22 +7,27 @@ use crate::run::live::watch;
 use elenchus_core::outcome::Cause;
 use elenchus_core::process::NodeId;
 use elenchus_core::world::Note;
-use elenchus_host::local::Status;
+use elenchus_host::local::{Status, StopRequest};
 use elenchus_host::machines::NodeAction;
 use elenchus_systems::described::command::UserCommand;
+use std::cell::Cell;
 use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout};
 
-/// The note about an instance that outlasted its grace period. It has the fields `node` and `waited-ms`, and `excuse`
-/// unless the instance was ready and all others ran.
+/// The note about an instance that was killed because it did not shut down. It has the fields `node` and `waited-ms`,
+/// and `excuse` unless a ready server outlasted its grace period while all others ran.
 pub(crate) const HANG_NOTE: &str = "shutdown-hang";
 /// The field `during` of an exit.
 pub(crate) const DURING_SHUTDOWN: &str = "shutdown";
 
-const PROBE_LIMIT: Duration = Duration::from_secs(1);
+const FAILED_COMMAND: &str = "its `stop` command had failed";
+
+const PROBE_LIMIT: Duration = Duration::from_secs(3);
 /// A `stop` command may fail just because the server closes its connection.
-const FAILED_REQUEST_WAIT: Duration = Duration::from_secs(2);
+const FAILED_COMMAND_WAIT: Duration = Duration::from_secs(2);
+/// The shortest wait, which lets such a failure show.
+const GRACE_MIN: Duration = Duration::from_secs(3);
 
 /// SIGILL, SIGTRAP, SIGABRT, SIGBUS, SIGFPE and SIGSEGV.
 const CRASH_SIGNALS: [i32; 6] = [4, 5, 6, 7, 8, 11];
@@ -37,31 +42,68 @@ fn may_be_crash(status: Status) -> bool {
 }
 
 impl LiveCluster {
+    /// Returns what happened; an error if that has not tested the shutdown. The caller kills what is left.
     pub(super) async fn stop_gracefully(&self, instance: &NodeId) -> Result<String, Cause> {
-        let grace = grace_period(self.described()?.description());
         let _no_restart = self.restarts.begin(instance, Change::Kill).await;
         // A freeze could not be healed while the node stops.
         self.machines.act(instance, NodeAction::Thaw).await?;
-        let was_ready = matches!(timeout(PROBE_LIMIT, self.probe(instance)).await, Ok(Ok(())));
+        let was_ready = timeout(PROBE_LIMIT, self.is_ready(instance)).await == Ok(true);
+        let ending = self.request_stop(instance, was_ready).await?;
+        // A server that is still starting may have no handler yet.
+        if was_ready { Ok(ending) } else { Err(format!("was not ready, and {ending}").into()) }
+    }
+
+    async fn request_stop(&self, instance: &NodeId, was_ready: bool) -> Result<String, Cause> {
+        let description = self.described()?.description();
+        let settings = description.settings_of(instance);
+        let grace = grace_period(description).max(GRACE_MIN);
+        let signal = settings.stop_signal.unwrap_or_else(|| "SIGTERM".into());
+        let request = StopRequest { signal, has_command: settings.stop.is_some(), grace };
+        let running_servers = async || {
+            let effect = self.machines.act(instance, NodeAction::ShutDown(request.clone())).await?;
+            effect.affected().map(|servers| servers.count)
+        };
         if self.died(instance).is_some() {
             return Err("had already exited".into());
         }
         let (sender, exit) = oneshot::channel();
         self.stopping.borrow_mut().insert(instance.clone(), sender);
         let began = Instant::now();
+        if running_servers().await? == 0 {
+            // It has ended by itself, which the notice of its exit is to report.
+            self.stopping.borrow_mut().remove(instance);
+            return Err("had already exited".into());
+        }
+        let has_failed = Cell::new(false);
         let refusal = async {
-            let Err(why) = self.request_stop(instance, 2 * grace).await else {
-                return std::future::pending().await;
-            };
-            sleep(FAILED_REQUEST_WAIT).await;
-            why
+            if let Some(command) = settings.stop
+                && let Err(why) = self.run_for(instance, &UserCommand::Argv(command), 2 * grace).await
+            {
+                has_failed.set(true);
+                sleep(FAILED_COMMAND_WAIT).await;
+                // A server that is no longer ready has heard the command, and gets its grace period.
+                if !was_ready || timeout(PROBE_LIMIT, self.is_ready(instance)).await == Ok(true) {
+                    return why;
+                }
+            }
+            std::future::pending().await
         };
         let status = tokio::select! {
             biased;
             Ok(status) = exit => status,
-            why = refusal => return Err(why),
-            () = sleep(grace.max(FAILED_REQUEST_WAIT + PROBE_LIMIT)) => {
-                self.record_hang(instance, began.elapsed(), was_ready);
+            why = refusal => {
+                self.record_kill(instance, began.elapsed(), Some(FAILED_COMMAND.into()));
+                return Err(format!("was killed, because `stop` failed: {why}").into());
+            }
+            () = sleep(grace) => {
+                let waited = began.elapsed();
+                let excuse = match running_servers().await? {
+                    0 => Some("only a script or a helper outlived its server".into()),
+                    _ if !was_ready => Some("it was not ready".into()),
+                    _ if has_failed.get() => Some(FAILED_COMMAND.into()),
+                    _ => self.hang_excuse(instance, waited),
+                };
+                self.record_kill(instance, waited, excuse);
                 return Ok(format!("still ran after {grace:?}, and was killed"));
             }
         };
@@ -81,35 +123,20 @@ impl LiveCluster {
         Ok(format!("{status} after {} ms", took.as_millis()))
     }
 
-    async fn request_stop(&self, instance: &NodeId, limit: Duration) -> Result<(), Cause> {
-        let settings = self.described()?.description().settings_of(instance);
-        if let Some(command) = settings.stop {
-            let ran = self.run_for(instance, &UserCommand::Argv(command), limit).await;
-            return ran.map(drop).map_err(|why| format!("killed, because `stop` failed: {why}").into());
+    /// Why a server that was ready may be unable to shut down.
+    fn hang_excuse(&self, instance: &NodeId, waited: Duration) -> Option<String> {
+        if self.had_disk_error(instance) {
+            return Some("it had a disk error".into());
         }
-        let signal = NodeAction::Signal(settings.stop_signal.unwrap_or_else(|| "SIGTERM".into()));
-        match self.machines.act(instance, signal).await?.affected()?.count {
-            0 => Err("had already exited".into()),
-            _ => Ok(()),
-        }
-    }
-
-    fn record_hang(&self, instance: &NodeId, waited: Duration, was_ready: bool) {
         let was_away = |other: &&NodeId| {
             self.stopping.borrow().contains_key(other)
                 || self.uptime(other).is_none_or(|uptime| uptime < waited)
         };
-        let excuse = if !was_ready {
-            Some("it was not ready".to_owned())
-        } else if self.had_disk_error(instance) {
-            Some("it had a disk error".to_owned())
-        } else {
-            self.instances
-                .iter()
-                .filter(|other| *other != instance)
-                .find(was_away)
-                .map(|other| format!("{other} was down or stopping"))
-        };
+        let away = self.instances.iter().filter(|other| *other != instance).find(was_away)?;
+        Some(format!("{away} was down or stopping"))
+    }
+
+    fn record_kill(&self, instance: &NodeId, waited: Duration, excuse: Option<String>) {
         let mut fields = vec![("node", instance.to_string()), ("waited-ms", waited.as_millis().to_string())];
         fields.extend(excuse.map(|excuse| ("excuse", excuse)));
         self.notes.add(Note { f: HANG_NOTE, fields });

@@ -4,8 +4,11 @@ use super::LiveCluster;
 use elenchus_core::outcome::Cause;
 use elenchus_core::process::NodeId;
 use elenchus_core::world::Note;
-use elenchus_host::local::disk::undone::{STRICT_DISK, Undone};
+use elenchus_host::local::disk::undone::{OnExt4, STRICT_DISK, Undone};
 use elenchus_host::machines::{NodeAction, NodeEffect};
+
+/// The field of a loss that the node may have prevented by calls which the disk could not see.
+pub(crate) const UNSEEN_CALLS: &str = "unseen-calls";
 
 impl LiveCluster {
     /// Adds a note for each operation that was lost since the last call.
@@ -18,11 +21,14 @@ impl LiveCluster {
             return Err("the disk did not say what it has lost".into());
         };
         for Undone { operation, on_ext4 } in undone.into_iter().rev() {
-            let fields = vec![
+            let mut fields = vec![
                 ("node", instance.to_string()),
                 ("lost", operation),
                 ("ext4", on_ext4.describe().into()),
             ];
+            if on_ext4 == OnExt4::Unknown {
+                fields.push((UNSEEN_CALLS, "sync, syncfs".into()));
+            }
             self.notes.add(Note { f: STRICT_DISK, fields });
         }
         Ok(())

@@ -1,6 +1,7 @@
 //! What a strict tree does beyond the usual one.
 
-use super::{Tree, is_unlinked};
+use super::{ROOT, Tree, is_unlinked};
+use crate::local::disk::Strictness;
 use crate::local::disk::names::{Change, Name};
 use crate::local::disk::node::{FailedSync, Node};
 use crate::local::disk::points::without_numbers;
@@ -21,13 +22,17 @@ type Location<'n> = (u64, &'n OsStr);
 type Prepared = Option<(Change, String)>;
 
 impl Tree {
-    /// Applies the strict rules from now on.
-    pub fn make_strict(&mut self) {
-        self.is_strict = true;
+    /// Applies these rules from now on.
+    pub fn set_strictness(&mut self, strictness: Strictness) {
+        self.strictness = strictness;
+    }
+
+    pub fn miss_whole_syncs(&mut self) {
+        self.misses_whole_syncs = true;
     }
 
     pub fn is_strict(&self) -> bool {
-        self.is_strict
+        !self.strictness.is_lenient()
     }
 
     pub fn sync_names(&mut self) {
@@ -48,7 +53,7 @@ impl Tree {
     /// Drops the dirty pages of a file whose sync has failed. Its size stays (Rebello et al., "Can Applications Recover
     /// from fsync Failures?", ATC 2020, section 3.3).
     pub fn fail_sync(&mut self, inode: u64, handle: u64) -> io::Result<()> {
-        if !self.is_strict || self.node(inode)?.unsynced.bytes() == 0 {
+        if !self.is_strict() || self.node(inode)?.unsynced.bytes() == 0 {
             return Ok(());
         }
         let failed = FailedSync { last_handle: self.handles, told: vec![handle] };
@@ -73,6 +78,18 @@ impl Tree {
             }
             _ => Ok(()),
         }
+    }
+
+    /// An inode, followed by the directories above it if one of their names may be unsynced.
+    pub(super) fn lineage(&self, inode: u64) -> Vec<u64> {
+        let mut lineage = vec![inode];
+        if self.names.count() > 0
+            && let Some(path) = self.path(inode, None)
+        {
+            let above = path.ancestors().skip(1).filter_map(|path| self.find(ROOT, path.as_os_str()).ok());
+            lineage.extend(above.map(|stat| stat.st_ino));
+        }
+        lineage
     }
 
     pub(super) fn prepare_creation(&self, at: Location<'_>) -> nix::Result<Prepared> {
@@ -123,6 +140,10 @@ impl Tree {
 
     /// A torn write shows that the disk was writing, so the names survive. That leaves new names with missing data.
     pub(super) fn lose_names(&mut self, loss: Loss) -> io::Result<()> {
+        if self.misses_whole_syncs && self.is_strict() {
+            let doubt = Undone { operation: "unsynced changes".into(), on_ext4: OnExt4::Unknown };
+            self.undone.insert(0, doubt);
+        }
         if loss == Loss::Torn {
             self.names.keep_all();
         }
@@ -136,7 +157,7 @@ impl Tree {
         at: Location<'_>,
         change: impl FnOnce(Name) -> nix::Result<Change>,
     ) -> nix::Result<Prepared> {
-        if !self.is_strict {
+        if !self.is_strict() {
             return Ok(None);
         }
         let description =

@@ -1,0 +1,93 @@
+//! Hands chosen system calls of other processes to a thread of this one, as described in `seccomp_unotify(2)`.
+
+use nix::errno::Errno;
+use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
+use std::os::fd::{AsFd, AsRawFd, FromRawFd, OwnedFd, RawFd};
+
+/// `AUDIT_ARCH_X86_64` or `AUDIT_ARCH_AARCH64`.
+const ARCHITECTURE: Option<u32> = if cfg!(target_arch = "x86_64") {
+    Some(0xc000_003e)
+} else if cfg!(target_arch = "aarch64") {
+    Some(0xc000_00b7)
+} else {
+    None
+};
+
+/// Receives the intercepted calls.
+pub(crate) struct Listener(OwnedFd);
+
+impl Listener {
+    /// Intercepts these calls of this thread and its later descendants, for good.
+    pub fn install(calls: &[libc::c_long]) -> nix::Result<Listener> {
+        let instruction = |code: u32, k, jt, jf| libc::sock_filter { code: code as u16, jt, jf, k };
+        let load =
+            |offset: usize| instruction(libc::BPF_LD | libc::BPF_W | libc::BPF_ABS, offset as u32, 0, 0);
+        let skip_if = |value, count| instruction(libc::BPF_JMP | libc::BPF_JEQ, value, count, 0);
+        let skip_unless = |value, count| instruction(libc::BPF_JMP | libc::BPF_JEQ, value, 0, count);
+        let finish = |action| instruction(libc::BPF_RET, action, 0, 0);
+        let count = calls.len() as u8;
+        let mut filter = vec![
+            load(std::mem::offset_of!(libc::seccomp_data, arch)),
+            skip_unless(ARCHITECTURE.ok_or(Errno::ENOSYS)?, count + 1),
+            load(std::mem::offset_of!(libc::seccomp_data, nr)),
+        ];
+        filter.extend(calls.iter().zip((1..=count).rev()).map(|(call, left)| skip_if(*call as u32, left)));
+        filter.extend([finish(libc::SECCOMP_RET_ALLOW), finish(libc::SECCOMP_RET_USER_NOTIF)]);
+        let program = libc::sock_fprog { len: filter.len() as u16, filter: filter.as_mut_ptr() };
+        let install = |flags: libc::c_ulong| {
+            let flags = flags | libc::SECCOMP_FILTER_FLAG_NEW_LISTENER;
+            // SAFETY: `program` and its instructions outlive the call, which returns a new descriptor.
+            unsafe {
+                owned(libc::syscall(
+                    libc::SYS_seccomp,
+                    libc::SECCOMP_SET_MODE_FILTER,
+                    flags,
+                    &raw const program,
+                ))
+            }
+        };
+        // Before Linux 5.19, a signal can restart a call that has been served. `connect` then gets `EISCONN`.
+        install(libc::SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV).or_else(|_| install(0)).map(Listener)
+    }
+
+    /// Answers each call, until no thread has the filter. Without an answer, the kernel executes the call.
+    pub fn serve(&self, answer: impl Fn(&libc::seccomp_notif) -> Option<nix::Result<()>>) {
+        while self.awaits_call() {
+            // The caller may have been killed meanwhile.
+            let Ok(call) = self.receive() else { continue };
+            self.respond(&call, answer(&call));
+        }
+    }
+
+    /// Waits for a call; `false` once no thread has the filter.
+    fn awaits_call(&self) -> bool {
+        let mut polled = [PollFd::new(self.0.as_fd(), PollFlags::POLLIN)];
+        while poll(&mut polled, PollTimeout::NONE) == Err(Errno::EINTR) {}
+        polled[0].revents().is_some_and(|events| events.contains(PollFlags::POLLIN))
+    }
+
+    fn receive(&self) -> nix::Result<libc::seccomp_notif> {
+        let data = libc::seccomp_data { nr: 0, arch: 0, instruction_pointer: 0, args: [0; 6] };
+        let mut call = libc::seccomp_notif { id: 0, pid: 0, flags: 0, data };
+        // SAFETY: this request writes one `seccomp_notif`.
+        Errno::result(unsafe {
+            libc::ioctl(self.0.as_raw_fd(), libc::SECCOMP_IOCTL_NOTIF_RECV, &raw mut call)
+        })?;
+        Ok(call)
+    }
+
+    fn respond(&self, call: &libc::seccomp_notif, result: Option<nix::Result<()>>) {
+        let error = result.and_then(Result::err).map_or(0, |errno| -(errno as i32));
+        let flags = if result.is_none() { libc::SECCOMP_USER_NOTIF_FLAG_CONTINUE as u32 } else { 0 };
+        let response = libc::seccomp_notif_resp { id: call.id, val: 0, error, flags };
+        // SAFETY: this request reads one `seccomp_notif_resp`. It fails only if the caller no longer waits.
+        unsafe { libc::ioctl(self.0.as_raw_fd(), libc::SECCOMP_IOCTL_NOTIF_SEND, &raw const response) };
+    }
+}
+
+/// # Safety
+/// `result` must be that of a system call which has just failed, or returned a new descriptor.
+pub(crate) unsafe fn owned(result: libc::c_long) -> nix::Result<OwnedFd> {
+    // SAFETY: nothing else owns the descriptor.
+    Errno::result(result).map(|descriptor| unsafe { OwnedFd::from_raw_fd(descriptor as RawFd) })
+}

@@ -1,0 +1,121 @@
+//! The fault `stop`, with servers below all kinds of start scripts.
+#![cfg(target_os = "linux")]
+
+use crate::audit::{CLIENT, expect};
+use crate::common::{Store, is_here};
+use std::fs;
+
+/// Its argument names the signal that begins its shutdown. A second signal spoils that, and so does one to its worker.
+const SERVER: &str = r#"
+import os, signal, subprocess, sys, time
+def shut_down(*_):
+    signal.signal(wanted, signal.SIG_DFL)
+    time.sleep(0.3)
+    if worker.poll() is None:
+        print("stopped", flush=True)
+        open("stopped", "w").close()
+    worker.kill()
+    os._exit(0)
+if os.path.exists("slow"):
+    time.sleep(2)
+worker = subprocess.Popen(["sleep", "600"])
+wanted = signal.Signals[sys.argv[1]]
+signal.signal(wanted, shut_down)
+signal.signal(signal.SIGINT, signal.SIG_DFL)
+print("up", flush=True)
+time.sleep(600)
+"#;
+
+/// A campaign with a node for each of these Bash scripts, in which `$server` starts the server.
+fn campaign(scripts: &[&str], schedule: &str, keys: &str) -> Option<Store> {
+    if !is_here("python3") || !is_here("bash") {
+        return None;
+    }
+    let store = Store::new("stop");
+    for (number, script) in (1..).zip(scripts) {
+        let text = format!("export server=\"python3 $1/server.py\"\n{script}\n");
+        fs::write(store.0.join(format!("n{number}.sh")), text).unwrap();
+    }
+    let campaign = format!(
+        "nodes = {}\nconcurrency = 2\nrate = 100\ntime-limit = '2s'\nnemesis = 'none'\nschedule = [{schedule}]\n{keys}\n\
+         cluster.command = ['bash', '{{campaign}}/{{node}}.sh', '{{campaign}}']\ncluster.ready.log = 'up'\n\
+         cluster.client.kind = 'exec'\ncluster.client.capabilities = ['kv']\n\
+         cluster.client.command = ['python3', '{{campaign}}/client.py', 'own']\n",
+        scripts.len()
+    );
+    fs::write(store.0.join("server.py"), SERVER).unwrap();
+    fs::write(store.0.join("client.py"), CLIENT).unwrap();
+    fs::write(store.0.join("c.toml"), campaign).unwrap();
+    Some(store)
+}
+
+const STOP: &str = "{ at = '300ms', for = '100ms', fault.stop.nodes = 'all' }";
+
+fn output(store: &Store, node: usize) -> String {
+    let files = fs::read_dir(store.0.join(format!("store/latest/logs/n{node}"))).unwrap();
+    files.filter_map(|file| fs::read_to_string(file.unwrap().path()).ok()).collect()
+}
+
+#[test]
+fn every_kind_of_script_lets_its_server_shut_down() {
+    let scripts = [
+        "exec $server SIGTERM",
+        "$server SIGTERM | tee log",
+        "sh -c '$server SIGTERM; sleep 1; echo saved'",
+        "$server SIGTERM & trap 'kill $!; wait $!' TERM; wait $!; sleep 1; echo saved",
+        "$server SIGUSR1 & trap 'kill -USR1 $!; wait $!; exit' TERM; wait $!",
+        "trap 'echo saved' TERM; $server SIGTERM; exit",
+        "while :; do $server SIGTERM; done",
+        "trap : TERM; while :; do $server SIGTERM; done",
+        "$server SIGTERM & while :; do sleep 1; done",
+        "exec python3 -c 'import subprocess, sys; subprocess.run(sys.argv[1:])' $server SIGTERM",
+    ];
+    let Some(store) = campaign(&scripts, STOP, "") else { return };
+    let said = expect(&store, "test c.toml", 0, &["1 of 1 fault hit"]);
+    assert!(!said.contains("was killed"), "{said}");
+    for (node, script) in (1..).zip(scripts) {
+        let output = output(&store, node);
+        let has_saved = output.contains("saved") == script.contains("saved");
+        assert!(output.contains("stopped") && has_saved, "{script}:\n{output}");
+    }
+}
+
+#[test]
+fn a_server_that_outlasts_its_grace_period_hangs_and_a_script_does_not() {
+    let keys = "cluster.stop-timeout = '3s'";
+    let Some(store) = campaign(&["trap '' TERM; $server SIGUSR1; exit"], STOP, keys) else { return };
+    expect(&store, "test c.toml", 1, &["shutdown/hang", "and was killed"]);
+
+    let lose_data = "python3 -c \"import sqlite3; sqlite3.connect('$1/client.py.db').executescript('UPDATE kv SET v = -1')\"";
+    let script = format!("[ ! -e stopped ] || {lose_data}; $server SIGTERM; sleep 600");
+    let parts = ["no violation because only a script", "n1 had been killed after failing to shut down"];
+    let said = expect(&campaign(&[&script], STOP, keys).unwrap(), "test c.toml --json", 1, &parts);
+    assert!(!said.contains("shutdown/hang"), "{said}");
+}
+
+#[test]
+fn a_stop_of_a_server_that_is_still_starting_is_no_hit() {
+    let schedule = "{ at = '100ms', for = '100ms', fault.kill.nodes = 'n1' }, \
+                    { at = '700ms', for = '100ms', fault.stop.nodes = 'n1' }";
+    let script = "[ ! -e started ] || touch slow; touch started; exec $server SIGTERM";
+    let Some(store) = campaign(&[script], schedule, "") else { return };
+    expect(&store, "test c.toml", 2, &["was not ready"]);
+}
+
+#[test]
+fn a_stored_command_fault_with_a_later_built_in_name_keeps_its_verdict() {
+    // The operations end during its injection, so that none meets the fault.
+    let schedule = "{ at = '1500ms', for = '100ms', fault.halt.nodes = 'n1' }";
+    let keys = "fault.halt = { inject = 'sleep 2', heal = 'true' }";
+    let Some(store) = campaign(&["exec $server SIGTERM"], schedule, keys) else { return };
+    expect(&store, "test c.toml", 2, &["never hit"]);
+    for [old, new] in [["halt", "stop"], ["stop", "upgrade"], ["upgrade", "threads"]] {
+        for file in ["plan.json", "history.jsonl"] {
+            let path = store.0.join("store/latest").join(file);
+            let renamed =
+                fs::read_to_string(&path).unwrap().replace(&format!("\"{old}\""), &format!("\"{new}\""));
+            fs::write(path, renamed).unwrap();
+        }
+        expect(&store, "check store/latest", 2, &[&format!("({new}) never hit")]);
+    }
+}
