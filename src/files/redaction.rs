@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 #[serde(rename_all = "kebab-case")]
 pub(crate) struct Redaction {
     version: u32,
-    /// The campaign's variables whose values are no longer in the logs and the history.
+    /// The campaign's variables whose values are no secrets, or are no longer in the logs and the history.
     pub variables: BTreeSet<String>,
     pub matches: Vec<ChangedMatch>,
     /// Patterns for what `expected-exits` matched in the logs only while they had their secrets.

@@ -24,12 +24,9 @@ const KEPT: [&str; 7] =
 /// The directories with text. The others have the nodes' data, their traces, and the files of a known system.
 const SEARCHED: [&str; 2] = [file::LOGS, "compose"];
 
-/// Redacts the directory of a live trial that has ended.
+/// Redacts the directory of a live trial that has ended. It can be called again.
 pub(crate) fn trial(plan: &TrialSpec, folder: &Path) {
     let secrets = secrets::known();
-    if secrets.is_empty() {
-        return;
-    }
     let events = plan.settings.log_events().map(|(_, pattern)| pattern);
     let patterns = plan.log_patterns.iter().map(String::as_str).chain(events).flat_map(Pattern::new);
     let exits = plan.audit_table().into_iter().flat_map(|table| &table.expected_exits);
@@ -37,10 +34,11 @@ pub(crate) fn trial(plan: &TrialSpec, folder: &Path) {
         secrets: &secrets,
         patterns: patterns.collect(),
         expected_exits: exits.flat_map(|text| Pattern::new(text)).collect(),
-        record: Redaction::default(),
+        record: Redaction::read(folder).unwrap_or_default(),
     };
     let mut has_failed = false;
-    for path in text_files(folder) {
+    let paths = if secrets.is_empty() { Vec::new() } else { text_files(folder) };
+    for path in paths {
         if let Err(error) = redactor.file(folder, &path) {
             message!("elenchus: cannot remove the secrets from {}: {error}", folder.join(path).display());
             has_failed = true;
@@ -48,7 +46,7 @@ pub(crate) fn trial(plan: &TrialSpec, folder: &Path) {
     }
     let mut record = redactor.record;
     let variables = plan.cluster.iter().flat_map(|cluster| cluster.secrets()).map(|(_, variable)| variable);
-    let is_removed = |variable: &&str| std::env::var(variable).is_ok_and(|it| Secrets::is_unmistakable(&it));
+    let is_removed = |variable: &&str| std::env::var(variable).is_ok_and(|it| !secrets.is_ordinary(&it));
     if !has_failed {
         record.variables = variables.filter(is_removed).map(str::to_owned).collect();
     }

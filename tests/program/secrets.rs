@@ -178,14 +178,7 @@ fn no_output_has_a_planted_secret() {
         false,
         1,
     );
-    let (_, refused) = run(&store, "report --bundle -o db.tgz", &[trial_name], false);
-    assert!(refused.contains("set PORT as it was"), "a number is not removed from the logs: {refused}");
-    let mut bundle = program_command();
-    bundle
-        .args(["report", "--bundle", "-o", "db.tgz", trial_name])
-        .current_dir(&store.0)
-        .env("PORT", "65432");
-    assert!(bundle.output().unwrap().status.success());
+    step("report --bundle -o db.tgz", &[trial_name], false, 0);
     let archive = GzDecoder::new(fs::File::open(store.0.join("db.tgz")).unwrap());
     tar::Archive::new(archive).unpack(store.0.join("store/out")).unwrap();
     assert!(store.0.join("store/out/db-1/logs/n1/output.log").exists());
@@ -219,4 +212,25 @@ fn a_syntax_error_does_not_quote_a_secret() {
     fs::write(store.0.join("db.toml"), "[cluster]\nenv.DB_PASSWORD = 'ZqWritten_7' oops\n").unwrap();
     let (_, said) = store.run("plan db.toml");
     assert!(said.contains("DB_PASSWORD = '[redacted]' oops"), "{said}");
+}
+
+#[test]
+fn a_bundle_needs_the_variable_of_a_password_that_the_logs_keep() {
+    if !is_here("python3") {
+        return;
+    }
+    let _turn = live::turn();
+    let store = Store::new("weak-secret");
+    let logs = r#"env.DB_PASSWORD = { env = "WEAK" }
+command = ["sh", "-c", 'echo "login with $DB_PASSWORD"; exec "$@"', "sh", "#;
+    let campaign = detached("kill.nodes = 'n1'", "keep").replacen("command = [", logs, 1);
+    let campaign = campaign.replace(r#""10s""#, r#""1s""#).replace(r#""4s""#, r#""200ms""#);
+    fs::write(store.0.join("db.toml"), format!("log-pattern = [{{ pattern = 'login' }}]\n{campaign}"))
+        .unwrap();
+    let output =
+        program_command().args(["test", "db.toml"]).current_dir(&store.0).env("WEAK", "sesame").output();
+    let said = text(&output.unwrap().stdout);
+    assert!(said.contains("login with [redacted]") && !said.contains("sesame"), "{said}");
+    let (code, said) = store.run("report --bundle store/latest");
+    assert!(code == Some(254) && said.contains("set WEAK as it was in the trial"), "{said}");
 }

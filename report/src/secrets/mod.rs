@@ -131,9 +131,9 @@ impl Secrets {
         self.needles.is_empty()
     }
 
-    /// Whether [`Secrets::find_unmistakable`] finds this value.
-    pub fn is_unmistakable(value: &str) -> bool {
-        value.len() >= search::CHARS_MIN && !search::is_ordinary(value)
+    /// Whether this value is a secret that [`Secrets::find_unmistakable`] does not find.
+    pub fn is_ordinary(&self, value: &str) -> bool {
+        self.find_unmistakable(value.as_bytes()).is_empty() && self.hide_everywhere(value) != value
     }
 
     /// The secrets that can be removed from any bytes without changing their meaning, in order. They do not overlap.

@@ -19,6 +19,9 @@ const FILE_BYTES_MAX: u64 = 64 << 10;
 /// In these languages, a value without quotes is an expression and no secret.
 const CODE: [&str; 9] = ["py", "js", "mjs", "ts", "rb", "go", "rs", "java", "clj"];
 
+/// The endings of the configuration files that are searched if a command or a variable names them.
+const CONFIGURATION: [&str; 9] = ["conf", "cfg", "cnf", "ini", "properties", "env", "toml", "yaml", "yml"];
+
 /// A flag or key that says where a secret is: the first pattern names a variable, and the second a file.
 static REFERENCES: LazyLock<Regex> = LazyLock::new(|| {
     let value = r#"["']?[ =:]+["']?([^ \t\r\n"',;]+)"#;
@@ -98,6 +101,8 @@ pub(super) fn inherited() -> Found {
         } else if may_have_name(name) && !is_place(value) && !is_harmless(name, value) && is_secret_name(name)
         {
             found.add(value);
+        } else if let Some(text) = read_configuration(value.as_ref()) {
+            found.add_recognised(&text);
         } else if value.contains('@') {
             recognise::find_anywhere(value).into_iter().for_each(|range| found.add(&value[range]));
         }
@@ -153,7 +158,10 @@ impl Walk {
                 items.iter().for_each(|item| self.value(key, item));
             }
             Value::String(text) if PUBLIC.contains(&key) => drop(self.found.public.insert(text.clone())),
-            Value::String(text) => self.references(&format!("{key}={text}")),
+            Value::String(text) => {
+                self.references(&format!("{key}={text}"));
+                self.configuration_files(text);
+            }
             _ => {}
         }
     }
@@ -188,6 +196,16 @@ impl Walk {
         }
     }
 
+    /// Searches the files in the campaign's directory that a command names.
+    fn configuration_files(&mut self, text: &str) {
+        for rest in text.split("{campaign}/").skip(1) {
+            let name = rest.split([' ', '\t', '\n', '"', '\'', ';']).next().unwrap_or_default();
+            if let Some(text) = read_configuration(&self.directory.join(name)) {
+                self.found.add_recognised(&text);
+            }
+        }
+    }
+
     fn node_file(&mut self, table: &str, name: &str, entry: &Value) {
         let text = match table {
             "files" => entry.as_str().or(entry["copy"].as_str()).map(str::to_owned),
@@ -219,6 +237,12 @@ fn is_place(value: &str) -> bool {
     let first = Path::new(value.split(':').next().unwrap_or_default());
     let is_in_directory = first.parent().is_some_and(|parent| parent != Path::new("/") && parent.is_dir());
     value == "localhost" || first.is_absolute() && (first.exists() || is_in_directory)
+}
+
+fn read_configuration(path: &Path) -> Option<String> {
+    let name = path.file_name()?.to_str()?;
+    let (_, ending) = name.rsplit_once('.')?;
+    if CONFIGURATION.contains(&ending) { read(path) } else { None }
 }
 
 /// The content of a small text file. Opening a FIFO would block.

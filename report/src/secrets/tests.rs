@@ -109,17 +109,22 @@ fn a_variable_is_a_secret_unless_it_is_plainly_a_setting() {
 #[test]
 fn the_files_that_settings_name_are_read() {
     let directory = tempfile::tempdir().unwrap();
-    for (name, text) in [("a", "zebra-1\n"), ("b", "port 7000\nrequirepass zebra-2\n"), ("c", "me:zebra-3")] {
+    for (name, text) in [
+        ("a", "zebra-1\n"),
+        ("b", "port 7000\nrequirepass zebra-2\n"),
+        ("c", "me:zebra-3"),
+        ("d.ini", "token=zebra-6"),
+    ] {
         fs::write(directory.path().join(name), text).unwrap();
     }
     let secrets = of(json!({ "cluster": {
         "campaign": directory.path(),
-        "command": ["db", "--password-file", "{campaign}/a", "--auth-file={dir}/login"],
+        "command": ["db", "--password-file", "{campaign}/a", "--auth-file={dir}/login", "-c{campaign}/d.ini"],
         "upload": { "db.conf": "b", "login": "c" },
         "files": { "token.txt": { "copy": "zebra-4\n" }, "motd": "zebra-5" },
     }}));
-    let hidden = prose(&secrets, "zebra-1 zebra-2 zebra-3 zebra-4 zebra-5 port 7000");
-    assert_eq!(hidden, format!("{} zebra-5 port 7000", [MARK; 4].join(" ")));
+    let hidden = prose(&secrets, "zebra-1 zebra-2 zebra-3 zebra-4 zebra-6 zebra-5 port 7000");
+    assert_eq!(hidden, format!("{} zebra-5 port 7000", [MARK; 5].join(" ")));
 }
 
 #[test]

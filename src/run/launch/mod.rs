@@ -48,8 +48,8 @@ pub(crate) fn carry_out_traced(
     if !trial.testbed().can().virtual_time {
         // A cluster that is left running must end with its terminal.
         let ended = process::start(folder, &[], trial.leave_running);
-        super::redact::trial(trial, folder);
-        return ended;
+        // The process may have died before it could do this.
+        return ended.inspect_err(|_| super::redact::trial(trial, folder));
     }
     carry_out_here(registry, trial, folder, traced)
 }

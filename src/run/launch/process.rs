@@ -51,7 +51,10 @@ pub(crate) fn start(folder: &Path, flags: &[&str], with_hangup: bool) -> Result<
 
 /// Runs a trial in the process that [`start`] created. Returns the line for its standard output.
 pub(crate) fn run(registry: &Registry, plan: &TrialSpec, folder: &Path) -> String {
-    report(carry_out_here(registry, plan, folder, true))
+    let ended = carry_out_here(registry, plan, folder, true);
+    // Only this process knows the secrets of a compose file.
+    crate::run::redact::trial(plan, folder);
+    report(ended)
 }
 
 /// The line with which the process returns its result to [`start`].
