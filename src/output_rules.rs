@@ -70,7 +70,7 @@ fn only_the_listed_files_write_without_removing_secrets() {
         let name = path.strip_prefix(root).unwrap().to_str().unwrap();
         if path.is_dir() {
             pending.extend(path.read_dir().unwrap().map(|entry| entry.unwrap().path()));
-        } else if name.ends_with(".rs") && !name.contains("/tests") && name != "src/output_rules.rs" {
+        } else if name.ends_with(".rs") && !name.contains("tests") && name != "src/output_rules.rs" {
             let text = std::fs::read_to_string(&path).unwrap();
             let lines = raw_writes(&text);
             match unused.iter().position(|allowed| *allowed == name) {
