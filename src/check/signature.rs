@@ -8,7 +8,7 @@
 
 use elenchus_core::figure::{self, ACCEPTED, SIGNATURES};
 use elenchus_core::verdict::{Anomaly, Validity, Verdict};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 const FINGERPRINT_DIGITS: usize = 8;
 const SITE_DIGITS: usize = 4;
@@ -108,8 +108,13 @@ pub(super) fn accept(accepted: &[String], verdict: &mut Verdict) {
             || found.iter().any(|other| other != signature && short(other) == short(signature))
     };
     let is_listed = |form: &str| accepted.iter().any(|it| it == form);
-    let (known, new): (Vec<String>, Vec<String>) =
-        found.iter().cloned().partition(|it| is_listed(it) || is_listed(short(it)) && !is_ambiguous(it));
+    let former = FORMER.of(verdict).unwrap_or_default();
+    let is_known = |signature: &String| {
+        is_listed(signature)
+            || is_listed(short(signature)) && !is_ambiguous(signature)
+            || former.get(signature).is_some_and(|former| is_listed(former))
+    };
+    let (known, new): (Vec<String>, Vec<String>) = found.iter().cloned().partition(is_known);
     let doubtful = Vec::from_iter(new.iter().map(String::as_str).filter(|it| is_listed(short(it))));
     if !known.is_empty() {
         let_pass(known, &new, verdict);
@@ -148,6 +153,9 @@ pub(super) const NOT_SEARCHED: figure::Figure<Vec<String>> = figure::Figure::new
 
 /// The signatures whose short form would fit almost any crash of their function, so that it accepts none.
 pub(super) const VAGUE: figure::Figure<Vec<String>> = figure::Figure::new("vague_signatures");
+
+/// The signatures that an earlier release printed for the same failures, by today's signature.
+pub(super) const FORMER: figure::Figure<BTreeMap<String, String>> = figure::Figure::new("former_signatures");
 
 /// The violations of a verdict whose anomalies have separate causes, each with its signature.
 pub(crate) fn separate(verdict: &Verdict) -> Vec<(String, &Anomaly)> {
@@ -215,6 +223,18 @@ mod tests {
         assert!(
             [&first, &short, "panic"].iter().all(|name| is_named(&first, name)) && !is_named(&first, &second)
         );
+    }
+
+    #[test]
+    fn the_signature_of_an_earlier_release_accepts_a_renamed_failure() {
+        let former = new("crashes", "exit", "code 2");
+        let signature = new("crashes", "panic", "nil map");
+        let renamed = BTreeMap::from([(signature.clone(), former.clone())]);
+        let verdict = Verdict::new("crashes", Validity::Valid, "").with(FORMER, renamed);
+        let mut verdict =
+            with_findings(verdict, vec![Finding { signature, class: "panic".into(), sentence: "".into() }]);
+        accept(&[former], &mut verdict);
+        assert_eq!(verdict.validity, Validity::Valid);
     }
 
     #[test]

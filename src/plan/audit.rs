@@ -41,6 +41,11 @@ impl TrialSpec {
         Duration::from_millis(gaps.min().unwrap_or(0)).max(self.nemesis_interval.0)
     }
 
+    /// Whether a release planned this trial whose fingerprints did not tell the lines of a function apart.
+    pub(crate) fn predates_source_lines(&self) -> bool {
+        self.build.as_ref().is_none_or(|build| ["0.1.0+", "0.2.0+"].iter().any(|old| build.starts_with(old)))
+    }
+
     /// The table `[cluster.audit]`.
     pub(crate) fn audit_table(&self) -> Option<&Audit> {
         self.cluster.as_ref()?.audit.as_ref()

@@ -101,6 +101,20 @@ fn a_fatal_signal_is_found_below_a_parent_that_says_nothing() {
 }
 
 #[test]
+fn an_uncaught_python_exception_is_found_below_a_parent_that_goes_on() {
+    // This parent leaves its child a zombie, whose status every kernel shows.
+    let script = "python3 {campaign}/worker.py & true";
+    let Some(store) = campaign(script, "own", "audit = true") else { return };
+    let caught = "import sys, time, traceback\ntime.sleep(0.7)\ndef work():\n  try: {}['key']\n  \
+                  except KeyError: traceback.print_exc()\nwork()\nsys.exit(1)\n";
+    for (worker, code) in [("import time\ntime.sleep(0.7)\n{}['key']\n", 1), (caught, 0)] {
+        fs::write(store.0.join("worker.py"), worker).unwrap();
+        let said = expect(&store, "test c.toml", code, &[]);
+        assert_eq!(said.contains("KeyError: 'key'"), code == 1, "{said}");
+    }
+}
+
+#[test]
 fn the_exit_code_of_a_clean_shutdown_is_no_crash() {
     let script = "exec python3 {campaign}/server.py";
     let keys = "audit = false\non-crash = 'fail'\nschedule = [{ at = '300ms', for = '300ms', fault.stop.nodes = 'n2' }]";

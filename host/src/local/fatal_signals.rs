@@ -4,7 +4,8 @@
 //! the kernel keeps that status for whoever holds a pidfd of the process. Older kernels show it only until the process
 //! is reaped. Neither needs privileges or ptrace, which the faults `threads` and `clock` use.
 //!
-//! Each death becomes a line in the node's output, where the audit finds it.
+//! Each death becomes a line in the node's output, where the audit finds it. So does the exit of a Python process with
+//! code 1, since only that shows that the traceback before it was not caught.
 
 use super::processes::Process;
 use super::protocol::Status;
@@ -41,6 +42,7 @@ pub(super) struct FatalSignals {
 struct Watched {
     pidfd: OwnedFd,
     name: String,
+    is_python: bool,
     since: Instant,
 }
 
@@ -52,11 +54,8 @@ impl FatalSignals {
     /// Notes a child that this process has reaped. The exit of the main process is reported elsewhere.
     pub fn reaped(&mut self, pid: i32, status: Status, is_main: bool) {
         let watched = self.watched.remove(&pid);
-        if let Status::Killed(signal) = status
-            && !is_main
-            && !self.recorded.contains(&pid)
-        {
-            self.record(pid, watched.as_ref().map_or("unknown", |it| &it.name), signal);
+        if !is_main && !self.recorded.contains(&pid) {
+            self.record(pid, watched.as_ref(), status);
         }
     }
 
@@ -71,16 +70,16 @@ impl FatalSignals {
             if Process::find(pid).is_some_and(|process| process.parent == std::process::id() as i32) {
                 continue;
             }
-            let Some(Watched { pidfd, name, .. }) = self.watched.remove(&pid) else { continue };
+            let Some(watched) = self.watched.remove(&pid) else { continue };
             // The parent may reap it at any moment.
-            let status =
-                reaped_status(&pidfd).or_else(|| zombie_status(pid)).or_else(|| reaped_status(&pidfd));
-            if let Some(status) = status
-                && libc::WIFSIGNALED(status)
-            {
-                self.recorded.insert(pid);
-                self.record(pid, &name, libc::WTERMSIG(status));
-            }
+            let reaped = || reaped_status(&watched.pidfd);
+            let Some(raw) = reaped().or_else(|| zombie_status(pid)).or_else(reaped) else { continue };
+            let status = match libc::WIFSIGNALED(raw) {
+                true => Status::Killed(libc::WTERMSIG(raw)),
+                false => Status::Exited(libc::WEXITSTATUS(raw)),
+            };
+            self.recorded.insert(pid);
+            self.record(pid, Some(&watched), status);
         }
     }
 
@@ -100,13 +99,16 @@ impl FatalSignals {
                 && self.watched.len() < WATCHED_MAX
                 && let Some(pidfd) = open_pidfd(pid)
             {
-                self.watched.insert(pid, Watched { pidfd, name: "unknown".into(), since: Instant::now() });
+                let watched =
+                    Watched { pidfd, name: "unknown".into(), is_python: false, since: Instant::now() };
+                self.watched.insert(pid, watched);
             }
         }
         for (pid, watched) in self.watched.iter_mut().filter(|(_, it)| it.since.elapsed() < NAMING_TIME) {
             if let Some(name) = name_of(*pid) {
                 watched.name = name;
             }
+            watched.is_python = runs_python(*pid).unwrap_or(watched.is_python);
         }
         self.recorded.retain(|pid| listed.contains(pid));
         self.listed = listed;
@@ -121,11 +123,17 @@ impl FatalSignals {
         self.watched.keys().zip(&fds).filter(|(_, fd)| fd.any() == Some(true)).map(|(pid, _)| *pid).collect()
     }
 
-    fn record(&self, pid: i32, name: &str, signal: i32) {
+    fn record(&self, pid: i32, watched: Option<&Watched>, status: Status) {
+        let is_notable = match status {
+            Status::Killed(signal) => FATAL_SIGNALS.contains(&signal),
+            Status::Exited(1) => watched.is_some_and(|it| it.is_python),
+            _ => false,
+        };
         if let Some(output) = &self.output
-            && FATAL_SIGNALS.contains(&signal)
+            && is_notable
         {
-            let line = format!("elenchus: process {pid} ({name}) {}\n", Status::Killed(signal));
+            let name = watched.map_or("unknown", |it| &it.name);
+            let line = format!("elenchus: process {pid} ({name}) {status}\n");
             let file = OpenOptions::new().append(true).open(output);
             if let Err(error) = file.and_then(|mut file| file.write_all(line.as_bytes())) {
                 eprint!("elenchus: cannot write to {}: {error}\n{line}", output.display());
@@ -137,6 +145,12 @@ impl FatalSignals {
 fn name_of(pid: i32) -> Option<String> {
     let name = fs::read_to_string(format!("/proc/{pid}/comm")).ok()?;
     Some(name.replace(char::is_control, ""))
+}
+
+/// The name of a process that runs a script is that of the script, so its executable decides.
+fn runs_python(pid: i32) -> Option<bool> {
+    let executable = fs::read_link(format!("/proc/{pid}/exe")).ok()?;
+    Some(executable.file_name()?.to_string_lossy().starts_with("python"))
 }
 
 fn open_pidfd(pid: i32) -> Option<OwnedFd> {

@@ -189,7 +189,7 @@ impl<'r> Essence<'r> {
         };
         Some(match report.format().layout {
             Layout::Plain => Essence { site: site_of(report), ..with(&lines[0], report.headline(), top()) },
-            Layout::Abort | Layout::ChildSignal | Layout::ClientExit => {
+            Layout::Abort | Layout::ChildSignal | Layout::ChildExit | Layout::ClientExit => {
                 with(&lines[0], report.headline(), top())
             }
             Layout::Logged => {

@@ -3,14 +3,14 @@
 use super::failures::{Failure, Failures};
 use super::formats::SEARCHED;
 use super::{Trial, skipped, summary};
-use crate::check::signature::{self, Finding, NOT_SEARCHED, VAGUE};
+use crate::check::signature::{self, FORMER, Finding, NOT_SEARCHED, VAGUE};
 use crate::plan::{Testbed, TrialSpec};
 use crate::settings::OnCrash;
 use elenchus_core::figure;
 use elenchus_core::sorting::OrderBy;
 use elenchus_core::verdict::{Validity, Verdict};
 use std::cmp::Reverse;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 pub(super) const CHECKER: &str = "crashes";
 /// The class of every failure with an exit.
@@ -164,12 +164,9 @@ pub(super) fn verdict(trial: &Trial<'_>, failures: &Failures<'_>) -> Option<Verd
         .with(figure::TRACES, traces.collect())
         .with(NOT_SEARCHED, doubts)
         .with(super::EXPECTED, !is_unexcused);
-    let vague = groups.iter().filter(|group| group.failures[0].cause.is_vague());
-    let vague = Vec::from_iter(vague.map(|group| group.signature.clone()));
-    if !vague.is_empty() {
-        verdict = verdict.with(VAGUE, vague);
-    }
-    if let [only] = Vec::from_iter(with(Validity::Invalid))[..]
+    let invalid = Vec::from_iter(with(Validity::Invalid));
+    verdict = with_accepted_forms(verdict, &invalid, trial.plan);
+    if let [only] = invalid[..]
         && let Some(exit) = only.failures[0].exit
     {
         verdict = verdict.with(figure::FIRST_NS, exit.time.0);
@@ -178,6 +175,29 @@ pub(super) fn verdict(trial: &Trial<'_>, failures: &Failures<'_>) -> Option<Verd
         verdict,
         with(Validity::Invalid).map(|group| group.finding(trial)).collect(),
     ))
+}
+
+/// Adds what `accept` must know about the signatures that earlier releases printed for these failures.
+fn with_accepted_forms(mut verdict: Verdict, groups: &[&Group<'_>], plan: &TrialSpec) -> Verdict {
+    let mut vague = Vec::new();
+    let mut renamed = BTreeMap::new();
+    for Group { signature, failures, .. } in groups {
+        // A stored trial keeps its verdict.
+        if failures[0].cause.is_vague() && !plan.predates_source_lines() {
+            vague.push(signature.clone());
+        }
+        let mut formers = failures.iter().filter_map(|failure| failure.former_signature.as_ref());
+        if let Some(former) = formers.find(|it| *it != signature && plan.accept.contains(it)) {
+            renamed.insert(signature.clone(), former.clone());
+        }
+    }
+    if !vague.is_empty() {
+        verdict = verdict.with(VAGUE, vague);
+    }
+    if !renamed.is_empty() {
+        verdict = verdict.with(FORMER, renamed);
+    }
+    verdict
 }
 
 /// The figure `crashes` without the clean shutdowns.

@@ -41,6 +41,8 @@ pub(super) struct Failure<'t> {
     pub count: usize,
     /// Why it is no bug.
     pub excuse: Option<&'static str>,
+    /// The signature of its exit alone, which it had in the releases that did not recognise its report.
+    pub former_signature: Option<String>,
 }
 
 impl Failure<'_> {
@@ -75,13 +77,15 @@ impl<'t> Failures<'t> {
         let mut all = Vec::new();
         for exit in trial.exits() {
             let last_lines = search.last_lines(exit);
+            let bare = Cause::of_exit(exit.status, last_lines.1.clone(), &trial.plan.nodes);
+            let former_signature = Some(signature::new(CHECKER, bare.class, &bare.identity));
             for failure in search.explain(exit, &last_lines) {
                 let mut excuse = excuses.of_exit(exit, &failure.cause, &last_lines.1);
                 // A shutdown closes connections, and a thread may report that just before the exit.
                 if excuse.is_none() && exit.may_be_clean() {
                     excuse = excuses.of_report(&failure);
                 }
-                all.push(Failure { excuse, ..failure });
+                all.push(Failure { excuse, former_signature: former_signature.clone(), ..failure });
             }
         }
         for sighting in search.sightings.iter().filter(|sighting| !sighting.ends.is_empty()) {
@@ -122,6 +126,7 @@ impl<'t> Sighting<'t> {
             when,
             count: if exit.is_some() { 1 } else { self.ends.len() },
             excuse: None,
+            former_signature: None,
         }
     }
 
@@ -181,7 +186,7 @@ impl<'t> Search<'t, '_> {
         let scanned = scan::scan(&trial.folder.join(&log.path), &trial.budget, |report| {
             let follows_report =
                 last_end.replace(report.end).is_some_and(|end| report.end - end <= CLIENT_EPILOGUE_BYTES);
-            let previous = traceback.take().filter(|_| follows_report);
+            let last_traceback = traceback.take();
             match report.format().layout {
                 _ if report.may_be_caught() && !ends_process(&report) => traceback = Some(report),
                 Layout::ChildSignal => {
@@ -190,7 +195,17 @@ impl<'t> Search<'t, '_> {
                         note = Some(report);
                     }
                 }
+                Layout::ChildExit => {
+                    let is_uncaught =
+                        |it: &Report| report.end - it.end <= EPILOGUE_BYTES && it.is_whole_traceback();
+                    if let Some(mut uncaught) = last_traceback.filter(is_uncaught) {
+                        // A start script may exit with its child, and then the note is its last output.
+                        uncaught.end = report.end;
+                        self.add_report(log, uncaught);
+                    }
+                }
                 Layout::ClientExit => {
+                    let previous = if follows_report { last_traceback } else { None };
                     previous.into_iter().for_each(|uncaught| self.add_report(log, uncaught));
                     self.add_client_exit(log, report, follows_report);
                 }
@@ -331,6 +346,7 @@ impl<'t> Search<'t, '_> {
                 when: exit.time..=exit.time,
                 count: 1,
                 excuse: None,
+                former_signature: None,
             });
         }
         failures

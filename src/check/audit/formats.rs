@@ -37,6 +37,8 @@ pub(super) enum Layout {
     Erlang,
     /// A note that a process has died of the signal in the header. It counts only if nothing else says more.
     ChildSignal,
+    /// The line that Elenchus adds when a Python process below the main one has failed.
+    ChildExit,
     /// A parent's note that a child has aborted. It counts only if no child has said why.
     Abort,
     /// The line that Elenchus adds to the log of a client that has failed.
@@ -216,6 +218,12 @@ pub(super) const FORMATS: &[Format] = &[
     },
     // The process may have died in the middle of a line.
     Format { header: r"elenchus: process \d+ \(.*\) was killed by signal (\d+)$", ..CHILD },
+    Format {
+        header: r"elenchus: process \d+ \(.*\) exited with code (1)$",
+        body: NOTHING,
+        layout: Layout::ChildExit,
+        ..LINE
+    },
     // bash, also in a pipeline.
     Format {
         header: concat!(

@@ -289,3 +289,12 @@ fn tidb_expects_an_exit_by_its_message_and_not_by_its_backtrace() {
     assert!(is_expected(r#"["unexpected error"] [error="context deadline exceeded"] [stack="main"]"#));
     assert!(!is_expected(r#"["index out of bounds"] [backtrace="0: poll_timeout\n1: connect"]"#));
 }
+
+#[test]
+fn a_start_script_that_exits_with_its_python_child_is_one_finding() {
+    let traceback = "Traceback (most recent call last):\n  File \"/srv/kv.py\", line 9, in <module>\n    main()\nKeyError: 'a'\n";
+    let note = "elenchus: process 12 (python3) exited with code 1\n";
+    let [alone, wrapped] = ["", note].map(|note| node().logs(traceback).logs(note).exits("1").signatures());
+    assert_eq!(alone.len(), 1);
+    assert_eq!(wrapped, alone);
+}
