@@ -19,7 +19,7 @@ struct Release {
     names_build: bool,
 }
 
-const RELEASES: [Release; 4] = [
+const RELEASES: [Release; 5] = [
     Release {
         commit: "baa6c8e",
         trials: &[
@@ -78,6 +78,19 @@ const RELEASES: [Release; 4] = [
         flags: "",
         names_build: true,
     },
+    Release {
+        commit: "d1d9e27",
+        trials: &[
+            ("etcd-stop", 0),
+            ("etcd-strict", 0),
+            ("etcd-threads", 0),
+            ("panic", 1),
+            ("sim-invalid", 1),
+        ],
+        count: 3,
+        flags: "",
+        names_build: true,
+    },
 ];
 
 /// Runs a test with the store of each release, unpacked into a temporary directory.
@@ -121,6 +134,16 @@ fn stored_trials_keep_their_verdicts_and_get_a_report() {
 }
 
 #[test]
+fn a_released_fingerprint_still_accepts_its_crash() {
+    let store = unpack("d1d9e27");
+    let trial = trial(&store.0.join("store"), "panic");
+    let mut plan = json(&trial.join("plan.json"));
+    plan["accept"] = ["crashes/panic-afc0fa8d"].into();
+    fs::write(trial.join("plan.json"), plan.to_string()).expect("it is ours");
+    expect_code(&run("check", &trial), 0);
+}
+
+#[test]
 fn options_about_the_model_replace_the_plan_of_a_trial() {
     for_each_release(|_, _, folder| {
         let trial = trial(folder, "sim-invalid");
@@ -161,7 +184,7 @@ fn a_stored_simulation_is_run_and_checked_with_a_note() {
 #[test]
 fn a_stored_campaign_is_merged_and_continued() {
     for_each_release(|&Release { count, flags, names_build, .. }, store, folder| {
-        let results = folder.join("campaign/campaign-1/results.jsonl");
+        let results = trial(folder, "campaign").join("results.jsonl");
         let output = run("merge", &results);
         expect_code(&output, 0);
         assert!(
@@ -176,6 +199,8 @@ fn a_stored_campaign_is_merged_and_continued() {
         let first = &whole.lines().next().expect("a head");
         let first: serde_json::Value = serde_json::from_str(first).expect("a line of JSON");
         let command = first["first"].as_str().expect("a command").replace("elenchus test", "campaign");
+        // No argument has a space, so the shell's quotes can go.
+        let command = command.replace('\'', "");
         let (code, said) = store.run(&format!("{command} --count {count} {flags} --store store"));
         assert_eq!(code, Some(0), "{said}");
         let after = fs::read_to_string(&results).expect("it is there");
@@ -195,7 +220,8 @@ fn a_stored_trial_is_listed_with_its_verdict_and_only_valid_ones_are_pruned() {
     for_each_release(|release, store, folder| {
         let server = crate::runs::Server::start(store);
         let (valid, invalid) = (server.page("/?verdict=valid"), server.page("/?verdict=invalid"));
-        assert!(server.page("/files/campaign/campaign-1/index.html").contains("<title>Valid"));
+        let campaign = trial(folder, "campaign").file_name().expect("a name").to_string_lossy().into_owned();
+        assert!(server.page(&format!("/files/campaign/{campaign}/index.html")).contains("<title>Valid"));
         assert_eq!(store.run("store prune --max-count 0").0, Some(0));
         for &(name, code) in release.trials {
             let list = if code == 0 { &valid } else { &invalid };
@@ -207,8 +233,9 @@ fn a_stored_trial_is_listed_with_its_verdict_and_only_valid_ones_are_pruned() {
 
 #[test]
 fn stored_settings_plan_the_same_trial() {
-    let store = unpack("9c007d9");
-    for name in ["etcd-revisions", "lease", "nats-log", "postgres-predicate", "sim-invalid"] {
+    let with_settings = RELEASES.iter().skip_while(|release| release.commit != "9c007d9");
+    for (commit, name) in with_settings.flat_map(|it| it.trials.iter().map(|(name, _)| (it.commit, name))) {
+        let store = unpack(commit);
         let trial = trial(&store.0.join("store"), name);
         // The settings name the files of a known system by the path at which the store was written.
         let settings = trial.join("settings.toml");
@@ -227,11 +254,17 @@ fn stored_settings_plan_the_same_trial() {
 
 #[test]
 fn a_stored_hunt_is_merged_with_a_shard_of_this_version() {
-    let store = unpack("9c007d9");
-    let stored = fs::read_to_string(store.0.join("store/hunt/hunt-1/results.jsonl")).expect("it is there");
-    let newer = stored.replace("0.1.0", env!("CARGO_PKG_VERSION"));
-    fs::write(store.0.join("results.jsonl"), newer).expect("it is ours");
-    let (code, said) = store.run("merge store/hunt/hunt-1 results.jsonl");
-    assert_eq!(code, Some(0), "{said}");
-    assert!(said.contains("trials: 2 valid") && said.contains("by 0.1.0"), "{said}");
+    for (commit, hunt, version, trials) in
+        [("9c007d9", "hunt-1", "0.1.0", 2), ("d1d9e27", "hunt-4", "0.2.0", 1)]
+    {
+        let store = unpack(commit);
+        let hunt = format!("store/hunt/{hunt}");
+        let stored = fs::read_to_string(store.0.join(&hunt).join("results.jsonl")).expect("it is there");
+        let newer = stored.replace(version, env!("CARGO_PKG_VERSION"));
+        fs::write(store.0.join("results.jsonl"), newer).expect("it is ours");
+        let (code, said) = store.run(&format!("merge {hunt} results.jsonl"));
+        assert_eq!(code, Some(0), "{said}");
+        assert!(said.contains(&format!("trials: {trials} valid")), "{said}");
+        assert!(said.contains(&format!("by {version}")), "{said}");
+    }
 }
