@@ -44,9 +44,6 @@ fn the_rate_comes_from_runs_after_the_search_and_the_result_runs_where_it_lies()
     let count = "echo >> count; n=$(wc -l < count); [ $n -le 6 -o $((n % 2)) = 0 ]";
     campaign(&store, MEMORY, count);
     expect(&store, "campaign c.toml --count 1 --seed 1 --name x --workload set", 1, "");
-    let trials = fs::read_dir(store.0.join("store/x/campaign-1")).unwrap().flatten().map(|it| it.path());
-    let trial = trials.filter(|path| path.is_dir()).last().expect("the invalid trial is kept");
-    std::os::unix::fs::symlink(trial, store.0.join("store/latest")).unwrap();
 
     expect(&store, "shrink store/latest", 254, "--run-checkers");
     expect(&store, &format!("{SHRINK} --jobs 2"), 254, "--jobs");
