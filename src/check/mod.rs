@@ -12,6 +12,7 @@
 //! | [`verdicts`] | chooses the checkers of a trial, and reads and writes `verdicts.json` |
 //! | `scenarios` | says which scenarios hit |
 //! | `interventions` | says when a violation follows a forced kill or the final restart |
+//! | `mishaps`, `client_mistakes` | excuse a lack of recovery that the testbed or a client explains |
 //! | `strict_disk` | names the unsynced operations that were lost before a violation |
 //! | `conditional_writes` | notices that compare-and-set has stopped working |
 //! | `nodes` | notes the nodes of the operations in a counterexample |

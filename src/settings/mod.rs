@@ -8,6 +8,7 @@
 //! | `keys`, `key`, `values` | declare each top-level key once; derive its flag, help and default; the types of its values |
 //! | `workloads`, `selection` | the flags that workloads declare; those that choose a variant and its machines |
 //! | `catalogue`, `source` | the embedded campaigns of known systems; reads and parses all layers |
+//! | `dropped_keys` | finds the keys that a merge leaves out, so that the verdict can list them |
 //! | `merge`, `layers`, `running`, `old_keys` | merge the layers, by editing their tables |
 //! | `containers` | adapts a campaign to images and compose files; recognises servers in containers |
 //! | `parse`, `errors`, `client_errors`, `lines` | turn the result into a campaign, or into an error with its position |
