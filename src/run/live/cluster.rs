@@ -258,6 +258,9 @@ impl LiveCluster {
         log::debug!("starting {node}");
         self.stopping.borrow_mut().remove(node);
         let is_restart = self.first_start(node).is_some() && self.uptime(node).is_none();
+        if is_restart {
+            self.outdate_remote_output(node).await;
+        }
         let mut spawn = self.system.spawn(node);
         self.processes.starts(node, &mut spawn);
         let log = self.log(node);

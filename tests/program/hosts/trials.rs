@@ -33,6 +33,7 @@ super::on_hosts! {
     #[ignore = "slow: the full suite runs it"]
     full_only_trial_of_all_faults_omits_unsupported_ones => left_out;
     interrupted_trial_by_sudo_leaves_nothing => interrupted;
+    a_stop_reaches_a_trap_and_hits_only_a_ready_server => stops;
     trial_with_an_unsupported_named_fault_is_refused => not_allowed;
     killed_trial_is_healed_on_its_hosts => killed_and_healed;
     trial_with_an_unreachable_host_is_refused_with_its_name => host_off;
@@ -167,6 +168,29 @@ fn members(testbed: &Testbed) {
     let text = fs::read_to_string(folder.join("history.jsonl")).expect("a history");
     assert!(text.contains("added back as a new member"), "{output}");
     (1..=5).for_each(|i| expect_nothing_left(testbed, i));
+}
+
+fn stops(testbed: &Testbed) {
+    if !is_here("python3") {
+        return;
+    }
+    // Its second start never gets ready, although the output has the line of the earlier ones.
+    let script = "echo >> starts; sleep 600 & trap 'kill $!; sleep 0.7; exit 7' TERM; [ $(wc -l < starts) = 2 ] || echo up; wait";
+    let campaign = format!(
+        "nemesis = 'none'\ntime-limit = '4s'\n\
+         schedule = [{{ at = '0s', for = '100ms', fault.stop.nodes = 'all' }}, {{ at = '3s', for = '100ms', fault.stop.nodes = 'all' }}]\n\
+         cluster.command = ['sh', '-c', \"{script}\"]\ncluster.ready.log = 'up'\ncluster.client.kind = 'exec'\n\
+         cluster.client.capabilities = ['kv']\ncluster.client.command = ['python3', '{{campaign}}/client.py', 'own']\n"
+    );
+    let path = testbed.folder.join("stop.toml");
+    fs::write(&path, campaign).unwrap();
+    fs::write(testbed.folder.join("client.py"), crate::audit::CLIENT).unwrap();
+    let trial = begin_with(testbed, path.to_str().unwrap(), "stop", &["--hosts", "root@10.77.0.1"]);
+    let (code, said, _) = trial.end();
+    let reason = "fault 2 of the schedule (stop) never hit";
+    assert!(code == Some(2) && said.contains(reason) && !said.contains("fault 1 of"), "{said}");
+    assert!(said.contains("was not ready, and exited with code 7"), "{said}");
+    expect_nothing_left(testbed, 1);
 }
 
 pub fn has_fuse() -> bool {

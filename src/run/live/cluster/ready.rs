@@ -13,6 +13,9 @@ use std::io::{self, BufRead, BufReader, Seek, SeekFrom};
 use std::path::Path;
 use std::time::Duration;
 
+/// How long a host may take to search a node's output.
+const REMOTE_SEARCH_LIMIT: Duration = Duration::from_secs(5);
+
 /// The text that an instance prints when it is ready. Its probe also finds that of an earlier start.
 pub(super) struct ReadyLine {
     text: String,
@@ -45,6 +48,15 @@ impl LiveCluster {
         }
     }
 
+    /// The same for an instance on an SSH host, before it starts again.
+    pub(super) async fn outdate_remote_output(&self, instance: &NodeId) {
+        if let Some(line) = self.ready_lines.get(instance)
+            && self.remote.is_some()
+        {
+            line.since.set(self.output_size(instance).await.unwrap_or(0));
+        }
+    }
+
     /// Waits until each instance is ready or has ended for good. Returns the nodes that are not ready by then.
     pub(in crate::run) async fn await_restarts(&self, limit: Duration) -> Vec<NodeId> {
         let if_not_ready = async |instance: &NodeId| {
@@ -71,11 +83,22 @@ impl LiveCluster {
 
     /// Whether the instance's current process is ready.
     pub(super) async fn is_ready(&self, instance: &NodeId) -> bool {
-        // The output of a node on an SSH host is not here.
-        let is_printed = |line: &ReadyLine| line.is_in(&self.log(instance)).unwrap_or(true);
-        self.ready_lines.get(instance).is_none_or(is_printed)
+        self.has_printed_ready_line(instance).await
             && self.unfinished_hook(instance).is_none()
             && self.probe(instance).await.is_ok()
+    }
+
+    /// False if the instance has such a line, and its current process has not printed it.
+    async fn has_printed_ready_line(&self, instance: &NodeId) -> bool {
+        let Some(line) = self.ready_lines.get(instance) else { return true };
+        let output = self.log(instance);
+        let Some(system) = &self.remote else { return line.is_in(&output).unwrap_or(true) };
+        let (host, directory) = system.machine(instance);
+        let first_byte = (line.since.get() + 1).to_string();
+        let script = r#"tail -c "+$1" "$2" | grep -q -F -e "$3""#;
+        let search =
+            ["sh", "-c", script, "sh", &first_byte, &output.to_string_lossy(), &line.text].map(str::to_owned);
+        host.run(&search, directory, REMOTE_SEARCH_LIMIT).await.is_ok_and(|ran| ran.is_success)
     }
 
     /// Waits until the instance is ready, or has ended for good.
