@@ -12,7 +12,7 @@ use std::sync::LazyLock;
 
 /// The end of the name of a key, variable, header or flag whose value is a secret.
 pub(super) const NAME: &str = concat!(
-    r"(?:(?i-u:pass(?:word|wd|phrase)?|pwd|secret|token|auth(?:orization)?|cookie|credentials?|(?:api|access|secret|master|encryption|license)[_-]?key(?:_base)?)|_KEY)",
+    r"(?:(?i-u:pass(?:word|wd|phrase)?|pwd|secret|token|auth(?:orization)?|cookie|credentials?|(?:api|access|secret|master|encryption|license|private)[_-]?key(?:_base)?)|_KEY)",
     // These endings tell several secrets apart. Others, as in `TOKEN_TTL`, name settings.
     r"(?i-u:[_-]?[0-9]+|[_-](?:prod|production|staging|dev|test|old|new|admin|root|primary|secondary|value|hash|b64|base64))?",
 );
@@ -59,6 +59,10 @@ static SETTINGS: LazyLock<Vec<Regex>> = LazyLock::new(|| {
         // YAML needs no quotes around several words, and Kubernetes lists variables as names and values.
         r#"(?m)^[ -]*[a-zA-Z0-9_.-]*(?i-u:password|passphrase|secret): +([a-zA-Z0-9][^\r\n#,;"'=:]*[^ \r\n#,;"'=:]) *(?:#|\r|$)"#,
         &format!(r#"name: ["']?[a-zA-Z0-9_]*{NAME}["']?[,\r\n ]+value: +{VALUE}"#),
+        &format!(r"<name>[^<]*{NAME}</name>[ \t\r\n]*<value>([^<]+)</"),
+        &format!(r#"{NAME}["']?[ \t]*[=:][ \t]*\{{[ \t]*["']?value["']?[ \t]*[=:][ \t]*{VALUE}"#),
+        // A login in an address without a scheme.
+        r"(?:^|[ \t=,])[a-zA-Z0-9_.-]+:([^ \t\r\n:/]+)@[a-zA-Z0-9_.-]+:[0-9]+(?-u:\b)",
         // A Redis ACL, a JAAS file, and a data source of Go's MySQL driver.
         r#"(?i-u:user) [^\n]*(?-u:\b)on(?: [^\n>]*)? ['"]?>([^ \t\r\n"']+)"#,
         r#"(?-u:\b)user_[a-zA-Z0-9]+="([^"]+)"[ \t]*(?:;|\\|$|\n|user_)"#,
@@ -66,6 +70,12 @@ static SETTINGS: LazyLock<Vec<Regex>> = LazyLock::new(|| {
         r#"(?:^|[ \t])(?:-u|--user)[ =]["']?[^ \t\r\n:"']+:([^ \t\r\n"']+)"#,
     ])
 });
+
+/// A list of secrets in JSON or TOML, and each of its items.
+static LIST: LazyLock<Vec<Regex>> =
+    LazyLock::new(|| compile(&[&format!(r#"{NAME}[sS]?["']?[ \t]*[=:][ \t]*\[([^\]]*)\]"#)]));
+static ITEM: LazyLock<Vec<Regex>> =
+    LazyLock::new(|| compile(&[r#"(?:^|,)[ \t\r\n]*(?:"([^"]+)"|'([^']+)')"#]));
 
 /// Hides the recognised secrets in the value of a key and adds them to `found`.
 pub(super) fn take(key: &str, value: &mut Value, found: &mut Vec<String>) {
@@ -137,7 +147,7 @@ fn is_reference(value: &str) -> bool {
 pub(super) fn find_in_setting(text: &str) -> Vec<Range<usize>> {
     let lower = text.to_ascii_lowercase();
     if !may_have_name(text)
-        && !["://", "bearer", "identified", "-a ", " -p", "-u", "user ", "user_", "@tcp", "@unix"]
+        && !["://", "bearer", "identified", "-a ", " -p", "-u", "user ", "user_", "@"]
             .iter()
             .any(|it| lower.contains(it))
     {
@@ -145,13 +155,31 @@ pub(super) fn find_in_setting(text: &str) -> Vec<Range<usize>> {
     }
     let mut ranges = find(&SETTINGS, text);
     ranges.extend(find_below_keys(text));
+    ranges.extend(find_in_lists(text));
     ranges.order_by_key(|range| range.start);
     ranges.retain(|range| {
         let value = &text[range.clone()];
         // A variable or a placeholder only refers to the secret.
         let is_reference = value.starts_with(['$', '{']);
-        !is_reference && !BLOCK_STARTS.contains(&value) && !is_harmless(&text[..range.start], value)
+        let begins_list = value == "[";
+        !is_reference
+            && !begins_list
+            && !BLOCK_STARTS.contains(&value)
+            && !is_harmless(&text[..range.start], value)
     });
+    ranges
+}
+
+/// The items of lists such as `"passwords": ["a", "b"]`.
+fn find_in_lists(text: &str) -> Vec<Range<usize>> {
+    let mut ranges = Vec::new();
+    for list in find(&LIST, text) {
+        let name =
+            text[..list.start].trim_end_matches(|c: char| !c.is_alphanumeric()).trim_end_matches(['s', 'S']);
+        let items = find(&ITEM, &text[list.clone()]).into_iter();
+        let items = items.map(|item| list.start + item.start..list.start + item.end);
+        ranges.extend(items.filter(|item| !is_harmless(name, &text[item.clone()])));
+    }
     ranges
 }
 

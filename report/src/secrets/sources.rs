@@ -14,6 +14,8 @@ use std::{env, fs};
 
 /// The keys of a plan whose values a report must show, even if a password is the same word.
 const PUBLIC: [&str; 8] = ["name", "kind", "user", "database", "workload", "system", "nodes", "nemesis"];
+/// A shorter part of a secret may be a piece of a password that has a comma, which other text has by chance.
+const PART_CHARS_MIN: usize = 8;
 /// A larger file is data, and no configuration.
 const FILE_BYTES_MAX: u64 = 64 << 10;
 /// In these languages, a value without quotes is an expression and no secret.
@@ -61,6 +63,7 @@ impl Found {
             return;
         }
         self.add_recognised(secret);
+        self.add_parts(secret);
         self.secrets.extend(without_percent(secret));
         let token = match secret.split_once(' ') {
             Some((_scheme, token)) if !is_ordinary(token) => token,
@@ -71,6 +74,24 @@ impl Found {
         if let Some((_user, password)) = login.as_ref().and_then(|login| login.split_once(':')) {
             self.secrets.insert(password.into());
         }
+    }
+
+    /// Adds the items of a list, the password of `USER:PASSWORD`, and the secrets in a JSON object.
+    fn add_parts(&mut self, secret: &str) {
+        if let Ok(mut object @ Value::Object(_)) = serde_json::from_str(secret) {
+            let mut inside = Vec::new();
+            recognise::take("", &mut object, &mut inside);
+            return inside.iter().for_each(|secret| self.add(secret));
+        }
+        // The other parts of a URL or of a connection string are no secrets.
+        if secret.contains("://") || !recognise::find_in_setting(secret).is_empty() {
+            return;
+        }
+        let items = secret.split([',', ';']).map(|item| item.trim_matches([' ', '"', '\'', '[', ']']));
+        let parts =
+            items.flat_map(|item| [item, item.split_once(':').map_or(item, |(_user, password)| password)]);
+        let long = parts.filter(|part| part.len() >= PART_CHARS_MIN && !is_ordinary(part));
+        self.secrets.extend(long.map(str::to_owned));
     }
 
     /// Adds the secrets in a command or in a configuration file. Returns whether it has any.

@@ -210,3 +210,29 @@ fn secrets_are_found_in_the_formats_of_servers() {
     }
     assert_eq!(hide_recognised("passphrase: a b # c"), "passphrase: [redacted] # c");
 }
+
+#[test]
+fn the_parts_of_a_list_a_login_or_an_object_are_secrets_too() {
+    for (value, part) in [
+        ("Zebra-key-1,Zebra-key-2", "Zebra-key-2"),
+        ("app:Zebra-login", "Zebra-login"),
+        (r#"{"private_key":"Zebra-private","id":"account-17"}"#, "Zebra-private"),
+    ] {
+        let secrets = Secrets::default().with(&json!({ "password": value }));
+        let shown = secrets.hide(Syntax::Prose, &format!("account-17 has {part}")).into_owned();
+        assert_eq!(shown, format!("account-17 has {MARK}"), "{value}");
+    }
+}
+
+#[test]
+fn secrets_are_found_in_lists_properties_and_addresses() {
+    for line in [
+        r#"{"passwords": ["zz", "zz"], "hosts": ["a"], "fencing_tokens": ["7a"]}"#,
+        "<name>db.password</name> <value>zz</value><name>db.user</name><value>app</value>",
+        r#"env.DB_PASSWORD = ["zz"]"#,
+        r#"env.DB_PASSWORD = { value = "zz" }"#,
+        "--at app:zz@db:5432 --image etcd:3.5@sha256:123abc",
+    ] {
+        assert_eq!(hide_recognised(line), line.replace("zz", MARK));
+    }
+}
