@@ -5,12 +5,13 @@ use crate::audit::{CLIENT, expect};
 use crate::common::{Store, is_here};
 use std::fs;
 
-/// Its argument names the signal that begins its shutdown. A second signal spoils that, and so does one to its worker.
+/// Its arguments are the signal that begins its shutdown, and how long that takes. A second signal spoils it, and so
+/// does one to its worker.
 const SERVER: &str = r#"
 import os, signal, subprocess, sys, time
 def shut_down(*_):
     signal.signal(wanted, signal.SIG_DFL)
-    time.sleep(0.3)
+    time.sleep(float(sys.argv[2]) if sys.argv[2:] else 0.3)
     if worker.poll() is None:
         print("stopped", flush=True)
         open("stopped", "w").close()
@@ -78,6 +79,14 @@ fn every_kind_of_script_lets_its_server_shut_down() {
         let has_saved = output.contains("saved") == script.contains("saved");
         assert!(output.contains("stopped") && has_saved, "{script}:\n{output}");
     }
+}
+
+#[test]
+fn a_server_whose_script_forwards_the_signal_gets_no_second_one() {
+    let script = "$server SIGTERM 3.5 & trap 'kill $!' TERM; wait $!; wait $!";
+    let Some(store) = campaign(&[script], STOP, "cluster.stop-timeout = '6s'") else { return };
+    expect(&store, "test c.toml", 0, &["1 of 1 fault hit"]);
+    assert!(output(&store, 1).contains("stopped"));
 }
 
 #[test]

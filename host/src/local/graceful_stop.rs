@@ -50,7 +50,7 @@ struct Member {
 pub(super) struct GracefulStop {
     signal: Signal,
     has_command: bool,
-    /// From then on, the signal also goes to the processes that were left to a script or to their pipe.
+    /// From then on, the signal also goes to the processes that were left to their pipe.
     half_time: Instant,
     main: Option<Identity>,
     members: Vec<Member>,
@@ -90,7 +90,7 @@ impl GracefulStop {
         let mut due = Vec::new();
         match main {
             Some(_) if self.has_command => {}
-            Some(main) if main.role == Role::Server || main.role == Role::TrappingScript && !is_late => {
+            Some(main) if matches!(main.role, Role::Server | Role::TrappingScript) => {
                 self.collect_due(main, is_late, &mut due);
             }
             // Daemons and orphans have nobody else to stop them.
@@ -172,8 +172,9 @@ impl GracefulStop {
         for child in self.children(member) {
             let is_due = match member.role {
                 Role::Server => false,
-                // A shell puts its trap off until its foreground command has ended.
-                Role::TrappingScript => child.is_foreground || is_late,
+                // A shell puts its trap off until its foreground command has ended. It may have passed the signal on
+                // to a background job, and many servers take a second one as the order to quit at once.
+                Role::TrappingScript => child.is_foreground,
                 Role::Unprepared | Role::Wrapper | Role::PipeReader => true,
             };
             if is_due {
