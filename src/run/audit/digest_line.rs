@@ -15,14 +15,13 @@ const SUM_CHARS_MIN: usize = 32;
 /// Text of this length may be Base64 that happens to have no digit.
 const BASE64_CHARS_MIN: usize = 22;
 
-/// The starts of the hashes of empty input, by MD5, SHA-1, SHA-224, SHA-256, SHA-384, SHA-512, BLAKE2b, BLAKE3 and
-/// XXH64. A pipeline prints them if its first command fails.
-const OF_NOTHING: [&str; 9] = [
-    "d41d8cd9", "da39a3ee", "d14a028c", "e3b0c442", "38b060a7", "cf83e135", "786a02f7", "af1349b9",
-    "ef46db37",
-];
-/// The same by `cksum`.
-const CKSUM_OF_NOTHING: &str = "4294967295";
+/// The starts of the hashes of empty input, which a pipeline prints if its first command fails. The first nine are by
+/// MD5, SHA-1, SHA-224, SHA-256, SHA-384, SHA-512, BLAKE2b, BLAKE3 and XXH64. The others are by the first seven, of the
+/// empty line that `echo` makes of an empty variable.
+const OF_NOTHING: &str = "d41d8cd9 da39a3ee d14a028c e3b0c442 38b060a7 cf83e135 786a02f7 af1349b9 ef46db37 \
+    68b329da adc83b19 48837a78 01ba4719 ec664e88 be688838 ca6914d2";
+/// The same by `cksum`, each with the size that follows it.
+const CKSUM_OF_NOTHING: [(&str, &str); 2] = [("4294967295", "0"), ("3515105045", "1")];
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct State {
@@ -45,12 +44,7 @@ impl State {
     pub fn parse(output: &str) -> Result<State, String> {
         let line = output.trim();
         let mut words = Vec::from_iter(line.split_whitespace());
-        // `sha256sum` and its relatives print the name of their input after the hash.
-        if let [.., hash, name] = words[..]
-            && hash.len() >= SUM_CHARS_MIN
-            && is_hexadecimal(hash)
-            && !is_hexadecimal(name)
-        {
+        if ends_with_file_name(&words) {
             words.pop();
         }
         // Error pages and missing fields look the same on all nodes, and would pass.
@@ -77,9 +71,11 @@ impl State {
         if !has_digit(digest) && !is_hexadecimal(digest) && digest.len() < BASE64_CHARS_MIN {
             return Err(Doubt::NoHash);
         }
-        let is_empty_cksum =
-            digest == CKSUM_OF_NOTHING || digest == "0" && position.ends_with(CKSUM_OF_NOTHING);
-        if is_empty_cksum || OF_NOTHING.iter().any(|start| digest.starts_with(start)) {
+        let is_this_cksum =
+            |(sum, size): &(&str, &str)| digest == sum || digest == size && position.ends_with(sum);
+        if CKSUM_OF_NOTHING.iter().any(is_this_cksum)
+            || OF_NOTHING.split(' ').any(|start| digest.starts_with(start))
+        {
             return Err(Doubt::EmptyInput);
         }
         let mut positions = sightings.iter().flatten().flat_map(|state| state.position.split(' '));
@@ -91,6 +87,16 @@ impl State {
             Err(Doubt::OtherWordsDiffer)
         }
     }
+}
+
+/// `sha256sum` and its relatives print the name of their input after the hash, and `cksum` after the size. That name
+/// may differ from node to node.
+fn ends_with_file_name(words: &[&str]) -> bool {
+    let [.., before, name] = words else { return false };
+    let follows_sum = before.len() >= SUM_CHARS_MIN && is_hexadecimal(before) && !is_hexadecimal(name);
+    // No kind of Base64 has both.
+    let is_path = name.contains('/') && name.contains(['.', '-', '_']);
+    follows_sum || is_path
 }
 
 /// Whether the word at this place of the position is the same on all replicas, or advances on each. A hash of data

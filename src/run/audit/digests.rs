@@ -217,6 +217,12 @@ mod tests {
                 "7 d41d8cd98f00b204e9800998ecf8427e  -",
                 "7 d41d8cd98f00b204e9800998ecf8427e  -",
             ),
+            (
+                "the hash of an empty variable",
+                "7 68b329da9893e34099c7d8ad5cb9c940",
+                "7 68b329da9893e34099c7d8ad5cb9c940",
+            ),
+            ("cksum with a path", "7 3015617425 4096 /n1/kv.db", "7 1219131554 4096 /n2/kv.db"),
             ("cksum of a failed request", "7 4294967295 0", "7 4294967295 0"),
         ] {
             assert!(matches!(compare_lines(first, second), Step::Undecided(_)), "{case}");
@@ -228,6 +234,8 @@ mod tests {
     #[test]
     fn equal_hashes_pass_although_the_positions_never_meet() {
         assert!(matches!(compare_lines("7 9f2c41d0", "9 9f2c41d0"), Step::Passed(_)));
+        let with_paths = compare_lines("7 3015617425 4096 /n1/kv.db", "7 3015617425 4096 /n2/kv.db");
+        assert!(matches!(with_paths, Step::Passed(_)));
         let heartbeats = |start: u64| move |at| format!("3 {} 3015617425", start + 10 * at);
         assert!(matches!(compare_both(heartbeats(1), heartbeats(2)), Step::Passed(_)));
     }
