@@ -112,6 +112,11 @@ fn an_uncaught_python_exception_is_found_below_a_parent_that_goes_on() {
         let said = expect(&store, "test c.toml", code, &[]);
         assert_eq!(said.contains("KeyError: 'key'"), code == 1, "{said}");
     }
+
+    let script = "python3 {campaign}/worker.py >> worker.log 2>&1 & true";
+    let store = campaign(script, "own", "audit = true\ncluster.logs = ['worker.log']").unwrap();
+    fs::write(store.0.join("worker.py"), "import time\ntime.sleep(0.7)\n{}['key']\n").unwrap();
+    expect(&store, "test c.toml", 1, &["KeyError: 'key'"]);
 }
 
 #[test]

@@ -13,6 +13,7 @@ use crate::check::signature;
 use crate::plan::Testbed;
 use crate::run::audit::record::Down;
 use elenchus_core::process::NodeId;
+use std::collections::BTreeSet;
 use std::ops::Range;
 
 /// How many different causes are kept, and how many places of each in one log.
@@ -62,8 +63,15 @@ pub(super) struct Failures<'t> {
 
 impl<'t> Failures<'t> {
     pub fn of(trial: &'t Trial<'t>, down: &[Down]) -> Failures<'t> {
-        let mut search =
-            Search { trial, down, sightings: Vec::new(), lines: 0, gaps: trial.logs.gaps.clone() };
+        let mut search = Search {
+            trial,
+            down,
+            sightings: Vec::new(),
+            listed_tracebacks: Vec::new(),
+            silent_python_exits: BTreeSet::new(),
+            lines: 0,
+            gaps: trial.logs.gaps.clone(),
+        };
         for log in trial.logs.files.iter().filter(|log| log.kind != LogKind::Assertions) {
             search.scan(log);
         }
@@ -72,6 +80,7 @@ impl<'t> Failures<'t> {
                 search.gaps.push(format!("{instance} has no log"));
             }
         }
+        search.explain_python_exits();
         search.drop_explained_notes();
         let mut excuses = Excuses::new(trial);
         let mut all = Vec::new();
@@ -167,6 +176,10 @@ struct Search<'t, 'd> {
     trial: &'t Trial<'t>,
     down: &'d [Down],
     sightings: Vec<Sighting<'t>>,
+    /// The last traceback that reaches the top of its program, in each file of `cluster.logs`.
+    listed_tracebacks: Vec<(&'t LogFile, Report)>,
+    /// The instances on which a Python process has failed without a traceback in their output.
+    silent_python_exits: BTreeSet<&'t NodeId>,
     lines: u64,
     gaps: Vec<String>,
 }
@@ -188,6 +201,10 @@ impl<'t> Search<'t, '_> {
                 last_end.replace(report.end).is_some_and(|end| report.end - end <= CLIENT_EPILOGUE_BYTES);
             let last_traceback = traceback.take();
             match report.format().layout {
+                _ if report.may_be_caught() && log.kind == LogKind::Listed && report.is_whole_traceback() => {
+                    self.listed_tracebacks.retain(|(earlier, _)| !std::ptr::eq(*earlier, log));
+                    self.listed_tracebacks.push((log, report));
+                }
                 _ if report.may_be_caught() && !ends_process(&report) => traceback = Some(report),
                 Layout::ChildSignal => {
                     if note.take().is_none_or(|earlier| !children::is_same_death(&earlier, &report)) {
@@ -202,6 +219,8 @@ impl<'t> Search<'t, '_> {
                         // A start script may exit with its child, and then the note is its last output.
                         uncaught.end = report.end;
                         self.add_report(log, uncaught);
+                    } else {
+                        self.silent_python_exits.insert(&log.instance);
                     }
                 }
                 Layout::ClientExit => {
@@ -249,6 +268,15 @@ impl<'t> Search<'t, '_> {
                 ends: vec![report.end],
                 child_signal: Some(signal),
             });
+        }
+    }
+
+    /// A script may send a server's output to a file, far from the note of its exit.
+    fn explain_python_exits(&mut self) {
+        for (log, traceback) in std::mem::take(&mut self.listed_tracebacks) {
+            if self.silent_python_exits.contains(&log.instance) {
+                self.add_report(log, traceback);
+            }
         }
     }
 

@@ -90,8 +90,11 @@ const JAVA: Format = Format {
     ..LINE
 };
 
-const PYTHON_THREAD: Format =
-    Format { body: r"^(\s|$|future: |Traceback )", layout: Layout::Python, ..PYTHON };
+const PYTHON_THREAD: Format = Format {
+    body: r"^(\s|$|(future|handle|protocol|transport): |Traceback )",
+    layout: Layout::Python,
+    ..PYTHON
+};
 
 const CHILD: Format = Format { class: "signal", body: NOTHING, layout: Layout::ChildSignal, ..LINE };
 
@@ -102,7 +105,7 @@ pub(super) const SEARCHED: &str = "Go or Rust panic, uncaught Java or Python exc
     or PostgreSQL assertion, sanitizer or race report, or fatal signal";
 
 /// Every header has one of these. Searching for them first is many times as fast.
-pub(super) const HINTS: &str = "panic|PANIC|fatal error|runtime error|SIG|DATA RACE|overflowed|Sanitizer|Assertion|\
+pub(super) const HINTS: &str = "panic|PANIC|atal error|runtime error|SIG|DATA RACE|overflowed|Sanitizer|Assertion|\
     Check failed|TRAP|signal|xception|Traceback|elenchus: |Severe unrec| died|Process |terminating|crasher:|\
     Error in process|Segmentation f|Aborted|Bus error|Illegal instr|Main process|exited with code|code -11|=-11";
 
@@ -196,7 +199,15 @@ pub(super) const FORMATS: &[Format] = &[
         header: r"^(Exception in thread [^\x22].*:|Exception occurred during processing of .*)$",
         ..PYTHON_THREAD
     },
-    Format { header: r"(?:^|[\s:\]])(Task exception was never retrieved)$", ..PYTHON_THREAD },
+    // The handlers of asyncio, and the usual `excepthook`.
+    Format {
+        header: concat!(
+            r"(?:^|[\s:\]])(Task exception was never retrieved|Exception in callback .*",
+            r"|Fatal error: protocol\.\w+\(\) call failed\.|Unhandled exception in client_connected_cb",
+            r"|Un(?:caught|handled) exception:?)$",
+        ),
+        ..PYTHON_THREAD
+    },
     Format {
         header: r"^(Process .+:)$",
         proof: Some(r#"^  File ".*multiprocess\w*/process\.py", line \d+, in _bootstrap$"#),

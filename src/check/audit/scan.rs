@@ -7,6 +7,7 @@ use crate::files::logs::{Escapes, Lines};
 use elenchus_core::budget::Budget;
 use elenchus_report::escape::shorten;
 use regex_automata::meta::Regex;
+use std::borrow::Cow;
 use std::io;
 use std::path::Path;
 use std::sync::{LazyLock, OnceLock};
@@ -67,6 +68,7 @@ pub(super) struct Report {
     /// The latest lines, which belong to it only if more of its body follows.
     foreign: Vec<String>,
     awaits_message: bool,
+    has_lost_indentation: bool,
 }
 
 impl Report {
@@ -89,6 +91,7 @@ impl Report {
             bytes: 0,
             is_proven: compiled.proof.is_none(),
             foreign: Vec::new(),
+            has_lost_indentation: false,
             awaits_message: match compiled.format.layout {
                 Layout::Rust => header.ends_with(':'),
                 layout => matches!(layout, Layout::Python | Layout::PythonAtExit),
@@ -135,6 +138,26 @@ impl Report {
     pub fn is_whole_traceback(&self) -> bool {
         let outermost = self.lines.iter().find_map(|line| self.function(line));
         matches!(outermost, Some("<module>" | "_run_module_as_main"))
+    }
+
+    /// The line with the indentation that it has lost, for example to a shell's `read`.
+    fn indented<'l>(&mut self, line: &'l str) -> Cow<'l, str> {
+        static JAVA_FRAME: LazyLock<Regex> = LazyLock::new(|| regex(&[r"^(at \S+\(|\.\.\. \d+ more$)"]));
+        static PYTHON_EXCEPTION: LazyLock<Regex> =
+            LazyLock::new(|| regex(&[r"^([\w<>]+\.)*[A-Z_]\w*(: |$)"]));
+        if !matches!(self.format().layout, Layout::Python | Layout::PythonAtExit) {
+            let is_frame = self.format().class == "exception" && JAVA_FRAME.is_match(line);
+            return if is_frame { format!("\t{line}").into() } else { line.into() };
+        }
+        if line.starts_with("File \"") {
+            self.has_lost_indentation = true;
+            return format!("  {line}").into();
+        }
+        let follows_frame =
+            self.has_lost_indentation && self.lines.last().is_some_and(|it| self.function(it).is_some());
+        let is_code = follows_frame && !PYTHON_EXCEPTION.is_match(line);
+        let is_marker = !line.is_empty() && line.bytes().all(|byte| b"~^".contains(&byte));
+        if is_code || is_marker { format!("    {line}").into() } else { line.into() }
     }
 
     /// Takes the line, if it continues the report.
@@ -212,10 +235,11 @@ impl<F: FnMut(Report)> Scanner<F> {
         {
             return self.read_record(&texts, depth + 1);
         }
-        if let Some(report) = &mut self.open
-            && report.take(report.prefix.strip(text), self.end)
-        {
-            return;
+        if let Some(report) = &mut self.open {
+            let line = report.indented(report.prefix.strip(text));
+            if report.take(&line, self.end) {
+                return;
+            }
         }
         if has_hint && let Some(report) = Report::begin(text, &starts, self.line, self.end) {
             self.finish();

@@ -37,11 +37,13 @@ enum Part {
 }
 
 /// Each includes the one character that separates it from the rest, whose own indentation matters.
-const PARTS: [(Part, &str); 9] = [
+const PARTS: [(Part, &str); 10] = [
     (Part::Severe, r"(?i)\[?(error|erro?|severe|fatal|crit|critical|alert|emerg) *\]?(: ?|\s)"),
     (Part::Metadata, r"(?i)(trace|debug|info|notice|warn|warning|std(out|err)( [FP])?)(: ?|\s|$)"),
-    // Compose, foreman and pm2.
-    (Part::Metadata, r"[\w.|-]+ *\| ?"),
+    // Compose, foreman, pm2 and the Java Service Wrapper.
+    (Part::Metadata, r"(jvm )?[\w.|-]+ *\| ?"),
+    // The words that `date` prints besides the month.
+    (Part::Metadata, r"((Mon|Tue|Wed|Thu|Fri|Sat|Sun),?|[AP]M|UTC|[A-Z]{1,3}T|MSK|[+-]\d{2,4})(\s|$)"),
     // The host and the program in syslog and the journal.
     (Part::Metadata, r"([\w.-]+ )?[\w.@/()-]+\[\d+\]: ?"),
     // Dates, times and ids, also those of glog and TAI64N.

@@ -298,3 +298,39 @@ fn a_start_script_that_exits_with_its_python_child_is_one_finding() {
     assert_eq!(alone.len(), 1);
     assert_eq!(wrapped, alone);
 }
+
+#[test]
+fn a_report_survives_the_timestamps_of_a_shell_loop_and_of_a_service_wrapper() {
+    let python =
+        format!("Exception in thread Thread-1 (run):\n{}", traceback(&["run", "apply"], "KeyError: 'a'"));
+    let java = java_stack("Exception in thread \"t\" java.lang.NullPointerException", "", "Store.apply");
+    let go = go_stack("panic: boom", &[("main.apply", 7)]);
+    let wrappers: [fn(&str) -> String; 4] = [
+        |line| format!("Mon Jan  4 11:40:28 UTC 2027 {line}\n"),
+        |line| format!("Mon 04 Jan 2027 11:40:28 AM CET {line}\n"),
+        |line| format!("11:40:28 {}\n", line.trim()),
+        |line| format!("INFO   | jvm 1    | 2027/01/04 11:40:28 | {line}\n"),
+    ];
+    for report in [python, java, go] {
+        let short =
+            |text: &str| Vec::from_iter(quietly(text).iter().map(|it| signature::short(it).to_owned()));
+        assert_eq!(short(&report).len(), 1, "{report}");
+        for wrap in wrappers {
+            let wrapped = String::from_iter(report.lines().map(wrap));
+            assert_eq!(short(&wrapped), short(&report), "{wrapped}");
+        }
+    }
+}
+
+#[test]
+fn the_handlers_of_asyncio_and_an_excepthook_report_uncaught_exceptions() {
+    let stack = traceback(&["run", "compact"], "KeyError: 'segment'");
+    for (header, findings) in [
+        ("ERROR:asyncio:Exception in callback compact() at kv.py:63\nhandle: <Handle compact()>", 1),
+        ("Fatal error: protocol.data_received() call failed.\nprotocol: <P>\ntransport: <T>", 1),
+        ("CRITICAL:root:Uncaught exception", 1),
+        ("ERROR:root:Caught exception", 0),
+    ] {
+        assert_eq!(quietly(&format!("{header}\n{stack}")).len(), findings, "{header}");
+    }
+}
