@@ -8,7 +8,7 @@ use crate::plan::store_plan;
 use clap::Arg;
 
 /// A flag gets the first of these that it can parse, unless it lists its values. None is a default.
-const VALUES: [&str; 13] = [
+const VALUES: [&str; 14] = [
     "7",
     "7%",
     "7s",
@@ -20,6 +20,7 @@ const VALUES: [&str; 13] = [
     "read-committed",
     "stale-read",
     "progress",
+    "posix",
     "127.0.0.1:7",
     "cluster.env.A='b'",
 ];
