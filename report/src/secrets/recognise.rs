@@ -84,7 +84,8 @@ pub(super) fn take(key: &str, value: &mut Value, found: &mut Vec<String>) {
         // A flag and its value are two words of a command.
         Value::Array(items) if items.iter().all(Value::is_string) => {
             let line = items.iter().filter_map(Value::as_str).collect::<Vec<_>>().join(" ");
-            let (ranges, mut start) = (find_in_setting(&line), 0);
+            let ranges = find_in_setting(&line);
+            let mut start = 0;
             for item in items {
                 let Value::String(word) = item else { continue };
                 let end = start + word.len();
