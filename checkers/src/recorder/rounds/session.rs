@@ -23,8 +23,9 @@ const SIZE_MIN: usize = 12;
 const EASY_ROUNDS_PER_OPERATION: usize = 8;
 /// So many rounds run whatever the budget is, and a pass needs as many in which operations overlapped.
 const ROUNDS_MIN: usize = 10;
-/// The default budget is extended until there are so many, up to the next two limits.
-const OVERLAPPED_WANTED: usize = 100;
+/// The default budget is extended until there are so many, up to the next two limits. On a busy machine, only one in a
+/// hundred such rounds shows a race of a few instructions.
+const OVERLAPPED_WANTED: usize = 1_000;
 const EXTENDED_BUDGET: Duration = Duration::from_secs(20);
 const EXTENDED_ROUNDS_MAX: usize = 4_000;
 /// How long smaller rounds are tried after a failure.
