@@ -1,0 +1,106 @@
+#!/bin/bash
+# A real container engine for tests, in private namespaces with no route to the outside.
+#
+#   docker.sh run [--podman] COMMAND…     start an engine, run a command beside it, and delete the engine
+#   dir=$(docker.sh up [--podman])        start an engine for several commands
+#   docker.sh exec DIR COMMAND…           run a command beside it
+#   docker.sh down DIR                    stop everything and delete DIR
+#
+# The command finds the engine at /var/run/docker.sock. A client outside, which cannot reach the containers, finds it
+# with DOCKER_HOST=unix://DIR/docker.sock. No image can be pulled, so make one from local files, as
+# examples/compose/image.sh does.
+#
+# Needs root, and these programs in PATH:
+#   Debian:      docker.io iproute2 iptables tini; for Podman, also podman netavark aardvark-dns
+#   conda-forge: docker-compose, for compose files
+# Inside, /run, /var/lib, /dev/shm and /etc/docker are private, so keep the programs elsewhere.
+set -euo pipefail
+
+. "$(dirname "$0")/private.sh"
+
+# Joins the cgroups too, so that `down` finds the ones that the command creates.
+inside() (
+    join_cgroups
+    unset DOCKER_HOST DOCKER_CONTEXT
+    DOCKER_CONFIG=$dir/client enter --cgroup -- "$@"
+)
+
+configure() {
+    local compose
+    echo "$engine" >engine
+    echo "nameserver 127.0.0.1" >resolv.conf
+    mkdir -p client/cli-plugins
+    if compose=$(command -v docker-compose); then
+        ln -s "$compose" client/cli-plugins/
+    fi
+    cat >containerd.toml <<END
+version = 2
+disabled_plugins = ["io.containerd.grpc.v1.cri", "io.containerd.internal.v1.opt"]
+END
+    cat >containers.conf <<END
+[containers]
+# Podman's own defaults can be higher than this process may set.
+default_ulimits = ["nofile=$(ulimit -Hn):$(ulimit -Hn)", "nproc=$(ulimit -Hu):$(ulimit -Hu)"]
+[engine]
+# There is no systemd in the namespaces.
+cgroup_manager = "cgroupfs"
+events_logger = "file"
+runtime = "runc"
+[network]
+network_backend = "netavark"
+network_config_dir = "/var/lib/containers/networks"
+END
+}
+
+start_docker() {
+    local options=(--containerd /run/containerd/containerd.sock)
+    # Before version 25, the engine lowers its OOM score, which root may not do in a sandbox.
+    if dockerd --help | grep -e --oom-score-adjust >/dev/null; then
+        options+=(--oom-score-adjust 0)
+    fi
+    [ ! -d /etc/docker ] || mount -t tmpfs tmpfs /etc/docker
+    start containerd --config containerd.toml
+    start dockerd "${options[@]}"
+}
+
+start_podman() { CONTAINERS_CONF=$dir/containers.conf start podman system service --time 0 unix:///run/docker.sock; }
+
+boot() {
+    isolate
+    mount -t tmpfs tmpfs /dev/shm
+    "start_$(cat engine)"
+    serve
+}
+
+# An engine that cannot start has ended by now, so there is no point in waiting for it.
+has_answered_or_ended() { inside docker info || ! init; }
+
+# Leaves a trap that removes the engine.
+start_engine() {
+    case $engine in
+        docker) require docker dockerd containerd runc iptables ;;
+        podman) require docker podman runc iptables ;;
+    esac
+    dir=$(realpath "$(mktemp -u -t elenchus-test-engine-XXXXXX)")
+    launch
+    retry has_answered_or_ended
+    init >/dev/null || die "the engine did not start"
+    ln -s "/proc/$(init)/root/run/docker.sock" "$dir/"
+    trap down EXIT
+}
+
+verb=${1:-}
+shift || true
+engine=docker
+if [ "${1:-}" = --podman ]; then
+    engine=podman
+    shift
+fi
+case $verb:$# in
+    up:0) start_engine; trap - EXIT; echo "$dir" ;;
+    down:1 | boot:1) dir=$(realpath "$1"); "$verb" ;;
+    run:0 | exec:[01]) die "the command is missing" ;;
+    run:*) start_engine; inside "$@" ;;
+    exec:*) dir=$(realpath "$1"); inside "${@:2}" ;;
+    *) die "usage: run [--podman] COMMAND… | up [--podman] | exec DIR COMMAND… | down DIR" ;;
+esac
