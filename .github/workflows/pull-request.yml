@@ -13,10 +13,10 @@ jobs:
   gate:
     runs-on: ubuntu-24.04
     timeout-minutes: 90
-    # The tests expect the servers of Debian 12, and create namespaces and FUSE mounts.
+    # The tests expect the servers of Debian 12, and create namespaces, cgroups and FUSE mounts.
     container:
       image: rust:1.95-bookworm
-      options: --privileged --init
+      options: --privileged --init --cgroupns=host
     steps:
       - uses: actions/checkout@v4
         with:

@@ -14,7 +14,7 @@ static ENDED: Condvar = Condvar::new();
 /// The permission to run a live trial; it ends when this is dropped.
 pub struct Turn(usize);
 
-/// Waits until another live trial can run. A trial mostly waits, so that three fit on two cores; with more,
+/// Waits until another live trial can run. A trial mostly waits, so that five fit on two cores; with more,
 /// trials would slow each other down, and their results would say nothing about the clusters. A test that
 /// keeps all cores busy for long takes a turn for the same reason.
 pub fn turn() -> Turn {
@@ -27,7 +27,7 @@ pub fn alone() -> Turn {
 }
 
 fn turns() -> usize {
-    std::thread::available_parallelism().map_or(1, usize::from) + 1
+    2 * std::thread::available_parallelism().map_or(1, usize::from) + 1
 }
 
 fn take(wanted: usize) -> Turn {

@@ -6,6 +6,8 @@ pub mod kubernetes;
 pub mod live;
 pub mod needs;
 pub mod ports;
+pub mod sample;
+pub mod verdicts;
 
 use serde_json::Value;
 use std::path::{Path, PathBuf};

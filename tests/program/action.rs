@@ -24,7 +24,8 @@ fn the_workflows_and_the_steps_of_the_action_pass_actionlint() {
     for (workflow, code) in [(workflow.replace("inputs.args", "inputs.arguments"), 1), (workflow, 0)] {
         std::fs::write(store.0.join("action.yml"), workflow).unwrap();
         let mut lint = Command::new("actionlint");
-        lint.args([".github/workflows/release.yml", ".github/workflows/pull-request.yml"]);
+        let workflows = std::fs::read_dir(format!("{SOURCE}/.github/workflows")).unwrap();
+        lint.args(workflows.map(|entry| entry.unwrap().path()));
         lint.arg(store.0.join("action.yml")).current_dir(SOURCE);
         expect_code(&lint.output().expect("actionlint starts"), code);
     }

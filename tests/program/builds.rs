@@ -35,5 +35,5 @@ fn only_development_builds_use_the_systems_openssl_and_only_if_it_is_installed()
     assert!(is_vendored("debug"));
     std::fs::write(libraries.0.join("openssl.pc"), "Name: OpenSSL\nDescription: TLS\nVersion: 3.0.0\n")
         .unwrap();
-    assert_eq!(["debug", "hunt", "release"].map(is_vendored), [false, false, true]);
+    assert_eq!(["debug", "hunt", "thorough", "release"].map(is_vendored), [false, false, false, true]);
 }

@@ -1,4 +1,4 @@
-//! The scripts of `examples/fleet`, on a real Kubernetes and a real Slurm, and the image of `examples/image`.
+//! The scripts of `examples/fleet`, on a real Kubernetes and a real Slurm.
 
 use crate::campaign::wait_until;
 use crate::common::kubernetes::{Kubernetes, succeed};
@@ -29,7 +29,7 @@ nemesis = "none"
 "#;
 
 /// A command that finds the program under test as `elenchus`, and runs in the directory of `work`.
-fn with_program(mut command: Command, work: &Store) -> Command {
+pub fn with_program(mut command: Command, work: &Store) -> Command {
     let directory = Path::new(program()).parent().expect("a directory");
     let own_path = command.get_envs().find_map(|(name, value)| value.filter(|_| name == "PATH"));
     let rest = own_path.map(OsStr::to_owned).or_else(|| std::env::var_os("PATH")).expect("a PATH");
@@ -343,27 +343,6 @@ fn full_only_a_fleet_on_slurm_equals_one_run_despite_a_requeue() {
     runs_fleets(&slurm, &work);
     let log = fs::read_to_string(work.0.join("live one/logs/shard-2.log")).expect("a log");
     assert_eq!(log.matches(" at a time; ").count(), 2, "a requeue keeps the log: {log}");
-}
-
-#[test]
-#[ignore = "builds an image"]
-fn full_only_the_image_is_built_from_local_files() {
-    if !Command::new("docker").arg("info").output().is_ok_and(|output| output.status.success()) {
-        return skip("docker", "there is no Docker engine");
-    }
-    if !is_here("busybox") || !is_here("etcd") {
-        return;
-    }
-    let (work, image) = (Store::new("fleet-image"), format!("elenchus-test-fleet:{}", std::process::id()));
-    let mut build = with_program(Command::new(format!("{EXAMPLES}/image/build.sh")), &work);
-    succeed(build.args(["--local", &image, "etcd"]));
-    let script = "etcd --version && tar -czf /tmp/etc.tgz /etc && elenchus --version";
-    let run = Command::new("docker")
-        .args(words("run --rm --network none --user 65534"))
-        .args([&image, "sh", "-c", script])
-        .output();
-    succeed(Command::new("docker").args(["rmi", &image]));
-    expect_code(&run.expect("docker starts"), 0);
 }
 
 #[test]

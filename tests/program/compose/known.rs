@@ -1,6 +1,6 @@
 //! Known systems in containers: `--image`, `--compose` and drafts.
 
-use super::{Campaign, EXAMPLE, Images, assert_hits, docker, image};
+use super::{Campaign, EXAMPLE, Images, assert_hits, docker, image, schedule};
 use crate::common::live::turn;
 use crate::common::{Store, is_here, json, proofs};
 use serde_json::{Value, json};
@@ -147,6 +147,16 @@ fn trial(campaign: &Campaign, flags: &str, code: i32) -> String {
     assert_eq!(ended, Some(code), "{said}");
     assert_eq!(campaign.objects(), "");
     said
+}
+
+#[test]
+#[ignore = "slow: the gate runs it"]
+fn gate_only_a_known_system_in_an_image_is_valid_under_faults() {
+    let (Some(_images), _turn) = (Images::make(), turn()) else { return };
+    let faults = schedule(&[(1, 2, "partition = { cut = 'n1|n2,n3' }"), (4, 1, "kill = { nodes = 'n1' }")]);
+    let campaign = Campaign::new(&format!("system = 'etcd'\ntime-limit = '8s'\nrate = 100\n{faults}"));
+    trial(&campaign, &format!("campaign.toml --image {}", image("etcd")), 0);
+    assert_hits(&campaign.trial(), &["partition", "kill"]);
 }
 
 #[test]

@@ -1,6 +1,9 @@
 //! Clusters of a compose file. The images are made from local files, so no registry is needed.
+//!
+//! `tests/docker.sh run COMMAND…` gives these tests a private engine.
 
 mod known;
+mod own_image;
 mod services;
 
 use crate::common::live::{signal, turn};

@@ -1,0 +1,31 @@
+# Runs every test and build that the gate leaves out, each part of .ci/full on its own machine.
+name: nightly
+on:
+  schedule:
+    - cron: "17 2 * * *"
+  workflow_dispatch:
+permissions:
+  contents: read
+jobs:
+  full:
+    strategy:
+      fail-fast: false
+      matrix:
+        part: [servers, containers, versions, libraries, program, install, checkers, release]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 240
+    # The tests expect the servers of Debian 12, and create namespaces, cgroups and FUSE mounts.
+    container:
+      image: rust:1.95-bookworm
+      options: --privileged --init --cgroupns=host
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0
+          persist-credentials: false
+      - uses: mamba-org/setup-micromamba@v2
+      - run: |
+          git config --global --add safe.directory "$PWD"
+          # The runner's kernel forbids network namespaces without root.
+          echo 0 > /proc/sys/kernel/apparmor_restrict_unprivileged_userns
+      - run: .ci/full ${{ matrix.part }}
