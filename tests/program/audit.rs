@@ -2,10 +2,13 @@
 
 use crate::common::live::turn;
 use crate::common::needs::lacks_fuse;
+use crate::common::verdicts::Verdicts;
 use crate::common::{Store, events, is_here, text};
+use serde_json::Value;
 use std::fs;
 use std::path::Path;
 use std::process::Command;
+use std::thread;
 
 /// Like a driver that talks only to the leader, this client ignores its node: all share one file. Its argument says
 /// how n2 answers peeks.
@@ -35,13 +38,16 @@ const STALE_LOCK: &str =
 const KILL: &str = "schedule = [{ at = '300ms', for = '300ms', fault.kill.nodes = 'n2' }]";
 
 /// A campaign whose two nodes run `script` and then sleep. `None` without Python.
+///
+/// The final restart waits for `nemesis-interval` between two nodes.
 fn campaign(script: &str, peeks: &str, keys: &str) -> Option<Store> {
     if !is_here("python3") {
         return None;
     }
     let store = Store::new("audit");
     let campaign = format!(
-        "nodes = 2\nconcurrency = 2\nrate = 100\ntime-limit = '2s'\nnemesis = 'none'\n{keys}\n\
+        "nodes = 2\nconcurrency = 2\nrate = 100\ntime-limit = '1s'\nnemesis = 'none'\n\
+         nemesis-interval = '200ms'\n{keys}\n\
          cluster.command = ['sh', '-c', '{script}; sleep 0.1; touch data/lock; echo up; exec sleep 600']\n\
          cluster.ready.log = 'up'\ncluster.client.kind = 'exec'\ncluster.client.capabilities = ['kv', 'peek']\n\
          cluster.client.command = ['python3', '{{campaign}}/client.py', '{peeks}']\n"
@@ -62,23 +68,89 @@ pub(crate) fn expect(store: &Store, words: &str, code: i32, parts: &[&str]) -> S
     said
 }
 
+/// Runs a command that checks a trial in the default store, expects its exit code, and returns the verdicts.
+#[track_caller]
+pub(crate) fn verdicts(store: &Store, words: &str, code: i32) -> Verdicts {
+    expect(store, words, code, &[]);
+    Verdicts::of(&store.0.join("store/latest"))
+}
+
+/// Checks that the reason of a verdict contains this text.
+#[track_caller]
+pub(crate) fn expect_why(verdict: &Value, part: &str) {
+    assert!(
+        verdict["why"].as_str().is_some_and(|why| why.contains(part)),
+        "`{part}` is missing in {verdict}"
+    );
+}
+
+/// Checks that a verdict is valid, and neither skipped nor a warning.
+#[track_caller]
+pub(crate) fn expect_passed<'v>(verdicts: &'v Verdicts, checker: &str) -> &'v Value {
+    let verdict = verdicts.expect(checker, "valid");
+    for caveat in ["unchecked", "crashes", "stack_traces", "accepted_signatures"] {
+        assert!(verdict["figures"][caveat].is_null(), "{verdict}");
+    }
+    verdict
+}
+
+/// Checks that a checker had nothing to check.
+#[track_caller]
+pub(crate) fn expect_skipped<'v>(verdicts: &'v Verdicts, checker: &str) -> &'v Value {
+    let verdict = verdicts.expect(checker, "valid");
+    assert_eq!(verdict["figures"]["unchecked"], true, "{verdict}");
+    verdict
+}
+
+/// Runs each case in its own thread, since trials mostly wait. Each case takes its own turn, so the caller must hold
+/// none. The threads are named after the test, for the message of a skip or a failure.
+pub(crate) fn side_by_side<C: Send>(cases: impl IntoIterator<Item = C>, run: impl Fn(C) + Sync) {
+    let test = thread::current().name().unwrap_or_default().to_owned();
+    thread::scope(|scope| {
+        for case in cases {
+            thread::Builder::new().name(test.clone()).spawn_scoped(scope, || run(case)).expect("a thread");
+        }
+    });
+}
+
+/// The same for steps that have no code in common.
+pub(crate) fn all_at_once(steps: &[&(dyn Fn() + Sync)]) {
+    side_by_side(steps, |step| step());
+}
+
 fn signature(said: &str) -> &str {
     said.lines().find_map(|line| line.strip_prefix("signature: ")).expect(said)
 }
 
 #[test]
 fn a_dead_follower_is_a_warning_until_recovery_is_required() {
-    let Some(store) = campaign(STALE_LOCK, "own", KILL) else { return };
-    expect(&store, "test c.toml", 0, &["warning  crashes", "skipped  recovery", "skipped  replicas"]);
-    expect(&store, "test c.toml --audit true --on-crash report", 2, &["unknown  recovery"]);
-    let said = expect(&store, "test c.toml --require-recovery", 1, &["with the message `stale lock"]);
+    let dead_follower = || campaign(STALE_LOCK, "own", KILL);
+    let Some(store) = dead_follower() else { return };
+    let by_default = || {
+        let verdicts = verdicts(&dead_follower().unwrap(), "test c.toml", 0);
+        let crashes = verdicts.expect("crashes", "valid");
+        assert_eq!(crashes["figures"]["crashes"][0]["node"], "n2", "{crashes}");
+        expect_skipped(&verdicts, "recovery");
+        expect_skipped(&verdicts, "replicas");
+    };
+    let with_audit = || {
+        let test = "test c.toml --audit true --on-crash report";
+        verdicts(&dead_follower().unwrap(), test, 2).expect("recovery", "unknown");
+    };
+    all_at_once(&[&by_default, &with_audit, &|| expect_required_recovery_to_fail(&store)]);
+}
+
+fn expect_required_recovery_to_fail(store: &Store) {
+    let said = expect(store, "test c.toml --require-recovery", 1, &[]);
+    let verdicts = Verdicts::of(&store.0.join("store/latest"));
+    expect_why(verdicts.expect("recovery", "invalid"), "with the message `stale lock");
     assert!(signature(&said).starts_with("recovery/node-down-"), "{said}");
 
     // Another reason to be down is another failure.
     let plan = store.0.join("store/latest/plan.json");
     fs::write(&plan, fs::read_to_string(&plan).unwrap().replace("stale lock", "wrong version")).unwrap();
     let shrink = "shrink store/latest --keep recovery/node-down --runs 1 --repeat 1";
-    expect(&store, shrink, 2, &["not reproduced (another violation: recovery/node-down-"]);
+    expect(store, shrink, 2, &["not reproduced (another violation: recovery/node-down-"]);
 }
 
 /// Whether the kernel keeps the status of a process that another one has reaped.
@@ -93,7 +165,8 @@ fn a_fatal_signal_is_found_below_a_parent_that_says_nothing() {
                   (die FPE; die KILL; sleep 600) 2> /dev/null & true";
     let Some(store) = campaign(script, "own", "audit = true") else { return };
     fs::write(store.0.join("die.sh"), "sleep 0.7; kill -$1 $$").unwrap();
-    expect(&store, "test c.toml", 1, &["a process of n1 died of a fatal signal"]);
+    let verdicts = verdicts(&store, "test c.toml --time-limit 2s", 1);
+    expect_why(verdicts.expect("crashes", "invalid"), "a process of n1 died of a fatal signal");
     let output = fs::read_to_string(store.0.join("store/latest/logs/n1/output.log")).unwrap();
     let notes = |signal| output.matches(&format!("was killed by signal {signal}\n")).count();
     assert_eq!([notes(11), notes(7), notes(9)], [1, 1, 0], "{output}");
@@ -102,42 +175,46 @@ fn a_fatal_signal_is_found_below_a_parent_that_says_nothing() {
 
 #[test]
 fn an_uncaught_python_exception_is_found_below_a_parent_that_goes_on() {
-    // This parent leaves its child a zombie, whose status every kernel shows.
-    let script = "python3 {campaign}/worker.py & true";
-    let Some(store) = campaign(script, "own", "audit = true") else { return };
+    let uncaught = "import time\ntime.sleep(0.7)\n{}['key']\n";
     let caught = "import sys, time, traceback\ntime.sleep(0.7)\ndef work():\n  try: {}['key']\n  \
                   except KeyError: traceback.print_exc()\nwork()\nsys.exit(1)\n";
-    for (worker, code) in [("import time\ntime.sleep(0.7)\n{}['key']\n", 1), (caught, 0)] {
+    let cases = [
+        (uncaught, "", "", 1),
+        (caught, "", "", 0),
+        (uncaught, ">> worker.log 2>&1", "cluster.logs = ['worker.log']", 1),
+    ];
+    side_by_side(cases, |(worker, redirection, logs, code)| {
+        // This parent leaves its child a zombie, whose status every kernel shows.
+        let script = format!("python3 {{campaign}}/worker.py {redirection} & true");
+        let Some(store) = campaign(&script, "own", &format!("audit = true\n{logs}")) else { return };
         fs::write(store.0.join("worker.py"), worker).unwrap();
-        let said = expect(&store, "test c.toml", code, &[]);
-        assert_eq!(said.contains("KeyError: 'key'"), code == 1, "{said}");
-    }
-
-    let script = "python3 {campaign}/worker.py >> worker.log 2>&1 & true";
-    let store = campaign(script, "own", "audit = true\ncluster.logs = ['worker.log']").unwrap();
-    fs::write(store.0.join("worker.py"), "import time\ntime.sleep(0.7)\n{}['key']\n").unwrap();
-    expect(&store, "test c.toml", 1, &["KeyError: 'key'"]);
+        let verdicts = verdicts(&store, "test c.toml --time-limit 2s", code);
+        let crashes = verdicts.expect("crashes", if code == 1 { "invalid" } else { "valid" });
+        assert_eq!(crashes["why"].to_string().contains("KeyError: 'key'"), code == 1, "{crashes}");
+    });
 }
 
 #[test]
 fn the_exit_code_of_a_clean_shutdown_is_no_crash() {
     let script = "exec python3 {campaign}/server.py";
     let keys = "audit = false\non-crash = 'fail'\nschedule = [{ at = '300ms', for = '300ms', fault.stop.nodes = 'n2' }]";
-    let Some(store) = campaign(script, "own", keys) else { return };
-    for (handler, code) in [("os._exit(2)", 0), ("{}['key']", 1)] {
+    side_by_side([("os._exit(2)", 0), ("{}['key']", 1)], |(handler, code)| {
+        let Some(store) = campaign(script, "own", keys) else { return };
         let server = format!(
             "import os, signal, time\nsignal.signal(signal.SIGTERM, lambda *_: {handler})\n\
              print('up', flush=True)\ntime.sleep(600)\n"
         );
         fs::write(store.0.join("server.py"), server).unwrap();
         expect(&store, "test c.toml", code, &[]);
-    }
+    });
 }
 
 #[test]
 fn the_final_restart_finds_a_crash_that_has_one_signature_everywhere() {
-    let Some(store) = campaign(STALE_LOCK, "own", "final-restart = ['all']") else { return };
-    let said = expect(&store, "test c.toml --audit true --junit junit.xml", 1, &["INVALID  crashes"]);
+    let stale_lock = || campaign(STALE_LOCK, "own", "final-restart = ['all']");
+    let Some(store) = stale_lock() else { return };
+    let said = expect(&store, "test c.toml --audit true --junit junit.xml", 1, &[]);
+    Verdicts::of(&store.0.join("store/latest")).expect("crashes", "invalid");
     let signature = signature(&said);
     for file in ["junit.xml", "store/latest/report/index.html"] {
         assert!(fs::read_to_string(store.0.join(file)).unwrap().contains(signature), "{file}");
@@ -148,99 +225,116 @@ fn the_final_restart_finds_a_crash_that_has_one_signature_everywhere() {
         .current_dir(&store.0)
         .output();
     assert!(text(&issue.unwrap().stdout).starts_with(&format!("# register: {signature}")));
-    expect(&store, &format!("shrink store/latest --keep {signature} --runs 1 --repeat 1"), 0, &["in 1 of 1"]);
 
+    let shrinks = || {
+        let shrink = format!("shrink store/latest --keep {signature} --runs 1 --repeat 1");
+        expect(&store, &shrink, 0, &["in 1 of 1"]);
+    };
+    let hunt = "hunt c.toml --budget 1s --seed 1 --time-limit 2s --nemesis-interval 500ms";
     let found = format!("{signature} in 1 of 1 trials");
-    expect(&store, "hunt c.toml --budget 1s --seed 1 --store hunt", 1, &[&found, "findings: 1;"]);
-    expect(&store, "merge hunt", 1, &[&found]);
-    expect(
-        &store,
-        &format!("hunt c.toml --budget 1s --seed 1 --accept {signature}"),
-        0,
-        &[&format!("accepted: {found}")],
-    );
-
-    let documented = fs::read_to_string(store.0.join("c.toml")).unwrap()
-        + &format!("audit = true\nabout = {{ expect = 'invalid', anomaly = '{signature}' }}");
-    fs::write(store.0.join("c.toml"), documented).unwrap();
-    expect(&store, "test c.toml --expected", 0, &["as documented"]);
+    let is_hunted = || {
+        let store = stale_lock().unwrap();
+        expect(&store, &format!("{hunt} --store hunt"), 1, &[&found, "findings: 1;"]);
+        expect(&store, "merge hunt", 1, &[&found]);
+    };
+    let is_accepted = || {
+        let accepted = format!("accepted: {found}");
+        expect(&stale_lock().unwrap(), &format!("{hunt} --accept {signature}"), 0, &[&accepted]);
+    };
+    let is_documented = || {
+        let store = stale_lock().unwrap();
+        let documented = fs::read_to_string(store.0.join("c.toml")).unwrap()
+            + &format!("audit = true\nabout = {{ expect = 'invalid', anomaly = '{signature}' }}");
+        fs::write(store.0.join("c.toml"), documented).unwrap();
+        expect(&store, "test c.toml --expected", 0, &["as documented"]);
+    };
+    all_at_once(&[&shrinks, &is_hunted, &is_accepted, &is_documented]);
 }
 
 #[test]
 fn healthy_nodes_pass_every_step_and_damaged_data_does_not() {
-    let keys = |check| format!("{KILL}\ncluster.audit = {{ digest = 'echo 7 abc', data-check = '{check}' }}");
-    let Some(store) = campaign("true", "own", &keys("test -e {data}/lock")) else { return };
-    let lines = [
-        "valid  crashes",
-        "valid  replicas",
-        "restarted n2, and repeated",
-        "valid  data-check",
-        "skipped  assertions",
-    ];
-    expect(&store, "test c.toml", 0, &lines);
-    for (check, code, line) in
-        [("echo torn page; false", 1, "`torn page`"), ("python3 missing.py", 2, "did not finish")]
-    {
-        expect(&campaign("true", "own", &keys(check)).unwrap(), "test c.toml", code, &[line]);
-    }
+    let cases = [("test -e {data}/lock", 0), ("echo torn page; false", 1), ("python3 missing.py", 2)];
+    side_by_side(cases, |(check, code)| {
+        let keys = format!("{KILL}\ncluster.audit = {{ digest = 'echo 7 abc', data-check = '{check}' }}");
+        let Some(store) = campaign("true", "own", &keys) else { return };
+        let verdicts = verdicts(&store, "test c.toml", code);
+        match code {
+            0 => {
+                for checker in ["crashes", "replicas", "data-check"] {
+                    expect_passed(&verdicts, checker);
+                }
+                expect_why(expect_passed(&verdicts, "restart"), "restarted n2, and repeated");
+                expect_skipped(&verdicts, "assertions");
+            }
+            1 => expect_why(verdicts.expect("data-check", "invalid"), "`torn page`"),
+            _ => expect_why(verdicts.expect("data-check", "unknown"), "did not finish"),
+        }
+    });
 }
 
 #[test]
 fn the_repeated_reads_find_data_that_the_restart_has_lost() {
     let forget = r#"[ ! -e data/lock ] || python3 -c "import sqlite3; sqlite3.connect(\"{campaign}/client.py.db\").executescript(\"DELETE FROM kv\")""#;
     let Some(store) = campaign(forget, "own", "final-restart = ['n1']") else { return };
-    expect(&store, "test c.toml", 1, &["INVALID  linearizability", "only after the final restart"]);
+    let verdicts = verdicts(&store, "test c.toml", 1);
+    expect_why(verdicts.expect("linearizability", "invalid"), "only after the final restart");
 }
 
 #[test]
 fn the_final_restart_needs_the_audit_and_is_no_faster_than_the_schedule() {
     let kills = "schedule = [{ at = '0s', for = '100ms', fault.kill.nodes = 'n1' }, \
-                 { at = '1600ms', for = '100ms', fault.kill.nodes = 'n2' }]\nnemesis-interval = '200ms'";
-    let Some(store) = campaign("true", "own", kills) else { return };
+                 { at = '1600ms', for = '100ms', fault.kill.nodes = 'n2' }]";
     // The times of the kills that follow the last fault, and of that fault's end.
-    let restarts = || {
+    let restarts = |store: &Store| {
         let events = events(&store.0.join("store/latest"));
         let last_fault = events.iter().rfind(|event| event["f"] == "kill");
         let all = last_fault.into_iter().chain(events.iter().filter(|event| event["f"] == "final-restart"));
         Vec::from_iter(all.map(|event| event["time"].as_u64().unwrap() / 1_000_000))
     };
-    expect(&store, "test c.toml --require-recovery", 0, &[]);
-    assert_eq!(restarts().len(), 1);
-    expect(&store, "test c.toml --audit true", 0, &["restarted n1, n2, and repeated"]);
-    let times = restarts();
-    assert!(times[1] - times[0] > 1_200 && times[2] - times[1] >= 1_500, "{times:?}");
+    let without_audit = || {
+        let Some(store) = campaign("true", "own", kills) else { return };
+        expect(&store, "test c.toml --time-limit 2s --require-recovery", 0, &[]);
+        assert_eq!(restarts(&store).len(), 1);
+    };
+    let with_audit = || {
+        let Some(store) = campaign("true", "own", kills) else { return };
+        let verdicts = verdicts(&store, "test c.toml --time-limit 2s --audit true", 0);
+        expect_why(expect_passed(&verdicts, "restart"), "restarted n1, n2, and repeated");
+        let times = restarts(&store);
+        assert!(times[1] - times[0] > 1_200 && times[2] - times[1] >= 1_500, "{times:?}");
+    };
+    all_at_once(&[&without_audit, &with_audit]);
 }
 
 #[test]
 fn a_disk_error_excuses_the_process_that_got_it_and_not_the_next() {
     let writer = "echo up; if [ -e broken ]; then echo corrupt log; exit 1; fi; while echo x >> data/log; do sleep 0.1; done";
-    for fault in
-        ["disk = { nodes = 'n2', mode = 'failing' }", "crash-point = { nodes = 'n2', mode.action = 'fail' }"]
-    {
-        for (reaction, code, line) in
-            [("exit 1", 0, "expected after an injected disk error"), ("touch broken", 1, "`corrupt log`")]
-        {
+    let faults =
+        ["disk = { nodes = 'n2', mode = 'failing' }", "crash-point = { nodes = 'n2', mode.action = 'fail' }"];
+    let reactions =
+        [("exit 1", 0, "expected after an injected disk error"), ("touch broken", 1, "`corrupt log`")];
+    side_by_side(faults, |fault| {
+        side_by_side(reactions, |(reaction, code, reason)| {
             let keys = format!("audit = true\nschedule = [{{ at = '300ms', for = '1s', fault.{fault} }}]");
             let Some(store) = campaign(&format!("{writer}; {reaction}"), "own", &keys) else { return };
-            if lacks_fuse("the audit's disk errors", &store.run("plan c.toml").1) {
+            if lacks_fuse("the audit's disk errors", &store.run("plan c.toml --time-limit 2s").1) {
                 return;
             }
-            let said = expect(&store, "test c.toml", code, &[line]);
-            assert_eq!(said.contains("which is expected"), code == 0, "{said}");
-        }
-    }
+            let verdicts = verdicts(&store, "test c.toml --time-limit 2s", code);
+            expect_why(verdicts.expect("crashes", if code == 0 { "valid" } else { "invalid" }), reason);
+            assert_eq!(verdicts.0.to_string().contains("which is expected"), code == 0, "{}", verdicts.0);
+        });
+    });
 }
 
 #[test]
 fn an_answer_of_the_leader_says_nothing_about_a_follower() {
     let Some(store) = campaign("true", "forwarded", "") else { return };
-    expect(
-        &store,
-        "test c.toml --store .",
-        0,
-        &["skipped  replicas", "n1 answered a peek at n2", "served the clients of n2"],
-    );
-    assert!(events(&store.latest()).iter().any(|event| event["process"] == 1 && event["node"] == "n1"));
+    let verdicts = verdicts(&store, "test c.toml", 0);
+    expect_why(expect_skipped(&verdicts, "replicas"), "n1 answered a peek at n2");
+    expect_why(verdicts.expect("recovery", "valid"), "served the clients of n2");
+    let events = events(&store.0.join("store/latest"));
+    assert!(events.iter().any(|event| event["process"] == 1 && event["node"] == "n1"));
 }
 
 #[test]
@@ -261,10 +355,19 @@ fn what_the_audit_would_ignore_is_refused() {
 
 #[test]
 #[ignore = "waits 30 s: the gate runs it"]
-fn gate_only_peeks_find_a_follower_with_other_data() {
-    let Some(store) = campaign("true", "wrong", "") else { return };
-    let (code, said) = store.run("test c.toml");
-    assert_eq!((code, signature(&said)), (Some(1), "replicas/diverged-replicas"));
+fn gate_only_peeks_find_a_follower_with_other_data_unless_it_lacks_its_command_after_a_restart() {
+    let is_accused = || {
+        let Some(store) = campaign("true", "wrong", "") else { return };
+        let said = expect(&store, "test c.toml", 1, &[]);
+        assert_eq!(signature(&said), "replicas/diverged-replicas");
+    };
+    let is_excused = || {
+        let keys = format!("{KILL}\ncluster.after-restart = ['false']\ncluster.start-timeout = '5s'");
+        let Some(store) = campaign("true", "wrong", &keys) else { return };
+        let verdicts = verdicts(&store, "test c.toml", 2);
+        expect_why(verdicts.expect("replicas", "unknown"), "`after-restart` did not succeed on n2");
+    };
+    all_at_once(&[&is_accused, &is_excused]);
 }
 
 /// Builds `examples/go-service` in a store. `None` without Go.
@@ -293,14 +396,25 @@ pub(crate) fn go_service(flags: &[&str]) -> Option<Store> {
 fn gate_only_the_go_service_passes_unless_it_has_a_defect() {
     let Some(store) = go_service(&[]) else { return };
     let test = "test c.toml --nemesis none --final-restart all --time-limit 2s";
-    expect(&store, test, 0, &["same digest", "same value for every key", "events reached: 1 of 1"]);
-    expect(&store, &format!("{test} --variant assertion"), 1, &["signature: assertions/always-"]);
-    expect(
-        &store,
-        &format!("{test} --variant bad-value"),
-        1,
-        &["after the final restart, the replicas have different"],
-    );
+    let passes = || {
+        expect(&store, &format!("{test} --store correct"), 0, &["events reached: 1 of 1"]);
+        let verdicts = Verdicts::of(&store.0.join("correct/latest"));
+        let replicas = expect_passed(&verdicts, "replicas");
+        expect_why(replicas, "same digest");
+        expect_why(replicas, "same value for every key");
+    };
+    let fails_an_assertion = || {
+        let said = expect(&store, &format!("{test} --variant assertion --store assertion"), 1, &[]);
+        assert!(signature(&said).starts_with("assertions/always-"), "{said}");
+    };
+    let diverges = || {
+        let verdicts = verdicts(&store, &format!("{test} --variant bad-value"), 1);
+        expect_why(
+            verdicts.expect("replicas", "invalid"),
+            "after the final restart, the replicas have different",
+        );
+    };
+    all_at_once(&[&passes, &fails_an_assertion, &diverges]);
 }
 
 #[test]
@@ -320,43 +434,42 @@ fn the_commands_after_a_restart_are_retried_until_they_succeed() {
 
 #[test]
 fn a_soft_time_limit_ends_a_trial_only_once_its_faults_have_hit() {
-    let Some(store) = campaign("true", "own", "soft-time-limit = '1s'\naudit = false") else { return };
-    expect(&store, "test c.toml --time-limit 10m --nemesis pause,kill --nemesis-interval 1s", 0, &[]);
-    assert!(fs::read_to_string(store.0.join("store/latest/history.jsonl")).unwrap().lines().count() < 10_000);
+    let with_soft_limit = || campaign("true", "own", "soft-time-limit = '1s'\naudit = false");
+    let ends_early = || {
+        let Some(store) = with_soft_limit() else { return };
+        expect(&store, "test c.toml --time-limit 10m --nemesis pause,kill --nemesis-interval 500ms", 0, &[]);
+        assert!(
+            fs::read_to_string(store.0.join("store/latest/history.jsonl")).unwrap().lines().count() < 10_000
+        );
+    };
     // These nodes send each other nothing.
-    expect(&store, "test c.toml --time-limit 3s --nemesis partition", 2, &["never hit"]);
+    let goes_on = || {
+        let Some(store) = with_soft_limit() else { return };
+        let verdicts =
+            verdicts(&store, "test c.toml --time-limit 2s --nemesis partition --nemesis-interval 1s", 2);
+        expect_why(verdicts.expect("faults", "unknown"), "never hit");
+    };
+    all_at_once(&[&ends_early, &goes_on]);
 }
 
 #[test]
 fn a_command_that_fails_after_a_restart_is_not_the_fault_of_the_store() {
     let keys = format!("{KILL}\ncluster.after-restart = ['exit 3']\ncluster.start-timeout = '5s'");
     let Some(store) = campaign("true", "own", &keys) else { return };
-    expect(
-        &store,
-        "test c.toml --require-recovery --audit true",
-        2,
-        &["`after-restart` did not succeed on n2"],
-    );
-}
-
-#[test]
-#[ignore = "waits 30 s: the gate runs it"]
-fn gate_only_a_node_that_lacks_its_command_after_a_restart_is_not_accused() {
-    let keys = format!("{KILL}\ncluster.after-restart = ['false']\ncluster.start-timeout = '5s'");
-    let Some(store) = campaign("true", "wrong", &keys) else { return };
-    expect(&store, "test c.toml", 2, &["unknown  replicas", "`after-restart` did not succeed on n2"]);
+    let verdicts = verdicts(&store, "test c.toml --require-recovery --audit true", 2);
+    expect_why(verdicts.expect("restart", "unknown"), "`after-restart` did not succeed on n2");
 }
 
 #[test]
 fn the_mixed_tracebacks_of_python_threads_are_no_finding() {
     let header = "Exception occurred during processing of request from here";
     let stack = "Traceback (most recent call last):\n  File \"s.py\", line 9, in write\n    send()";
-    for (ends, code) in [(&["--------", "", header][..], 0), (&["KeyError: 7"], 1)] {
+    side_by_side([(&["--------", "", header][..], 0), (&["KeyError: 7"], 1)], |(ends, code)| {
         let Some(store) = campaign("cat {campaign}/log", "own", "audit = true") else { return };
         let reports = ends.iter().map(|end| format!("{header}\n{stack}\n{end}\nBrokenPipeError: closed\n"));
         fs::write(store.0.join("log"), String::from_iter(reports)).unwrap();
         expect(&store, "test c.toml", code, &[]);
-    }
+    });
 }
 
 #[test]
@@ -375,7 +488,7 @@ fn the_leader_probe_keeps_its_interval() {
 #[test]
 fn a_hunt_keeps_the_times_that_flags_give() {
     let Some(store) = campaign("true", "own", "") else { return };
-    let hunt = "hunt c.toml --budget 1s --json --fail-on invalid --nemesis pause --time-limit 3s --nemesis-interval 1s";
-    let said = expect(&store, hunt, 0, &["--time-limit 3s", "--nemesis-interval 1s"]);
+    let hunt = "hunt c.toml --budget 1s --json --fail-on invalid --nemesis pause --time-limit 2s --nemesis-interval 1s";
+    let said = expect(&store, hunt, 0, &["--time-limit 2s", "--nemesis-interval 1s"]);
     assert!(!said.contains("--soft-time-limit"), "{said}");
 }

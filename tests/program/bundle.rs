@@ -1,7 +1,8 @@
 //! `report --bundle`: the archive shows the bug, works elsewhere, and gives nothing away.
 #![cfg(target_os = "linux")]
 
-use crate::common::{Store, detached, is_here, live};
+use crate::cluster::short_detached;
+use crate::common::{Store, is_here, live};
 use flate2::read::GzDecoder;
 use std::{fs, io};
 
@@ -14,7 +15,8 @@ fn a_bundle_has_the_finding_and_its_campaign_but_no_secret_or_local_path() {
     // The report has base64, which may spell any few letters and digits, but no underscore.
     let logs = r#"env.DB_PASSWORD = "s3_c<ret"
 command = ["sh", "-c", 'echo "<b>up</b> with $DB_PASSWORD in $PWD"; exec "$@"', "sh", "#;
-    let campaign = detached("kill.nodes = 'n1'", "forget").replacen("command = [", logs, 1);
+    // The trial ends with the kill, so that no write hides the loss from the final reads.
+    let campaign = short_detached("kill.nodes = 'n1'", "forget", "1200ms").replacen("command = [", logs, 1);
     fs::write(store.0.join("db.toml"), campaign).unwrap();
     let (code, said) = store.run("test db.toml --seed 1 --name db");
     assert_eq!(code, Some(1), "{said}");
@@ -106,13 +108,14 @@ fn a_bundle_has_the_data_file_that_a_crash_names_unless_it_has_a_secret() {
     }
     let _turn = live::turn();
     let store = Store::new("bundle-data");
+    // The node crashes only once, since the final reads would wait 30 s for one that stays down.
     let crashes = r#"env.DB_PASSWORD = "s3_cret"
 command = ["sh", "-c", '''
-if [ -e {data}/a.wal ]; then echo "panic: bad checksum in {data}/a.wal and b.wal"; exit 2; fi
+if [ -e {data}/a.wal ] && mkdir crashed 2> /dev/null; then echo "panic: bad checksum in {data}/a.wal and b.wal"; exit 2; fi
 printf '\0\377' | tee {data}/a.wal > {data}/c.wal
 echo $DB_PASSWORD > {data}/b.wal
 exec "$@"''', "sh", "#;
-    let campaign = detached("kill.nodes = 'n1'", "forget").replacen("command = [", crashes, 1);
+    let campaign = short_detached("kill.nodes = 'n1'", "keep", "2s").replacen("command = [", crashes, 1);
     fs::write(store.0.join("db.toml"), campaign).unwrap();
     let (code, said) = store
         .run("test db.toml --seed 1 --name db --audit true --set about.source=https://example.org/promise");

@@ -2,7 +2,9 @@
 //!
 //! The tests need Python, and are skipped without it; `ELENCHUS_REQUIRE` makes a skip a failure.
 
+use crate::audit::{all_at_once, expect_why};
 use crate::common::live::turn;
+use crate::common::verdicts::Verdicts;
 use crate::common::{
     Store, detached, elenchus, events, expect_code, free_port, is_here, json, processes_naming, proofs,
     required, skip, text,
@@ -42,6 +44,18 @@ pub fn client() -> String {
     format!("client = {{ kind = \"exec\", command = [\"python3\", \"{}/client.py\"] }}", example().display())
 }
 
+/// The campaign of [`detached`], whose fault lasts from 1 s to 1.2 s, with this time limit.
+pub fn short_detached(fault: &str, option: &str, limit: &str) -> String {
+    let campaign = detached(fault, option);
+    let changed = |line: &str| match line.split_once(" = ") {
+        Some(("time-limit", _)) => format!("time-limit = '{limit}'\n"),
+        Some(("at", _)) => "at = '1s'\n".to_owned(),
+        Some(("concurrency", _)) => "concurrency = 2\n".to_owned(),
+        _ => format!("{line}\n"),
+    };
+    campaign.lines().map(changed).collect()
+}
+
 /// A store that does not belong to a trial, and ends with the test.
 pub struct Outside(Child, pub u16);
 
@@ -69,7 +83,7 @@ fn an_external_cluster_is_tested_without_being_wiped() {
     }
     let (_turn, store, outside) = (turn(), Store::new("external"), Outside::start());
     let campaign = format!(
-        "workload = \"register\"\nrate = 50\ntime-limit = \"4s\"\nconcurrency = 3\n[cluster]\nexternal = true\n\
+        "workload = \"register\"\nrate = 100\ntime-limit = \"1s\"\nconcurrency = 2\n[cluster]\nexternal = true\n\
          addresses = {{ n1 = \"127.0.0.1:{}\" }}\nready = {{ tcp = \"{{ip}}:{{port.client}}\" }}\n{}\n",
         outside.1,
         client()
@@ -138,8 +152,7 @@ fn an_interrupted_trial_of_an_external_cluster_is_judged() {
         let store = Store::new("external-interrupted");
         let output = interrupted(&store, endless(&store, &client(), outside.1), signal, is_working);
         expect_code(&output, 2);
-        let said = text(&output.stdout);
-        assert!(said.contains("unknown  trial") && said.contains("interrupted"), "{said}");
+        expect_why(Verdicts::of(&store.latest()).expect("trial", "unknown"), "interrupted");
         assert!(store.latest().join("report/index.html").is_file());
         assert_eq!(json(&store.latest().join("trial.json"))["end"], "interrupted");
     }
@@ -177,7 +190,7 @@ fn a_violation_before_an_interrupt_is_reported() {
     let trial = endless(&store, client, outside.1);
     let output = interrupted(&store, trial, Signal::SIGINT, was_read_after_a_write);
     expect_code(&output, 1);
-    assert!(text(&output.stdout).contains("unknown  trial"), "{}", text(&output.stdout));
+    Verdicts::of(&store.latest()).expect("trial", "unknown");
 }
 
 #[test]
@@ -192,7 +205,7 @@ fn a_trial_that_is_interrupted_before_it_begins_is_unknown() {
     };
     let output = interrupted(&store, endless(&store, &client(), closed_port), Signal::SIGTERM, waits);
     expect_code(&output, 2);
-    assert!(text(&output.stdout).contains("interrupted"), "{}", text(&output.stdout));
+    expect_why(Verdicts::of(&store.latest()).expect("trial", "unknown"), "interrupted");
     assert!(store.latest().join("report/index.html").is_file());
 }
 
@@ -212,7 +225,8 @@ fn nodes_have_their_own_settings_user_stop_command_and_logs() {
         r#"workload = "register"
 nodes = 1
 rate = 50
-time-limit = "2s"
+concurrency = 1
+time-limit = "500ms"
 nemesis = "none"
 [cluster]
 command = ["false"]
@@ -259,32 +273,30 @@ fn a_kill_reaches_a_worker_in_a_session_of_its_own() {
     if !has_python() {
         return;
     }
-    let _turn = turn();
-    let kill = "kill = { nodes = \"n1\" }";
-    // A correct store is never invalid. The violation of a store that forgets can be hidden by the first
-    // operation after its restart.
-    let mut found = 0;
-    for (option, seed) in [("keep", "1"), ("forget", "1"), ("forget", "2"), ("forget", "3"), ("forget", "4")]
-    {
+    // The result is `None` if the trial cannot run.
+    let trial = |option: &str, seed: &str| {
+        let _turn = turn();
         let store = Store::new("detached");
-        let output = run(&store, &detached(kill, option), &["--seed", seed]);
+        let output = run(&store, &short_detached("kill.nodes = 'n1'", option, "2s"), &["--seed", seed]);
         if is_refused(&output) {
-            return;
+            return None;
         }
         let proofs = proofs(&store.latest(), "kill");
         let gone = ("n1: process gone: python3 (2)".to_owned(), true);
         assert!(proofs.contains(&gone), "{proofs:?}");
         assert_eq!(processes_naming(store.0.to_str().expect("text")), Vec::<String>::new());
-        match (option, output.status.code()) {
-            ("keep", code) => assert!(matches!(code, Some(0 | 2)), "{}", text(&output.stdout)),
-            (_, Some(1)) => {
-                found += 1;
-                break;
-            }
-            _ => {}
-        }
-    }
-    assert_eq!(found, 1, "nothing was lost in four trials");
+        Some(output)
+    };
+    let correct_store = || {
+        let Some(output) = trial("keep", "1") else { return };
+        assert!(matches!(output.status.code(), Some(0 | 2)), "{}", text(&output.stdout));
+    };
+    // The violation of a store that forgets can be hidden by the first operation after its restart.
+    let forgetful_store = || {
+        let is_over = |seed| trial("forget", seed).is_none_or(|output| output.status.code() == Some(1));
+        assert!(["1", "2", "3", "4"].into_iter().any(is_over), "nothing was lost in four trials");
+    };
+    all_at_once(&[&correct_store, &forgetful_store]);
 }
 
 #[test]
@@ -322,7 +334,8 @@ fn the_files_of_a_described_node_are_damaged() {
         r#"workload = "register"
 nodes = 1
 rate = 50
-time-limit = "3s"
+concurrency = 1
+time-limit = "1500ms"
 [cluster]
 command = ["sh", "-c", "cat {{data}}/log > found; echo written by n1 > {{data}}/log; exec python3 store.py n1 {{ip}} {{port.client}} 0 {{ip}}:{{port.client}}"]
 ports = {{ client = 7000 }}
@@ -332,7 +345,7 @@ logs = ["found"]
 [cluster.files]
 "store.py" = {{ file = "{}" }}
 [[schedule]]
-at = "1s"
+at = "300ms"
 for = "500ms"
 fault = {{ damage = {{ nodes = ["n1"], harm = "truncate" }} }}
 "#,
@@ -421,10 +434,10 @@ fn an_invalid_cluster_is_refused_before_anything_starts() {
 #[test]
 fn scheduled_faults_are_injected_at_their_times() {
     let (_turn, store) = (turn(), Store::new("written"));
-    let campaign = "nodes = 3\nrate = 200\ntime-limit = \"6s\"\n\
-        [[schedule]]\nat = \"1s\"\nfor = \"2s\"\nfault = { pause = { nodes = [\"n1\"] } }\n\
-        [[schedule]]\nat = \"1500ms\"\nfor = \"3s\"\nfault = { pause = { nodes = [\"n2\"] } }\n\
-        [[schedule]]\nat = \"5s\"\nfault = { partition = { cut = \"n1|n2,n3\" } }\n";
+    let campaign = "nodes = 3\nrate = 100\ntime-limit = \"4s\"\n\
+        [[schedule]]\nat = \"500ms\"\nfor = \"1s\"\nfault = { pause = { nodes = [\"n1\"] } }\n\
+        [[schedule]]\nat = \"1s\"\nfor = \"1500ms\"\nfault = { pause = { nodes = [\"n2\"] } }\n\
+        [[schedule]]\nat = \"3s\"\nfault = { partition = { cut = \"n1|n2,n3\" } }\n";
     let output = run(&store, campaign, &["--seed", "3"]);
     expect_code(&output, 0);
     let plan = json(&store.latest().join("plan.json"));
@@ -439,19 +452,19 @@ fn scheduled_faults_are_injected_at_their_times() {
         .map(|event| (event["f"].to_string(), event["time"].as_f64().expect("a time") / 1e9 - began))
         .collect();
     assert_eq!(injected.len(), 3, "{injected:?}");
-    let late = injected.iter().zip([1.0, 1.5, 5.0]).map(|((_, at), due)| at - due);
+    let late = injected.iter().zip([0.5, 1.0, 3.0]).map(|((_, at), due)| at - due);
     assert!(late.clone().all(|late| (-0.1..0.5).contains(&late)), "{injected:?}");
 }
 
 #[test]
 fn a_scheduled_fault_that_never_hits_makes_the_trial_unknown() {
     let (_turn, store) = (turn(), Store::new("missed"));
-    let campaign = "nodes = 3\nrate = 200\ntime-limit = \"4s\"\n\
-        [[schedule]]\nat = \"1s\"\nfor = \"2s\"\nfault = { kill = { nodes = [\"n1\"] } }\n\
-        [[schedule]]\nat = \"1500ms\"\nfor = \"500ms\"\nfault = { pause = { nodes = [\"n1\"] } }\n";
+    let campaign = "nodes = 3\nrate = 50\ntime-limit = \"2500ms\"\n\
+        [[schedule]]\nat = \"200ms\"\nfor = \"2s\"\nfault = { kill = { nodes = [\"n1\"] } }\n\
+        [[schedule]]\nat = \"700ms\"\nfor = \"500ms\"\nfault = { pause = { nodes = [\"n1\"] } }\n";
     let output = run(&store, campaign, &["--seed", "3"]);
     expect_code(&output, 2);
-    assert!(text(&output.stdout).contains("fault 2 of the schedule (pause)"), "{}", text(&output.stdout));
+    expect_why(Verdicts::of(&store.latest()).expect("faults", "unknown"), "fault 2 of the schedule (pause)");
 }
 
 #[test]
@@ -486,11 +499,13 @@ fn a_node_that_ends_by_itself_is_reported_everywhere() {
         return;
     }
     let (_turn, store) = (turn(), Store::new("crash"));
+    // n2 exits after the first operation. It has no client, whose final reads would wait 30 s for it to recover.
     let campaign = format!(
         r#"workload = "register"
-nodes = 3
+nodes = 2
+concurrency = 1
 rate = 50
-time-limit = "6s"
+time-limit = "2s"
 nemesis = "none"
 on-crash = "fail"
 [cluster]
@@ -501,7 +516,7 @@ ready = {{ tcp = "{{ip}}:{{port.client}}" }}
 [cluster.files]
 "store.py" = {{ file = "{}" }}
 [cluster.node.n2]
-command = ["sh", "-c", "python3 store.py {{node}} {{ip}} {{port.client}} 0 {{peers:{{ip}}:{{port.client}}}} & sleep 4; echo '<b>no space</b>'; kill $!; exit 3"]
+command = ["sh", "-c", "python3 store.py {{node}} {{ip}} {{port.client}} 0 {{peers:{{ip}}:{{port.client}}}} & until grep -qs invoke {{campaign}}/current/history.jsonl; do sleep 0.1; done; echo '<b>no space</b>'; kill $!; exit 3"]
 "#,
         client(),
         example().join("store.py").display()
@@ -513,9 +528,8 @@ command = ["sh", "-c", "python3 store.py {{node}} {{ip}} {{port.client}} 0 {{pee
     }
     expect_code(&output, 1);
     let folder = store.latest();
-    let verdicts = json(&folder.join("verdicts.json"));
-    let verdicts = verdicts["verdicts"].as_array().expect("a list");
-    let crashes = verdicts.iter().find(|verdict| verdict["checker"] == "crashes").expect("n2 crashed");
+    let verdicts = Verdicts::of(&folder);
+    let crashes = verdicts.expect("crashes", "invalid");
     assert_eq!(crashes["class"], "node-crashed");
     let crash = &crashes["figures"]["crashes"][0];
     assert_eq!((&crash["node"], &crash["last"][1]), (&"n2".into(), &"<b>no space</b>".into()), "{crash}");

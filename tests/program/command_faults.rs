@@ -1,7 +1,9 @@
 //! Faults that a campaign defines by command, and the keys that bound drawn faults.
 
+use crate::audit::{expect_why, side_by_side};
 use crate::common::live::{User, command, nothing_left, signal, turn};
-use crate::common::{Store, is_here, json, proofs, refused, required, text};
+use crate::common::verdicts::Verdicts;
+use crate::common::{Store, is_here, proofs, refused, required, text};
 use nix::sys::signal::Signal;
 use std::fs;
 use std::process::Stdio;
@@ -13,7 +15,7 @@ fn campaign(store: &Store, tables: &str) -> String {
     let example = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/python-client");
     let text = format!(
         r#"nodes = 1
-rate = 40
+rate = 60
 concurrency = 2
 ok-min = "1%"
 time-limit = "4s"
@@ -36,10 +38,11 @@ client = {{ kind = "exec", command = ["python3", "{example}/client.py"] }}
 
 const DIRECTORY: &str = "a $(echo b) 'c";
 
-/// Runs a trial; `None` if this machine cannot run its nodes.
-fn run(user: User, store: &Store, tables: &str) -> Option<(Option<i32>, String)> {
+/// Runs a trial with this time limit; `None` if this machine cannot run its nodes.
+fn run(user: User, store: &Store, tables: &str, limit: &str) -> Option<(Option<i32>, String)> {
     is_here("python3").then_some(())?;
-    let arguments = ["test", &campaign(store, tables), "--store", store.0.to_str().expect("text")];
+    let arguments =
+        ["test", &campaign(store, tables), "--store", store.0.to_str().expect("text"), "--time-limit", limit];
     let output = command(user, &arguments).output().expect("the program starts");
     let said = text(&output.stdout) + &text(&output.stderr);
     (!said.contains("no isolation") || required("namespaces")).then_some((output.status.code(), said))
@@ -55,12 +58,12 @@ inject = 'touch "{campaign}/{node}"; echo raised'
 proof = "test -e {campaign}/{node}"
 heal = "mv {campaign}/{node} {campaign}/healed"
 [[schedule]]
-at = "1s"
+at = "200ms"
 for = "1s"
 fault = { flag = { nodes = "all" } }"#;
-    for user in [User::Myself, User::Nobody] {
+    side_by_side([User::Myself, User::Nobody], |user| {
         let (_turn, store) = (turn(), Store::new("command"));
-        let Some((code, said)) = run(user, &store, tables) else { return };
+        let Some((code, said)) = run(user, &store, tables, "1500ms") else { return };
         assert_eq!(code, Some(0), "{said}");
         let expected = [
             ("n1: `inject` succeeded: raised; n1: `proof` succeeded", true),
@@ -70,7 +73,7 @@ fault = { flag = { nodes = "all" } }"#;
         assert!(store.0.join(DIRECTORY).join("healed").exists());
         let page = fs::read_to_string(store.latest().join("report/index.html")).expect("a report");
         assert!(page.contains("band fault-flag") && page.contains("--fault-flag:"));
-    }
+    });
 }
 
 #[test]
@@ -90,9 +93,9 @@ inject = "true"
 proof = "echo still the leader; false"
 timeout = "2s""#;
     let (_turn, store) = (turn(), Store::new("command-fails"));
-    let Some((code, said)) = run(User::Myself, &store, tables) else { return };
+    let Some((code, said)) = run(User::Myself, &store, tables, "4s") else { return };
     assert_eq!(code, Some(2), "{said}");
-    let verdicts = json(&store.latest().join("verdicts.json")).to_string();
+    let verdicts = Verdicts::of(&store.latest()).expect("faults", "unknown")["why"].to_string();
     for words in [
         "exit status: 3: no space",
         "timed out after 2s: waiting",
@@ -107,22 +110,27 @@ timeout = "2s""#;
 #[test]
 fn a_proof_may_hold_already_while_the_same_fault_is_in_force_or_if_nothing_heals_it() {
     let scheduled =
-        |(at, name)| format!("[[schedule]]\nat = '{at}'\nfor = '2500ms'\nfault.{name}.nodes = 'n1'\n");
+        |(at, name)| format!("[[schedule]]\nat = '{at}'\nfor = '1500ms'\nfault.{name}.nodes = 'n1'\n");
     let tables = "[nemesis]\nfaults = 'none'\n\
         [nemesis.lasting]\ninject = 'touch flag'\nheal = 'rm -f flag'\nproof = 'test -e flag'\n\
         [nemesis.instant]\ninject = 'true'\nproof = 'true'\n";
-    let schedule = [("0s", "lasting"), ("0s", "instant"), ("1s", "lasting")].map(scheduled).concat();
+    let schedule = [("0s", "lasting"), ("0s", "instant"), ("500ms", "lasting")].map(scheduled).concat();
     let (_turn, store) = (turn(), Store::new("command-overlap"));
-    let Some((code, said)) = run(User::Myself, &store, &format!("{tables}{schedule}")) else { return };
-    assert!(code == Some(0) && said.contains("3 of 3 faults hit"), "{said}");
+    let Some((code, said)) = run(User::Myself, &store, &format!("{tables}{schedule}"), "2s") else { return };
+    assert_eq!(code, Some(0), "{said}");
+    assert_eq!(Verdicts::of(&store.latest()).expect("faults", "valid")["figures"]["hit"], 3, "{said}");
 }
 
 #[test]
 fn a_heal_that_fails_makes_the_trial_unknown() {
-    let tables = "[nemesis.stuck]\ninject = \"true\"\nheal = \"echo busy; false\"";
+    let tables = "nemesis-interval = '1s'\n[nemesis.stuck]\ninject = \"true\"\nheal = \"echo busy; false\"";
     let (_turn, store) = (turn(), Store::new("command-stuck"));
-    let Some((code, said)) = run(User::Myself, &store, tables) else { return };
-    assert!(code == Some(2) && said.contains("stuck could not be healed") && said.contains("busy"), "{said}");
+    let Some((code, said)) = run(User::Myself, &store, tables, "2s") else { return };
+    assert_eq!(code, Some(2), "{said}");
+    let verdicts = Verdicts::of(&store.latest());
+    let faults = verdicts.expect("faults", "unknown");
+    expect_why(faults, "stuck could not be healed");
+    expect_why(faults, "busy");
 }
 
 #[test]

@@ -1,6 +1,8 @@
 //! The fault `connections`, in whole trials.
 
+use crate::audit::side_by_side;
 use crate::common::live::turn;
+use crate::common::verdicts::Verdicts;
 use crate::common::{Store, events, is_here, proofs, skip};
 use std::fs;
 
@@ -19,21 +21,27 @@ fn a_client_that_retries_is_caught_and_one_that_does_not_is_valid() {
     if !is_here("python3") {
         return;
     }
-    for (attempts, expected) in [("\"3\"", 1), ("\"1\"", 0)] {
+    side_by_side([("\"3\"", 1), ("\"1\"", 0)], |(attempts, expected)| {
         let (_turn, store) = (turn(), example("\"3\"", attempts));
-        let (code, said) = store.run("test campaign.toml --store .");
+        let (code, said) = store.run("test campaign.toml --store . --time-limit 4s --concurrency 2");
         if said.contains("no isolation") {
             return skip("namespaces", "the kernel grants no namespaces");
         }
-        assert_eq!((code, said.contains("duplicated")), (Some(expected), expected == 1), "{said}");
-        assert!(expected == 1 || events(&store.latest()).iter().any(|event| event["type"] == "info"));
-    }
+        assert_eq!(code, Some(expected), "{said}");
+        let verdicts = Verdicts::of(&store.latest());
+        if expected == 1 {
+            verdicts.expect_anomaly("set-full", "duplicated");
+        } else {
+            verdicts.expect("set-full", "valid");
+            assert!(events(&store.latest()).iter().any(|event| event["type"] == "info"));
+        }
+    });
 }
 
 #[test]
 fn the_sessions_of_the_bundled_cluster_make_retries_safe() {
     let (_turn, store) = (turn(), Store::new("connections-bundled"));
-    let campaign = "workload = 'set'\nnodes = 1\ntime-limit = '3s'\n[[schedule]]\nat = '100ms'\n\
+    let campaign = "workload = 'set'\nnodes = 1\nrate = 200\ntime-limit = '1500ms'\n[[schedule]]\nat = '100ms'\n\
                     fault = { connections = { nodes = 'n1', mode = { reset = '20%' } } }";
     fs::write(store.0.join("campaign.toml"), campaign).unwrap();
     let (code, said) = store.run("test campaign.toml --store .");

@@ -2,10 +2,10 @@
 //!
 //! The tests need etcd and Python, and are skipped without them; `ELENCHUS_REQUIRE` makes a skip a failure.
 
+use crate::audit::expect_why;
 use crate::common::live::turn;
-use crate::common::{
-    Store, elenchus, events, expect_code, is_here, json, processes_naming, required, skip, text,
-};
+use crate::common::verdicts::Verdicts;
+use crate::common::{Store, elenchus, events, expect_code, is_here, processes_naming, required, skip, text};
 use serde_json::Value;
 use std::path::Path;
 
@@ -31,16 +31,8 @@ fn etcd_is_valid_under_partitions_kills_and_pauses() {
         return;
     }
     let (_turn, store) = (turn(), Store::new("etcd"));
-    let more = [
-        "--time-limit",
-        "15s",
-        "--nemesis-interval",
-        "2s",
-        "--nemesis",
-        "partition,kill,pause",
-        "--seed",
-        "7",
-    ];
+    let more = "--nodes 3 --time-limit 15s --nemesis-interval 2s --nemesis partition,kill,pause --seed 7";
+    let more = Vec::from_iter(more.split(' '));
     let Some(output) = run(&store, "etcd-local", &more) else { return };
     expect_code(&output, 0);
     let folder = store.latest();
@@ -90,12 +82,15 @@ fn resource_limits_hit() {
     let (_turn, store) = (turn(), Store::new("resources"));
     let path = store.0.to_str().expect("text");
     let more = ["--time-limit", "8s", "--nemesis", "resources", "--nemesis-interval", "2s", "--seed", "5"];
-    let output = elenchus(&[&["test", "--store", path], &more[..]].concat());
+    let small = ["--nodes", "3", "--rate", "1000", "--soft-time-limit", "2s"];
+    let output = elenchus(&[&["test", "--store", path], &more[..], &small].concat());
     if text(&output.stderr).contains("`resources` is not possible") {
         return skip("privileges", &text(&output.stderr));
     }
     expect_code(&output, 0);
-    assert!(text(&output.stdout).contains("faults hit while an operation was in flight"));
+    let verdicts = Verdicts::of(&store.latest());
+    let faults = verdicts.expect("faults", "valid");
+    assert!(faults["figures"]["hit"].as_u64() > Some(0), "{faults}");
 }
 
 #[test]
@@ -105,29 +100,23 @@ fn serializable_reads_of_etcd_are_stale() {
     }
     let (_turn, store) = (turn(), Store::new("etcd-stale"));
     for seed in ["1", "2", "3"] {
-        let Some(output) = run(&store, "etcd-serializable-reads", &["--time-limit", "15s", "--seed", seed])
-        else {
+        let more = ["--nodes", "3", "--time-limit", "15s", "--fail-fast", "--seed", seed];
+        let Some(output) = run(&store, "etcd-serializable-reads", &more) else {
             return;
         };
         if output.status.code() == Some(1) {
-            let verdicts = json(&store.latest().join("verdicts.json"));
-            let anomalies = verdicts["verdicts"][0]["anomalies"].as_array().expect("there are anomalies");
+            let verdicts = Verdicts::of(&store.latest());
+            let anomalies = verdicts.expect("linearizability", "invalid")["anomalies"]
+                .as_array()
+                .expect("there are anomalies");
             // An old value that several clients read has another class.
             if anomalies.iter().any(|anomaly| anomaly["class"] == "stale-read") {
                 return;
             }
-            eprintln!("seed {seed}: {verdicts}");
+            eprintln!("seed {seed}: {}", verdicts.0);
         }
     }
     panic!("no stale read in three trials");
-}
-
-/// The verdict of a checker.
-fn verdict_of(folder: &Path, checker: &str) -> serde_json::Value {
-    let verdicts = json(&folder.join("verdicts.json"));
-    let all = verdicts["verdicts"].as_array().expect("there are verdicts");
-    let own = all.iter().find(|verdict| verdict["checker"] == checker);
-    own.unwrap_or_else(|| panic!("no {checker} in {verdicts}")).clone()
 }
 
 #[test]
@@ -140,7 +129,8 @@ fn full_only_an_etcd_lock_is_held_twice_if_its_holder_pauses_longer_than_the_lea
     for seed in ["1", "2", "3"] {
         let Some(output) = run(&store, "etcd-lock", &["--time-limit", "20s", "--seed", seed]) else { return };
         if output.status.code() == Some(1) {
-            let verdict = verdict_of(&store.latest(), "mutual-exclusion");
+            let verdicts = Verdicts::of(&store.latest());
+            let verdict = verdicts.expect("mutual-exclusion", "invalid");
             assert_eq!(verdict["class"], "double-hold", "{verdict}");
             let holders = verdict["why"].as_str().expect("words").matches("process ").count();
             assert!(holders >= 2, "{verdict}");
@@ -160,7 +150,8 @@ fn full_only_fencing_tokens_protect_data_when_a_lock_is_held_twice() {
     let more = ["--fencing", "--time-limit", "15s", "--seed", "1"];
     let Some(output) = run(&store, "etcd-lock", &more) else { return };
     expect_code(&output, 0);
-    let tokens = verdict_of(&store.latest(), "fencing-tokens");
+    let verdicts = Verdicts::of(&store.latest());
+    let tokens = verdicts.expect("fencing-tokens", "valid");
     assert!(tokens["figures"]["grants"].as_u64() > Some(50), "{tokens}");
 }
 
@@ -205,7 +196,7 @@ fn full_only_a_client_in_python_finds_the_bug_of_a_store_in_python() {
     let Some(output) = run(&store, "python-client", &["--seed", "3"]) else { return };
     expect_code(&output, 1);
     let said = text(&output.stdout);
-    assert!(said.contains("was acknowledged") && said.contains("INVALID"), "{said}");
+    expect_why(Verdicts::of(&store.latest()).expect("linearizability", "invalid"), "was acknowledged");
     let again = said.lines().find(|line| line.starts_with("run it again: ")).expect("a command");
     assert!(again.ends_with(&format!("--store {}", store.0.display())), "{again}");
 }

@@ -3,8 +3,10 @@
 //! Most tests use one small store as all three nodes. Their commands only create and remove files
 //! in `state/`, which the probes and proofs look at.
 
+use crate::audit::expect_why;
 use crate::cluster::{Outside, client};
 use crate::common::live::{signal, turn};
+use crate::common::verdicts::Verdicts;
 use crate::common::{Store, events, expect_code, is_here, program, program_command, proofs, skip, text};
 use nix::sys::signal::Signal;
 use std::fs;
@@ -137,7 +139,8 @@ fn a_command_that_does_nothing_fails_or_hangs_is_no_hit() {
     assert!(all.iter().flatten().all(|(_, hit)| !hit), "{all:?}");
     assert!(all[0][0].0.starts_with("n1: the command succeeded, but the node"), "{all:?}");
     assert!(all[2][1].0.ends_with("proof.cut n1 → n2: exit status: 1: reachable"), "{all:?}");
-    assert!(said.contains("pause n2: exit status: 7: no [secret] for n2"), "{said}");
+    let verdicts = Verdicts::of(&store.latest());
+    expect_why(verdicts.expect("faults", "unknown"), "pause n2: exit status: 7: no [secret] for n2");
     for file in ["undo.jsonl", "plan.json", "history.jsonl"] {
         let stored = fs::read_to_string(store.latest().join(file)).unwrap();
         assert!(!stored.contains(env!("CARGO_PKG_DESCRIPTION")), "the secret is in {file}");
@@ -147,8 +150,12 @@ fn a_command_that_does_nothing_fails_or_hangs_is_no_hit() {
         cut = 'true {to}'\nreconnect = 'true {to}'\nproof.cut = 'true'";
     write(&store, outside.1, &schedule("1s", &[faults[0], faults[2]]), control);
     let (code, said) = store.run("test campaign.toml --store .");
-    let is_named = |key| said.contains(&format!("`proof.{key}` already succeeded before `{key}` ran"));
-    assert!(code == Some(2) && is_named("kill") && is_named("cut"), "{said}");
+    assert_eq!(code, Some(2), "{said}");
+    let verdicts = Verdicts::of(&store.latest());
+    for key in ["kill", "cut"] {
+        let reason = format!("`proof.{key}` already succeeded before `{key}` ran");
+        expect_why(verdicts.expect("faults", "unknown"), &reason);
+    }
 
     let control = "[cluster.control]\ntimeout = '100ms'\nkill = 'sleep 600'\nstart = 'false'";
     write(&store, outside.1, &schedule("500ms", &faults[..1]), control);
@@ -278,7 +285,7 @@ fn gate_only_an_external_etcd_is_healed_after_a_killed_trial_and_then_valid() {
         while "$1" heal >healed && grep -q 'still runs' healed; do sleep 0.05; done
         cat healed
         for node in n1 n2 n3; do ip netns exec $node nft list set cut senders; done >rules
-        "$1" test "$2" --time-limit 20s --nemesis-interval 2s --seed 7"#;
+        "$1" test "$2" --time-limit 20s --soft-time-limit 6s --rate 100 --nemesis-interval 2s --seed 7"#;
     let output = with_etcd(&store, script);
     expect_code(&output, 0);
     assert!(text(&output.stdout).contains(": ran: reconnect n"), "{}", text(&output.stdout));

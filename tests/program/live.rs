@@ -3,8 +3,10 @@
 //! A few run at once ([`turn`]). The long tests are ignored by default:
 //! `cargo test --release --test program -- --ignored --nocapture`.
 
+use crate::audit::{all_at_once, expect_why};
 use crate::common::live::{User, command, is_root, nothing_left, signal, turn};
-use crate::common::{Store, events, expect_code, json, required, skip, text};
+use crate::common::verdicts::Verdicts;
+use crate::common::{Store, events, expect_code, required, skip, text};
 use nix::sys::signal::Signal;
 use serde_json::Value;
 use std::path::Path;
@@ -111,12 +113,12 @@ fn gate_only_a_default_trial_is_valid_with_proxies() {
 
 #[test]
 fn packet_faults_hit_with_namespaces_and_with_proxies() {
-    let _turn = turn();
-    let store = Store::new("packets");
     // Some schedules leave three nodes almost no time with a quorum, and the trial is `unknown`.
-    let faults = "--nemesis packets,partition --nodes 3 --time-limit 8s --rate 500 --seed 12";
+    let faults = "--nemesis packets,partition --nodes 3 --time-limit 8s --rate 100 --seed 12";
     let faults: Vec<&str> = faults.split(' ').collect();
     let hits = |arguments: &[&str]| {
+        let _turn = turn();
+        let store = Store::new("packets");
         let output = run(User::Nobody, &store, arguments);
         expect_code(&output, 0);
         println!("{}{}", text(&output.stdout), text(&output.stderr));
@@ -124,13 +126,15 @@ fn packet_faults_hit_with_namespaces_and_with_proxies() {
         assert!(count.hit.iter().any(|hit| hit == "packets"), "{:?}", count.hit);
         nothing_left(&store);
     };
-    hits(&[&faults[..], &["--isolation", "proxy"]].concat());
-    if let Err(why) = elenchus_host::local::packets::probe() {
-        assert!(!required("namespaces"), "{why}");
-        skip("privileges", &why.to_string());
-        return;
-    }
-    hits(&faults);
+    let with_proxies = || hits(&[&faults[..], &["--isolation", "proxy"]].concat());
+    let with_namespaces = || {
+        if let Err(why) = elenchus_host::local::packets::probe() {
+            assert!(!required("namespaces"), "{why}");
+            return skip("privileges", &why.to_string());
+        }
+        hits(&faults);
+    };
+    all_at_once(&[&with_proxies, &with_namespaces]);
 }
 
 #[test]
@@ -158,8 +162,9 @@ fn files_can_be_damaged_without_privileges() {
     let _turn = turn();
     let store = Store::new("damage");
     let campaign = store.0.join("damage.toml");
-    let fault = "at = \"1s\"\nfor = \"1s\"\nfault = { damage = { nodes = [\"n1\"], harm = \"truncate\" } }";
-    let text_of = format!("nodes = 3\nrate = 200\ntime-limit = \"3s\"\n[[schedule]]\n{fault}\n");
+    let fault =
+        "at = \"500ms\"\nfor = \"500ms\"\nfault = { damage = { nodes = [\"n1\"], harm = \"truncate\" } }";
+    let text_of = format!("nodes = 3\nrate = 100\ntime-limit = \"1500ms\"\n[[schedule]]\n{fault}\n");
     std::fs::write(&campaign, text_of).expect("a folder of ours");
     let output = run(User::Nobody, &store, &[campaign.to_str().expect("text")]);
     // The fault exceeds the assumptions of the cluster, which may fail. But the trial is judged, and the
@@ -187,10 +192,8 @@ fn full_only_set_and_bank_are_valid_under_faults() {
 /// The nodes' traces have data for every invariant, also when they are judged again by `check-trace`.
 #[track_caller]
 fn consensus_was_examined(folder: &Path) {
-    let verdicts = json(&folder.join("verdicts.json"));
-    let mut all = verdicts["verdicts"].as_array().into_iter().flatten();
-    let verdict = all.find(|verdict| verdict["checker"] == "consensus").expect("the traces are judged");
-    assert_eq!(verdict["validity"], "valid", "{verdict}");
+    let verdicts = Verdicts::of(folder);
+    let verdict = verdicts.expect("consensus", "valid");
     for figure in
         ["terms", "leaders", "elections", "commits", "entries", "committed", "states", "acknowledgements"]
     {
@@ -210,7 +213,7 @@ fn an_interrupted_trial_is_healed_and_judged() {
     signal(child.id(), Signal::SIGINT);
     let output = child.wait_with_output().expect("it ends");
     expect_code(&output, 2);
-    assert!(text(&output.stdout).contains("interrupted"), "{}", text(&output.stdout));
+    expect_why(Verdicts::of(&store.latest()).expect("trial", "unknown"), "interrupted");
     assert!(store.latest().join("report/index.html").is_file());
     nothing_left(&store);
 }
@@ -227,7 +230,7 @@ fn a_killed_trial_can_be_judged_and_healed() {
     let path = folder.to_str().expect("text");
     let check = crate::common::elenchus(&["check", path]);
     expect_code(&check, 2);
-    assert!(text(&check.stdout).contains("killed"), "{}", text(&check.stdout));
+    expect_why(Verdicts::of(&folder).expect("trial", "unknown"), "killed");
     expect_code(&crate::common::elenchus(&["heal", path]), 0);
     assert!(!folder.join("data").exists(), "the nodes' data is left");
     expect_code(&crate::common::elenchus(&["heal", "--store", store.0.to_str().expect("text")]), 0);
@@ -250,9 +253,8 @@ fn found(bug: &str, arguments: &[&str], runs: u64, with_twin: bool) {
             eprintln!("{bug}: seed {seed}: {:?}", output.status.code());
             continue;
         }
-        let verdicts = json(&store.latest().join("verdicts.json"));
-        let anomaly =
-            verdicts["verdicts"].as_array().into_iter().flatten().find_map(|v| v["anomalies"].get(0));
+        let verdicts = Verdicts::of(&store.latest());
+        let anomaly = verdicts.all().iter().find_map(|v| v["anomalies"].get(0));
         let anomaly = anomaly.expect("an invalid verdict names its reason");
         eprintln!("{bug}: seed {seed}: {}: {}", anomaly["class"], anomaly["sentence"]);
         assert!(!anomaly["operations"].as_array().expect("a list").is_empty());
@@ -267,7 +269,7 @@ fn found(bug: &str, arguments: &[&str], runs: u64, with_twin: bool) {
 
 #[test]
 fn a_leader_that_acknowledges_before_commit_is_found() {
-    found("ack-before-commit", &["--time-limit", "15s"], 5, false);
+    found("ack-before-commit", &["--time-limit", "15s", "--rate", "500", "--fail-fast"], 5, false);
 }
 
 #[test]

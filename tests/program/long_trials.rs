@@ -1,6 +1,8 @@
 //! What long trials need: early violations, compressed traces, larger limits, and an orderly end on a full disk.
 
+use crate::audit::expect_why;
 use crate::common::live::turn;
+use crate::common::verdicts::Verdicts;
 use crate::common::{Store, needs, program, text};
 use std::fs;
 use std::process::Command;
@@ -20,8 +22,9 @@ fn a_trial_ends_at_its_first_violation() {
     assert!(store.latest().join("report/index.html").is_file());
     assert!(!store.latest().join(".early-violation").exists());
     assert!(!store.latest().join("trace/n1.jsonl").exists());
-    let (_, said) = store.run("check latest");
-    assert!(said.contains(" valid: consensus"), "{said}");
+    fs::remove_file(store.latest().join("verdicts.json")).unwrap();
+    store.run("check latest");
+    Verdicts::of(&store.latest()).expect("consensus", "valid");
 }
 
 #[test]
@@ -30,11 +33,13 @@ fn a_correct_system_runs_to_its_end() {
     let (code, said) =
         store.run("test --store . --system memory -w set --rate 500 --time-limit 2s --fail-fast");
     assert_eq!(code, Some(0), "{said}");
-    let (code, said) = store.run("test --store . --sim --seed 1 -w append --fail-fast");
+    let (code, said) =
+        store.run("test --store . --sim --seed 1 -w append --rate 40 --time-limit 5s --fail-fast");
     assert_eq!(code, Some(0), "{said}");
     fs::remove_file(store.latest().join("consensus.json")).unwrap();
     let (code, said) = store.run("check latest");
-    assert!(code == Some(2) && said.contains("consensus.json is missing"), "{said}");
+    assert_eq!(code, Some(2), "{said}");
+    expect_why(Verdicts::of(&store.latest()).expect("consensus", "unknown"), "consensus.json is missing");
 }
 
 #[test]

@@ -1,10 +1,11 @@
 //! The faults `stop`, `upgrade`, `membership` and `threads`, with the service of `examples/go-service`.
 #![cfg(target_os = "linux")]
 
-use crate::audit::go_service;
+use crate::audit::{all_at_once, go_service};
 use crate::common::Store;
 use crate::common::live::turn;
 use std::fs;
+use std::sync::atomic::{AtomicU32, Ordering};
 
 const EXAMPLE: &str = include_str!("../../examples/go-service/campaign.toml");
 
@@ -30,8 +31,13 @@ impl Case<'_> {
     #[track_caller]
     fn expect(&self, flags: &str, code: i32, words: &[&str]) {
         let _turn = turn();
-        fs::write(self.store.0.join("c.toml"), &self.campaign).unwrap();
-        let command = format!("test c.toml --nemesis none --json --time-limit {}s {flags}", self.seconds + 4);
+        // The cases of a test run at once, beside the same program.
+        static NEXT: AtomicU32 = AtomicU32::new(0);
+        let name = format!("case-{}", NEXT.fetch_add(1, Ordering::Relaxed));
+        fs::write(self.store.0.join(format!("{name}.toml")), &self.campaign).unwrap();
+        let limit = self.seconds + 3;
+        let command =
+            format!("test {name}.toml --store {name} --nemesis none --json --time-limit {limit}s {flags}");
         let (ended, said) = self.store.run(command.trim());
         assert!(ended == Some(code) && words.iter().all(|word| said.contains(word)), "{ended:?}\n{said}");
     }
@@ -41,21 +47,21 @@ impl Case<'_> {
 #[ignore = "builds a Go program: the gate runs it"]
 fn gate_only_a_shutdown_must_neither_crash_nor_hang() {
     let Some(store) = go_service(&[]) else { return };
-    case(&store, "stop = { nodes = 'all', mode = 'rolling' }", 1)
-        .edit("command = [", "command = ['sh', '-c', '\"$@\" | cat', 'sh',")
-        .expect("", 0, &["n3: exited with code 0"]);
-    let followers = case(&store, "stop = { nodes = ['n2', 'n3'], mode = 'rolling' }", 1);
-    followers.edit("command = [", "command = ['bash', '-c', 'trap : EXIT; \"$@\"', 'bash',").expect(
-        "--variant early-close",
-        1,
-        &["while it was shutting down"],
-    );
-    case(&store, "stop.nodes = 'n2'", 1).expect("--variant stuck-shutdown", 1, &["shutdown/hang"]);
-    case(&store, "stop.nodes = ['n2', 'n3']", 2).expect(
-        "--variant stuck-shutdown",
-        0,
-        &["no violation because"],
-    );
+    let is_clean = || {
+        case(&store, "stop = { nodes = 'all', mode = 'rolling' }", 1)
+            .edit("command = [", "command = ['sh', '-c', '\"$@\" | cat', 'sh',")
+            .expect("", 0, &["n3: exited with code 0"])
+    };
+    let crashes = || {
+        case(&store, "stop = { nodes = ['n2', 'n3'], mode = 'rolling' }", 1)
+            .edit("command = [", "command = ['bash', '-c', 'trap : EXIT; \"$@\"', 'bash',")
+            .expect("--variant early-close", 1, &["while it was shutting down"])
+    };
+    let stuck = "--variant stuck-shutdown";
+    let hangs = || case(&store, "stop.nodes = 'n2'", 1).expect(stuck, 1, &["shutdown/hang"]);
+    let is_excused =
+        || case(&store, "stop.nodes = ['n2', 'n3']", 2).expect(stuck, 0, &["no violation because"]);
+    all_at_once(&[&is_clean, &crashes, &hangs, &is_excused]);
 }
 
 #[test]
@@ -63,32 +69,28 @@ fn gate_only_a_shutdown_must_neither_crash_nor_hang() {
 fn gate_only_an_upgrade_must_keep_the_data_and_change_the_version() {
     let Some(store) = go_service(&[]) else { return };
     let upgrade = || case(&store, "upgrade.nodes = 'n2'", 1);
-    upgrade().edit("rollback = true", "finalize = 'touch {campaign}/finalized'").expect(
-        "",
-        0,
-        &["n1, n2, n3 went from `release 1` to `release 2`"],
-    );
-    assert!(store.0.join("finalized").exists());
-    upgrade().expect("--variant old-entries --audit false", 1, &["linearizability"]);
-    upgrade().edit("--release=2", "--release=01").expect("", 2, &["before and after its upgrade"]);
-    case(&store, "upgrade = { nodes = 'n2', mode = 'rollback' }", 1).expect(
-        "",
-        0,
-        &["`release 2`, and back"],
-    );
+    let is_finalized = || {
+        let finalizing = upgrade().edit("rollback = true", "finalize = 'touch {campaign}/finalized'");
+        finalizing.expect("", 0, &["n1, n2, n3 went from `release 1` to `release 2`"]);
+        assert!(store.0.join("finalized").exists());
+    };
+    let loses_data = || upgrade().expect("--variant old-entries --audit false", 1, &["linearizability"]);
+    let keeps_its_version =
+        || upgrade().edit("--release=2", "--release=01").expect("", 2, &["before and after its upgrade"]);
+    let rollback = case(&store, "upgrade = { nodes = 'n2', mode = 'rollback' }", 1);
+    let rolls_back = || rollback.expect("", 0, &["`release 2`, and back"]);
+    all_at_once(&[&is_finalized, &loses_data, &keeps_its_version, &rolls_back]);
 }
 
 #[test]
 #[ignore = "builds a Go program: the gate runs it"]
 fn gate_only_member_lists_must_agree() {
     let Some(store) = go_service(&[]) else { return };
-    case(&store, "membership = { nodes = ['n2', 'n3'], mode = 'resize' }", 1).expect(
-        "",
-        0,
-        &["the same members"],
-    );
+    let resize = case(&store, "membership = { nodes = ['n2', 'n3'], mode = 'resize' }", 1);
+    let agree = || resize.expect("", 0, &["the same members"]);
     let replace = case(&store, "membership = { nodes = 'n2', mode = 'replace' }", 1);
-    replace.expect("--variant ghost-member", 1, &["according to n2, n3, but not n1"]);
+    let differ = || replace.expect("--variant ghost-member", 1, &["according to n2, n3, but not n1"]);
+    all_at_once(&[&agree, &differ]);
 }
 
 #[test]
@@ -96,17 +98,12 @@ fn gate_only_member_lists_must_agree() {
 #[ignore = "builds a Go program: the gate runs it"]
 fn gate_only_holds_open_a_narrow_race_in_a_stripped_go_program() {
     let Some(store) = go_service(&["-ldflags=-s", "-buildmode=pie"]) else { return };
-    case(&store, "threads.nodes = 'all'", 4).expect("", 0, &["at main.", "(2)"]);
-    case(&store, "threads.nodes = 'all'", 120).expect(
-        "--variant unlocked-swap --fail-fast",
-        1,
-        &["linearizability"],
-    );
-    case(&store, "threads = { nodes = 'n1', mode.functions = 'typo' }", 2).expect(
-        "",
-        2,
-        &["no function has `typo`"],
-    );
+    let is_correct = || case(&store, "threads.nodes = 'all'", 4).expect("", 0, &["at main.", "(2)"]);
+    let until_found = case(&store, "threads.nodes = 'all'", 120);
+    let has_a_race = || until_found.expect("--variant unlocked-swap --fail-fast", 1, &["linearizability"]);
+    let misspelt = case(&store, "threads = { nodes = 'n1', mode.functions = 'typo' }", 2);
+    let never_hits = || misspelt.expect("", 2, &["no function has `typo`"]);
+    all_at_once(&[&is_correct, &has_a_race, &never_hits]);
 }
 
 #[test]
@@ -116,8 +113,11 @@ fn gate_only_a_node_must_run_the_new_binary() {
     fs::copy(store.0.join("go-service"), store.0.join("new")).unwrap();
     let upgrade =
         || case(&store, "upgrade.nodes = 'n2'", 1).edit("[about]", "[about]\nprogram = ['./go-service']");
-    upgrade().expect("--upgrade-to new", 2, &["still ran the old binary"]);
-    upgrade().edit("{campaign}/go-service", "{binary}").expect("--upgrade-to new", 0, &["to `release 2`"]);
+    let runs_the_old = || upgrade().expect("--upgrade-to new", 2, &["still ran the old binary"]);
+    let runs_the_new = || {
+        upgrade().edit("{campaign}/go-service", "{binary}").expect("--upgrade-to new", 0, &["to `release 2`"])
+    };
+    all_at_once(&[&runs_the_old, &runs_the_new]);
 }
 
 #[test]

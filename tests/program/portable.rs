@@ -23,7 +23,7 @@ fn expect(store: &Store, words: &str, code: i32, part: &str) {
 #[test]
 fn the_simulator_and_check_work() {
     let store = Store::new("portable");
-    expect(&store, "test --sim --seed 1 --time-limit 5s", 0, "Valid");
+    expect(&store, "test --sim --seed 1 --time-limit 3s --rate 30", 0, "Valid");
     expect(&store, "test --sim --seed 1 --time-limit 10s --bug follower-read", 1, "INVALID");
     expect(&store, "check store/latest/history.jsonl --report page", 1, "page");
     expect(&store, "doctor --sim", 0, "has everything it needs");
@@ -34,7 +34,7 @@ fn maelstrom_nodes_run() {
     if is_here("python3") {
         let (store, _turn) = (Store::new("portable-maelstrom"), turn());
         expect(&store, "init examples/maelstrom", 0, "wrote");
-        expect(&store, "maelstrom test -w echo --bin examples/maelstrom/echo.py --time-limit 2", 0, "valid");
+        expect(&store, "maelstrom test -w echo --bin examples/maelstrom/echo.py --time-limit 1", 0, "valid");
     }
 }
 

@@ -4,9 +4,12 @@
 //! `ELENCHUS_REQUIRE` makes a skip a failure.
 #![cfg(target_os = "linux")]
 
+use crate::audit::side_by_side;
+use crate::cluster::short_detached;
 use crate::common::live::{self, Turn};
+use crate::common::verdicts::Verdicts;
 use crate::common::{
-    Store, detached, elenchus, expect_code, is_here, json, processes_naming, program, proofs, skip, text,
+    Store, detached, elenchus, expect_code, is_here, processes_naming, program, proofs, skip, text,
 };
 use nix::mount::{MntFlags, MsFlags, mount, umount2};
 use nix::sched::{CloneFlags, unshare};
@@ -62,8 +65,9 @@ fn full_only_etcd_without_fsync_loses_acknowledged_writes() {
         let flags = [campaign.to_str().expect("text"), "--time-limit", "20s", "--seed", seed];
         let output = run(&store, &flags);
         if output.status.code() == Some(1) {
-            let verdicts = json(&store.latest().join("verdicts.json"));
-            let anomalies = verdicts["verdicts"][0]["anomalies"].as_array().into_iter().flatten();
+            let verdicts = Verdicts::of(&store.latest());
+            let anomalies =
+                verdicts.expect("linearizability", "invalid")["anomalies"].as_array().into_iter().flatten();
             let lost = anomalies.filter_map(|anomaly| anomaly["sentence"].as_str()).any(|sentence| {
                 sentence.starts_with("write lost to a power failure") && sentence.contains("was acknowledged")
             });
@@ -98,7 +102,7 @@ fn a_power_failure_kills_a_worker_in_a_session_of_its_own() {
         let store = Store::new("power-detached");
         let campaign = store.0.join("campaign.toml");
         let fault = "power = { nodes = \"n1\", loss = \"unsynced\" }";
-        std::fs::write(&campaign, detached(fault, "forget")).expect("our own folder");
+        std::fs::write(&campaign, short_detached(fault, "forget", "1500ms")).expect("our own folder");
         let output = run(&store, &[campaign.to_str().expect("text"), "--seed", seed]);
         let proofs = proofs(&store.latest(), "power");
         assert!(proofs.iter().any(|(text, hit)| *hit && text.contains("python3 (2)")), "{proofs:?}");
@@ -111,20 +115,22 @@ fn a_power_failure_kills_a_worker_in_a_session_of_its_own() {
 
 #[test]
 fn a_power_failure_interrupts_a_slow_sync_and_a_kill_completes_it() {
-    let Some(_turn) = turn() else { return };
-    for (fault, proof) in
-        [("power = { nodes = 'n1', loss = 'unsynced' }", "unsynced bytes"), ("kill.nodes = 'n1'", "n1")]
-    {
+    let cases =
+        [("power = { nodes = 'n1', loss = 'unsynced' }", "unsynced bytes"), ("kill.nodes = 'n1'", "n1")];
+    side_by_side(cases, |(fault, proof)| {
+        let Some(_turn) = turn() else { return };
         let store = Store::new("power-slow-sync");
         let campaign = store.0.join("campaign.toml");
         let schedule = format!(
-            "nodes = 1\ntime-limit = '3s'\nok-min = '1%'\n\
+            "nodes = 1\nrate = 200\ntime-limit = '3s'\nok-min = '1%'\n\
              [[schedule]]\nat = '500ms'\nfor = '2s'\nfault.disk = {{ nodes = 'n1', mode.slow-sync = '60s' }}\n\
              [[schedule]]\nat = '1500ms'\nfor = '1s'\nfault.{fault}"
         );
         std::fs::write(&campaign, schedule).expect("our own directory");
         let said = text(&run(&store, &[campaign.to_str().expect("text")]).stdout);
-        assert!(!said.contains("INVALID") && !said.contains("exited unexpectedly"), "{said}");
+        let verdicts = Verdicts::of(&store.latest());
+        assert_ne!(verdicts.0["validity"], "invalid", "{said}");
+        assert!(verdicts.find("crashes").is_none_or(|it| it["figures"]["crashes"].is_null()), "{said}");
         let kind = fault.split([' ', '.']).next().expect("a name");
         assert!(proofs(&store.latest(), kind)[0].0.contains(proof), "{said}");
         let events = crate::common::events(&store.latest());
@@ -135,7 +141,7 @@ fn a_power_failure_interrupts_a_slow_sync_and_a_kill_completes_it() {
             at(kind, "injected").expect("it ends") < at("disk", "healed").expect("it ends"),
             "it has waited"
         );
-    }
+    });
 }
 
 #[test]
@@ -191,29 +197,29 @@ fn disk_faults_need_access_to_the_device() {
     assert!(!closed && why.contains("no permission to open /dev/fuse"), "{why}");
 }
 
-/// Runs `detached.py` with a crash point from 1 s to 4 s.
-fn with_crash_point(store: &Store, mode: &str, option: &str) -> Output {
-    let text =
-        detached(&format!("crash-point = {{ nodes = 'n1', files = 'log', mode = {{ {mode} }} }}"), option);
+/// Runs `detached.py` with a crash point that begins at 1 s and lasts so many seconds. The trial ends 1 s later.
+fn with_crash_point(store: &Store, mode: &str, option: &str, seconds: u32) -> Output {
+    let fault = format!("crash-point = {{ nodes = 'n1', files = 'log', mode = {{ {mode} }} }}");
+    let text = short_detached(&fault, option, &format!("{}s", seconds + 2));
     let campaign = store.0.join("campaign.toml");
-    std::fs::write(&campaign, text.replace("\"4s", "\"1s").replace("200ms", "3s"))
-        .expect("our own directory");
-    run(store, &[campaign.to_str().expect("text"), "--time-limit", "6s"])
+    std::fs::write(&campaign, text.replace("200ms", &format!("{seconds}s"))).expect("our own directory");
+    run(store, &[campaign.to_str().expect("text")])
 }
 
 #[test]
 fn a_crash_point_loses_only_what_a_store_has_not_made_durable() {
-    let Some(_turn) = turn().filter(|_| is_here("python3")) else { return };
-    for (mode, option, code, point) in [
+    let cases = [
         ("action = 'kill', after = 'truncate'", "compact", 1, "n1: after truncate log"),
         ("action = 'power', before = 'sync'", "sync", 0, "n1: before sync log"),
-    ] {
+    ];
+    side_by_side(cases, |(mode, option, code, point)| {
+        let Some(_turn) = turn().filter(|_| is_here("python3")) else { return };
         let store = Store::new("crash-point");
-        let output = with_crash_point(&store, mode, option);
+        let output = with_crash_point(&store, mode, option, 2);
         expect_code(&output, code);
         assert_eq!(proofs(&store.latest(), "crash-point")[1], (point.into(), true));
         assert!(text(&output.stdout).contains("crash points covered: 1 of"));
-    }
+    });
 }
 
 #[test]
@@ -227,7 +233,7 @@ fn full_only_each_action_of_a_crash_point_has_its_effect() {
         ("action = 'kill', before = 'rename'", "", 2),
         ("action = 'fail', after = 'sync'", "", 254),
     ] {
-        expect_code(&with_crash_point(&Store::new("crash-point"), mode, option), code);
+        expect_code(&with_crash_point(&Store::new("crash-point"), mode, option, 3), code);
     }
     let flags =
         ["--nemesis", "crash-point,disk,kill,pause", "--nemesis-interval", "1s", "--time-limit", "40s"];

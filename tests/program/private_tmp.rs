@@ -1,5 +1,6 @@
 //! `private-tmp` on this machine. The same campaign runs on SSH hosts in `hosts/instances.rs`.
 
+use crate::audit::side_by_side;
 use crate::common::live::{User, command, nothing_left, turn};
 use crate::common::{Store, events, expect_code, is_here, skip, text};
 use std::fs;
@@ -39,21 +40,20 @@ fn each_node_has_its_own_tmp_with_and_without_root() {
     if !is_here("python3") {
         return;
     }
-    for user in [User::Myself, User::Nobody] {
+    side_by_side([User::Myself, User::Nobody], |user| {
         let (_turn, store, files) = (turn(), Store::new("private-tmp"), Store::new("campaign"));
         let secret = tempfile::tempdir_in("/tmp").expect("a temporary directory");
         // The nodes read it through the campaign's directory, which is below /tmp like the store.
         let in_place = |text: String| text.replace("python3 store.py", "python3 {campaign}/store.py");
         let campaign = write_campaign(&files.0, secret.path().to_str().expect("text"), in_place);
-        let mut command = command(user, &["test", "--nemesis", "none", "--store"]);
+        let mut command = command(user, &["test", "--nemesis", "none", "--time-limit", "1s", "--store"]);
         command.arg(&store.0).arg(campaign);
         let output = command.output().expect("the program starts");
         if text(&output.stderr).contains("no isolation") {
-            skip("namespaces", "the kernel grants no namespaces");
-            continue;
+            return skip("namespaces", "the kernel grants no namespaces");
         }
         expect_code(&output, 0);
         expect_separate_instances(&store.latest());
         nothing_left(&store);
-    }
+    });
 }

@@ -1,5 +1,7 @@
 //! The progress check in simulated trials: a livelock is reported, checked again and shrunk.
 
+use crate::audit::{expect_passed, expect_skipped, expect_why};
+use crate::common::verdicts::Verdicts;
 use crate::common::{Store, json};
 
 /// Two of three nodes stay up and connected, so the cluster must answer.
@@ -24,6 +26,14 @@ fn store(name: &str) -> Store {
     store
 }
 
+/// Runs a command, expects its exit code, and returns the verdicts. A simulation needs no turn.
+#[track_caller]
+fn verdicts(store: &Store, words: &str, code: i32) -> Verdicts {
+    let (ended, said) = store.run(words);
+    assert_eq!(ended, Some(code), "{words}: {said}");
+    Verdicts::of(&store.0.join("store/latest"))
+}
+
 #[test]
 fn a_livelock_is_a_warning_in_the_terminal_and_the_report() {
     let store = store("livelock-warning");
@@ -40,10 +50,10 @@ fn a_livelock_is_a_warning_in_the_terminal_and_the_report() {
 #[test]
 fn a_livelock_is_a_violation_if_progress_is_required_and_shrinks_to_a_script_that_needs_the_bug() {
     let store = store("livelock-violation");
-    let (code, said) = store.run("test dead.toml --bug zab-election-livelock --seed 4 --require-progress");
-    assert!(code == Some(1) && said.contains("active faults: kill of n"), "{said}");
-    let (code, said) = store.run("check store/latest");
-    assert!(code == Some(1) && said.contains("no progress: a quorum"), "{said}");
+    let found = verdicts(&store, "test dead.toml --bug zab-election-livelock --seed 4 --require-progress", 1);
+    expect_why(found.expect("progress", "invalid"), "active faults: kill of n");
+    let checked_again = verdicts(&store, "check store/latest", 1);
+    expect_why(checked_again.expect("progress", "invalid"), "no progress: a quorum");
 
     let (code, said) = store.run("shrink store/latest --runs 40 --jobs 1 --out small");
     assert!(code == Some(0) && said.contains("is killed"), "{said}");
@@ -58,23 +68,26 @@ fn a_livelock_is_a_violation_if_progress_is_required_and_shrinks_to_a_script_tha
 
 #[test]
 fn the_correct_protocol_makes_progress_without_its_leader() {
-    let (code, said) = store("no-livelock").run("test dead.toml --seed 2 --require-progress");
-    assert!(code == Some(0) && said.contains("at least 2 of 3 nodes were up"), "{said}");
+    let verdicts = verdicts(&store("no-livelock"), "test dead.toml --seed 2 --require-progress", 0);
+    expect_why(expect_passed(&verdicts, "progress"), "at least 2 of 3 nodes were up");
 }
 
 #[test]
 fn required_progress_gets_a_long_fault_or_is_unknown() {
     let store = Store::new("progress-planned");
     let test = "test --sim --protocol zab --nodes 3 --rate 20 --nemesis kill --seed 2";
-    let (code, said) = store.run(&format!("{test} --require-progress"));
-    assert!(code == Some(0) && said.contains("the longest wait for a write"), "{said}");
-    let (code, said) =
-        store.run(&format!("{test} --time-limit 30s --require-progress --bug zab-election-livelock"));
-    assert!(code == Some(1) && said.contains("no progress: a quorum"), "{said}");
-    for (flag, expected) in [("", 0), (" --require-progress", 2)] {
-        let (code, said) = store.run(&format!("{test} --time-limit 8s{flag}"));
-        assert!(code == Some(expected) && said.contains("not checked: a stall takes"), "{said}");
-    }
+    let correct = verdicts(&store, &format!("{test} --require-progress"), 0);
+    expect_why(expect_passed(&correct, "progress"), "the longest wait for a write");
+    let broken = verdicts(
+        &store,
+        &format!("{test} --time-limit 30s --require-progress --bug zab-election-livelock"),
+        1,
+    );
+    expect_why(broken.expect("progress", "invalid"), "no progress: a quorum");
+    let optional = verdicts(&store, &format!("{test} --time-limit 8s"), 0);
+    expect_why(expect_skipped(&optional, "progress"), "not checked: a stall takes");
+    let required = verdicts(&store, &format!("{test} --time-limit 8s --require-progress"), 2);
+    expect_why(required.expect("progress", "unknown"), "not checked: a stall takes");
     let campaign =
         "campaign --sim --nodes 3 --rate 20 --nemeses kill --time-limit 4s --require-progress --count 2";
     for command in [campaign.to_owned(), format!("{test} --time-limit 4s --require-progress --test-count 2")]
@@ -106,13 +119,9 @@ fault = { kill = { nodes = ["n1", "n2"] } }
 fn multi_raft_is_checked_per_range_when_two_nodes_are_dead() {
     let store = Store::new("progress-of-ranges");
     std::fs::write(store.0.join("two.toml"), TWO_STAY_DEAD).unwrap();
-    let progress = || {
-        let verdicts = json(&store.0.join("store/latest/verdicts.json"));
-        let mut all = verdicts["verdicts"].as_array().unwrap().iter();
-        all.find(|verdict| verdict["checker"] == "progress").unwrap().clone()
-    };
     let (_, said) = store.run("test two.toml --workload counter --seed 1");
-    assert_eq!(progress()["validity"], "valid", "{said}");
+    let verdicts = Verdicts::of(&store.0.join("store/latest"));
+    let progress = verdicts.expect("progress", "valid");
     // Only a range's own quorum can last that long here.
-    assert!(progress()["figures"]["longest_period_ms"].as_u64().unwrap() > 20_000, "{said}");
+    assert!(progress["figures"]["longest_period_ms"].as_u64().unwrap() > 20_000, "{said}");
 }

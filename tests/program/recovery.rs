@@ -1,5 +1,7 @@
 //! What a trial checks after healing: that a write succeeds, and that acknowledged writes are still there.
 
+use crate::audit::{expect_why, side_by_side};
+use crate::common::verdicts::Verdicts;
 use crate::common::{Store, events, free_port, is_here, json};
 use serde_json::Value;
 
@@ -45,7 +47,7 @@ fn run_client(mode: &str, flags: &str) -> Option<(Store, Option<i32>, String)> {
     }
     let store = Store::new(mode);
     let campaign = format!(
-        "concurrency = 1\nrate = 200\ntime-limit = '2s'\ntimeout = '10s'\nok-min = '1%'\n[cluster]\nexternal = true\n\
+        "concurrency = 1\nrate = 200\ntime-limit = '1s'\ntimeout = '10s'\nok-min = '1%'\n[cluster]\nexternal = true\n\
          addresses = {{ n1 = '127.0.0.1:{}' }}\n[cluster.client]\nkind = 'exec'\n\
          command = ['python3', '{{campaign}}/client.py', '{mode}']\ncapabilities = ['kv', 'append', 'txn']\n",
         free_port()
@@ -56,9 +58,8 @@ fn run_client(mode: &str, flags: &str) -> Option<(Store, Option<i32>, String)> {
     Some((store, code, said))
 }
 
-fn verdict(store: &Store, checker: &str) -> Option<Value> {
-    let verdicts = json(&store.latest().join("verdicts.json"));
-    verdicts["verdicts"].as_array()?.iter().find(|verdict| verdict["checker"] == checker).cloned()
+fn verdicts(store: &Store) -> Verdicts {
+    Verdicts::of(&store.latest())
 }
 
 /// The kind of the probing write that succeeded.
@@ -71,33 +72,36 @@ fn accepted_write(store: &Store) -> Option<String> {
 #[test]
 fn every_protocol_and_workload_is_probed_with_a_write_that_its_client_serves() {
     for (flags, write) in [
-        ("--sim --protocol paxos --nemesis kill", "cas"),
-        ("--sim --protocol quorum --nemesis kill", "put"),
-        ("--sim --protocol pbft -w set", "append"),
-        ("--sim --protocol multi-raft -w bank", "put in a transaction"),
-        ("--sim --protocol zab -w append --nemesis kill", "append in a transaction"),
+        ("--sim --protocol paxos --nemesis kill --time-limit 3s", "cas"),
+        ("--sim --protocol quorum --nemesis kill --time-limit 3s", "put"),
+        ("--sim --protocol pbft -w set --time-limit 3s", "append"),
+        ("--sim --protocol multi-raft -w bank --time-limit 3s", "put in a transaction"),
+        ("--sim --protocol zab -w append --nemesis kill --time-limit 3s", "append in a transaction"),
         ("--system memory -w watch --time-limit 500ms", "publish"),
         ("--system memory -w lock --time-limit 500ms", "put"),
     ] {
         let store = Store::new("probe");
         let (_, said) = store.run(&format!("test {flags} --rate 50 --seed 2 --require-recovery --store ."));
-        assert_eq!(verdict(&store, "recovery").expect("it ran")["validity"], "valid", "{flags}: {said}");
-        assert_eq!(accepted_write(&store).as_deref(), Some(write), "{flags}");
+        verdicts(&store).expect("recovery", "valid");
+        assert_eq!(accepted_write(&store).as_deref(), Some(write), "{flags}: {said}");
     }
 }
 
 #[test]
 fn the_probe_is_outside_the_checked_history_and_must_be_there() {
     let store = Store::new("probe-missing");
-    let (code, said) = store.run("test --sim --time-limit 3s --seed 1 --require-recovery --store .");
+    let (code, said) =
+        store.run("test --sim --time-limit 3s --rate 30 --seed 1 --require-recovery --store .");
     assert_eq!(code, Some(0), "{said}");
-    let (trial, stats) = (store.latest(), verdict(&store, "stats"));
+    let trial = store.latest();
+    let stats = verdicts(&store).expect("stats", "valid").clone();
     let history = std::fs::read_to_string(trial.join("history.jsonl")).expect("a history");
     let without: String = history.split_inclusive('\n').filter(|line| !line.contains("probe")).collect();
     std::fs::write(trial.join("history.jsonl"), without).expect("our own directory");
     let (code, said) = store.run("check latest");
-    assert!(code == Some(2) && said.contains("writes were not checked"), "{said}");
-    assert_eq!(verdict(&store, "stats"), stats);
+    assert_eq!(code, Some(2), "{said}");
+    expect_why(verdicts(&store).expect("recovery", "unknown"), "writes were not checked");
+    assert_eq!(verdicts(&store).find("stats"), Some(&stats));
     // Plans of earlier versions lack the key.
     let mut plan = json(&trial.join("plan.json"));
     plan.as_object_mut().and_then(|plan| plan.remove("recovery-probe")).expect("the plan has the probe");
@@ -111,7 +115,7 @@ fn a_client_without_put_is_probed_with_cas_and_its_errors_are_stored_whole() {
     assert_eq!((code, accepted_write(&store).as_deref()), (Some(0), Some("cas")), "{said}");
     let whole = format!("{}end", "busy ".repeat(200));
     let cut = format!("{}busy… (3619 more bytes)", "busy ".repeat(3276));
-    let why = verdict(&store, "stats").expect("it ran")["why"].to_string();
+    let why = verdicts(&store).expect("stats", "valid")["why"].to_string();
     let history = events(&store.latest());
     for error in [whole, cut] {
         assert!(history.iter().any(|event| event["error"] == error.as_str()) && why.contains(&error));
@@ -121,31 +125,34 @@ fn a_client_without_put_is_probed_with_cas_and_its_errors_are_stored_whole() {
 
 #[test]
 fn weak_isolation_is_not_taken_for_lost_writes() {
-    for level in ["read-committed", "snapshot-isolation"] {
+    side_by_side(["read-committed", "snapshot-isolation"], |level| {
         for workload in ["append", "wr", "wr --blind-writes", "write-skew"] {
             let store = Store::new("durable");
-            let (_, said) = store.run(&format!(
+            store.run(&format!(
                 "test --system memory -w {workload} --transaction-isolation {level} \
                  --consistency read-committed --time-limit 300ms --rate 1000 --store ."
             ));
-            assert_eq!(verdict(&store, "durability").expect("it ran")["validity"], "valid", "{said}");
+            verdicts(&store).expect("durability", "valid");
         }
-    }
+    });
 }
 
 #[test]
 fn durability_is_not_checked_of_a_system_that_does_not_converge() {
     let flags = "-w write-skew --consistency read-committed --converges false";
     let Some((store, code, said)) = run_client("forgetful", flags) else { return };
-    assert_eq!((code, verdict(&store, "durability")), (Some(0), None), "{said}");
+    assert_eq!((code, verdicts(&store).find("durability")), (Some(0), None), "{said}");
 }
 
 #[test]
 #[ignore = "waits 30 s: the gate runs it"]
 fn gate_only_a_store_that_stays_read_only_has_not_recovered() {
-    let Some((_, code, said)) = run_client("read-only", "-w set") else { return };
-    assert!(code == Some(2) && said.contains("no write succeeded after healing"), "{said}");
-    assert!(said.contains("last error, on n1: the store is read-only"), "{said}");
+    let Some((store, code, said)) = run_client("read-only", "-w set") else { return };
+    assert_eq!(code, Some(2), "{said}");
+    let verdicts = verdicts(&store);
+    let recovery = verdicts.expect("recovery", "unknown");
+    expect_why(recovery, "no write succeeded after healing");
+    expect_why(recovery, "last error, on n1: the store is read-only");
 }
 
 #[test]
@@ -155,7 +162,7 @@ fn gate_only_a_store_that_drops_writes_is_invalid_at_read_committed() {
         return;
     };
     assert_eq!(code, Some(1), "{said}");
-    assert_eq!(verdict(&store, "durability").expect("it ran")["class"], "lost-write", "{said}");
+    assert_eq!(verdicts(&store).expect("durability", "invalid")["class"], "lost-write", "{said}");
     assert!(store.latest().join("report/anomaly.png").is_file());
 }
 
@@ -188,6 +195,10 @@ fn a_mistake_of_the_client_is_no_finding_against_the_server() {
         }
         std::fs::write(&path, history).expect("our own directory");
         let (_, said) = store.run("check latest");
-        assert_eq!(verdict(&store, "recovery").expect("it ran")["validity"], validity, "{case}: {said}");
+        assert_eq!(
+            verdicts(&store).find("recovery").expect("it ran")["validity"],
+            validity,
+            "{case}: {said}"
+        );
     }
 }

@@ -1,6 +1,8 @@
 //! Clusters with roles: stages, the nodes of clients, crashes, restarts, and mistakes in a campaign.
 
+use crate::audit::{expect_why, side_by_side};
 use crate::common::live::{User, command, nothing_left, turn};
+use crate::common::verdicts::Verdicts;
 use crate::common::{Store, events, is_here, proofs, skip, text};
 use serde_json::Value;
 
@@ -33,10 +35,10 @@ fn run(store: &Store, words: &[&str], campaign: &str) -> Option<(Option<i32>, St
 fn campaign(top: &str, roles: &str) -> String {
     format!(
         r#"nodes = 2
-rate = 20
+rate = 60
 concurrency = 2
 ok-min = "1%"
-time-limit = "3s"
+time-limit = "1s"
 {top}
 [cluster]
 client = {{ kind = "exec", command = ["python3", "{{campaign}}/client.py"], start-timeout = "30s" }}
@@ -72,7 +74,7 @@ ready = { log = "up" }
 wait = ["test -e tried || { touch tried; false; }", "echo waited on {node} >> {campaign}/order"]
 stop = ["sh", "-c", "echo stop {role} >> {campaign}/order; false"]
 leader = { command = ["echo", "[\"n1\"]"], leader = "/0", is = "{node}", timeout = "5s" }"#;
-    for user in [User::Myself, User::Nobody] {
+    side_by_side([User::Myself, User::Nobody], |user| {
         let (_turn, store) = (turn(), Store::new("roles"));
         let Some((code, said)) = run_as(user, &store, &["test"], &campaign(NO_FAULTS, roles)) else { return };
         assert!(code == Some(0) && said.contains("roles: 2 × back, 1 × front"), "{user:?}: {said}");
@@ -87,7 +89,7 @@ leader = { command = ["echo", "[\"n1\"]"], leader = "/0", is = "{node}", timeout
         let page = read("store/latest/report/index.html");
         assert!(page.contains("role back") && page.contains(r#"href="../logs/n2/front/output.log""#));
         nothing_left(&store);
-    }
+    });
 }
 
 #[test]
@@ -110,11 +112,9 @@ restart = "on-exit""#;
     let campaign = campaign(NO_FAULTS, roles);
     let Some((code, said)) = run(&store, &["test", "--on-crash", "fail"], &campaign) else { return };
     assert_eq!(code, Some(1), "{said}");
-    let said = said.split_whitespace().collect::<Vec<_>>().join(" ");
-    assert!(
-        said.contains("n1/back exited unexpectedly during startup (exited with code 3) and was restarted"),
-        "{said}"
-    );
+    let verdicts = Verdicts::of(&store.0.join("store/latest"));
+    let crash = "n1/back exited unexpectedly during startup (exited with code 3) and was restarted";
+    expect_why(verdicts.expect("crashes", "invalid"), crash);
     assert_eq!(notes(&store, "restart").len(), 1);
 }
 
@@ -125,7 +125,9 @@ fn a_kill_of_one_role_spares_the_others_and_is_not_undone_by_a_restart() {
         "[[schedule]]\nat = '500ms'\nfor = '2s'\nfault = { kill = { nodes = 'n2', roles = ['back'] } }";
     // The instance is in a crash loop, so a restart is due during the kill.
     let roles = "[cluster.role.back]\ncommand = ['sleep', '0.3']\nrestart = 'on-exit'";
-    let Some((code, said)) = run(&store, &["test"], &campaign(kill, roles)) else { return };
+    let Some((code, said)) = run(&store, &["test", "--time-limit", "2500ms"], &campaign(kill, roles)) else {
+        return;
+    };
     // The kill has no effect if it finds the instance down, and the verdict is then unknown.
     assert!(matches!(code, Some(0 | 2)), "{said}");
     let folder = store.0.join("store/latest");

@@ -1,13 +1,15 @@
 //! From a campaign file to a cluster that works: required programs, set-up, the leader probe, and members that rejoin.
 
+use crate::audit::all_at_once;
 use crate::common::live::turn;
+use crate::common::verdicts::Verdicts;
 use crate::common::{Store, events, is_here, skip};
 
 /// A campaign for the example's store, with these keys at its top and in `[cluster]`.
 fn campaign(top: &str, cluster: &str) -> String {
     let example = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/python-client");
     format!(
-        r#"rate = 20
+        r#"rate = 60
 concurrency = 1
 ok-min = "1%"
 {top}
@@ -34,44 +36,65 @@ fn run(store: &Store, command: &str, campaign: &str) -> Option<(Option<i32>, Str
     Some((code, said))
 }
 
+/// Runs a trial in its own store and turn.
+fn run_trial(campaign: &str) -> Option<(Store, Option<i32>, String)> {
+    let _turn = turn();
+    let store = Store::new("startup");
+    let (code, said) = run(&store, "test", campaign)?;
+    Some((store, code, said))
+}
+
 /// A short trial of one node, which leads once the file `leads` is in its directory.
 fn one_node(probe: &str, more: &str) -> String {
     let ready = r#"ready = { tcp = "{ip}:{port.client}" }"#;
     let command = format!(r#"["sh", "-c", "{probe}; test -e leads && echo [true] || echo [false]"]"#);
     let cluster =
         format!("{ready}\n{more}\n[cluster.leader]\ncommand = {command}\nleader = \"/0\"\nis = \"true\"");
-    campaign("nodes = 1\nnemesis = \"none\"\ntime-limit = \"2s\"", &cluster)
+    campaign("nodes = 1\nnemesis = \"none\"\ntime-limit = \"1s\"", &cluster)
 }
 
 #[test]
 fn the_set_up_may_create_the_leader_or_need_one() {
-    let (_turn, store) = (turn(), Store::new("set-up"));
-    let founds = one_node("true", r#"setup = { run = ["touch leads"] }"#);
-    let Some((code, said)) = run(&store, "test", &(founds + "after-setup = true")) else { return };
-    assert_eq!(code, Some(0), "{said}");
+    let creates_it = || {
+        let founds = one_node("true", r#"setup = { run = ["touch leads"] }"#);
+        let Some((_store, code, said)) = run_trial(&(founds + "after-setup = true")) else { return };
+        assert_eq!(code, Some(0), "{said}");
+    };
     // The election ends only after the second command has failed, and the first one cannot be repeated.
-    let setup = r#"setup = { run = ["mkdir once", "test -e leads || { touch leads; false; }"] }"#;
-    let needs = one_node("true", &format!("start-timeout = \"12s\"\n{setup}"));
-    let (code, said) = run(&store, "test", &needs).expect("it ran before");
-    assert_eq!(code, Some(0), "{said}");
+    let is_retried = || {
+        let setup = r#"setup = { run = ["mkdir once", "test -e leads || { touch leads; false; }"] }"#;
+        let needs = one_node("true", &format!("start-timeout = \"8s\"\n{setup}"));
+        let Some((_store, code, said)) = run_trial(&needs) else { return };
+        assert_eq!(code, Some(0), "{said}");
+    };
     // This one leads from its eighth probe on, and its set-up would not notice that it came too early.
-    let probe = "echo >> asked; test $(wc -l < asked) -lt 8 || touch leads";
-    let waits = one_node(probe, r#"setup = { run = ["cp leads {campaign}/had-leader; true"] }"#);
-    let (code, said) = run(&store, "test", &waits).expect("it ran before");
-    assert!(code == Some(0) && store.0.join("had-leader").exists(), "{said}");
+    let waits_for_it = || {
+        let probe = "echo >> asked; test $(wc -l < asked) -lt 8 || touch leads";
+        let waits = one_node(probe, r#"setup = { run = ["cp leads {campaign}/had-leader; true"] }"#);
+        let Some((store, code, said)) = run_trial(&waits) else { return };
+        assert!(code == Some(0) && store.0.join("had-leader").exists(), "{said}");
+    };
+    all_at_once(&[&creates_it, &is_retried, &waits_for_it]);
 }
 
 #[test]
 fn a_slow_leader_probe_is_named_and_can_be_allowed() {
-    let (_turn, store) = (turn(), Store::new("slow-probe"));
     let slow = |more: &str| one_node("sleep 1.5", &format!("install = [\"touch leads\"]\n{more}"));
-    let Some((code, said)) = run(&store, "test", &slow("start-timeout = \"8s\"")) else { return };
-    assert_eq!(code, Some(255), "{said}");
-    assert!(said.contains("n1: no answer within 1s") && said.contains("cluster.leader.timeout"), "{said}");
-    let (code, said) = run(&store, "test", &(slow("") + "timeout = \"4s\"")).expect("it ran before");
-    assert_eq!(code, Some(0), "{said}");
-    let (code, said) = run(&store, "plan", &(slow("") + "timeout = \"1m\"")).expect("it ran before");
-    assert!(code == Some(254) && said.contains("leader.timeout"), "{said}");
+    let is_named = || {
+        let Some((_store, code, said)) = run_trial(&slow("start-timeout = \"5s\"")) else { return };
+        assert_eq!(code, Some(255), "{said}");
+        assert!(
+            said.contains("n1: no answer within 1s") && said.contains("cluster.leader.timeout"),
+            "{said}"
+        );
+    };
+    let is_allowed = || {
+        let Some((store, code, said)) = run_trial(&(slow("") + "timeout = \"4s\"")) else { return };
+        assert_eq!(code, Some(0), "{said}");
+        let (code, said) = run(&store, "plan", &(slow("") + "timeout = \"1m\"")).expect("it ran before");
+        assert!(code == Some(254) && said.contains("leader.timeout"), "{said}");
+    };
+    all_at_once(&[&is_named, &is_allowed]);
 }
 
 #[test]
@@ -197,7 +220,7 @@ fn a_finished_campaign_of_the_users_program_runs_again_unless_it_is_resumed() {
     let library = Store::new("own-library");
     let campaign = alone("nemesis = 'none'", &format!("env.PYTHONPATH = '{}'", library.0.display()));
     let has_resumed = |flags: &str| {
-        let (_, said) = run(&store, &format!("campaign --count 1{flags}"), &campaign)?;
+        let (_, said) = run(&store, &format!("campaign --count 1 --time-limit 300ms{flags}"), &campaign)?;
         Some(said.contains("1 already done"))
     };
     for (flags, expected) in
@@ -232,8 +255,8 @@ fn the_main_phase_waits_for_its_clients() {
     let _turn = turn();
     let store = Store::new("slow-clients");
     let quiet = alone("nemesis = 'none'\ntimeout = '1s'", "");
-    // The first client prepares the workload.
-    let slow = after_script(&quiet, "client", "mkdir {dir}/first || sleep 3");
+    // The first client prepares the workload. The others take longer than the timeout and the time limit.
+    let slow = after_script(&quiet, "client", "mkdir {dir}/first || sleep 1.5");
     let Some((_, said)) = run(&store, "test --store .", &slow) else { return };
     let events = events(&store.latest());
     // The client is replaced after it has failed the delete, and the new one starts as slowly.
@@ -253,7 +276,7 @@ fn the_final_reads_wait_until_a_restarted_node_is_ready() {
     let store = Store::new("slow-restart");
     let killed = alone("schedule = [{ at = '500ms', for = '200ms', fault.kill.nodes = 'n1' }]", "");
     let Some((_, said)) =
-        run(&store, "test --store .", &after_script(&killed, "store", "mkdir first || sleep 4"))
+        run(&store, "test --store .", &after_script(&killed, "store", "mkdir first || sleep 2"))
     else {
         return;
     };
@@ -281,7 +304,10 @@ fn a_crash_for_lack_of_our_disk_space_or_files_is_no_violation() {
     {
         std::fs::write(trial.join("logs/n1/output.log"), log).unwrap();
         let (code, said) = store.run("check latest");
-        assert!(code == Some(expected) && said.contains("not proven") == (expected == 2), "{said}");
+        assert_eq!(code, Some(expected), "{said}");
+        let verdicts = Verdicts::of(&trial);
+        let crashes = verdicts.expect("crashes", if expected == 1 { "invalid" } else { "unknown" });
+        assert_eq!(crashes["why"].to_string().contains("not proven"), expected == 2, "{crashes}");
     }
 }
 

@@ -1,7 +1,7 @@
 //! The fault `stop`, with servers below all kinds of start scripts.
 #![cfg(target_os = "linux")]
 
-use crate::audit::{CLIENT, expect};
+use crate::audit::{CLIENT, all_at_once, expect_why, verdicts};
 use crate::common::{Store, is_here};
 use std::fs;
 
@@ -38,7 +38,7 @@ fn campaign(scripts: &[&str], schedule: &str, keys: &str) -> Option<Store> {
         fs::write(store.0.join(format!("n{number}.sh")), text).unwrap();
     }
     let campaign = format!(
-        "nodes = {}\nconcurrency = 2\nrate = 100\ntime-limit = '2s'\nnemesis = 'none'\nschedule = [{schedule}]\n{keys}\n\
+        "nodes = {}\nconcurrency = 2\nrate = 100\ntime-limit = '1s'\nnemesis = 'none'\nschedule = [{schedule}]\n{keys}\n\
          cluster.command = ['bash', '{{campaign}}/{{node}}.sh', '{{campaign}}']\ncluster.ready.log = 'up'\n\
          cluster.client.kind = 'exec'\ncluster.client.capabilities = ['kv']\n\
          cluster.client.command = ['python3', '{{campaign}}/client.py', 'own']\n",
@@ -72,8 +72,11 @@ fn every_kind_of_script_lets_its_server_shut_down() {
         "exec python3 -c 'import subprocess, sys; subprocess.run(sys.argv[1:])' $server SIGTERM",
     ];
     let Some(store) = campaign(&scripts, STOP, "") else { return };
-    let said = expect(&store, "test c.toml", 0, &["1 of 1 fault hit"]);
-    assert!(!said.contains("was killed"), "{said}");
+    let verdicts = verdicts(&store, "test c.toml", 0);
+    assert_eq!(verdicts.expect("faults", "valid")["figures"]["hit"], 1);
+    for verdict in verdicts.all() {
+        assert!(!verdict["why"].to_string().contains("was killed"), "{verdict}");
+    }
     for (node, script) in (1..).zip(scripts) {
         let output = output(&store, node);
         let has_saved = output.contains("saved") == script.contains("saved");
@@ -85,21 +88,33 @@ fn every_kind_of_script_lets_its_server_shut_down() {
 fn a_server_whose_script_forwards_the_signal_gets_no_second_one() {
     let script = "$server SIGTERM 3.5 & trap 'kill $!' TERM; wait $!; wait $!";
     let Some(store) = campaign(&[script], STOP, "cluster.stop-timeout = '6s'") else { return };
-    expect(&store, "test c.toml", 0, &["1 of 1 fault hit"]);
+    assert_eq!(verdicts(&store, "test c.toml", 0).expect("faults", "valid")["figures"]["hit"], 1);
     assert!(output(&store, 1).contains("stopped"));
 }
 
 #[test]
 fn a_server_that_outlasts_its_grace_period_hangs_and_a_script_does_not() {
     let keys = "cluster.stop-timeout = '3s'";
-    let Some(store) = campaign(&["trap '' TERM; $server SIGUSR1; exit"], STOP, keys) else { return };
-    expect(&store, "test c.toml", 1, &["shutdown/hang", "and was killed"]);
+    let server_hangs = || {
+        let Some(store) = campaign(&["trap '' TERM; $server SIGUSR1; exit"], STOP, keys) else { return };
+        let verdicts = verdicts(&store, "test c.toml", 1);
+        let shutdown = verdicts.expect("shutdown", "invalid");
+        assert_eq!(shutdown["class"], "hang");
+        expect_why(shutdown, "and was killed");
+    };
 
     let lose_data = "python3 -c \"import sqlite3; sqlite3.connect('$1/client.py.db').executescript('UPDATE kv SET v = -1')\"";
     let script = format!("[ ! -e stopped ] || {lose_data}; $server SIGTERM; sleep 600");
-    let parts = ["no violation because only a script", "n1 had been killed after failing to shut down"];
-    let said = expect(&campaign(&[&script], STOP, keys).unwrap(), "test c.toml --json", 1, &parts);
-    assert!(!said.contains("shutdown/hang"), "{said}");
+    let script_hangs = || {
+        let Some(store) = campaign(&[&script], STOP, keys) else { return };
+        let verdicts = verdicts(&store, "test c.toml", 1);
+        expect_why(verdicts.expect("shutdown", "valid"), "no violation because only a script");
+        expect_why(
+            verdicts.expect("linearizability", "invalid"),
+            "n1 had been killed after failing to shut down",
+        );
+    };
+    all_at_once(&[&server_hangs, &script_hangs]);
 }
 
 #[test]
@@ -108,16 +123,19 @@ fn a_stop_of_a_server_that_is_still_starting_is_no_hit() {
                     { at = '700ms', for = '100ms', fault.stop.nodes = 'n1' }";
     let script = "[ ! -e started ] || touch slow; touch started; exec $server SIGTERM";
     let Some(store) = campaign(&[script], schedule, "") else { return };
-    expect(&store, "test c.toml", 2, &["was not ready"]);
+    expect_why(
+        verdicts(&store, "test c.toml --time-limit 2s", 2).expect("faults", "unknown"),
+        "was not ready",
+    );
 }
 
 #[test]
 fn a_stored_command_fault_with_a_later_built_in_name_keeps_its_verdict() {
     // The operations end during its injection, so that none meets the fault.
-    let schedule = "{ at = '1500ms', for = '100ms', fault.halt.nodes = 'n1' }";
+    let schedule = "{ at = '500ms', for = '100ms', fault.halt.nodes = 'n1' }";
     let keys = "fault.halt = { inject = 'sleep 2', heal = 'true' }";
     let Some(store) = campaign(&["exec $server SIGTERM"], schedule, keys) else { return };
-    expect(&store, "test c.toml", 2, &["never hit"]);
+    expect_why(verdicts(&store, "test c.toml", 2).expect("faults", "unknown"), "never hit");
     for [old, new] in [["halt", "stop"], ["stop", "upgrade"], ["upgrade", "threads"]] {
         for file in ["plan.json", "history.jsonl"] {
             let path = store.0.join("store/latest").join(file);
@@ -125,6 +143,7 @@ fn a_stored_command_fault_with_a_later_built_in_name_keeps_its_verdict() {
                 fs::read_to_string(&path).unwrap().replace(&format!("\"{old}\""), &format!("\"{new}\""));
             fs::write(path, renamed).unwrap();
         }
-        expect(&store, "check store/latest", 2, &[&format!("({new}) never hit")]);
+        let verdicts = verdicts(&store, "check store/latest", 2);
+        expect_why(verdicts.expect("faults", "unknown"), &format!("({new}) never hit"));
     }
 }

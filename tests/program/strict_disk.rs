@@ -1,21 +1,24 @@
 //! The strict disk, with the store of `examples/crash-bugs`.
 #![cfg(target_os = "linux")]
 
+use crate::audit::all_at_once;
 use crate::common::live::turn;
 use crate::common::needs::lacks_fuse;
+use crate::common::verdicts::Verdicts;
 use crate::common::{Store, is_here};
 use std::fs;
 
 const STORE: &str = include_str!("../../examples/crash-bugs/store.py");
-const POWER: &str = "{ at = '3s', for = '100ms', fault.power = { nodes = 'n1', loss = 'unsynced' } }";
-const POWER_AFTER_SNAPSHOT: &str = "{ at = '2s', for = '2s', fault.crash-point = { nodes = 'n1', files = 'log', \
+const POWER: &str = "{ at = '2s', for = '100ms', fault.power = { nodes = 'n1', loss = 'unsynced' } }";
+const POWER_AFTER_SNAPSHOT: &str = "{ at = '1s', for = '1500ms', fault.crash-point = { nodes = 'n1', files = 'log', \
     mode = { action = 'power', after = 'truncate' } } }";
-const FAILING: &str = "{ at = '1s', for = '1s', fault.disk = { nodes = 'n1', mode = 'failing' } }";
-const FAILED_SYNC: &str = "{ at = '1s', for = '2s', fault.crash-point = { nodes = 'n1', files = 'log', \
+const FAILING: &str = "{ at = '500ms', for = '1s', fault.disk = { nodes = 'n1', mode = 'failing' } }";
+const FAILED_SYNC: &str = "{ at = '500ms', for = '2s', fault.crash-point = { nodes = 'n1', files = 'log', \
     mode = { action = 'fail', before = 'sync' } } }";
-const KILL: &str = "{ at = '3500ms', for = '1s', fault.kill.nodes = 'n1' }";
+const KILL: &str = "{ at = '2500ms', for = '200ms', fault.kill.nodes = 'n1' }";
 
-/// Runs the store with a bug and these faults, and expects an exit code and some words.
+/// Runs the store with a bug and these faults, and expects an exit code. The words are those of a violation's reason, or
+/// of a refusal.
 #[track_caller]
 fn expect(bug: &str, faults: &[&str], is_strict: bool, code: i32, words: &str) {
     expect_of(STORE, bug, faults, &is_strict.to_string(), code, words);
@@ -37,35 +40,42 @@ fn expect_of(program: &str, bug: &str, faults: &[&str], strictness: &str, code: 
         if matches!(faults, [POWER | POWER_AFTER_SNAPSHOT]) { "SNAPSHOT = 10" } else { "SNAPSHOT = 10_000" };
     let program = program.replace("SNAPSHOT = 40", interval);
     fs::write(store.0.join("store.py"), program).unwrap();
-    let flags = format!("--nemesis none --time-limit 7s --require-recovery --strict-disk {strictness}");
+    let flags = format!("--nemesis none --time-limit 3s --require-recovery --strict-disk {strictness}");
     let (ended, said) = store.run(&format!("test c.toml {flags}"));
     if lacks_fuse("the strict disk", &said) {
         return;
     }
-    assert!(ended == Some(code) && said.contains(words), "{ended:?}\n{said}");
+    assert_eq!(ended, Some(code), "{said}");
+    if code == 1 {
+        let verdicts = Verdicts::of(&store.0.join("store/latest"));
+        let mut violations = verdicts.all().iter().filter(|verdict| verdict["validity"] == "invalid");
+        assert!(violations.any(|verdict| verdict["why"].to_string().contains(words)), "{said}");
+    } else {
+        assert!(said.contains(words), "{said}");
+    }
 }
 
 #[test]
 fn only_a_strict_disk_loses_a_rename_in_an_unsynced_directory() {
-    expect(
-        "no-directory-sync",
-        &[POWER_AFTER_SNAPSHOT],
-        true,
-        1,
-        "the rename to `snapshot`, whose directory was not synced",
-    );
-    expect("no-directory-sync", &[POWER_AFTER_SNAPSHOT], false, 0, "");
+    let loss = "the rename to `snapshot`, whose directory was not synced";
+    let strict = || expect("no-directory-sync", &[POWER_AFTER_SNAPSHOT], true, 1, loss);
+    let lenient = || expect("no-directory-sync", &[POWER_AFTER_SNAPSHOT], false, 0, "");
+    all_at_once(&[&strict, &lenient]);
 }
 
+/// Neither store can start again. They share the 30 s that a trial waits for recovery.
 #[test]
-fn a_rename_does_not_sync_its_file() {
-    expect("no-file-sync", &[POWER], true, 1, "ext4's defaults usually hide that, by `auto_da_alloc`");
+fn a_rename_does_not_sync_its_file_and_a_failed_sync_leaves_zeroes_at_the_end_of_a_log() {
+    let hidden = "ext4's defaults usually hide that, by `auto_da_alloc`";
+    let empty_snapshot = || expect("no-file-sync", &[POWER], true, 1, hidden);
+    let lost = "the writes to `log` whose sync failed (ext4 can lose that too)";
+    let zeroes_in_the_log = || expect("no-checksum", &[FAILED_SYNC], true, 1, lost);
+    all_at_once(&[&empty_snapshot, &zeroes_in_the_log]);
 }
 
 #[test]
 fn a_crash_safe_store_passes() {
-    expect("", &[POWER], true, 0, "");
-    expect("", &[FAILING], true, 0, "");
+    all_at_once(&[&|| expect("", &[POWER], true, 0, ""), &|| expect("", &[FAILING], true, 0, "")]);
 }
 
 #[test]
@@ -74,8 +84,11 @@ fn only_the_posix_rule_loses_the_name_of_a_synced_file() {
         "            sync_path(\".\")\n        self.log",
         "            sync_path(\"snapshot\")\n        self.log",
     );
-    expect_of(&program, "", &[POWER], "true", 0, "");
-    expect_of(&program, "", &[POWER], "posix", 1, "ext4, XFS and Btrfs keep the name of a synced file");
+    let strict = || expect_of(&program, "", &[POWER], "true", 0, "");
+    let posix = || {
+        expect_of(&program, "", &[POWER], "posix", 1, "ext4, XFS and Btrfs keep the name of a synced file")
+    };
+    all_at_once(&[&strict, &posix]);
 }
 
 #[test]
@@ -89,19 +102,10 @@ fn sync_and_syncfs_make_names_and_mapped_pages_durable() {
     assert_ne!(program, STORE);
     let syncfs =
         program.replace("os.fsync(descriptor)", "__import__('ctypes').CDLL(None).syncfs(descriptor)");
-    expect_of(&syncfs, "no-file-sync", &[POWER], "true", 0, "");
-    expect_of(&STORE.replace("os.fsync(self.log)", "os.sync()"), "", &[POWER], "false", 0, "");
-}
-
-#[test]
-fn a_failed_sync_leaves_zeroes_at_the_end_of_a_log() {
-    expect(
-        "no-checksum",
-        &[FAILED_SYNC],
-        true,
-        1,
-        "the writes to `log` whose sync failed (ext4 can lose that too)",
-    );
+    let sync = STORE.replace("os.fsync(self.log)", "os.sync()");
+    let with_syncfs = || expect_of(&syncfs, "no-file-sync", &[POWER], "true", 0, "");
+    let with_sync = || expect_of(&sync, "", &[POWER], "false", 0, "");
+    all_at_once(&[&with_syncfs, &with_sync]);
 }
 
 #[test]
