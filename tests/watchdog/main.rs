@@ -31,8 +31,9 @@ fn main() -> ExitCode {
             Ok(())
         })
     };
+    // The longest tests wait for a time limit, so one more runs at once than there are cores.
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
-    mimic::run(tests::ALL.iter().map(trial).collect(), cores)
+    mimic::run(tests::ALL.iter().map(trial).collect(), cores + 1)
 }
 
 /// The program with the stuck models.

@@ -14,18 +14,18 @@ macro_rules! named {
     ($($test:ident,)*) => { &[$((stringify!($test), $test)),*] };
 }
 
-/// The tests, with their names.
+/// The tests, with their names. They start in this order, so the longest come first.
 pub const ALL: &[(&str, fn())] = named![
+    a_model_that_hangs_does_not_affect_other_verdicts_of_a_trial,
+    a_long_check_shows_its_progress,
+    a_stalled_parent_still_finds_the_keys_that_use_up_the_memory,
     a_step_that_never_returns_does_not_affect_other_keys,
+    a_key_that_crashes_the_check_does_not_affect_other_keys,
+    a_trial_takes_limits_from_flags_and_warns_of_the_others,
+    a_crash_does_not_hide_a_violation_in_a_trial,
     a_step_that_allocates_for_ever_does_not_affect_other_keys,
     a_crash_does_not_affect_the_next_file,
-    a_key_that_crashes_the_check_does_not_affect_other_keys,
-    a_stalled_parent_still_finds_the_keys_that_use_up_the_memory,
     standard_input_is_not_read_again_after_a_crash,
-    a_long_check_shows_its_progress,
-    a_model_that_hangs_does_not_affect_other_verdicts_of_a_trial,
-    a_crash_does_not_hide_a_violation_in_a_trial,
-    a_trial_takes_limits_from_flags_and_warns_of_the_others,
 ];
 
 fn elenchus(arguments: &[&str]) -> Output {
@@ -131,20 +131,41 @@ fn a_stalled_parent_still_finds_the_keys_that_use_up_the_memory() {
     let store = Store::new("stalled");
     let keys = [("stuck", 40, false), ("a", 30, false), ("b", 20, false), ("stuck-too", 10, false)];
     let file = write(&store, "h.jsonl", history_with(&keys));
-    for stall_ms in [30, 50, 70, 90, 120, 150] {
-        let mut command = program();
-        command.args(["check", &file, "--model", "adversary-allocates", "--memory", "64MiB", "--json"]);
-        let mut parent = command.stdout(Stdio::piped()).spawn().expect("the program starts");
-        // While the parent is stopped, its child sends several messages and then exceeds the limit.
-        while parent.try_wait().expect("our own child").is_none() {
-            for (how, ms) in [(Signal::SIGSTOP, stall_ms), (Signal::SIGCONT, 1)] {
-                signal(parent.id(), how);
-                std::thread::sleep(Duration::from_millis(ms));
-            }
+    std::thread::scope(|scope| {
+        for stall_ms in [30, 50, 70, 90, 120, 150] {
+            let file = &file;
+            scope.spawn(move || {
+                let line = line_of(&check_with_stalls(file, Duration::from_millis(stall_ms)));
+                assert_eq!(line["verdicts"][0]["figures"]["keys_unknown"], 2, "{line}");
+            });
         }
-        let line = line_of(&parent.wait_with_output().expect("our own child"));
-        assert_eq!(line["verdicts"][0]["figures"]["keys_unknown"], 2, "{line}");
+    });
+}
+
+/// Checks a history with the model that allocates. The parent runs for only a millisecond between its stalls.
+fn check_with_stalls(file: &str, stall: Duration) -> Output {
+    let mut command = program();
+    command.args(["check", file, "--model", "adversary-allocates", "--memory", "64MiB", "--json"]);
+    let mut parent = command.stdout(Stdio::piped()).spawn().expect("the program starts");
+    while parent.try_wait().expect("our own child").is_none() {
+        signal(parent.id(), Signal::SIGSTOP);
+        // While the parent is stopped, its child sends several messages and then exceeds the limit.
+        if may_have_child(parent.id()) {
+            std::thread::sleep(stall);
+        }
+        signal(parent.id(), Signal::SIGCONT);
+        std::thread::sleep(Duration::from_millis(1));
     }
+    parent.wait_with_output().expect("our own child")
+}
+
+/// Whether a process has a child, or the system does not tell.
+fn may_have_child(pid: u32) -> bool {
+    let Ok(threads) = std::fs::read_dir(format!("/proc/{pid}/task")) else { return true };
+    threads.flatten().any(|thread| {
+        let children = std::fs::read_to_string(thread.path().join("children"));
+        !children.is_ok_and(|children| children.is_empty())
+    })
 }
 
 fn standard_input_is_not_read_again_after_a_crash() {
