@@ -120,7 +120,8 @@ fn handle_connection(stream: TcpStream) {
             return traffic::receive_stream(lines, kib.parse().expect("a number"), writer);
         }
         if let Some(answer) = carry_out(answer)
-            && writeln!(writer, "{answer}").is_err()
+            // One write: a separate newline would wait for a delayed acknowledgement, and prolong each round trip.
+            && writer.write_all(format!("{answer}\n").as_bytes()).is_err()
         {
             return;
         }

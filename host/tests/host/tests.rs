@@ -156,8 +156,15 @@ pub fn run_all() -> ExitCode {
         let (base, folder) = (base.path().to_owned(), base.path().join(name.replace(' ', "-")));
         mimic::skippable(name, move || Ok(planned.run(&base, folder)))
     };
+    let mut plan = plan();
+    plan.sort_by_key(|(name, _)| !is_long(name));
     // The tests mostly wait, so more of them run at once than there are cores.
-    mimic::run(plan().into_iter().map(trial).collect(), 8)
+    mimic::run(plan.into_iter().map(trial).collect(), 16)
+}
+
+/// Whether a test waits for seconds. Such tests start first, so that the others run meanwhile.
+fn is_long(name: &str) -> bool {
+    name.contains("packet") || name.starts_with("a_kill_that_a_process_survives_fails")
 }
 
 /// A test in one setting.
