@@ -1,7 +1,7 @@
 //! The tests, and the programs whose clocks they change.
 
 use crate::roles::{FIFO, ROLE};
-use crate::{mimic, needs};
+use crate::{mimic, needs, sample};
 use elenchus_core::fault::{ClockFault, UNFIT};
 use elenchus_core::process::NodeId;
 use elenchus_host::local::processes::{Identity, Process};
@@ -12,7 +12,7 @@ use nix::unistd::Pid;
 use std::io::{BufRead, BufReader, Write};
 use std::os::unix::process::CommandExt;
 use std::process::{Child, Command, ExitCode, Stdio};
-use std::sync::LazyLock;
+use std::sync::{LazyLock, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant, SystemTime};
 
 const MS: i64 = 1_000_000;
@@ -20,25 +20,26 @@ const SECOND: i64 = 1000 * MS;
 
 type Test = (&'static str, fn());
 
+/// They start in this order, so the longest come first.
 const TESTS: &[Test] = &[
+    ("threads_that_always_read_the_clock_survive_many_patches", spinning_threads_survive),
+    ("a_program_that_waits_by_the_wall_clock_is_refused", a_wait_by_the_wall_clock_is_refused),
+    ("an_interrupted_sleep_goes_on_and_no_signal_is_lost", sleeps_and_signals_are_undisturbed),
+    ("a_stopped_process_is_patched_and_stays_stopped", a_stopped_process_stays_stopped),
+    ("a_process_that_dies_is_an_error", a_process_that_dies_is_an_error),
     ("a_clock_jump_changes_one_process_only", a_clock_jump_changes_one_process_only),
     ("all_wall_clocks_have_the_same_offset_and_other_clocks_none", all_wall_clocks_have_the_same_offset),
     ("python_reads_a_wrong_time", python_reads_a_wrong_time),
     ("a_clock_drifts_and_strobes", a_clock_drifts_and_strobes),
-    ("threads_that_always_read_the_clock_survive_many_patches", spinning_threads_survive),
-    ("an_interrupted_sleep_goes_on_and_no_signal_is_lost", sleeps_and_signals_are_undisturbed),
     ("an_offset_that_was_not_read_is_not_reported", an_unread_offset_is_not_reported),
-    ("a_process_that_dies_is_an_error", a_process_that_dies_is_an_error),
-    ("a_stopped_process_is_patched_and_stays_stopped", a_stopped_process_stays_stopped),
     ("a_process_with_a_thread_in_uninterruptible_sleep_is_patched", a_sleeping_thread_is_no_obstacle),
     ("children_have_the_offset_of_their_parents", children_have_the_offset_of_their_parents),
     ("a_program_that_is_executed_later_is_patched", a_later_program_is_patched),
-    ("a_program_that_waits_by_the_wall_clock_is_refused", a_wait_by_the_wall_clock_is_refused),
     ("a_later_wait_by_the_wall_clock_ends_the_fault", a_later_wait_by_the_wall_clock_ends_the_fault),
     ("etcd_writes_the_wrong_time_to_its_log", etcd_logs_the_wrong_time),
 ];
 
-/// Runs the tests that the command line selects, one at a time: they measure time.
+/// Runs the tests that the command line selects. They measure time, so only a few run at once.
 pub fn run_all() -> ExitCode {
     static PROBED: LazyLock<Result<String, ProbeError>> = LazyLock::new(probe);
     let trial = |&(name, test): &Test| {
@@ -51,7 +52,13 @@ pub fn run_all() -> ExitCode {
             Ok(Completion::Completed)
         })
     };
-    mimic::run(TESTS.iter().map(trial).collect(), 1)
+    mimic::run(TESTS.iter().map(trial).collect(), 4)
+}
+
+/// Waits until no other test has a program with spinning threads. One such program already keeps four cores busy.
+fn turn_to_spin() -> MutexGuard<'static, ()> {
+    static SPINNING: Mutex<()> = Mutex::new(());
+    SPINNING.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 // ---- programs and their clocks ------------------------------------------------------------------------
@@ -249,8 +256,9 @@ fn a_clock_drifts_and_strobes() {
 }
 
 fn spinning_threads_survive() {
+    let _turn = turn_to_spin();
     let (faults, mut program) = (ClockFaults::new(), Program::role("spinner"));
-    for turn in 0..60 {
+    for turn in 0..sample::size(18, 60) {
         faults.jump(&program, if turn % 2 == 0 { 7 } else { -7 });
         if turn % 3 == 0 {
             faults.clear(&program);
@@ -314,6 +322,7 @@ fn an_unread_offset_is_not_reported() {
 }
 
 fn a_process_that_dies_is_an_error() {
+    let _turn = turn_to_spin();
     let faults = ClockFaults::new();
     let program = Program::role("teller");
     let identity = program.identity();
@@ -344,6 +353,7 @@ fn a_process_that_dies_is_an_error() {
 }
 
 fn a_stopped_process_stays_stopped() {
+    let _turn = turn_to_spin();
     let (faults, mut program) = (ClockFaults::new(), Program::role("spinner"));
     let pid = program.pid();
     let is_stopped = || {
