@@ -2,6 +2,7 @@
 
 use super::setups::Lab;
 use super::testbed::{Testbed, eventually};
+use crate::common::verdicts::Verdicts;
 use crate::common::{events, proofs, text};
 use std::process::{Child, Stdio};
 use std::time::{Duration, Instant};
@@ -60,9 +61,9 @@ fn stale_reads(testbed: &Testbed) {
     // A drawn partition may leave every node connected to the leader.
     let cut = "schedule = [{ at = '1s', for = '18s', fault.partition.cut = 'n1|n2,n3' }]";
     write_campaign(testbed, &format!("variant = 'serializable-reads'\ntimeout = '1s'\n{cut}"));
-    let said = lab.run("test db.toml --fail-fast --rate 200", 1);
+    lab.run("test db.toml --fail-fast --rate 200", 1);
     // If the two writes overlap, either read may be the stale one, and the class does not name it.
-    assert!(said.contains("INVALID linearizability"), "{said}");
+    Verdicts::of(&lab.trial()).expect("linearizability", "invalid");
     assert_eq!(logins() - before, 2, "the command and the trial's process each log in to the bastion once");
 }
 

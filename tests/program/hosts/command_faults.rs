@@ -6,13 +6,14 @@ use crate::common::proofs;
 use std::fs;
 
 super::on_hosts! {
-    command_fault_runs_on_its_host_and_is_healed_after_kill_9 => killed_and_healed;
+    command_fault_runs_on_its_host_and_is_healed_after_kill_9 => killed_and_healed, hosts = 2;
 }
 
 fn killed_and_healed(testbed: &Testbed) {
     if !has_etcd() {
         return;
     }
+    testbed.link_helper(1..=2, "root", elenchus_host::ssh::FOLDER);
     let example = include_str!("etcd.toml");
     let example =
         example.lines().filter(|line| !line.starts_with("nemesis =")).collect::<Vec<_>>().join("\n");

@@ -6,7 +6,7 @@ use crate::common::{is_here, proofs};
 use crate::private_tmp::{expect_separate_instances, write_campaign};
 
 super::on_hosts! {
-    roles_share_a_host_and_faults_hit_only_one => two_roles;
+    roles_share_a_host_and_faults_hit_only_one => two_roles, hosts = 2;
 }
 
 const HOSTS: &str = r#"
@@ -27,6 +27,7 @@ fn two_roles(testbed: &Testbed) {
     if !is_here("python3") {
         return;
     }
+    testbed.link_helper(1..=2, "root", elenchus_host::ssh::FOLDER);
     (1..=2).for_each(|i| assert!(testbed.shell(i, "mkdir /tmp/secret").status.success()));
     let campaign = write_campaign(&testbed.folder, "/tmp/secret", |text| text + HOSTS);
     let more = ["--time-limit", "5s", "--nemesis", "kill", "--nemesis-interval", "1s"];

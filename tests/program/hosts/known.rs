@@ -5,9 +5,9 @@ use super::trials::{begin_with, expect_nothing_left, has_etcd};
 use crate::common::json;
 
 super::on_hosts! {
-    the_program_of_a_known_system_is_looked_up_on_the_hosts => looked_up_there;
-    no_command_touches_a_server_that_already_has_the_port => owners_server;
-    a_host_is_locked_until_its_trial_ends => locked;
+    the_program_of_a_known_system_is_looked_up_on_the_hosts => looked_up_there, hosts = 2;
+    no_command_touches_a_server_that_already_has_the_port => owners_server, hosts = 1;
+    a_host_is_locked_until_its_trial_ends => locked, hosts = 1;
     #[ignore = "slow: the full suite runs it"]
     full_only_hosts_have_restarts_upgrades_members_threads_and_strict_disks => operated_there;
     #[ignore = "slow: the full suite runs it"]
@@ -62,6 +62,7 @@ fn looked_up_there(testbed: &Testbed) {
     if !has_etcd() {
         return;
     }
+    testbed.link_helper(1..=2, "root", elenchus_host::ssh::FOLDER);
     // Each host has its own /var/tmp, so this machine lacks the program.
     let link = "ln -s \"$(command -v etcd)\" /var/tmp/etcd-of-the-hosts";
     let run = |name| {
@@ -118,7 +119,7 @@ fn locked(testbed: &Testbed) {
         return;
     }
     testbed.link_helper([1], "root", elenchus_host::ssh::FOLDER);
-    let flags = ["--hosts=root@10.77.0.1", "--nemesis=none", "--time-limit=120s"];
+    let flags = ["--hosts=root@10.77.0.1", "--nemesis=none", "--time-limit=120s", "--rate", "30"];
     let mut first = begin_with(testbed, "--system=etcd", "first", &flags);
     first.wait_for_operations();
     for (words, expected) in [("doctor", 1), ("test", 255)] {

@@ -1,4 +1,4 @@
-//! Tests of SSH hosts. Each test creates five hosts: namespaces with a network, processes, a host name, an
+//! Tests of SSH hosts. Each test creates up to five hosts: namespaces with a network, processes, a host name, an
 //! `/etc` and an `sshd` of their own.
 //!
 //! The namespaces end with the test, so the machine's network is not touched and nothing is left. The tests
@@ -20,11 +20,13 @@ mod trials;
 mod units;
 mod zookeeper;
 
-/// Declares tests that get five hosts of their own: `name => function;`.
+/// Declares tests that get their own hosts: `name => function;` gets five, and `name => function, hosts = 2;` gets n1
+/// and n2.
 macro_rules! on_hosts {
-    ($($(#[$attribute:meta])* $name:ident => $test:path;)*) => {
+    ($($(#[$attribute:meta])* $name:ident => $test:path $(, hosts = $count:literal)?;)*) => {
         $(#[test] $(#[$attribute])* fn $name() {
-            $crate::hosts::roles::on_hosts(concat!(module_path!(), "::", stringify!($name)), $test);
+            let count = [$($count,)? $crate::hosts::testbed::HOSTS][0];
+            $crate::hosts::roles::on_hosts(concat!(module_path!(), "::", stringify!($name)), count, $test);
         })*
     };
 }

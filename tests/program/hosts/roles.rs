@@ -11,6 +11,7 @@ use crate::common::{in_path, needs, skip, text};
 use nix::unistd::Uid;
 use std::path::Path;
 use std::process::{Command, ExitCode, Stdio};
+use std::sync::LazyLock;
 
 /// The variable that holds the role and its arguments, in JSON.
 const ROLE: &str = "ELENCHUS_TEST_ROLE";
@@ -19,14 +20,20 @@ const PROGRAMS: [&str; 7] = ["ssh-keygen", "ssh-agent", "ssh-add", "unshare", "n
 /// The server, which restarts itself by its absolute path.
 const SSHD: &str = "/usr/sbin/sshd";
 
-/// Runs the test with this path on five hosts, or the role that this process was started for.
-pub fn on_hosts(path: &'static str, test: fn(&Testbed)) {
+/// The SHA-1 hash of the program under test. The program is large, so the hash is computed once for all tests.
+static PROGRAM_HASH: LazyLock<String> = LazyLock::new(|| {
+    let program = std::fs::read(crate::common::program()).expect("the program");
+    sha1_smol::Sha1::from(program).hexdigest()
+});
+
+/// Runs the test with this path on `count` hosts, or the role that this process was started for.
+pub fn on_hosts(path: &'static str, count: usize, test: fn(&Testbed)) {
     let role = std::env::var(ROLE).unwrap_or_else(|_| "[]".into());
     let role: Vec<String> = serde_json::from_str(&role).expect("the variable is set by these tests");
     let role: Vec<&str> = role.iter().map(String::as_str).collect();
     let code = match role[..] {
         [] => return start(path),
-        ["test"] => return test(&Testbed::create(path, 5)),
+        ["test", program_hash] => return test(&Testbed::create(path, count, program_hash)),
         ["host", name, folder] => testbed::run_init(name, folder.as_ref()),
         ["systemd", name, folder] => testbed::run_systemd(name, folder.as_ref()),
         ["login", place, options] => transport::log_in(place, options),
@@ -59,7 +66,7 @@ fn start(path: &str) {
     }
     // In this process, which counts the turns: five hosts load the machine as much as a local trial does.
     let _turn = turn();
-    let (arguments, (variable, role)) = role_command(path, &["test"]);
+    let (arguments, (variable, role)) = role_command(path, &["test", &PROGRAM_HASH]);
     let output = unshare().args(arguments).env(variable, role).stdin(Stdio::null()).output();
     let output = output.expect("unshare runs");
     needs::forward_skipped(path, &text(&output.stdout));

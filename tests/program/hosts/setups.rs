@@ -1,6 +1,6 @@
 //! If `ssh HOST sudo true` works, so do `doctor` and a trial. `setups.toml` has the setups.
 
-use super::testbed::{Testbed, eventually};
+use super::testbed::{HOSTS, Testbed, eventually};
 use super::transport::has_sudo;
 use super::trials::has_etcd;
 use crate::common::{expect_code, is_here, program, proofs, text};
@@ -15,7 +15,7 @@ macro_rules! rows {
         #[ignore = "slow: the gate or the full suite runs it"]
         fn $name() {
             let test = |testbed: &Testbed| Lab::new(testbed, $setups).iter().for_each(Lab::expect_valid);
-            super::roles::on_hosts(concat!(module_path!(), "::", stringify!($name)), test);
+            super::roles::on_hosts(concat!(module_path!(), "::", stringify!($name)), HOSTS, test);
         })*
     };
 }

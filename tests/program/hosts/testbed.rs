@@ -1,4 +1,4 @@
-//! Five hosts on one network, made of namespaces. Each can lose its network link, its `sshd`, its free disk
+//! Up to five hosts on one network, made of namespaces. Each can lose its network link, its `sshd`, its free disk
 //! space or its power.
 //!
 //! A host is an init process in its own namespaces. It mounts a small disk over `/var/tmp` and its own `/etc`
@@ -8,6 +8,7 @@
 use super::roles;
 use elenchus_core::host::destination::Destination;
 use elenchus_core::process::NodeId;
+use elenchus_host::shell::quoted;
 use elenchus_systems::described::hosts::Ssh;
 use nix::sys::signal::{Signal, kill};
 use nix::sys::wait::{WaitPidFlag, WaitStatus};
@@ -20,6 +21,8 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitCode, Output, Stdio};
 use std::time::{Duration, Instant};
 
+/// The number of hosts, unless a test asks for fewer.
+pub const HOSTS: usize = 5;
 /// The testbed's folder: a file system in memory, in its own mount namespace.
 const FOLDER: &str = "/mnt";
 /// Where hosts see the machine's control groups.
@@ -38,12 +41,14 @@ pub struct Testbed {
     pub folder: PathBuf,
     /// The path of the test that the hosts are for.
     pub test: &'static str,
+    /// The SHA-1 hash of the program under test.
+    program_hash: String,
     hosts: RefCell<Vec<Option<Child>>>,
 }
 
 impl Testbed {
     /// Creates the network and starts the hosts. Must be called in new namespaces.
-    pub fn create(test: &'static str, count: usize) -> Testbed {
+    pub fn create(test: &'static str, count: usize, program_hash: &str) -> Testbed {
         let folder = PathBuf::from(FOLDER);
         run("mount", &["-t", "tmpfs", "-o", "mode=755", "tmpfs", FOLDER]);
         run("mount", &["-t", "tmpfs", "-o", "mode=755", "tmpfs", "/run"]);
@@ -60,7 +65,8 @@ impl Testbed {
             .map(|key| fs::read_to_string(folder.join(format!("{key}.pub"))).expect("a key"));
         fs::write(folder.join("authorized_keys"), public.concat()).expect("a writable folder");
         fs::create_dir_all(folder.join("home/.ssh")).expect("a writable folder");
-        let testbed = Testbed { folder, test, hosts: RefCell::default() };
+        let testbed = Testbed { folder, test, program_hash: program_hash.into(), hosts: RefCell::default() };
+        testbed.write_sha1sum();
         let mut known = String::new();
         for i in 1..=count {
             keygen(&testbed.folder.join(format!("host{i}")), "");
@@ -73,8 +79,25 @@ impl Testbed {
             testbed.connect(i);
         }
         fs::write(testbed.folder.join("home/.ssh/known_hosts"), known).expect("a writable folder");
-        (1..=count).for_each(|i| testbed.power_on(i));
+        testbed.start(&Vec::from_iter(1..=count), "host");
         testbed
+    }
+
+    /// Writes the `sha1sum` of hosts with a linked helper, which would otherwise hash the same large file for every
+    /// command. It knows the hash of that file, and leaves every other input to the real program.
+    fn write_sha1sum(&self) {
+        let real = crate::common::in_path("sha1sum").expect("it is installed");
+        fs::create_dir(self.folder.join("real")).expect("a writable folder");
+        fs::copy(real, self.folder.join("real/sha1sum")).expect("a writable folder");
+        let program = quoted(crate::common::program());
+        let hash = &self.program_hash;
+        let script = format!(
+            "#!/bin/sh\n[ $# = 0 ] && [ /dev/stdin -ef {program} ] && exec echo '{hash}  -'\n\
+             exec {FOLDER}/real/sha1sum \"$@\"\n"
+        );
+        let path = self.folder.join("sha1sum");
+        fs::write(&path, script).expect("a writable folder");
+        fs::set_permissions(path, fs::Permissions::from_mode(0o755)).expect("a writable file");
     }
 
     /// The SSH settings for tests that are not about logging in.
@@ -107,20 +130,28 @@ impl Testbed {
 
     /// Starts the host and waits until its `sshd` listens.
     pub fn power_on(&self, i: usize) {
-        self.start(i, "host");
+        self.start(&[i], "host");
     }
 
-    /// Restarts the host with systemd as its init; it stays so until the host is switched off.
-    pub fn boot_systemd(&self, i: usize) {
-        self.power_off(i);
-        self.start(i, "systemd");
+    /// Restarts these hosts with systemd as their init; each stays so until it is switched off.
+    pub fn boot_systemd(&self, hosts: &[usize]) {
+        hosts.iter().for_each(|&i| self.power_off(i));
+        self.start(hosts, "systemd");
     }
 
-    /// `init` is the role of this program on the host.
-    fn start(&self, i: usize, init: &str) {
+    /// Starts these hosts side by side. `init` is the role of this program on them.
+    fn start(&self, hosts: &[usize], init: &str) {
+        hosts.iter().for_each(|&i| self.spawn_init(i, init));
+        for &i in hosts {
+            let name = format!("n{i}");
+            eventually(&format!("{name} is up"), || ready_file(&name, &self.folder).exists());
+            self.start_sshd(i);
+        }
+    }
+
+    fn spawn_init(&self, i: usize, init: &str) {
         let name = format!("n{i}");
-        let ready = ready_file(&name, &self.folder);
-        let _ = fs::remove_file(&ready);
+        let _ = fs::remove_file(ready_file(&name, &self.folder));
         // systemd needs its own control group. Only a process in the group can make it the root of a control
         // group namespace.
         let group = control_group(i);
@@ -137,8 +168,6 @@ impl Testbed {
         command.args(arguments).env(variable, role).stdin(Stdio::null());
         let host = command.env("PATH", PATH).spawn().expect("a shell runs");
         self.hosts.borrow_mut()[i - 1] = Some(host);
-        eventually(&format!("{name} is up"), || ready.exists());
-        self.start_sshd(i);
     }
 
     /// Kills all processes of the host.
@@ -177,13 +206,14 @@ impl Testbed {
     /// Gives these hosts the helper in `folder`, as after an earlier trial by `user`. Uploading an unoptimised program
     /// takes longer than most tests, so it is left to a few tests, and a few hosts.
     pub fn link_helper(&self, hosts: impl IntoIterator<Item = usize>, user: &str, folder: &str) {
-        let program = crate::common::program();
-        let hash = sha1_smol::Sha1::from(std::fs::read(program).expect("the program")).hexdigest();
-        let link =
-            format!("ln -s {} {folder}/bin/elenchus-{}", elenchus_host::shell::quoted(program), &hash[..16]);
+        let program = quoted(crate::common::program());
+        let script = format!(
+            "install -d -o {user} {folder} {folder}/bin && ln -s {program} {folder}/bin/elenchus-{:.16} && \
+             mount --bind {FOLDER}/sha1sum \"$(command -v sha1sum)\"",
+            self.program_hash
+        );
         for i in hosts {
-            let output = self.shell(i, &format!("install -d -o {user} {folder} {folder}/bin && {link}"));
-            crate::common::expect_code(&output, 0);
+            crate::common::expect_code(&self.shell(i, &script), 0);
         }
     }
 
@@ -404,6 +434,7 @@ fn run(program: &str, arguments: &[&str]) {
 
 fn keygen(file: &Path, passphrase: &str) {
     let path = file.to_str().expect("text");
-    run("ssh-keygen", &["-q", "-t", "ed25519", "-N", passphrase, "-C", "bed", "-f", path]);
+    // A passphrase gets one round of key derivation, since each round costs CPU time.
+    run("ssh-keygen", &["-q", "-a", "1", "-t", "ed25519", "-N", passphrase, "-C", "bed", "-f", path]);
     fs::set_permissions(file, fs::Permissions::from_mode(0o600)).expect("a writable file");
 }

@@ -16,23 +16,23 @@ use std::time::{Duration, Instant};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 
 super::on_hosts! {
-    a_command_returns_its_exit_status_and_both_streams => commands;
-    long_output_is_truncated_and_counted => big_output;
-    a_deadline_ends_the_command_on_the_host_too => deadline;
-    a_blocked_connection_does_not_delay_healing => two_connections;
-    logins_by_key_agent_and_password => logins;
-    known_unknown_new_and_changed_host_keys => host_keys;
-    no_password_is_sent_to_a_host_whose_key_has_changed => changed_key;
-    commands_run_as_root_by_sudo => sudo;
-    a_host_is_reached_through_a_jump_host => jump;
-    folders_are_uploaded_and_downloaded_with_their_modes => folders;
-    a_file_is_replaced_atomically => replaced;
+    a_command_returns_its_exit_status_and_both_streams => commands, hosts = 1;
+    long_output_is_truncated_and_counted => big_output, hosts = 1;
+    a_deadline_ends_the_command_on_the_host_too => deadline, hosts = 1;
+    a_blocked_connection_does_not_delay_healing => two_connections, hosts = 1;
+    logins_by_key_agent_and_password => logins, hosts = 1;
+    known_unknown_new_and_changed_host_keys => host_keys, hosts = 3;
+    no_password_is_sent_to_a_host_whose_key_has_changed => changed_key, hosts = 3;
+    commands_run_as_root_by_sudo => sudo, hosts = 1;
+    a_host_is_reached_through_a_jump_host => jump, hosts = 2;
+    folders_are_uploaded_and_downloaded_with_their_modes => folders, hosts = 1;
+    a_file_is_replaced_atomically => replaced, hosts = 1;
     a_full_disk_is_reported => full_disk;
-    a_stream_has_both_directions_and_a_reason_for_its_end => stream;
-    a_lost_network_link_is_an_error_in_time_and_the_host_comes_back => link;
+    a_stream_has_both_directions_and_a_reason_for_its_end => stream, hosts = 3;
+    a_lost_network_link_is_an_error_in_time_and_the_host_comes_back => link, hosts = 3;
     a_killed_sshd_is_an_error_and_the_host_comes_back => dead_sshd;
     a_power_failure_is_an_error_and_the_host_comes_back => power;
-    a_stopped_sshd_is_an_error_in_time => stopped_sshd;
+    a_stopped_sshd_is_an_error_in_time => stopped_sshd, hosts = 2;
     all_hosts_are_called_in_parallel => in_parallel;
 }
 

@@ -33,11 +33,11 @@ super::on_hosts! {
     #[ignore = "slow: the full suite runs it"]
     full_only_trial_of_all_faults_omits_unsupported_ones => left_out;
     interrupted_trial_by_sudo_leaves_nothing => interrupted;
-    a_stop_reaches_a_trap_and_hits_only_a_ready_server => stops;
+    a_stop_reaches_a_trap_and_hits_only_a_ready_server => stops, hosts = 1;
     trial_with_an_unsupported_named_fault_is_refused => not_allowed;
     killed_trial_is_healed_on_its_hosts => killed_and_healed;
     trial_with_an_unreachable_host_is_refused_with_its_name => host_off;
-    trial_on_a_host_without_openssl_names_the_cause_every_time => without_openssl;
+    trial_on_a_host_without_openssl_names_the_cause_every_time => without_openssl, hosts = 2;
 }
 
 const CAMPAIGN: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/program/hosts/etcd.toml");
@@ -174,6 +174,7 @@ fn stops(testbed: &Testbed) {
     if !is_here("python3") {
         return;
     }
+    testbed.link_helper([1], "root", FOLDER);
     // Its second start never gets ready, although the output has the line of the earlier ones.
     let script = "echo >> starts; sleep 600 & trap 'kill $!; sleep 0.7; exit 7' TERM; [ $(wc -l < starts) = 2 ] || echo up; wait";
     let campaign = format!(
@@ -292,7 +293,7 @@ fn doctor(testbed: &Testbed) {
     if !has_etcd() {
         return;
     }
-    testbed.link_helper(2..=4, "root", FOLDER);
+    testbed.link_helper(2..=5, "root", FOLDER);
     let find = |findings: &[Value], what: &str| {
         let found = findings.iter().find(|finding| finding["what"] == what);
         found.unwrap_or_else(|| panic!("nothing of {what}: {findings:#?}")).clone()
@@ -358,7 +359,7 @@ fn without_openssl(testbed: &Testbed) {
     if !has_etcd() {
         return;
     }
-    testbed.link_helper([1, 3, 4, 5], "root", FOLDER);
+    testbed.link_helper([1], "root", FOLDER);
     let libraries = text(&Command::new("ldd").arg(program()).output().expect("ldd starts").stdout);
     let Some(library) = libraries.split_whitespace().find(|word| word.contains("/libssl.so")) else {
         return skip("shared-openssl", "this binary links OpenSSL statically");
@@ -366,7 +367,7 @@ fn without_openssl(testbed: &Testbed) {
     assert!(testbed.shell(2, &format!("mount --bind /dev/null {library}")).status.success());
     // The second trial finds the helper installed.
     for name in ["first", "second"] {
-        let (code, output, _) = begin(testbed, name, &["--time-limit", "5s"]).end();
+        let (code, output, _) = begin(testbed, name, &["--nodes", "n1,n2", "--time-limit", "5s"]).end();
         assert_eq!(code, Some(255), "{output}");
         assert!(output.contains("n2 (root@10.77.0.2:22): this binary cannot run"), "{output}");
         assert!(output.contains("libssl.so") && output.contains("cargo run --release"), "{output}");

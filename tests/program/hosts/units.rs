@@ -9,10 +9,10 @@ use std::process::Command;
 
 super::on_hosts! {
     #[ignore = "slow: the gate runs it"]
-    gate_only_units_are_valid_under_faults_and_restored => restored;
+    gate_only_units_are_valid_under_faults_and_restored => restored, hosts = 3;
     #[ignore = "slow: the full suite runs it"]
     full_only_units_are_healed_after_controller_and_agents_are_killed => healed;
-    units_that_cannot_be_nodes_are_refused_before_any_change => refused;
+    units_that_cannot_be_nodes_are_refused_before_any_change => refused, hosts = 3;
 }
 
 /// The hosts of these tests.
@@ -35,8 +35,8 @@ impl<'b> Systemd<'b> {
             return None;
         }
         let systemd = Systemd(testbed);
+        testbed.boot_systemd(&HOSTS);
         for i in HOSTS {
-            testbed.boot_systemd(i);
             eventually("systemd has started", || systemd.ctl(i, "is-system-running") == "running");
             systemd.unit(i, &format!("db-n{i}.service"), REACTIONS, &service(&etcd(i), "Restart=always"));
             systemd.unit(i, "alarm@.service", "", &service("touch /run/alarm", "Type=oneshot"));
@@ -233,6 +233,7 @@ fn healed(testbed: &Testbed) {
 }
 
 fn refused(testbed: &Testbed) {
+    testbed.link_helper(HOSTS, "root", elenchus_host::ssh::FOLDER);
     let (code, output, _) = begin(testbed, "db-{node}", "units-none", &["--time-limit", "5s"]).end();
     assert!(code == Some(255) && output.contains("this host does not run systemd"), "{output}");
     let Some(systemd) = Systemd::begin(testbed) else { return };
