@@ -1,7 +1,7 @@
 //! The scenarios for agents. Each is the body of a controller whose nodes are hosts.
 
 use crate::needs;
-use crate::testbed::{LIMIT, SHORT_LIMIT, Testbed, eventually, try_ask};
+use crate::testbed::{LIMIT, SHORT_LIMIT, Testbed, eventually, try_ask, wait_for_exit};
 use elenchus_core::fault::{ClockFault, DiskFault, FaultId, FileDamage, Limit, Loss, PacketFault};
 use elenchus_core::random::Seed;
 use elenchus_host::agent::protocol::VERSION;
@@ -20,20 +20,23 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 type Scenario = (&'static str, fn(LocalTestbed, &Path));
 
-/// All scenarios, by name.
+/// All scenarios, by name. They start in this order, so those that wait for a time limit or a lease come first.
 pub const SCENARIOS: &[Scenario] = &[
-    ("nodes_are_started_paused_resumed_and_killed", |g, f| Testbed::run(g, f, nodes)),
-    ("cuts_are_directed_healed_and_counted", |g, f| Testbed::run(g, f, links)),
-    ("packet_faults_last_until_healed", |g, f| Testbed::run(g, f, packets)),
-    ("packet_faults_by_netem_last_until_healed", |g, f| Testbed::run(g, f, by_netem)),
-    ("links_are_cut_with_iptables", |g, f| Testbed::run(g, f, iptables)),
-    ("everything_is_undone_when_the_lease_ends", |g, f| Testbed::run(g, f, lease)),
     ("faults_of_a_killed_agent_are_undone", |g, f| Testbed::run(g, f, killed)),
-    ("disk_faults_are_healed_and_the_disk_unmounted", |g, f| Testbed::run(g, f, disks)),
-    ("lost_connections_are_opened_again", |g, f| Testbed::run(g, f, connections)),
     ("invalid_and_missing_requests_affect_no_other_connection", |g, f| Testbed::run(g, f, garbage)),
-    ("random_requests_leave_nothing", |g, f| Testbed::run(g, f, sequences)),
+    ("everything_is_undone_when_the_lease_ends", |g, f| Testbed::run(g, f, lease)),
+    ("disk_faults_are_healed_and_the_disk_unmounted", |g, f| Testbed::run(g, f, disks)),
+    ("an_agent_that_is_silent_for_a_lease_is_lost", |g, f| Testbed::run(g, f, lost)),
+    ("random_requests_leave_nothing_1", |g, f| Testbed::run(g, f, async |it| sequence(it, 0).await)),
+    ("random_requests_leave_nothing_2", |g, f| Testbed::run(g, f, async |it| sequence(it, 1).await)),
+    ("random_requests_leave_nothing_3", |g, f| Testbed::run(g, f, async |it| sequence(it, 2).await)),
     ("a_full_disk_is_reported_and_everything_undone", |g, f| Testbed::run(g, f, full_disk)),
+    ("links_are_cut_with_iptables", |g, f| Testbed::run(g, f, iptables)),
+    ("cuts_are_directed_healed_and_counted", |g, f| Testbed::run(g, f, links)),
+    ("packet_faults_by_netem_last_until_healed", |g, f| Testbed::run(g, f, by_netem)),
+    ("packet_faults_last_until_healed", |g, f| Testbed::run(g, f, packets)),
+    ("nodes_are_started_paused_resumed_and_killed", |g, f| Testbed::run(g, f, nodes)),
+    ("lost_connections_are_opened_again", |g, f| Testbed::run(g, f, connections)),
     ("files_and_programs_of_an_installation", |g, f| Testbed::run(g, f, installation)),
     ("slow_services_do_not_delay_other_requests", |g, f| Testbed::run(g, f, slow_services)),
 ];
@@ -63,8 +66,7 @@ async fn start_both(testbed: &Testbed, machines: &AgentMachines) {
 
 /// Starts agents and toys on both hosts, and connects to them.
 async fn start_all(testbed: &Testbed, lease: &str) -> AgentMachines {
-    testbed.serve(0, lease, &[]).await;
-    testbed.serve(1, lease, &[]).await;
+    tokio::join!(testbed.serve(0, lease, &[]), testbed.serve(1, lease, &[]));
     let machines = testbed.open().await.unwrap();
     start_both(testbed, &machines).await;
     machines
@@ -315,7 +317,13 @@ async fn lease(testbed: &Testbed) {
     }
     assert!(testbed.log(0).contains("undone: Node(NodeId(\"n1\"), Paused)"));
 
-    // The controller gives up on an agent that has not answered for a whole lease.
+    // New agents can start in the same folders.
+    let machines = start_all(testbed, "60s").await;
+    end(testbed, machines).await;
+}
+
+/// The controller gives up on an agent that has not answered for a whole lease.
+async fn lost(testbed: &Testbed) {
     let machines = start_all(testbed, SHORT_LEASE).await;
     signal(testbed.agent_pid(1), Signal::SIGKILL);
     let deadline = Instant::now() + Duration::from_secs(30);
@@ -583,35 +591,32 @@ async fn garbage(testbed: &Testbed) {
     end(testbed, machines).await;
 }
 
-async fn sequences(testbed: &Testbed) {
-    for round in 0..3 {
-        let machines = start_all(testbed, SHORT_LEASE).await;
-        let mut random = Seed(7).stream("requests").nth(round).rng();
-        for _ in 0..25 {
-            let draw = random.next_u64();
-            let (node, id) = (&testbed.nodes[(draw % 2) as usize], FaultId((draw >> 8) as u32 % 3));
-            let links = [testbed.link(0, 1), testbed.link(1, 0)];
-            // Some requests are refused, for example pausing a node that does not run: they must leave
-            // nothing either.
-            match draw >> 16 & 7 {
-                0 | 1 => drop(machines.cut(id, &links[..1 + (draw >> 32 & 1) as usize]).await),
-                2 => drop(machines.mend(id).await),
-                3 => drop(machines.act(node, NodeAction::Pause).await),
-                4 => drop(machines.act(node, NodeAction::Resume).await),
-                5 => drop(machines.act(node, NodeAction::Kill).await),
-                6 => drop(machines.start(node, &testbed.toy((draw % 2) as usize)).await),
-                _ => drop(
-                    machines
-                        .act(node, NodeAction::PacketFault(Some(PacketFault::Loss { percent: 10 })))
-                        .await,
-                ),
-            }
+/// Sends one of several sequences of random requests, and lets the leases end.
+async fn sequence(testbed: &Testbed, number: u64) {
+    let machines = start_all(testbed, SHORT_LEASE).await;
+    let mut random = Seed(7).stream("requests").nth(number).rng();
+    for _ in 0..25 {
+        let draw = random.next_u64();
+        let (node, id) = (&testbed.nodes[(draw % 2) as usize], FaultId((draw >> 8) as u32 % 3));
+        let links = [testbed.link(0, 1), testbed.link(1, 0)];
+        // Some requests are refused, for example pausing a node that does not run: they must leave
+        // nothing either.
+        match draw >> 16 & 7 {
+            0 | 1 => drop(machines.cut(id, &links[..1 + (draw >> 32 & 1) as usize]).await),
+            2 => drop(machines.mend(id).await),
+            3 => drop(machines.act(node, NodeAction::Pause).await),
+            4 => drop(machines.act(node, NodeAction::Resume).await),
+            5 => drop(machines.act(node, NodeAction::Kill).await),
+            6 => drop(machines.start(node, &testbed.toy((draw % 2) as usize)).await),
+            _ => drop(
+                machines.act(node, NodeAction::PacketFault(Some(PacketFault::Loss { percent: 10 }))).await,
+            ),
         }
-        drop(machines);
-        for place in [0, 1] {
-            testbed.wait_until_clean(place).await;
-            assert!(!testbed.log(place).contains("not undone"), "{}", testbed.log(place));
-        }
+    }
+    drop(machines);
+    for place in [0, 1] {
+        testbed.wait_until_clean(place).await;
+        assert!(!testbed.log(place).contains("not undone"), "{}", testbed.log(place));
     }
 }
 
@@ -629,14 +634,11 @@ async fn full_disk(testbed: &Testbed) {
 
     expect_ok(machines.cut(FaultId(2), &[testbed.link(1, 0)]).await);
     drop(machines);
-    let began = Instant::now();
-    while testbed.rules(0).await.is_some_and(|rules| !rules.is_empty()) {
-        assert!(began.elapsed() < LIMIT, "the rules stay");
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
     // The supervisor holds the lock longer than the agent, and `heal` would report a busy host.
-    let both = [testbed.agent_pid(0), testbed.supervisor_pid(0)];
-    eventually("both are gone", || both.iter().all(|pid| !Path::new(&format!("/proc/{pid}")).exists()));
+    for pid in [testbed.agent_pid(0), testbed.supervisor_pid(0)] {
+        wait_for_exit(pid).await;
+    }
+    testbed.expect_no_rules(0).await;
     // With free space again, `heal` finds nothing to undo.
     fs::remove_file(folder.join("filler")).unwrap();
     let output = testbed.agent(0, &["heal"]).await;

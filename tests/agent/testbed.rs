@@ -81,7 +81,7 @@ impl Testbed {
     /// Runs a program in a node's network namespace and returns its output. Processes that it leaves behind
     /// continue.
     pub async fn run_on(&self, node: usize, argv: &[&str]) -> String {
-        let path = self.folder.join("output");
+        let path = self.folder.join(format!("output-{}", node + 1));
         let output = fs::File::create(&path).unwrap();
         let mut command = Command::new(argv[0]);
         command.args(&argv[1..]).current_dir(&self.folder).stdin(Stdio::null());
@@ -246,6 +246,10 @@ impl Testbed {
                 break;
             }
             assert!(Instant::now() < deadline, "{output}{}", self.log(node));
+            // Each `heal` is a new process, which costs too much CPU time to poll with for a whole lease.
+            if output.contains("\"running\"") {
+                wait_for_exit(self.agent_pid(node)).await;
+            }
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
         self.expect_no_rules(node).await;
@@ -269,6 +273,15 @@ pub fn try_ask(address: SocketAddr, line: &str, limit: Duration) -> Option<Strin
     let mut answer = String::new();
     BufReader::new(stream).read_line(&mut answer).ok()?;
     answer.ends_with('\n').then(|| answer.trim().to_owned())
+}
+
+/// Waits until a process is gone. Unlike [`eventually`], it lets the controller's tasks run meanwhile.
+pub async fn wait_for_exit(pid: i32) {
+    let deadline = Instant::now() + LIMIT;
+    while Path::new(&format!("/proc/{pid}")).exists() {
+        assert!(Instant::now() < deadline, "process {pid} has not ended within {LIMIT:?}");
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
 }
 
 /// The limit is generous: it only bounds how long a failing test hangs.

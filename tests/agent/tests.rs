@@ -66,14 +66,14 @@ pub fn run_all() -> ExitCode {
     fs::set_permissions(&base, fs::Permissions::from_mode(0o755)).unwrap();
     let users: &[bool] = if Uid::effective().is_root() { &[false, true] } else { &[false] };
     let mut tests = vec![];
-    for &is_nobody in users {
-        for &(name, _) in SCENARIOS {
+    for &(name, _) in SCENARIOS {
+        for &is_nobody in users {
             let (base, user) = (base.path().to_owned(), if is_nobody { " as nobody" } else { "" });
             tests.push(mimic::skippable(format!("{name}{user}"), move || run(&base, name, is_nobody)));
         }
     }
     // The scenarios mostly wait, so more of them run at once than there are cores.
-    let code = mimic::run(tests, 8);
+    let code = mimic::run(tests, 16);
     if code != ExitCode::SUCCESS {
         println!("the folders are kept: {}", base.keep().display());
     }
