@@ -2,6 +2,7 @@
 
 use super::testbed::{CONTROL_GROUPS, Testbed, eventually};
 use super::transport::has_sudo;
+use crate::common::verdicts::Verdicts;
 use crate::common::{is_here, program, skip, text};
 use elenchus_host::ssh::FOLDER;
 use nix::sys::signal::{Signal, kill};
@@ -29,14 +30,13 @@ super::on_hosts! {
     full_only_trial_etcd_is_valid_under_processor_limits => resources;
     #[ignore = "slow: the full suite runs it"]
     full_only_trial_etcd_is_valid_under_connection_faults_and_kills => connections;
-    doctor_reports_what_each_host_lacks_and_leaves_nothing => doctor;
+    doctor_and_trial_name_what_each_host_lacks_and_leave_nothing => doctor;
     #[ignore = "slow: the full suite runs it"]
     full_only_trial_of_all_faults_omits_unsupported_ones => left_out;
     interrupted_trial_by_sudo_leaves_nothing => interrupted;
     a_stop_reaches_a_trap_and_hits_only_a_ready_server => stops, hosts = 1;
     trial_with_an_unsupported_named_fault_is_refused => not_allowed;
     killed_trial_is_healed_on_its_hosts => killed_and_healed;
-    trial_with_an_unreachable_host_is_refused_with_its_name => host_off;
     trial_on_a_host_without_openssl_names_the_cause_every_time => without_openssl, hosts = 2;
 }
 
@@ -187,10 +187,12 @@ fn stops(testbed: &Testbed) {
     fs::write(&path, campaign).unwrap();
     fs::write(testbed.folder.join("client.py"), crate::audit::CLIENT).unwrap();
     let trial = begin_with(testbed, path.to_str().unwrap(), "stop", &["--hosts", "root@10.77.0.1"]);
-    let (code, said, _) = trial.end();
-    let reason = "fault 2 of the schedule (stop) never hit";
-    assert!(code == Some(2) && said.contains(reason) && !said.contains("fault 1 of"), "{said}");
-    assert!(said.contains("was not ready, and exited with code 7"), "{said}");
+    let (code, said, folder) = trial.end();
+    assert_eq!(code, Some(2), "{said}");
+    let verdicts = Verdicts::of(&folder);
+    let why = verdicts.expect("faults", "unknown")["why"].as_str().expect("a reason");
+    assert!(why.contains("fault 2 of the schedule (stop) never hit") && !why.contains("fault 1 of"), "{why}");
+    assert!(why.contains("was not ready, and exited with code 7"), "{why}");
     expect_nothing_left(testbed, 1);
 }
 
@@ -335,6 +337,8 @@ fn doctor(testbed: &Testbed) {
         fs::read_to_string(testbed.folder.join("home/.ssh/known_hosts")).expect("the testbed wrote it");
     let known: String = known.split_inclusive('\n').filter(|line| !line.starts_with("10.77.0.4 ")).collect();
     fs::write(ssh_folder.join("known_hosts"), known).expect("a writable folder");
+    // Both commands wait for n3 until their time limit for a login, so they run side by side.
+    let trial = begin(testbed, "off", &["--time-limit", "5s"]);
     let (code, findings) = run_doctor(testbed, "home-without-n4", &["--nemesis", "power,kill"]);
     assert!(testbed.shell(2, "umount /dev/fuse").status.success());
     assert_eq!(code, Some(1), "{findings:#?}");
@@ -353,6 +357,7 @@ fn doctor(testbed: &Testbed) {
     }
     assert!(find(&findings, "n1 fault kill")["ok"] == true);
     [1, 2, 4].into_iter().for_each(|i| expect_nothing_left(testbed, i));
+    expect_refusal_for_n3(testbed, trial);
 }
 
 fn without_openssl(testbed: &Testbed) {
@@ -533,13 +538,15 @@ fn killed_and_healed(testbed: &Testbed) {
     (1..=5).for_each(|i| expect_nothing_left(testbed, i));
 }
 
-fn host_off(testbed: &Testbed) {
-    testbed.power_off(5);
-    let (code, output, _) = begin(testbed, "off", &["--time-limit", "5s"]).end();
+/// Checks that a trial was refused because n3 is off, and started nothing on the other hosts.
+fn expect_refusal_for_n3(testbed: &Testbed, trial: Trial) {
+    let (code, output, _) = trial.end();
     assert_eq!(code, Some(255), "{output}");
-    assert!(output.contains("n5") && output.contains("10.77.0.5"), "{output}");
+    assert!(output.contains("n3") && output.contains("10.77.0.3"), "{output}");
     assert!(!output.contains("n1 ("), "the other hosts work: {output}");
-    (1..=4).for_each(|i| assert!(testbed.processes(i).is_empty(), "nothing was started on n{i}"));
+    for i in [1, 2, 4, 5] {
+        assert!(testbed.processes(i).is_empty(), "nothing was started on n{i}");
+    }
 }
 
 pub fn heal(testbed: &Testbed, folder: &Path) -> String {
