@@ -121,24 +121,27 @@ fn broken_relay(testbed: &Testbed) {
 
 fn excuses(testbed: &Testbed) {
     let Some(lab) = Lab::new(testbed, "bastion") else { return };
-    let outcome = |keys: &str, disturb: &dyn Fn()| {
+    let outcome = |keys: &str, code: i32, disturb: &dyn Fn()| {
         write_campaign(testbed, &format!("time-limit = '15s'\n{keys}"));
         let trial = begin(&lab, r#""type":"ok","f":"write""#);
         disturb();
-        let output = trial.wait_with_output().unwrap();
+        crate::common::expect_code(&trial.wait_with_output().unwrap(), code);
+        let verdicts = Verdicts::of(&lab.trial());
         std::fs::remove_file(lab.trial()).unwrap();
-        (output.status.code(), text(&output.stdout))
+        verdicts
     };
-    let (code, said) = outcome("require-progress = true\nprogress-within = '3s'\ntimeout = '1s'", &|| {
+    let verdicts = outcome("require-progress = true\nprogress-within = '3s'\ntimeout = '1s'", 2, &|| {
         testbed.shell(BASTION, "iptables -A INPUT -j DROP; sleep 6; iptables -F INPUT");
     });
-    assert!(code == Some(2) && said.contains("stalled"), "{said}");
-    let (code, said) = outcome("on-crash = 'fail'", &|| {
+    let why = verdicts.expect("progress", "unknown")["why"].as_str().unwrap();
+    assert!(why.contains("stalled"), "{why}");
+    let verdicts = outcome("on-crash = 'fail'", 1, &|| {
         testbed.kill_sshd(BASTION);
         testbed.start_sshd(BASTION);
         testbed.shell(2, "kill -SEGV $(pidof etcd)");
     });
-    assert!(code == Some(1) && said.contains("SIGSEGV"), "{said}");
+    let why = verdicts.expect("crashes", "invalid")["why"].as_str().unwrap();
+    assert!(why.contains("SIGSEGV"), "{why}");
 }
 
 fn postgres(testbed: &Testbed) {

@@ -3,6 +3,7 @@
 use super::testbed::Testbed;
 use super::trials::{begin_with, has_etcd, has_fuse};
 use crate::common::proofs;
+use crate::common::verdicts::Verdicts;
 use std::fs;
 
 super::on_hosts! {
@@ -36,9 +37,10 @@ fault.power = { nodes = 'n1', loss = 'unsynced' }";
     let flags = ["--nodes", "n1", "--time-limit", "8s"];
     let (code, output, folder) =
         begin_with(testbed, campaign.to_str().expect("text"), "restart", &flags).end();
-    assert!(
-        code == Some(1) && output.contains("earlier-2/lost.log:1") && output.contains("(and 1 more)"),
-        "{output}"
-    );
+    assert_eq!(code, Some(1), "{output}");
+    let verdicts = Verdicts::of(&folder);
+    let verdict = verdicts.expect("log-patterns", "invalid");
+    assert_eq!(verdict["figures"]["matches"], 2, "{verdict}");
+    assert!(verdict.to_string().contains("earlier-2/lost.log:1"), "{verdict}");
     assert!(proofs(&folder, "power")[0].0.contains("unsynced bytes"), "{output}");
 }

@@ -4,6 +4,7 @@ mod refusals;
 
 use crate::campaign::wait_until;
 use crate::common::kubernetes::{Kubernetes, succeed};
+use crate::common::verdicts::Verdicts;
 use crate::common::{Store, events, is_here, json, program, proofs, text};
 use serde_json::Value;
 use std::fs;
@@ -169,8 +170,11 @@ fn full_only_etcd_pods_are_valid_under_every_fault_and_invalid_with_serializable
     let Some(db) = Namespace::etcd() else { return };
     db.run("init --kubernetes --context test --namespace db --sidecar-image localhost/elenchus:1", 0);
     db.run("doctor campaign.toml", 0);
-    let stale = db.run("test campaign.toml --variant serializable-reads --rate 60 --time-limit 30s", 1);
-    assert!(stale.contains("stale read"), "{stale}");
+    db.run("test campaign.toml --variant serializable-reads --rate 60 --time-limit 30s --store .", 1);
+    // The revisions show a stale read too, so any checker may report it.
+    let verdicts = Verdicts::of(&db.store.latest());
+    let mut anomalies = verdicts.all().iter().filter_map(|verdict| verdict["anomalies"].as_array()).flatten();
+    assert!(anomalies.any(|anomaly| anomaly["class"] == "stale-read"), "{}", verdicts.0);
 
     let faults = "partition,kill,pause,packets,clock,connections,delete-pod,mark";
     let mark =
@@ -211,9 +215,9 @@ fn full_only_a_redis_that_saves_on_shutdown_loses_writes_in_a_kill_but_not_in_a_
     with("delete-pod");
     db.run("test campaign.toml --store .", 0);
     with("kill");
-    let printed = db.run("test campaign.toml --store .", 1);
-    assert!(printed.contains("lost"), "{printed}");
+    db.run("test campaign.toml --store .", 1);
     let trial = db.store.latest();
+    Verdicts::of(&trial).expect_anomaly("set-full", "lost");
     assert_eq!(proofs(&trial, "kill")[0], ("redis-0: process gone: redis-server".into(), true));
     let ended = db
         .kubectl("get pod redis-0 -o jsonpath={.status.containerStatuses[0].lastState.terminated.exitCode}");
