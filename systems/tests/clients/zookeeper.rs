@@ -44,7 +44,7 @@ fn with_server(body: impl AsyncFnOnce(u16)) {
     let port = ports::listener().local_addr().expect("bound").port();
     let config = format!(
         "dataDir=./data\nclientPortAddress=127.0.0.1\nclientPort={port}\nmaxSessionTimeout={}\nforceSync=no\n\
-         tickTime=500\npreAllocSize=1024\nadmin.enableServer=false\n",
+         tickTime=500\npreAllocSize=1024\nadmin.enableServer=false\n4lw.commands.whitelist=wchs\n",
         LONG.as_millis()
     );
     std::fs::write(data.path().join("zoo.cfg"), config).expect("the directory is writable");
@@ -235,6 +235,22 @@ fn a_login_protects_its_znodes_and_a_lease_is_never_shortened() {
     });
 }
 
+/// Waits until the server has a watch.
+async fn await_watch(port: u16) {
+    let began = Instant::now();
+    loop {
+        let mut stream = TcpStream::connect(("127.0.0.1", port)).await.expect("the server runs");
+        stream.write_all(b"wchs").await.expect("the server reads");
+        let mut summary = String::new();
+        stream.read_to_string(&mut summary).await.expect("the server answers");
+        if summary.contains("Total watches:1") {
+            return;
+        }
+        assert!(began.elapsed() < LONG, "{summary}");
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+}
+
 #[test]
 fn a_lock_outlasts_its_connection_and_ends_with_its_session() {
     const TTL: Duration = Duration::from_secs(4);
@@ -260,14 +276,14 @@ fn a_lock_outlasts_its_connection_and_ends_with_its_session() {
         assert!(other.call(&lock(LONG)).await.is_ok());
         let (acquire, unlock) = (lock(LONG), Request::Unlock { key: "l".into() });
         let (granted, released) = tokio::join!(relayed.call(&acquire), async {
-            tokio::time::sleep(TTL).await;
+            await_watch(server).await;
             cut();
             other.call(&unlock).await
         });
         assert!(granted.is_ok() && released.is_ok(), "{granted:?}, {released:?}");
 
         cut();
-        assert_not_done(&other.call(&lock(2 * TTL)).await, "not granted");
+        assert_not_done(&other.call(&lock(TTL * 3 / 2)).await, "not granted");
 
         relay.abort();
         cut();
