@@ -56,10 +56,12 @@ impl Drop for Running {
     }
 }
 
+/// The client waits out its timeout for each silence, and no check needs the broker's data to be durable.
+const QUICK: [(&str, &str); 2] = [("timeout=2", "timeout=1"), ("os.fsync(", "id(")];
+
 /// Checks the example broker with these bugs of its server and its client.
 fn broker(flags: &str, [server, client]: [&str; 2], edits: Edits<'_>, expected: Expected<'_>) -> Value {
-    let quick = [("timeout=2", "timeout=1"), ("os.fsync(", "id(")];
-    let (store, port) = (copy("broker", &["broker.py"], &[edits, &quick].concat()), free_port());
+    let (store, port) = (copy("broker", &["broker.py"], &[edits, &QUICK].concat()), free_port());
     let mut command = Command::new("python3");
     command.args(["broker.py", "serve", "127.0.0.1", &port.to_string(), "journal", server]);
     let _server = Running(command.current_dir(&store.0).spawn().expect("Python starts"));
@@ -184,7 +186,8 @@ fn what_a_broker_may_do_is_no_mistake() {
         &|| drop(broker("queue", CORRECT, &queue, &[])),
         &|| drop(broker("log,offsets", CORRECT, &log, &[])),
         &|| {
-            let store = copy("broker", &["broker.py", "log.toml"], &[("\"log\", ", "\"queue\", \"log\", ")]);
+            let offers_queues = [("\"log\", ", "\"queue\", \"log\", ")];
+            let store = copy("broker", &["broker.py", "log.toml"], &[&offers_queues[..], &QUICK].concat());
             let Some(report) = check(&store, "--campaign log.toml", 0, &[]) else { return };
             assert_eq!(report["checks"].as_array().map(Vec::len), Some(23), "{report}");
         },

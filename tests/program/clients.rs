@@ -4,9 +4,8 @@
 //! failure.
 
 use crate::common::live::turn;
-use crate::common::{
-    Store, elenchus, events, expect_code, free_port, is_here, json, processes_naming, skip, text,
-};
+use crate::common::verdicts::Verdicts;
+use crate::common::{Store, elenchus, events, expect_code, free_port, is_here, processes_naming, skip, text};
 use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
@@ -14,6 +13,24 @@ use std::time::{Duration, Instant};
 
 fn example(path: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("examples").join(path)
+}
+
+/// Runs all cases at once, for tests that mostly wait.
+pub fn overlapping<T: Send>(cases: impl IntoIterator<Item = T>, test: impl Fn(T) + Sync) {
+    let test = &test;
+    let name = std::thread::current().name().unwrap_or_default().to_owned();
+    std::thread::scope(|scope| {
+        for case in cases {
+            // A skip is reported under the name of its thread.
+            let thread = std::thread::Builder::new().name(name.clone());
+            thread.spawn_scoped(scope, move || test(case)).expect("a thread");
+        }
+    });
+}
+
+/// Runs two independent parts of a test at once.
+pub fn both(first: impl Fn() + Sync, second: impl Fn() + Sync) {
+    overlapping([&first as &(dyn Fn() + Sync), &second], |part| part());
 }
 
 /// Runs a campaign. `None` if the kernel allows no namespaces.
@@ -49,15 +66,22 @@ fn a_bug_in_a_described_http_store_is_found() {
     }
     let _turn = turn();
     let (buggy, correct) = (Store::new("http-buggy"), Store::new("http-correct"));
-    let more = ["--time-limit", "5s", "--seed", "3"];
-    let Some(output) = run(&buggy, &example("http-store/campaign.toml"), &more) else { return };
-    expect_code(&output, 1);
-    assert!(text(&output.stdout).contains("was acknowledged"), "{}", text(&output.stdout));
-    let campaign = changed(&correct, "http-store", &["store.py"], "\"0.05\"", "\"0\"");
-    let output = run(&correct, &campaign, &more).expect("the machine has namespaces");
-    expect_code(&output, 0);
-    let cas = |event: &&serde_json::Value| event["type"] == "ok" && event["f"] == "cas";
-    assert!(events(&correct.latest()).iter().filter(cas).count() > 10, "hardly a cas was done");
+    let more = ["--time-limit", "3s", "--seed", "3"];
+    let bug_is_found = || {
+        let Some(output) = run(&buggy, &example("http-store/campaign.toml"), &more) else { return };
+        expect_code(&output, 1);
+        let verdicts = Verdicts::of(&buggy.latest());
+        let anomalies = &verdicts.expect("linearizability", "invalid")["anomalies"];
+        assert!(anomalies.to_string().contains("was acknowledged"), "{anomalies}");
+    };
+    let correct_store_passes = || {
+        let campaign = changed(&correct, "http-store", &["store.py"], "\"0.05\"", "\"0\"");
+        let Some(output) = run(&correct, &campaign, &more) else { return };
+        expect_code(&output, 0);
+        let cas = |event: &&serde_json::Value| event["type"] == "ok" && event["f"] == "cas";
+        assert!(events(&correct.latest()).iter().filter(cas).count() > 10, "hardly a cas was done");
+    };
+    both(bug_is_found, correct_store_passes);
 }
 
 #[test]
@@ -109,10 +133,13 @@ fn started(words: impl Fn(u16) -> Vec<String>) -> Running {
     running
 }
 
-/// A store with all requests of the protocol and, if it is named, one bug.
-fn whole_store(mistake: &str) -> Running {
+/// A store with all requests of the protocol and these bugs.
+fn whole_store(bugs: &[&str]) -> Running {
     let store = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/program/store.py").display().to_string();
-    started(|port| vec![store.clone(), "127.0.0.1".into(), port.to_string(), mistake.into()])
+    started(|port| {
+        let port = port.to_string();
+        [&store, "127.0.0.1", &port].iter().chain(bugs).map(|word| word.to_string()).collect()
+    })
 }
 
 /// A client that passes every request on to the store.
@@ -146,14 +173,14 @@ fn the_example_clients_follow_the_protocol() {
         return;
     }
     let store = store_in_python();
-    for client in [
-        ["python3", example("python-client/client.py").to_str().expect("text")],
-        ["bash", example("bash-client/client.sh").to_str().expect("text")],
-    ] {
-        let output = check(&store, &client);
-        expect_code(&output, 0);
-        assert!(text(&output.stdout).contains("all ok"), "{}", text(&output.stdout));
-    }
+    overlapping(
+        [("python3", "python-client/client.py"), ("bash", "bash-client/client.sh")],
+        |(program, path)| {
+            let output = check(&store, &[program, example(path).to_str().expect("text")]);
+            expect_code(&output, 0);
+            assert!(text(&output.stdout).contains("all ok"), "{}", text(&output.stdout));
+        },
+    );
 }
 
 #[test]
@@ -188,13 +215,7 @@ fn protocol_errors_of_a_client_are_reported_with_a_remedy() {
         (", flush=True", "", "open"),
         ("import sys\n", "import sys\nimport time\nimport atexit\natexit.register(time.sleep, 9)\n", "end"),
     ];
-    // Each check mostly waits.
-    let numbered: Vec<_> = mistakes.into_iter().enumerate().collect();
-    std::thread::scope(|scope| {
-        for some in numbered.chunks(3) {
-            scope.spawn(move || some.iter().copied().for_each(found));
-        }
-    });
+    overlapping(mistakes.into_iter().enumerate(), found);
 }
 
 /// A client that greets its node when it opens and before each put, as drivers of databases do, and answers every error
@@ -263,20 +284,20 @@ fn a_client_that_follows_an_advertised_address_is_checked_too() {
     let client = GREETING_CLIENT.replace("\n            if sys.argv[1] == \"picky\"", FOLLOWING);
     std::fs::write(store.0.join("client.py"), client).unwrap();
     std::fs::write(store.0.join("store.py"), ADVERTISING_STORE).unwrap();
-    for (manner, code, start) in [("info", 0, "ok  "), ("fail", 1, "bad ")] {
+    overlapping([("info", 0, "ok  "), ("fail", 1, "bad ")], |(manner, code, start)| {
         let campaign = format!(
             "nodes = 1\n[cluster]\ncommand = ['python3', '{{campaign}}/store.py', '{{ip}}']\n\
              ports.client = 7000\nready.tcp = '{{ip}}:7000'\n\
              client = {{ kind = 'exec', command = ['python3', '{{campaign}}/client.py', '{manner}'] }}"
         );
-        std::fs::write(store.0.join("c.toml"), campaign).unwrap();
-        let (ended, said) = store.run("client check --campaign c.toml");
+        std::fs::write(store.0.join(format!("{manner}.toml")), campaign).unwrap();
+        let (ended, said) = store.run(&format!("client check --campaign {manner}.toml"));
         assert_eq!(ended, Some(code), "{said}");
         assert!(
             ["hang-up", "silence"].iter().all(|name| said.contains(&format!("{start} {name}"))),
             "{said}"
         );
-    }
+    });
 }
 
 #[test]
@@ -300,11 +321,7 @@ fn a_client_with_a_handshake_is_checked_on_a_real_connection() {
         }
         assert_eq!(said.contains("not run"), manner == "picky", "{said}");
     };
-    std::thread::scope(|scope| {
-        for case in [("info", 0, "ok"), ("fail", 1, "bad"), ("picky", 2, "--")] {
-            scope.spawn(move || run(case));
-        }
-    });
+    overlapping([("info", 0, "ok"), ("fail", 1, "bad"), ("picky", 2, "--")], run);
 }
 
 #[test]
@@ -314,50 +331,45 @@ fn every_offered_capability_is_tested() {
     }
     let (_turn, folder) = (turn(), Store::new("claims"));
     let client = client_of_all(&folder);
-    let tried = |mistake: &str| {
-        let store = whole_store(mistake);
+    let tried = |bugs: &[&str]| {
+        let store = whole_store(bugs);
         let port = format!("client={}", store.1);
         let mut command = crate::common::program_command();
         command.args(["client", "check", "--capabilities", ALL, "--port", &port, "--"]);
         command.args(["python3", &client]).output().expect("the program starts")
     };
     let correct = || {
-        let output = tried("");
+        let output = tried(&[]);
         expect_code(&output, 0);
         for check in ["peek", "append", "txn", "watch", "lock"] {
             let is_good = |line: &str| line.starts_with(&format!("ok   {check} "));
             assert!(text(&output.stdout).lines().any(is_good), "{check}: {}", text(&output.stdout));
         }
     };
-    let found = |mistake: &str, check: &str, words: &str| {
-        let output = tried(mistake);
+    let found = |mistakes: &[(&str, &str, &str)]| {
+        let bugs = Vec::from_iter(mistakes.iter().map(|(bug, _, _)| *bug));
+        let output = tried(&bugs);
         expect_code(&output, 1);
         let said = text(&output.stdout);
         let bad: Vec<&str> = said.lines().filter(|line| line.starts_with("bad ")).collect();
-        let is_named = bad.len() == 1 && bad[0].starts_with(&format!("bad  {check} "));
-        assert!(is_named && bad[0].contains(words), "{mistake}: {said}");
-        assert!(said.contains("sent") && said.contains("received") && said.contains("fix "), "{said}");
-    };
-    let mistakes = [
-        ("append", "append", "b a"),
-        ("peek", "peek", "7"),
-        ("txn", "txn", "held 1"),
-        ("watch", "watch", "revision 1"),
-        ("shared", "lock", "second client was granted"),
-        ("unlock", "lock", "a lock that was released"),
-        ("for-ever", "lock", "holder has exited"),
-        ("token", "lock", "with token 0 after"),
-        ("no-token", "lock", "without a token"),
-    ];
-    // Each test mostly waits for leases.
-    std::thread::scope(|scope| {
-        scope.spawn(correct);
-        for third in mistakes.chunks(3) {
-            let found = &found;
-            scope
-                .spawn(move || third.iter().for_each(|(mistake, check, words)| found(mistake, check, words)));
+        assert_eq!(bad.len(), mistakes.len(), "{bugs:?}: {said}");
+        for (bug, check, words) in mistakes {
+            let is_named = |line: &&str| line.starts_with(&format!("bad  {check} ")) && line.contains(words);
+            assert!(bad.iter().any(is_named), "{bug}: {said}");
         }
-    });
+        for part in ["sent", "received", "fix "] {
+            assert!(said.matches(part).count() >= mistakes.len(), "{part}: {said}");
+        }
+    };
+    // The bugs of one store are independent, and each must fail only its own check.
+    let stores: [&[_]; 5] = [
+        &[("append", "append", "b a"), ("shared", "lock", "second client was granted")],
+        &[("peek", "peek", "7"), ("unlock", "lock", "a lock that was released")],
+        &[("txn", "txn", "held 1"), ("for-ever", "lock", "holder has exited")],
+        &[("watch", "watch", "revision 1"), ("token", "lock", "with token 0 after")],
+        &[("no-token", "lock", "without a token")],
+    ];
+    both(correct, || overlapping(stores, found));
 }
 
 /// Runs `client check` for a campaign. The logs of a failed check are kept in `folder`.
@@ -422,7 +434,7 @@ fn the_client_of_an_external_cluster_is_tested_with_that_cluster() {
     if !is_here("python3") {
         return;
     }
-    let (folder, store) = (Store::new("campaign-external"), whole_store("shared"));
+    let (folder, store) = (Store::new("campaign-external"), whole_store(&["shared"]));
     let client = client_of_all(&folder);
     let campaign = folder.0.join("campaign.toml");
     let text_of = format!(
@@ -476,11 +488,13 @@ fn a_client_that_follows_refusals_reaches_every_node() {
         return;
     }
     let (_turn, store) = (turn(), Store::new("redirecting"));
-    let Some(output) = run(&store, &example("redirecting-client/campaign.toml"), &["--seed", "3"]) else {
-        return;
-    };
+    let more = ["--time-limit", "4s", "--nemesis-interval", "1s", "--concurrency", "2n", "--seed", "3"];
+    let Some(output) = run(&store, &example("redirecting-client/campaign.toml"), &more) else { return };
     expect_code(&output, 0);
-    assert!(text(&output.stdout).contains("every node answered within"), "{}", text(&output.stdout));
+    let verdicts = Verdicts::of(&store.latest());
+    let recovery = verdicts.expect("recovery", "valid");
+    let has_answered = |node| recovery["figures"]["first_ok_ms"][node].is_number();
+    assert!(["n1", "n2", "n3"].into_iter().all(has_answered), "{recovery}");
 }
 
 #[test]
@@ -501,10 +515,9 @@ fn misbehaving_clients_only_affect_their_own_requests() {
     std::fs::write(&campaign, text_of.replace("../python-client/store.py", "store.py"))
         .expect("our own folder");
     std::fs::write(store.0.join("client.sh"), client).expect("our own folder");
-    let Some(output) = run(&store, &campaign, &["--time-limit", "8s", "--seed", "3"]) else { return };
+    let Some(output) = run(&store, &campaign, &["--time-limit", "5s", "--seed", "3"]) else { return };
     assert!(matches!(output.status.code(), Some(0 | 2)), "{}{}", text(&output.stdout), text(&output.stderr));
-    let verdicts = json(&store.latest().join("verdicts.json"));
-    assert_eq!(verdicts["verdicts"][0]["validity"], "valid", "{verdicts}");
+    Verdicts::of(&store.latest()).expect("linearizability", "valid");
     let events = events(&store.latest());
     let doubts: std::collections::BTreeSet<String> = events
         .iter()
@@ -534,7 +547,7 @@ fn a_client_that_takes_three_seconds_to_start_causes_no_silence() {
     let campaign_text = std::fs::read_to_string(&campaign).expect("our own");
     let campaign_text = campaign_text.replace("[cluster]\n", "[cluster]\nlogs = [\"ran\"]\n");
     std::fs::write(&campaign, campaign_text).expect("our own folder");
-    let more = ["--nodes", "1", "--time-limit", "12s", "--seed", "3"];
+    let more = ["--nodes", "1", "--time-limit", "5s", "--rate", "200", "--silence-max", "3s", "--seed", "3"];
     let Some(output) = run(&store, &campaign, &more) else { return };
     expect_code(&output, 0);
     let ok = events(&store.latest()).iter().filter(|event| event["type"] == "ok").count();
@@ -551,9 +564,9 @@ fn watches_in_memory_are_valid() {
         ["--system", "memory", "--workload", "watch", "--rate", "300", "--time-limit", "2s", "--nodes", "3"];
     let output = elenchus(&[&["test", "--store", path], &arguments[..]].concat());
     expect_code(&output, 0);
-    let verdicts = json(&store.latest().join("verdicts.json"));
-    let figures = &verdicts["verdicts"][0]["figures"];
-    assert!(figures["changes"].as_u64() > Some(100), "{verdicts}");
+    let verdicts = Verdicts::of(&store.latest());
+    let figures = &verdicts.expect("watch", "valid")["figures"];
+    assert!(figures["changes"].as_u64() > Some(100), "{figures}");
 }
 
 #[test]
@@ -562,13 +575,13 @@ fn etcd_watches_are_valid_under_partitions_kills_and_pauses() {
         return;
     }
     let (_turn, store) = (turn(), Store::new("watch-etcd"));
-    let more = ["--workload", "watch", "--nodes", "3", "--time-limit", "12s", "--nemesis-interval", "2s"];
+    let more = ["--workload", "watch", "--nodes", "3", "--time-limit", "7s", "--nemesis-interval", "1s"];
     let more = [&more[..], &["--nemesis", "partition,kill,pause", "--seed", "5"]].concat();
     let Some(output) = run(&store, &example("etcd-local/campaign.toml"), &more) else { return };
     expect_code(&output, 0);
-    let verdicts = json(&store.latest().join("verdicts.json"));
-    let figures = &verdicts["verdicts"][0]["figures"];
-    assert!(figures["changes"].as_u64() > Some(200), "{verdicts}");
+    let verdicts = Verdicts::of(&store.latest());
+    let figures = &verdicts.expect("watch", "valid")["figures"];
+    assert!(figures["changes"].as_u64() > Some(200), "{figures}");
 }
 
 #[test]

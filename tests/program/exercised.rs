@@ -1,12 +1,13 @@
 //! What the default workload sends to a client program, and what a trial says about that.
 
 use crate::common::live::turn;
-use crate::common::{Store, is_here, json};
-use serde_json::Value;
+use crate::common::verdicts::Verdicts;
+use crate::common::{Store, is_here};
 use std::fs;
 use std::net::TcpListener;
 
-/// A store in a directory, for one client. Its first argument selects a quirk.
+/// A store in a directory, for one client. Its first argument selects a quirk. It truncates only one
+/// value, because the final reads would try a damaged key again for 30 seconds.
 const CLIENT: &str = r#"
 import json, os, sys
 quirk, data = sys.argv[1:]
@@ -18,7 +19,10 @@ for line in sys.stdin:
     if ask["op"] == "delete" and quirk == "exits":
         sys.exit("unknown request")
     if ask["op"] == "get":
-        answer = {"ok": held[:-1] if held and quirk == "truncates" else held}
+        if held and quirk == "truncates" and not os.path.exists(data + "/truncated"):
+            os.mkdir(data + "/truncated")
+            held = held[:-1]
+        answer = {"ok": held}
     elif ask["op"] == "delete" and held is None:
         answer = {"refused": None}
     elif ask["op"] == "cas" and held != ask["from"] and quirk != "blind":
@@ -29,11 +33,11 @@ for line in sys.stdin:
     print(json.dumps({"id": ask["id"], **answer}), flush=True)
 "#;
 
-/// The exit code and output of a trial, and the figures of its `exercised` line.
-fn trial(quirk: &str, flags: &str) -> (Option<i32>, String, Value) {
+/// The exit code, the output and the verdicts of a trial.
+fn trial(quirk: &str, flags: &str) -> (Option<i32>, String, Verdicts) {
     let (store, node) = (Store::new(quirk), TcpListener::bind("127.0.0.1:0").expect("a port"));
     let campaign = format!(
-        "nodes = 1\nconcurrency = 1\nrate = 1000\ntime-limit = '1s'\ntimeout = '30s'\nok-min = '0%'\nnemesis = 'none'\n\
+        "nodes = 1\nconcurrency = 1\nrate = 250\ntime-limit = '1s'\ntimeout = '30s'\nok-min = '0%'\nnemesis = 'none'\n\
          [cluster]\nexternal = true\naddresses = {{ n1 = '{}' }}\n[cluster.client]\nkind = 'exec'\n\
          command = ['python3', '{{campaign}}/client.py', '{quirk}', '{{campaign}}/data']",
         node.local_addr().expect("bound")
@@ -43,9 +47,7 @@ fn trial(quirk: &str, flags: &str) -> (Option<i32>, String, Value) {
     }
     let (code, said) = store.run(format!("test c.toml --store . --seed 1 {flags}").trim());
     assert_eq!(store.run("check latest/history.jsonl").0, code, "the history alone has the same verdict");
-    let all = json(&store.latest().join("verdicts.json"));
-    let found = all["verdicts"].as_array().into_iter().flatten().find(|one| one["checker"] == "exercised");
-    (code, said, found.expect("every trial has the line")["figures"].clone())
+    (code, said, Verdicts::of(&store.latest()))
 }
 
 #[test]
@@ -54,10 +56,12 @@ fn a_pass_says_what_it_exercised_and_what_the_client_lacks() {
         return;
     }
     let _turn = turn();
-    let (code, said, figures) = trial("correct", "--value-size 1KiB");
+    let (code, said, verdicts) = trial("correct", "--value-size 1KiB");
+    let figures = &verdicts.expect("exercised", "valid")["figures"];
     assert!(code == Some(0) && figures["deletes"] != 0 && figures["refused_conditions"] != 0, "{said}");
-    assert!(said.contains("0 racing writes") && said.contains("raise --concurrency"), "{said}");
-    let (code, said, figures) = trial("exits", "");
+    assert!(figures["racing_writes"] == 0 && said.contains("raise --concurrency"), "{said}");
+    let (code, said, verdicts) = trial("exits", "");
+    let figures = &verdicts.expect("exercised", "valid")["figures"];
     assert!(code == Some(0) && figures["deletes"] == 0 && said.contains("ran without `delete`"), "{said}");
 }
 
@@ -67,11 +71,17 @@ fn one_client_finds_broken_conditions_deletes_and_values() {
         return;
     }
     let _turn = turn();
-    let cases =
-        [("blind", "", "cas"), ("keeps", "", "(delete)"), ("truncates", "--value-size 1KiB", "torn-value")];
-    for (quirk, flags, word) in cases {
-        let (code, said, _) = trial(quirk, flags);
-        assert!(code == Some(1) && said.contains(word) && !said.contains("warning"), "{said}");
+    for (quirk, flags, checker, words) in [
+        ("blind", "", "linearizability", "cas"),
+        ("keeps", "", "linearizability", "(delete)"),
+        ("truncates", "--value-size 1KiB", "stored-values", "torn value"),
+    ] {
+        let (code, said, verdicts) = trial(quirk, flags);
+        assert!(code == Some(1) && !said.contains("warning"), "{said}");
+        let anomalies = &verdicts.expect(checker, "invalid")["anomalies"];
+        let mut sentences =
+            anomalies.as_array().into_iter().flatten().filter_map(|it| it["sentence"].as_str());
+        assert!(sentences.any(|sentence| sentence.contains(words)), "{anomalies}");
     }
 }
 

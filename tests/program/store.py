@@ -1,6 +1,6 @@
-"""A store of one node that knows every request of docs/reference/client-protocol.md, with a bug on request.
+"""A store of one node that knows every request of docs/reference/client-protocol.md, with bugs on request.
 
-Usage: store.py IP PORT [BUG]
+Usage: store.py IP PORT [BUG...]
 
 One JSON object a line, over TCP. A lock is released when its connection closes.
 """
@@ -10,7 +10,7 @@ import sys
 import threading
 import time
 
-ip, port, bug = sys.argv[1], int(sys.argv[2]), sys.argv[3] if len(sys.argv) > 3 else ""
+ip, port, bugs = sys.argv[1], int(sys.argv[2]), sys.argv[3:]
 keys, changes, holders, tokens = {}, [], {}, [0]
 condition =threading.Condition()
 
@@ -23,14 +23,14 @@ def single(request):
     """Carries out a request on one key; the caller holds the lock."""
     op, key = request["op"], request["key"]
     if op in ("get", "peek"):
-        return 7 if op == "peek" and bug == "peek" else keys.get(key)
+        return 7 if op == "peek" and "peek" in bugs else keys.get(key)
     if op == "cas" and keys.get(key) != request["from"]:
         raise Refused(keys.get(key))
     if op == "delete":
         keys.pop(key, None)
     elif op == "append":
         held = keys.get(key) or ""
-        keys[key] = request["text"] + held if bug == "append" else held + request["text"]
+        keys[key] = request["text"] + held if "append" in bugs else held + request["text"]
     else:
         keys[key] = request["to"] if op == "cas" else request["value"]
         changes.append({"revision": len(changes) + 1, "key": key, "value": keys[key]})
@@ -42,7 +42,7 @@ def transact(requests):
     try:
         return [single(request) for request in requests]
     except Refused:
-        if bug != "txn":
+        if "txn" not in bugs:
             keys.clear()
             keys.update(before)
         raise
@@ -51,19 +51,19 @@ def transact(requests):
 def watch(request):
     shown = [change for change in changes if change["key"].startswith(request["prefix"])]
     shown = [change for change in shown if change["revision"] >= request["from"]]
-    if bug == "watch":
+    if "watch" in bugs:
         shown = shown[1:]
     return {"changes": shown, "next": len(changes) + 1, "end": "complete"}
 
 
 def hold(request, client):
     key, until = request["key"], time.monotonic() + request["wait_ms"] / 1000
-    while holders.get(key) not in (None, client) and bug != "shared":
+    while holders.get(key) not in (None, client) and "shared" not in bugs:
         if not condition.wait(until - time.monotonic()) and time.monotonic() >= until:
             return {"fail": "another client holds it"}
     holders[key] = client
-    tokens[0] += 0 if bug == "token" else 1
-    return {"ok": None if bug == "no-token" else tokens[0]}
+    tokens[0] += 0 if "token" in bugs else 1
+    return {"ok": None if "no-token" in bugs else tokens[0]}
 
 
 def carry_out(request, client):
@@ -73,7 +73,7 @@ def carry_out(request, client):
             if op == "lock":
                 return hold(request, client)
             if op == "unlock":
-                if bug != "unlock":
+                if "unlock" not in bugs:
                     holders.pop(request["key"], None)
                 condition.notify_all()
                 return {"ok": None}
@@ -96,7 +96,7 @@ class Handler(socketserver.StreamRequestHandler):
                 self.wfile.write(answer.encode())
         finally:
             with condition:
-                for key in [key for key, client in holders.items() if client is self and bug != "for-ever"]:
+                for key in [key for key, client in holders.items() if client is self and "for-ever" not in bugs]:
                     holders.pop(key)
                 condition.notify_all()
 

@@ -1,8 +1,10 @@
 //! The projects that `init` writes, as they are and as users change them.
 
 use super::{Project, has_toolchain, source};
+use crate::clients::both;
 use crate::common::live::turn;
 use crate::common::proofs;
+use crate::common::verdicts::Verdicts;
 use crate::systems::binary;
 use std::process::Command;
 
@@ -16,8 +18,12 @@ fn starter_works(language: &str) -> Option<()> {
     let _turn = turn();
     let project = Project::init(language, "starter");
     project.expect(SHORT, 0)?;
-    assert!(project.expect(&format!("{SHORT} --variant stale-reads"), 1)?.contains("linearizability"));
-    assert!(project.expect(CHECK, 0)?.contains("multiplex"));
+    let stale_reads_are_found = || {
+        project.expect(&format!("{SHORT} --variant stale-reads"), 1);
+        Verdicts::of(&project.path("store/latest")).expect("linearizability", "invalid");
+    };
+    let client_passes = || assert!(project.expect(CHECK, 0).unwrap().contains("multiplex"));
+    both(stale_reads_are_found, client_passes);
     project.expect(&format!("init {language}"), 254).map(drop)
 }
 
@@ -49,7 +55,7 @@ fn a_driver_that_uses_the_advertised_address_gets_faults_and_is_checked() {
     project.replace("client.py", connect, discover);
     let fault = "schedule = [{ at = '1s', for = '1s', fault = { connections = { nodes = 'all', mode = { reset = '50%' } } } }]";
     project.replace("campaign.toml", "[cluster]", &format!("{fault}\n[cluster]"));
-    let Some(_) = project.expect("test campaign.toml --time-limit 4s --nemesis none", 0) else { return };
+    let Some(_) = project.expect("test campaign.toml --time-limit 2500ms --nemesis none", 0) else { return };
     let proofs = proofs(&project.path("store/latest"), "connections");
     assert!(proofs.iter().any(|(_, hit)| *hit), "{proofs:?}");
 
@@ -106,13 +112,20 @@ fn the_client_answers_the_leader_probe_and_the_audit() {
     project.replace("client.py", "(node.ip,", "('10.77.0.1',");
     let keys = "nodes = 2\naudit = true\nschedule = [{ at = '1s', for = '300ms', fault = { pause = { nodes = 'primaries' } } }]";
     project.replace("campaign.toml", "nodes = 1", keys);
-    let Some(said) = project.expect(SHORT, 0) else { return };
-    assert!(said.contains("have the same digest") && said.contains("list the same members"), "{said}");
+    let Some(_) = project.expect(SHORT, 0) else { return };
+    let verdicts = Verdicts::of(&project.path("store/latest"));
+    for (checker, words) in [("replicas", "have the same digest"), ("members", "list the same members")] {
+        let verdict = verdicts.expect(checker, "valid");
+        assert!(verdict["why"].to_string().contains(words), "{verdict}");
+    }
     let proofs = proofs(&project.path("store/latest"), "pause");
     assert!(proofs[0].0.contains("n2"), "{proofs:?}");
 
     project.replace("client.py", "'1 9f2c'", "'1 ' + self.name");
-    assert!(project.expect(SHORT, 1).unwrap().contains("different digests"));
+    project.expect(SHORT, 1);
+    let verdicts = Verdicts::of(&project.path("store/latest"));
+    let why = verdicts.expect("replicas", "invalid")["why"].to_string();
+    assert!(why.contains("different digests"), "{why}");
 }
 
 fn driver_works(language: &str, client: &str, system: &str) -> Option<()> {
