@@ -1,6 +1,8 @@
 //! The workloads `revisions` and `lease`, the versioned histories of MIT 6.5840, and `[fault.NAME]`.
 
+use crate::clients::{both, overlapping};
 use crate::common::live::{User, turn};
+use crate::common::verdicts::Verdicts;
 use crate::common::{Store, is_here};
 use crate::systems;
 use serde_json::json;
@@ -13,20 +15,26 @@ fn expect(store: &Store, command: &str, code: i32, words: &str) {
     assert!(exit == Some(code) && flat.contains(words), "{command}: {exit:?}: {said}");
 }
 
+/// Runs `test` with this store, and checks its exit code and the reason of one verdict.
+#[track_caller]
+fn expect_trial(store: &Store, flags: &str, code: i32, checker: &str, words: &str) {
+    expect(store, &format!("test {flags} --store . --seed 1"), code, "");
+    let verdicts = Verdicts::of(&store.latest());
+    let verdict = verdicts.expect(checker, if code == 0 { "valid" } else { "invalid" });
+    assert!(verdict["why"].to_string().contains(words), "{verdict}");
+}
+
 #[test]
 fn the_memory_system_passes_and_its_histories_are_recognised() {
-    let store = Store::new("coordination-memory");
-    for (flags, words) in [("revisions --rate 500", "watch events"), ("lease --lease-ttl 300ms", "renewals")]
-    {
-        expect(
-            &store,
-            &format!("test --system memory --store . --time-limit 3s --seed 1 -w {flags}"),
-            0,
-            words,
-        );
+    let cases = [("revisions", "", "watch events"), ("lease", "--lease-ttl 300ms", "renewals")];
+    overlapping(cases, |(workload, flags, words)| {
+        let store = Store::new("coordination-memory");
+        let flags = format!("--system memory --time-limit 2s --rate 300 -w {workload} {flags}");
+        expect_trial(&store, &flags, 0, workload, words);
         fs::copy(store.latest().join("history.jsonl"), store.0.join("copy.jsonl")).unwrap();
         expect(&store, "check copy.jsonl", 0, words);
-    }
+    });
+    let store = Store::new("coordination-plans");
     expect(&store, "plan -w lease", 254, "needs a client that supports lease");
     expect(&store, "plan --system memory -w revisions --without progres", 254, "expected some of");
 }
@@ -112,25 +120,30 @@ for line in sys.stdin:
 #[test]
 fn a_client_program_serves_revisions_and_a_running_cluster_is_not_compacted() {
     let Some(_turn) = is_here("python3").then(turn) else { return };
-    let store = Store::new("coordination-exec");
-    fs::write(store.0.join("client.py"), CLIENT).unwrap();
-    for (mode, code, words) in
-        [("correct", 0, "historical reads, compactions"), ("blind", 1, "wrong condition")]
-    {
+    let trial = |mode: &str, flags: &str, code: i32, words: &str| {
+        let store = Store::new("coordination-exec");
         let campaign = format!(
             "workload = 'revisions'\nconcurrency = 1\ntime-limit = '3s'\ntimeout = '30s'\n[cluster]\nexternal = true\n\
              addresses.n1 = '127.0.0.1:1'\nready = {{ command = ['true'] }}\n[cluster.client]\nkind = 'exec'\n\
              command = ['python3', '{{campaign}}/client.py', '{mode}']\ncapabilities = ['kv', 'revisions', 'compaction']"
         );
+        fs::write(store.0.join("client.py"), CLIENT).unwrap();
         fs::write(store.0.join("c.toml"), campaign).unwrap();
-        expect(&store, "test c.toml --store . --seed 1", code, words);
-    }
-    expect(&store, "test c.toml --store . --seed 1 --allow-compaction", 1, "wrong condition");
-    assert!(fs::read_to_string(store.latest().join("history.jsonl")).unwrap().contains(r#""f":"compact""#));
-    let page = fs::read_to_string(store.latest().join("report/index.html")).unwrap();
-    assert!(
-        page.contains("Revisions by node and watch") && store.latest().join("report/anomaly.png").exists()
-    );
+        expect_trial(&store, &format!("c.toml {flags}"), code, "revisions", words);
+        store
+    };
+    let without_compaction = || {
+        let cases = [("correct", 0, "historical reads, compactions"), ("blind", 1, "wrong condition")];
+        overlapping(cases, |(mode, code, words)| drop(trial(mode, "", code, words)));
+    };
+    let with_compaction = || {
+        let store = trial("blind", "--allow-compaction", 1, "wrong condition");
+        let read = |file| fs::read_to_string(store.latest().join(file)).unwrap();
+        assert!(read("history.jsonl").contains(r#""f":"compact""#));
+        assert!(read("report/index.html").contains("Revisions by node and watch"));
+        assert!(store.latest().join("report/anomaly.png").exists());
+    };
+    both(without_compaction, with_compaction);
 }
 
 #[test]
@@ -162,5 +175,5 @@ fn full_only_consul_sessions_outlast_the_server_that_created_them() {
     let campaign = "system = 'consul'\nworkload = 'lease'\nlease-ttl = '4s'\nnemesis = 'none'\n\
         schedule = [{ at = '6s', for = '16s', fault = { kill = { nodes = 'n2' } } }]";
     fs::write(store.0.join("campaign.toml"), campaign).unwrap();
-    expect(&store, "test campaign.toml --store . --seed 1", 0, "lasted as promised");
+    expect_trial(&store, "campaign.toml", 0, "lease", "lasted as promised");
 }

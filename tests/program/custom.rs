@@ -1,6 +1,8 @@
 //! Custom workloads and checker programs.
 
+use crate::clients::overlapping;
 use crate::common::live::turn;
+use crate::common::verdicts::Verdicts;
 use crate::common::{Store, events, is_here, json, processes_naming, program_command};
 use serde_json::Value;
 use std::fs;
@@ -30,9 +32,8 @@ fn printing(name: &str, output: &str) -> String {
 
 #[track_caller]
 fn verdict(folder: &Path, checker: &str) -> Value {
-    let all = json(&folder.join("verdicts.json"));
-    let found = all["verdicts"].as_array().into_iter().flatten().find(|one| one["checker"] == checker);
-    found.unwrap_or_else(|| panic!("no verdict {checker} in {all}")).clone()
+    let verdicts = Verdicts::of(folder);
+    verdicts.find(checker).unwrap_or_else(|| panic!("no verdict {checker} in {}", verdicts.0)).clone()
 }
 
 /// A campaign whose client is a shell script that gives this answer to every operation.
@@ -109,13 +110,15 @@ fn the_example_is_valid_and_each_check_finds_its_bug() {
     if !is_here("python3") {
         return;
     }
-    for (bug, finder) in [
+    let _turn = turn();
+    let cases = [
         ("no-bug", None),
         ("wrong-end", Some("linearizability")),
         ("reused-ticket", Some("tickets")),
         ("metrics-crash", Some("log-patterns")),
-    ] {
-        let (_turn, store) = (turn(), Store::new(bug));
+    ];
+    overlapping(cases, |(bug, finder)| {
+        let store = Store::new(bug);
         for name in ["campaign.toml", "store.py", "client.py", "check_tickets.py"] {
             let text = fs::read_to_string(Path::new(EXAMPLE).join(name)).expect("a file of the example");
             // The short trial ends before the scheduled kill.
@@ -139,12 +142,11 @@ fn the_example_is_valid_and_each_check_finds_its_bug() {
             return crate::common::skip("namespaces", "the kernel allows no namespaces");
         }
         assert_eq!(code, Some(finder.is_some().into()), "{bug}: {said}");
-        let all = json(&store.latest().join("verdicts.json"));
-        let failed =
-            all["verdicts"].as_array().into_iter().flatten().filter(|one| one["validity"] != "valid");
+        let verdicts = Verdicts::of(&store.latest());
+        let failed = verdicts.all().iter().filter(|one| one["validity"] != "valid");
         assert_eq!(Vec::from_iter(failed.filter_map(|one| one["checker"].as_str())), Vec::from_iter(finder));
         assert_eq!(store.run("check --run-checkers latest").0, code, "{bug}");
-    }
+    });
 }
 
 #[test]
@@ -173,13 +175,17 @@ fn operations_reach_the_client_and_the_history_as_they_are() {
 #[test]
 fn useless_answers_are_not_valid() {
     let store = Store::new("custom-useless");
+    let is_unknown_because = |words: &str| {
+        let verdicts = Verdicts::of(&store.latest());
+        verdicts.all().iter().any(|it| it["validity"] == "unknown" && it["why"].to_string().contains(words))
+    };
     let content = printing("content", r#"{"verdict":"valid","reason":"fine"}"#);
     let workload = format!("[workload]\noperation = [{{ f = 'take' }}]\n{content}");
     let (code, said) = run_answering(&store, &workload, r#""refused":null"#);
-    assert!(code == Some(2) && said.contains("no take ever succeeded"), "{said}");
+    assert!(code == Some(2) && is_unknown_because("no take ever succeeded"), "{said}");
     let counter = "[workload]\nmodel = 'counter'\noperation = [{ f = 'read' }]";
     let (code, said) = run_answering(&store, counter, r#""ok":"seven""#);
-    assert!(code == Some(2) && said.contains("does not fit the model"), "{said}");
+    assert!(code == Some(2) && is_unknown_because("does not fit the model"), "{said}");
 }
 
 #[test]

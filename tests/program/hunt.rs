@@ -2,12 +2,14 @@
 
 use crate::campaign::{has_begun, wait_until};
 use crate::common::live::{User, command, nothing_left, signal, turn};
+use crate::common::verdicts::Verdicts;
 use crate::common::{Store, expect_code, json, needs, processes_naming, refused, text};
 use nix::sys::signal::Signal;
 use std::fs;
 use std::process::Stdio;
 
-const MEMORY: &str = "hunt --system memory --rate 500 --time-limit 500ms --budget 1s --seed 1 --jobs 2";
+const MEMORY: &str = "hunt --system memory --time-limit 500ms --budget 1s --seed 1 --jobs 2";
+const WRITE_SKEW: &str = "--rate 500 --workload write-skew --transaction-isolation snapshot-isolation";
 
 #[track_caller]
 fn expect(store: &Store, words: &str, code: i32, part: &str) -> String {
@@ -19,34 +21,35 @@ fn expect(store: &Store, words: &str, code: i32, part: &str) -> String {
 #[test]
 fn a_finding_has_a_campaign_file_that_runs_it_again() {
     let store = Store::new("hunt-finding");
-    let broken = format!("{MEMORY} --workload write-skew --transaction-isolation snapshot-isolation");
+    let broken = format!("{MEMORY} {WRITE_SKEW}");
     let said = expect(&store, &broken, 1, "isolation/G2-item in ");
     let file = said.lines().rev().find_map(|line| line.strip_prefix("  campaign: ")).expect("a file");
-    expect(&store, &format!("test {file} --time-limit 1s"), 1, "G2-item");
+    expect(&store, &format!("test {file} --time-limit 1s"), 1, "");
+    Verdicts::of(&store.0.join("store/latest")).expect_anomaly("isolation", "G2-item");
     expect(&store, &format!("shrink {file} --jobs 2"), 254, "--jobs");
 }
 
 #[test]
 fn store_latest_is_the_first_finding_of_a_hunt() {
     let store = Store::new("hunt-latest");
-    expect(&store, "test --system memory --time-limit 200ms", 0, "Valid");
-    let broken = format!("{MEMORY} --workload write-skew --transaction-isolation snapshot-isolation");
+    expect(&store, "test --system memory --time-limit 200ms --rate 500", 0, "Valid");
+    let broken = format!("{MEMORY} {WRITE_SKEW}");
     expect(&store, &broken, 1, "shrink store/latest");
     expect(&store, "check store/latest", 1, "G2-item");
     expect(&store, "report --bundle store/latest", 0, "");
 
     // The link is still ours when the hunt's directory is gone.
     fs::rename(store.0.join("store/write-skew"), store.0.join("moved")).unwrap();
-    expect(&store, "test --system memory --time-limit 200ms", 0, "Valid");
+    expect(&store, "test --system memory --time-limit 200ms --rate 500", 0, "Valid");
     expect(&store, "check store/latest", 0, "linearizab");
 }
 
 #[test]
 fn a_merged_hunt_needs_all_its_shards() {
     let store = Store::new("hunt-shards");
-    expect(&store, &format!("{MEMORY} --shard 1/2 --fail-on invalid"), 0, "findings: 0");
+    expect(&store, &format!("{MEMORY} --rate 100 --shard 1/2 --fail-on invalid"), 0, "findings: 0");
     expect(&store, "merge store --fail-on invalid", 2, "1 of the hunt's shards are missing");
-    expect(&store, &format!("{MEMORY} --shard 2/2 --fail-on invalid"), 0, "findings: 0");
+    expect(&store, &format!("{MEMORY} --rate 100 --shard 2/2 --fail-on invalid"), 0, "findings: 0");
     expect(&store, "merge store --fail-on invalid", 0, "findings: 0");
 }
 

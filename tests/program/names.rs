@@ -1,6 +1,7 @@
 //! A user's name wins over a built-in one that came later. The tests go through today's built-ins, so they cover the next.
 
-use crate::common::{Store, json};
+use crate::common::Store;
+use crate::common::verdicts::Verdicts;
 use elenchus_nemeses::FaultKind;
 use serde_json::Value;
 use std::fs;
@@ -16,7 +17,7 @@ fn a_checker_may_have_the_name_of_a_later_one() {
         .unwrap();
         let (code, said) = store.run("test c.toml --store .");
         assert_ne!(code, Some(254), "{said}");
-        json(&store.latest().join("verdicts.json"))["verdicts"].as_array().unwrap().clone()
+        Verdicts::of(&store.latest()).all().to_vec()
     };
     let never_free =
         "linearizability stats evidence availability perf faults recovery convergence progress consensus";

@@ -1,5 +1,6 @@
 //! What the commands print: on a terminal, to a pipe, and for CI.
 
+use crate::common::verdicts::Verdicts;
 use crate::common::{Store, elenchus, expect_code, is_here, json, program, refused, text};
 use serde_json::Value;
 use std::process::Command;
@@ -8,7 +9,8 @@ use std::process::Command;
 const QUIET: &str = "--sim --nemesis none --nodes 3 --time-limit 2s";
 
 /// A short trial whose reads are served by followers, and therefore stale.
-const STALE: &str = "--sim --bug follower-read --nemesis none --time-limit 2s --rate 500 --seed 1";
+const STALE: &str =
+    "--sim --bug follower-read --nemesis none --nodes 3 --time-limit 500ms --rate 200 --seed 1";
 
 /// What the program writes to a terminal of 80 columns. Needs `script` from util-linux.
 fn on_terminal(store: &Store, words: &str, env: &[(&str, &str)]) -> String {
@@ -47,8 +49,10 @@ fn a_reason_is_printed_once_and_wrapped_on_a_terminal() {
     }
     let store = Store::new("reason");
     let said = on_terminal(&store, &format!("test {STALE} --store ."), NO_COLOR);
-    let verdicts = json(&store.latest().join("verdicts.json"));
-    let reason = verdicts["verdicts"][0]["anomalies"][0]["sentence"].as_str().expect("an anomaly");
+    let verdicts = Verdicts::of(&store.latest());
+    let reason = verdicts.expect("linearizability", "invalid")["anomalies"][0]["sentence"]
+        .as_str()
+        .expect("an anomaly");
     let unwrapped = said.split_whitespace().collect::<Vec<_>>().join(" ");
     assert_eq!(unwrapped.matches(reason).count(), 1, "{said}");
     assert!(!said.contains(reason), "{said}");
@@ -58,7 +62,7 @@ fn a_reason_is_printed_once_and_wrapped_on_a_terminal() {
 fn a_bug_that_is_not_triggered_is_retried_and_reported() {
     let store = Store::new("untriggered");
     // Without faults the leader never changes, so its reads are never stale.
-    let words = format!("test {QUIET} --bug stale-read");
+    let words = format!("test {QUIET} --rate 20 --bug stale-read");
     let (code, said) = store.run(&words);
     assert!(code == Some(0) && said.contains("The bug was not triggered in 5 trials"), "{said}");
     assert_eq!(said.matches("trying another seed").count(), 4, "{said}");
@@ -94,7 +98,7 @@ fn a_campaign_has_junit_fail_on_and_a_progress_bar() {
 #[test]
 fn a_live_campaign_reports_its_isolation_once() {
     let (_turn, store) = (crate::common::live::turn(), Store::new("isolation"));
-    let (_, said) = store.run("campaign --count 2 --nodes 1 --nemesis none --time-limit 1s --rate 50");
+    let (_, said) = store.run("campaign --count 2 --nodes 1 --nemesis none --time-limit 300ms --rate 50");
     assert_eq!(said.matches("isolation: ").count(), 1, "{said}");
 }
 

@@ -39,8 +39,9 @@ fn project(name: &str) -> Store {
     fs::write(project.0.join("c.toml"), "name = 'c'\n").unwrap();
     fs::write(project.0.join("h.jsonl"), HISTORY).unwrap();
     assert_eq!(project.run(&format!("campaign c.toml {SIM} --count 1")).0, Some(0));
-    let (code, said) =
-        project.run("test --sim --bug follower-read --nemesis none --time-limit 2s --rate 200 --seed 1");
+    let (code, said) = project.run(
+        "test --sim --bug follower-read --nemesis none --time-limit 500ms --rate 200 --nodes 3 --seed 1",
+    );
     assert_eq!(code, Some(1), "{said}");
     project
 }

@@ -1,7 +1,8 @@
 //! Scenarios: the library, those of a campaign, and what the verdict and the report say about them.
 
 use crate::common::live::turn;
-use crate::common::{Store, events, json};
+use crate::common::verdicts::Verdicts;
+use crate::common::{Store, events};
 use serde_json::Value;
 use std::path::PathBuf;
 
@@ -16,10 +17,14 @@ fn test(store: &Store, campaign: &str, flags: &str, code: i32) -> String {
 
 /// The runs of the latest trial, from the verdict `faults`.
 fn runs(store: &Store) -> Vec<Value> {
-    let verdicts = json(&store.latest().join("verdicts.json"));
-    let faults =
-        verdicts["verdicts"].as_array().unwrap().iter().find(|it| it["checker"] == "faults").unwrap();
-    faults["figures"]["scenarios"].as_array().unwrap().clone()
+    let verdicts = Verdicts::of(&store.latest());
+    verdicts.find("faults").unwrap()["figures"]["scenarios"].as_array().unwrap().clone()
+}
+
+/// The reason why the verdict `faults` of the latest trial is `unknown`.
+#[track_caller]
+fn why_unknown(store: &Store) -> String {
+    Verdicts::of(&store.latest()).expect("faults", "unknown")["why"].to_string()
 }
 
 fn guide() -> String {
@@ -32,7 +37,7 @@ const SMALL: &str = "sim = true\nnodes = 3\nrate = 100\n";
 #[test]
 fn every_scenario_of_the_library_hits_and_is_documented() {
     let store = Store::new("scenarios-library");
-    test(&store, SMALL, "--nemesis scenarios --time-limit 60s", 0);
+    test(&store, SMALL, "--nemesis scenarios --time-limit 60s --rate 50", 0);
     let (runs, page) =
         (runs(&store), std::fs::read_to_string(store.latest().join("report/index.html")).unwrap());
     let library: toml::Table = toml::from_str(include_str!("../../src/settings/scenarios.toml")).unwrap();
@@ -50,7 +55,7 @@ fn every_scenario_of_the_library_hits_and_is_documented() {
 fn a_fresh_read_exposes_a_deposed_leader_and_the_trial_shrinks() {
     let store = Store::new("scenarios-shrink");
     test(&store, SMALL, "--scenarios deposed-leader --bug stale-read --time-limit 6s --timeout 10s", 1);
-    let (code, said) = store.run("shrink latest --time 10s");
+    let (code, said) = store.run("shrink latest --runs 20");
     assert_eq!(code, Some(0), "{said}");
     let (code, said) = store.run("replay latest/shrunk/shrunk.json");
     assert_eq!(code, Some(1), "{said}");
@@ -73,8 +78,9 @@ fn the_example_of_the_guide_hits() {
     let store = Store::new("scenarios-guide");
     let guide = guide();
     let example = guide.split("```toml\n").nth(1).unwrap().split("```").next().unwrap();
-    let said = test(&store, example, "--sim --rate 100 --time-limit 10s", 0);
-    assert!(said.contains("(all steps hit"), "{said}");
+    test(&store, example, "--sim --rate 100 --time-limit 10s", 0);
+    let runs = runs(&store);
+    assert!(runs.iter().any(|run| run["missed"].is_null()), "{runs:?}");
 }
 
 /// Kills a follower, and waits until it logs its start.
@@ -99,8 +105,9 @@ fn waits_for_a_line_of_the_follower(store: &Store, flags: &str, pattern: &str) {
 fn a_step_waits_for_a_trace_line() {
     let store = Store::new("scenarios-trace");
     waits_for_a_line_of_the_follower(&store, "--sim", "Receive");
-    let said = test(&store, &restart_until("never logged"), "--sim", 2);
-    assert!(said.contains("mine (missed: step 2: no log line matched `never logged` in time)"), "{said}");
+    test(&store, &restart_until("never logged"), "--sim", 2);
+    let why = why_unknown(&store);
+    assert!(why.contains("mine (missed: step 2: no log line matched `never logged` in time)"), "{why}");
 }
 
 #[test]
@@ -123,8 +130,10 @@ fn unsupported_scenarios_are_left_out_visibly_unless_they_are_named() {
 
 #[test]
 fn a_trial_that_is_too_short_for_a_scenario_is_unknown() {
-    let said = test(&Store::new("scenarios-short"), SMALL, "--nemesis scenarios --time-limit 200ms", 2);
-    assert!(said.contains("none ran with all its steps (try a longer --time-limit)"), "{said}");
+    let store = Store::new("scenarios-short");
+    test(&store, SMALL, "--nemesis scenarios --time-limit 200ms", 2);
+    let why = why_unknown(&store);
+    assert!(why.contains("none ran with all its steps (try a longer --time-limit)"), "{why}");
 }
 
 #[test]

@@ -1,7 +1,8 @@
 //! No output has a secret, however it was given and whoever repeats it.
 #![cfg(target_os = "linux")]
 
-use crate::common::{Store, detached, is_here, json, live, program_command, text};
+use crate::common::verdicts::Verdicts;
+use crate::common::{Store, detached, is_here, live, program_command, text};
 use flate2::read::GzDecoder;
 use serde_json::Value;
 use std::fs;
@@ -99,7 +100,7 @@ fn files_below(path: &Path) -> Vec<PathBuf> {
 /// The name and the result of each checker, with the signatures of its findings.
 fn results(trial: &Path) -> Vec<String> {
     let result = |it: &Value| format!("{} {} {}", it["checker"], it["validity"], it["figures"]["signatures"]);
-    json(&trial.join("verdicts.json"))["verdicts"].as_array().unwrap().iter().map(result).collect()
+    Verdicts::of(trial).all().iter().map(result).collect()
 }
 
 #[test]

@@ -139,7 +139,7 @@ fn an_external_cluster_is_used_only_when_asked() {
 #[test]
 fn the_leader_of_a_scenario_stays_the_target() {
     let (_turn, store) = (turn(), Store::new("shrink-leader"));
-    let keys = "nodes = 3\nrate = 50\ntime-limit = '7s'\n[scenario.stall]\n\
+    let keys = "nodes = 3\nrate = 50\ntime-limit = '2s'\n[scenario.stall]\n\
         steps = [{ fault = { pause = { nodes = 'leader' } }, for = '200ms' }, { sleep = '1m' }]";
     campaign(&store, keys, "true");
     expect(&store, "test c.toml", 1, "");

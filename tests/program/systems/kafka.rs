@@ -1,6 +1,7 @@
 //! Kafka, from the jars that `ELENCHUS_KAFKA` names.
 
 use super::from_jars;
+use crate::common::verdicts::Verdicts;
 use crate::common::{Store, free_port, is_here};
 
 /// A client program that is its own broker. Every third commit takes effect but times out, and a `forgetful` broker
@@ -42,8 +43,7 @@ fn a_live_trial_checks_the_offsets_of_commits_that_timed_out() {
     if !is_here("python3") {
         return;
     }
-    for (broker, code, words) in [("correct", 0, "exactly once\n"), ("forgetful", 1, "kafka/consumed-twice")]
-    {
+    for (broker, code) in [("correct", 0), ("forgetful", 1)] {
         let store = Store::new("timed-out-commits");
         let campaign = format!(
             "workload = 'topics'\nconcurrency = 1\nrate = 200\ntime-limit = '1s'\ntimeout = '10s'\n\
@@ -55,7 +55,14 @@ fn a_live_trial_checks_the_offsets_of_commits_that_timed_out() {
         std::fs::write(store.0.join("broker.py"), BROKER).unwrap();
         std::fs::write(store.0.join("campaign.toml"), campaign).unwrap();
         let (ended, said) = store.run("test campaign.toml --seed 1");
-        assert!(ended == Some(code) && said.contains(words), "{broker}: {ended:?}\n{said}");
+        assert_eq!(ended, Some(code), "{broker}: {said}");
+        let verdicts = Verdicts::of(&store.0.join("store/latest"));
+        if broker == "forgetful" {
+            verdicts.expect_anomaly("kafka", "consumed-twice");
+        } else {
+            let verdict = verdicts.expect("kafka", "valid");
+            assert!(verdict["why"].as_str().is_some_and(|why| why.ends_with("exactly once")), "{verdict}");
+        }
     }
 }
 

@@ -1,6 +1,7 @@
 //! Variants, `[about]`, merged files and running clusters. A small store takes the place of a real server.
 
 use crate::common::live::turn;
+use crate::common::verdicts::Verdicts;
 use crate::common::{Store, is_here, json, program_command, skip, text};
 use serde_json::Value;
 use std::os::unix::fs::PermissionsExt;
@@ -25,7 +26,7 @@ expect = "valid"
 overrides = ["sync = off"]
 
 [cluster]
-command = ["{binary}", "{campaign}/store.py", "{node}", "{ip}", "{port.client}", "30", "{peers:{ip}:{port.client}}"]
+command = ["{binary}", "{campaign}/store.py", "{node}", "{ip}", "{port.client}", "2", "{peers:{ip}:{port.client}}"]
 ports = { client = 7000 }
 ready = { tcp = "{ip}:{port.client}" }
 client = { kind = "exec", command = ["python3", "{campaign}/client.py"] }
@@ -34,7 +35,7 @@ client = { kind = "exec", command = ["python3", "{campaign}/client.py"] }
 about = "reads from copies"
 expect = "invalid"
 anomaly = "linearizability"
-also = ["convergence"]
+also = ["convergence", "log-patterns"]
 trials = 3
 nodes = 2
 
@@ -114,7 +115,10 @@ fn expected_compares_each_variant_and_records_the_version() {
     if !is_here("python3") {
         return;
     }
-    let (_turn, store) = (turn(), directory(CAMPAIGN, &["15"]));
+    let _turn = turn();
+    // The pattern adds a finding that only `also` allows.
+    let campaign = CAMPAIGN.replace("nodes = 2\n", "nodes = 2\nlog-pattern = [{ pattern = 'serves' }]\n");
+    let store = directory(&campaign, &["15"]);
     let (code, said) = store.run("test c.toml --expected --json --store .");
     if said.contains("no isolation") {
         return skip("namespaces", "the kernel grants no namespaces");
@@ -123,6 +127,7 @@ fn expected_compares_each_variant_and_records_the_version() {
     let outcomes: Vec<&Value> = rows.iter().map(|row| &row["outcome"]).collect();
     assert_eq!(outcomes, ["as-documented", "as-documented", "not-run"], "{said}");
     assert_eq!(code, Some(2), "{said}");
+    Verdicts::of(&store.latest()).expect("log-patterns", "invalid");
     assert_eq!(json(&store.latest().join("trial.json"))["server_version"], "toy 15");
     let page = std::fs::read_to_string(store.latest().join("report/index.html")).unwrap();
     assert!(page.contains("<dt>server</dt>") && page.contains("<dt>overrides</dt>"));
