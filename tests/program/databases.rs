@@ -4,6 +4,7 @@
 //! The tests need PostgreSQL, PgBouncer and MariaDB with Galera, and are skipped without them; `ELENCHUS_REQUIRE` makes a skip
 //! a failure.
 
+use crate::clients::overlapping;
 use crate::common::live::{User, command, is_root, nothing_left, turn};
 use crate::common::{Store, elenchus, expect_code, needs, skip, text};
 use std::path::Path;
@@ -143,11 +144,11 @@ fn full_only_postgresql_behind_pgbouncer_is_valid() {
 fn gate_only_mariadb_is_valid_without_autocommit_and_with_chained_transactions() {
     // At SERIALIZABLE, the locks of a transaction that is left open would hide its stale reads.
     let more = [&SHORT[..], &["--workload", "register", "--session-isolation", "repeatable-read"]].concat();
-    for setting in ["autocommit = 0", "completion-type = CHAIN"] {
+    overlapping(["autocommit = 0", "completion-type = CHAIN"], |setting| {
         let table = "[cluster.client]";
         let change = format!("[cluster.files]\n'my.cnf' = \"[mysqld]\\n{setting}\\n\"\n{table}");
         run(User::Myself, MARIADB, "mariadb/campaign.toml", (table, &change), &more, 0);
-    }
+    });
 }
 
 #[test]
@@ -155,7 +156,7 @@ fn gate_only_mariadb_is_valid_without_autocommit_and_with_chained_transactions()
 fn gate_only_snapshots_of_postgresql_allow_write_skew() {
     let change = ("isolation = \"serializable\"", "isolation = \"repeatable-read\"");
     // Two writers of a pair must overlap. At the example's rate few do, and on a fast disk maybe none.
-    let more = [&LIMITS[..], &["--workload", "write-skew", "--rate", "500"]].concat();
+    let more = [&LIMITS[..], &["--workload", "write-skew", "--rate", "500", "--fail-fast"]].concat();
     let Some(said) = run(User::Myself, POSTGRES, "postgres/campaign.toml", change, &more, 1) else { return };
     assert!(said.contains("repro.sql\n  write skew (G2-item): confirmed\n"), "{said}");
 }

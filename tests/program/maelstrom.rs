@@ -1,5 +1,6 @@
 //! `elenchus maelstrom`, with the nodes in `examples/maelstrom` and with some that break the protocol.
 
+use crate::common::verdicts::Verdicts;
 use crate::common::{Store, is_here, json, processes_naming, program, text};
 use elenchus_core::format::edn;
 use std::os::unix::fs::PermissionsExt;
@@ -62,6 +63,10 @@ impl Bench {
 
     fn latest(&self, file: &str) -> PathBuf {
         self.0.0.join("store/latest").join(file)
+    }
+
+    fn verdicts(&self) -> Verdicts {
+        Verdicts::of(&self.latest(""))
     }
 
     fn read(&self, file: &str) -> String {
@@ -129,11 +134,8 @@ fn gate_only_a_killed_node_keeps_only_its_data_directory() {
     let _turn = crate::common::live::turn();
     let test = "test -w broadcast --bin EXAMPLES/broadcast.py --node-count 2 --concurrency 50n --rate 50 --time-limit 3 \
                 --nemesis-interval 1 --seed 3";
-    bench.expect(
-        &format!("{test} --final-wait 4 --nemesis kill,pause,loss,duplicate,reorder"),
-        0,
-        &["valid  replicas"],
-    );
+    bench.expect(&format!("{test} --final-wait 4 --nemesis kill,pause,loss,duplicate,reorder"), 0, &[]);
+    bench.verdicts().expect("replicas", "valid");
     let faults = bench.read("history.jsonl");
     assert!(["restarted", "resumed", "% lost"].iter().all(|proof| faults.contains(proof)), "{faults}");
     let forgetful = format!("{test} --node-count 1 --final-wait 0 --nemesis kill no-disk");
@@ -172,7 +174,8 @@ fn lines_that_cannot_be_routed_are_notes_and_fail_a_strict_run() {
     let advice =
         ["n0 printed `listening`", "`n9` is not in `node_ids`", "set `in_reply_to`", "only the types `read`"];
     bench.expect(ECHO, 0, &[&advice[..], &["note: protocol", "without a line feed"]].concat());
-    bench.expect(&format!("{ECHO} --strict"), 1, &["INVALID  protocol"]);
+    bench.expect(&format!("{ECHO} --strict"), 1, &[]);
+    bench.verdicts().expect("protocol", "invalid");
 }
 
 #[test]
