@@ -14,7 +14,9 @@ pub fn create(folder: &Path) -> bool {
         let (key, certificate) = (format!("{name}.key"), format!("{name}.pem"));
         let made = Command::new(&program)
             .current_dir(folder)
-            .args(["req", "-x509", "-newkey", "rsa:2048", "-nodes", "-days", "2"])
+            .args(["req", "-x509", "-nodes", "-days", "2"])
+            // An RSA key takes about half a second to generate.
+            .args(["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1"])
             // etcd's gateway refuses a client certificate with a common name.
             .args(["-subj", &format!("/O={name}"), "-keyout", &key, "-out", &certificate])
             .args(more)
