@@ -67,8 +67,12 @@ fn start(path: &str) {
     // In this process, which counts the turns: five hosts load the machine as much as a local trial does.
     let _turn = turn();
     let (arguments, (variable, role)) = role_command(path, &["test", &PROGRAM_HASH]);
-    let output = unshare().args(arguments).env(variable, role).stdin(Stdio::null()).output();
-    let output = output.expect("unshare runs");
+    let mut command = unshare();
+    command.args(arguments).env(variable, role).stdin(Stdio::null());
+    // The program searches the configuration files that variables name for secrets. Unoptimised, that takes longer
+    // than the rest of a short command.
+    command.env_remove("CARGO_MANIFEST_PATH");
+    let output = command.output().expect("unshare runs");
     needs::forward_skipped(path, &text(&output.stdout));
     println!("{}{}", text(&output.stdout), text(&output.stderr));
     assert!(output.status.success(), "the test failed in its namespaces: {}", output.status);
