@@ -45,8 +45,10 @@ fn a_correct_system_runs_to_its_end() {
 #[test]
 fn a_long_simulation_fails_fast_and_its_compressed_traces_can_be_used() {
     let store = Store::new("fail-fast-sim");
+    // The faults of all eight hours are drawn in advance, which is quick only if they are rare.
+    let long = "--time-limit 8h --nemesis-interval 1m";
     let (code, said) =
-        store.run("test --store . --sim --seed 1 --bug follower-read --time-limit 8h --fail-fast");
+        store.run(&format!("test --store . --sim --seed 1 --bug follower-read {long} --fail-fast"));
     assert!(code == Some(1) && said.contains("--fail-fast ended"), "{said}");
     assert!(
         store.latest().join("trace/n1.jsonl.gz").is_file() && !store.latest().join("trace/n1.jsonl").exists()

@@ -4,6 +4,7 @@
 use crate::audit::{all_at_once, go_service};
 use crate::common::Store;
 use crate::common::live::turn;
+use crate::common::verdicts::Verdicts;
 use std::fs;
 use std::sync::atomic::{AtomicU32, Ordering};
 
@@ -28,18 +29,23 @@ impl Case<'_> {
         self
     }
 
+    /// Expects that the trial and this checker have the validity of `code`, and that the checker's reason or its proofs
+    /// have these words.
     #[track_caller]
-    fn expect(&self, flags: &str, code: i32, words: &[&str]) {
+    fn expect(&self, flags: &str, code: i32, checker: &str, words: &[&str]) {
         let _turn = turn();
         // The cases of a test run at once, beside the same program.
         static NEXT: AtomicU32 = AtomicU32::new(0);
         let name = format!("case-{}", NEXT.fetch_add(1, Ordering::Relaxed));
         fs::write(self.store.0.join(format!("{name}.toml")), &self.campaign).unwrap();
         let limit = self.seconds + 3;
-        let command =
-            format!("test {name}.toml --store {name} --nemesis none --json --time-limit {limit}s {flags}");
+        let command = format!("test {name}.toml --store {name} --nemesis none --time-limit {limit}s {flags}");
         let (ended, said) = self.store.run(command.trim());
-        assert!(ended == Some(code) && words.iter().all(|word| said.contains(word)), "{ended:?}\n{said}");
+        assert_eq!(ended, Some(code), "{said}");
+        let verdicts = Verdicts::of(&self.store.0.join(name).join("latest"));
+        let validity = ["valid", "invalid", "unknown"][code as usize];
+        let verdict = verdicts.expect(checker, validity).to_string();
+        assert!(words.iter().all(|word| verdict.contains(word)), "{verdict}");
     }
 }
 
@@ -50,17 +56,18 @@ fn gate_only_a_shutdown_must_neither_crash_nor_hang() {
     let is_clean = || {
         case(&store, "stop = { nodes = 'all', mode = 'rolling' }", 1)
             .edit("command = [", "command = ['sh', '-c', '\"$@\" | cat', 'sh',")
-            .expect("", 0, &["n3: exited with code 0"])
+            .expect("", 0, "faults", &["n3: exited with code 0"])
     };
     let crashes = || {
         case(&store, "stop = { nodes = ['n2', 'n3'], mode = 'rolling' }", 1)
             .edit("command = [", "command = ['bash', '-c', 'trap : EXIT; \"$@\"', 'bash',")
-            .expect("--variant early-close", 1, &["while it was shutting down"])
+            .expect("--variant early-close", 1, "crashes", &["while it was shutting down"])
     };
     let stuck = "--variant stuck-shutdown";
-    let hangs = || case(&store, "stop.nodes = 'n2'", 1).expect(stuck, 1, &["shutdown/hang"]);
-    let is_excused =
-        || case(&store, "stop.nodes = ['n2', 'n3']", 2).expect(stuck, 0, &["no violation because"]);
+    let hangs = || case(&store, "stop.nodes = 'n2'", 1).expect(stuck, 1, "shutdown", &[r#""class":"hang""#]);
+    let is_excused = || {
+        case(&store, "stop.nodes = ['n2', 'n3']", 2).expect(stuck, 0, "shutdown", &["no violation because"])
+    };
     all_at_once(&[&is_clean, &crashes, &hangs, &is_excused]);
 }
 
@@ -71,14 +78,20 @@ fn gate_only_an_upgrade_must_keep_the_data_and_change_the_version() {
     let upgrade = || case(&store, "upgrade.nodes = 'n2'", 1);
     let is_finalized = || {
         let finalizing = upgrade().edit("rollback = true", "finalize = 'touch {campaign}/finalized'");
-        finalizing.expect("", 0, &["n1, n2, n3 went from `release 1` to `release 2`"]);
+        finalizing.expect("", 0, "upgrade", &["n1, n2, n3 went from `release 1` to `release 2`"]);
         assert!(store.0.join("finalized").exists());
     };
-    let loses_data = || upgrade().expect("--variant old-entries --audit false", 1, &["linearizability"]);
-    let keeps_its_version =
-        || upgrade().edit("--release=2", "--release=01").expect("", 2, &["before and after its upgrade"]);
+    let loses_data = || upgrade().expect("--variant old-entries --audit false", 1, "linearizability", &[]);
+    let keeps_its_version = || {
+        upgrade().edit("--release=2", "--release=01").expect(
+            "",
+            2,
+            "upgrade",
+            &["before and after its upgrade"],
+        )
+    };
     let rollback = case(&store, "upgrade = { nodes = 'n2', mode = 'rollback' }", 1);
-    let rolls_back = || rollback.expect("", 0, &["`release 2`, and back"]);
+    let rolls_back = || rollback.expect("", 0, "upgrade", &["`release 2`, and back"]);
     all_at_once(&[&is_finalized, &loses_data, &keeps_its_version, &rolls_back]);
 }
 
@@ -87,9 +100,10 @@ fn gate_only_an_upgrade_must_keep_the_data_and_change_the_version() {
 fn gate_only_member_lists_must_agree() {
     let Some(store) = go_service(&[]) else { return };
     let resize = case(&store, "membership = { nodes = ['n2', 'n3'], mode = 'resize' }", 1);
-    let agree = || resize.expect("", 0, &["the same members"]);
+    let agree = || resize.expect("", 0, "members", &["the same members"]);
     let replace = case(&store, "membership = { nodes = 'n2', mode = 'replace' }", 1);
-    let differ = || replace.expect("--variant ghost-member", 1, &["according to n2, n3, but not n1"]);
+    let differ =
+        || replace.expect("--variant ghost-member", 1, "members", &["according to n2, n3, but not n1"]);
     all_at_once(&[&agree, &differ]);
 }
 
@@ -98,11 +112,12 @@ fn gate_only_member_lists_must_agree() {
 #[ignore = "builds a Go program: the gate runs it"]
 fn gate_only_holds_open_a_narrow_race_in_a_stripped_go_program() {
     let Some(store) = go_service(&["-ldflags=-s", "-buildmode=pie"]) else { return };
-    let is_correct = || case(&store, "threads.nodes = 'all'", 4).expect("", 0, &["at main.", "(2)"]);
+    let is_correct =
+        || case(&store, "threads.nodes = 'all'", 4).expect("", 0, "faults", &["at main.", "(2)"]);
     let until_found = case(&store, "threads.nodes = 'all'", 120);
-    let has_a_race = || until_found.expect("--variant unlocked-swap --fail-fast", 1, &["linearizability"]);
+    let has_a_race = || until_found.expect("--variant unlocked-swap --fail-fast", 1, "linearizability", &[]);
     let misspelt = case(&store, "threads = { nodes = 'n1', mode.functions = 'typo' }", 2);
-    let never_hits = || misspelt.expect("", 2, &["no function has `typo`"]);
+    let never_hits = || misspelt.expect("", 2, "faults", &["no function has `typo`"]);
     all_at_once(&[&is_correct, &has_a_race, &never_hits]);
 }
 
@@ -113,9 +128,14 @@ fn gate_only_a_node_must_run_the_new_binary() {
     fs::copy(store.0.join("go-service"), store.0.join("new")).unwrap();
     let upgrade =
         || case(&store, "upgrade.nodes = 'n2'", 1).edit("[about]", "[about]\nprogram = ['./go-service']");
-    let runs_the_old = || upgrade().expect("--upgrade-to new", 2, &["still ran the old binary"]);
+    let runs_the_old = || upgrade().expect("--upgrade-to new", 2, "upgrade", &["still ran the old binary"]);
     let runs_the_new = || {
-        upgrade().edit("{campaign}/go-service", "{binary}").expect("--upgrade-to new", 0, &["to `release 2`"])
+        upgrade().edit("{campaign}/go-service", "{binary}").expect(
+            "--upgrade-to new",
+            0,
+            "upgrade",
+            &["to `release 2`"],
+        )
     };
     all_at_once(&[&runs_the_old, &runs_the_new]);
 }

@@ -24,7 +24,7 @@ fn expect(store: &Store, words: &str, code: i32, part: &str) {
 fn the_simulator_and_check_work() {
     let store = Store::new("portable");
     expect(&store, "test --sim --seed 1 --time-limit 3s --rate 30", 0, "Valid");
-    expect(&store, "test --sim --seed 1 --time-limit 10s --bug follower-read", 1, "INVALID");
+    expect(&store, "test --sim --seed 1 --time-limit 3s --bug follower-read", 1, "INVALID");
     expect(&store, "check store/latest/history.jsonl --report page", 1, "page");
     expect(&store, "doctor --sim", 0, "has everything it needs");
 }

@@ -1,6 +1,6 @@
 //! From a campaign file to a cluster that works: required programs, set-up, the leader probe, and members that rejoin.
 
-use crate::audit::all_at_once;
+use crate::audit::{all_at_once, expect_why};
 use crate::common::live::turn;
 use crate::common::verdicts::Verdicts;
 use crate::common::{Store, events, is_here, skip};
@@ -129,7 +129,9 @@ membership = { remove = "touch stuck {campaign}/removed-{node}", add = "true" }"
         removal("4s", "n3")
     );
     let Some((code, said)) = run(&store, "test", &campaign(&top, cluster)) else { return };
-    assert!(code == Some(2) && said.contains("not removed, because n2 has not rejoined"), "{said}");
+    assert_eq!(code, Some(2), "{said}");
+    let verdicts = Verdicts::of(&store.0.join("store/latest"));
+    expect_why(verdicts.expect("faults", "unknown"), "not removed, because n2 has not rejoined");
     assert!(store.0.join("removed-n2").exists() && !store.0.join("removed-n3").exists(), "{said}");
     let history = serde_json::Value::from(events(&store.0.join("store/latest"))).to_string();
     let (failed, added) = (history.find("is not ready after 9s"), history.find("n2: added back"));
