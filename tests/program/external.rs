@@ -3,7 +3,7 @@
 //! Most tests use one small store as all three nodes. Their commands only create and remove files
 //! in `state/`, which the probes and proofs look at.
 
-use crate::audit::expect_why;
+use crate::audit::{all_at_once, expect_why};
 use crate::cluster::{Outside, client};
 use crate::common::live::{signal, turn};
 use crate::common::verdicts::Verdicts;
@@ -117,23 +117,33 @@ fn overlapping_faults_are_injected_observed_and_undone() {
     assert!(is_slow || pause.1 && pause.0.contains("n3: stopped answering (`ready`: "), "{pause:?}");
 }
 
+const BRIEF_KILL: (&str, &str, &str) = ("0s", "100ms", "kill = { nodes = 'n1' }");
+const BRIEF_CUT: (&str, &str, &str) = ("0s", "100ms", "partition = { cut = 'n1>n2' }");
+
+/// Runs a trial with these faults and commands, and returns its store, its exit code and its output.
+fn run_with(control: &str, limit: &str, faults: &[(&str, &str, &str)]) -> (Store, Option<i32>, String) {
+    let _turn = turn();
+    let store = Store::new("control-misses");
+    let outside = Outside::start();
+    write(&store, outside.1, &schedule(limit, faults), control);
+    let (code, said) = store.run("test campaign.toml --store .");
+    (store, code, said)
+}
+
 #[test]
 fn a_command_that_does_nothing_fails_or_hangs_is_no_hit() {
-    if !is_here("python3") {
-        return;
+    if is_here("python3") {
+        all_at_once(&[&commands_do_nothing_or_fail, &proofs_hold_already, &a_command_hangs]);
     }
-    let (_turn, store, outside) = (turn(), Store::new("control-misses"), Outside::start());
+}
+
+fn commands_do_nothing_or_fail() {
     let control = "[cluster.control]\nkill = 'true'\nstart = 'true'\n\
         pause = 'echo no $TOKEN for {node} >&2; exit 7'\nresume = 'true'\nproof.pause = 'true'\n\
         cut = 'true {to}'\nreconnect = 'true {to}'\nproof.cut = 'echo reachable; false'\n\
         env = { TOKEN = { env = 'CARGO_PKG_DESCRIPTION' } }";
-    let faults = [
-        ("0s", "100ms", "kill = { nodes = 'n1' }"),
-        ("0s", "100ms", "pause = { nodes = 'n2' }"),
-        ("0s", "100ms", "partition = { cut = 'n1>n2' }"),
-    ];
-    write(&store, outside.1, &schedule("1s", &faults), control);
-    let (code, said) = store.run("test campaign.toml --store .");
+    let faults = [BRIEF_KILL, ("0s", "100ms", "pause = { nodes = 'n2' }"), BRIEF_CUT];
+    let (store, code, said) = run_with(control, "1s", &faults);
     assert_eq!(code, Some(2), "{said}");
     let all = ["kill", "pause", "partition"].map(|kind| proofs(&store.latest(), kind));
     assert!(all.iter().flatten().all(|(_, hit)| !hit), "{all:?}");
@@ -145,21 +155,23 @@ fn a_command_that_does_nothing_fails_or_hangs_is_no_hit() {
         let stored = fs::read_to_string(store.latest().join(file)).unwrap();
         assert!(!stored.contains(env!("CARGO_PKG_DESCRIPTION")), "the secret is in {file}");
     }
+}
 
+fn proofs_hold_already() {
     let control = "[cluster.control]\nkill = 'true'\nstart = 'true'\nproof.kill = '! no-such-probe'\n\
         cut = 'true {to}'\nreconnect = 'true {to}'\nproof.cut = 'true'";
-    write(&store, outside.1, &schedule("1s", &[faults[0], faults[2]]), control);
-    let (code, said) = store.run("test campaign.toml --store .");
+    let (store, code, said) = run_with(control, "1s", &[BRIEF_KILL, BRIEF_CUT]);
     assert_eq!(code, Some(2), "{said}");
     let verdicts = Verdicts::of(&store.latest());
     for key in ["kill", "cut"] {
         let reason = format!("`proof.{key}` already succeeded before `{key}` ran");
         expect_why(verdicts.expect("faults", "unknown"), &reason);
     }
+}
 
+fn a_command_hangs() {
     let control = "[cluster.control]\ntimeout = '100ms'\nkill = 'sleep 600'\nstart = 'false'";
-    write(&store, outside.1, &schedule("500ms", &faults[..1]), control);
-    let (code, said) = store.run("test campaign.toml --store .");
+    let (store, code, said) = run_with(control, "500ms", &[BRIEF_KILL]);
     assert!(code == Some(255) && said.contains("`elenchus heal` to undo them (start n1: "), "{said}");
     assert!(errors(&store)[0].contains("kill n1: timed out after 100ms"), "{:?}", errors(&store));
 }
