@@ -100,3 +100,6 @@ pub use watch::WatchChecker;
 #[cfg(test)]
 #[path = "../../tests/common/needs.rs"]
 mod needs;
+#[cfg(test)]
+#[path = "../../tests/common/sample.rs"]
+mod sample;

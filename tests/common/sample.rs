@@ -5,7 +5,7 @@
 
 #![allow(dead_code)] // Each test binary uses a part of this.
 
-use std::ops::Range;
+use std::ops::{Div, Range};
 
 /// Whether all cases are wanted.
 pub fn is_thorough() -> bool {
@@ -15,6 +15,11 @@ pub fn is_thorough() -> bool {
 /// A number of cases, or another size of a test.
 pub fn size<T>(sample: T, thorough: T) -> T {
     if is_thorough() { thorough } else { sample }
+}
+
+/// A large number of cases, or a twentieth of it in a sample. Bounds on how often something happens take it too.
+pub fn scaled<T: From<u8> + Div<Output = T>>(thorough: T) -> T {
+    thorough / T::from(size(20, 1))
 }
 
 /// The first seeds, unless `ELENCHUS_SEEDS` selects others.

@@ -1,6 +1,8 @@
 //! Commands that need no cluster.
 
+use crate::common::verdicts::Verdicts;
 use crate::common::{Store, elenchus, events, expect_code, is_here, json, program, refused, skip, text};
+use serde_json::Value;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
@@ -56,7 +58,7 @@ fn every_workload_is_valid_in_memory() {
     for workload in workloads {
         let store = Store::new(&workload.concat());
         let path = store.0.to_str().expect("text");
-        let limits = ["--time-limit", "500ms", "--rate", "1000", "--store", path, "-w"];
+        let limits = ["--time-limit", "500ms", "--rate", "400", "--store", path, "-w"];
         let output = elenchus(&[&["test", "--system", "memory"], &limits[..], workload].concat());
         expect_code(&output, 0);
     }
@@ -69,13 +71,18 @@ fn a_store_in_memory_shows_the_anomalies_of_its_isolation() {
         let path = store.0.to_str().expect("text");
         let limits = ["--time-limit", "1s", "--rate", "1000", "--seed", "3", "--store", path];
         let isolation = ["--transaction-isolation", given, "--consistency", level];
-        elenchus(&[&["test", "--system", "memory", "-w", workload], &limits[..], &isolation].concat())
+        elenchus(
+            &[&["test", "--json", "--system", "memory", "-w", workload], &limits[..], &isolation].concat(),
+        )
     };
     for workload in ["append", "wr", "write-skew"] {
         expect_code(&judged(workload, "snapshot-isolation", "snapshot-isolation"), 0);
         let output = judged(workload, "snapshot-isolation", "serializable");
         expect_code(&output, 1);
-        assert!(text(&output.stdout).contains("write skew"), "{}", text(&output.stdout));
+        let verdicts = Verdicts::printed(&output.stdout);
+        let is_write_skew =
+            |verdict: &Value| verdict["class"].as_str().is_some_and(|it| it.starts_with("G2"));
+        assert!(verdicts.all().iter().any(is_write_skew), "{}", verdicts.0);
     }
     expect_code(&judged("append", "read-committed", "read-committed"), 0);
     expect_code(&judged("append", "read-committed", "snapshot-isolation"), 1);

@@ -28,8 +28,8 @@ fn full_only_early_bugs_are_found_and_the_correct_build_is_valid() {
 #[test]
 fn the_printed_command_repeats_a_violation() {
     let folder = Folder::new("again");
-    let (code, said) =
-        folder.run("gallery --bugs follower-read --seeds 40 --finds 1 --correct 1 --time-limit 15s");
+    let (code, said) = folder
+        .run("gallery --bugs follower-read --seeds 40 --finds 1 --correct 1 --shrink 0s --time-limit 4s");
     assert_eq!(code, Some(0), "{said}");
     let again = said.lines().find_map(|line| line.split_once("  elenchus ")).expect("a command").1;
     assert!(again.contains("--vary") && again.contains("--bug follower-read"), "{again}");

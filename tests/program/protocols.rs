@@ -1,7 +1,9 @@
 //! The protocols of the bundled cluster other than Raft: valid under all faults, and their known bugs are found.
 
-use crate::common::Store;
 use crate::common::live::turn;
+use crate::common::sample::size;
+use crate::common::verdicts::Verdicts;
+use crate::common::{Store, elenchus, expect_code};
 
 const PROTOCOLS: [&str; 6] = ["paxos", "multi-paxos", "zab", "pbft", "quorum", "multi-raft"];
 
@@ -19,20 +21,10 @@ fn gate_only_real_nodes_of_each_protocol_keep_their_promises() {
 
 #[test]
 fn simulated_nodes_of_each_protocol_are_valid_under_all_faults() {
-    each_protocol_is_valid(3);
-}
-
-#[test]
-#[ignore = "slow: the full suite runs it"]
-fn full_only_simulated_nodes_of_each_protocol_are_valid_with_more_seeds() {
-    each_protocol_is_valid(12);
-}
-
-fn each_protocol_is_valid(trials: usize) {
-    let _turn = turn();
+    let trials = size("--count 1 --rate 30", "--count 12");
     for protocol in PROTOCOLS {
         let folder = Store::new(protocol);
-        let words = format!("--sim --nemesis all --time-limit 20s --count {trials} --seed 100");
+        let words = format!("--sim --nemesis all --time-limit 20s {trials} --seed 100");
         let (code, said) = folder.run(&format!("campaign --protocol {protocol} {words}"));
         assert_eq!(code, Some(0), "{protocol}: {said}");
     }
@@ -59,9 +51,10 @@ fn gate_only_known_bugs_of_each_protocol_are_found() {
 
 #[test]
 fn a_seed_repeats_a_trial_of_each_protocol_byte_for_byte() {
+    let load = size("--time-limit 6s --nemesis-interval 1s --rate 20", "--time-limit 10s");
     for protocol in PROTOCOLS {
-        let (code, said) = Store::new(protocol)
-            .run(&format!("replay --protocol {protocol} --nemesis all --time-limit 10s --seed 8"));
+        let (code, said) =
+            Store::new(protocol).run(&format!("replay --protocol {protocol} --nemesis all {load} --seed 8"));
         assert!(said.contains("identical") && code == Some(0), "{protocol}: {said}");
     }
 }
@@ -70,11 +63,13 @@ fn a_seed_repeats_a_trial_of_each_protocol_byte_for_byte() {
 fn local_reads_of_zab_are_sequential_and_not_linearizable() {
     let folder = Store::new("local-reads");
     let sequential =
-        "test --protocol zab --sim --consistency sequential --time-limit 10s --nemesis none --seed 1";
+        "test --protocol zab --sim --consistency sequential --time-limit 3s --nemesis none --seed 1";
     let (code, said) = folder.run(sequential);
     assert_eq!(code, Some(0), "{said}");
-    let (code, said) = folder.run("check store/latest/history.jsonl --model cas-register");
-    assert!(code == Some(1) && said.contains("stale read"), "{said}");
+    let history = folder.0.join("store/latest/history.jsonl");
+    let output = elenchus(&["check", history.to_str().expect("text"), "--model", "cas-register", "--json"]);
+    expect_code(&output, 1);
+    Verdicts::printed(&output.stdout).expect_anomaly("linearizability", "stale-read");
 }
 
 #[test]
@@ -82,7 +77,8 @@ fn half_of_the_nodes_is_no_majority() {
     let folder = Store::new("split-brain");
     let campaign = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/split-brain/campaign.toml");
     let (code, said) = folder.run(&format!("test {campaign}"));
-    assert!(code == Some(1) && said.contains("two values were chosen"), "{said}");
+    assert_eq!(code, Some(1), "{said}");
+    Verdicts::of(&folder.0.join("store/latest")).expect_anomaly("consensus", "two-values-chosen");
     let report =
         std::fs::read_to_string(folder.0.join("store/latest/report/index.html")).expect("the report");
     for shown in

@@ -1,6 +1,7 @@
 //! What a release stored opens in this version. `tests/released/COMMIT.tar.gz` has trials and a campaign that the
 //! program of that commit wrote, without their reports and with some of the nodes' traces left out.
 
+use crate::common::verdicts::Verdicts;
 use crate::common::{Store, expect_code, json, program, text};
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -148,12 +149,13 @@ fn options_about_the_model_replace_the_plan_of_a_trial() {
     for_each_release(|_, _, folder| {
         let trial = trial(folder, "sim-invalid");
         let output = Command::new(program())
-            .args(["check", "--condition", "sequential"])
+            .args(["check", "--json", "--condition", "sequential"])
             .arg(&trial)
             .output()
             .expect("the program starts");
-        let said = text(&output.stdout);
-        assert!(said.contains("sequential") && !said.contains("linearizability"), "{said}");
+        let verdicts = Verdicts::printed(&output.stdout);
+        assert!(verdicts.find("sequential").is_some(), "{}", verdicts.0);
+        assert_eq!(verdicts.find("linearizability"), None);
     });
 }
 

@@ -3,6 +3,7 @@
 use super::staleness::{KAtomicRegister, Measured, measure};
 use super::*;
 use crate::linearizability::tests::oracle::is_linearizable;
+use crate::sample::scaled;
 use elenchus_core::outcome::Failure;
 use elenchus_core::process::Process;
 use elenchus_core::random::{Rng, Seed};
@@ -248,6 +249,7 @@ type Definition = fn(&[RegisterOperation]) -> bool;
 /// it.
 fn compare(condition: Judge, definition: Definition, rounds: u64, size: u64) {
     let (mut rng, mut kept) = (Seed(7).rng(), 0);
+    let rounds = scaled(rounds);
     for round in 0..rounds {
         let (count, processes, keys) = (rng.between(2, size), rng.between(1, 3), rng.between(1, 2));
         let history = random(&mut rng, count as usize, processes as usize, keys as i64, round % 2 == 0);
@@ -260,7 +262,7 @@ fn compare(condition: Judge, definition: Definition, rounds: u64, size: u64) {
         }
         kept += u64::from(expected);
     }
-    assert!(kept > rounds / 2 && rounds - kept > 50, "{kept} of {rounds} satisfy it");
+    assert!(kept > rounds / 2 && rounds - kept > scaled(50), "{kept} of {rounds} satisfy it");
 }
 
 #[test]
@@ -297,7 +299,7 @@ fn evidence_against_a_session_guarantee_proves_the_violation_by_itself() {
         (super::writes_follow_reads::judge, writes_follow_reads),
     ];
     let (mut rng, mut proved) = (Seed(17).rng(), [0; 4]);
-    for _ in 0..10_000 {
+    for _ in 0..scaled(10_000) {
         let history = random(&mut rng, 6, 2, 1, true);
         for ((judge, definition), proved) in conditions.iter().zip(&mut proved) {
             let verdict = judge(&Register::default(), &history, &Budget::unlimited());
@@ -308,14 +310,14 @@ fn evidence_against_a_session_guarantee_proves_the_violation_by_itself() {
             *proved += 1;
         }
     }
-    assert!(proved.iter().all(|proved| *proved > 50), "{proved:?}");
+    assert!(proved.iter().all(|proved| *proved > scaled(50)), "{proved:?}");
 }
 
 #[test]
 fn sequential_consistency_implies_every_session_guarantee() {
     let mut rng = Seed(11).rng();
     let mut sequential = 0;
-    for _ in 0..20_000 {
+    for _ in 0..scaled(20_000) {
         let (count, processes, keys) = (rng.between(2, 12), rng.between(2, 4), rng.between(1, 2));
         let history = random(&mut rng, count as usize, processes as usize, keys as i64, true);
         let says = |judge: Judge| judge(&Register::default(), &history, &Budget::unlimited()).validity;
@@ -332,7 +334,7 @@ fn sequential_consistency_implies_every_session_guarantee() {
             assert_eq!(says(judge), Validity::Valid, "{history:#?}");
         }
     }
-    assert!(sequential > 2_000, "{sequential}");
+    assert!(sequential > scaled(2_000), "{sequential}");
 }
 
 #[test]
@@ -651,7 +653,7 @@ fn longest(
 #[test]
 fn evidence_against_sequential_consistency_is_a_minimal_proof() {
     let (mut rng, mut proved, mut searched) = (Seed(13).rng(), 0, 0);
-    for _ in 0..20_000 {
+    for _ in 0..scaled(20_000) {
         let history = random(&mut rng, 6, 3, 2, true);
         let verdict = sequential::judge(&Register::default(), &history, &Budget::unlimited());
         let Some(anomaly) = verdict.anomalies.first() else { continue };
@@ -673,7 +675,7 @@ fn evidence_against_sequential_consistency_is_a_minimal_proof() {
         let expected = format!("the longest covers {}, and", proof.len() - (certain - placed));
         assert!(verdict.why.contains(&expected), "{expected}; {}: {history:#?}", verdict.why);
     }
-    assert!(proved > 1_000 && searched > 100, "{proved}, {searched}");
+    assert!(proved > scaled(1_000) && searched > scaled(100), "{proved}, {searched}");
 }
 
 #[test]

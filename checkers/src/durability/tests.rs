@@ -1,4 +1,5 @@
 use super::*;
+use crate::sample::seeds;
 use crate::transactions::{Level, named};
 use crate::trial::testing::{event, history};
 use Objects::{Lists, Registers};
@@ -229,9 +230,7 @@ fn padded(rng: &mut Rng, mut trial: Trial, last: &[i64]) -> Trial {
 /// `ELENCHUS_SEEDS=0..10000` selects more seeds.
 #[test]
 fn known_verdicts_hold_with_and_without_padding() {
-    let seeds = std::env::var("ELENCHUS_SEEDS").unwrap_or_else(|_| "0..300".to_owned());
-    let (from, to) = seeds.split_once("..").expect("ELENCHUS_SEEDS is FROM..TO");
-    for seed in from.parse::<u64>().expect("a number")..to.parse().expect("a number") {
+    for seed in seeds(60, 300) {
         let mut rng = Seed(seed).stream("durability").rng();
         let objects = *rng.pick(&[Lists, Registers]);
         let (trial, stored) = read_committed_store(&mut rng, objects);

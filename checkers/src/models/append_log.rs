@@ -246,7 +246,8 @@ fn appended_at(entry: &Value, value: &Value) -> Option<u64> {
 mod tests {
     use super::*;
     use crate::linearizability::tests::exhaustive::{Keep, Sort, compare_all, judge_all};
-    use crate::linearizability::tests::{Tally, random, search_says};
+    use crate::linearizability::tests::tally::assert_counts;
+    use crate::linearizability::tests::{random, search_says};
     use crate::linearizability::{Insight, Shortcut, Task, check_operations};
     use crate::models::testing::check_hints;
     use crate::synthetic::Simulation;
@@ -277,10 +278,6 @@ mod tests {
         Sort::new(op, Outcome::info("timeout"))
     }
 
-    fn tally(histories: u64, linearizable: u64, by_shortcut: u64) -> Tally {
-        Tally { histories, linearizable, by_shortcut }
-    }
-
     #[test]
     fn appends_with_offsets_and_reads_at_an_offset_agree_with_the_oracle() {
         let mut sorts = vec![doubt(append(1)), doubt(append(2))];
@@ -293,7 +290,7 @@ mod tests {
                 sorts.push(ok(of(LogAct::Read(offset)), LogRet::Entry(saw)));
             }
         }
-        assert_eq!(compare_all(&AppendLog::default(), &sorts, 3, 3, |_| true), tally(7_280, 746, 7_268));
+        assert_counts(compare_all(&AppendLog::default(), &sorts, 3, 3, |_| true), (7_280, 746, 7_268));
     }
 
     #[test]
@@ -309,10 +306,7 @@ mod tests {
         }
         sorts.push(ok(of(LogAct::Poll(1)), entries(&[])));
         sorts.push(ok(of(LogAct::Poll(1)), entries(&[3])));
-        assert_eq!(
-            compare_all(&AppendLog::default(), &sorts, 4, 3, |_| true),
-            tally(145_274, 11_804, 139_209)
-        );
+        assert_counts(compare_all(&AppendLog::default(), &sorts, 4, 3, |_| true), (145_274, 11_804, 139_209));
     }
 
     /// No value is appended twice, and values are numbered in the order in which they are appended.
@@ -343,10 +337,7 @@ mod tests {
         }
         sorts.push(ok(of(LogAct::Read(1)), LogRet::Entry(Value::Int(1))));
         sorts.push(ok(of(LogAct::Poll(1)), entries(&[2])));
-        assert_eq!(
-            judge_all(&AppendLog::default(), &sorts, 5, IN_ORDER),
-            tally(3_438_736, 43_655, 3_438_736)
-        );
+        assert_counts(judge_all(&AppendLog::default(), &sorts, 5, IN_ORDER), (3_438_736, 43_655, 3_438_736));
     }
 
     #[test]
@@ -361,7 +352,7 @@ mod tests {
         }
         sorts.push(ok(of(LogAct::Read(0)), LogRet::Entry(Value::Nil)));
         sorts.push(ok(of(LogAct::Read(0)), LogRet::Entry(Value::Int(7))));
-        assert_eq!(compare_all(&model, &sorts, 4, 2, |_| true), tally(120_396, 3_594, 119_723));
+        assert_counts(compare_all(&model, &sorts, 4, 2, |_| true), (120_396, 3_594, 119_723));
     }
 
     fn choose(rng: &mut Rng, number: usize, state: &Entries) -> LogOp {
@@ -408,10 +399,7 @@ mod tests {
                 corrupt,
             )
         };
-        assert_eq!(
-            [run(81, false), run(82, true)],
-            [tally(10_000, 8_251, 10_000), tally(10_000, 9_107, 10_000)]
-        );
+        assert_counts([run(81, false), run(82, true)], [(10_000, 8_251, 10_000), (10_000, 9_107, 10_000)]);
     }
 
     #[test]

@@ -207,8 +207,8 @@ impl FencedMutex {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::linearizability::tests::Tally;
     use crate::linearizability::tests::exhaustive::{Keep, Sort, compare_all, judge_all};
+    use crate::linearizability::tests::tally::assert_counts;
     use crate::models::lock::Holder;
     use elenchus_core::outcome::Failure;
 
@@ -235,10 +235,6 @@ mod tests {
         Holder { owner: Value::Int(owner), hold }
     }
 
-    fn tally(histories: u64, linearizable: u64, by_shortcut: u64) -> Tally {
-        Tally { histories, linearizable, by_shortcut }
-    }
-
     const ONCE: Keep<FencedMutex> = |operations| {
         let same = |a: &LockOperation, b: &LockOperation| a.op == b.op;
         (1..operations.len()).all(|i| operations[..i].iter().all(|o| !same(o, &operations[i])))
@@ -247,30 +243,27 @@ mod tests {
     #[test]
     fn the_shortcut_agrees_for_two_holders_with_one_hold_each() {
         let sorts = sorts(&[of(1, 1), of(2, 1)], &[5, 6]);
-        assert_eq!(
-            compare_all(&FencedMutex::default(), &sorts, 4, 2, |_| true),
-            tally(38_250, 4_862, 32_528)
-        );
+        assert_counts(compare_all(&FencedMutex::default(), &sorts, 4, 2, |_| true), (38_250, 4_862, 32_528));
     }
 
     #[test]
     #[ignore = "long: a large enumeration"]
     fn three_holders_with_one_hold_each_need_no_search() {
         let sorts = sorts(&[of(1, 1), of(2, 1), of(3, 1)], &[5, 6]);
-        assert_eq!(compare_all(&FencedMutex::default(), &sorts, 4, 3, ONCE), tally(52_668, 5_868, 52_668));
-        assert_eq!(judge_all(&FencedMutex::default(), &sorts, 5, ONCE), tally(542_952, 29_142, 542_952));
+        assert_counts(compare_all(&FencedMutex::default(), &sorts, 4, 3, ONCE), (52_668, 5_868, 52_668));
+        assert_counts(judge_all(&FencedMutex::default(), &sorts, 5, ONCE), (542_952, 29_142, 542_952));
     }
 
     #[test]
     fn the_reentrant_shortcut_agrees_for_two_holds_of_one_owner_and_one_of_another() {
         let sorts = sorts(&[of(1, 1), of(1, 2), of(2, 1)], &[5, 6]);
-        assert_eq!(
+        assert_counts(
             compare_all(&FencedMutex { reentrant: true }, &sorts, 4, 3, ONCE),
-            tally(52_668, 7_755, 44_421)
+            (52_668, 7_755, 44_421),
         );
-        assert_eq!(
+        assert_counts(
             judge_all(&FencedMutex { reentrant: true }, &sorts, 5, ONCE),
-            tally(542_952, 42_914, 447_412)
+            (542_952, 42_914, 447_412),
         );
     }
 
@@ -282,6 +275,6 @@ mod tests {
         sorts.push(Sort::new(acquire.clone(), Outcome::Fail(Failure::Refused(None))));
         sorts.push(Sort::new(acquire, Outcome::Ok(LockRet::Fence(6))));
         sorts.push(Sort::new(LockOp::release(Value::Nil, of(2, 0)), Outcome::Ok(LockRet::Done)));
-        assert_eq!(judge_all(&FencedMutex::default(), &sorts, 5, |_| true), tally(523_965, 24_585, 420_322));
+        assert_counts(judge_all(&FencedMutex::default(), &sorts, 5, |_| true), (523_965, 24_585, 420_322));
     }
 }

@@ -145,7 +145,8 @@ mod tests {
     use crate::linearizability::check_operations;
     use crate::linearizability::tests::exhaustive::{Keep, Sort, compare_all, judge_all};
     use crate::linearizability::tests::order_free::of_every_order;
-    use crate::linearizability::tests::{Tally, random, search_says};
+    use crate::linearizability::tests::tally::assert_counts;
+    use crate::linearizability::tests::{random, search_says};
     use crate::models::collection::tests::check_linearization;
     use crate::models::lock::held_by_processes;
     use crate::synthetic::Simulation;
@@ -189,10 +190,6 @@ mod tests {
         sorts
     }
 
-    fn tally(histories: u64, linearizable: u64, by_shortcut: u64) -> Tally {
-        Tally { histories, linearizable, by_shortcut }
-    }
-
     const ALL: Keep<Mutex> = |_| true;
 
     #[test]
@@ -202,9 +199,9 @@ mod tests {
         sorts.push(Sort::new(acquire(&common_holder), refused()));
         sorts.push(Sort::new(release(&common_holder), refused()));
         let found = |initial| compare_all(&Mutex { initial }, &sorts, 5, 3, ALL);
-        assert_eq!(
+        assert_counts(
             [found(None), found(Some(common_holder))],
-            [tally(70_307, 17_415, 70_307), tally(70_307, 17_409, 70_307)]
+            [(70_307, 17_415, 70_307), (70_307, 17_409, 70_307)],
         );
     }
 
@@ -215,7 +212,7 @@ mod tests {
             let same = |a: &LockOperation, b: &LockOperation| a.op == b.op;
             (1..operations.len()).all(|i| operations[..i].iter().all(|o| !same(o, &operations[i])))
         };
-        assert_eq!(compare_all(&Mutex::default(), &sorts, 5, 3, once), tally(90_492, 14_564, 90_492));
+        assert_counts(compare_all(&Mutex::default(), &sorts, 5, 3, once), (90_492, 14_564, 90_492));
     }
 
     /// Two owners, and a third one whose acquire is refused.
@@ -231,16 +228,16 @@ mod tests {
     fn the_shortcut_agrees_for_all_operations_of_owners() {
         let sorts = owners();
         let found = |initial| compare_all(&Mutex { initial }, &sorts, 4, 3, ALL);
-        assert_eq!(
+        assert_counts(
             [found(None), found(Some(holder(1, 0)))],
-            [tally(38_327, 9_465, 31_042), tally(38_327, 8_589, 30_720)]
+            [(38_327, 9_465, 31_042), (38_327, 8_589, 30_720)],
         );
     }
 
     #[test]
     #[ignore = "long: a large enumeration"]
     fn the_shortcut_agrees_for_five_operations_of_owners() {
-        assert_eq!(judge_all(&Mutex::default(), &owners(), 5, ALL), tally(826_825, 152_425, 639_108));
+        assert_counts(judge_all(&Mutex::default(), &owners(), 5, ALL), (826_825, 152_425, 639_108));
     }
 
     #[test]
@@ -390,6 +387,6 @@ mod tests {
             }
         };
         let found = random::compare_many(&Mutex::default(), &None, (71, 20_000), choose, answer, corrupt);
-        assert_eq!(found, tally(20_000, 13_979, 15_023));
+        assert_counts(found, (20_000, 13_979, 15_023));
     }
 }

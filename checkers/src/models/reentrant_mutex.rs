@@ -149,9 +149,9 @@ impl Insight for ReentrantMutex {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::linearizability::tests::Tally;
     use crate::linearizability::tests::exhaustive::{Keep, Sort, compare_all, judge_all};
     use crate::linearizability::tests::order_free::of_every_order;
+    use crate::linearizability::tests::tally::assert_counts;
     use crate::models::lock::Holder;
     use elenchus_core::outcome::Failure;
 
@@ -174,10 +174,6 @@ mod tests {
         Holder { owner: Value::Int(owner), hold }
     }
 
-    fn tally(histories: u64, linearizable: u64, by_shortcut: u64) -> Tally {
-        Tally { histories, linearizable, by_shortcut }
-    }
-
     const ALL: Keep<ReentrantMutex> = |_| true;
     const ONCE: Keep<ReentrantMutex> = |operations| {
         let same = |a: &LockOperation, b: &LockOperation| a.op == b.op;
@@ -187,7 +183,7 @@ mod tests {
     #[test]
     fn the_shortcut_agrees_for_two_holds_of_one_owner_and_one_of_another() {
         let sorts = sorts(&[of(1, 1), of(1, 2), of(2, 1)]);
-        assert_eq!(compare_all(&ReentrantMutex, &sorts, 5, 3, ONCE), tally(90_492, 17_385, 90_492));
+        assert_counts(compare_all(&ReentrantMutex, &sorts, 5, 3, ONCE), (90_492, 17_385, 90_492));
     }
 
     #[test]
@@ -204,9 +200,9 @@ mod tests {
         let mut sorts = sorts(&[of(1, 0), of(2, 0)]);
         let refused = LockOp::acquire(Value::Nil, of(2, 0));
         sorts.push(Sort::new(refused, Outcome::Fail(Failure::Refused(None))));
-        assert_eq!(compare_all(&ReentrantMutex, &sorts, 4, 3, ALL), tally(18_045, 3_615, 13_138));
+        assert_counts(compare_all(&ReentrantMutex, &sorts, 4, 3, ALL), (18_045, 3_615, 13_138));
         let release = LockOp::release(Value::Nil, of(1, 0));
         sorts.push(Sort::new(release, Outcome::Fail(Failure::Refused(None))));
-        assert_eq!(judge_all(&ReentrantMutex, &sorts, 5, ALL), tally(664_809, 105_889, 450_531));
+        assert_counts(judge_all(&ReentrantMutex, &sorts, 5, ALL), (664_809, 105_889, 450_531));
     }
 }

@@ -137,9 +137,9 @@ impl Insight for Semaphore {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::linearizability::tests::Tally;
     use crate::linearizability::tests::exhaustive::{Keep, Sort, compare_all, judge_all};
     use crate::linearizability::tests::order_free::of_every_order;
+    use crate::linearizability::tests::tally::assert_counts;
     use crate::models::collection::tests::check_linearization;
     use crate::models::lock::Action;
     use crate::synthetic::Simulation;
@@ -169,10 +169,6 @@ mod tests {
         Holder { owner: Value::Int(owner), hold }
     }
 
-    fn tally(histories: u64, linearizable: u64, by_shortcut: u64) -> Tally {
-        Tally { histories, linearizable, by_shortcut }
-    }
-
     const ALL: Keep<Semaphore> = |_| true;
     const ONCE: Keep<Semaphore> = |operations| {
         let same = |a: &LockOperation, b: &LockOperation| a.op == b.op;
@@ -182,7 +178,7 @@ mod tests {
     #[test]
     fn single_permits_without_owners_need_no_search() {
         let sorts = sorts(&[Holder::ANYBODY], 1);
-        assert_eq!(compare_all(&Semaphore { permits: 2 }, &sorts, 5, 3, ALL), tally(4_565, 2_062, 4_565));
+        assert_counts(compare_all(&Semaphore { permits: 2 }, &sorts, 5, 3, ALL), (4_565, 2_062, 4_565));
     }
 
     #[test]
@@ -214,14 +210,14 @@ mod tests {
     fn some_refusals_without_owners_need_a_search() {
         let mut sorts = sorts(&[Holder::ANYBODY], 1);
         sorts.push(refused(&Holder::ANYBODY, 1));
-        assert_eq!(compare_all(&Semaphore { permits: 2 }, &sorts, 5, 3, ALL), tally(21_653, 4_386, 13_557));
+        assert_counts(compare_all(&Semaphore { permits: 2 }, &sorts, 5, 3, ALL), (21_653, 4_386, 13_557));
     }
 
     #[test]
     fn holders_with_one_hold_each_need_no_search() {
         let mut sorts = sorts(&[of(1, 1), of(2, 1)], 1);
         sorts.extend(self::sorts(&[of(3, 1)], 2));
-        assert_eq!(compare_all(&Semaphore { permits: 2 }, &sorts, 5, 3, ONCE), tally(90_492, 17_385, 90_492));
+        assert_counts(compare_all(&Semaphore { permits: 2 }, &sorts, 5, 3, ONCE), (90_492, 17_385, 90_492));
     }
 
     #[test]
@@ -229,8 +225,8 @@ mod tests {
         let mut sorts = sorts(&[of(1, 0)], 1);
         sorts.extend(self::sorts(&[of(1, 0)], 2));
         sorts.push(refused(&of(2, 0), 2));
-        assert_eq!(compare_all(&Semaphore { permits: 3 }, &sorts, 4, 3, ALL), tally(18_045, 6_062, 8_026));
-        assert_eq!(judge_all(&Semaphore { permits: 3 }, &sorts, 5, ALL), tally(321_737, 96_635, 124_926));
+        assert_counts(compare_all(&Semaphore { permits: 3 }, &sorts, 4, 3, ALL), (18_045, 6_062, 8_026));
+        assert_counts(judge_all(&Semaphore { permits: 3 }, &sorts, 5, ALL), (321_737, 96_635, 124_926));
     }
 
     #[test]
@@ -248,6 +244,6 @@ mod tests {
     fn an_acquire_of_more_permits_than_exist_never_succeeds() {
         let sorts = sorts(&[of(1, 1)], 3);
         let found = compare_all(&Semaphore { permits: 2 }, &sorts, 3, 3, ALL);
-        assert_eq!(found, tally(100, 4, 72));
+        assert_counts(found, (100, 4, 72));
     }
 }

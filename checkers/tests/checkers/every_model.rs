@@ -4,6 +4,7 @@
 
 use crate::common::models::{self, Property};
 use crate::common::{Kind, history, oracle, released, seeds};
+use crate::sample::size;
 use elenchus_checkers::linearizability::{Answer, Insight, check_operations, evidence, judge};
 use elenchus_core::budget::Budget;
 use elenchus_core::operation::Operation;
@@ -83,12 +84,21 @@ macro_rules! groups {
         const GROUPS: &[(&str, Group)] = &[$((stringify!($group), models::$group)),*];
         $(#[test]
         fn $sentence() {
-            assert_eq!(models::$group(&Agreement(0..5_000)), &$numbers[..]);
+            assert_numbers(models::$group, &$numbers);
         })*
     };
 }
 
 type Group = fn(&Agreement) -> Vec<u32>;
+
+/// Checks a group. The numbers of a sample are only estimates, with a standard deviation of up to 200.
+#[track_caller]
+fn assert_numbers(group: Group, expected: &[u32]) {
+    let rounds = size(200, 5_000);
+    let found: Vec<u32> = group(&Agreement(0..rounds)).iter().map(|count| count * (5_000 / rounds)).collect();
+    let is_near = |(found, expected): (&u32, &u32)| found.abs_diff(*expected) <= size(600, 0);
+    assert!(found.len() == expected.len() && found.iter().zip(expected).all(is_near), "{found:?}");
+}
 
 groups! {
     registers: verdicts_on_registers_agree_with_the_oracle, [1938, 1988, 1803, 2182];

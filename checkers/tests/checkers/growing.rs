@@ -1,5 +1,6 @@
 //! A history that is checked key by key, or while it grows, gets the verdict of all its operations at once.
 
+use crate::sample::scaled;
 use elenchus_checkers::linearizability::{Linearizability, Subject, check_operations};
 use elenchus_checkers::models::register::{Register, RegisterOp, RegisterRet, RegisterVocabulary};
 use elenchus_checkers::synthetic::{Simulation, history};
@@ -72,16 +73,16 @@ fn an_answer_after_a_key_was_judged_is_judged_too() {
     let validity = |seed: u64| {
         validity_while_growing(&simulated(40, 5, |n| Value::Int(n as i64 % 14), seed), 1 + seed % 5)
     };
-    let invalid = (0..1_000).filter(|seed| validity(*seed) == Validity::Invalid).count();
-    assert!((200..=500).contains(&invalid), "{invalid}");
+    let invalid = (0..scaled(1_000)).filter(|seed| validity(*seed) == Validity::Invalid).count();
+    assert!((scaled(200)..=scaled(500)).contains(&invalid), "{invalid}");
 }
 
 #[test]
 fn a_late_read_is_compared_with_the_final_state() {
     let validity =
         |seed: u64| validity_while_growing(&simulated(60, 8, |n| Value::Int(n as i64), seed), 1 + seed % 3);
-    let invalid = (0..2_000).filter(|seed| validity(*seed) == Validity::Invalid).count();
-    assert!((600..=1_000).contains(&invalid), "{invalid}");
+    let invalid = (0..scaled(2_000)).filter(|seed| validity(*seed) == Validity::Invalid).count();
+    assert!((scaled(600)..=scaled(1_000)).contains(&invalid), "{invalid}");
 }
 
 #[test]

@@ -9,4 +9,6 @@ mod histories;
 mod needs;
 mod padding;
 mod recorder;
+#[path = "../../../tests/common/sample.rs"]
+mod sample;
 mod sentences;

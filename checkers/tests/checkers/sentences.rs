@@ -5,6 +5,7 @@
 
 use crate::common::models::{self, Property};
 use crate::common::{Kind, history, oracle, seeds};
+use crate::sample::size;
 use elenchus_checkers::linearizability::{Insight, check_operations};
 use elenchus_checkers::models::catalogue::{self, Choices};
 use elenchus_checkers::models::register::{NilReads, Register, RegisterOp, RegisterRet};
@@ -144,7 +145,7 @@ impl Property for Sentences {
 
     fn check<M: Insight>(&self, model: &M, kinds: &[Kind<M>]) {
         let mut invalid = 0;
-        for seed in seeds(0..600) {
+        for seed in seeds(0..size(100, 600)) {
             let mut operations = with_own_processes(history(model, kinds, seed));
             let verdict = check_operations(model, &operations, &Budget::unlimited());
             if !examine_all(&verdict, &operations) {
@@ -258,7 +259,7 @@ fn recorded(seed: u32, draw: Draw, sessions: bool) -> String {
 #[track_caller]
 fn examine_recorded(make: impl Fn() -> Vec<Box<dyn Checker>>, draw: Draw, sessions: bool) {
     let mut invalid = 0;
-    for seed in seeds(0..600) {
+    for seed in seeds(0..size(100, 600)) {
         let text = recorded(seed, draw, sessions);
         let history = format::read(text.as_bytes(), None).expect("it is EDN").history;
         let verdicts = check_all(make(), &history, &Budget::unlimited()).expect("it decodes");

@@ -1,6 +1,7 @@
 //! Damaged files: the result is an exact error or a reported end, never a panic or a silent loss.
 
 use crate::arbitrary::{self, for_all};
+use crate::sample::scaled;
 use elenchus_core::format::{Format, ReadError, edn, encoding, jsonl, read};
 use elenchus_core::history::History;
 use proptest::collection::vec;
@@ -388,7 +389,7 @@ fn readers_never_panic_on_damaged_files() {
         written(|bytes, history| history.events().for_each(|event| jsonl::write_event(bytes, &event))),
     ];
     let damage = (0..5, any::<Index>(), any::<u8>(), select(b"{}[]()\"\\#:;,_ \n"));
-    for_all(6_000, (file, vec(damage, 1..=4)), |(mut bytes, damages)| {
+    for_all(scaled(6_000), (file, vec(damage, 1..=4)), |(mut bytes, damages)| {
         for (kind, at, byte, punctuation) in damages {
             let at = at.index(bytes.len() + 1);
             match kind {
@@ -442,7 +443,7 @@ fn readers_never_panic_on_random_bytes() {
         7 => select(&WORDS).prop_map(<[u8]>::to_vec),
         1 => any::<u8>().prop_map(|byte| vec![byte]),
     ];
-    for_all(20_000, vec(piece, 0..30), |pieces| {
+    for_all(scaled(20_000), vec(piece, 0..30), |pieces| {
         let bytes = pieces.concat();
         for format in Format::ALL.map(Some).into_iter().chain([None]) {
             if let Err(error) = read(&bytes, format) {

@@ -9,6 +9,8 @@ mod packed;
 mod porcupine;
 mod recorded;
 mod round_trip;
+#[path = "../../../tests/common/sample.rs"]
+mod sample;
 mod saved;
 mod sessions;
 mod stream;

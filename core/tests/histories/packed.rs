@@ -1,6 +1,7 @@
 //! Packed transactions have the values, and their files the errors, of unpacked ones.
 
 use crate::arbitrary::for_all;
+use crate::sample::size;
 use elenchus_core::format::{self, jsonl};
 use elenchus_core::history::History;
 use elenchus_core::store::history_file;
@@ -43,9 +44,14 @@ fn damaged_transactions_are_read_the_same_packed_and_unpacked() {
         .expect("a history")
         .events()
         .for_each(|event| jsonl::write_event(&mut json, &event));
-    for (padding, log, cases) in
-        [(&b""[..], EDN, 3_000), (b"", JSON, 3_000), (edn.as_bytes(), EDN, 1_500), (&json, JSON, 1_500)]
-    {
+    let short_cases = size(500, 3_000);
+    let long_cases = size(30, 1_500);
+    for (padding, log, cases) in [
+        (&b""[..], EDN, short_cases),
+        (b"", JSON, short_cases),
+        (edn.as_bytes(), EDN, long_cases),
+        (&json, JSON, long_cases),
+    ] {
         let (read, refused) = (Cell::new(0), Cell::new(0));
         let damage = (0..3, 0..log.len(), select(b"{}[],:\" 1235.rwxN#_"));
         for_all(cases, damage, |(kind, at, byte)| {

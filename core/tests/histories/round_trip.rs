@@ -1,6 +1,7 @@
 //! Histories are read back exactly as they were written.
 
 use crate::arbitrary::{self, for_all};
+use crate::sample::scaled;
 use elenchus_core::event::{Event, Kind};
 use elenchus_core::format::jsonl::{self, Header};
 use elenchus_core::format::{Format, Recording, detect, edn, read};
@@ -42,7 +43,7 @@ fn event_with(value: Value) -> Event {
 
 #[test]
 fn every_value_is_read_back_from_edn_and_json() {
-    for_all(30_000, arbitrary::value(4), |value| {
+    for_all(scaled(30_000), arbitrary::value(4), |value| {
         let text = value.to_string();
         assert!(!text.contains('\n'), "{text}");
         assert_eq!(edn::read_value(&text).as_ref(), Ok(&value), "{text}");
@@ -87,13 +88,17 @@ fn all_formats_nest_equally_deep() {
 
 #[test]
 fn every_history_is_read_back_from_both_formats() {
-    for_all(2_000, (arbitrary::history(0..40), option::of(arbitrary::header())), |(history, header)| {
-        let jsonl = reads(&jsonl_of(header.as_ref(), &history));
-        assert_eq!(jsonl, Recording { header, history: history.clone(), torn: None, complaints: vec![] });
-        let edn = edn_of(&history);
-        assert_eq!(reads(&edn).history, history, "{}", String::from_utf8_lossy(&edn));
-        assert_eq!(edn_of(&reads(&edn).history), edn);
-    });
+    for_all(
+        scaled(2_000),
+        (arbitrary::history(0..40), option::of(arbitrary::header())),
+        |(history, header)| {
+            let jsonl = reads(&jsonl_of(header.as_ref(), &history));
+            assert_eq!(jsonl, Recording { header, history: history.clone(), torn: None, complaints: vec![] });
+            let edn = edn_of(&history);
+            assert_eq!(reads(&edn).history, history, "{}", String::from_utf8_lossy(&edn));
+            assert_eq!(edn_of(&reads(&edn).history), edn);
+        },
+    );
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! A log that is read in blocks gives the history, or the error, of the whole text.
 
 use crate::arbitrary::for_all;
+use crate::sample::{scaled, size};
 use elenchus_core::format::jsonl::{self, Block, Stream};
 use elenchus_core::format::{ReadError, Recording, edn};
 use elenchus_core::store::history_file;
@@ -33,7 +34,7 @@ fn in_blocks(text: &[u8], size: usize) -> Result<Recording, ReadError> {
 fn damaged_logs_are_read_as_the_whole_text_is() {
     let (read, refused) = (Cell::new(0), Cell::new(0));
     let damage = (0..5, 0..LOG.len(), select(b"{}[],:\"\\ \r\n0159.e-x\0\xff"), 0..20usize);
-    for_all(30_000, (damage, 1..=400usize), |((kind, at, byte, length), block_size)| {
+    for_all(scaled(30_000), (damage, 1..=400usize), |((kind, at, byte, length), block_size)| {
         let mut text = LOG.as_bytes().to_vec();
         match kind {
             0 => text[at] = byte,
@@ -49,7 +50,7 @@ fn damaged_logs_are_read_as_the_whole_text_is() {
             counter.update(|count| count + 1);
         }
     });
-    assert!(read.get() > 5_000 && refused.get() > 5_000, "{read:?}, {refused:?}");
+    assert!(read.get() > scaled(5_000) && refused.get() > scaled(5_000), "{read:?}, {refused:?}");
 }
 
 #[test]
@@ -89,7 +90,8 @@ fn long_damaged_edn_is_read_as_the_whole_text_is() {
     let (read, refused) = (Cell::new(0), Cell::new(0));
     let damage = (0..4, 0..EDN.len(), select(b"{}[],:\"\\ \r\n0159.e-xN;#_\0\xff"));
     let frames = [("", ""), ("; a comment\n\n ", ""), ("[", "]"), (";\n(\n", ")\n"), ("\u{feff}", "\r\n")];
-    for_all(2_000, (damage, 0..2 * frames.len()), |((kind, at, byte), frame)| {
+    let cases = size(50, 2_000);
+    for_all(cases, (damage, 0..2 * frames.len()), |((kind, at, byte), frame)| {
         let ((head, tail), line_end) = (frames[frame / 2], ["\n", "\r\n"][frame % 2]);
         let text = [head, &padding, EDN, tail].concat().replace('\n', line_end);
         let (mut text, at) = (text.into_bytes(), padding.len() + at);
@@ -105,5 +107,5 @@ fn long_damaged_edn_is_read_as_the_whole_text_is() {
         assert!(in_blocks == whole, "{}", text[padding.len()..].escape_ascii());
         (if whole.is_ok() { &read } else { &refused }).update(|count| count + 1);
     });
-    assert!(read.get() > 300 && refused.get() > 300, "{read:?}, {refused:?}");
+    assert!(read.get() > cases * 3 / 20 && refused.get() > cases * 3 / 20, "{read:?}, {refused:?}");
 }

@@ -88,13 +88,13 @@ fn assert_failover(seeds: Range<u64>) {
 
 #[test]
 fn every_protocol_answers_while_its_leader_stays_dead() {
-    assert_failover(0..2);
+    assert_failover(0..crate::sample::size(1, 2));
 }
 
 #[test]
 #[ignore = "long: 1,400 simulated minutes"]
 fn every_protocol_answers_while_its_leader_stays_dead_for_100_seeds() {
-    assert_failover(seeds(0..100));
+    assert_failover(seeds(100, 100));
 }
 
 #[test]

@@ -46,7 +46,7 @@ fn disturbed(setup: Setup) -> Cluster {
 fn no_core_breaks_an_invariant() {
     for protocol in protocols::all() {
         let mut done = 0;
-        for seed in seeds(0..4) {
+        for seed in seeds(1, 4) {
             let nodes = if seed % 2 == 0 { protocol.nodes_min() as u16 } else { 5 };
             let mut setup = Setup { seed, ..Setup::new(protocol, nodes) };
             (setup.simulation.heartbeat_ms, setup.simulation.election_ms) = (20, 100);

@@ -5,20 +5,15 @@ mod failover;
 mod late_messages;
 mod multi_paxos;
 mod raft;
+#[path = "../../../tests/common/sample.rs"]
+mod sample;
 mod zab;
 
 use elenchus_core::random::Seed;
 use elenchus_reference::protocol::{Peer, Replica};
 use elenchus_reference::protocols::{NodeSettings, Protocol};
 use elenchus_reference::sim::Simulation;
-use std::ops::Range;
-
-/// The seeds to test; `ELENCHUS_SEEDS=1000..2000` selects others.
-fn seeds(default: Range<u64>) -> Range<u64> {
-    let Ok(text) = std::env::var("ELENCHUS_SEEDS") else { return default };
-    let (from, to) = text.split_once("..").expect("ELENCHUS_SEEDS is FROM..TO");
-    from.parse().expect("FROM is a number")..to.parse().expect("TO is a number")
-}
+use sample::seeds;
 
 /// What the replicas of a cluster are made from.
 #[derive(Clone, Copy)]

@@ -1,5 +1,6 @@
 //! Kafka's histories, with transactions and consumer groups.
 
+use crate::common::sample::size;
 use crate::common::{Store, elenchus, is_here, program, text};
 use std::process::Command;
 
@@ -9,7 +10,8 @@ fn the_checker_agrees_with_an_independent_simulator() {
         return;
     }
     let simulator = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/kafka/histories.py");
-    let output = Command::new("python3").args([simulator, "compare", program(), "2000"]).output().unwrap();
+    let histories = size("200", "2000");
+    let output = Command::new("python3").args([simulator, "compare", program(), histories]).output().unwrap();
     assert!(output.status.success(), "{}{}", text(&output.stdout), text(&output.stderr));
 }
 

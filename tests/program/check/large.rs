@@ -2,14 +2,15 @@
 
 use super::fed;
 use super::registers::history_with;
+use crate::common::verdicts::Verdicts;
 use crate::common::{Store, elenchus, expect_code, refused, text};
 
 #[test]
 fn the_last_block_is_read_as_the_first() {
     let (store, lines) = (Store::new("blocks"), history_with(&[("a", 20_000, true)]));
-    let output = fed(&["check", "-"], lines.as_bytes());
+    let output = fed(&["check", "--json", "-"], lines.as_bytes());
     expect_code(&output, 1);
-    assert!(text(&output.stdout).contains("stale read"));
+    Verdicts::printed(&output.stdout).expect_anomaly("linearizability", "stale-read");
 
     let output = elenchus(&["check", &store.file("torn.jsonl", &lines[..lines.len() - 5])]);
     expect_code(&output, 0);

@@ -2,6 +2,7 @@
 
 use super::{Campaign, EXAMPLE, Images, assert_hits, docker, image, schedule};
 use crate::common::live::turn;
+use crate::common::verdicts::Verdicts;
 use crate::common::{Store, is_here, json, proofs};
 use serde_json::{Value, json};
 use std::fs;
@@ -177,7 +178,8 @@ fn full_only_etcd_is_valid_in_an_image_unless_reads_are_serializable() {
     assert!(json(&campaign.trial().join("compose/images.json"))["containers"][0]["image-id"].is_string());
 
     let said = trial(&campaign, &format!("{flags} --variant serializable-reads"), 1);
-    assert!(said.contains("stale read") && said.contains(&format!("--image {}", image("etcd"))), "{said}");
+    Verdicts::of(&campaign.trial()).expect_anomaly("linearizability", "stale-read");
+    assert!(said.contains(&format!("--image {}", image("etcd"))), "{said}");
 }
 
 #[test]
@@ -196,8 +198,10 @@ fn full_only_cockroachdb_is_valid_in_an_image() {
 fn full_only_a_sentinel_failover_in_an_image_loses_writes() {
     let (Some(_images), _turn) = (Images::make(), turn()) else { return };
     let Some(own) = Own::of(&["redis-server", "sh", "bash", "awk", "grep"]) else { return };
-    let said = trial(&Campaign::new(""), &format!("--system redis --variant sentinel --image {}", own.0), 1);
-    assert!(said.contains("containers: 6") && said.contains("lost: element"), "{said}");
+    let campaign = Campaign::new("");
+    let said = trial(&campaign, &format!("--system redis --variant sentinel --image {}", own.0), 1);
+    assert!(said.contains("containers: 6"), "{said}");
+    Verdicts::of(&campaign.trial()).expect_anomaly("set-full", "lost");
 }
 
 #[test]

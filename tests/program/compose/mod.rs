@@ -7,6 +7,7 @@ mod own_image;
 mod services;
 
 use crate::common::live::{signal, turn};
+use crate::common::verdicts::Verdicts;
 use crate::common::{
     Store, events, is_here, json, processes_naming, program, program_command, proofs, refused, skip, text,
 };
@@ -255,8 +256,8 @@ fn full_only_two_etcd_trials_run_beside_each_other_and_a_partition_outlasts_kill
     let mut stale = Campaign::etcd(&format!("time-limit = '8s'\n{faults}"), serializable, "");
     valid.start();
     stale.start();
-    let said = stale.finish(1);
-    assert!(said.contains("INVALID  linearizability"), "{said}");
+    stale.finish(1);
+    Verdicts::of(&stale.trial()).expect("linearizability", "invalid");
     valid.finish(0);
 
     let trial = valid.trial();

@@ -2,6 +2,7 @@
 
 use super::{Campaign, ETCD, Images, assert_hits, docker, image, schedule};
 use crate::common::live::turn;
+use crate::common::verdicts::Verdicts;
 use crate::common::{events, json};
 use std::fs;
 
@@ -103,7 +104,9 @@ fn full_only_a_companion_restarts_with_its_node_and_the_crash_of_a_service_is_re
     fs::write(campaign.0.0.join("signals/crash"), "").unwrap();
     let said = campaign.finish(1);
     assert!(said.contains("worker exited unexpectedly") && said.contains("`no luck`"), "{said}");
-    assert!(!said.contains("front exited") && said.matches("INVALID  ").count() == 1, "{said}");
+    assert!(!said.contains("front exited"), "{said}");
+    let verdicts = Verdicts::of(&campaign.trial());
+    assert_eq!(verdicts.all().iter().filter(|it| it["validity"] == "invalid").count(), 1, "{said}");
     assert!(said.contains("trials write to bind mounts"), "{said}");
     assert_eq!(json(&campaign.trial().join("trial.json"))["wiped"], false);
     let events = events(&campaign.trial());

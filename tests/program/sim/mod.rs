@@ -6,6 +6,7 @@ mod swarm;
 
 use crate::common::Store as Folder;
 use crate::common::live::signal;
+use crate::common::sample::size;
 use crate::common::{expect_code, program_command, text};
 use nix::sys::signal::Signal;
 use std::path::{Path, PathBuf};
@@ -26,7 +27,8 @@ fn files(folder: &Path) -> Vec<(PathBuf, Vec<u8>)> {
 #[test]
 fn a_simulated_trial_is_valid_under_all_faults_and_repeats_exactly() {
     let folder = Folder::new("again");
-    let flags = "--nemesis all --time-limit 60s --rate 150 --seed 5";
+    let load = size("--nemesis all --time-limit 15s --rate 40", "--nemesis all --time-limit 60s --rate 150");
+    let flags = format!("{load} --seed 5");
     let (code, said) = folder.run(&format!("test --sim {flags}"));
     assert_eq!(code, Some(0), "{said}");
     let latest = folder.0.join("store/latest").canonicalize().unwrap();
@@ -37,7 +39,7 @@ fn a_simulated_trial_is_valid_under_all_faults_and_repeats_exactly() {
     assert!(code == Some(0) && said.contains("identical"), "{said}");
     let (code, said) = folder.run(&format!("replay {flags}"));
     assert!(code == Some(0) && said.contains("identical"), "{said}");
-    folder.run("test --sim --nemesis all --time-limit 60s --rate 150 --seed 6");
+    folder.run(&format!("test --sim {load} --seed 6"));
     let other = files(&folder.0.join("store/latest").canonicalize().unwrap());
     assert_ne!(first, other);
 }
@@ -52,7 +54,7 @@ fn a_store_with_compare_and_set_runs_the_decide_workload() {
 #[test]
 fn replay_detects_a_changed_history() {
     let folder = Folder::new("forged");
-    let (code, said) = folder.run("test --sim --time-limit 5s --seed 1");
+    let (code, said) = folder.run("test --sim --time-limit 2s --nemesis none --seed 1");
     assert_eq!(code, Some(0), "{said}");
     let latest = folder.0.join("store/latest").canonicalize().unwrap();
     let history = latest.join("history.jsonl");
@@ -88,7 +90,7 @@ fn a_replay_removes_its_temporary_directory_even_if_it_is_interrupted() {
 #[test]
 fn a_campaign_resumes_and_its_shards_are_joined() {
     let folder = Folder::new("campaign");
-    let flags = "campaign --sim --seed 3 --count 3 --time-limit 10s --workloads register,set --nemeses all --nemeses none";
+    let flags = "campaign --sim --seed 3 --count 3 --time-limit 4s --nemesis-interval 1s --nodes 3 --rate 30 --workloads register,set --nemeses all --nemeses none";
     let (code, whole) = folder.run(flags);
     assert_eq!(code, Some(0), "{whole}");
     assert!(whole.contains("12 trials"), "{whole}");
@@ -126,7 +128,7 @@ fn a_campaign_resumes_and_its_shards_are_joined() {
 fn a_simulated_bug_is_found_and_its_folder_kept() {
     let folder = Folder::new("bug");
     let (code, said) = folder
-        .run("campaign --sim --bug ack-before-commit --seed 1 --count 20 --time-limit 30s --rate 150 --stop-at-first");
+        .run("campaign --sim --bug ack-before-commit --seed 1 --count 20 --time-limit 10s --rate 100 --jobs 1 --stop-at-first");
     assert_eq!(code, Some(1), "{said}");
     assert!(said.contains("Invalid seed") && said.contains("--bug ack-before-commit"), "{said}");
     let at = folder.0.join("store/register/campaign-1");
@@ -178,7 +180,7 @@ fn rows(folder: &Path) -> Vec<String> {
 #[test]
 fn a_guided_campaign_has_the_trials_of_pct_and_resumes() {
     let (folder, other) = (Folder::new("guided"), Folder::new("pct"));
-    let flags = "campaign --sim --search guided --nemesis all --seed 8 --count 6 --time-limit 20s --rate 30";
+    let flags = "campaign --sim --search guided --nemesis all --seed 8 --count 6 --time-limit 10s --nodes 3 --rate 10";
     let (code, said) = folder.run(&format!("{flags} --jobs 1"));
     assert!(code == Some(0) && said.contains("abstract states"), "{said}");
     let at = folder.0.join("store/register/campaign-8");

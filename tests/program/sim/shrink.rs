@@ -2,6 +2,8 @@
 
 use super::Folder;
 use crate::common::live::{alone, turn};
+use crate::common::sample::size;
+use crate::common::verdicts::Verdicts;
 use elenchus::check::verdicts;
 use elenchus::plan::TrialSpec;
 use elenchus::plan::script::{Script, ViolationKind};
@@ -68,7 +70,7 @@ fn a_script_repeats_its_trial() {
         // A node is killed in the middle of a step, which has more trace lines in a script.
         "--bug membership-before-commit --vary --workload set --nodes 4 --rate 150 --time-limit 60s --seed 67",
     ];
-    for flags in trials {
+    for flags in &trials[..size(4, trials.len())] {
         let (code, said) = folder.run(&format!("test --sim --nemesis all {flags}"));
         let is_known = code == Some(0) || (flags.contains("--bug") && code == Some(1));
         assert!(is_known, "{said}");
@@ -115,7 +117,7 @@ fn the_result_of_shrinking_depends_on_the_bug() {
 fn shrinking_ends_at_its_time_limit() {
     let folder = Folder::new("overdue");
     let (code, said) =
-        folder.run("test --sim --bug follower-read --workload register --time-limit 10s --rate 100 --seed 1");
+        folder.run("test --sim --bug follower-read --workload register --time-limit 3s --rate 100 --seed 1");
     assert_eq!(code, Some(1), "{said}");
     let (code, said) = folder.run("shrink store/latest --time 1ms");
     assert!(code == Some(255) && said.contains("use a longer --budget"), "{code:?} {said}");
@@ -193,7 +195,8 @@ fn gate_only_a_missing_recovery_is_shrunk_to_a_script_that_needs_the_bug() {
         "--protocol multi-paxos --bug leave-gaps -w bank --nodes 4 --rate 300 --time-limit 6s --seed 3";
     let checks = "--require-recovery --require-progress";
     let (code, said) = folder.run(&format!("test c.toml --sim --nemesis none {checks} {trial}"));
-    assert!(code == Some(1) && said.contains("no recovery"), "{said}");
+    assert_eq!(code, Some(1), "{said}");
+    Verdicts::of(&folder.0.join("store/latest")).expect("recovery", "invalid");
     let (code, said) = folder.run("shrink store/latest --runs 10 --out small");
     assert_eq!(code, Some(0), "{said}");
     assert_eq!(folder.run("replay small/shrunk.json").0, Some(1));

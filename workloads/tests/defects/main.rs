@@ -6,6 +6,8 @@
 mod broker;
 mod coordination;
 mod rows;
+#[path = "../../../tests/common/sample.rs"]
+mod sample;
 mod store;
 mod topics;
 mod trial;
@@ -188,14 +190,23 @@ fn is_caught(workload: &str, nodes: u32, seed: u64, defect: Defect) -> bool {
     Verdict::merge(&verdicts(workload, nodes, seed, Some(defect))) == Validity::Invalid
 }
 
+/// A sample has one workload for each row, and every workload at least once. Its rows take turns with the addresses.
 #[test]
 fn every_row_is_caught_within_a_few_seeds() {
-    for &(name, form, workloads) in ROWS {
+    let mut tested = BTreeSet::new();
+    for (row, &(name, form, workloads)) in ROWS.iter().enumerate() {
         let seeds = if form == Rare { 5 } else { 2 };
-        for workload in workloads.split(", ") {
-            let caught =
-                |nodes| (1..=seeds).any(|seed| is_caught(workload, nodes, seed, Defect { name, form }));
-            assert_eq!(by_addresses(caught), [true; 2], "{name}, {form:?}: {workload}");
+        let addresses = sample::size(&ADDRESSES[row % 2..][..1], &ADDRESSES[..]);
+        let workloads: Vec<&str> = workloads.split(", ").collect();
+        for (position, &workload) in workloads.iter().enumerate() {
+            let is_new = tested.insert(workload);
+            if !(is_new || position == row % workloads.len() || sample::is_thorough()) {
+                continue;
+            }
+            for &nodes in addresses {
+                let caught = (1..=seeds).any(|seed| is_caught(workload, nodes, seed, Defect { name, form }));
+                assert!(caught, "{name}, {form:?}: {workload} × {nodes}");
+            }
         }
     }
 }
@@ -248,11 +259,11 @@ fn full_only_every_row_is_caught_in_enough_of_20_seeds() {
 
 #[test]
 fn the_correct_store_is_always_valid() {
-    let seeds = std::env::var("ELENCHUS_SEEDS").map_or(5, |seeds| seeds.parse().expect("a number"));
+    let seeds = sample::seeds(1, 5);
     let only = std::env::var("ELENCHUS_WORKLOAD").ok();
     for workload in only.as_deref().map_or(workloads(), |name| [name].into()) {
         by_addresses(|nodes| {
-            for seed in 1..=seeds {
+            for seed in seeds.start + 1..=seeds.end {
                 let verdicts = verdicts(workload, nodes, seed, None);
                 let whys: Vec<&str> = verdicts.iter().map(|verdict| verdict.why.as_str()).collect();
                 assert_eq!(

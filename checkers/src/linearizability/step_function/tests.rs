@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::linearizability::{Answer, WithoutShortcut, judge};
+use crate::sample::scaled;
 use elenchus_core::operation::Operation;
 use elenchus_core::process::Process;
 use elenchus_core::random::{Rng, Seed};
@@ -125,7 +126,7 @@ fn each_search_agrees_with_brute_force_small_and_padded() {
     let mut refuted = 0;
     let mut grouped = 0;
     let mut swept = 0;
-    for seed in 0..20_000 {
+    for seed in 0..scaled(20_000) {
         let rng = &mut Seed(seed).rng();
         let ops: Vec<Op> = (0..rng.between(2, 8)).map(|_| random_op(rng)).collect();
         let mut history = random_history(rng, &ops);
@@ -154,14 +155,17 @@ fn each_search_agrees_with_brute_force_small_and_padded() {
         grouped += usize::from(is_accepted);
     }
     assert!(swept > refuted * 9 / 10, "the sweep refuted {swept} of {refuted}");
-    assert!(refuted > 4_000 && grouped > 500, "{refuted} refuted, {grouped} accepted by groups");
+    assert!(
+        refuted > scaled(4_000) && grouped > scaled(500),
+        "{refuted} refuted, {grouped} accepted by groups"
+    );
 }
 
 #[test]
 fn the_competition_agrees_with_the_general_search_on_longer_histories() {
     let budget = Budget::unlimited();
     let mut refuted = 0;
-    for seed in 0..400 {
+    for seed in 0..scaled(400) {
         let rng = &mut Seed(seed).rng();
         let ops: Vec<Op> = (0..80).map(|_| random_op(rng)).collect();
         let history = random_history(rng, &ops);
@@ -170,7 +174,7 @@ fn the_competition_agrees_with_the_general_search_on_longer_histories() {
         assert_eq!(found, expected, "seed {seed}");
         refuted += usize::from(found != Answer::Linearizable);
     }
-    assert!((60..340).contains(&refuted), "{refuted}");
+    assert!((scaled(60)..scaled(340)).contains(&refuted), "{refuted}");
 }
 
 #[test]

@@ -9,6 +9,7 @@ use super::{
 use crate::linearizability::time_estimate::TimeEstimate;
 use crate::linearizability::{Task, shortcut};
 use crate::models::register::{Register, RegisterOp, RegisterRet};
+use crate::sample::scaled;
 use elenchus_core::budget::Budget;
 use elenchus_core::model::Model;
 use elenchus_core::operation::Operation;
@@ -189,7 +190,7 @@ pub(super) fn earliest_failure<M: Model>(model: &M, operations: &[Operation<M::O
 fn the_greedy_mode_never_accepts_and_the_unlimited_mode_never_refutes_wrongly() {
     let (model, mut rng) = (Register::default(), Seed(31).rng());
     let (mut refuted_wrongly, mut accepted_wrongly) = (0, 0);
-    for _ in 0..60_000 {
+    for _ in 0..scaled(60_000) {
         let (count, values) = (rng.between(4, 8) as usize, rng.between(1, 2));
         let operations = random(&mut rng, count, 4, values, 5);
         let truth = is_linearizable(&model, &operations);
@@ -202,7 +203,7 @@ fn the_greedy_mode_never_accepts_and_the_unlimited_mode_never_refutes_wrongly() 
         accepted_wrongly += u32::from(unlimited && !truth);
     }
     assert!(
-        refuted_wrongly > 5 && accepted_wrongly > 50,
+        refuted_wrongly > scaled(5) && accepted_wrongly > scaled(50),
         "too few cases were tried: {refuted_wrongly}, {accepted_wrongly}"
     );
 }
@@ -210,7 +211,7 @@ fn the_greedy_mode_never_accepts_and_the_unlimited_mode_never_refutes_wrongly() 
 #[test]
 fn search_and_oracle_agree_on_the_return_at_which_a_history_fails() {
     let (model, mut rng) = (Register::default(), Seed(32).rng());
-    for round in 0..20_000 {
+    for round in 0..scaled(20_000) {
         let (count, values, doubt) = (rng.between(2, 7) as usize, rng.between(1, 3), rng.below(5));
         let operations = random(&mut rng, count, 4, values, doubt);
         let expected = earliest_failure(&model, &operations).map(|index| u64::from(index) + 1);
@@ -243,7 +244,7 @@ fn shortcut_and_oracle_agree_on_random_histories_of_values_set_once() {
     let (model, mut rng) = (Register::default(), Seed(33).rng());
     let (mut known, mut linearizable) = (0, 0);
     let budget = Budget::unlimited();
-    for _ in 0..60_000 {
+    for _ in 0..scaled(60_000) {
         let (count, processes) = (rng.between(5, 9) as usize, rng.between(2, 5) as usize);
         let mut operations = simulated(&mut rng, count, processes, 3, values_set_once);
         if rng.chance(2, 3) {
@@ -265,7 +266,10 @@ fn shortcut_and_oracle_agree_on_random_histories_of_values_set_once() {
         known += 1;
         linearizable += u64::from(says);
     }
-    assert!(linearizable > 20_000 && known - linearizable > 10_000, "{linearizable} of {known}");
+    assert!(
+        linearizable > scaled(20_000) && known - linearizable > scaled(10_000),
+        "{linearizable} of {known}"
+    );
 }
 
 #[test]
@@ -280,7 +284,7 @@ fn search_and_oracle_agree_for_a_model_without_hints() {
 
 #[test]
 fn search_and_oracle_agree_on_random_histories() {
-    let (tried, linearizable) = compare_random(200_000, 1);
+    let (tried, linearizable) = compare_random(scaled(200_000), 1);
     assert!(linearizable > tried / 20 && linearizable < tried * 19 / 20, "{linearizable} of {tried}");
 }
 

@@ -4,6 +4,7 @@ use super::agreement::values_set_once;
 use super::notation::RegisterOperation;
 use crate::linearizability::{Insight, Linearizability, Scan, check_operations};
 use crate::models::register::{Register, RegisterOp, RegisterRet, RegisterVocabulary};
+use crate::sample::size;
 use crate::synthetic::{Simulation, history};
 use elenchus_core::budget::Budget;
 use elenchus_core::checker::Checker;
@@ -41,7 +42,8 @@ fn falsify(operations: &mut [RegisterOperation], rng: &mut Rng, value: &Value) {
 #[test]
 fn an_excerpt_fails_where_and_why_the_whole_key_does() {
     let (register, mut excerpts) = (Register::default(), 0);
-    for seed in 0..60 {
+    let seeds = size(8, 60);
+    for seed in 0..seeds {
         let (mut operations, rng) = (correct(seed), &mut Seed(seed).rng());
         let mut value = Value::Nil;
         for _ in 0..=seed % 4 {
@@ -66,5 +68,5 @@ fn an_excerpt_fails_where_and_why_the_whole_key_does() {
         assert_eq!(found, expected, "seed {seed}");
         assert_eq!(part.figures, whole.figures, "seed {seed}");
     }
-    assert!(excerpts > 30, "{excerpts}");
+    assert!(excerpts as u64 > seeds / 2, "{excerpts}");
 }

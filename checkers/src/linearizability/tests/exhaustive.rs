@@ -3,12 +3,14 @@
 //! Histories that differ only in the order of neighbouring calls, or of neighbouring returns, are equivalent
 //! to a checker. One of each is tried.
 
+use super::tally::blocks;
 use super::{Tally, compare, judge};
 use crate::linearizability::Insight;
 use elenchus_core::model::Model;
 use elenchus_core::operation::Operation;
 use elenchus_core::outcome::Outcome;
 use elenchus_core::process::Process;
+use elenchus_core::random::Seed;
 use elenchus_core::time::Time;
 
 /// A kind of operation.
@@ -42,17 +44,18 @@ pub type Keep<M> = fn(&[Operation<<M as Model>::Op, <M as Model>::Ret>]) -> bool
 /// The test of one history.
 pub type Try<M> = fn(&M, &[Operation<<M as Model>::Op, <M as Model>::Ret>]) -> Tally;
 
+/// Receives each history.
+pub type Visit<'a, M> = &'a mut dyn FnMut(&[Operation<<M as Model>::Op, <M as Model>::Ret>]);
+
 struct Enumeration<'a, M: Model> {
-    model: &'a M,
     sorts: &'a [Sort<M>],
     count: usize,
     processes: usize,
     keep: Keep<M>,
-    each: Try<M>,
+    visit: Visit<'a, M>,
     operations: Vec<Operation<M::Op, M::Ret>>,
     sort_of: Vec<usize>,
     open: Vec<usize>,
-    tally: Tally,
 }
 
 /// The last event. Neighbouring events of one kind are tried in one order only.
@@ -114,28 +117,63 @@ impl<M: Insight> Enumeration<'_, M> {
         for (i, id) in self.open.iter().enumerate() {
             self.operations[*id].done = at + i as u32;
         }
-        self.tally += (self.each)(self.model, &self.operations);
+        (self.visit)(&self.operations);
         for id in &self.open {
             self.operations[*id].done = Operation::<M::Op, M::Ret>::OPEN;
         }
     }
 }
 
-/// Tries every history of exactly `count` operations of these sorts on one object, with at most `processes`
+/// Visits every history of exactly `count` operations of these sorts on one object, with at most `processes`
 /// open at once, not counting those that never return. `keep` rejects histories that equal another one up to
 /// renaming.
-pub fn try_all<M: Insight>(
-    model: &M,
+fn enumerate<M: Insight>(
     sorts: &[Sort<M>],
     (count, processes): (usize, usize),
     keep: Keep<M>,
+    visit: Visit<'_, M>,
+) {
+    let mut all = Enumeration {
+        sorts,
+        count,
+        processes,
+        keep,
+        visit,
+        operations: vec![],
+        sort_of: vec![],
+        open: vec![],
+    };
+    all.extend(0, Last::Call(0));
+}
+
+/// Tries the histories of [`enumerate`]: all of them in thorough tests, and otherwise a seeded sample.
+pub fn try_all<M: Insight>(
+    model: &M,
+    sorts: &[Sort<M>],
+    size: (usize, usize),
+    keep: Keep<M>,
     each: Try<M>,
 ) -> Tally {
-    let (operations, sort_of, open, tally) = (vec![], vec![], vec![], Tally::default());
-    let mut all =
-        Enumeration { model, sorts, count, processes, keep, each, operations, sort_of, open, tally };
-    all.extend(0, Last::Call(0));
-    all.tally
+    let mut histories = 0;
+    enumerate(sorts, size, keep, &mut |_| histories += 1);
+
+    let mut rng = Seed(histories).rng();
+    let mut end_of_block = 0;
+    let choose = |block: u64| {
+        end_of_block += block;
+        (end_of_block - rng.below(block), block)
+    };
+    let mut chosen = blocks(histories).map(choose).peekable();
+
+    let mut tally = Tally::default();
+    let mut number = 0;
+    enumerate(sorts, size, keep, &mut |operations| {
+        number += 1;
+        if let Some((_, block)) = chosen.next_if(|(chosen, _)| *chosen == number) {
+            tally.add_block(each(model, operations), block);
+        }
+    });
+    tally
 }
 
 /// Compares both searches and the shortcut with the oracle on all of these histories.

@@ -13,8 +13,11 @@ mod quirky_register;
 pub(crate) mod random;
 mod recorded;
 mod small_registers;
+pub(crate) mod tally;
 mod unsound;
 mod verdicts;
+
+pub(crate) use tally::Tally;
 
 use super::shortcut::Shortcut;
 use super::task::Task;
@@ -122,23 +125,6 @@ pub(crate) fn search_says_blind_to_growth<M: Model>(
     operations: &[Operation<M::Op, M::Ret>],
 ) -> bool {
     with_reduction(UnsoundReduction::GrowthIsIgnored, || search_says(model, operations))
-}
-
-/// The number of histories that were compared with the oracle.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Tally {
-    pub histories: u64,
-    pub linearizable: u64,
-    /// The histories that the model decided without a search.
-    pub by_shortcut: u64,
-}
-
-impl std::ops::AddAssign for Tally {
-    fn add_assign(&mut self, other: Tally) {
-        self.histories += other.histories;
-        self.linearizable += other.linearizable;
-        self.by_shortcut += other.by_shortcut;
-    }
 }
 
 /// Compares the search and the model's shortcut with the oracle, on the operations of one object.

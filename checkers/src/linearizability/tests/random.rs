@@ -1,5 +1,6 @@
 //! Random histories: correct ones, and correct ones with some answers changed.
 
+use super::tally::blocks;
 use super::{Tally, compare};
 use crate::linearizability::Insight;
 use crate::synthetic::Simulation;
@@ -19,13 +20,13 @@ pub fn compare_many<M: Insight>(
 ) -> Tally {
     let mut rng = Seed(seed).rng();
     let mut tally = Tally::default();
-    for _ in 0..rounds {
+    for block in blocks(rounds as u64) {
         let (operations, clients) = (rng.between(2, 8) as usize, rng.between(2, 4) as usize);
         let (doubt_permille, seed) = (rng.below(4) * 150, rng.next_u64());
         let simulation = Simulation { operations, clients, doubt_permille, seed };
         let mut operations = simulation.run(model, initial.clone(), &mut choose, &mut answer);
         corrupt(&mut rng, &mut operations);
-        tally += compare(model, &operations);
+        tally.add_block(compare(model, &operations), block);
     }
     tally
 }

@@ -9,6 +9,7 @@ use crate::linearizability::usage::BudgetUsage;
 use crate::linearizability::{Answer, Insight, Shortcut, Task, evidence, judge};
 use crate::models::kv::{Kv, KvVocabulary};
 use crate::models::register::{NilReads, Register, RegisterVocabulary, failed_cas_is_refused};
+use crate::sample::size;
 use elenchus_core::budget::Budget;
 use elenchus_core::format;
 use elenchus_core::operation::Operation;
@@ -85,6 +86,9 @@ fn the_witness_of_every_recorded_history_refutes_and_is_minimal() {
         let columns: Vec<&str> = line.split('\t').collect();
         let (name, format, model) = (columns[0], columns[1], columns[2]);
         let bytes = std::fs::read(folder.join(name)).expect("the manifest names files that exist");
+        if bytes.len() > size(20_000, usize::MAX) {
+            continue;
+        }
         let history = format::read(&bytes, None).expect("a recorded history is readable").history;
         let registers = || history.operations(&RegisterVocabulary).expect("it is a register's");
         sizes.extend(match (model, format) {
@@ -106,5 +110,5 @@ fn the_witness_of_every_recorded_history_refutes_and_is_minimal() {
     }
     sizes.sort_unstable();
     println!("{} witnesses of {sizes:?} operations", sizes.len());
-    assert!(sizes.len() >= 48);
+    assert!(sizes.len() >= size(24, 48));
 }

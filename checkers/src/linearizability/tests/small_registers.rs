@@ -5,6 +5,7 @@
 use super::exhaustive::{Keep, Sort, Try, try_all};
 use super::notation::RegisterOperation;
 use super::random::compare_many;
+use super::tally::assert_counts;
 use super::{Tally, compare, judge, search_says};
 use crate::linearizability::{Insight, Shortcut, Task};
 use crate::models::register::{Register, RegisterOp, RegisterRet};
@@ -95,45 +96,45 @@ const VALUES_SET_ONCE: &str =
 #[ignore = "long: a large enumeration"]
 fn search_and_oracle_agree_on_every_history_of_five_operations_over_one_value() {
     let numbers: Vec<_> = (1..=5).map(|count| agree_on_all(count, ANY_KIND_TWO_VALUES)).collect();
-    assert_eq!(numbers, [(11, 8), (154, 87), (2882, 1350), (66878, 27339), (1792740, 658742)]);
+    assert_counts(numbers, [(11, 8), (154, 87), (2882, 1350), (66878, 27339), (1792740, 658742)]);
 }
 
 #[test]
 #[ignore = "long: a large enumeration"]
 fn search_and_oracle_agree_on_every_history_of_five_operations_over_two_values() {
-    assert_eq!(agree_on_all(5, SOME_KINDS_THREE_VALUES), (610162, 179982));
+    assert_counts(agree_on_all(5, SOME_KINDS_THREE_VALUES), (610162, 179982));
 }
 
 #[test]
 fn search_and_oracle_agree_on_every_history_of_three_operations_of_any_kind() {
     let numbers: Vec<_> = (1..=3).map(|count| agree_on_all(count, ANY_KIND_THREE_VALUES)).collect();
-    assert_eq!(numbers, [(21, 13), (765, 275), (39041, 9160)]);
+    assert_counts(numbers, [(21, 13), (765, 275), (39041, 9160)]);
 }
 
 #[test]
 #[ignore = "long: 2.5 million histories"]
 fn search_and_oracle_agree_on_every_history_of_four_operations_of_any_kind() {
-    assert_eq!(agree_on_all(4, ANY_KIND_THREE_VALUES), (2515658, 423288));
+    assert_counts(agree_on_all(4, ANY_KIND_THREE_VALUES), (2515658, 423288));
 }
 
 #[test]
 #[ignore = "long: a large enumeration"]
 fn the_shortcut_for_values_set_once_agrees_on_every_history_of_four_operations() {
     let numbers: Vec<_> = (1..=4).map(|count| enumerate(count, VALUES_SET_ONCE)).collect();
-    assert_eq!(numbers, [(10, 8, 10), (203, 116, 171), (5559, 2289, 3463), (189342, 56665, 80104)]);
+    assert_counts(numbers, [(10, 8, 10), (203, 116, 171), (5559, 2289, 3463), (189342, 56665, 80104)]);
 }
 
 #[test]
 #[ignore = "long: 7.5 million histories"]
 fn the_shortcut_for_values_set_once_agrees_on_every_history_of_five_operations() {
-    assert_eq!(enumerate(5, VALUES_SET_ONCE), (7466894, 1599175, 1999874));
+    assert_counts(enumerate(5, VALUES_SET_ONCE), (7466894, 1599175, 1999874));
 }
 
 #[test]
 fn search_and_oracle_agree_if_some_of_four_operations_did_not_return() {
     let numbers: Vec<_> =
         (1..=4).map(|count| enumerate(count, "r1 r1* w1 w1* w2* c_,1* c1,2 c1,2*")).collect();
-    assert_eq!(numbers, [(7, 5, 7), (56, 32, 41), (522, 269, 212), (5640, 2721, 1140)]);
+    assert_counts(numbers, [(7, 5, 7), (56, 32, 41), (522, 269, 212), (5640, 2721, 1140)]);
 }
 
 /// Values that are each set once, and refusals that do not say what they saw.
@@ -157,13 +158,13 @@ fn set_once(operations: &[RegisterOperation]) -> bool {
 #[test]
 fn refusals_without_a_value_rarely_need_a_search_in_histories_of_four_operations() {
     let numbers: Vec<_> = (1..=4).map(|count| enumerate_set_once(count, REFUSALS_WITHOUT_VALUE)).collect();
-    assert_eq!(numbers, [(15, 11, 15), (244, 127, 244), (5116, 1969, 5110), (129407, 37680, 129067)]);
+    assert_counts(numbers, [(15, 11, 15), (244, 127, 244), (5116, 1969, 5110), (129407, 37680, 129067)]);
 }
 
 #[test]
 #[ignore = "long: 3.7 million histories"]
 fn refusals_without_a_value_rarely_need_a_search_in_histories_of_five_operations() {
-    assert_eq!(enumerate_set_once(5, REFUSALS_WITHOUT_VALUE), (3700723, 816437, 3686290));
+    assert_counts(enumerate_set_once(5, REFUSALS_WITHOUT_VALUE), (3700723, 816437, 3686290));
 }
 
 /// Longer histories of a correct register, with refusals that do not say what they saw: too long for the
@@ -223,25 +224,25 @@ fn judged_set_once(count: usize, names: &str) -> (u64, u64, u64) {
 #[test]
 #[ignore = "long: 1.8 million histories"]
 fn the_checker_is_right_on_every_history_of_six_reads_and_writes_of_different_values() {
-    assert_eq!(judged_set_once(6, "r_ r1 r2 r3 w1 w2 w3 w1? w2? w3?"), (1827382, 73986, 1827382));
+    assert_counts(judged_set_once(6, "r_ r1 r2 r3 w1 w2 w3 w1? w2? w3?"), (1827382, 73986, 1827382));
 }
 
 #[test]
 #[ignore = "long: a large enumeration"]
 fn the_checker_is_right_on_every_history_of_six_reads_and_writes_of_one_value_and_nil() {
-    assert_eq!(tried(6, "r_ r1 w1 w1? w_", first_value_is_one, judge), (630764, 304804, 28823));
+    assert_counts(tried(6, "r_ r1 w1 w1? w_", first_value_is_one, judge), (630764, 304804, 28823));
 }
 
 #[test]
 fn the_checker_is_right_on_every_history_of_six_operations_with_cas_of_different_values() {
-    assert_eq!(judged_set_once(6, "r1 r2 w1 w2 w1? w2? c1,2 c2,1 c1,2? c2,1?"), (258322, 9860, 258322));
+    assert_counts(judged_set_once(6, "r1 r2 w1 w2 w1? w2? c1,2 c2,1 c1,2? c2,1?"), (258322, 9860, 258322));
 }
 
 #[test]
 #[ignore = "long: a large enumeration"]
 fn the_checker_is_right_on_every_history_of_five_operations_with_cas_and_refusals_of_different_values() {
     let names = "r_ r1 r2 r3 w1 w2 w3 w1? w2? w3? c_,1 c_,2 c1,2 c2,1 c1,2? c2,1? c_,1! c_,2!";
-    assert_eq!(judged_set_once(5, names), (1743540, 176171, 1743540));
+    assert_counts(judged_set_once(5, names), (1743540, 176171, 1743540));
 }
 
 /// Changes the answer of a read in half of the histories.

@@ -6,6 +6,7 @@ use super::quirky_register::{Quirk, QuirkyRegister};
 use crate::linearizability::judge::judge_watched;
 use crate::linearizability::{Answer, Insight, Subject, check_operations, check_subject, judge};
 use crate::models::register::{NilReads, Register, RegisterOp, RegisterRet, failed_cas_is_refused};
+use crate::sample::size;
 use elenchus_core::budget::Budget;
 use elenchus_core::checker::{Decided, Known, Watch};
 use elenchus_core::outcome::Outcome;
@@ -112,7 +113,7 @@ fn hundreds_of_operations_in_doubt_do_not_stop_the_search() {
 
 #[test]
 fn thousands_of_open_operations_do_not_overflow_the_window() {
-    for width in [63, 64, 65, 128, 129, 600, 3_000] {
+    for width in [63, 64, 65, 128, 129, 600, size(1_100, 3_000)] {
         let mut operations = Vec::new();
         for i in 0..width {
             let mut one = parse("|-w1-|").remove(0);

@@ -4,9 +4,11 @@ use super::*;
 use crate::linearizability::tests::exhaustive::{Sort, compare_all, judge_all, try_all};
 use crate::linearizability::tests::order_free::of_every_order;
 use crate::linearizability::tests::random::compare_many;
+use crate::linearizability::tests::tally::assert_counts;
 use crate::linearizability::tests::{Tally, compare};
 use crate::models::collection::tests::{are_numbered_in_order, check_linearization, check_long_histories};
 use crate::models::testing::{check_encoding, check_hints, compare_with_search, outcomes_with};
+use crate::sample::size;
 use crate::synthetic::Simulation;
 use elenchus_core::operation::Operation;
 use elenchus_core::random::{Rng, Seed};
@@ -86,33 +88,33 @@ fn the_state_does_not_depend_on_the_order_of_puts_and_takes() {
 #[test]
 #[ignore = "long: a large enumeration"]
 fn puts_in_doubt_and_empty_takes_need_no_search() {
-    assert_eq!(numbers(5, "p1 p2 p3 t1 t2 t3 t_ p1? p2? p3? x_"), (204082, 23393, 204082));
+    assert_counts(numbers(5, "p1 p2 p3 t1 t2 t3 t_ p1? p2? p3? x_"), (204082, 23393, 204082));
 }
 
 #[test]
 fn takes_in_doubt_and_empty_takes_need_no_search() {
-    assert_eq!(numbers(5, "p1 p2 p3 t1 t2 t3 t_ t?"), (82736, 8175, 82736));
+    assert_counts(numbers(5, "p1 p2 p3 t1 t2 t3 t_ t?"), (82736, 8175, 82736));
 }
 
 #[test]
 #[ignore = "long: a large enumeration"]
 fn takes_in_doubt_of_both_kinds_need_no_search() {
-    assert_eq!(numbers(5, "p1 p2 p3 t1 t2 t1? t2? t_ t?"), (109163, 20293, 109163));
+    assert_counts(numbers(5, "p1 p2 p3 t1 t2 t1? t2? t_ t?"), (109163, 20293, 109163));
 }
 
 #[test]
 fn values_put_in_twice_need_a_search() {
     let tally = compare_all(&Bag::default(), &sorts("p1 p2 t1 t2 t_ t? p1?"), 4, 3, canonical);
-    assert_eq!(tally, Tally { histories: 6110, linearizable: 2094, by_shortcut: 3606 });
+    assert_counts(tally, (6110, 2094, 3606));
     let tally = judge_all(&Bag::default(), &sorts("p1 p2 t1 t2 t_ t? p1?"), 5, canonical);
-    assert_eq!(tally, Tally { histories: 101129, linearizable: 27928, by_shortcut: 46805 });
+    assert_counts(tally, (101129, 27928, 46805));
 }
 
 #[test]
 fn initial_values_are_inside() {
     let bag = Bag { initial: vec![Value::Int(2), Value::Int(1)] };
     let tally = compare_all(&bag, &sorts("p3 t1 t2 t3 t_ t?"), 4, 3, |_| true);
-    assert_eq!(tally, Tally { histories: 8101, linearizable: 1293, by_shortcut: 6797 });
+    assert_counts(tally, (8101, 1293, 6797));
 }
 
 /// Half puts of new values, half takes.
@@ -159,15 +161,16 @@ fn linearizations_of_long_histories_are_valid() {
 
 #[test]
 fn search_agrees_on_a_thousand_operations() {
-    let (decided, refuted) = compare_with_search(&Bag::default(), 24, |seed| {
+    let seeds = size(6, 24);
+    let (decided, refuted) = compare_with_search(&Bag::default(), seeds, |seed| {
         let mut operations =
             simulated(Simulation { operations: 1_000, clients: 4, doubt_permille: 2 * (seed % 3), seed });
-        if seed >= 8 {
+        if seed >= seeds / 3 {
             corrupt(&mut Seed(seed).rng(), &mut operations);
         }
         operations
     });
-    assert!(decided >= 16 && refuted >= 4, "{refuted} of {decided}");
+    assert!(decided >= size(4, 16) && refuted >= size(1, 4), "{refuted} of {decided}");
 }
 
 #[test]

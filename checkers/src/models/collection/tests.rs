@@ -2,6 +2,7 @@
 
 use crate::linearizability::{Insight, Shortcut, Task};
 use crate::models::testing::{OperationOf, by_shortcut};
+use crate::sample::size;
 use crate::synthetic::Simulation;
 
 /// If the model's shortcut accepts these operations, checks that its linearization is one.
@@ -51,7 +52,7 @@ pub fn are_numbered_in_order(mut values: impl Iterator<Item = i64>) -> bool {
 /// Checks the linearizations of long histories of a correct collection.
 #[track_caller]
 pub fn check_long_histories<M: Insight>(model: &M, simulated: impl Fn(Simulation) -> Vec<OperationOf<M>>) {
-    for seed in 0..300 {
+    for seed in 0..size(20, 300) {
         let (clients, doubt_permille) = (2 + seed as usize % 20, [0, 20, 100, 400][seed as usize % 4]);
         let operations = simulated(Simulation { operations: 300, clients, doubt_permille, seed });
         assert_ne!(by_shortcut(model, &operations), Some(false), "{seed}");

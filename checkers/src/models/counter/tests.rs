@@ -4,9 +4,11 @@ use super::*;
 use crate::linearizability::tests::exhaustive::{Sort, Try, try_all};
 use crate::linearizability::tests::order_free::of_every_order;
 use crate::linearizability::tests::random::compare_many;
+use crate::linearizability::tests::tally::assert_counts;
 use crate::linearizability::tests::{Tally, compare, judge, search_says};
 use crate::linearizability::{Insight, Shortcut, Task, check_operations};
 use crate::models::testing::{check_sentence, verdict_on};
+use crate::sample::size;
 use crate::synthetic::Simulation;
 use elenchus_core::budget::Budget;
 use elenchus_core::operation::Operation;
@@ -154,61 +156,61 @@ const UNITS: &str = "r0 r1 r2 +1 +1? f1@0 f1@1 f1? f1@0~ f1@1~ r!1";
 
 #[test]
 fn all_histories_of_four_increments_and_reads_agree_with_the_oracle() {
-    assert_eq!(up_to(UNITS, 4), [(11, 7, 11), (143, 65, 143), (2442, 833, 2438), (51269, 12451, 51173)]);
+    assert_counts(up_to(UNITS, 4), [(11, 7, 11), (143, 65, 143), (2442, 833, 2438), (51269, 12451, 51173)]);
 }
 
 #[test]
 fn all_histories_of_five_increments_and_plain_reads_agree_with_the_oracle() {
-    assert_eq!(all("r0 r1 r2 +1 +1?", 5), (46165, 6896, 46165));
+    assert_counts(all("r0 r1 r2 +1 +1?", 5), (46165, 6896, 46165));
 }
 
 #[test]
 fn all_histories_of_five_fetches_agree_with_the_oracle() {
-    assert_eq!(all("f1@0 f1@1 f1@2 f1? f1@1~", 5), (21096, 762, 21096));
+    assert_counts(all("f1@0 f1@1 f1@2 f1? f1@1~", 5), (21096, 762, 21096));
 }
 
 #[test]
 fn all_histories_of_different_amounts_agree_with_the_oracle() {
-    assert_eq!(
+    assert_counts(
         up_to("r1 r2 r3 +1 +2? +1? f1@0 f2@0 f1@2 f2@1 f3@0 f2@1~ f1@2~", 4),
-        [(13, 8, 13), (208, 68, 208), (4433, 734, 4309), (117058, 9123, 113706)]
+        [(13, 8, 13), (208, 68, 208), (4433, 734, 4309), (117058, 9123, 113706)],
     );
 }
 
 #[test]
 fn all_histories_of_decrements_agree_with_the_oracle() {
-    assert_eq!(
+    assert_counts(
         up_to("r0 r-1 r-2 -1 -1? f-1@0 f-1@-1 f-1@0~ f-2@-1 r1", 4),
-        [(10, 5, 10), (135, 43, 135), (2460, 455, 2458), (55729, 5185, 55701)]
+        [(10, 5, 10), (135, 43, 135), (2460, 455, 2458), (55729, 5185, 55701)],
     );
 }
 
 #[test]
 fn all_histories_with_both_signs_and_resets_agree_with_the_oracle() {
-    assert_eq!(
+    assert_counts(
         up_to("r0 r1 r2 +1 +2? -1 -1? f1@0 f-1@1 =1 =0? +1!1", 4),
-        [(12, 8, 10), (186, 86, 126), (3874, 1406, 2065), (100343, 30334, 45130)]
+        [(12, 8, 10), (186, 86, 126), (3874, 1406, 2065), (100343, 30334, 45130)],
     );
 }
 
 #[test]
 fn all_histories_with_another_initial_value_agree_with_the_oracle() {
-    assert_eq!(
+    assert_counts(
         of_all(&Counter { initial: 5 }, "r5 r6 r4 +1 +1? f1@5 f1@6 +2? f-1@5", 4),
-        (34691, 4784, 30259)
+        (34691, 4784, 30259),
     );
 }
 
 #[test]
 #[ignore = "long: a large enumeration"]
 fn all_histories_of_five_operations_with_refusals_and_resets_agree_with_the_oracle() {
-    assert_eq!(judged("r0 r1 +1 -1? f1@0 =1 =0? r!1 +1!", 5), (798073, 326439, 263463));
+    assert_counts(judged("r0 r1 +1 -1? f1@0 =1 =0? r!1 +1!", 5), (798073, 326439, 263463));
 }
 
 #[test]
 #[ignore = "long: a large enumeration"]
 fn all_histories_of_five_increments_and_reads_agree_with_the_oracle() {
-    assert_eq!(judged("r0 r1 r2 r3 +1 +1? f1@0 f1@1 f1? f1@1~", 5), (991912, 88995, 990547));
+    assert_counts(judged("r0 r1 r2 r3 +1 +1? f1@0 f1@1 f1? f1@1~", 5), (991912, 88995, 990547));
 }
 
 fn choose(amounts: &'static [i64]) -> impl FnMut(&mut Rng, usize, &i128) -> CounterOp {
@@ -350,7 +352,8 @@ fn a_contradiction_is_reported_if_the_failing_prefix_is_unknown() {
 #[test]
 fn long_histories_are_judged_without_search() {
     for (amounts, tell) in [(&[1][..], true), (&[1], false), (&[5, 1, 3, 2], true)] {
-        let simulation = Simulation { operations: 4_000, clients: 20, doubt_permille: 20, seed: 8 };
+        let simulation =
+            Simulation { operations: size(1_000, 4_000), clients: 20, doubt_permille: 20, seed: 8 };
         let choose = |rng: &mut Rng, _: usize, _: &i128| match rng.chance(1, 3) {
             true => read(),
             false => add(*rng.pick(amounts), if tell { Tells::After } else { Tells::Nothing }),

@@ -4,6 +4,7 @@ use super::*;
 use crate::linearizability::tests::exhaustive::{Sort, compare_all, judge_all};
 use crate::linearizability::tests::order_free::of_every_order;
 use crate::linearizability::tests::random::compare_many;
+use crate::linearizability::tests::tally::assert_counts;
 use crate::linearizability::tests::{Tally, search_says};
 use crate::linearizability::{Insight, Shortcut, Task, check_operations};
 use crate::synthetic::Simulation;
@@ -113,20 +114,20 @@ const SORTS: &str = "a at af a? at~ r rt rf r? rt~ ct cf";
 #[test]
 fn all_histories_of_four_operations_agree_with_the_oracle() {
     let numbers: Vec<_> = (1..=4).map(|count| all(SORTS, count)).collect();
-    assert_eq!(numbers, [(12, 9, 12), (174, 101, 156), (3340, 1612, 2612), (79295, 33694, 52750)]);
+    assert_counts(numbers, [(12, 9, 12), (174, 101, 156), (3340, 1612, 2612), (79295, 33694, 52750)]);
 }
 
 #[test]
 fn all_histories_of_an_initial_element_agree_with_the_oracle() {
     let numbers: Vec<_> =
         (1..=4).map(|count| of_all(&with_seven(), "a? af r rt rf r? rt~ ct cf", count)).collect();
-    assert_eq!(numbers, [(9, 7, 8), (99, 61, 84), (1434, 704, 1176), (25529, 9852, 20280)]);
+    assert_counts(numbers, [(9, 7, 8), (99, 61, 84), (1434, 704, 1176), (25529, 9852, 20280)]);
 }
 
 #[test]
 #[ignore = "long: a large enumeration"]
 fn all_histories_of_five_operations_agree_with_the_oracle() {
-    assert_eq!(all("at a! a? r rt r? ct cf", 5), (401942, 98355, 293054));
+    assert_counts(all("at a! a? r rt r? ct cf", 5), (401942, 98355, 293054));
 }
 
 #[test]
@@ -134,7 +135,7 @@ fn all_histories_of_five_operations_agree_with_the_oracle() {
 fn all_histories_of_five_operations_of_any_kind_agree_with_the_oracle() {
     let sorts: Vec<_> = SORTS.split_whitespace().map(sort).collect();
     let found = judge_all(&ElementSet::default(), &sorts, 5, |_| true);
-    assert_eq!(found, Tally { histories: 2173970, linearizable: 838873, by_shortcut: 1203400 });
+    assert_counts(found, (2173970, 838873, 1203400));
 }
 
 fn choose(rng: &mut Rng, _: usize, _: &bool) -> ElementOp {

@@ -4,9 +4,11 @@ use super::*;
 use crate::linearizability::tests::exhaustive::{Keep, Sort, compare_all, judge_all};
 use crate::linearizability::tests::order_free::of_every_order;
 use crate::linearizability::tests::random::compare_many;
-use crate::linearizability::tests::{Tally, search_says};
+use crate::linearizability::tests::search_says;
+use crate::linearizability::tests::tally::assert_counts;
 use crate::linearizability::{Insight, Shortcut, Task, check_operations};
 use crate::models::testing::{check_sentence, verdict_on};
+use crate::sample::size;
 use crate::synthetic::Simulation;
 use elenchus_core::budget::Budget;
 use elenchus_core::operation::Operation;
@@ -120,19 +122,19 @@ const SORTS: &str = "a1 a1? a1~ a1! a2 a2? r r1 r2 r12 r21 r11 r3 r1~";
 #[test]
 fn all_histories_of_four_operations_agree_with_the_oracle() {
     let numbers: Vec<_> = (1..=4).map(|count| all(SORTS, count)).collect();
-    assert_eq!(numbers, [(14, 7), (245, 58), (5740, 697), (167368, 11283)]);
+    assert_counts(numbers, [(14, 7), (245, 58), (5740, 697), (167368, 11283)]);
 }
 
 #[test]
 #[ignore = "long: a large enumeration"]
 fn all_histories_of_five_operations_agree_with_the_oracle() {
-    assert_eq!(all("a1 a1? a2 r r1 r12", 5), (130067, 21417));
+    assert_counts(all("a1 a1? a2 r r1 r12", 5), (130067, 21417));
 }
 
 #[test]
 fn all_histories_of_a_set_with_an_initial_element_agree_with_the_oracle() {
     let model = GrowOnlySet { initial: [Value::Int(1)].into() };
-    assert_eq!(of_all(&model, "a1 a1! a2 a2! a2? r r1 r2 r12", 4), (45817, 6773));
+    assert_counts(of_all(&model, "a1 a1! a2 a2! a2? r r1 r2 r12", 4), (45817, 6773));
 }
 
 #[test]
@@ -140,13 +142,13 @@ fn all_histories_of_a_set_with_an_initial_element_agree_with_the_oracle() {
 fn all_histories_of_five_operations_up_to_names_agree_with_the_oracle() {
     let sorts = sorts("a1 a1? a1! a2 a2? a2! r r1 r2 r12 r11");
     let found = judge_all(&GrowOnlySet::default(), &sorts, 5, CANONICAL);
-    assert_eq!(found, Tally { histories: 1574832, linearizable: 88786, by_shortcut: 1574832 });
+    assert_counts(found, (1574832, 88786, 1574832));
 }
 
 #[test]
 #[ignore = "long: 4 million histories"]
 fn all_histories_of_five_operations_of_any_kind_agree_with_the_oracle() {
-    assert_eq!(all("a1 a1? a1! a2 a2? a3 r r1 r2 r12 r13 r123", 5), (4083787, 194515));
+    assert_counts(all("a1 a1? a1! a2 a2? a3 r r1 r2 r12 r13 r123", 5), (4083787, 194515));
 }
 
 fn choose(rng: &mut Rng, _: usize, _: &BTreeSet<Value>) -> SetOp {
@@ -270,7 +272,7 @@ fn the_search_agrees_on_histories_of_a_thousand_operations() {
 
 #[test]
 fn a_long_history_is_judged_without_search() {
-    let simulation = Simulation { operations: 4_000, clients: 20, doubt_permille: 20, seed: 6 };
+    let simulation = Simulation { operations: size(1_000, 4_000), clients: 20, doubt_permille: 20, seed: 6 };
     let choose = |rng: &mut Rng, number: usize, _: &BTreeSet<Value>| {
         if rng.chance(1, 10) { read() } else { add(number as i64) }
     };

@@ -6,6 +6,7 @@ use crate::linearizability::tests::Tally;
 use crate::linearizability::tests::exhaustive::{Sort, compare_all, judge_all};
 use crate::linearizability::tests::oracle::is_linearizable;
 use crate::linearizability::tests::random::compare_many;
+use crate::linearizability::tests::tally::assert_counts;
 use crate::linearizability::tests::{search_says, search_says_blind_to_growth};
 use crate::linearizability::{Insight, Shortcut, Task, check_operations};
 use crate::models::register::NilReads;
@@ -80,10 +81,6 @@ fn judged(model: &Kv, words: &str, count: usize) -> Tally {
     judge_all(model, &sorts, count, |_| true)
 }
 
-fn tally(histories: u64, linearizable: u64, by_shortcut: u64) -> Tally {
-    Tally { histories, linearizable, by_shortcut }
-}
-
 fn counts(tally: Tally) -> (u64, u64) {
     (tally.histories, tally.linearizable)
 }
@@ -103,10 +100,7 @@ const PLAIN: &str = "got:_ got:a got:b put:a put:a? put:b cas:a,b cas:_,b? cas:a
 #[ignore = "long: a large enumeration"]
 fn appends_to_a_text_agree_with_the_oracle_on_all_histories_of_four_operations() {
     let numbers: Vec<_> = (1..=4).map(|count| all(&store(text("")), APPENDS, count)).collect();
-    assert_eq!(
-        numbers,
-        [tally(14, 7, 14), tally(259, 62, 244), tally(6489, 780, 5658), tally(202712, 12476, 160492)]
-    );
+    assert_counts(numbers, [(14, 7, 14), (259, 62, 244), (6489, 780, 5658), (202712, 12476, 160492)]);
 }
 
 #[test]
@@ -115,13 +109,13 @@ fn appends_to_nil_agree_with_the_oracle_on_all_histories_of_three_operations() {
     let silent = Kv { initial: Value::Nil, nil_reads: NilReads::SawNothing };
     let dear = "got:d got:da got:db got:dab got:c got:ca got: app:a app:b app:a? put:c put:c~";
     let numbers = [all(&store(Value::Nil), &nil, 3), all(&silent, &nil, 3), all(&store(text("d")), dear, 3)];
-    assert_eq!(numbers, [tally(8150, 780, 7247), tally(8150, 885, 7247), tally(4444, 580, 3844)]);
+    assert_counts(numbers, [(8150, 780, 7247), (8150, 885, 7247), (4444, 580, 3844)]);
 }
 
 #[test]
 fn all_operations_agree_with_the_oracle_on_every_history_of_three() {
     let numbers = [all(&store(Value::Nil), RICH, 3), all(&store(text("")), RICH, 3)];
-    assert_eq!(numbers.map(counts), [(11135, 4061), (11135, 2671)]);
+    assert_counts(numbers.map(counts), [(11135, 4061), (11135, 2671)]);
     // The exact number that needs no search depends on the register.
     assert!(numbers.iter().all(|tally| tally.by_shortcut > 2_500), "{numbers:?}");
 }
@@ -130,7 +124,7 @@ fn all_operations_agree_with_the_oracle_on_every_history_of_three() {
 fn appends_that_repeat_agree_with_the_oracle_on_every_history_of_four_operations() {
     let numbers: Vec<_> = (1..=4).map(|count| all(&store(text("")), REPEATED, count)).collect();
     let all: Vec<_> = numbers.iter().copied().map(counts).collect();
-    assert_eq!(all, [(12, 8), (162, 63), (2842, 648), (61033, 8566)]);
+    assert_counts(all, [(12, 8), (162, 63), (2842, 648), (61033, 8566)]);
     let searched = numbers.iter().map(|tally| tally.histories - tally.by_shortcut);
     assert!(searched.sum::<u64>() > 10_000, "{numbers:?}");
 }
@@ -153,7 +147,7 @@ fn the_search_keeps_texts_that_an_append_extends_to_a_returned_text() {
 #[test]
 fn stores_without_appends_agree_with_the_oracle_on_every_history_of_four() {
     let tally = all(&store(Value::Nil), PLAIN, 4);
-    assert_eq!(counts(tally), (55729, 13425));
+    assert_counts(counts(tally), (55729, 13425));
     assert!(tally.by_shortcut > 17_000, "{tally:?}");
 }
 
@@ -161,15 +155,15 @@ fn stores_without_appends_agree_with_the_oracle_on_every_history_of_four() {
 #[ignore = "long: a large enumeration"]
 fn stores_without_appends_agree_with_the_oracle_on_every_history_of_five() {
     let words = "got:_ got:a got:b put:a put:b? cas:a,b cas:_,b? cas:a,b!b";
-    assert_eq!(judged(&store(Value::Nil), words, 5), tally(399_548, 38_967, 193_468));
+    assert_counts(judged(&store(Value::Nil), words, 5), (399_548, 38_967, 193_468));
 }
 
 #[test]
 #[ignore = "long: a large enumeration"]
 fn appends_agree_with_the_oracle_on_every_history_of_five_operations() {
-    assert_eq!(
+    assert_counts(
         judged(&store(text("")), "got: got:a got:ab got:ba got:ca app:a app:b app:a? put:c put:c?", 5),
-        tally(1446130, 85920, 823040)
+        (1446130, 85920, 823040),
     );
 }
 
@@ -236,9 +230,10 @@ fn random_histories_agree_with_the_oracle() {
     let grown = compare_many(&empty, &KvState::new(&text("")), (1, 20_000), growing, answer, corrupt);
     let mixed =
         compare_many(&store(Value::Nil), &KvState::new(&Value::Nil), (2, 20_000), anything, answer, corrupt);
-    assert_eq!((grown, counts(mixed)), (tally(20_000, 18_163, 20_000), (20_000, 19_335)));
+    assert_counts(grown, (20_000, 18_163, 20_000));
+    assert_counts(counts(mixed), (20_000, 19_335));
     let repeated = compare_many(&empty, &KvState::new(&text("")), (3, 40_000), repeating, answer, corrupt);
-    assert_eq!(counts(repeated), (40_000, 37_203));
+    assert_counts(counts(repeated), (40_000, 37_203));
 }
 
 #[test]

@@ -5,6 +5,7 @@ use crate::linearizability::tests::Tally;
 use crate::linearizability::tests::exhaustive::{Keep, compare_all};
 use crate::linearizability::tests::order_free::of_every_order;
 use crate::linearizability::tests::random::compare_many;
+use crate::linearizability::tests::tally::assert_counts;
 use crate::models::testing::check_encoding;
 use crate::models::testing::container::{
     self, COMPLETE, Container, DOUBT, KNOWN, PEEKS, REFUSED, TWICE, all, check, judged,
@@ -83,7 +84,7 @@ fn values_inserted_twice_are_found_in_every_order_of_calls() {
     let sorts = PriorityQueue::sorts(TWICE);
     let Tally { histories, linearizable, .. } =
         compare_all(&PriorityQueue::default(), &sorts, 4, 3, |_| true);
-    assert_eq!([histories, linearizable], [34627, 9236]);
+    assert_counts((histories, linearizable), (34627, 9236));
 }
 
 #[test]

@@ -4,9 +4,11 @@ use super::*;
 use crate::linearizability::check_operations;
 use crate::linearizability::tests::exhaustive::{Sort, compare_all, judge_all, try_all};
 use crate::linearizability::tests::random::compare_many;
+use crate::linearizability::tests::tally::assert_counts;
 use crate::linearizability::tests::{Tally, compare};
 use crate::models::collection::tests::{are_numbered_in_order, check_linearization, check_long_histories};
 use crate::models::testing::{check_encoding, check_hints, compare_with_search, outcomes_with};
+use crate::sample::size;
 use crate::synthetic::Simulation;
 use elenchus_core::budget::Budget;
 use elenchus_core::operation::Operation;
@@ -103,44 +105,44 @@ fn numbers(count: usize, names: &str) -> (u64, u64, u64) {
 
 #[test]
 fn enqueues_in_doubt_and_empty_dequeues_need_no_search() {
-    assert_eq!(numbers(5, "e1 e2 e3 d1 d2 d3 d_ e1? e2? e3?"), (96561, 6638, 96561));
+    assert_counts(numbers(5, "e1 e2 e3 d1 d2 d3 d_ e1? e2? e3?"), (96561, 6638, 96561));
 }
 
 #[test]
 fn dequeues_in_doubt_and_empty_dequeues_need_no_search() {
-    assert_eq!(numbers(4, "e1 e2 e3 d1 d2 d3 d_ d?"), (4577, 728, 4577));
-    assert_eq!(numbers(5, "e1 e2 e3 d1 d2 d3 d_ d?"), (82736, 7160, 82736));
+    assert_counts(numbers(4, "e1 e2 e3 d1 d2 d3 d_ d?"), (4577, 728, 4577));
+    assert_counts(numbers(5, "e1 e2 e3 d1 d2 d3 d_ d?"), (82736, 7160, 82736));
 }
 
 #[test]
 fn peeks_need_no_search() {
-    assert_eq!(numbers(4, "e1 e2 e3 d1 d2 d3 p1 p2 p3"), (9727, 511, 9727));
-    assert_eq!(numbers(5, "e1 e2 e3 d1 d2 d3 p1 p2 p3"), (245660, 5930, 245660));
+    assert_counts(numbers(4, "e1 e2 e3 d1 d2 d3 p1 p2 p3"), (9727, 511, 9727));
+    assert_counts(numbers(5, "e1 e2 e3 d1 d2 d3 p1 p2 p3"), (245660, 5930, 245660));
 }
 
 #[test]
 #[ignore = "long: a large enumeration"]
 fn dequeues_in_doubt_with_a_known_answer_need_no_search() {
-    assert_eq!(numbers(5, "e1 e2 e3 d1 d2 d3 d1? d2? d_ d?"), (150906, 20093, 150906));
+    assert_counts(numbers(5, "e1 e2 e3 d1 d2 d3 d1? d2? d_ d?"), (150906, 20093, 150906));
 }
 
 #[test]
 #[ignore = "long: a large enumeration"]
 fn peeks_and_dequeues_in_doubt_need_no_search() {
-    assert_eq!(numbers(5, "e1 e2 d1 d2 d_ p1 p2 d? e1? e2?"), (335219, 21818, 335219));
+    assert_counts(numbers(5, "e1 e2 d1 d2 d_ p1 p2 d? e1? e2?"), (335219, 21818, 335219));
 }
 
 #[test]
 #[ignore = "long: a large enumeration"]
 fn peeks_alone_and_dequeues_in_doubt_need_no_search() {
-    assert_eq!(numbers(5, "e1 e2 e3 p1 p2 p3 d1 d2 d?"), (215081, 10134, 215081));
+    assert_counts(numbers(5, "e1 e2 e3 p1 p2 p3 d1 d2 d?"), (215081, 10134, 215081));
 }
 
 #[test]
 fn values_enqueued_twice_need_no_search_of_all_orders() {
     let all = |count| compare_all(&Queue::default(), &sorts("e1 e2 d1 d2 d_ d? e1?"), count, 3, canonical);
     let Tally { histories, linearizable, by_shortcut } = all(5);
-    assert_eq!((histories, linearizable, by_shortcut), (101129, 26004, 101129));
+    assert_counts((histories, linearizable, by_shortcut), (101129, 26004, 101129));
 }
 
 #[test]
@@ -168,15 +170,15 @@ fn the_shortcut_agrees_on_every_history_of_six_operations() {
 fn initial_values_are_dequeued_first() {
     let queue = Queue { initial: vec![Value::Int(1), Value::Int(2)] };
     let all = compare_all(&queue, &sorts("e3 e4 d1 d2 d3 d_ d? p2"), 4, 3, |_| true);
-    assert_eq!(all, Tally { histories: 27812, linearizable: 2903, by_shortcut: 27812 });
+    assert_counts(all, (27812, 2903, 27812));
 }
 
 #[test]
 fn refused_dequeues_and_peeks_observe_the_head() {
-    assert_eq!(numbers(4, "e1 e2 d1 x1 x2 p_ d?"), (7913, 1092, 7913));
+    assert_counts(numbers(4, "e1 e2 d1 x1 x2 p_ d?"), (7913, 1092, 7913));
     let Tally { histories, linearizable, by_shortcut } =
         judge_all(&Queue::default(), &sorts("e1 e2 d1 x1 x2 p_ d?"), 5, is_unique);
-    assert_eq!((histories, linearizable, by_shortcut), (131853, 11003, 131853));
+    assert_counts((histories, linearizable, by_shortcut), (131853, 11003, 131853));
 }
 
 /// Half of the operations enqueue new values; the others are dequeues and some peeks.
@@ -250,19 +252,20 @@ fn linearizations_of_long_histories_are_valid() {
 
 #[test]
 fn search_agrees_on_a_thousand_operations() {
-    let (decided, refuted) = compare_with_search(&Queue::default(), 24, |seed| {
+    let seeds = size(6, 24);
+    let (decided, refuted) = compare_with_search(&Queue::default(), seeds, |seed| {
         let mut operations = simulated(Simulation {
             operations: 1_000,
             clients: 3,
             doubt_permille: 2 * (seed % 2),
             seed: 2 * seed + 1,
         });
-        if seed >= 8 {
+        if seed >= seeds / 3 {
             corrupt(&mut Seed(seed).rng(), &mut operations);
         }
         operations
     });
-    assert!(decided >= 10 && refuted >= 4, "{refuted} of {decided}");
+    assert!(decided >= size(2, 10) && refuted >= size(1, 4), "{refuted} of {decided}");
 }
 
 /// Operations as `name call return`, separated by semicolons, each by its own process.

@@ -5,6 +5,7 @@ use crate::linearizability::check_operations;
 use crate::linearizability::tests::Tally;
 use crate::linearizability::tests::exhaustive::{Keep, compare_all, judge_all};
 use crate::linearizability::tests::random::compare_many;
+use crate::linearizability::tests::tally::assert_counts;
 use crate::models::testing::container::{
     self, COMPLETE, Container, DOUBT, KNOWN, PEEKS, REFUSED, TWICE, all, check, judged,
 };
@@ -89,7 +90,7 @@ fn the_shortcut_agrees_on_every_small_history() {
 fn values_pushed_twice_are_found_in_every_order_of_calls() {
     let sorts = Stack::sorts(TWICE);
     let Tally { histories, linearizable, .. } = compare_all(&Stack::default(), &sorts, 4, 3, |_| true);
-    assert_eq!([histories, linearizable], [34627, 9801]);
+    assert_counts((histories, linearizable), (34627, 9801));
 }
 
 #[test]

@@ -1,6 +1,7 @@
 use super::*;
 use crate::linearizability::check_operations;
 use crate::linearizability::tests::exhaustive::{Sort, compare_all};
+use crate::linearizability::tests::tally::assert_counts;
 use elenchus_core::budget::Budget;
 use elenchus_core::operation::Operation;
 use elenchus_core::process::Process;
@@ -90,7 +91,7 @@ fn json_and_toml_tables_agree_on_all_histories_of_four_operations() {
         tallies.push(compare_all(&table, &sorts, 4, 3, |_| true));
     }
     assert_eq!(tallies[0], tallies[1]);
-    assert_eq!((tallies[0].histories, tallies[0].linearizable), (10909, 2548));
+    assert_counts((tallies[0].histories, tallies[0].linearizable), (10909, 2548));
 }
 
 /// Rows of every kind: any state, any argument, several possible results, lists, EDN values.

@@ -4,7 +4,9 @@ use super::{OperationOf, check_hints, compare_with_search, outcomes_with};
 use crate::anomaly_names::without_name;
 use crate::linearizability::tests::Tally;
 use crate::linearizability::tests::exhaustive::{Keep, Sort, compare_all, judge_all};
+use crate::linearizability::tests::tally::assert_counts;
 use crate::linearizability::{Insight, Shortcut, Task, check_operations};
+use crate::sample::size;
 use crate::synthetic::Simulation;
 use elenchus_core::budget::Budget;
 use elenchus_core::operation::Operation;
@@ -101,7 +103,8 @@ fn numbers(Tally { histories, linearizable, by_shortcut }: Tally) -> [u64; 3] {
 /// lost or gained. Hardly any history needs a search.
 #[track_caller]
 pub fn check<const N: usize>(numbers: [[u64; 3]; N], expected: [[u64; 2]; N]) {
-    assert_eq!(numbers.map(|[histories, linearizable, _]| [histories, linearizable]), expected);
+    let expected = expected.map(|[histories, linearizable]| (histories, linearizable));
+    assert_counts(numbers.map(|[histories, linearizable, _]| (histories, linearizable)), expected);
     let few_need_search = |[histories, _, known]: &[u64; 3]| (histories - known) * 1_000 <= *histories;
     assert!(numbers.iter().all(few_need_search), "{numbers:?}");
 }
@@ -109,7 +112,7 @@ pub fn check<const N: usize>(numbers: [[u64; 3]; N], expected: [[u64; 2]; N]) {
 #[track_caller]
 pub fn check_long_histories_are_accepted<M: Container>() {
     let mut open = Vec::new();
-    for seed in 0..120 {
+    for seed in 0..size(6, 120) {
         let (clients, doubt_permille) = (2 + seed as usize % 19, 10 * (seed % 6));
         let operations = M::simulate(Simulation { operations: 3_000, clients, doubt_permille, seed });
         match M::default().shortcut(&Task::all(&operations).collect::<Vec<_>>()) {
@@ -125,7 +128,7 @@ pub fn check_long_histories_are_accepted<M: Container>() {
 #[track_caller]
 pub fn check_search_agrees<M: Container>(corrupt: fn(&mut Rng, &mut [OperationOf<M>])) {
     let mut rng = Seed(5).rng();
-    let (decided, refuted) = compare_with_search(&M::default(), 40, |seed| {
+    let (decided, refuted) = compare_with_search(&M::default(), size(10, 40), |seed| {
         let mut operations =
             M::simulate(Simulation { operations: 1_000, clients: 2, doubt_permille: 0, seed });
         if seed % 2 == 0 {
@@ -133,7 +136,7 @@ pub fn check_search_agrees<M: Container>(corrupt: fn(&mut Rng, &mut [OperationOf
         }
         operations
     });
-    assert!(decided >= 10 && refuted >= 4, "{decided} decided, {refuted} refuted");
+    assert!(decided >= size(3, 10) && refuted >= size(1, 4), "{decided} decided, {refuted} refuted");
 }
 
 /// The class and the sentence of the first anomaly of an invalid history.

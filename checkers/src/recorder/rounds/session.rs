@@ -23,9 +23,11 @@ const SIZE_MIN: usize = 12;
 const EASY_ROUNDS_PER_OPERATION: usize = 8;
 /// So many rounds run whatever the budget is, and a pass needs as many in which operations overlapped.
 const ROUNDS_MIN: usize = 10;
-/// The default budget is extended until there are so many, up to the next two limits. On a busy machine, only one in a
+/// The default budget is extended until there are so many, up to the two limits below. On a busy machine, only one in a
 /// hundred such rounds shows a race of a few instructions.
 const OVERLAPPED_WANTED: usize = 1_000;
+/// The same once a check was hard, since the time would then go into checks instead of races.
+const OVERLAPPED_WANTED_IF_HARD: usize = 100;
 const EXTENDED_BUDGET: Duration = Duration::from_secs(20);
 const EXTENDED_ROUNDS_MAX: usize = 4_000;
 /// How long smaller rounds are tried after a failure.
@@ -114,6 +116,7 @@ pub(super) struct Session<'f, S, O, R, K> {
     /// The number of rounds up to the first failure.
     rounds: usize,
     overlapped: usize,
+    overlapped_wanted: usize,
     /// The most operations of all clients together, unless the test sets their number.
     size_max: usize,
     /// The first two results that differ.
@@ -136,6 +139,7 @@ where
             began: Instant::now(),
             rounds: 0,
             overlapped: 0,
+            overlapped_wanted: OVERLAPPED_WANTED,
             size_max: SIZE_MIN,
             results: Vec::new(),
             failure: None,
@@ -156,8 +160,9 @@ where
     }
 
     fn has_time(&self) -> bool {
-        let needs_more =
-            self.is_concurrent() && self.overlapped < OVERLAPPED_WANTED && self.rounds < EXTENDED_ROUNDS_MAX;
+        let needs_more = self.is_concurrent()
+            && self.overlapped < self.overlapped_wanted
+            && self.rounds < EXTENDED_ROUNDS_MAX;
         let default = if needs_more { EXTENDED_BUDGET } else { BUDGET };
         self.rounds < ROUNDS_MIN || self.began.elapsed() < self.test.settings.budget.unwrap_or(default)
     }
@@ -183,6 +188,7 @@ where
             None => self.test.model.decide(&ended.operations),
         };
         if was_hard {
+            self.overlapped_wanted = OVERLAPPED_WANTED_IF_HARD;
             self.size_max = SIZE_MIN.max(round.size() / 2);
         } else if self.rounds.is_multiple_of(EASY_ROUNDS_PER_OPERATION) {
             self.size_max += 1;

@@ -1,6 +1,7 @@
 //! Brute force: tries every revision, and none, for each indeterminate write, and replays the result.
 
 use super::*;
+use crate::sample::seeds;
 use elenchus_core::coordination::{Change, Commit, Message, Open, Poll, Range, Snapshot};
 use elenchus_core::random::{Rng, Seed};
 use std::collections::BTreeMap;
@@ -216,9 +217,9 @@ fn padded(mut history: Vec<Decoded>) -> Vec<Decoded> {
 
 #[test]
 fn the_checker_agrees_with_brute_force() {
-    let seeds = std::env::var("ELENCHUS_SEEDS").map_or(10_000, |seeds| seeds.parse().unwrap());
+    let seeds = seeds(1_000, 10_000);
     let [mut wrong, mut guessed] = [0; 2];
-    for seed in 0..seeds {
+    for seed in seeds.clone() {
         let mut rng = Seed(seed).stream("revisions").rng();
         let mut operations = simulate(&mut rng);
         for _ in 0..seed % 4 {
@@ -239,5 +240,6 @@ fn the_checker_agrees_with_brute_force() {
         );
         (wrong, guessed) = (wrong + u64::from(!is_right), guessed + u64::from(is_guessed));
     }
-    assert!(wrong > seeds / 8 && guessed < seeds / 20, "{wrong} wrong, {guessed} undecided");
+    let count = seeds.end - seeds.start;
+    assert!(wrong > count / 8 && guessed < count / 20, "{wrong} wrong, {guessed} undecided");
 }

@@ -1,5 +1,6 @@
 //! Compares the checker with brute force, which executes the transactions in every order and knows no dependencies.
 
+use crate::sample::{seeds, size};
 use crate::transactions::{Isolation, Objects, Order, named};
 use elenchus_core::budget::Budget;
 use elenchus_core::checker::Checker;
@@ -208,9 +209,9 @@ fn verdicts_are_those_of_brute_force_small_and_padded() {
         "strict-serializable",
     ];
     let (mut violations, mut by_cases) = ([0; 9], 0);
-    let seeds = std::env::var("ELENCHUS_SEEDS").map_or(3_000, |seeds| seeds.parse().unwrap());
+    let seeds = seeds(300, 3_000);
     let mut undecided = 0;
-    for (seed, loses_requests) in (0..seeds).flat_map(|seed| [(seed, false), (seed, true)]) {
+    for (seed, loses_requests) in seeds.clone().flat_map(|seed| [(seed, false), (seed, true)]) {
         let all = random(&mut Seed(seed).rng(), loses_requests);
         let history = history(all.iter().cloned().chain(padding().filter(|_| seed % 50 == 0)));
         let asked = levels[seed as usize % levels.len()];
@@ -234,8 +235,11 @@ fn verdicts_are_those_of_brute_force_small_and_padded() {
         }
     }
     // Only rivals that both timed out, and inserts of a row that is also deleted, may leave a level open.
-    assert!(undecided < seeds * levels.len() as u64 / 100, "{undecided}");
-    assert!(violations.iter().all(|count| *count > 100) && by_cases > 10, "{violations:?} {by_cases}");
+    assert!(undecided < seeds.count() * levels.len() / 100, "{undecided}");
+    assert!(
+        violations.iter().all(|count| *count > size(10, 100)) && by_cases > size(1, 10),
+        "{violations:?} {by_cases}"
+    );
 }
 
 /// Transactions in Elle's notation, one after the other. A map is the `init`, and `!` marks an abort.

@@ -22,11 +22,9 @@ use elenchus_core::verdict::{Validity, Verdict};
 use small::{Small, Step};
 use std::ops::Range;
 
-/// The seeds of a property: `ELENCHUS_SEEDS` is `FROM..TO` or a count.
-fn seeds(default: u64) -> Range<u64> {
-    let Ok(text) = std::env::var("ELENCHUS_SEEDS") else { return 0..default };
-    let (from, to) = text.split_once("..").unwrap_or(("0", &text));
-    from.parse().expect("a number")..to.parse().expect("a number")
+/// The seeds of a property. A sample has a tenth of them.
+fn seeds(thorough: u64) -> Range<u64> {
+    crate::sample::seeds(thorough / 10, thorough)
 }
 
 /// A random small history. Most answers come from an execution, so that many histories are nearly right.

@@ -13,11 +13,9 @@ use elenchus_core::random::{Rng, Seed};
 use elenchus_core::time::Time;
 use std::ops::Range;
 
-/// The seeds in `ELENCHUS_SEEDS=FROM..TO`, or else the default.
+/// The seeds in `ELENCHUS_SEEDS`, or else the default.
 pub fn seeds(default: Range<u32>) -> Range<u32> {
-    let Ok(text) = std::env::var("ELENCHUS_SEEDS") else { return default };
-    let (from, to) = text.split_once("..").expect("ELENCHUS_SEEDS is FROM..TO");
-    from.parse().expect("a number")..to.parse().expect("a number")
+    crate::sample::selected_seeds().map_or(default, |seeds| seeds.start as u32..seeds.end as u32)
 }
 
 /// An operation and its possible answers.

@@ -5,23 +5,16 @@ use super::parse;
 use elenchus_checkers::consensus::Consensus;
 use elenchus_core::random::{Rng, Seed};
 use elenchus_core::trace::{EntryMark, Line, Node, Quorum, Role, TraceMessage, name};
-use std::ops::Range;
 
 /// The nodes, terms and indices of the padding lie above this, those of the small traces below.
 const FRESH: u64 = 10_000;
-
-fn seeds() -> Range<u64> {
-    let Ok(text) = std::env::var("ELENCHUS_SEEDS") else { return 0..16 };
-    let (from, to) = text.split_once("..").expect("ELENCHUS_SEEDS is FROM..TO");
-    from.parse().expect("FROM is a number")..to.parse().expect("TO is a number")
-}
 
 /// Asserts that every padded version of the trace has violations of exactly these classes.
 #[track_caller]
 pub fn assert_classes(classes: &[&str], texts: &[String]) {
     let lines: Vec<Line> = texts.iter().map(|text| parse(text)).collect();
     let stream = Seed(0).stream(&texts.concat());
-    for seed in seeds() {
+    for seed in crate::sample::seeds(4, 16) {
         let mut rng = stream.nth(seed).rng();
         let steps = if seed % 256 == 0 { 2_000 } else { 25 };
         let per_gap = steps / (lines.len() as u64 + 1);

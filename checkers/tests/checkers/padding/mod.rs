@@ -10,6 +10,7 @@ mod pad;
 mod script;
 mod small;
 
+use crate::sample::size;
 use cases::Case;
 use elenchus_checkers::check_all;
 use elenchus_checkers::consistency::CONDITIONS;
@@ -46,7 +47,7 @@ fn listing(history: &History) -> String {
 }
 
 fn keep_their_verdicts(cases: Vec<Case>) {
-    let seeds = crate::common::seeds(0..200);
+    let seeds = crate::common::seeds(0..size(40, 200));
     for case in cases {
         let (mut valid, mut other) = (0, 0);
         for seed in seeds.clone() {
@@ -67,7 +68,7 @@ fn keep_their_verdicts(cases: Vec<Case>) {
         println!("{counts}");
         // A short range of seeds repeats one failure, and says nothing about the shares.
         let is_mixed = 20 * valid.min(other) >= seeds.len() && 10 * (valid + other) >= 8 * seeds.len();
-        assert!(is_mixed || seeds.len() < 100, "too few of each verdict: {counts}");
+        assert!(is_mixed || seeds.len() < 40, "too few of each verdict: {counts}");
     }
 }
 
@@ -120,7 +121,7 @@ fn an_exhausted_budget_keeps_the_verdict_or_is_named_as_the_reason() {
     for (limit, exhausted) in [("time", no_time), ("memory", no_memory)] {
         let mut stopped = 0;
         for case in cases::all() {
-            for seed in 0..20 {
+            for seed in 0..size(4, 20) {
                 let (history, expected) = pad::padded(&case, seed);
                 let Verdict { validity, why, .. } = check(&case, &history, &exhausted);
                 if validity == expected || check(&case, &history, &budget(1)).validity == Validity::Unknown {
@@ -131,6 +132,6 @@ fn an_exhausted_budget_keeps_the_verdict_or_is_named_as_the_reason() {
                 stopped += 1;
             }
         }
-        assert!(stopped > 50, "the {limit} limit stopped only {stopped} checks");
+        assert!(stopped > size(10, 50), "the {limit} limit stopped only {stopped} checks");
     }
 }

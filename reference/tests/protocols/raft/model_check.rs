@@ -475,7 +475,7 @@ fn with_leader(bugs: Bugs) -> State {
 
 #[test]
 fn changes_of_the_membership_are_safe() {
-    let bounds = Bounds { term: 2, proposals: 0, restarts: 1, changes: 2, depth: 9 };
+    let bounds = Bounds { term: 2, proposals: 0, restarts: 1, changes: 2, depth: crate::sample::size(8, 9) };
     let report = assert_safe_from(with_leader(Bugs::NONE), "changes", bounds);
     assert!(report.leaders == 2 && report.committed >= 3, "{report:?}");
 }

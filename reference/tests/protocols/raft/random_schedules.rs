@@ -2,7 +2,8 @@
 //! jumping clocks, clients that send again. Raft's five properties must hold after every step, and the
 //! clients' history must be linearizable with each write applied once; with a bug, one of these is violated.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use elenchus_core::random::Seed;
@@ -13,7 +14,7 @@ use elenchus_reference::wire::Datum;
 
 use super::harness::clients::Summary;
 use super::harness::{EPOCH, FaultRates, MS, World};
-use crate::seeds;
+use crate::sample::{is_thorough, scaled, seeds, size};
 
 const NO_FAULTS: FaultRates = FaultRates {
     lost: 0,
@@ -78,7 +79,7 @@ fn final_lists(world: &World) -> Option<BTreeMap<u64, String>> {
 fn the_correct_replica_violates_nothing_under_faults() {
     let (mut total, mut leaders, mut installed, mut states) = (Summary::default(), 0, 0, 0);
     let (mut changed, mut transferred) = (0, 0);
-    for seed in seeds(0..100) {
+    for seed in seeds(5, 100) {
         let (peers, rates) = settings_of(seed);
         let (world, verdict) = run_trial(seed, peers, Bugs::NONE, rates);
         let summary = verdict.unwrap_or_else(|why| panic!("seed {seed}: {why}"));
@@ -94,10 +95,10 @@ fn the_correct_replica_violates_nothing_under_faults() {
         assert_members_keep_up(&world);
     }
     println!("{changed} changes of the membership, {transferred} transfers");
-    assert!(changed > 100 && transferred > 40);
+    assert!(changed > scaled(100) && transferred > scaled(40));
     println!("{total:?} under {leaders} leaders, {installed} snapshots installed, {states} states compared");
-    let enough_faults = leaders > 200 && installed > 50 && states > 1_000;
-    let work = total.ok > 20_000 && total.in_doubt > 100 && total.not_done > 100;
+    let enough_faults = leaders > scaled(200) && installed > scaled(50) && states > scaled(1_000);
+    let work = total.ok > scaled(20_000) && total.in_doubt > scaled(100) && total.not_done > scaled(100);
     assert!(work && enough_faults, "there were too few faults or operations to prove anything");
 }
 
@@ -113,7 +114,8 @@ fn assert_members_keep_up(world: &World) {
 #[test]
 fn reads_by_lease_are_linearizable_while_clock_drift_is_limited() {
     let mut ok = 0;
-    for seed in 0..30 {
+    let seeds = size(2, 30);
+    for seed in 0..seeds {
         // Two clocks drift apart by less than the 10 % that leases allow for.
         let rates = FaultRates {
             clock_jumps: false,
@@ -125,7 +127,7 @@ fn reads_by_lease_are_linearizable_while_clock_drift_is_limited() {
             run_and_check(World::with_trace(Trace::Roles, Reads::Lease, Seed(seed), 5, Bugs::NONE, rates));
         ok += verdict.unwrap_or_else(|why| panic!("seed {seed}: {why}")).ok;
     }
-    assert!(ok > 5_000, "{ok}");
+    assert!(ok as u64 > 170 * seeds, "{ok}");
 }
 
 #[test]
@@ -186,17 +188,44 @@ const EXPECTED_VIOLATIONS: [(Bug, &[&str]); 29] = [
     (Bug::ReadIndexBeforeOwnCommit, &["history"]),
 ];
 
+/// Seeds that are known to reveal the rarer bugs. Unless the tests are thorough, the search starts there.
+const REVEALING_SEEDS: [(Bug, u64); 13] = [
+    (Bug::StaleRead, 5),
+    (Bug::ForgetVote, 51),
+    (Bug::CommitOldTerm, 5),
+    (Bug::ForgetTerm, 51),
+    (Bug::AppendIgnoresTerm, 3),
+    (Bug::AppendSkipsPrevCheck, 3),
+    (Bug::SnapshotDropsTail, 3),
+    (Bug::StaleVoteResponse, 5),
+    (Bug::DoubtAsFailure, 3),
+    (Bug::SnapshotKeepsStaleLog, 42),
+    (Bug::LeaseIgnoresDrift, 30),
+    (Bug::ReadIndexBeforeOwnCommit, 3),
+    (Bug::MembershipTwoAtOnce, 25),
+];
+
+fn first_seed(bug: Bug) -> u64 {
+    let known = REVEALING_SEEDS.iter().find(|(known, _)| *known == bug && !is_thorough());
+    known.map_or(0, |(_, seed)| *seed)
+}
+
 /// All bugs are tested with the same schedules, on all processors. (`--nocapture` shows the seeds.)
 #[test]
 fn every_bug_is_found_within_two_thousand_seeds_and_the_correct_replica_passes_them() {
     let next = AtomicUsize::new(0);
+    let checked_seeds = Mutex::new(BTreeSet::new());
     let search = || {
         while let Some((bug, expected)) = EXPECTED_VIOLATIONS.get(next.fetch_add(1, Ordering::Relaxed)) {
-            let found = (0..2_000).find_map(|seed| Some((seed, violation_of(Bugs::NONE.with(*bug), seed)?)));
+            let found = (first_seed(*bug)..2_000)
+                .find_map(|seed| Some((seed, violation_of(Bugs::NONE.with(*bug), seed)?)));
             let (seed, why) = found.unwrap_or_else(|| panic!("{bug} was not found"));
             println!("{bug}: seed {seed}: {}", why.lines().next().unwrap_or_default());
             assert!(expected.iter().any(|sign| why.contains(sign)), "{bug}, seed {seed}: {why}");
-            assert_eq!(violation_of(Bugs::NONE, seed), None, "the correct replica, seed {seed}");
+            let is_new = checked_seeds.lock().unwrap().insert(seed);
+            if is_new {
+                assert_eq!(violation_of(Bugs::NONE, seed), None, "the correct replica, seed {seed}");
+            }
         }
     };
     let threads = std::thread::available_parallelism().map_or(1, usize::from);
@@ -209,7 +238,7 @@ fn every_bug_is_found_within_two_thousand_seeds_and_the_correct_replica_passes_t
 #[test]
 #[ignore = "a measurement"]
 fn how_often_each_bug_is_found() {
-    let (seeds, mut missed) = (seeds(0..100), Vec::new());
+    let (seeds, mut missed) = (seeds(100, 100), Vec::new());
     for (bug, _) in EXPECTED_VIOLATIONS {
         let mut counts: BTreeMap<String, usize> = BTreeMap::new();
         for why in seeds.clone().filter_map(|seed| violation_of(Bugs::NONE.with(bug), seed)) {
@@ -239,20 +268,21 @@ fn trial_with_clock_set_back(seed: u64, bugs: Bugs) -> Result<Summary, String> {
 #[test]
 fn clock_jump_election_is_found_when_a_leaders_clock_is_set_back() {
     let mut assert_found = 0;
-    for seed in 0..10 {
+    let seeds = size(1, 10);
+    for seed in 0..seeds {
         trial_with_clock_set_back(seed, Bugs::NONE).unwrap();
         if let Err(why) = trial_with_clock_set_back(seed, Bugs::NONE.with(Bug::ClockJumpElection)) {
             assert!(why.contains("does not see"), "{why}");
             assert_found += 1;
         }
     }
-    assert!(assert_found >= 5, "{assert_found} of 10");
+    assert!(2 * assert_found >= seeds, "{assert_found} of {seeds}");
 }
 
 #[test]
 fn a_new_leader_is_elected_within_three_seconds_after_a_crash() {
     let mut slowest = 0;
-    for seed in 0..40 {
+    for seed in 0..size(4, 40) {
         let mut world = World::new(Seed(seed), 5, Bugs::NONE, NO_FAULTS);
         world.run_until(5_000 * MS);
         let dead = world.leader().expect("five seconds are enough for the first leader");
@@ -274,16 +304,16 @@ fn a_new_leader_is_elected_within_three_seconds_after_a_crash() {
 
 #[test]
 fn a_leader_stays_in_office_without_faults() {
-    for seed in 0..5 {
+    for seed in 0..size(1, 5) {
         let mut world = World::new(Seed(seed), 5, Bugs::NONE, NO_FAULTS);
-        world.run_until(30_000 * MS);
+        world.run_until(size(12_000, 30_000) * MS);
         assert_eq!(world.invariants.leaders(), 1);
     }
 }
 
 #[test]
 fn the_cluster_recovers_after_clocks_were_an_hour_ahead() {
-    for seed in 0..10 {
+    for seed in 0..size(1, 10) {
         let mut world = World::new(Seed(seed), 3, Bugs::NONE, NO_FAULTS);
         world.run_until(4_000 * MS);
         let hour = 3_600_000 * MS as i64 + 1_000_000 * MS as i64;

@@ -23,13 +23,6 @@ const SOME_FAULTS: FaultRates = FaultRates {
 const MANY_FAULTS: FaultRates =
     FaultRates { lost: 150, duplicated: 150, late: 150, fault_interval_ms: 250, ..SOME_FAULTS };
 
-/// The seeds to test; `ELENCHUS_SEEDS=1000..2000` selects others.
-fn seeds() -> std::ops::Range<u64> {
-    let Ok(text) = std::env::var("ELENCHUS_SEEDS") else { return 0..16 };
-    let (from, to) = text.split_once("..").expect("ELENCHUS_SEEDS is FROM..TO");
-    from.parse().expect("FROM is a number")..to.parse().expect("TO is a number")
-}
-
 /// The traces of a run with faults, one for each node.
 fn files(seed: u64, bugs: Bugs) -> Vec<Vec<Line>> {
     let peers = [3, 5, 4][(seed % 3) as usize];
@@ -78,7 +71,7 @@ fn assert_silent(findings: &Findings, what: &str) {
 #[test]
 fn correct_traces_have_no_violations_however_they_are_truncated_and_interleaved() {
     let mut total = [0; 12];
-    for seed in seeds() {
+    for seed in crate::seeds(4, 16) {
         let files = files(seed, Bugs::NONE);
         let mut rng = Seed(seed).stream("cuts").rng();
         let whole: Vec<&[Line]> = files.iter().map(Vec::as_slice).collect();
@@ -93,7 +86,10 @@ fn correct_traces_have_no_violations_however_they_are_truncated_and_interleaved(
         }
     }
     println!("{total:?}");
-    assert!(total.iter().all(|figure| *figure > 20), "some invariant was hardly examined: {total:?}");
+    assert!(
+        total.iter().all(|figure| *figure > crate::sample::size(5, 20)),
+        "some invariant was hardly examined: {total:?}"
+    );
 }
 
 /// A file without its end, and every third time also without its beginning.
