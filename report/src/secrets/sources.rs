@@ -117,6 +117,10 @@ pub(super) fn inherited() -> Found {
     let mut found = Found::default();
     for (name, value) in env::vars_os() {
         let (Some(name), Some(value)) = (name.to_str(), value.to_str()) else { continue };
+        // Cargo sets this for `cargo run`, where searching the manifest takes longer than a short command.
+        if name == "CARGO_MANIFEST_PATH" {
+            continue;
+        }
         if name.strip_suffix("_FILE").is_some_and(is_secret_name) {
             read(value.as_ref()).iter().for_each(|text| found.add_file(text));
         } else if may_have_name(name) && !is_place(value) && !is_harmless(name, value) && is_secret_name(name)
