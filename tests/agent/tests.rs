@@ -94,9 +94,6 @@ fn run(base: &Path, name: &str, is_nobody: bool) -> Result<Completion, Failed> {
     create_writable_folder(&folder);
     let mut command = Command::new(program);
     command.args(["scenario", name]).arg(&folder).stdin(Stdio::null());
-    // The program searches the configuration files that variables name for secrets. Unoptimised, that takes longer
-    // than the rest of a short command.
-    command.env_remove("CARGO_MANIFEST_PATH");
     if name.contains("by_netem") {
         command.env(elenchus_host::local::packets::VARIABLE, "netem");
     }

@@ -5,6 +5,7 @@
 pub mod kubernetes;
 pub mod live;
 pub mod needs;
+pub mod parallel;
 pub mod ports;
 pub mod sample;
 pub mod verdicts;

@@ -49,3 +49,30 @@ impl Verdicts {
         anomaly
     }
 }
+
+/// Checks that the reason of a verdict contains this text.
+#[track_caller]
+pub fn expect_why(verdict: &Value, part: &str) {
+    assert!(
+        verdict["why"].as_str().is_some_and(|why| why.contains(part)),
+        "`{part}` is missing in {verdict}"
+    );
+}
+
+/// Checks that a verdict is valid, and neither skipped nor a warning.
+#[track_caller]
+pub fn expect_passed<'v>(verdicts: &'v Verdicts, checker: &str) -> &'v Value {
+    let verdict = verdicts.expect(checker, "valid");
+    for caveat in ["unchecked", "crashes", "stack_traces", "accepted_signatures"] {
+        assert!(verdict["figures"][caveat].is_null(), "{verdict}");
+    }
+    verdict
+}
+
+/// Checks that a checker had nothing to check.
+#[track_caller]
+pub fn expect_skipped<'v>(verdicts: &'v Verdicts, checker: &str) -> &'v Value {
+    let verdict = verdicts.expect(checker, "valid");
+    assert_eq!(verdict["figures"]["unchecked"], true, "{verdict}");
+    verdict
+}

@@ -2,13 +2,12 @@
 
 use crate::common::live::turn;
 use crate::common::needs::lacks_fuse;
-use crate::common::verdicts::Verdicts;
+use crate::common::parallel::{all_at_once, side_by_side};
+use crate::common::verdicts::{Verdicts, expect_passed, expect_skipped, expect_why};
 use crate::common::{Store, events, is_here, text};
-use serde_json::Value;
 use std::fs;
 use std::path::Path;
 use std::process::Command;
-use std::thread;
 
 /// Like a driver that talks only to the leader, this client ignores its node: all share one file. Its argument says
 /// how n2 answers peeks.
@@ -73,49 +72,6 @@ pub(crate) fn expect(store: &Store, words: &str, code: i32, parts: &[&str]) -> S
 pub(crate) fn verdicts(store: &Store, words: &str, code: i32) -> Verdicts {
     expect(store, words, code, &[]);
     Verdicts::of(&store.0.join("store/latest"))
-}
-
-/// Checks that the reason of a verdict contains this text.
-#[track_caller]
-pub(crate) fn expect_why(verdict: &Value, part: &str) {
-    assert!(
-        verdict["why"].as_str().is_some_and(|why| why.contains(part)),
-        "`{part}` is missing in {verdict}"
-    );
-}
-
-/// Checks that a verdict is valid, and neither skipped nor a warning.
-#[track_caller]
-pub(crate) fn expect_passed<'v>(verdicts: &'v Verdicts, checker: &str) -> &'v Value {
-    let verdict = verdicts.expect(checker, "valid");
-    for caveat in ["unchecked", "crashes", "stack_traces", "accepted_signatures"] {
-        assert!(verdict["figures"][caveat].is_null(), "{verdict}");
-    }
-    verdict
-}
-
-/// Checks that a checker had nothing to check.
-#[track_caller]
-pub(crate) fn expect_skipped<'v>(verdicts: &'v Verdicts, checker: &str) -> &'v Value {
-    let verdict = verdicts.expect(checker, "valid");
-    assert_eq!(verdict["figures"]["unchecked"], true, "{verdict}");
-    verdict
-}
-
-/// Runs each case in its own thread, since trials mostly wait. Each case takes its own turn, so the caller must hold
-/// none. The threads are named after the test, for the message of a skip or a failure.
-pub(crate) fn side_by_side<C: Send>(cases: impl IntoIterator<Item = C>, run: impl Fn(C) + Sync) {
-    let test = thread::current().name().unwrap_or_default().to_owned();
-    thread::scope(|scope| {
-        for case in cases {
-            thread::Builder::new().name(test.clone()).spawn_scoped(scope, || run(case)).expect("a thread");
-        }
-    });
-}
-
-/// The same for steps that have no code in common.
-pub(crate) fn all_at_once(steps: &[&(dyn Fn() + Sync)]) {
-    side_by_side(steps, |step| step());
 }
 
 fn signature(said: &str) -> &str {

@@ -4,6 +4,7 @@
 //! failure.
 
 use crate::common::live::turn;
+use crate::common::parallel::{all_at_once, side_by_side};
 use crate::common::verdicts::Verdicts;
 use crate::common::{Store, elenchus, events, expect_code, free_port, is_here, processes_naming, skip, text};
 use std::net::TcpStream;
@@ -13,24 +14,6 @@ use std::time::{Duration, Instant};
 
 fn example(path: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("examples").join(path)
-}
-
-/// Runs all cases at once, for tests that mostly wait.
-pub fn overlapping<T: Send>(cases: impl IntoIterator<Item = T>, test: impl Fn(T) + Sync) {
-    let test = &test;
-    let name = std::thread::current().name().unwrap_or_default().to_owned();
-    std::thread::scope(|scope| {
-        for case in cases {
-            // A skip is reported under the name of its thread.
-            let thread = std::thread::Builder::new().name(name.clone());
-            thread.spawn_scoped(scope, move || test(case)).expect("a thread");
-        }
-    });
-}
-
-/// Runs two independent parts of a test at once.
-pub fn both(first: impl Fn() + Sync, second: impl Fn() + Sync) {
-    overlapping([&first as &(dyn Fn() + Sync), &second], |part| part());
 }
 
 /// Runs a campaign. `None` if the kernel allows no namespaces.
@@ -81,7 +64,7 @@ fn a_bug_in_a_described_http_store_is_found() {
         let cas = |event: &&serde_json::Value| event["type"] == "ok" && event["f"] == "cas";
         assert!(events(&correct.latest()).iter().filter(cas).count() > 10, "hardly a cas was done");
     };
-    both(bug_is_found, correct_store_passes);
+    all_at_once(&[&bug_is_found, &correct_store_passes]);
 }
 
 #[test]
@@ -173,7 +156,7 @@ fn the_example_clients_follow_the_protocol() {
         return;
     }
     let store = store_in_python();
-    overlapping(
+    side_by_side(
         [("python3", "python-client/client.py"), ("bash", "bash-client/client.sh")],
         |(program, path)| {
             let output = check(&store, &[program, example(path).to_str().expect("text")]);
@@ -215,7 +198,7 @@ fn protocol_errors_of_a_client_are_reported_with_a_remedy() {
         (", flush=True", "", "open"),
         ("import sys\n", "import sys\nimport time\nimport atexit\natexit.register(time.sleep, 9)\n", "end"),
     ];
-    overlapping(mistakes.into_iter().enumerate(), found);
+    side_by_side(mistakes.into_iter().enumerate(), found);
 }
 
 /// A client that greets its node when it opens and before each put, as drivers of databases do, and answers every error
@@ -284,7 +267,7 @@ fn a_client_that_follows_an_advertised_address_is_checked_too() {
     let client = GREETING_CLIENT.replace("\n            if sys.argv[1] == \"picky\"", FOLLOWING);
     std::fs::write(store.0.join("client.py"), client).unwrap();
     std::fs::write(store.0.join("store.py"), ADVERTISING_STORE).unwrap();
-    overlapping([("info", 0, "ok  "), ("fail", 1, "bad ")], |(manner, code, start)| {
+    side_by_side([("info", 0, "ok  "), ("fail", 1, "bad ")], |(manner, code, start)| {
         let campaign = format!(
             "nodes = 1\n[cluster]\ncommand = ['python3', '{{campaign}}/store.py', '{{ip}}']\n\
              ports.client = 7000\nready.tcp = '{{ip}}:7000'\n\
@@ -321,7 +304,7 @@ fn a_client_with_a_handshake_is_checked_on_a_real_connection() {
         }
         assert_eq!(said.contains("not run"), manner == "picky", "{said}");
     };
-    overlapping([("info", 0, "ok"), ("fail", 1, "bad"), ("picky", 2, "--")], run);
+    side_by_side([("info", 0, "ok"), ("fail", 1, "bad"), ("picky", 2, "--")], run);
 }
 
 #[test]
@@ -369,7 +352,7 @@ fn every_offered_capability_is_tested() {
         &[("watch", "watch", "revision 1"), ("token", "lock", "with token 0 after")],
         &[("no-token", "lock", "without a token")],
     ];
-    both(correct, || overlapping(stores, found));
+    all_at_once(&[&correct, &|| side_by_side(stores, found)]);
 }
 
 /// Runs `client check` for a campaign. The logs of a failed check are kept in `folder`.

@@ -2,9 +2,9 @@
 //!
 //! The tests need Python, and are skipped without it; `ELENCHUS_REQUIRE` makes a skip a failure.
 
-use crate::audit::{all_at_once, expect_why};
 use crate::common::live::turn;
-use crate::common::verdicts::Verdicts;
+use crate::common::parallel::all_at_once;
+use crate::common::verdicts::{Verdicts, expect_why};
 use crate::common::{
     Store, detached, elenchus, events, expect_code, free_port, is_here, json, processes_naming, proofs,
     required, skip, text,

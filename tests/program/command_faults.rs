@@ -1,8 +1,8 @@
 //! Faults that a campaign defines by command, and the keys that bound drawn faults.
 
-use crate::audit::{expect_why, side_by_side};
 use crate::common::live::{User, command, nothing_left, signal, turn};
-use crate::common::verdicts::Verdicts;
+use crate::common::parallel::side_by_side;
+use crate::common::verdicts::{Verdicts, expect_why};
 use crate::common::{Store, is_here, proofs, refused, required, text};
 use nix::sys::signal::Signal;
 use std::fs;

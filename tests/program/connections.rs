@@ -1,7 +1,7 @@
 //! The fault `connections`, in whole trials.
 
-use crate::audit::side_by_side;
 use crate::common::live::turn;
+use crate::common::parallel::side_by_side;
 use crate::common::verdicts::Verdicts;
 use crate::common::{Store, events, is_here, proofs, skip};
 use std::fs;

@@ -1,7 +1,7 @@
 //! The workloads `revisions` and `lease`, the versioned histories of MIT 6.5840, and `[fault.NAME]`.
 
-use crate::clients::{both, overlapping};
 use crate::common::live::{User, turn};
+use crate::common::parallel::{all_at_once, side_by_side};
 use crate::common::verdicts::Verdicts;
 use crate::common::{Store, is_here};
 use crate::systems;
@@ -27,7 +27,7 @@ fn expect_trial(store: &Store, flags: &str, code: i32, checker: &str, words: &st
 #[test]
 fn the_memory_system_passes_and_its_histories_are_recognised() {
     let cases = [("revisions", "", "watch events"), ("lease", "--lease-ttl 300ms", "renewals")];
-    overlapping(cases, |(workload, flags, words)| {
+    side_by_side(cases, |(workload, flags, words)| {
         let store = Store::new("coordination-memory");
         let flags = format!("--system memory --time-limit 2s --rate 300 -w {workload} {flags}");
         expect_trial(&store, &flags, 0, workload, words);
@@ -134,7 +134,7 @@ fn a_client_program_serves_revisions_and_a_running_cluster_is_not_compacted() {
     };
     let without_compaction = || {
         let cases = [("correct", 0, "historical reads, compactions"), ("blind", 1, "wrong condition")];
-        overlapping(cases, |(mode, code, words)| drop(trial(mode, "", code, words)));
+        side_by_side(cases, |(mode, code, words)| drop(trial(mode, "", code, words)));
     };
     let with_compaction = || {
         let store = trial("blind", "--allow-compaction", 1, "wrong condition");
@@ -143,7 +143,7 @@ fn a_client_program_serves_revisions_and_a_running_cluster_is_not_compacted() {
         assert!(read("report/index.html").contains("Revisions by node and watch"));
         assert!(store.latest().join("report/anomaly.png").exists());
     };
-    both(without_compaction, with_compaction);
+    all_at_once(&[&without_compaction, &with_compaction]);
 }
 
 #[test]

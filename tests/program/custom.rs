@@ -1,7 +1,7 @@
 //! Custom workloads and checker programs.
 
-use crate::clients::overlapping;
 use crate::common::live::turn;
+use crate::common::parallel::side_by_side;
 use crate::common::verdicts::Verdicts;
 use crate::common::{Store, events, is_here, json, processes_naming, program_command};
 use serde_json::Value;
@@ -117,7 +117,7 @@ fn the_example_is_valid_and_each_check_finds_its_bug() {
         ("reused-ticket", Some("tickets")),
         ("metrics-crash", Some("log-patterns")),
     ];
-    overlapping(cases, |(bug, finder)| {
+    side_by_side(cases, |(bug, finder)| {
         let store = Store::new(bug);
         for name in ["campaign.toml", "store.py", "client.py", "check_tickets.py"] {
             let text = fs::read_to_string(Path::new(EXAMPLE).join(name)).expect("a file of the example");

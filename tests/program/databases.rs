@@ -4,8 +4,8 @@
 //! The tests need PostgreSQL, PgBouncer and MariaDB with Galera, and are skipped without them; `ELENCHUS_REQUIRE` makes a skip
 //! a failure.
 
-use crate::clients::overlapping;
 use crate::common::live::{User, command, is_root, nothing_left, turn};
+use crate::common::parallel::side_by_side;
 use crate::common::{Store, elenchus, expect_code, needs, skip, text};
 use std::path::Path;
 
@@ -144,7 +144,7 @@ fn full_only_postgresql_behind_pgbouncer_is_valid() {
 fn gate_only_mariadb_is_valid_without_autocommit_and_with_chained_transactions() {
     // At SERIALIZABLE, the locks of a transaction that is left open would hide its stale reads.
     let more = [&SHORT[..], &["--workload", "register", "--session-isolation", "repeatable-read"]].concat();
-    overlapping(["autocommit = 0", "completion-type = CHAIN"], |setting| {
+    side_by_side(["autocommit = 0", "completion-type = CHAIN"], |setting| {
         let table = "[cluster.client]";
         let change = format!("[cluster.files]\n'my.cnf' = \"[mysqld]\\n{setting}\\n\"\n{table}");
         run(User::Myself, MARIADB, "mariadb/campaign.toml", (table, &change), &more, 0);

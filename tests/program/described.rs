@@ -2,9 +2,8 @@
 //!
 //! The tests need etcd and Python, and are skipped without them; `ELENCHUS_REQUIRE` makes a skip a failure.
 
-use crate::audit::expect_why;
 use crate::common::live::turn;
-use crate::common::verdicts::Verdicts;
+use crate::common::verdicts::{Verdicts, expect_why};
 use crate::common::{Store, elenchus, events, expect_code, is_here, processes_naming, required, skip, text};
 use serde_json::Value;
 use std::path::Path;

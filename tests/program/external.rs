@@ -3,10 +3,10 @@
 //! Most tests use one small store as all three nodes. Their commands only create and remove files
 //! in `state/`, which the probes and proofs look at.
 
-use crate::audit::{all_at_once, expect_why};
 use crate::cluster::{Outside, client};
 use crate::common::live::{signal, turn};
-use crate::common::verdicts::Verdicts;
+use crate::common::parallel::all_at_once;
+use crate::common::verdicts::{Verdicts, expect_why};
 use crate::common::{Store, events, expect_code, is_here, program, program_command, proofs, skip, text};
 use nix::sys::signal::Signal;
 use std::fs;

@@ -1,8 +1,7 @@
 //! Installs the program as users do: from packaged crates, and from a git repository. Builds the example that is no
 //! part of the workspace.
 //!
-//! Each builds the whole workspace, so that the tests are run by hand: `cargo test --test program --
-//! --ignored install::`.
+//! Each builds the whole workspace, so only `.ci/full install` runs them.
 
 use crate::common::{Store, in_path, skip, text};
 use std::path::{Path, PathBuf};

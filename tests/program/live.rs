@@ -3,9 +3,9 @@
 //! A few run at once ([`turn`]). The long tests are ignored by default:
 //! `cargo test --release --test program -- --ignored --nocapture`.
 
-use crate::audit::{all_at_once, expect_why};
 use crate::common::live::{User, command, is_root, nothing_left, signal, turn};
-use crate::common::verdicts::Verdicts;
+use crate::common::parallel::all_at_once;
+use crate::common::verdicts::{Verdicts, expect_why};
 use crate::common::{Store, events, expect_code, required, skip, text};
 use nix::sys::signal::Signal;
 use serde_json::Value;
@@ -209,7 +209,7 @@ fn consensus_was_examined(folder: &Path) {
 fn an_interrupted_trial_is_healed_and_judged() {
     let _turn = turn();
     let store = Store::new("interrupt");
-    let child = start(&store, &["--time-limit", "60s"]);
+    let child = start(&store, &["--time-limit", "60s", "--rate", "500"]);
     signal(child.id(), Signal::SIGINT);
     let output = child.wait_with_output().expect("it ends");
     expect_code(&output, 2);

@@ -1,9 +1,8 @@
 //! `[[log-pattern]]`, from the campaign file to the report.
 
-use crate::audit::expect_why;
 use crate::common::Store;
 use crate::common::live::turn;
-use crate::common::verdicts::Verdicts;
+use crate::common::verdicts::{Verdicts, expect_why};
 use std::fs;
 
 const EXTERNAL: &str =

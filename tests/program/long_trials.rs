@@ -1,8 +1,7 @@
 //! What long trials need: early violations, compressed traces, larger limits, and an orderly end on a full disk.
 
-use crate::audit::expect_why;
 use crate::common::live::turn;
-use crate::common::verdicts::Verdicts;
+use crate::common::verdicts::{Verdicts, expect_why};
 use crate::common::{Store, needs, program, text};
 use std::fs;
 use std::process::Command;

@@ -1,9 +1,10 @@
 //! The faults `stop`, `upgrade`, `membership` and `threads`, with the service of `examples/go-service`.
 #![cfg(target_os = "linux")]
 
-use crate::audit::{all_at_once, go_service};
+use crate::audit::go_service;
 use crate::common::Store;
 use crate::common::live::turn;
+use crate::common::parallel::all_at_once;
 use crate::common::verdicts::Verdicts;
 use std::fs;
 use std::sync::atomic::{AtomicU32, Ordering};

@@ -4,9 +4,9 @@
 //! `ELENCHUS_REQUIRE` makes a skip a failure.
 #![cfg(target_os = "linux")]
 
-use crate::audit::side_by_side;
 use crate::cluster::short_detached;
 use crate::common::live::{self, Turn};
+use crate::common::parallel::side_by_side;
 use crate::common::verdicts::Verdicts;
 use crate::common::{
     Store, detached, elenchus, expect_code, is_here, processes_naming, program, proofs, skip, text,

@@ -1,7 +1,7 @@
 //! `private-tmp` on this machine. The same campaign runs on SSH hosts in `hosts/instances.rs`.
 
-use crate::audit::side_by_side;
 use crate::common::live::{User, command, nothing_left, turn};
+use crate::common::parallel::side_by_side;
 use crate::common::{Store, events, expect_code, is_here, skip, text};
 use std::fs;
 use std::path::{Path, PathBuf};

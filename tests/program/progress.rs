@@ -1,7 +1,6 @@
 //! The progress check in simulated trials: a livelock is reported, checked again and shrunk.
 
-use crate::audit::{expect_passed, expect_skipped, expect_why};
-use crate::common::verdicts::Verdicts;
+use crate::common::verdicts::{Verdicts, expect_passed, expect_skipped, expect_why};
 use crate::common::{Store, json};
 
 /// Two of three nodes stay up and connected, so the cluster must answer.

@@ -1,7 +1,7 @@
 //! What a trial checks after healing: that a write succeeds, and that acknowledged writes are still there.
 
-use crate::audit::{expect_why, side_by_side};
-use crate::common::verdicts::Verdicts;
+use crate::common::parallel::side_by_side;
+use crate::common::verdicts::{Verdicts, expect_why};
 use crate::common::{Store, events, free_port, is_here, json};
 use serde_json::Value;
 

@@ -1,8 +1,8 @@
 //! Clusters with roles: stages, the nodes of clients, crashes, restarts, and mistakes in a campaign.
 
-use crate::audit::{expect_why, side_by_side};
 use crate::common::live::{User, command, nothing_left, turn};
-use crate::common::verdicts::Verdicts;
+use crate::common::parallel::side_by_side;
+use crate::common::verdicts::{Verdicts, expect_why};
 use crate::common::{Store, events, is_here, proofs, skip, text};
 use serde_json::Value;
 

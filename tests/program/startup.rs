@@ -1,8 +1,8 @@
 //! From a campaign file to a cluster that works: required programs, set-up, the leader probe, and members that rejoin.
 
-use crate::audit::{all_at_once, expect_why};
 use crate::common::live::turn;
-use crate::common::verdicts::Verdicts;
+use crate::common::parallel::all_at_once;
+use crate::common::verdicts::{Verdicts, expect_why};
 use crate::common::{Store, events, is_here, skip};
 
 /// A campaign for the example's store, with these keys at its top and in `[cluster]`.

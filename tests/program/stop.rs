@@ -1,7 +1,9 @@
 //! The fault `stop`, with servers below all kinds of start scripts.
 #![cfg(target_os = "linux")]
 
-use crate::audit::{CLIENT, all_at_once, expect_why, verdicts};
+use crate::audit::{CLIENT, verdicts};
+use crate::common::parallel::all_at_once;
+use crate::common::verdicts::expect_why;
 use crate::common::{Store, is_here};
 use std::fs;
 

@@ -1,9 +1,9 @@
 //! The strict disk, with the store of `examples/crash-bugs`.
 #![cfg(target_os = "linux")]
 
-use crate::audit::all_at_once;
 use crate::common::live::turn;
 use crate::common::needs::lacks_fuse;
+use crate::common::parallel::all_at_once;
 use crate::common::verdicts::Verdicts;
 use crate::common::{Store, is_here};
 use std::fs;

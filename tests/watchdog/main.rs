@@ -40,8 +40,5 @@ fn main() -> ExitCode {
 fn program() -> Command {
     let mut command = Command::new(std::env::current_exe().expect("this executable"));
     command.env(AS_PROGRAM, "1");
-    // The program searches the configuration files that variables name for secrets. Unoptimised, that takes longer
-    // than the rest of a short command.
-    command.env_remove("CARGO_MANIFEST_PATH");
     command
 }

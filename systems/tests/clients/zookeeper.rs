@@ -283,7 +283,7 @@ fn a_lock_outlasts_its_connection_and_ends_with_its_session() {
         assert!(granted.is_ok() && released.is_ok(), "{granted:?}, {released:?}");
 
         cut();
-        assert_not_done(&other.call(&lock(TTL * 3 / 2)).await, "not granted");
+        assert_not_done(&other.call(&lock(2 * TTL)).await, "not granted");
 
         relay.abort();
         cut();

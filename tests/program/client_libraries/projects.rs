@@ -1,8 +1,8 @@
 //! The projects that `init` writes, as they are and as users change them.
 
 use super::{Project, has_toolchain, source};
-use crate::clients::both;
 use crate::common::live::turn;
+use crate::common::parallel::all_at_once;
 use crate::common::proofs;
 use crate::common::verdicts::Verdicts;
 use crate::systems::binary;
@@ -23,7 +23,7 @@ fn starter_works(language: &str) -> Option<()> {
         Verdicts::of(&project.path("store/latest")).expect("linearizability", "invalid");
     };
     let client_passes = || assert!(project.expect(CHECK, 0).unwrap().contains("multiplex"));
-    both(stale_reads_are_found, client_passes);
+    all_at_once(&[&stale_reads_are_found, &client_passes]);
     project.expect(&format!("init {language}"), 254).map(drop)
 }
 

@@ -69,9 +69,6 @@ fn start(path: &str) {
     let (arguments, (variable, role)) = role_command(path, &["test", &PROGRAM_HASH]);
     let mut command = unshare();
     command.args(arguments).env(variable, role).stdin(Stdio::null());
-    // The program searches the configuration files that variables name for secrets. Unoptimised, that takes longer
-    // than the rest of a short command.
-    command.env_remove("CARGO_MANIFEST_PATH");
     let output = command.output().expect("unshare runs");
     needs::forward_skipped(path, &text(&output.stdout));
     println!("{}{}", text(&output.stdout), text(&output.stderr));

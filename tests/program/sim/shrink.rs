@@ -70,7 +70,7 @@ fn a_script_repeats_its_trial() {
         // A node is killed in the middle of a step, which has more trace lines in a script.
         "--bug membership-before-commit --vary --workload set --nodes 4 --rate 150 --time-limit 60s --seed 67",
     ];
-    for flags in &trials[..size(4, trials.len())] {
+    for flags in trials.iter().take(size(3, trials.len())).step_by(size(2, 1)) {
         let (code, said) = folder.run(&format!("test --sim --nemesis all {flags}"));
         let is_known = code == Some(0) || (flags.contains("--bug") && code == Some(1));
         assert!(is_known, "{said}");
@@ -103,7 +103,7 @@ fn the_result_of_shrinking_depends_on_the_bug() {
     let flags = "--vary --workload set --rate 150 --time-limit 20s --nemesis all --bug session-expires-early --seed 1";
     let (code, said) = folder.run(&format!("test --sim {flags}"));
     assert_eq!(code, Some(1), "{said}");
-    let (code, said) = folder.run("shrink store/latest --time 20s");
+    let (code, said) = folder.run(size("shrink store/latest --runs 30", "shrink store/latest --time 20s"));
     assert_eq!(code, Some(0), "{said}");
     let shrunk = folder.0.join("store/latest/shrunk/shrunk.json");
     let plan: TrialSpec = elenchus::store::read_json(&shrunk).unwrap();

@@ -251,7 +251,7 @@ fn full_only_every_row_is_caught_in_enough_of_20_seeds() {
     } else {
         assert!(
             stored == table,
-            "run `UPDATE=1 cargo test --workspace --test defects -- --ignored`; the table is now\n{table}"
+            "run `UPDATE=1 cargo test --profile thorough --workspace --test defects -- --ignored`; the table is now\n{table}"
         );
     }
     assert!(missed.is_empty(), "{missed:#?}");

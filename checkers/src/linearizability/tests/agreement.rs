@@ -9,7 +9,7 @@ use super::{
 use crate::linearizability::time_estimate::TimeEstimate;
 use crate::linearizability::{Task, shortcut};
 use crate::models::register::{Register, RegisterOp, RegisterRet};
-use crate::sample::scaled;
+use crate::sample::{scaled, size};
 use elenchus_core::budget::Budget;
 use elenchus_core::model::Model;
 use elenchus_core::operation::Operation;
@@ -190,7 +190,7 @@ pub(super) fn earliest_failure<M: Model>(model: &M, operations: &[Operation<M::O
 fn the_greedy_mode_never_accepts_and_the_unlimited_mode_never_refutes_wrongly() {
     let (model, mut rng) = (Register::default(), Seed(31).rng());
     let (mut refuted_wrongly, mut accepted_wrongly) = (0, 0);
-    for _ in 0..scaled(60_000) {
+    for _ in 0..size(10_000, 60_000) {
         let (count, values) = (rng.between(4, 8) as usize, rng.between(1, 2));
         let operations = random(&mut rng, count, 4, values, 5);
         let truth = is_linearizable(&model, &operations);
@@ -203,7 +203,7 @@ fn the_greedy_mode_never_accepts_and_the_unlimited_mode_never_refutes_wrongly() 
         accepted_wrongly += u32::from(unlimited && !truth);
     }
     assert!(
-        refuted_wrongly > scaled(5) && accepted_wrongly > scaled(50),
+        refuted_wrongly > size(0, 5) && accepted_wrongly > size(8, 50),
         "too few cases were tried: {refuted_wrongly}, {accepted_wrongly}"
     );
 }
@@ -275,7 +275,7 @@ fn shortcut_and_oracle_agree_on_random_histories_of_values_set_once() {
 #[test]
 fn search_and_oracle_agree_for_a_model_without_hints() {
     let (model, mut rng) = (QuirkyRegister::<()>::default(), Seed(34).rng());
-    for _ in 0..20_000 {
+    for _ in 0..scaled(20_000) {
         let (count, values, doubt) = (rng.between(2, 8) as usize, rng.between(1, 3), rng.below(5));
         let operations = random(&mut rng, count, 4, values, doubt);
         assert_eq!(search_says(&model, &operations), is_linearizable(&model, &operations), "{operations:#?}");

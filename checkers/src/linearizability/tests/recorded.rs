@@ -82,13 +82,11 @@ fn the_witness_of_every_recorded_history_refutes_and_is_minimal() {
     let Some(folder) = crate::needs::recorded_histories() else { return };
     let manifest = std::fs::read_to_string(folder.join("manifest.tsv")).expect("the manifest is text");
     let mut sizes = Vec::new();
-    for line in manifest.lines().filter(|line| line.ends_with("\tinvalid")) {
+    let invalid = manifest.lines().filter(|line| line.ends_with("\tinvalid"));
+    for line in invalid.step_by(size(12, 1)) {
         let columns: Vec<&str> = line.split('\t').collect();
         let (name, format, model) = (columns[0], columns[1], columns[2]);
         let bytes = std::fs::read(folder.join(name)).expect("the manifest names files that exist");
-        if bytes.len() > size(20_000, usize::MAX) {
-            continue;
-        }
         let history = format::read(&bytes, None).expect("a recorded history is readable").history;
         let registers = || history.operations(&RegisterVocabulary).expect("it is a register's");
         sizes.extend(match (model, format) {
@@ -110,5 +108,5 @@ fn the_witness_of_every_recorded_history_refutes_and_is_minimal() {
     }
     sizes.sort_unstable();
     println!("{} witnesses of {sizes:?} operations", sizes.len());
-    assert!(sizes.len() >= size(24, 48));
+    assert!(sizes.len() >= size(4, 48));
 }

@@ -195,7 +195,7 @@ fn values_set_once_need_no_search() {
 #[test]
 fn a_correct_register_is_valid() {
     let mut rng = Seed(21).rng();
-    for round in 0..300 {
+    for round in 0..size(40, 300) {
         let operations = simulated(&mut rng, 200, 8, 1, few_values);
         let verdict = verdict(&operations);
         assert_eq!(verdict.validity, Validity::Valid, "round {round}: {}", verdict.why);
@@ -205,7 +205,7 @@ fn a_correct_register_is_valid() {
 #[test]
 fn a_correct_register_with_one_read_of_an_unwritten_value_is_invalid() {
     let mut rng = Seed(22).rng();
-    for _ in 0..300 {
+    for _ in 0..size(40, 300) {
         let mut operations = simulated(&mut rng, 200, 8, 1, few_values);
         let is_read =
             |o: &&mut RegisterOperation| matches!(o.op, RegisterOp::Read { .. }) && o.outcome.is_ok();

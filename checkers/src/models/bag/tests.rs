@@ -161,7 +161,7 @@ fn linearizations_of_long_histories_are_valid() {
 
 #[test]
 fn search_agrees_on_a_thousand_operations() {
-    let seeds = size(6, 24);
+    let seeds = size(9, 24);
     let (decided, refuted) = compare_with_search(&Bag::default(), seeds, |seed| {
         let mut operations =
             simulated(Simulation { operations: 1_000, clients: 4, doubt_permille: 2 * (seed % 3), seed });

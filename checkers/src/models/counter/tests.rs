@@ -353,7 +353,7 @@ fn a_contradiction_is_reported_if_the_failing_prefix_is_unknown() {
 fn long_histories_are_judged_without_search() {
     for (amounts, tell) in [(&[1][..], true), (&[1], false), (&[5, 1, 3, 2], true)] {
         let simulation =
-            Simulation { operations: size(1_000, 4_000), clients: 20, doubt_permille: 20, seed: 8 };
+            Simulation { operations: size(600, 4_000), clients: 20, doubt_permille: 20, seed: 8 };
         let choose = |rng: &mut Rng, _: usize, _: &i128| match rng.chance(1, 3) {
             true => read(),
             false => add(*rng.pick(amounts), if tell { Tells::After } else { Tells::Nothing }),

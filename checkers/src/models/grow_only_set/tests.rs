@@ -8,7 +8,6 @@ use crate::linearizability::tests::search_says;
 use crate::linearizability::tests::tally::assert_counts;
 use crate::linearizability::{Insight, Shortcut, Task, check_operations};
 use crate::models::testing::{check_sentence, verdict_on};
-use crate::sample::size;
 use crate::synthetic::Simulation;
 use elenchus_core::budget::Budget;
 use elenchus_core::operation::Operation;
@@ -272,7 +271,7 @@ fn the_search_agrees_on_histories_of_a_thousand_operations() {
 
 #[test]
 fn a_long_history_is_judged_without_search() {
-    let simulation = Simulation { operations: size(1_000, 4_000), clients: 20, doubt_permille: 20, seed: 6 };
+    let simulation = Simulation { operations: 4_000, clients: 20, doubt_permille: 20, seed: 6 };
     let choose = |rng: &mut Rng, number: usize, _: &BTreeSet<Value>| {
         if rng.chance(1, 10) { read() } else { add(number as i64) }
     };

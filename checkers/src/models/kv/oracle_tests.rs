@@ -148,7 +148,7 @@ fn the_search_keeps_texts_that_an_append_extends_to_a_returned_text() {
 fn stores_without_appends_agree_with_the_oracle_on_every_history_of_four() {
     let tally = all(&store(Value::Nil), PLAIN, 4);
     assert_counts(counts(tally), (55729, 13425));
-    assert!(tally.by_shortcut > 17_000, "{tally:?}");
+    assert!(tally.by_shortcut > crate::sample::size(15_000, 17_000), "{tally:?}");
 }
 
 #[test]

@@ -315,7 +315,7 @@ fn definitions_agree_on_all_histories_of_three_list_transactions() {
 
 /// The verdict on a simulated database at each level that it should satisfy, and at one above.
 fn simulated(objects: Objects, given: Given, reads_first: u64, allowed: &[&str], excluded: &str) {
-    for seed in 0..6 {
+    for seed in 0..crate::sample::size(1, 6) {
         let simulation = Simulation { objects, given, transactions: 2_000, clients: 8, reads_first, seed };
         let history = simulation.run();
         let judge = |level: &str| {
