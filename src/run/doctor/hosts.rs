@@ -186,7 +186,9 @@ impl HostChecks {
             quoted(&self.helper.base)
         );
         let output = found.run(&command).await?;
-        let (needs, base) = (self.helper.size() + SPACE_MIN, &self.helper.base);
+        let has_helper = found.run(&format!("test -f {}", quoted(&self.helper.path))).await?.is_success();
+        let needs = if has_helper { SPACE_MIN } else { SPACE_MIN + self.helper.size() };
+        let base = &self.helper.base;
         let remedy = "free up space, or choose another directory with `folder` in [cluster.ssh]";
         match free_bytes(&output.text()) {
             Some(bytes) if bytes >= needs => found.yes("room", format!("{} MiB free in {base}", bytes >> 20)),
