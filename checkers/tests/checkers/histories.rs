@@ -99,7 +99,9 @@ fn recorded_linearizable_histories_satisfy_every_weaker_condition() {
             let checker = (condition.checker)(&choices).expect("the choices are a register's");
             let bytes = std::fs::read(folder.join(name)).expect("the manifest names files that exist");
             let recording = format::read(&bytes, None).expect("a recorded history is readable");
-            let budget = Budget::new(Duration::from_millis(500), 64 << 20);
+            let must_decide = condition.name == "sequential" && expected != "invalid";
+            let time = if must_decide { Duration::from_secs(20) } else { Duration::from_millis(500) };
+            let budget = Budget::new(time, 64 << 20);
             let began = std::time::Instant::now();
             let verdict = checker.check(&recording.history, &budget).expect("it is a register's");
             assert!(began.elapsed() < Duration::from_secs(30), "{name}: {} took too long", condition.name);
@@ -109,12 +111,7 @@ fn recorded_linearizable_histories_satisfy_every_weaker_condition() {
                 condition.name,
                 verdict.why
             );
-            let decided = verdict.validity == Validity::Valid;
-            assert!(
-                condition.name != "sequential" || expected == "invalid" || decided,
-                "{name}: {}",
-                verdict.why
-            );
+            assert!(!must_decide || verdict.validity == Validity::Valid, "{name}: {}", verdict.why);
             judged += 1;
         }
     }

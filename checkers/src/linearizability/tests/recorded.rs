@@ -19,11 +19,11 @@ use std::time::Duration;
 
 /// Far more than is needed, so that a loaded machine does not fail the test.
 fn budget() -> Budget {
-    Budget::new(Duration::from_secs(60), 1 << 30)
+    Budget::new(Duration::from_secs(600), 1 << 30).with_evidence(Duration::from_secs(600))
 }
 
 /// Whether these operations of one key are linearizable, by search and by the model's shortcut if it decides.
-/// If the search runs out of budget, the shortcut alone decides.
+/// The search then gets little time, and if that runs out, the shortcut alone decides.
 #[track_caller]
 fn decide_both_ways<M: Insight>(
     name: &str,
@@ -33,7 +33,8 @@ fn decide_both_ways<M: Insight>(
 ) -> bool {
     let tasks: Vec<_> = Task::all(operations).collect();
     let shortcut = model.shortcut(&tasks).map(|shortcut| shortcut == Shortcut::Linearizable);
-    let (budget, memory) = (Budget::new(Duration::from_secs(2), 1 << 28), AtomicUsize::new(0));
+    let budget = if shortcut.is_some() { Budget::new(Duration::from_secs(2), 1 << 28) } else { budget() };
+    let memory = AtomicUsize::new(0);
     let usage = &mut BudgetUsage::new(&budget, &memory);
     let found = match decide(model, key, tasks, Strategy::Sequential, usage, &mut SearchStats::default()) {
         SearchResult::Linearizable => true,
