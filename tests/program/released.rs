@@ -1,6 +1,7 @@
 //! What a release stored opens in this version. `tests/released/COMMIT.tar.gz` has trials and a campaign that the
 //! program of that commit wrote, without their reports and with some of the nodes' traces left out.
 
+use crate::common::needs::lacks_fuse;
 use crate::common::verdicts::Verdicts;
 use crate::common::{Store, expect_code, json, program, text};
 use std::fs;
@@ -244,6 +245,9 @@ fn stored_settings_plan_the_same_trial() {
         let written = fs::read_to_string(&settings).expect("it is there");
         fs::write(&settings, written.replace("/srv/demo", &store.0.to_string_lossy())).expect("it is ours");
         let output = run("plan", &settings);
+        if lacks_fuse(name, &text(&output.stderr)) {
+            continue;
+        }
         expect_code(&output, 0);
         let planned: serde_json::Value = serde_json::from_slice(&output.stdout).expect("a plan");
         let stored = json(&trial.join("plan.json"));
