@@ -597,7 +597,8 @@ async fn sequence(testbed: &Testbed, number: u64) {
     let mut random = Seed(7).stream("requests").nth(number).rng();
     for _ in 0..25 {
         let draw = random.next_u64();
-        let (node, id) = (&testbed.nodes[(draw % 2) as usize], FaultId((draw >> 8) as u32 % 3));
+        let node = &testbed.nodes[(draw % 2) as usize];
+        let id = FaultId((draw >> 8) as u32 % 3);
         let links = [testbed.link(0, 1), testbed.link(1, 0)];
         // Some requests are refused, for example pausing a node that does not run: they must leave
         // nothing either.

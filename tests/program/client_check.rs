@@ -61,7 +61,8 @@ const QUICK: [(&str, &str); 2] = [("timeout=2", "timeout=1"), ("os.fsync(", "id(
 
 /// Checks the example broker with these bugs of its server and its client.
 fn broker(flags: &str, [server, client]: [&str; 2], edits: Edits<'_>, expected: Expected<'_>) -> Value {
-    let (store, port) = (copy("broker", &["broker.py"], &[edits, &QUICK].concat()), free_port());
+    let store = copy("broker", &["broker.py"], &[edits, &QUICK].concat());
+    let port = free_port();
     let mut command = Command::new("python3");
     command.args(["broker.py", "serve", "127.0.0.1", &port.to_string(), "journal", server]);
     let _server = Running(command.current_dir(&store.0).spawn().expect("Python starts"));

@@ -417,7 +417,8 @@ fn the_client_of_an_external_cluster_is_tested_with_that_cluster() {
     if !is_here("python3") {
         return;
     }
-    let (folder, store) = (Store::new("campaign-external"), whole_store(&["shared"]));
+    let folder = Store::new("campaign-external");
+    let store = whole_store(&["shared"]);
     let client = client_of_all(&folder);
     let campaign = folder.0.join("campaign.toml");
     let text_of = format!(

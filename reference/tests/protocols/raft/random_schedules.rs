@@ -238,7 +238,8 @@ fn every_bug_is_found_within_two_thousand_seeds_and_the_correct_replica_passes_t
 #[test]
 #[ignore = "a measurement"]
 fn how_often_each_bug_is_found() {
-    let (seeds, mut missed) = (seeds(100, 100), Vec::new());
+    let seeds = seeds(100, 100);
+    let mut missed = Vec::new();
     for (bug, _) in EXPECTED_VIOLATIONS {
         let mut counts: BTreeMap<String, usize> = BTreeMap::new();
         for why in seeds.clone().filter_map(|seed| violation_of(Bugs::NONE.with(bug), seed)) {
