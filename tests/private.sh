@@ -1,5 +1,6 @@
-# Sourced by docker.sh and kubernetes.sh: runs servers in private namespaces and cgroups, with no route to the outside.
-# They set `$dir`, which holds the servers' state and logs, and define `boot`, which starts the servers inside.
+# Runs servers in private namespaces and cgroups, with no route to the outside. docker.sh, kubernetes.sh and slurm.sh
+# source it. They set `$dir`, which holds the servers' state and logs, and define `configure`, which writes files there,
+# and `boot`, which starts the servers inside.
 # shellcheck shell=bash disable=SC2154
 
 self=$(realpath "$0")

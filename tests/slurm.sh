@@ -8,33 +8,16 @@
 # Needs root, and these Debian packages: slurm-wlm munge iproute2 tini
 set -euo pipefail
 
-self=$(realpath "$0")
+. "$(dirname "$0")/private.sh"
+
 PATH=$PATH:/usr/sbin
 
-die() { echo "slurm.sh: $*" >&2; exit 1; }
-
-retry() {
-    local end=$((SECONDS + 60))
-    until ("$@") >"$dir/log/retry" 2>&1; do
-        ((SECONDS < end)) || die "gave up on: $*: $(tail -n 3 "$dir/log/retry")"
-        sleep 0.5
-    done
-}
-
-# Prints the cluster's first process. The command line guards against a reused ID.
-init() {
-    local pid
-    pid=$(pgrep -P "$(cat "$dir/pid")") && grep -qzxF "$dir" "/proc/$pid/cmdline" && echo "$pid"
-}
-
-inside() {
-    local pid
-    pid=$(init) || die "no cluster is running in $dir"
-    SLURM_CONF=$dir/slurm.conf nsenter -t "$pid" -m -n -p -u -i --wdns="$PWD" "$@"
-}
+inside() { SLURM_CONF=$dir/slurm.conf enter "$@"; }
 
 # The node claims eight CPUs, so that four shards run at once on any machine. A requeued task waits for cred_expire.
 configure() {
+    mkdir spool state
+    touch resolv.conf
     (umask 077 && head -c 128 /dev/urandom >munge.key)
     printf '127.0.0.1 localhost\n10.0.0.1 node\n' >hosts
     cat >slurm.conf <<END
@@ -56,13 +39,9 @@ END
 }
 
 boot() {
-    [ "$PPID" = 1 ] && [ -z "$(ip route)" ] || die "boot is only for use by up"
-    start() { "$@" >"log/$1" 2>&1 & }
-    cd "$dir"
-    mount -t tmpfs tmpfs /run
+    isolate
+    export SLURM_CONF=$dir/slurm.conf
     mount --bind hosts /etc/hosts
-    hostname node
-    ip link set lo up
     # Slurm resolves names with AI_ADDRCONFIG, which ignores loopback addresses.
     ip link add slurm type bridge
     ip address add 10.0.0.1/24 dev slurm
@@ -72,39 +51,17 @@ boot() {
     retry munge --no-input
     start slurmctld -D
     start slurmd -D
-    touch booted
-    wait -n # the cluster ends with any of its servers
+    serve
 }
 
 is_idle() { [ "$(inside sinfo --noheader --format %T)" = idle ]; }
 
 up() {
-    local program
-    for program in slurmctld slurmd sbatch munged ip tini; do
-        command -v "$program" >/dev/null || die "$program is not in PATH"
-    done
-    mkdir -m 700 "$dir"
-    mkdir "$dir"/{log,spool,state}
-    (cd "$dir" && configure)
-    trap 'tail -n 5 "$dir"/log/* >&2 || true; down' EXIT
-    env -i PATH="$PATH" SLURM_CONF="$dir/slurm.conf" setsid unshare --net --mount --uts --ipc --pid --kill-child \
-        --mount-proc tini -- "$self" boot "$dir" </dev/null >"$dir/log/boot" 2>&1 &
-    echo $! >"$dir/pid"
-    until [ -e "$dir/booted" ]; do kill -0 $! && sleep 0.2 || die "the cluster did not start"; done
+    require slurmctld slurmd sbatch munged
+    launch
     retry is_idle
     trap - EXIT
     echo "$dir"
-}
-
-down() {
-    local pid
-    [ -e "$dir/slurm.conf" ] && [ -e "$dir/pid" ] || die "$dir was not made by this script"
-    # All processes, mounts and network devices end with the first process.
-    if pid=$(init); then
-        kill -KILL "$pid"
-        retry test ! -e "/proc/$pid"
-    fi
-    rm -rf --one-file-system "$dir"
 }
 
 case ${1:-}:$# in
