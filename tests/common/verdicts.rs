@@ -38,6 +38,12 @@ impl Verdicts {
         verdict
     }
 
+    /// The classes of the anomalies that any checker has found.
+    pub fn classes(&self) -> Vec<&str> {
+        let anomalies = self.all().iter().filter_map(|verdict| verdict["anomalies"].as_array()).flatten();
+        anomalies.filter_map(|anomaly| anomaly["class"].as_str()).collect()
+    }
+
     /// Checks that a checker has found an anomaly of this class, and returns the first one.
     #[track_caller]
     pub fn expect_anomaly(&self, checker: &str, class: &str) -> &Value {

@@ -6,6 +6,7 @@
 
 use crate::common::live::{User, command, is_root, nothing_left, turn};
 use crate::common::parallel::side_by_side;
+use crate::common::verdicts::Verdicts;
 use crate::common::{Store, elenchus, expect_code, needs, skip, text};
 use std::path::Path;
 
@@ -19,12 +20,29 @@ const GALERA: (&str, &str) = ("galera", "/usr/lib/galera/libgalera_smm.so");
 /// output; `None` if something is missing.
 fn run(
     user: User,
-    (needed, file): (&str, &str),
+    server: (&str, &str),
     campaign: &str,
     change: (&str, &str),
     more: &[&str],
     code: i32,
 ) -> Option<String> {
+    run_and_keep(user, server, campaign, change, more, code).map(|(said, _)| said)
+}
+
+/// Runs an unchanged campaign that must find a violation, and returns its verdicts.
+fn violation(server: (&str, &str), campaign: &str, more: &[&str]) -> Option<Verdicts> {
+    let (_, store) = run_and_keep(User::Myself, server, campaign, SAME, more, 1)?;
+    Some(Verdicts::of(&store.latest()))
+}
+
+fn run_and_keep(
+    user: User,
+    (needed, file): (&str, &str),
+    campaign: &str,
+    change: (&str, &str),
+    more: &[&str],
+    code: i32,
+) -> Option<(String, Store)> {
     if !Path::new(file).is_file() {
         skip(needed, &format!("{file} is not there"));
         return None;
@@ -52,7 +70,7 @@ fn run(
         assert_eq!(page.contains("<li>Warning: "), said.contains("\nwarning: "), "{said}");
     }
     nothing_left(&store);
-    Some(said)
+    Some((said, store))
 }
 
 /// Those of databases that cannot be installed here are planned at least.
@@ -164,8 +182,8 @@ fn gate_only_snapshots_of_postgresql_allow_write_skew() {
 #[test]
 #[ignore = "slow: the full suite runs it"]
 fn full_only_a_standby_of_postgresql_shows_stale_reads() {
-    let found = run(User::Myself, POSTGRES, "postgres-replica/campaign.toml", SAME, &LIMITS, 1);
-    assert!(found.is_none_or(|said| said.contains("stale read")));
+    let Some(verdicts) = violation(POSTGRES, "postgres-replica/campaign.toml", &LIMITS) else { return };
+    assert!(verdicts.classes().contains(&"stale-read"), "{}", verdicts.0);
 }
 
 #[test]
@@ -179,6 +197,8 @@ fn full_only_serializable_transactions_of_mariadb_are_valid_and_others_are_not()
 #[test]
 #[ignore = "slow: the full suite runs it"]
 fn full_only_galera_loses_updates() {
-    let found = run(User::Myself, GALERA, "galera/campaign.toml", SAME, &["--time-limit", "12s"], 1);
-    assert!(found.is_none_or(|said| said.contains("lost update") || said.contains("cursor-stability")));
+    let Some(verdicts) = violation(GALERA, "galera/campaign.toml", &["--time-limit", "12s"]) else { return };
+    let ruled_out = verdicts.expect("isolation", "invalid")["figures"]["ruled_out"].as_array();
+    let breaks_cursor_stability = ruled_out.is_some_and(|levels| levels.contains(&"cursor-stability".into()));
+    assert!(verdicts.classes().contains(&"lost-update") || breaks_cursor_stability, "{}", verdicts.0);
 }

@@ -2,6 +2,7 @@
 
 use crate::common::verdicts::Verdicts;
 use crate::common::{Store, is_here, json, processes_naming, program, text};
+use Symptom::{Explained, FoundBy};
 use elenchus_core::format::edn;
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
@@ -76,29 +77,41 @@ impl Bench {
 
 const ECHO: &str = "test -w echo --bin node --node-count 1 --time-limit 0.5 --rate 20";
 
-/// For each workload: the node and its flags, a typical mistake, and what is said about that.
-const WORKLOADS: [(&str, &str, &str); 10] = [
-    ("echo --bin EXAMPLES/echo.py", "wrong-key", "expected `echo_ok` with any value in `echo`"),
-    ("unique-ids --bin EXAMPLES/unique_ids.py", "no-prefix", "generated too"),
+/// How a mistake shows.
+enum Symptom {
+    /// The output explains it with these words.
+    Explained(&'static str),
+    /// This checker finds a violation, whose kind depends on the timing.
+    FoundBy(&'static str),
+}
+
+/// For each workload: the node and its flags, a typical mistake, and how that shows.
+const WORKLOADS: [(&str, &str, Symptom); 10] = [
+    ("echo --bin EXAMPLES/echo.py", "wrong-key", Explained("expected `echo_ok` with any value in `echo`")),
+    ("unique-ids --bin EXAMPLES/unique_ids.py", "no-prefix", Explained("generated too")),
     (
         "broadcast --bin EXAMPLES/broadcast.py --final-wait 4 --nemesis partition --nemesis-interval 1000",
         "no-retry",
-        "messages that contain it were dropped: n",
+        Explained("messages that contain it were dropped: n"),
     ),
     (
         "g-set --bin EXAMPLES/broadcast.py g-set --final-wait 4 --nemesis partition --nemesis-interval 1000",
         "no-retry",
-        "is missing from the last read of n",
+        Explained("is missing from the last read of n"),
     ),
-    ("g-counter --bin EXAMPLES/counter.py --final-wait 0 --latency 5", "no-cas", "acknowledged additions"),
-    ("pn-counter --bin EXAMPLES/counter.py --final-wait 0 --latency 5", "no-cas", "wrong sum"),
-    ("lin-kv --bin EXAMPLES/lin_kv.py", "seq-kv", "INVALID  linearizability"),
-    ("kafka --bin EXAMPLES/kafka.py --final-wait 0", "no-owner", "inconsistent offsets: in log"),
-    ("txn-list-append --bin EXAMPLES/list_append.py --latency 5", "no-cas", "INVALID  isolation"),
+    (
+        "g-counter --bin EXAMPLES/counter.py --final-wait 0 --latency 5",
+        "no-cas",
+        Explained("acknowledged additions"),
+    ),
+    ("pn-counter --bin EXAMPLES/counter.py --final-wait 0 --latency 5", "no-cas", Explained("wrong sum")),
+    ("lin-kv --bin EXAMPLES/lin_kv.py", "seq-kv", FoundBy("linearizability")),
+    ("kafka --bin EXAMPLES/kafka.py --final-wait 0", "no-owner", Explained("inconsistent offsets: in log")),
+    ("txn-list-append --bin EXAMPLES/list_append.py --latency 5", "no-cas", FoundBy("isolation")),
     (
         "txn-rw-register --bin EXAMPLES/rw_register.py --consistency-models read-committed --latency 5",
         "eager",
-        "INVALID  isolation",
+        FoundBy("isolation"),
     ),
 ];
 
@@ -108,7 +121,7 @@ fn gate_only_every_workload_passes_and_its_typical_mistake_is_explained() {
     let _turn = crate::common::live::turn();
     for pair in WORKLOADS.chunks(5) {
         std::thread::scope(|scope| {
-            for (flags, mistake, explanation) in pair {
+            for (flags, mistake, symptom) in pair {
                 scope.spawn(move || {
                     let Some(bench) = Bench::new("workloads") else { return };
                     let test = format!(
@@ -117,7 +130,11 @@ fn gate_only_every_workload_passes_and_its_typical_mistake_is_explained() {
                     bench.expect(&test, 0, &["Everything looks good!"]);
                     let (code, printed) = bench.0.run("check store/latest/history.edn");
                     assert_eq!(code, Some(0), "{printed}");
-                    bench.expect(&format!("{test} {mistake}"), 1, &[explanation, "Analysis invalid!"]);
+                    let printed = bench.expect(&format!("{test} {mistake}"), 1, &["Analysis invalid!"]);
+                    match symptom {
+                        Explained(words) => assert!(printed.contains(words), "no `{words}` in\n{printed}"),
+                        FoundBy(checker) => _ = bench.verdicts().expect(checker, "invalid"),
+                    }
                     let (code, printed) = bench.0.run("check store/latest/history.edn");
                     assert_eq!(code, Some(1), "{printed}");
                     assert!(bench.read("messages.svg").contains("font-weight=\"bold\"><title>"), "{flags}");

@@ -30,6 +30,11 @@ fn turn() -> Option<Turn> {
     }
 }
 
+/// The same for a trial whose nodes are written in Python.
+fn turn_with_python() -> Option<Turn> {
+    if is_here("python3") { turn() } else { None }
+}
+
 fn run(store: &Store, arguments: &[&str]) -> Output {
     let output = elenchus(&[&["test", "--store", store.0.to_str().expect("text")], arguments].concat());
     let left = processes_naming(store.0.to_str().expect("text"));
@@ -213,7 +218,7 @@ fn a_crash_point_loses_only_what_a_store_has_not_made_durable() {
         ("action = 'power', before = 'sync'", "sync", 0, "n1: before sync log"),
     ];
     side_by_side(cases, |(mode, option, code, point)| {
-        let Some(_turn) = turn().filter(|_| is_here("python3")) else { return };
+        let Some(_turn) = turn_with_python() else { return };
         let store = Store::new("crash-point");
         let output = with_crash_point(&store, mode, option, 2);
         expect_code(&output, code);
@@ -225,7 +230,7 @@ fn a_crash_point_loses_only_what_a_store_has_not_made_durable() {
 #[test]
 #[ignore = "slow: the full suite runs it"]
 fn full_only_each_action_of_a_crash_point_has_its_effect() {
-    let Some(_turn) = turn().filter(|_| is_here("python3")) else { return };
+    let Some(_turn) = turn_with_python() else { return };
     for (mode, option, code) in [
         ("action = 'kill'", "", 0),
         ("action = 'stall'", "", 0),
@@ -243,7 +248,7 @@ fn full_only_each_action_of_a_crash_point_has_its_effect() {
 #[test]
 #[ignore = "slow: the full suite runs it"]
 fn full_only_random_crash_points_find_an_unsafe_compaction() {
-    let Some(_turn) = turn().filter(|_| is_here("python3")) else { return };
+    let Some(_turn) = turn_with_python() else { return };
     let (store, text) = (Store::new("crash-points"), detached("", "compact"));
     let cluster = &text[text.find("[cluster]").expect("it has one")..];
     std::fs::write(store.0.join("c.toml"), format!("nodes = 1\n{cluster}")).expect("our own directory");
@@ -254,7 +259,7 @@ fn full_only_random_crash_points_find_an_unsafe_compaction() {
 #[test]
 #[ignore = "slow: the full suite runs it"]
 fn full_only_a_node_that_exits_just_after_a_disk_fault_is_restarted() {
-    let Some(_turn) = turn().filter(|_| is_here("python3")) else { return };
+    let Some(_turn) = turn_with_python() else { return };
     let (store, text) = (Store::new("late-exit"), detached("disk = { nodes = 'n1', mode = 'full' }", ""));
     std::fs::write(store.0.join("c.toml"), text.replace("200ms", "500ms")).expect("our own directory");
     let (code, said) = store.run("test c.toml --require-recovery");

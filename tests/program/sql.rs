@@ -2,6 +2,7 @@
 
 use crate::common::Store;
 use crate::common::live::turn;
+use crate::common::verdicts::Verdicts;
 use crate::repro::server::{Server, program};
 use crate::repro::{BUSY, busy_server, run};
 
@@ -10,6 +11,10 @@ fn psql(server: &Server, sql: &str) {
     let output =
         program("psql").args(["-h", "127.0.0.1", "-U", "postgres", "-p", &port, "-Xc", sql]).output();
     assert!(output.as_ref().is_ok_and(|output| output.status.success()), "{output:?}");
+}
+
+fn verdicts(store: &Store) -> Verdicts {
+    Verdicts::of(&store.0.join("store/latest"))
 }
 
 fn test(servers: &[&Server]) -> String {
@@ -36,7 +41,8 @@ fn gate_only_clients_find_the_node_that_accepts_writes() {
 fn full_only_two_primaries_both_keep_their_clients() {
     let Some((one, other)) = busy_server().zip(busy_server()) else { return };
     let (_turn, store) = (turn(), Store::new("route"));
-    let said = run(&store, &format!("{} --route primary -w set", test(&[&one, &other])), 1, "diverged");
+    let said = run(&store, &format!("{} --route primary -w set", test(&[&one, &other])), 1, "");
+    verdicts(&store).expect_anomaly("convergence", "diverged-replicas");
     assert!(said.contains(" on n1") && said.contains(" on n2"), "{said}");
 }
 
@@ -49,7 +55,8 @@ fn full_only_a_defect_in_one_form_of_statement_is_found() {
         "{} --converges false --session-isolation repeatable-read --consistency snapshot-isolation",
         test(&[&server])
     );
-    run(&store, &test, 0, "Valid");
+    run(&store, &test, 0, "");
+    verdicts(&store).expect("isolation", "valid");
     psql(
         &server,
         "CREATE FUNCTION damage() RETURNS trigger AS $$BEGIN NEW.v = NEW.v || '777 '; RETURN NEW; END$$ LANGUAGE plpgsql",
@@ -59,6 +66,7 @@ fn full_only_a_defect_in_one_form_of_statement_is_found() {
             "CREATE OR REPLACE TRIGGER t BEFORE {event} ON elenchus_0 FOR EACH ROW WHEN ({condition}) EXECUTE FUNCTION damage()"
         );
         psql(&server, &trigger);
-        run(&store, &test, 1, "garbage read");
+        run(&store, &test, 1, "");
+        verdicts(&store).expect_anomaly("isolation", "garbage-read");
     }
 }
