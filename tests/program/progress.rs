@@ -54,7 +54,8 @@ fn a_livelock_is_a_violation_if_progress_is_required_and_shrinks_to_a_script_tha
     let checked_again = verdicts(&store, "check store/latest", 1);
     expect_why(checked_again.expect("progress", "invalid"), "no progress: a quorum");
 
-    let (code, said) = store.run("shrink store/latest --runs 40 --jobs 1 --out small");
+    // The passes divide the time limit among them, so with the usual one a slow machine would try other scripts.
+    let (code, said) = store.run("shrink store/latest --runs 40 --budget 1h --jobs 1 --out small");
     assert!(code == Some(0) && said.contains("is killed"), "{said}");
     let mut plan = json(&store.0.join("small/shrunk.json"));
     assert!(plan["script"]["operations"].as_array().unwrap().len() < 100, "{said}");

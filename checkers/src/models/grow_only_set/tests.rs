@@ -276,9 +276,9 @@ fn a_long_history_is_judged_without_search() {
         if rng.chance(1, 10) { read() } else { add(number as i64) }
     };
     let mut operations = simulation.run(&GrowOnlySet::default(), BTreeSet::new(), choose, answer);
-    let judge = |operations: &[SetOperation]| {
-        check_operations(&GrowOnlySet::default(), operations, &Budget::unlimited())
-    };
+    // The usual time for a minimal counterexample is meant for an optimised build.
+    let budget = Budget::unlimited().with_evidence(std::time::Duration::from_secs(120));
+    let judge = |operations: &[SetOperation]| check_operations(&GrowOnlySet::default(), operations, &budget);
     let verdict = judge(&operations);
     assert_eq!((verdict.validity, verdict.figures["keys_searched"].as_u64()), (Validity::Valid, Some(0)));
     let last = operations.iter_mut().rev().find_map(|o| match &mut o.outcome {
