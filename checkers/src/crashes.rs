@@ -10,6 +10,7 @@ use elenchus_core::fault::Target;
 use elenchus_core::fault_log::{self, Noted, Span};
 use elenchus_core::figure;
 use elenchus_core::history::{History, Malformed};
+use elenchus_core::note::NoteKind;
 use elenchus_core::process::NodeId;
 use elenchus_core::time::Time;
 use elenchus_core::verdict::{Anomaly, Validity, Verdict};
@@ -38,7 +39,7 @@ impl Crashes {
 }
 
 fn is_crash(note: &Noted) -> bool {
-    note.f == "exit"
+    note.is(NoteKind::Exit)
 }
 
 impl Checker for Crashes {
@@ -106,7 +107,8 @@ impl<'h> Crash<'h> {
         let status = note.field("status").unwrap_or("for an unknown reason");
         let of_node = later.iter().filter(|other| other.field("node") == Some(node));
         let mut until_next_exit = of_node.take_while(|other| !is_crash(other));
-        let restarted = until_next_exit.any(|other| other.f == "restart" && other.field("error").is_none());
+        let restarted =
+            until_next_exit.any(|other| other.is(NoteKind::Restart) && other.field("error").is_none());
         let during_startup = note.field("during") == Some("startup");
         Crash { node, time: note.time, status, last: note.field("last"), faults, during_startup, restarted }
     }

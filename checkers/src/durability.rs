@@ -22,13 +22,13 @@ use elenchus_core::checker::Checker;
 use elenchus_core::event::Index;
 use elenchus_core::fault_log;
 use elenchus_core::history::{History, Malformed};
+use elenchus_core::note::NoteKind;
 use elenchus_core::operation::Operation;
 use elenchus_core::outcome::Outcome;
 use elenchus_core::process::NodeId;
 use elenchus_core::sorting::OrderBy;
 use elenchus_core::time::Time;
 use elenchus_core::verdict::{Anomaly, Exhibit, Validity, Verdict};
-use elenchus_core::world::REREAD_NOTE;
 use std::collections::BTreeMap;
 use std::ops::Range;
 use write_log::Write;
@@ -228,7 +228,7 @@ impl Checker for Durability {
             let why = "the trial ended before its final reads, so durability was not checked";
             return Ok(Verdict::new(NAME, Validity::Unknown, why));
         };
-        let reread = fault_log::notes(history).into_iter().find(|note| note.f == REREAD_NOTE);
+        let reread = fault_log::notes(history).into_iter().find(|note| note.is(NoteKind::Reread));
         let end = reread.as_ref().map_or(Index::MAX, |note| note.index);
         let verdict = self.check_round(history, phase, phase..end, began, budget)?;
         // A write that was still there in the first round may be gone after the final restart.

@@ -3,10 +3,11 @@
 
 use elenchus_core::fault_log::{self, Noted};
 use elenchus_core::history::History;
+use elenchus_core::note::NoteKind;
 use elenchus_core::time::Time;
 
 /// The kind of their notes.
-pub const NOTE: &str = "message-fault";
+pub const NOTE: &str = NoteKind::MessageFault.name();
 
 /// When each message fault began and ended, in the order of the history.
 pub fn intervals(history: &History) -> Vec<(Time, Time)> {
@@ -14,5 +15,5 @@ pub fn intervals(history: &History) -> Vec<(Time, Time)> {
         let lasts = note.field("lasts-ns").and_then(|ns| ns.parse().ok()).unwrap_or(0);
         (note.time, Time(note.time.0.saturating_add(lasts)))
     };
-    fault_log::notes(history).iter().filter(|note| note.f == NOTE).map(interval).collect()
+    fault_log::notes(history).iter().filter(|note| note.is(NoteKind::MessageFault)).map(interval).collect()
 }

@@ -5,10 +5,10 @@ use elenchus_core::event::{Index, Kind};
 use elenchus_core::fault_log;
 use elenchus_core::figure;
 use elenchus_core::history::{EventRef, History};
+use elenchus_core::note::NoteKind;
 use elenchus_core::process::{NodeId, Process};
 use elenchus_core::sorting::CollectMap;
 use elenchus_core::value::Value;
-use elenchus_core::world::READY_NOTE;
 use serde_json::{Map, Value as Json, json};
 
 /// A client operation, without its values.
@@ -43,7 +43,8 @@ pub(crate) fn calls_after(history: &History, position: Index) -> impl Iterator<I
 /// As [`final_phase`], but with the time at which the nodes were ready. Replicas get their time from then on.
 pub(crate) fn final_reads(history: &History) -> Option<fault_log::Mark> {
     let (index, began) = final_phase(history)?;
-    let ready = history.nemesis_events().find(|event| event.index > index && event.f == READY_NOTE);
+    let ready =
+        history.nemesis_events().find(|event| event.index > index && event.f == NoteKind::NodesReady.name());
     Some((index, ready.map_or(began, |event| event.time)))
 }
 
@@ -83,8 +84,10 @@ pub(crate) fn working_until(history: &History) -> Index {
 
 /// Where and when the final phase begins, if the trial reached it.
 pub(crate) fn final_phase(history: &History) -> Option<fault_log::Mark> {
-    let is_final = |note: &fault_log::Noted| note.f == "phase" && note.field("phase") == Some("final");
-    fault_log::notes(history).into_iter().find(is_final).map(|note| (note.index, note.time))
+    fault_log::notes(history)
+        .into_iter()
+        .find(fault_log::Noted::begins_final_phase)
+        .map(|note| (note.index, note.time))
 }
 
 /// The error of an operation as text.

@@ -49,6 +49,8 @@ pub mod generator;
 pub mod history;
 pub mod host;
 pub mod model;
+#[doc(hidden)]
+pub mod note;
 pub mod operation;
 pub mod outcome;
 pub mod plain;

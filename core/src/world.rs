@@ -64,7 +64,7 @@ pub trait World<O, R> {
     fn heal(&mut self, id: FaultId);
 
     /// Begins to wait until the healed nodes are ready and their clients are open. If it returns `true`, the note
-    /// [`READY_NOTE`] follows.
+    /// The note `nodes-ready` follows.
     #[doc(hidden)]
     fn await_readiness(&mut self) -> bool {
         false
@@ -97,17 +97,6 @@ pub trait World<O, R> {
     fn wait(&mut self, until: Option<Time>) -> Wake<R>;
 }
 
-/// The note from which recovery is counted. Its field [`NOT_READY_FIELD`] lists the nodes that were not waited for
-/// any longer, separated by spaces.
-#[doc(hidden)]
-pub const READY_NOTE: &str = "nodes-ready";
+/// The field of a [`NoteKind::NodesReady`](crate::note::NoteKind) that lists nodes, separated by spaces.
 #[doc(hidden)]
 pub const NOT_READY_FIELD: &str = "except";
-
-/// The note before the audit starts the instance in its field `node` again.
-#[doc(hidden)]
-pub const FINAL_RESTART_NOTE: &str = "final-restart";
-
-/// The note before the final reads are repeated on the restarted nodes.
-#[doc(hidden)]
-pub const REREAD_NOTE: &str = "reread";

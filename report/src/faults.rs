@@ -5,10 +5,10 @@ use crate::folder::Folder;
 use crate::scene::FaultInterval;
 use elenchus_core::fault_log::{self, Noted, Span};
 use elenchus_core::fault_spec::FaultSpec;
+use elenchus_core::note::NoteKind;
 use elenchus_core::process::NodeId;
 use elenchus_core::time::Time;
-use elenchus_core::world::{FINAL_RESTART_NOTE, REREAD_NOTE};
-use elenchus_core::world::{NOT_READY_FIELD, READY_NOTE};
+use elenchus_core::world::NOT_READY_FIELD;
 
 /// A fault, as a row of a table.
 #[derive(Clone, Debug, PartialEq)]
@@ -103,10 +103,17 @@ pub struct ClusterEvent {
     pub text: String,
 }
 
+impl ClusterEvent {
+    /// Whether it is a note of this kind.
+    pub fn is(&self, kind: NoteKind) -> bool {
+        self.kind == kind.name()
+    }
+}
+
 /// The leaders in the order of observation, without repetitions.
 pub fn leaders(notes: &[Noted]) -> Vec<Leader> {
     let mut leaders: Vec<Leader> = Vec::new();
-    for note in notes.iter().filter(|note| note.f == "leader") {
+    for note in notes.iter().filter(|note| note.is(NoteKind::Leader)) {
         let of = |name| note.field(name).unwrap_or("").to_owned();
         let leader = Leader { time: note.time.0, node: of("node"), term: term(note).unwrap_or("").into() };
         let known = leaders.last().is_some_and(|last| last.node == leader.node && last.term == leader.term);
@@ -126,35 +133,36 @@ fn term(note: &Noted) -> Option<&str> {
 pub fn cluster_events(notes: &[Noted]) -> Vec<ClusterEvent> {
     let event = |note: &Noted| ClusterEvent { time: note.time.0, kind: note.f.clone(), text: words(note) };
     // The proofs of the faults say which crash points hit.
-    notes.iter().filter(|note| note.f != "crash-points").map(event).collect()
+    notes.iter().filter(|note| !note.is(NoteKind::CrashPoints)).map(event).collect()
 }
 
 fn words(note: &Noted) -> String {
     let field = |name| note.field(name);
-    match (note.f.as_str(), field("node"), term(note), field("phase")) {
-        ("leader", Some(node), Some(term), _) => format!("{node} is leader in term {term}"),
-        ("leader", Some(node), None, _) => format!("{node} is leader"),
-        (READY_NOTE, ..) => match field(NOT_READY_FIELD) {
+    let Some(kind) = note.kind() else { return fields(note) };
+    match (kind, field("node"), term(note), field("phase")) {
+        (NoteKind::Leader, Some(node), Some(term), _) => format!("{node} is leader in term {term}"),
+        (NoteKind::Leader, Some(node), None, _) => format!("{node} is leader"),
+        (NoteKind::NodesReady, ..) => match field(NOT_READY_FIELD) {
             Some(nodes) => format!("the nodes are ready, except {}", nodes.replace(' ', ", ")),
             None => "the nodes are ready".into(),
         },
-        (FINAL_RESTART_NOTE, Some(node), ..) => format!("the audit restarts {node}"),
-        (REREAD_NOTE, ..) => "the restarted nodes are read again".into(),
-        ("violation", ..) => "the checker reported a violation".into(),
-        ("phase", _, _, Some(phase)) => format!("the {phase} phase begins"),
-        ("probe", Some(node), _, _) => match field("error").filter(|_| field("ok-ns").is_none()) {
+        (NoteKind::FinalRestart, Some(node), ..) => format!("the audit restarts {node}"),
+        (NoteKind::Reread, ..) => "the restarted nodes are read again".into(),
+        (NoteKind::Violation, ..) => "the checker reported a violation".into(),
+        (NoteKind::Phase, _, _, Some(phase)) => format!("the {phase} phase begins"),
+        (NoteKind::Probe, Some(node), _, _) => match field("error").filter(|_| field("ok-ns").is_none()) {
             Some(error) => format!("{node} did not accept a write: {}", shorten(error, 200)),
             None => format!("{node} accepted a write"),
         },
-        ("exit", Some(node), _, _) => {
+        (NoteKind::Exit, Some(node), _, _) => {
             let when = field("during").map_or_else(String::new, |phase| format!(" during {phase}"));
             format!("{node} exited unexpectedly{when}: {}", field("status").unwrap_or("reason unknown"))
         }
-        ("restart", Some(node), _, _) => match field("error") {
+        (NoteKind::Restart, Some(node), _, _) => match field("error") {
             Some(error) => format!("{node} could not be restarted: {}", shorten(error, 200)),
             None => format!("{node} was restarted"),
         },
-        ("replica", Some(node), _, _) => {
+        (NoteKind::Replica, Some(node), _, _) => {
             let range = field("range").unwrap_or_default();
             match (field("voters"), field("outgoing").filter(|old| !old.is_empty())) {
                 (Some(new), Some(old)) => format!("{node} sees range {range} moving from {old} to {new}"),
@@ -162,7 +170,7 @@ fn words(note: &Noted) -> String {
                 (None, _) => format!("{node} has an empty replica of range {range}"),
             }
         }
-        ("scenario", ..) => {
+        (NoteKind::Scenario, ..) => {
             let name = field("name").unwrap_or_default();
             match (field("failover-ms"), field("assumed-failover-ms")) {
                 (Some(ms), _) => format!("{name} begins; the observed failover time is {ms} ms"),
@@ -170,26 +178,36 @@ fn words(note: &Noted) -> String {
                 _ => format!("{name} ends"),
             }
         }
-        ("log", Some(node), _, _) => format!("{node} logged: {}", field("line").unwrap_or_default()),
-        ("strict-disk", Some(node), ..) => {
+        (NoteKind::Log, Some(node), _, _) => format!("{node} logged: {}", field("line").unwrap_or_default()),
+        (NoteKind::StrictDisk, Some(node), ..) => {
             format!(
                 "{node} lost {}; {}",
                 field("lost").unwrap_or_default(),
                 field("ext4").unwrap_or_default()
             )
         }
-        ("version", Some(node), ..) => format!("{node} runs {}", field("version").unwrap_or_default()),
-        ("shutdown-hang", Some(node), ..) => format!("{node} did not shut down in time, and is killed"),
-        ("left-out", ..) => format!("`{}` failed, and is left out", field("request").unwrap_or_default()),
-        ("message-fault", ..) => field("what").unwrap_or_default().to_owned(),
-        ("clock-not-set", Some(node), _, _) => {
+        (NoteKind::Version, Some(node), ..) => {
+            format!("{node} runs {}", field("version").unwrap_or_default())
+        }
+        (NoteKind::ShutdownHang, Some(node), ..) => {
+            format!("{node} did not shut down in time, and is killed")
+        }
+        (NoteKind::LeftOut, ..) => {
+            format!("`{}` failed, and is left out", field("request").unwrap_or_default())
+        }
+        (NoteKind::MessageFault, ..) => field("what").unwrap_or_default().to_owned(),
+        (NoteKind::ClockNotSet, Some(node), _, _) => {
             format!(
                 "{node} is running without its clock fault: {}",
                 shorten(field("error").unwrap_or(""), 200)
             )
         }
-        _ => note.fields.iter().map(|(key, value)| format!("{key} {value}")).collect::<Vec<_>>().join(", "),
+        _ => fields(note),
     }
+}
+
+fn fields(note: &Noted) -> String {
+    note.fields.iter().map(|(key, value)| format!("{key} {value}")).collect::<Vec<_>>().join(", ")
 }
 
 #[cfg(test)]

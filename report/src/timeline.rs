@@ -5,11 +5,12 @@ use crate::faults::{self, FaultRow};
 use crate::folder::Folder;
 use crate::scale::counted;
 use elenchus_checkers::anomaly_name;
+use elenchus_core::note::NoteKind;
 use elenchus_core::sorting::OrderBy;
 use elenchus_core::verdict::{Anomaly, Exhibit, Validity};
-use elenchus_core::world::FINAL_RESTART_NOTE;
 
-const NOTES: [&str; 5] = ["exit", "restart", "shutdown-hang", "strict-disk", FINAL_RESTART_NOTE];
+const NOTES: [NoteKind; 5] =
+    [NoteKind::Exit, NoteKind::Restart, NoteKind::ShutdownHang, NoteKind::StrictDisk, NoteKind::FinalRestart];
 const CHARS_MAX: usize = 120;
 const OPERATIONS_MAX: usize = 3;
 
@@ -82,10 +83,10 @@ fn of_cluster(folder: &Folder, is_first_exit_symptom: bool) -> Vec<Line> {
     let elections = Vec::from_iter(faults::leaders(&notes).iter().map(|leader| leader.time));
     let mut events = faults::cluster_events(&notes);
     events.retain(|event| {
-        NOTES.contains(&&*event.kind)
-            || event.kind == "leader" && elections.binary_search(&event.time).is_ok()
+        NOTES.iter().any(|kind| event.is(*kind))
+            || event.is(NoteKind::Leader) && elections.binary_search(&event.time).is_ok()
     });
-    let symptom = events.iter().position(|event| is_first_exit_symptom && event.kind == "exit");
+    let symptom = events.iter().position(|event| is_first_exit_symptom && event.is(NoteKind::Exit));
     let numbered = events.iter().enumerate();
     numbered
         .map(|(at, event)| Line {

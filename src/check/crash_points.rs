@@ -1,8 +1,8 @@
 //! Adds to the verdict `faults` how many of the nodes' crash points were covered.
 
-use crate::run::live::CRASH_POINTS_NOTE;
 use elenchus_core::fault_log;
 use elenchus_core::history::History;
+use elenchus_core::note::NoteKind;
 use elenchus_core::process::NodeId;
 use elenchus_core::verdict::Verdict;
 use std::collections::BTreeMap;
@@ -12,7 +12,7 @@ pub(crate) const FIGURE: &str = "crash_points";
 
 pub(super) fn add_coverage(mut verdict: Verdict, history: &History) -> Verdict {
     let mut points: BTreeMap<String, bool> = BTreeMap::new();
-    for note in fault_log::notes(history).iter().filter(|note| note.f == CRASH_POINTS_NOTE) {
+    for note in fault_log::notes(history).iter().filter(|note| note.is(NoteKind::CrashPoints)) {
         let instance = NodeId::new(note.field("node").unwrap_or_default());
         let role = instance.role().map(|role| format!("{role}: ")).unwrap_or_default();
         for (field, is_hit) in [("learnt", false), ("reached", true)] {

@@ -5,12 +5,11 @@ use super::operations::SHUTDOWN;
 use super::verdicts::RecordedTrial;
 use crate::plan::TrialSpec;
 use crate::run::audit::REVIVED;
-use crate::run::live::HANG_NOTE;
 use elenchus_core::event::Index;
 use elenchus_core::fault_log::{self, Noted};
 use elenchus_core::fault_traits::Trait;
+use elenchus_core::note::NoteKind;
 use elenchus_core::verdict::{Anomaly, Validity, Verdict};
-use elenchus_core::world::FINAL_RESTART_NOTE;
 use std::collections::BTreeSet;
 use std::path::Path;
 
@@ -22,8 +21,8 @@ pub(super) fn review(directory: &Path, plan: &TrialSpec, verdicts: &mut [Verdict
     // The checkers have read the same file, and reported any error.
     let Ok(trial) = RecordedTrial::read(directory) else { return };
     let notes = fault_log::notes(&trial.history);
-    let kills = Vec::from_iter(notes.iter().filter(|note| note.f == HANG_NOTE));
-    let is_final_restart = |note: &&Noted| note.f == FINAL_RESTART_NOTE && note.field(REVIVED).is_none();
+    let kills = Vec::from_iter(notes.iter().filter(|note| note.is(NoteKind::ShutdownHang)));
+    let is_final_restart = |note: &&Noted| note.is(NoteKind::FinalRestart) && note.field(REVIVED).is_none();
     let restarts = Vec::from_iter(notes.iter().filter(is_final_restart));
     for verdict in verdicts.iter_mut().filter(|it| it.validity == Validity::Invalid && it.checker != SHUTDOWN)
     {

@@ -3,9 +3,9 @@
 use crate::files::logs::{Lines, Pattern};
 use crate::files::{self, file};
 use crate::plan::TrialSpec;
-use crate::run::mishap::Mishap;
 use elenchus_core::fault_log;
 use elenchus_core::history::History;
+use elenchus_core::note::NoteKind;
 use elenchus_core::verdict::{Validity, Verdict};
 use elenchus_nemeses::FaultName;
 use std::cell::LazyCell;
@@ -51,22 +51,22 @@ pub(super) fn discount(folder: &Path, plan: &TrialSpec, verdicts: &mut [Verdict]
 }
 
 /// A relay can only make nodes seem silent, and a stall is too short for the time that they get to recover.
-fn excuses(mishap: Mishap, checker: &str) -> bool {
+fn excuses(mishap: NoteKind, checker: &str) -> bool {
     match mishap {
-        Mishap::Shortage | Mishap::LostHost => true,
-        Mishap::LostRelay => {
+        NoteKind::Shortage | NoteKind::LostHost => true,
+        NoteKind::LostRelay => {
             ["recovery", "progress", "convergence", super::audit::RESTART].contains(&checker)
         }
-        Mishap::StalledRelay => checker == "progress",
-        Mishap::FailedHook => checker == super::audit::REPLICAS || excuses(Mishap::LostRelay, checker),
+        NoteKind::StalledRelay => checker == "progress",
+        NoteKind::FailedHook => checker == super::audit::REPLICAS || excuses(NoteKind::LostRelay, checker),
+        _ => false,
     }
 }
 
 /// What the controller has noticed itself.
 fn noted(history: &History, checker: &str) -> Option<String> {
     let notes = fault_log::notes(history);
-    let note =
-        notes.iter().find(|note| Mishap::of_note(&note.f).is_some_and(|mishap| excuses(mishap, checker)))?;
+    let note = notes.iter().find(|note| note.kind().is_some_and(|mishap| excuses(mishap, checker)))?;
     note.field("why").map(str::to_owned)
 }
 

@@ -3,10 +3,10 @@
 use super::signature::{self, Finding};
 use super::verdicts::RecordedTrial;
 use crate::plan::TrialSpec;
-use crate::run::live::{HANG_NOTE, VERSION_NOTE};
 use elenchus_core::fault_log::{self, Noted, Span};
 use elenchus_core::fault_traits::Trait;
 use elenchus_core::figure::{FIRST_NS, WARNINGS};
+use elenchus_core::note::NoteKind;
 use elenchus_core::process::NodeId;
 use elenchus_core::verdict::{Validity, Verdict};
 use elenchus_nemeses::upgrade;
@@ -38,7 +38,7 @@ pub(super) fn review(directory: &Path, plan: &TrialSpec, verdicts: &mut Vec<Verd
 
 /// `None` if every instance stopped in time.
 fn shutdown(notes: &[Noted], spans: &[Span]) -> Option<Verdict> {
-    let hangs = notes.iter().filter(|note| note.f == HANG_NOTE);
+    let hangs = notes.iter().filter(|note| note.is(NoteKind::ShutdownHang));
     let hang = hangs.min_by_key(|hang| excuse(hang, spans).is_some())?;
     let what = format!(
         "{} still ran {} s after it was asked to shut down, and was killed",
@@ -105,7 +105,7 @@ fn change(instance: &NodeId, notes: &[Noted]) -> Result<String, String> {
     let version = |release: &str| {
         let mut own = notes
             .iter()
-            .filter(|note| note.f == VERSION_NOTE && note.field("node") == Some(instance.as_str()));
+            .filter(|note| note.is(NoteKind::Version) && note.field("node") == Some(instance.as_str()));
         let version =
             own.rfind(|note| note.field("release") == Some(release)).and_then(|note| note.field("version"));
         version.ok_or_else(|| format!("{instance} never reported its {release} version"))

@@ -7,9 +7,10 @@ use elenchus_core::checker::Checker;
 use elenchus_core::fault_log::{self, Noted, Span};
 use elenchus_core::figure;
 use elenchus_core::history::{History, Malformed};
+use elenchus_core::note::NoteKind;
 use elenchus_core::sorting::CollectMap;
 use elenchus_core::verdict::{Validity, Verdict};
-use elenchus_nemeses::scenario::{NOTE, ScenarioPlan};
+use elenchus_nemeses::scenario::ScenarioPlan;
 use serde::Serialize;
 use serde_json::json;
 use std::collections::BTreeMap;
@@ -101,7 +102,7 @@ fn runs(history: &History) -> Vec<Run> {
     let spans: BTreeMap<u32, Span> =
         fault_log::spans(history).into_iter().map(|it| (it.id.0, it)).collect_map();
     let mut runs: Vec<Run> = Vec::new();
-    for note in fault_log::notes(history).iter().filter(|note| note.f == NOTE) {
+    for note in fault_log::notes(history).iter().filter(|note| note.is(NoteKind::Scenario)) {
         match (note.field("event"), runs.last_mut()) {
             (Some("begin"), _) => runs.push(Run {
                 name: note.field("name").unwrap_or_default().to_owned(),

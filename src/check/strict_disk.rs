@@ -7,8 +7,8 @@ use crate::run::live::UNSEEN_CALLS;
 use elenchus_core::event::Index;
 use elenchus_core::fault_log::{self, Noted};
 use elenchus_core::figure::WARNINGS;
+use elenchus_core::note::NoteKind;
 use elenchus_core::verdict::{Validity, Verdict};
-use elenchus_host::local::disk::undone::STRICT_DISK;
 use std::collections::BTreeSet;
 use std::path::Path;
 
@@ -31,7 +31,7 @@ pub(super) fn review(directory: &Path, plan: &TrialSpec, verdicts: &mut [Verdict
     // The checkers have read the same file: an error would have ended the trial before.
     let Ok(trial) = RecordedTrial::read(directory) else { return };
     let mut losses = fault_log::notes(&trial.history);
-    losses.retain(|note| note.f == STRICT_DISK);
+    losses.retain(|note| note.is(NoteKind::StrictDisk));
     for verdict in verdicts.iter_mut().filter(|verdict| verdict.validity == Validity::Invalid) {
         let seen_at = seen_at(verdict);
         if losses.iter().any(|note| note.index < seen_at && note.field(UNSEEN_CALLS).is_some()) {

@@ -6,6 +6,7 @@ use elenchus_core::fault_log::{self, Noted, Span};
 use elenchus_core::fault_traits::{self, Trait};
 use elenchus_core::figure::Figure;
 use elenchus_core::history::History;
+use elenchus_core::note::NoteKind;
 use elenchus_core::process::NodeId;
 use elenchus_core::time::Time;
 use serde::{Deserialize, Serialize};
@@ -59,7 +60,7 @@ impl Stopwatch {
         let answers = self.answers(history, final_phase(&notes).map_or(Index::MAX, |note| note.index));
         let mut faults = fault_log::spans(history);
         faults.retain(|fault| fault.hit() && Trait::Abrupt.is_of(&fault.fault));
-        let leaders = Vec::from_iter(notes.iter().filter(|note| note.f == "leader"));
+        let leaders = Vec::from_iter(notes.iter().filter(|note| note.is(NoteKind::Leader)));
         let failover_ms = match leaders.is_empty() {
             true => by_kind(&faults, |fault| outage(fault, &answers), |all| all.into_iter().max()),
             false => by_kind(
@@ -106,7 +107,7 @@ fn first_call(history: &History) -> Time {
 }
 
 pub(super) fn final_phase(notes: &[Noted]) -> Option<&Noted> {
-    notes.iter().find(|note| note.f == "phase")
+    notes.iter().find(|note| note.is(NoteKind::Phase))
 }
 
 fn millis(time: Duration) -> u64 {

@@ -2,9 +2,9 @@
 //! is a released type and cannot grow.
 
 use super::TrialSpec;
-use elenchus_checkers::message_faults::NOTE;
 use elenchus_core::fault_log::{self, Noted};
 use elenchus_core::history::History;
+use elenchus_core::note::NoteKind;
 use elenchus_core::time::Time;
 use elenchus_reference::sim::{MessageFault, MessageFaults};
 use std::time::Duration;
@@ -16,7 +16,7 @@ pub(crate) fn recorded(history: &History) -> Result<Vec<(Time, MessageFault, Str
             .map_err(|error| format!("event {}: invalid message fault: {error}", note.index))?;
         Ok((note.time, fault, note.field("what").unwrap_or_default().to_owned()))
     };
-    fault_log::notes(history).iter().filter(|note| note.f == NOTE).map(read).collect()
+    fault_log::notes(history).iter().filter(|note| note.is(NoteKind::MessageFault)).map(read).collect()
 }
 
 impl TrialSpec {

@@ -8,6 +8,7 @@ use elenchus_checkers::{convergence, durability, recovery};
 use elenchus_core::fault::{Cut, Fault, FaultId, Proof, Target};
 use elenchus_core::fault_log::{self, Span};
 use elenchus_core::history::{EventRef, History};
+use elenchus_core::note::NoteKind;
 use elenchus_core::plain::{from_json, to_json};
 use elenchus_core::process::{NodeId, Process};
 use elenchus_core::value::Value;
@@ -93,7 +94,8 @@ impl Script {
         let calls = history.invocations().map(|index| history.event(index));
         let operations = calls.map(|call| step(&call, slots)).collect::<Result<_, _>>()?;
         let end = history.events().map(|event| event.time.0).max().unwrap_or(0);
-        let phase = |event: &EventRef<'_>| event.f == "phase" && event.process == Process::NEMESIS;
+        let phase =
+            |event: &EventRef<'_>| event.f == NoteKind::Phase.name() && event.process == Process::NEMESIS;
         let nodes = plan.nodes.len();
         let mut script = Script {
             violation,

@@ -2,9 +2,9 @@
 
 use crate::files::logs::{Escapes, Pattern};
 use crate::plan::TrialSpec;
+use elenchus_core::note::NoteKind;
 use elenchus_core::process::NodeId;
 use elenchus_core::world::Note;
-use elenchus_nemeses::scenario::LOG_NOTE;
 use elenchus_report::escape::shorten;
 
 /// How much of a line is recorded in the history.
@@ -27,13 +27,12 @@ impl AwaitedLines {
         let line = String::from_utf8_lossy(line);
         let shown = Escapes::default().strip(&line);
         let (shown, line) = (shown.trim_end(), line.trim_end());
-        let note = |pattern: &Pattern| Note {
-            f: LOG_NOTE,
-            fields: vec![
+        let note = |pattern: &Pattern| {
+            NoteKind::Log.with(vec![
                 ("node", instance.to_string()),
                 ("pattern", pattern.text.clone()),
                 ("line", shorten(shown, CHARS_MAX)),
-            ],
+            ])
         };
         self.0.iter().filter(|pattern| pattern.find_in_either(shown, line).is_some()).map(note).collect()
     }

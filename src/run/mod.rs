@@ -9,7 +9,7 @@
 //! | `launch` | runs a trial in this process or a new one, on its testbed |
 //! | [`testbed`] | where the nodes run: memory, this machine, SSH hosts, containers, an external cluster, the simulator |
 //! | `phases`, [`script_generator`] | what clients and nemesis do, drawn or written out |
-//! | `early`, `headroom`, `mishap` | reasons to end early: a violation, too little disk space or memory, a lost host |
+//! | `early`, `headroom` | reasons to end early: a violation, or too little disk space or memory |
 //! | `log_lines` | finds the log lines that scenarios wait for |
 //! | `final_operations`, `probe` | send the final reads; try a write after them |
 //! | `audit` | then compares the replicas, restarts the nodes, and looks for those that are down |
@@ -46,7 +46,6 @@ pub(crate) mod kubernetes;
 pub(crate) mod launch;
 pub mod live;
 pub(crate) mod log_lines;
-pub(crate) mod mishap;
 mod phases;
 mod private_tmp;
 mod probe;

@@ -14,6 +14,7 @@ use crate::files::file;
 use crate::plan::TrialSpec;
 use crate::plan::script::Script;
 use elenchus_core::generator::{Boxed, Compose, Context, Event, Generator, Next, sleep};
+use elenchus_core::note::NoteKind;
 use elenchus_core::workload::Shape;
 use elenchus_core::world::{Note, World};
 use elenchus_host::local::IsolationMode;
@@ -150,7 +151,7 @@ fn read_retries(plan: &TrialSpec) -> Option<ReadRetries> {
 
 /// Marks in the history where the last operations begin.
 fn final_phase() -> Note {
-    Note { f: "phase", fields: vec![("phase", "final".into())] }
+    NoteKind::Phase.with(vec![("phase", "final".into())])
 }
 
 /// Operations at the planned rate.

@@ -43,7 +43,7 @@ impl Placement {
 /// The position at which the final operations begin, if the history has any.
 pub fn final_phase(history: &History) -> Option<Index> {
     const QUIET_MIN: Duration = Duration::from_secs(9);
-    if let Some(note) = fault_log::notes(history).iter().find(|note| note.field("phase") == Some("final")) {
+    if let Some(note) = fault_log::notes(history).iter().find(|note| note.begins_final_phase()) {
         return Some(note.index);
     }
     let is_marked = |call: &Index| {

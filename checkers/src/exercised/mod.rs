@@ -17,6 +17,7 @@ use elenchus_core::fault_traits::Trait;
 use elenchus_core::figure;
 use elenchus_core::generator::OptionalRequest;
 use elenchus_core::history::{History, Malformed};
+use elenchus_core::note::NoteKind;
 use elenchus_core::verdict::{Validity, Verdict};
 
 /// The checker's name in verdicts.
@@ -41,7 +42,7 @@ pub struct Exercised {
 
 impl Exercised {
     fn warnings(&self, counts: &Counts, notes: &[Noted]) -> Vec<String> {
-        let left_out = notes.iter().filter(|note| note.f == OptionalRequest::NOTE);
+        let left_out = notes.iter().filter(|note| note.is(NoteKind::LeftOut));
         let left_out: Vec<_> =
             left_out.filter_map(|note| note.field("request").zip(note.field("error"))).collect();
         let lacks_delete = left_out.iter().any(|(request, _)| *request == OptionalRequest::Delete.name());
@@ -77,7 +78,7 @@ impl Exercised {
 /// How often the leader of any group changed; `None` if the cluster reports no leaders.
 fn leader_changes(notes: &[Noted]) -> Option<usize> {
     let (mut leaders, mut changes) = (std::collections::BTreeMap::new(), 0);
-    for note in notes.iter().filter(|note| note.f == "leader") {
+    for note in notes.iter().filter(|note| note.is(NoteKind::Leader)) {
         let (group, node) = ((note.field("role"), note.field("range")), note.field("node"));
         changes += usize::from(leaders.insert(group, node).is_some_and(|before| before != node));
     }

@@ -7,6 +7,7 @@ use elenchus_core::fault::Link;
 use elenchus_core::fault_log::{self, Mark, Noted, Span};
 use elenchus_core::fault_traits::Trait;
 use elenchus_core::history::History;
+use elenchus_core::note::NoteKind;
 use elenchus_core::process::NodeId;
 use elenchus_core::time::Time;
 use petgraph::algo::kosaraju_scc;
@@ -16,8 +17,7 @@ use std::time::Duration;
 
 /// The notes after which a cluster gets the whole bound again: a simulated partition has moved, a node has
 /// exited or was restarted, or the simulator has interfered with a message.
-const CHANGES: [&str; 4] = ["turn", "exit", "restart", MESSAGE_FAULT];
-const MESSAGE_FAULT: &str = "message-fault";
+const CHANGES: [NoteKind; 4] = [NoteKind::Turn, NoteKind::Exit, NoteKind::Restart, NoteKind::MessageFault];
 
 /// A stretch of the main phase in which a quorum is up and connected, and no fault begins or ends.
 #[derive(Clone)]
@@ -51,7 +51,7 @@ struct Outage {
 pub(super) fn of(history: &History, rules: &Progress) -> Vec<Period> {
     let Some(first) = history.events().next() else { return Vec::new() };
     let (spans, mut notes) = (fault_log::spans(history), fault_log::notes(history));
-    notes.retain(|note| CHANGES.contains(&note.f.as_str()));
+    notes.retain(|note| CHANGES.iter().any(|kind| note.is(*kind)));
     let end = final_phase(history).unwrap_or((history.len() as Index, history.latest_time()));
     let phases = spans.iter().flat_map(|span| [span.inject, span.injected, span.heal, span.healed]).flatten();
     let mut marks: Vec<Mark> = phases.chain(notes.iter().map(|note| (note.index, note.time))).collect();
@@ -88,7 +88,7 @@ pub(super) fn of(history: &History, rules: &Progress) -> Vec<Period> {
 
 /// Where a message fault of the simulator began and ended.
 fn message_fault(history: &History, note: &Noted) -> Option<(Index, Mark)> {
-    let lasts = note.field("lasts-ns").filter(|_| note.f == MESSAGE_FAULT)?.parse().ok()?;
+    let lasts = note.field("lasts-ns").filter(|_| note.is(NoteKind::MessageFault))?.parse().ok()?;
     let until = Time(note.time.0.saturating_add(lasts));
     let end = history.len() as Index;
     Some((note.index, ((note.index..end).find(|index| history.time(*index) >= until).unwrap_or(end), until)))
@@ -121,11 +121,11 @@ impl Outage {
                 _ => return None,
             }
         }
-        for exit in notes.iter().filter(|note| note.f == "exit") {
+        for exit in notes.iter().filter(|note| note.is(NoteKind::Exit)) {
             let node = NodeId::new(exit.field("node")?);
             let is_since = |index: Index| exit.index < index && index <= at;
             let restarts = |note: &Noted| {
-                note.f == "restart"
+                note.is(NoteKind::Restart)
                     && note.field("node") == exit.field("node")
                     && note.field("error").is_none()
             };
@@ -189,7 +189,7 @@ impl Outage {
 fn moved(span: &Span, notes: &[Noted], nodes: &[NodeId]) -> Option<Vec<Link>> {
     let id = span.id.0.to_string();
     let is_own = |note: &&Noted| {
-        note.f == "turn"
+        note.is(NoteKind::Turn)
             && note.field("fault") == Some(&id)
             && span.inject.is_some_and(|(at, _)| at < note.index)
     };

@@ -8,6 +8,7 @@ use super::silence;
 use elenchus_core::event::Index;
 use elenchus_core::fault_log::{self, Mark, Noted};
 use elenchus_core::history::{EventRef, History};
+use elenchus_core::note::NoteKind;
 use elenchus_core::process::NodeId;
 use elenchus_core::value::Value;
 use std::collections::BTreeMap;
@@ -16,7 +17,7 @@ use std::sync::Arc;
 
 /// The note that a node has started a replica or changed its configuration. It has the fields `node` and `range`,
 /// `boot` for a start, and `voters` and `outgoing` unless the replica is empty.
-pub const REPLICA_NOTE: &str = "replica";
+pub const REPLICA_NOTE: &str = NoteKind::Replica.name();
 
 type RangeOfKey = dyn Fn(&Value) -> u32 + Send + Sync + std::panic::RefUnwindSafe;
 
@@ -52,7 +53,7 @@ impl Ranges {
     /// The periods of each range within `sides`, whose nodes are connected but too few for every placement.
     pub fn periods(&self, history: &History, sides: &[Period], slot_nodes: &[NodeId]) -> Vec<Period> {
         let mut notes = fault_log::notes(history);
-        notes.retain(|note| note.f == REPLICA_NOTE);
+        notes.retain(|note| note.is(NoteKind::Replica));
         let mut periods = Vec::new();
         for side in sides {
             let (before, after) = notes.split_at(notes.partition_point(|note| note.index <= side.from.0));

@@ -4,8 +4,9 @@ use crate::trial::{Placement, calls_after};
 use elenchus_core::event::{Index, Kind};
 use elenchus_core::fault_log::{self, Mark};
 use elenchus_core::history::{EventRef, History};
+use elenchus_core::note::NoteKind;
 use elenchus_core::time::Time;
-use elenchus_core::world::{NOT_READY_FIELD, READY_NOTE};
+use elenchus_core::world::NOT_READY_FIELD;
 use std::time::Duration;
 
 /// A node that needs longer for its first final read was unavailable when the final phase began.
@@ -34,7 +35,7 @@ impl Healing {
         let spans = fault_log::spans(history);
         let began = spans.iter().filter_map(|span| span.heal).max();
         let ended = spans.iter().filter_map(|span| span.healed).max();
-        let ready = fault_log::notes(history).into_iter().find(|note| note.f == READY_NOTE);
+        let ready = fault_log::notes(history).into_iter().find(|note| note.is(NoteKind::NodesReady));
         let not_ready = ready.as_ref().and_then(|note| note.field(NOT_READY_FIELD)).unwrap_or_default();
         Healing {
             ready: ready.as_ref().map_or(final_phase.1, |note| note.time),

@@ -6,6 +6,7 @@ use elenchus_core::fault::{DiskFault, Fault};
 use elenchus_core::fault_log::{self, Noted, Span};
 use elenchus_core::fault_traits::{self, Trait};
 use elenchus_core::history::History;
+use elenchus_core::note::NoteKind;
 use elenchus_core::process::NodeId;
 use elenchus_core::unsent::Unsent;
 
@@ -23,7 +24,7 @@ impl Outage<'_> {
     pub fn doubt(&self, writes: Option<&[String]>) -> Option<String> {
         let spans = fault_log::spans(self.history);
         let mut exits = fault_log::notes(self.history);
-        exits.retain(|note| note.f == "exit");
+        exits.retain(|note| note.is(NoteKind::Exit));
         if self.silent_nodes().any(|node| is_down(self.history, node, &spans, &exits)) {
             return None;
         }

@@ -7,6 +7,7 @@
 
 use elenchus_core::fault_log::{self, Noted};
 use elenchus_core::history::History;
+use elenchus_core::note::NoteKind;
 use elenchus_core::time::Time;
 
 /// The result of the write probe.
@@ -24,7 +25,8 @@ pub(super) enum Probe {
 
 impl Probe {
     pub fn of(history: &History) -> Probe {
-        let notes: Vec<Noted> = fault_log::notes(history).into_iter().filter(|n| n.f == "probe").collect();
+        let notes: Vec<Noted> =
+            fault_log::notes(history).into_iter().filter(|n| n.is(NoteKind::Probe)).collect();
         let number = |note: &Noted, name: &str| note.field(name)?.parse::<u64>().ok();
         let time = |note: &Noted, name: &str| number(note, name).map(Time);
         let accepted = notes.iter().filter_map(|note| Some((time(note, "ok-ns")?, time(note, "failed-ns"))));

@@ -4,10 +4,11 @@ use Validity::{Invalid, Unknown, Valid};
 use elenchus_core::event::{Event, Kind};
 use elenchus_core::fault::{Fault, FaultId, Proof, Target};
 use elenchus_core::fault_log::{encode_heal, encode_healed, encode_inject, encode_note};
+use elenchus_core::note::NoteKind;
 use elenchus_core::unsent::Unsent;
 use elenchus_core::value::Value;
+use elenchus_core::world::NOT_READY_FIELD;
 use elenchus_core::world::Note;
-use elenchus_core::world::{NOT_READY_FIELD, READY_NOTE};
 
 const MS: u64 = 1_000_000;
 
@@ -177,7 +178,7 @@ fn every_operation_that_worked_must_be_answered_again() {
 #[test]
 fn the_time_for_recovery_begins_when_the_nodes_are_ready() {
     for (answered_at, expected) in [(69_000, Valid), (71_000, Invalid)] {
-        let ready = note(40_000, READY_NOTE, &[]);
+        let ready = note(40_000, NoteKind::NodesReady.name(), &[]);
         let events = [kill(true), final_reads(ready), read(1, 40_001, answered_at, Kind::Ok)];
         assert_eq!(check(checker(true), &events).validity, expected);
     }
@@ -192,7 +193,7 @@ fn a_client_that_has_not_started_proves_nothing_about_a_ready_node() {
     ] {
         let mut failed = read(1, 9_020, 40_000, Kind::Fail);
         failed[1].error = Some(Value::str(&unsent.error("n2", "no answer")));
-        let ready = note(9_010, READY_NOTE, &[(NOT_READY_FIELD, not_ready)]);
+        let ready = note(9_010, NoteKind::NodesReady.name(), &[(NOT_READY_FIELD, not_ready)]);
         assert_eq!(check(checker(true), &[kill(true), final_reads(ready), failed]).validity, expected);
     }
 }

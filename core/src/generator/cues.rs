@@ -26,7 +26,7 @@ pub enum OptionalRequest {
 
 impl OptionalRequest {
     /// The function of the note in a history that says that one was left out.
-    pub const NOTE: &str = "left-out";
+    pub const NOTE: &str = crate::note::NoteKind::LeftOut.name();
 
     /// Its name in messages and notes.
     pub fn name(self) -> &'static str {

@@ -1,8 +1,9 @@
 //! One scenario while it runs: the step that it has reached, and its active faults.
 
 use super::player::{Cue, Observations};
-use super::{Awaited, FaultTemplate, NOTE, Scenario, Step, Targets};
+use super::{Awaited, FaultTemplate, Scenario, Step, Targets};
 use elenchus_core::fault::{FaultId, PacketFault};
+use elenchus_core::note::NoteKind;
 use elenchus_core::outcome::Cause;
 use elenchus_core::process::NodeId;
 use elenchus_core::random::{Rng, Seed};
@@ -333,6 +334,6 @@ impl Execution {
 
     fn note(&self, event: &str, more: impl IntoIterator<Item = (&'static str, String)>) -> Note {
         let fields = [("name", self.scenario.name.clone()), ("event", event.to_owned())];
-        Note { f: NOTE, fields: fields.into_iter().chain(more).collect() }
+        NoteKind::Scenario.with(fields.into_iter().chain(more).collect())
     }
 }

@@ -20,6 +20,7 @@ pub use targets::{OTHERS, PLACEHOLDERS, Targets};
 
 use crate::kind::{Definition, Selection};
 use elenchus_core::fault_spec::FaultSpec;
+use elenchus_core::note::NoteKind;
 use elenchus_core::process::NodeId;
 use elenchus_core::quantity::Span;
 use serde::{Deserialize, Serialize};
@@ -37,10 +38,10 @@ pub(crate) const KIND: Definition = Definition {
 };
 
 /// The kind of the notes that mark the beginning and the end of a scenario in the history.
-pub const NOTE: &str = "scenario";
+pub const NOTE: &str = NoteKind::Scenario.name();
 /// The kind of the note by which a world reports a line that matches an [`Awaited::Log`]. Its fields are
 /// `node`, `pattern` and `line`.
-pub const LOG_NOTE: &str = "log";
+pub const LOG_NOTE: &str = NoteKind::Log.name();
 
 /// The scenarios of a trial.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

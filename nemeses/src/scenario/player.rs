@@ -1,9 +1,10 @@
 //! Chooses the scenarios of a trial one after the other, and keeps what is known about the cluster.
 
 use super::execution::Execution;
-use super::{Awaited, LOG_NOTE, Scenario, ScenarioPlan, Step, Targets};
+use super::{Awaited, Scenario, ScenarioPlan, Step, Targets};
 use elenchus_core::fault::FaultId;
 use elenchus_core::fault_spec::FaultSpec;
+use elenchus_core::note::NoteKind;
 use elenchus_core::process::NodeId;
 use elenchus_core::random::{Rng, Seed};
 use elenchus_core::time::Time;
@@ -128,12 +129,12 @@ impl Player {
     /// step was waiting for it.
     pub fn noted(&mut self, note: &Note, now: Time) -> bool {
         let field = |name| note.fields.iter().find(|(key, _)| *key == name).map(|(_, value)| value.as_str());
-        match (note.f, field("node").map(NodeId::new), field("pattern")) {
-            ("leader", Some(node), _) => {
+        match (note.kind(), field("node").map(NodeId::new), field("pattern")) {
+            (Some(NoteKind::Leader), Some(node), _) => {
                 self.seen.answers.remove(&node.node());
                 self.seen.leader = Some((node, now));
             }
-            (LOG_NOTE, Some(node), Some(pattern)) => {
+            (Some(NoteKind::Log), Some(node), Some(pattern)) => {
                 return self.running().is_some_and(|running| running.logged(&node, pattern));
             }
             _ => {}

@@ -10,6 +10,7 @@ use crate::page::parts::{legend_entry, table};
 use crate::scale::{Linear, count, plain};
 use elenchus_core::fault_log;
 use elenchus_core::history::History;
+use elenchus_core::note::NoteKind;
 use elenchus_core::time::Time;
 use maud::{Markup, html};
 use std::collections::BTreeMap;
@@ -74,7 +75,7 @@ pub(super) fn section(live: &Live) -> Markup {
         }
     };
     html! {
-        @if let Some(why) = notes.iter().find(|note| note.f == "violation").and_then(|note| note.field("why")) {
+        @if let Some(why) = notes.iter().find(|note| note.is(NoteKind::Violation)).and_then(|note| note.field("why")) {
             p #violation { span.word.invalid { "Violation found" } " " (shorten(why, WHY_CHARS_MAX)) }
         }
         @if live.is_behind { p.word.unknown { "Still reading the history; this is not yet its end." } }

@@ -9,6 +9,7 @@
 use crate::content::Content;
 use crate::escape::{json_for_script, shorten};
 use base64::prelude::{BASE64_STANDARD, Engine};
+use elenchus_core::note::NoteKind;
 use maud::{Markup, PreEscaped, html};
 use serde_json::json;
 
@@ -30,7 +31,7 @@ pub fn render(content: &Content) -> Markup {
         .iter()
         .map(|l| json!([l.time, shorten(&l.node, NAME_CHARS_MAX), shorten(&l.term, NAME_CHARS_MAX)]))
         .collect();
-    let versions = content.events.iter().filter(|event| event.kind == "version");
+    let versions = content.events.iter().filter(|event| event.is(NoteKind::Version));
     let versions =
         Vec::from_iter(versions.map(|event| json!([event.time, shorten(&event.text, NAME_CHARS_MAX)])));
     let functions: Vec<String> =

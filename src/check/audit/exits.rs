@@ -5,9 +5,9 @@ use crate::files::logs::Escapes;
 use crate::run::live::{LOG_BYTES_FIELD, UPTIME_FIELD};
 use elenchus_core::fault_log::{self, Noted};
 use elenchus_core::history::History;
+use elenchus_core::note::NoteKind;
 use elenchus_core::process::NodeId;
 use elenchus_core::time::Time;
-use elenchus_core::world::FINAL_RESTART_NOTE;
 use elenchus_report::escape::shorten;
 use serde_json::Value;
 use std::io::{self, Read, Seek, SeekFrom};
@@ -45,7 +45,7 @@ impl Exit {
         let notes = fault_log::notes(history);
         notes
             .iter()
-            .filter(|note| note.f == "exit")
+            .filter(|note| note.is(NoteKind::Exit))
             .zip(figures)
             .map(|(note, figure)| Exit::of(note, figure, &notes))
             .collect()
@@ -57,7 +57,7 @@ impl Exit {
     }
 
     fn of(note: &Noted, figure: &Value, notes: &[Noted]) -> Exit {
-        let mut restarts = notes.iter().filter(|it| it.f == FINAL_RESTART_NOTE && it.index < note.index);
+        let mut restarts = notes.iter().filter(|it| it.is(NoteKind::FinalRestart) && it.index < note.index);
         let number = |field| note.field(field)?.parse::<u64>().ok();
         let how = note.field("status").unwrap_or_default();
         let uptime_ns = number(UPTIME_FIELD).unwrap_or(u64::MAX).saturating_mul(1_000_000);

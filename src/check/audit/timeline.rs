@@ -3,8 +3,8 @@
 use crate::check::log_files::{LogFile, LogKind};
 use elenchus_core::fault_log;
 use elenchus_core::history::History;
+use elenchus_core::note::NoteKind;
 use elenchus_core::time::Time;
-use elenchus_core::world::FINAL_RESTART_NOTE;
 use elenchus_report::log_lines::LOG_SIZES;
 use std::fs;
 use std::ops::RangeInclusive;
@@ -30,12 +30,13 @@ pub(super) struct Timeline {
 impl Timeline {
     pub fn of(history: &History, folder: &Path) -> Timeline {
         let notes = fault_log::notes(history);
-        let noted = |kind: &str| notes.iter().find(|note| note.f == kind).map(|note| note.time);
+        let noted = |kind| notes.iter().find(|note| note.is(kind)).map(|note| note.time);
         let injected = fault_log::spans(history).iter().find_map(|span| Some(span.inject?.1));
-        let first_fault = [injected, noted("exit"), noted(FINAL_RESTART_NOTE)].into_iter().flatten().min();
+        let first_fault =
+            [injected, noted(NoteKind::Exit), noted(NoteKind::FinalRestart)].into_iter().flatten().min();
         let failed =
             history.errors().map(|(index, _)| history.event(index)).find(|event| !event.is_refusal());
-        let end = noted("phase").unwrap_or(history.latest_time());
+        let end = noted(NoteKind::Phase).unwrap_or(history.latest_time());
         let disturbed =
             [first_fault, failed.map(|event| event.time)].into_iter().flatten().fold(end, Time::min);
         let quiet_until = Time(disturbed.0.saturating_sub(MARGIN.as_nanos() as u64));

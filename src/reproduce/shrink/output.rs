@@ -16,6 +16,7 @@ use elenchus_core::fault::{Cut, Fault, Target};
 use elenchus_core::fault_log;
 use elenchus_core::format::jsonl;
 use elenchus_core::history::History;
+use elenchus_core::note::NoteKind;
 use elenchus_core::process::NodeId;
 use elenchus_core::time::Time;
 use elenchus_core::trace::name;
@@ -135,7 +136,7 @@ fn fault_events(history: &History) -> Vec<(Time, NodeId, String)> {
             events.extend(span.healed.map(|(_, at)| (at, node, healed)));
         }
     }
-    events.extend(history.events().filter(|event| event.f == "turn").filter_map(|event| {
+    events.extend(history.events().filter(|event| event.f == NoteKind::Turn.name()).filter_map(|event| {
         let (_, apart) = event.extra.iter().find(|(key, _)| &**key == "apart")?;
         let Value::Str(apart) = apart else { return None };
         let first = NodeId::new(apart.split(", ").next()?);

@@ -13,9 +13,9 @@ use crate::run::live::LiveCluster;
 use crate::run::probe::{self, Probed};
 use crate::run::startup::start_timeout;
 use elenchus_core::cluster::Cluster;
+use elenchus_core::note::NoteKind;
 use elenchus_core::process::NodeId;
 use elenchus_core::sorting::OrderBy;
-use elenchus_core::world::{FINAL_RESTART_NOTE, Note, REREAD_NOTE};
 use elenchus_systems::antithesis;
 use std::path::Path;
 use std::rc::Rc;
@@ -56,7 +56,7 @@ impl Auditor<'_> {
         if has_stopped && (self.spec.restart.contains(&instance) || self.keeps_data(&cluster, &instance)) {
             // If this fails, the node is reported as down.
             let fields = vec![("node", instance.to_string()), (REVIVED, "true".into())];
-            runner.note(&Note { f: FINAL_RESTART_NOTE, fields })?;
+            runner.note(&NoteKind::FinalRestart.with(fields))?;
             let _ = self.kill_and_start(runner, &cluster, &instance)?;
         }
         Ok(())
@@ -105,7 +105,7 @@ impl Auditor<'_> {
         let Some(mut reread) = reread else {
             return Ok(Step::Passed(format!("{restarted}; this workload cannot repeat its final reads")));
         };
-        runner.note(&Note { f: REREAD_NOTE, fields: Vec::new() })?;
+        runner.note(&NoteKind::Reread.with(Vec::new()))?;
         if reread.run(runner)? == End::Interrupted {
             return Err(Stop::Interrupted);
         }
@@ -152,7 +152,7 @@ impl Auditor<'_> {
         instance: &NodeId,
         number: usize,
     ) -> Result<Option<Step>, Stop> {
-        runner.note(&Note { f: FINAL_RESTART_NOTE, fields: vec![("node", instance.to_string())] })?;
+        runner.note(&NoteKind::FinalRestart.with(vec![("node", instance.to_string())]))?;
         if let Err(why) = self.kill_and_start(runner, cluster, instance)? {
             return Ok(Some(Step::Undecided(format!("cannot restart {instance}: {why}"))));
         }

@@ -5,11 +5,10 @@ use crate::files::{self, EARLY_VIOLATION, file};
 use crate::run::context::Trial;
 use crate::run::early;
 use crate::run::headroom::Headroom;
-use crate::run::mishap::Mishap;
 use crate::terminal;
 use elenchus_core::fault_log::encode_note;
+use elenchus_core::note::NoteKind;
 use elenchus_core::time::Time;
-use elenchus_core::world::Note;
 use std::io::{self, IsTerminal};
 use std::time::Duration;
 
@@ -54,13 +53,13 @@ impl<'t> Alarm<'t> {
             }
             // How far a counterexample is minimised depends on real time, and a simulated history must not.
             if !plan.testbed().can().virtual_time {
-                log.entry(now, &encode_note(&Note { f: "violation", fields: vec![("why", why)] }));
+                log.entry(now, &encode_note(&NoteKind::Violation.with(vec![("why", why)])));
             }
         }
         if let Some(why) = self.headroom.shortage(log.events()) {
             early_end.get_or_init(|| format!("the trial stopped after {seconds:.0} s, because {why}"));
             if !plan.testbed().can().virtual_time {
-                log.entry(now, &encode_note(&Mishap::Shortage.note(why)));
+                log.entry(now, &encode_note(&NoteKind::Shortage.because(why)));
             }
         }
         Ok(early_end.get().is_some())

@@ -21,21 +21,19 @@ pub(super) use log::stored_error;
 pub use log::{Log, Pages};
 pub(super) use retries::ReadRetries;
 
-use crate::run::mishap::Mishap;
 use elenchus_core::access::Access;
 use elenchus_core::fault::{FaultId, Proof};
 use elenchus_core::fault_log;
 use elenchus_core::fault_spec::FaultSpec;
 use elenchus_core::generator::{Action, Context, Event, Generator, Next, OptionalRequest, What};
+use elenchus_core::note::NoteKind;
 use elenchus_core::outcome::{Cause, Outcome};
 use elenchus_core::process::{Process, Slot};
 use elenchus_core::random::Seed;
 use elenchus_core::time::Time;
 use elenchus_core::workload::Vocabulary;
-use elenchus_core::world::READY_NOTE;
 use elenchus_core::world::{Note, Wake, World};
 use elenchus_nemeses::Definition;
-use elenchus_nemeses::scenario::LOG_NOTE;
 use elenchus_nemeses::schedule::{FaultSchedule, FaultStep};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -337,7 +335,7 @@ impl<'t, V: Vocabulary + ?Sized> Runner<'t, V> {
             let now = self.world.now();
             self.observer.tick(now);
             let wake = self.world.wait(Some(now + TICK));
-            is_waiting = !matches!(&wake, Wake::Noted(note) if note.f == READY_NOTE);
+            is_waiting = !matches!(&wake, Wake::Noted(note) if note.is(NoteKind::NodesReady));
             self.is_interrupted |= self.handle(wake, &mut Nothing)?;
         }
         self.log.flush().map_err(EventLoopError::Log)
@@ -528,14 +526,18 @@ impl<'t, V: Vocabulary + ?Sized> Runner<'t, V> {
         match wake {
             Wake::Timeout => {}
             Wake::Interrupted => return Ok(true),
-            Wake::Noted(note) if Mishap::of_note(note.f) == Some(Mishap::LostHost) => {
+            Wake::Noted(note) if note.is(NoteKind::LostHost) => {
                 self.log.entry(now, &fault_log::encode_note(&note));
                 self.lost_host = note.fields.into_iter().next().map(|(_, why)| why);
                 return Ok(true);
             }
             Wake::Noted(note) => {
-                self.cx.cues.recoveries += u64::from(matches!(note.f, "leader" | "restart"));
-                if self.schedule.as_mut().map_or(note.f != LOG_NOTE, |schedule| schedule.noted(&note, now)) {
+                self.cx.cues.recoveries += u64::from(matches!(note.kind(), Some(NoteKind::Leader | NoteKind::Restart)));
+                if self
+                    .schedule
+                    .as_mut()
+                    .map_or(!note.is(NoteKind::Log), |schedule| schedule.noted(&note, now))
+                {
                     self.log.entry(now, &fault_log::encode_note(&note));
                 }
             }

@@ -13,11 +13,9 @@ mod restart;
 mod watch;
 
 pub use cluster::LiveCluster;
-pub(crate) use cluster::crash_points::CRASH_POINTS_NOTE;
 pub(super) use cluster::exits::REMOTE_SIZE_LIMIT;
-pub(crate) use cluster::shutdown::{DURING_SHUTDOWN, HANG_NOTE};
+pub(crate) use cluster::shutdown::DURING_SHUTDOWN;
 pub(crate) use cluster::strict_disk::UNSEEN_CALLS;
-pub(crate) use cluster::upgrade::VERSION_NOTE;
 pub(super) use disks::{data_folders, local_disks};
 #[doc(hidden)]
 pub use elenchus_host::machines::{

@@ -6,10 +6,11 @@ use crate::plan::TrialSpec;
 use crate::run::Failed;
 use crate::run::context::SetupLog;
 use crate::run::startup::start_timeout;
+use elenchus_core::note::NoteKind;
 use elenchus_core::process::NodeId;
 use elenchus_core::unsent::Unsent;
 use elenchus_core::workload::Workload;
-use elenchus_core::world::{NOT_READY_FIELD, Note, READY_NOTE};
+use elenchus_core::world::{NOT_READY_FIELD, Note};
 use std::cell::Cell;
 use std::rc::Rc;
 use std::time::Duration;
@@ -70,6 +71,6 @@ impl<W: Workload + ?Sized> Readiness<W> {
         self.reopen_clients().await;
         let names: Vec<&str> = not_ready.iter().map(NodeId::as_str).collect();
         let field = (!names.is_empty()).then(|| (NOT_READY_FIELD, names.join(" ")));
-        Note { f: READY_NOTE, fields: field.into_iter().collect() }
+        NoteKind::NodesReady.with(field.into_iter().collect())
     }
 }

@@ -2,9 +2,9 @@
 
 use super::cluster::LiveCluster;
 use crate::run::log_lines::AwaitedLines;
-use crate::run::mishap::Mishap;
 use elenchus_core::cluster::Cluster;
 use elenchus_core::fault::FaultId;
+use elenchus_core::note::NoteKind;
 use elenchus_core::process::NodeId;
 use elenchus_core::world::Note;
 use std::cell::RefCell;
@@ -56,17 +56,17 @@ pub async fn leadership(cluster: Rc<LiveCluster>, instance: NodeId) {
 pub async fn hosts(cluster: Rc<LiveCluster>, record: RecordNote) {
     let relay = cluster.machines.relay_trouble().into_iter();
     let mut unreported = Vec::from_iter(
-        relay.flat_map(|it| [(Mishap::StalledRelay, &it.stall), (Mishap::LostRelay, &it.outage)]),
+        relay.flat_map(|it| [(NoteKind::StalledRelay, &it.stall), (NoteKind::LostRelay, &it.outage)]),
     );
     loop {
-        unreported.retain(|(mishap, why)| {
+        unreported.retain(|(kind, why)| {
             let Some(why) = why.get() else { return true };
             message!("warning: {why}");
-            record(mishap.note(why.clone()));
+            record(kind.because(why.clone()));
             false
         });
         match cluster.machines.lost() {
-            Some(why) => return record(Mishap::LostHost.note(why)),
+            Some(why) => return record(NoteKind::LostHost.because(why)),
             None => tokio::time::sleep(INTERVAL).await,
         }
     }
@@ -161,7 +161,7 @@ impl Leaders {
 }
 
 fn leader_note(node: &NodeId, term: u64) -> Note {
-    Note { f: "leader", fields: vec![("node", node.to_string()), ("term", term.to_string())] }
+    NoteKind::Leader.with(vec![("node", node.to_string()), ("term", term.to_string())])
 }
 
 /// Records notes; those from before the history begins are kept until it does.
@@ -186,7 +186,7 @@ impl Notes {
     /// The instances that have an `exit` among the notes that are kept: how many, and the last status.
     pub fn early_exits(&self) -> Vec<(String, usize, String)> {
         let mut exits: BTreeMap<String, (usize, String)> = BTreeMap::new();
-        for note in self.early.borrow().iter().filter(|note| note.f == "exit") {
+        for note in self.early.borrow().iter().filter(|note| note.is(NoteKind::Exit)) {
             if let [("node", instance), ("status", status), ..] = &note.fields[..] {
                 let (count, last) = exits.entry(instance.clone()).or_default();
                 (*count, *last) = (*count + 1, status.clone());
@@ -224,7 +224,7 @@ pub fn exit_note(
     fields.extend(last_lines(log).map(|last| ("last", last)));
     fields.extend(size.map(|size| (LOG_BYTES_FIELD, size.to_string())));
     fields.extend(uptime.map(|uptime| (UPTIME_FIELD, uptime.as_millis().to_string())));
-    Note { f: "exit", fields }
+    NoteKind::Exit.with(fields)
 }
 
 /// The number of lines that are kept of the output of a node that ended.

@@ -13,6 +13,7 @@ use super::any_workload::{AnyWorkload, Opaque};
 use super::event_loop::{End, EventLoopError, Runner, stored_error};
 use elenchus_checkers::recovery::RECOVERY_TIME_MAX;
 use elenchus_core::generator::{Action, Context, Event, Generator, Next, What};
+use elenchus_core::note::NoteKind;
 use elenchus_core::outcome::{Failure, Outcome};
 use elenchus_core::process::{NodeId, Slot};
 use elenchus_core::time::Time;
@@ -85,7 +86,7 @@ pub(super) fn repeat(
 }
 
 fn note(fields: Vec<(&'static str, String)>) -> Note {
-    Note { f: "probe", fields }
+    NoteKind::Probe.with(fields)
 }
 
 /// Generates one write at a time on each node.

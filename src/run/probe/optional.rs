@@ -8,11 +8,11 @@ use super::super::any_workload::{AnyWorkload, Opaque};
 use super::super::event_loop::{End, EventLoopError, Runner, stored_error};
 use elenchus_core::client::{Request, Response};
 use elenchus_core::generator::{Action, Context, Event, Generator, Next, OptionalRequest, What};
+use elenchus_core::note::NoteKind;
 use elenchus_core::outcome::{Failure, Outcome};
 use elenchus_core::process::Slot;
 use elenchus_core::time::Time;
 use elenchus_core::value::Value;
-use elenchus_core::world::Note;
 use std::time::Duration;
 
 /// How long a put is tried again, in case the cluster is still electing its first leader.
@@ -45,7 +45,7 @@ pub(in crate::run) fn try_optional(
             None => runner.allow(request),
             Some(error) => {
                 let fields = vec![("request", request.name().into()), ("error", error)];
-                runner.note(&Note { f: OptionalRequest::NOTE, fields })?;
+                runner.note(&NoteKind::LeftOut.with(fields))?;
             }
         }
         let reopening_began = runner.now();

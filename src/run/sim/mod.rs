@@ -15,12 +15,13 @@ use crate::run::log_lines::AwaitedLines;
 use elenchus_core::LocalFuture;
 use elenchus_core::cluster::Cluster;
 use elenchus_core::fault::{Fault, FaultId, Proof};
+use elenchus_core::note::NoteKind;
 use elenchus_core::outcome::Cause;
 use elenchus_core::process::{NodeId, Process, Slot};
 use elenchus_core::time::Time;
 use elenchus_core::trace::{Line, json};
 use elenchus_core::workload::Workload;
-use elenchus_core::world::{Note, Wake, World};
+use elenchus_core::world::{Wake, World};
 use elenchus_nemeses::Nemesis;
 use elenchus_systems::simulated::Simulated;
 use slot::{AnyWoken, ClientSlot, WakeFlag};
@@ -99,7 +100,7 @@ impl<W: Workload + ?Sized> SimWorld<W> {
             // Unlike `block_on`, this never advances the time, which would make scripts differ from their trial.
             let leaders = self.simulated.primaries().as_mut().poll(&mut Context::from_waker(Waker::noop()));
             if let Poll::Ready(Ok(leaders)) = leaders {
-                let note = |node: &NodeId| Note { f: "leader", fields: vec![("node", node.to_string())] };
+                let note = |node: &NodeId| NoteKind::Leader.with(vec![("node", node.to_string())]);
                 self.wakes.extend(leaders.iter().map(note).map(Wake::Noted));
             }
         }

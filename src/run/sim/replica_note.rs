@@ -1,6 +1,6 @@
 //! Records in the history where the replicas of each range are. Traces have this too, but without times.
 
-use elenchus_checkers::progress::REPLICA_NOTE;
+use elenchus_core::note::NoteKind;
 use elenchus_core::process::NodeId;
 use elenchus_core::trace::{Line, Node, name};
 use elenchus_core::world::Note;
@@ -18,5 +18,5 @@ pub(super) fn of(nodes: &[NodeId], node: &NodeId, line: &Line) -> Option<Note> {
     if let Some(config) = &line.config {
         fields.extend([("voters", names(&config.voters)), ("outgoing", names(&config.outgoing))]);
     }
-    Some(Note { f: REPLICA_NOTE, fields })
+    Some(NoteKind::Replica.with(fields))
 }

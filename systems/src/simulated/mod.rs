@@ -14,6 +14,7 @@ mod cluster;
 mod operator;
 
 use elenchus_core::client::Capability;
+use elenchus_core::note::NoteKind;
 use elenchus_core::outcome::Cause;
 use elenchus_core::process::NodeId;
 use elenchus_core::random::Seed;
@@ -170,7 +171,7 @@ impl Simulated {
                 ("lasts-ns", injected.lasts_ns.to_string()),
                 ("spec", spec),
             ];
-            notes.push(Note { f: "message-fault", fields });
+            notes.push(NoteKind::MessageFault.with(fields));
         }
         while let Some(news) = simulator.next_notification() {
             let awaited = match news {
@@ -184,17 +185,17 @@ impl Simulated {
                     Awaited::OperatorRequest(request_id)
                 }
                 Notification::LeaderElected { node, term } => {
-                    notes.push(self.note("leader", node, ("term", term.to_string())));
+                    notes.push(self.note(NoteKind::Leader, node, ("term", term.to_string())));
                     continue;
                 }
                 Notification::Redrawn { fault, side } => {
                     let names: Vec<&str> = side.iter().map(|peer| self.name(*peer).as_str()).collect();
                     let fields = vec![("fault", fault.0.to_string()), ("apart", names.join(", "))];
-                    notes.push(Note { f: "turn", fields });
+                    notes.push(NoteKind::Turn.with(fields));
                     continue;
                 }
                 Notification::Exited { node, why } => {
-                    notes.push(self.note("exit", node, ("status", why)));
+                    notes.push(self.note(NoteKind::Exit, node, ("status", why)));
                     continue;
                 }
             };
@@ -204,8 +205,8 @@ impl Simulated {
         }
     }
 
-    fn note(&self, f: &'static str, node: Peer, field: (&'static str, String)) -> Note {
-        Note { f, fields: vec![("node", self.name(node).to_string()), field] }
+    fn note(&self, kind: NoteKind, node: Peer, field: (&'static str, String)) -> Note {
+        kind.with(vec![("node", self.name(node).to_string()), field])
     }
 
     /// Passes on the trace lines of all nodes since the last call.

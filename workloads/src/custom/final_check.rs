@@ -28,8 +28,7 @@ impl Checker for FinalCheck {
     }
 
     fn check(&self, history: &History, _budget: &Budget) -> Result<Verdict, Malformed> {
-        let is_final = |note: &fault_log::Noted| note.f == "phase" && note.field("phase") == Some("final");
-        let phase = fault_log::notes(history).into_iter().find(is_final);
+        let phase = fault_log::notes(history).into_iter().find(fault_log::Noted::begins_final_phase);
         let nodes = &self.nodes[..self.nodes.len().min(self.concurrency as usize)];
         let Some(phase) = phase.filter(|_| !nodes.is_empty()) else {
             return Ok(Verdict::new(NAME, Validity::Unknown, "the trial ended before its final operations"));

@@ -47,7 +47,7 @@ impl WithIndex {
     /// The final reads of groups, in the order of their calls.
     fn reads(history: &History) -> Result<Vec<Read>, Malformed> {
         let notes = fault_log::notes(history);
-        let Some(phase) = notes.iter().find(|note| note.field("phase") == Some("final")) else {
+        let Some(phase) = notes.iter().find(|note| note.begins_final_phase()) else {
             return Ok(Vec::new());
         };
         let calls = history.invocations().filter(|call| *call > phase.index);

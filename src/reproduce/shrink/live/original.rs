@@ -12,6 +12,7 @@ use elenchus_core::fault_log;
 use elenchus_core::fault_spec::FaultSpec;
 use elenchus_core::figure;
 use elenchus_core::history::History;
+use elenchus_core::note::NoteKind;
 use elenchus_core::process::NodeId;
 use elenchus_core::time::Time;
 use elenchus_core::verdict::{Validity, Verdict};
@@ -127,7 +128,7 @@ fn injected(plan: &TrialSpec, history: &History) -> Vec<TimedFault> {
         let ((index, at), (_, from), mut fault) = (span.inject?, span.from()?, span.spec(history)?);
         // The user who names a node in a schedule means that node.
         if !plan.schedule.iter().any(|written| written.fault == fault) {
-            let elected = notes.iter().filter(|note| note.f == "leader" && note.index < index);
+            let elected = notes.iter().filter(|note| note.is(NoteKind::Leader) && note.index < index);
             let elected = elected.filter_map(|note| note.field("node")).map(NodeId::new);
             let latest: BTreeMap<_, _> = elected.map(|it| (it.role().map(str::to_owned), it)).collect();
             latest.values().for_each(|leader| aim_at_leader(&mut fault, leader, &plan.nodes));

@@ -4,9 +4,9 @@ use super::{LiveCluster, READY_PAUSE};
 use crate::run::live::restart::Change;
 use crate::run::live::watch;
 use elenchus_core::fault::ClockFault;
+use elenchus_core::note::NoteKind;
 use elenchus_core::outcome::Cause;
 use elenchus_core::process::NodeId;
-use elenchus_core::world::Note;
 use elenchus_host::local;
 use elenchus_host::machines::NodeAction;
 use std::rc::Rc;
@@ -98,7 +98,7 @@ impl LiveCluster {
             let started = self.start_process(&instance).await;
             let mut fields = vec![("node", instance.to_string())];
             fields.extend(started.as_ref().err().map(|why| ("error", why.to_string())));
-            self.notes.add(Note { f: "restart", fields });
+            self.notes.add(NoteKind::Restart.with(fields));
             if started.is_err() {
                 continue;
             }
@@ -106,7 +106,7 @@ impl LiveCluster {
                 && let Err(why) = self.set_process_clock(&instance, state.clock).await
             {
                 let fields = vec![("node", instance.to_string()), ("error", why.to_string())];
-                self.notes.add(Note { f: "clock-not-set", fields });
+                self.notes.add(NoteKind::ClockNotSet.with(fields));
             }
             return;
         }

@@ -2,7 +2,7 @@
 
 use super::{LiveCluster, READY_PAUSE};
 use crate::plan::TrialSpec;
-use crate::run::mishap::Mishap;
+use elenchus_core::note::NoteKind;
 use elenchus_core::outcome::Cause;
 use elenchus_core::process::NodeId;
 use elenchus_systems::described::description::Ready;
@@ -63,7 +63,7 @@ impl LiveCluster {
             let is_ready = tokio::time::timeout(limit, self.becomes_ready(instance)).await;
             if let Some(why) = self.unfinished_hook(instance).filter(|_| self.died(instance).is_none()) {
                 message!("warning: {why}");
-                self.notes.add(Mishap::FailedHook.note(why));
+                self.notes.add(NoteKind::FailedHook.because(why));
             }
             (is_ready != Ok(true)).then(|| instance.node())
         };

@@ -3,10 +3,10 @@
 use super::{Change, LiveCluster};
 use crate::plan::operations::grace_period;
 use crate::run::live::watch;
+use elenchus_core::note::NoteKind;
 
 use elenchus_core::outcome::Cause;
 use elenchus_core::process::NodeId;
-use elenchus_core::world::Note;
 use elenchus_host::local::{Status, StopRequest};
 use elenchus_host::machines::NodeAction;
 use elenchus_systems::described::command::UserCommand;
@@ -15,9 +15,6 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout};
 
-/// The note about an instance that was killed because it did not shut down. It has the fields `node` and `waited-ms`,
-/// and `excuse` unless a ready server outlasted its grace period while all others ran.
-pub(crate) const HANG_NOTE: &str = "shutdown-hang";
 /// The field `during` of an exit.
 pub(crate) const DURING_SHUTDOWN: &str = "shutdown";
 
@@ -139,6 +136,6 @@ impl LiveCluster {
     fn record_kill(&self, instance: &NodeId, waited: Duration, excuse: Option<String>) {
         let mut fields = vec![("node", instance.to_string()), ("waited-ms", waited.as_millis().to_string())];
         fields.extend(excuse.map(|excuse| ("excuse", excuse)));
-        self.notes.add(Note { f: HANG_NOTE, fields });
+        self.notes.add(NoteKind::ShutdownHang.with(fields));
     }
 }

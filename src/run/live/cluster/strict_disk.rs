@@ -1,9 +1,9 @@
 //! Records what the nodes' strict disks have lost.
 
 use super::LiveCluster;
+use elenchus_core::note::NoteKind;
 use elenchus_core::outcome::Cause;
 use elenchus_core::process::NodeId;
-use elenchus_core::world::Note;
 use elenchus_host::local::disk::undone::{OnExt4, STRICT_DISK, Undone};
 use elenchus_host::machines::{NodeAction, NodeEffect};
 
@@ -29,7 +29,7 @@ impl LiveCluster {
             if on_ext4 == OnExt4::Unknown {
                 fields.push((UNSEEN_CALLS, "sync, syncfs".into()));
             }
-            self.notes.add(Note { f: STRICT_DISK, fields });
+            self.notes.add(NoteKind::StrictDisk.with(fields));
         }
         Ok(())
     }

@@ -4,18 +4,14 @@ use super::LiveCluster;
 use crate::plan::operations::COMMAND_LIMIT;
 use elenchus_core::LocalFuture;
 use elenchus_core::cluster::{Release, Upgrades};
+use elenchus_core::note::NoteKind;
 use elenchus_core::outcome::Cause;
 use elenchus_core::process::NodeId;
-use elenchus_core::world::Note;
 use elenchus_host::machines::NodeAction;
 use elenchus_systems::described::command::one_line;
 use futures_util::future::join_all;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
-
-/// The note with the fields `node`, `version`, and `release`, which is `old`, `new`, or `stale` if the node should
-/// run the new binary and runs the old one.
-pub(crate) const VERSION_NOTE: &str = "version";
 
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 const VERSION_CHARS_MAX: usize = 200;
@@ -70,7 +66,7 @@ impl Upgrades for LiveCluster {
                 ("version", version.clone()),
                 ("release", release.into()),
             ];
-            self.notes.add(Note { f: VERSION_NOTE, fields });
+            self.notes.add(NoteKind::Version.with(fields));
             Ok(version)
         })
     }
