@@ -11,6 +11,7 @@ use elenchus_core::verdict::{Validity, Verdict};
 use elenchus_systems::sql::ServerInfo;
 use elenchus_systems::sql::description::Protocol;
 use elenchus_systems::sql::usage::{Route, Usage};
+use elenchus_workloads::properties::Data;
 use serde_json::json;
 use std::path::Path;
 
@@ -76,7 +77,7 @@ fn notes(usage: &Usage, protocol: Protocol, servers: &[ServerInfo], plan: &Trial
         .iter()
         .filter(|form| !servers.iter().any(|it| form.is_safe(protocol, &it.isolation)));
     let unused: Vec<String> = unused.map(|form| json!(form).as_str().unwrap_or_default().into()).collect();
-    if !unused.is_empty() && plan.workload != "predicate" {
+    if !unused.is_empty() && plan.workload_properties().data != Data::Rows {
         notes += &format!("; not sent, because this level does not cover them: {}", unused.join(", "));
     }
     notes
@@ -127,7 +128,8 @@ fn mismatch(server: &ServerInfo, protocol: Protocol, plan: &TrialSpec) -> Option
          repeatable-read`; check it with `--consistency snapshot-isolation`",
     );
     // Whatever the level, the bank checks only its total, for which a snapshot is enough.
-    let needed = if plan.workload == "bank" { REPEATABLE_READ } else { matching };
+    let is_bank = plan.workload_properties().data == Data::Accounts;
+    let needed = if is_bank { REPEATABLE_READ } else { matching };
     if ran > matching {
         return Some(format!(
             "the sessions ran at {sessions}, which is stronger than the level being checked ({level}), so this trial \
@@ -137,7 +139,7 @@ fn mismatch(server: &ServerInfo, protocol: Protocol, plan: &TrialSpec) -> Option
             homonym.map_or_else(String::new, |homonym| format!(". Note that {homonym}"))
         ));
     }
-    if ran < needed && plan.workload == "bank" {
+    if ran < needed && is_bank {
         return Some(format!(
             "the sessions ran at {sessions}, which is too weak to keep the total constant, so a violation \
              may not be a bug; use `--session-isolation repeatable-read` or `serializable`"
@@ -150,7 +152,7 @@ fn mismatch(server: &ServerInfo, protocol: Protocol, plan: &TrialSpec) -> Option
              `--consistency`"
         ));
     }
-    homonym.filter(|_| plan.workload != "bank").map(str::to_owned)
+    if is_bank { None } else { homonym.map(str::to_owned) }
 }
 
 /// The weakest SQL level that is meant to provide `level`, as an index into [`SQL_LEVELS`]. SQL's levels say nothing

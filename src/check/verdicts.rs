@@ -26,6 +26,7 @@ use elenchus_core::verdict::{Validity, Verdict};
 use elenchus_nemeses::{FaultKind, FaultName, Selection};
 use elenchus_reference::multi_raft;
 use elenchus_systems::described::client::{self, MissingKind};
+use elenchus_workloads::properties::{Data, Races};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -168,7 +169,7 @@ impl RecordedTrial {
             workload.map_or((false, false), |it| (it.has_own_ending, it.drain_time.is_some()));
         observers.extend((!has_own_ending).then(|| recovery(plan, drains)));
         observers.extend(plan.exercised.then(|| Box::new(exercised(plan)) as _));
-        if plan.exercised && plan.workload == "register" && plan.cluster.is_some() {
+        if plan.exercised && plan.workload_properties().data == Data::Registers && plan.cluster.is_some() {
             observers
                 .extend(ConditionalWrites::of(&self.history, plan.concurrency).map(|it| Box::new(it) as _));
         }
@@ -254,22 +255,24 @@ fn recovery(plan: &TrialSpec, drains: bool) -> Box<dyn Checker> {
     if drains || plan.custom_workload.is_some() {
         return Box::new(recovery.with_every_operation());
     }
-    let recovery =
-        if plan.exercised && key_stem(plan).is_some() { recovery.with_every_key() } else { recovery };
+    let recovery = if plan.exercised && plan.workload_properties().key_stem.is_some() {
+        recovery.with_every_key()
+    } else {
+        recovery
+    };
     Box::new(if plan.recovery_probe { recovery.with_write_probe() } else { recovery })
 }
 
 /// The checker of what the trial exercised. Only built-in workloads are known to aim at anything.
 fn exercised(plan: &TrialSpec) -> Exercised {
-    let name = plan.workload.as_str();
-    let has_pairs = matches!(name, "long-fork" | "write-skew");
-    let expects_races = has_pairs || key_stem(plan).is_some() || matches!(name, "append" | "wr" | "bank");
+    let workload = plan.workload_properties();
+    let expects_races = workload.races != Races::None;
     Exercised {
         writes: plan.writes.clone(),
-        has_pairs,
+        has_pairs: workload.races == Races::OnPairs,
         expects_races,
-        expects_deletes: name == "register" && plan.consistency.chosen().is_none(),
-        expects_read_back: expects_races && (name != "bank" || plan.converges),
+        expects_deletes: workload.data == Data::Registers && plan.consistency.chosen().is_none(),
+        expects_read_back: expects_races && (workload.data != Data::Accounts || plan.converges),
         expects_failover: plan.cluster.is_some() && plan.nodes.len() > 1,
     }
 }
@@ -295,23 +298,12 @@ fn progress(plan: &TrialSpec, prefix: Option<String>) -> Option<Progress> {
         return Some(progress.with_lasting_fault(FaultName::Clock.as_str()).without_forwarding());
     }
     let has_ranges = spec.tolerates.is_none() && plan.protocol().ok()?.name == multi_raft::PROTOCOL.name;
-    Some(match prefix.zip(key_stem(plan)).filter(|_| has_ranges) {
+    Some(match prefix.zip(plan.workload_properties().key_stem).filter(|_| has_ranges) {
         Some((prefix, stem)) => progress.with_ranges(multi_raft::RANGES, move |key| {
             multi_raft::range_of(&format!("{prefix}/{stem}{key}"))
         }),
         None => progress,
     })
-}
-
-/// What the workload puts before a key of the history to name it in the store, if each operation uses one key.
-fn key_stem(plan: &TrialSpec) -> Option<&'static str> {
-    match plan.workload.as_str() {
-        _ if plan.custom_workload.is_some() => None,
-        "register" | "decide" => Some("r"),
-        "counter" => Some("counter"),
-        "set" => Some("set"),
-        _ => None,
-    }
 }
 
 /// The checker that a script needs for its violation, unless it is one of the workload's.

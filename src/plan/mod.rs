@@ -50,6 +50,7 @@ use elenchus_reference::sim::{MessageFaults, Simulation};
 use elenchus_systems::described::description::ClusterDescription;
 use elenchus_workloads::OptionValues;
 use elenchus_workloads::custom::CustomSpec;
+use elenchus_workloads::properties::Properties;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -305,6 +306,14 @@ impl TrialSpec {
     pub(crate) fn system_name(&self) -> &str {
         let known = self.server.as_ref().and_then(|server| server.system.as_deref());
         known.unwrap_or(if self.system == crate::registry::DESCRIBED { &self.name } else { &self.system })
+    }
+
+    /// What may be assumed about its workload.
+    pub(crate) fn workload_properties(&self) -> Properties {
+        match crate::settings::workloads::named(&self.workload) {
+            Some(workload) if self.custom_workload.is_none() => workload.properties,
+            _ => Properties::DEFAULT,
+        }
     }
 
     /// How many operations are requested; `None` if the rate does not determine it.

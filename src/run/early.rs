@@ -9,6 +9,7 @@ use elenchus_core::checker::{Checker, Unwatched};
 use elenchus_core::fault_log;
 use elenchus_core::history::History;
 use elenchus_core::verdict::{Validity, Verdict};
+use elenchus_workloads::properties::Data;
 use std::time::Duration;
 
 /// The checkers whose violations no later event can excuse.
@@ -22,7 +23,7 @@ pub(crate) fn violation(
     time: Duration,
 ) -> Option<String> {
     // In other workloads, an element that is missing from the last read may only be late.
-    let has_own_sets = plan.workload == "set" && plan.custom_workload.is_none();
+    let has_own_sets = plan.workload_properties().data == Data::Sets;
     let is_conclusive = |name: &str| CONCLUSIVE.contains(&name) || name == "set-full" && has_own_sets;
     let budget = Budget::new(time, plan.check_memory.0).with_threads(1);
     let conclusive = checkers.chunks(1).filter(|one| is_conclusive(one[0].name()));

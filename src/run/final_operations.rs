@@ -80,9 +80,7 @@ impl Generator<Opaque, Opaque> for Running<'_> {
 /// every written key from every node, and a long trial writes more keys than can be read within a fixed time.
 fn overtime(workload: &AnyWorkload, plan: &TrialSpec) -> Duration {
     let checks_durability = workload.checkers().iter().any(|checker| checker.name() == durability::NAME);
-    let retires_keys = plan.custom_workload.is_none()
-        && ["register", "set", "counter", "decide", "queue", "log", "topics"]
-            .contains(&plan.workload.as_str());
+    let retires_keys = plan.workload_properties().reads_all_it_wrote;
     let rounds = if checks_durability || retires_keys { plan.client_nodes().len() as u32 } else { 0 };
     plan.time_limit.0.saturating_mul(rounds)
 }

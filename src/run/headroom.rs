@@ -23,18 +23,14 @@ const CGROUPS: [[&str; 5]; 2] = [
 pub(super) struct Headroom<'t> {
     folder: &'t Path,
     disk_reserve: u64,
-    /// The memory that the final check adds for each event; `benches/growth.py` measures it.
+    /// The memory that the final check adds for each event.
     event_bytes: u64,
     due: Instant,
 }
 
 impl<'t> Headroom<'t> {
     pub fn new(folder: &'t Path, plan: &TrialSpec) -> Headroom<'t> {
-        let check = match plan.workload.as_str() {
-            "register" | "set" => 40,
-            "revisions" | "queue" | "log" => 1_000,
-            _ => 200,
-        };
+        let check = plan.workload_properties().event_bytes;
         // The history of a live trial is in the checker's memory already.
         let event_bytes = if plan.testbed().can().virtual_time { 3 * check } else { check };
         let quarter = free_disk(folder).unwrap_or(0) / 4;

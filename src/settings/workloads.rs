@@ -25,7 +25,7 @@ pub(crate) fn install(workload: WorkloadInfo) {
 }
 
 /// The workload of this name.
-pub(super) fn named(name: &str) -> Option<&'static WorkloadInfo> {
+pub(crate) fn named(name: &str) -> Option<&'static WorkloadInfo> {
     KNOWN.all().iter().find(|workload| workload.name == name)
 }
 

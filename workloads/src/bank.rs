@@ -7,6 +7,7 @@
 mod write_once;
 
 use crate::final_reads::FinalReads;
+use crate::properties::{Data, Properties, Races};
 use crate::store::integer;
 use crate::traffic::{Draw, Mix, Profile, Traffic};
 use crate::transactions::KEY_COUNT;
@@ -40,7 +41,11 @@ pub(crate) static KIND: WorkloadKind<WithValueSize<DurableBank>> = WorkloadKind:
 )
 .options(&[&KEY_COUNT, &VALUE_SIZE])
 .keys(ACCOUNTS)
-.checks(Guarantees::Levels(|level| if Bank::holds_at(level) { Ok(()) } else { Err(TOO_WEAK) }));
+.checks(Guarantees::Levels(|level| if Bank::holds_at(level) { Ok(()) } else { Err(TOO_WEAK) }))
+.properties(Properties {
+    needs_current_reads: true,
+    ..Properties::of_transactions(Data::Accounts, Races::OnKeys)
+});
 
 const TOO_WEAK: &str = "that level allows lost updates or read skew, so the total may change in a correct system. \
     Use `--workload append`, or snapshot-isolation or a stronger level";

@@ -6,6 +6,7 @@
 
 use crate::WorkloadKind;
 use crate::final_reads::FinalReads;
+use crate::properties::{Data, Properties};
 use crate::register::{KEYS, WRITES_MAX};
 use crate::store::{integer, read_and_set, translate};
 use crate::traffic::{Draw, Mix, Profile, Traffic};
@@ -22,12 +23,15 @@ use elenchus_core::outcome::{Failure, Outcome};
 use elenchus_core::value::Value;
 use elenchus_core::workload::{Call, Shape, Vocabulary, Workload};
 
+const KEY_STEM: &str = "counter";
+
 pub(crate) static KIND: WorkloadKind<WithValueSize<Counters>> =
     WorkloadKind::new("counter", "add to counters and read them; checked for linearizability", |setup| {
         WithValueSize::new(Counters { prefix: setup.prefix.into(), keys: setup.get(&KEY_COUNT) }, setup)
     })
     .options(&[&KEY_COUNT, &VALUE_SIZE])
-    .keys(KEYS);
+    .keys(KEYS)
+    .properties(Properties::of_keys(Data::Other, KEY_STEM));
 
 /// The largest amount that is added.
 const AMOUNT_MAX: u64 = 5;
@@ -45,7 +49,7 @@ impl Counters {
     }
 
     fn key(&self, counter: &Value) -> String {
-        format!("{}/counter{counter}", self.prefix)
+        format!("{}/{KEY_STEM}{counter}", self.prefix)
     }
 
     async fn add(&self, client: &mut dyn Client, counter: &Value, amount: i64) -> Outcome<CounterRet> {

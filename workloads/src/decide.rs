@@ -5,7 +5,8 @@
 
 use crate::WorkloadKind;
 use crate::final_reads::FinalReads;
-use crate::register::{KEYS, Register, Values};
+use crate::properties::{Data, Properties};
+use crate::register::{KEY_STEM, KEYS, Register, Values};
 use crate::traffic::{Draw, Mix, Profile, Traffic};
 use crate::transactions::KEY_COUNT;
 use crate::value_size::{VALUE_SIZE, WithValueSize};
@@ -26,7 +27,8 @@ pub(crate) static KIND: WorkloadKind<WithValueSize<Decide>> = WorkloadKind::new(
     |setup| WithValueSize::new(Decide { keys: setup.get(&KEY_COUNT), ..Decide::new(setup.prefix) }, setup),
 )
 .options(&[&KEY_COUNT, &VALUE_SIZE])
-.keys(KEYS);
+.keys(KEYS)
+.properties(Properties::of_keys(Data::Decisions, KEY_STEM));
 
 /// The most proposals for a key before it is replaced.
 const PROPOSALS_MAX: u32 = 12;

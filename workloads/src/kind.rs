@@ -2,6 +2,7 @@
 
 use crate::maelstrom::Challenge;
 use crate::option::{AnyOption, OptionValues, WorkloadOption};
+use crate::properties::Properties;
 use crate::transactions::KEY_COUNT;
 use elenchus_checkers::transactions::Level;
 use elenchus_core::client::Capability;
@@ -55,6 +56,11 @@ impl<W: Workload> WorkloadKind<W> {
     /// Gives it its own default of `key-count`.
     pub(crate) const fn keys(mut self, count: u32) -> Self {
         self.info.key_count = Some(count);
+        self
+    }
+
+    pub(crate) const fn properties(mut self, properties: Properties) -> Self {
+        self.info.properties = properties;
         self
     }
 
@@ -117,6 +123,9 @@ pub struct WorkloadInfo {
     /// replaces the recovery probe and the convergence check.
     #[doc(hidden)]
     pub drain_time: Option<fn(&OptionValues) -> Duration>,
+    /// What the other stages of a trial may assume about it.
+    #[doc(hidden)]
+    pub properties: Properties,
     pub(crate) key_count: Option<u32>,
 }
 
@@ -134,6 +143,7 @@ impl WorkloadInfo {
             needs: None,
             extension: None,
             drain_time: None,
+            properties: Properties::DEFAULT,
             key_count: None,
         }
     }

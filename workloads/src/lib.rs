@@ -40,6 +40,8 @@ pub mod maelstrom;
 mod messages;
 mod option;
 mod predicate;
+#[doc(hidden)]
+pub mod properties;
 mod recorded;
 pub mod register;
 pub mod set;

@@ -6,6 +6,7 @@
 mod mix;
 
 use crate::final_reads::FinalReads;
+use crate::properties::{Data, Properties};
 use crate::store::translate;
 use crate::traffic::{Profile, Traffic};
 use crate::transactions::KEY_COUNT;
@@ -27,6 +28,8 @@ use serde::de::value::{Error, StrDeserializer};
 use serde::{Deserialize, Serialize};
 use std::str::FromStr;
 
+pub(crate) const KEY_STEM: &str = "r";
+
 pub(crate) static KIND: WorkloadKind<WithValueSize<Register>> = WorkloadKind::new(
     "register",
     "read, write, delete and compare-and-set many registers; checked for linearizability",
@@ -34,7 +37,8 @@ pub(crate) static KIND: WorkloadKind<WithValueSize<Register>> = WorkloadKind::ne
 )
 .options(&[&VALUES, &KEY_COUNT, &VALUE_SIZE])
 .keys(KEYS)
-.checks(Guarantees::Conditions);
+.checks(Guarantees::Conditions)
+.properties(Properties { event_bytes: 40, ..Properties::of_keys(Data::Registers, KEY_STEM) });
 
 static VALUES: WorkloadOption<Values> =
     WorkloadOption::new("values", "VALUES", Values::Unique, "register: which values to write").choices(&[
@@ -107,7 +111,7 @@ impl Register {
     }
 
     fn request(&self, op: &RegisterOp) -> Request {
-        let key = format!("{}/r{}", self.prefix, op.key());
+        let key = format!("{}/{KEY_STEM}{}", self.prefix, op.key());
         match op.clone() {
             RegisterOp::Read { .. } if self.peek => Request::Peek { key },
             RegisterOp::Read { .. } => Request::Get { key },

@@ -6,6 +6,7 @@
 //! compare-and-set). A conflict is a refusal: the element is not added, and must never be read.
 
 use crate::final_reads::{Audit, FinalReads};
+use crate::properties::{Data, Properties};
 use crate::register::KEYS;
 use crate::store::{read_and_set, translate};
 use crate::traffic::{Draw, Mix, Profile, Traffic};
@@ -26,6 +27,8 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The consistency of a set whose reads may lag behind, as `--consistency` takes it.
 pub const EVENTUAL: &str = "eventual";
 
+const KEY_STEM: &str = "set";
+
 pub(crate) static KIND: WorkloadKind<WithValueSize<Set>> = WorkloadKind::new(
     "set",
     "add elements to sets and read them; no acknowledged element may be lost or duplicated",
@@ -39,7 +42,8 @@ pub(crate) static KIND: WorkloadKind<WithValueSize<Set>> = WorkloadKind::new(
 )
 .options(&[&KEY_COUNT, &VALUE_SIZE])
 .keys(KEYS)
-.checks(Guarantees::Sets);
+.checks(Guarantees::Sets)
+.properties(Properties { event_bytes: 40, ..Properties::of_keys(Data::Sets, KEY_STEM) });
 
 /// How an element is added.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -68,7 +72,7 @@ impl Set {
     }
 
     fn key(&self, set: &Value) -> String {
-        format!("{}/set{set}", self.prefix)
+        format!("{}/{KEY_STEM}{set}", self.prefix)
     }
 
     async fn add(&self, client: &mut dyn Client, set: &Value, element: &Value) -> Outcome<SetRet> {

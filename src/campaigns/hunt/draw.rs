@@ -332,10 +332,10 @@ impl<'d> Draft<'d> {
     fn finish(mut self) -> Result<Trial, String> {
         self.pick_disk();
         let Draft { space, seed, mut choice, plan, .. } = self;
-        // A trial of `revisions` reports several anomalies, and the frequent ones come first. An accepted one must not end it.
+        // Of several anomalies, the frequent ones come first. An accepted one must not end the trial.
         choice.fails_fast = plan.testbed().can().fail_fast.is_ok()
             && !plan.testbed().can().virtual_time
-            && plan.workload != "revisions"
+            && !plan.workload_properties().has_many_anomalies
             && plan.accept.is_empty();
         let mut plan = space.plan(&choice, seed)?;
         // A node may refuse to start with damaged files.

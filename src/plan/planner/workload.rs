@@ -102,7 +102,7 @@ fn on_replicas(asked: Option<&Consistency>, workload: &WorkloadInfo) -> Result<C
     let name = workload.name;
     let mut weaker = ["consistent-view", "eventual"].into_iter().flat_map(str::parse::<Consistency>);
     let Some(given) =
-        weaker.find(|it| it.is_one_of(workload.guarantees) && !["long-fork", "bank"].contains(&name))
+        weaker.find(|it| it.is_one_of(workload.guarantees) && !workload.properties.needs_current_reads)
     else {
         let advice = "with `route = \"replica-reads\"`, use `append`, `predicate` or `set`";
         return Err(impossible("workload", format!("`{name}` would report a replica that lags; {advice}")));

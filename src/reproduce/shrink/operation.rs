@@ -10,16 +10,18 @@ use crate::registry::Registry;
 use elenchus_core::event::Kind;
 use elenchus_core::format::jsonl;
 use elenchus_core::time::Time;
+use elenchus_workloads::properties::Data;
 
 /// When the operation is invoked: the cluster is quiet then.
 const AT_NS: u64 = 3_000_000_000;
 
 /// The diagram of an operation, as an SVG file and as text.
 pub fn draw(registry: &Registry, plan: &TrialSpec) -> Result<(String, String), String> {
-    let (f, value) = match plan.workload.as_str() {
-        "decide" => ("cas", serde_json::json!([null, 1])),
-        "register" => ("write", 1.into()),
-        other => {
+    let (f, value) = match plan.workload_properties().data {
+        Data::Decisions => ("cas", serde_json::json!([null, 1])),
+        Data::Registers => ("write", 1.into()),
+        _ => {
+            let other = &plan.workload;
             return Err(format!("only `register` and `decide` operations can be drawn, not `{other}`"));
         }
     };

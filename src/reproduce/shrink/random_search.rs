@@ -12,6 +12,7 @@ use elenchus_checkers::consensus;
 use elenchus_core::fault::{Cut, Fault, Target};
 use elenchus_core::process::NodeId;
 use elenchus_core::random::{Rng, Seed};
+use elenchus_workloads::properties::Data;
 use std::collections::BTreeSet;
 
 /// A millisecond in nanoseconds.
@@ -22,8 +23,6 @@ const FAULTS_MAX: usize = 2;
 const OPERATIONS_MAX: usize = 5;
 /// How many of the last operations are drawn from.
 const POOL: usize = 48;
-/// Workloads whose checkers give correct verdicts even if a value is written twice.
-const REPEATABLE: [&str; 1] = ["register"];
 /// After how many entries snapshots are taken in a third of the scripts.
 const SNAPSHOTS: u64 = 2;
 /// The earliest time of an event, in nanoseconds.
@@ -47,8 +46,9 @@ pub fn draw(plan: &TrialSpec, reproduction: &Reproduction, seed: Seed) -> Option
     let faults = draw_faults(&script.faults, &plan.nodes, room.min(FAULTS_MAX), &mut rng);
     let room = (room - faults.len()).min(OPERATIONS_MAX);
     let pool = pool(plan, reproduction);
-    let (can_be_none, may_repeat) =
-        (script.violation.checker == consensus::NAME, REPEATABLE.contains(&plan.workload.as_str()));
+    let can_be_none = script.violation.checker == consensus::NAME;
+    // Only the checker of registers gives correct verdicts if a value is written twice.
+    let may_repeat = plan.workload_properties().data == Data::Registers;
     let operations = draw_operations(&pool, room, can_be_none, may_repeat, &mut rng)?;
     let mut plan = at_random(plan, faults, operations, &mut rng);
     if rng.chance(1, 3) {

@@ -14,6 +14,7 @@ use elenchus_core::outcome::Outcome;
 use elenchus_core::sorting::{CollectMap, OrderBy};
 use elenchus_core::verdict::{Anomaly, Validity};
 use elenchus_report::sql::log::{self, Sent};
+use elenchus_workloads::properties::Data;
 use std::collections::BTreeMap;
 use std::path::Path;
 
@@ -29,17 +30,15 @@ const TRANSFERS_MAX: usize = 200;
 
 /// Whether the plan's workload has transactions.
 pub(super) fn has_transactions(plan: &TrialSpec) -> bool {
-    plan.workload == "predicate" || model(plan).is_some()
+    plan.workload_properties().data == Data::Rows || model(plan).is_some()
 }
 
 /// The model of its witnesses. Predicates have only transcripts.
 fn model(plan: &TrialSpec) -> Option<Model> {
-    match plan.workload.as_str() {
-        "append" => Some(Model::Isolation(Objects::Lists, plan.consistency.level()?)),
-        "wr" | "write-skew" | "long-fork" => {
-            Some(Model::Isolation(Objects::Registers, plan.consistency.level()?))
-        }
-        "bank" => Some(Model::Bank),
+    match plan.workload_properties().data {
+        Data::TransactionalLists => Some(Model::Isolation(Objects::Lists, plan.consistency.level()?)),
+        Data::TransactionalRegisters => Some(Model::Isolation(Objects::Registers, plan.consistency.level()?)),
+        Data::Accounts => Some(Model::Bank),
         _ => None,
     }
 }

@@ -14,6 +14,7 @@ use elenchus_core::outcome::{Failure, Outcome};
 use elenchus_core::process::{NodeId, Slot};
 use elenchus_core::value::Value;
 use elenchus_report::escape::shorten;
+use elenchus_workloads::properties::Data;
 use std::collections::BTreeMap;
 
 const VALUE_CHARS_MAX: usize = 40;
@@ -26,13 +27,14 @@ impl Auditor<'_> {
         if let Some(why) = self.why_not_peek(&nodes, &keys) {
             return Ok(Step::Skipped(why.into()));
         }
+        let has_lists = self.plan.workload_properties().data == Data::TransactionalLists;
         let total = keys.len();
         let mut open =
             Vec::from_iter(keys.into_iter().map(|key| Copies { key, values: vec![None; nodes.len()] }));
         let mut patience = Patience::new(runner.now());
         let mut has_data = false;
         loop {
-            let mut round = Round::new(&nodes, &mut open, self.plan.workload == "append");
+            let mut round = Round::new(&nodes, &mut open, has_lists);
             if runner.run_unrecorded(&mut round)? == End::Interrupted {
                 return Err(Stop::Interrupted);
             }
@@ -76,7 +78,7 @@ impl Auditor<'_> {
     }
 
     fn why_not_peek(&self, nodes: &[NodeId], keys: &[String]) -> Option<&'static str> {
-        if self.plan.workload == "log" {
+        if self.plan.workload_properties().data == Data::Log {
             Some(
                 "one node may have served all final reads; let the client report `answered_by`, or set `cluster.audit.digest`",
             )

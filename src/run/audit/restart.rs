@@ -25,14 +25,10 @@ use tokio::time::{sleep, timeout};
 /// The field of the note about a restart that is not part of the final one, since the instance had stopped.
 pub(crate) const REVIVED: &str = "revived";
 
-/// The workloads whose final operations only read, so that they can be sent twice.
-const REREADING: [&str; 9] =
-    ["register", "set", "counter", "decide", "append", "wr", "write-skew", "long-fork", "bank"];
-
 impl Auditor<'_> {
     /// Whether the final operations are repeated after the restart.
     pub fn rereads(&self) -> bool {
-        !self.spec.restart.is_empty() && REREADING.contains(&self.plan.workload.as_str())
+        !self.spec.restart.is_empty() && self.plan.workload_properties().can_reread
     }
 
     /// Does what an operator would do once the faults are over: restarts the instances that have exited, or that may

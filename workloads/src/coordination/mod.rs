@@ -8,6 +8,7 @@ mod revisions_end;
 mod streams;
 
 use crate::lock::LEASE_TTL;
+use crate::properties::Properties;
 use crate::transactions::KEY_COUNT;
 use crate::{WorkloadKind, WorkloadSetup};
 use elenchus_checkers::leases::Leases;
@@ -31,7 +32,8 @@ pub(crate) static REVISIONS: WorkloadKind<Coordinated> = WorkloadKind::new(
     |setup| Coordinated::new(setup, Mode::Revisions(Patterns::of(setup))),
 )
 .options(&[&KEY_COUNT, &WITHOUT, &ALLOW_COMPACTION])
-.needing(Extension::Revisions);
+.needing(Extension::Revisions)
+.properties(Properties { has_many_anomalies: true, event_bytes: 1_000, ..Properties::DEFAULT });
 
 pub(crate) static LEASE: WorkloadKind<Coordinated> = WorkloadKind::new(
     "lease",

@@ -17,6 +17,7 @@ mod queue;
 mod tests;
 pub(crate) mod topics;
 
+use crate::properties::{Data, Properties};
 use crate::recorded::{Op, Placement, Recorded, json};
 use crate::{OptionValues, WorkloadKind, WorkloadOption, WorkloadSetup};
 use elenchus_checkers::recovery::RECOVERY_TIME_MAX;
@@ -41,7 +42,8 @@ pub(crate) static QUEUE: WorkloadKind<Messages> = WorkloadKind::new(
 )
 .options(&[&queue::DELIVERY, &queue::ORDERED, &queue::BACKLOG, &LOSS_TIMEOUT])
 .needing(Extension::Queue)
-.draining(drain_time);
+.draining(drain_time)
+.properties(Properties { reads_all_it_wrote: true, event_bytes: 1_000, ..Properties::DEFAULT });
 
 pub(crate) static LOG: WorkloadKind<Messages> = WorkloadKind::new(
     "log",
@@ -50,7 +52,13 @@ pub(crate) static LOG: WorkloadKind<Messages> = WorkloadKind::new(
 )
 .options(&[&LOSS_TIMEOUT])
 .needing(Extension::Log)
-.draining(drain_time);
+.draining(drain_time)
+.properties(Properties {
+    data: Data::Log,
+    reads_all_it_wrote: true,
+    event_bytes: 1_000,
+    ..Properties::DEFAULT
+});
 
 /// The default outlasts the 30 s after which NATS and SQS redeliver a message.
 const LOSS_TIMEOUT_DEFAULT: Duration = Duration::from_secs(40);

@@ -4,6 +4,7 @@ mod index;
 mod mix;
 
 use crate::final_reads::{Audit, FinalReads};
+use crate::properties::{Data, Properties};
 use crate::traffic::{Profile, Traffic};
 use crate::transactions::{ANY_LEVEL, KEY_COUNT, MAX_TXN_LENGTH, Writes};
 use crate::{WorkloadKind, WorkloadSetup};
@@ -28,7 +29,8 @@ pub(crate) static KIND: WorkloadKind<Predicates> = WorkloadKind::new(
 .options(&[&MAX_TXN_LENGTH, &KEY_COUNT])
 .keys(3)
 .checks(ANY_LEVEL)
-.needing(Extension::Predicates);
+.needing(Extension::Predicates)
+.properties(Properties { data: Data::Rows, ..Properties::DEFAULT });
 
 pub(crate) struct Predicates {
     prefix: String,

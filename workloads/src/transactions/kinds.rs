@@ -1,6 +1,7 @@
 //! The four transaction workloads and their options.
 
 use super::{Pattern, TransactionOptions, Transactions};
+use crate::properties::{Data, Properties, Races};
 use crate::value_size::{VALUE_SIZE, WithValueSize};
 use crate::{AnyOption, Guarantees, WorkloadKind, WorkloadOption, WorkloadSetup};
 use elenchus_checkers::transactions::{self, Objects};
@@ -12,7 +13,8 @@ pub(crate) static APPEND: WorkloadKind<WithValueSize<Transactions>> = WorkloadKi
     |setup| make(setup, Objects::Lists, Pattern::Random),
 )
 .options(SHAPE)
-.checks(ANY_LEVEL);
+.checks(ANY_LEVEL)
+.properties(Properties::of_transactions(Data::TransactionalLists, Races::OnKeys));
 
 pub(crate) static WR: WorkloadKind<WithValueSize<Transactions>> = WorkloadKind::new(
     "wr",
@@ -20,7 +22,8 @@ pub(crate) static WR: WorkloadKind<WithValueSize<Transactions>> = WorkloadKind::
     |setup| make(setup, Objects::Registers, Pattern::Random),
 )
 .options(SHAPE)
-.checks(ANY_LEVEL);
+.checks(ANY_LEVEL)
+.properties(Properties::of_transactions(Data::TransactionalRegisters, Races::OnKeys));
 
 pub(crate) static LONG_FORK: WorkloadKind<WithValueSize<Transactions>> = WorkloadKind::new(
     "long-fork",
@@ -29,7 +32,11 @@ pub(crate) static LONG_FORK: WorkloadKind<WithValueSize<Transactions>> = Workloa
 )
 .options(&[&KEY_COUNT, &VALUE_SIZE])
 .keys(2)
-.checks(ANY_LEVEL);
+.checks(ANY_LEVEL)
+.properties(Properties {
+    needs_current_reads: true,
+    ..Properties::of_transactions(Data::TransactionalRegisters, Races::OnPairs)
+});
 
 pub(crate) static WRITE_SKEW: WorkloadKind<WithValueSize<Transactions>> = WorkloadKind::new(
     "write-skew",
@@ -38,7 +45,8 @@ pub(crate) static WRITE_SKEW: WorkloadKind<WithValueSize<Transactions>> = Worklo
 )
 .options(&[&KEY_COUNT, &VALUE_SIZE])
 .keys(2)
-.checks(ANY_LEVEL);
+.checks(ANY_LEVEL)
+.properties(Properties::of_transactions(Data::TransactionalRegisters, Races::OnPairs));
 
 pub(crate) const ANY_LEVEL: Guarantees = Guarantees::Levels(|_| Ok(()));
 

@@ -25,6 +25,7 @@ mod transactions;
 pub(super) use checker::Kafka;
 
 use super::{LOSS_TIMEOUT, call, drain_time, items};
+use crate::properties::Properties;
 use crate::recorded::json;
 use crate::{WorkloadKind, WorkloadSetup};
 use elenchus_core::LocalFuture;
@@ -44,7 +45,8 @@ pub(crate) static KIND: WorkloadKind<Topics> = WorkloadKind::new(
 )
 .options(&[&LOSS_TIMEOUT])
 .needing(Extension::Topics)
-.draining(drain_time);
+.draining(drain_time)
+.properties(Properties { reads_all_it_wrote: true, ..Properties::DEFAULT });
 
 /// `TOPIC-PARTITION`, as Kafka writes them. With three brokers, each leads a partition of each topic.
 const PARTITIONS: [&str; 6] = ["a-0", "a-1", "a-2", "b-0", "b-1", "b-2"];
