@@ -22,7 +22,8 @@ use std::time::Duration;
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Availability;
 
-const NAME: &str = "availability";
+#[doc(hidden)]
+pub const NAME: &str = "availability";
 
 impl Availability {
     /// A checker without settings.

@@ -29,7 +29,8 @@ pub struct BankChecker {
 
 type BankOperation = Operation<BankOp, BankRet>;
 
-const NAME: &str = "bank";
+#[doc(hidden)]
+pub const NAME: &str = "bank";
 const WRONG_TOTAL: &str = "wrong-total";
 const NEGATIVE_BALANCE: &str = "negative-balance";
 /// The number of wrong reads that are described; all reads are checked and counted.

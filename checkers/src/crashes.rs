@@ -22,7 +22,8 @@ pub struct Crashes {
     is_violation: bool,
 }
 
-const NAME: &str = "crashes";
+#[doc(hidden)]
+pub const NAME: &str = "crashes";
 /// The number of crashes that the sentence describes; the figures have all.
 const DESCRIBED_MAX: usize = 3;
 

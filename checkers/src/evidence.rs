@@ -44,7 +44,8 @@ pub struct Evidence {
     silence_max: Duration,
 }
 
-const NAME: &str = "evidence";
+#[doc(hidden)]
+pub const NAME: &str = "evidence";
 
 impl Evidence {
     /// A checker for a trial that requested this many operations of its clients; if that is not known, the

@@ -29,7 +29,8 @@ pub struct Faults {
     serving: Vec<NodeId>,
 }
 
-const NAME: &str = "faults";
+#[doc(hidden)]
+pub const NAME: &str = "faults";
 
 /// The name of the figure that counts faults which hit a program for which they are not suitable. If it is
 /// present, no violation of that trial is proven.

@@ -18,7 +18,8 @@ use elenchus_core::verdict::{Anomaly, Validity, Verdict};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-pub(crate) const NAME: &str = "lease";
+/// The checker's name in verdicts.
+pub const NAME: &str = "lease";
 /// The server's clock may run faster than ours by one part in so many.
 const DRIFT: u32 = 100;
 

@@ -15,7 +15,8 @@ use std::collections::BTreeMap;
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Perf;
 
-const NAME: &str = "perf";
+#[doc(hidden)]
+pub const NAME: &str = "perf";
 const QUANTILES: [(&str, f64); 4] = [("0.5", 0.5), ("0.95", 0.95), ("0.99", 0.99), ("1", 1.0)];
 
 impl Perf {

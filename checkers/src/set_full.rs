@@ -38,7 +38,8 @@ pub struct SetFull {
     is_trial: bool,
 }
 
-const NAME: &str = "set-full";
+#[doc(hidden)]
+pub const NAME: &str = "set-full";
 /// The number of anomalies of each class that are described; the others are counted.
 const ANOMALIES_MAX: usize = 8;
 /// The number of elements listed of each class.

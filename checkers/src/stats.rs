@@ -23,7 +23,8 @@ pub struct Stats {
     placement: Placement,
 }
 
-const NAME: &str = "stats";
+#[doc(hidden)]
+pub const NAME: &str = "stats";
 /// How many different errors the figures have.
 const ERRORS_MAX: usize = 10;
 

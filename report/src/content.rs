@@ -302,7 +302,8 @@ fn why(validity: Validity, verdicts: &[Verdict], enabled_bugs: Option<String>) -
                 verdicts.iter().find(|v| figure::CRASHES.of(v).is_some() && v.checker != first.checker);
             let crashes =
                 crashes.map_or_else(String::new, |verdict| format!(". In addition, {}", verdict.why));
-            let beyond = beyond_assumptions(verdicts).filter(|_| first.checker != "faults");
+            let beyond =
+                beyond_assumptions(verdicts).filter(|_| first.checker != elenchus_checkers::faults::NAME);
             let beyond = beyond.map_or_else(String::new, |what| {
                 format!(". The trial went beyond the system's assumptions: {what}")
             });
@@ -314,7 +315,7 @@ fn why(validity: Validity, verdicts: &[Verdict], enabled_bugs: Option<String>) -
 
 /// The faults that the system is not made to survive. A reader who misses them would take it for broken.
 fn beyond_assumptions(verdicts: &[Verdict]) -> Option<&str> {
-    let faults = verdicts.iter().find(|verdict| verdict.checker == "faults")?;
+    let faults = verdicts.iter().find(|verdict| verdict.checker == elenchus_checkers::faults::NAME)?;
     Some(faults.why.rsplit_once("; beyond its assumptions: ")?.1)
 }
 

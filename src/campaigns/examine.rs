@@ -16,7 +16,7 @@ use crate::run::launch::carry_out_traced;
 use crate::store::listing::kinds_that_hit;
 use crate::store::remove::{Kept, Part, remove};
 use crate::store::results::{Ending, Found, Row, UNNAMED};
-use elenchus_checkers::progress;
+use elenchus_checkers::{availability, consensus, faults, progress, stats};
 use elenchus_core::figure;
 use elenchus_core::figure::Caveat;
 use elenchus_core::time::Time;
@@ -175,11 +175,11 @@ fn summarize(row: &mut Row, verdicts: &Verdicts) {
         Validity::Invalid => Ending::Invalid,
     };
     let named = |checker: &str| verdicts.verdicts.iter().find(|verdict| verdict.checker == checker);
-    let faults = named("faults");
+    let faults = named(faults::NAME);
     // A checker that was stopped has no figures.
-    row.operations = named("availability").and_then(|it| figure::OPERATIONS.of(it)).unwrap_or(0);
-    row.ok = named("stats").and_then(|it| figure::OK.of(it)).unwrap_or(0);
-    row.terms = named("consensus").and_then(|it| figure::TERMS.of(it));
+    row.operations = named(availability::NAME).and_then(|it| figure::OPERATIONS.of(it)).unwrap_or(0);
+    row.ok = named(stats::NAME).and_then(|it| figure::OK.of(it)).unwrap_or(0);
+    row.terms = named(consensus::NAME).and_then(|it| figure::TERMS.of(it));
     row.hit = kinds_that_hit(faults.and_then(|it| figure::BY_KIND.of(it)).as_ref());
     row.crash_points =
         faults.and_then(|it| figure::Figure::new(crash_points::FIGURE).of(it)).unwrap_or_default();

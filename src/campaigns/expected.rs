@@ -164,7 +164,8 @@ fn with_violations(
     for (checker, classes) in violations {
         let names: Vec<&String> = if classes.is_empty() { vec![checker] } else { classes.iter().collect() };
         // This checker's classes are only descriptions of one kind of violation.
-        let is_one = checker == "linearizability" && names.iter().any(|name| variant.allows(name));
+        let is_one = checker == elenchus_checkers::linearizability::NAME
+            && names.iter().any(|name| variant.allows(name));
         let others = names.iter().filter(|name| !is_one && !variant.allows(checker) && !variant.allows(name));
         unexpected.extend(
             others.map(|name| if *name == checker { checker.clone() } else { format!("{checker}/{name}") }),

@@ -3,7 +3,7 @@
 //! An open operation counts as indeterminate, which allows whatever it may still return.
 
 use crate::plan::TrialSpec;
-use elenchus_checkers::Checks;
+use elenchus_checkers::{Checks, bank, leases, linearizability, revisions, set_full, transactions};
 use elenchus_core::budget::Budget;
 use elenchus_core::checker::{Checker, Unwatched};
 use elenchus_core::fault_log;
@@ -13,7 +13,14 @@ use elenchus_workloads::properties::Data;
 use std::time::Duration;
 
 /// The checkers whose violations no later event can excuse.
-const CONCLUSIVE: [&str; 6] = ["linearizability", "isolation", "bank", "long-fork", "revisions", "lease"];
+const CONCLUSIVE: [&str; 6] = [
+    linearizability::NAME,
+    transactions::NAME,
+    bank::NAME,
+    transactions::LONG_FORK_NAME,
+    revisions::NAME,
+    leases::NAME,
+];
 
 /// Describes a violation that is certain already, if one is found in time.
 pub(crate) fn violation(
@@ -24,7 +31,7 @@ pub(crate) fn violation(
 ) -> Option<String> {
     // In other workloads, an element that is missing from the last read may only be late.
     let has_own_sets = plan.workload_properties().data == Data::Sets;
-    let is_conclusive = |name: &str| CONCLUSIVE.contains(&name) || name == "set-full" && has_own_sets;
+    let is_conclusive = |name: &str| CONCLUSIVE.contains(&name) || name == set_full::NAME && has_own_sets;
     let budget = Budget::new(time, plan.check_memory.0).with_threads(1);
     let conclusive = checkers.chunks(1).filter(|one| is_conclusive(one[0].name()));
     let mut verdicts =

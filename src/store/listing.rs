@@ -180,7 +180,7 @@ impl Verdicts {
                 format!("version {} of {} is not supported", self.version, file::VERDICTS),
             );
         }
-        let faults = self.verdicts.iter().find(|verdict| verdict.checker == "faults");
+        let faults = self.verdicts.iter().find(|verdict| verdict.checker == elenchus_checkers::faults::NAME);
         let hit = kinds_that_hit(faults.and_then(|verdict| verdict.figures.by_kind.as_ref()));
         entry.hit = hit.iter().map(|kind| name(kind)).collect();
         let worst = self.verdicts.iter().map(|verdict| verdict.validity).max().unwrap_or(Validity::Unknown);

@@ -69,6 +69,9 @@ pub use usage::Spent;
 pub use without_shortcut::WithoutShortcut;
 pub use witness::{Evidence, evidence};
 
+#[doc(hidden)]
+pub use verdict::NAME;
+
 use by_key::ByKey;
 use elenchus_core::budget::Budget;
 use elenchus_core::checker::{Checker, Incremental, Unwatched, Watch};

@@ -17,7 +17,8 @@ use elenchus_core::verdict::{Anomaly, Exhibit, Validity, Verdict};
 use std::time::Duration;
 
 /// The checker's name in `verdicts.json`.
-pub(super) const NAME: &str = "linearizability";
+#[doc(hidden)]
+pub const NAME: &str = "linearizability";
 
 /// The number of refuted keys with evidence; the others are only counted.
 pub(super) const ANOMALIES_MAX: usize = 8;

@@ -50,7 +50,8 @@ pub struct Isolation {
     pub(super) surveyed_steps_max: usize,
 }
 
-const NAME: &str = "isolation";
+#[doc(hidden)]
+pub const NAME: &str = "isolation";
 
 impl Isolation {
     /// A checker for transactions on these objects, under these levels.

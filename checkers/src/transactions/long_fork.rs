@@ -19,7 +19,8 @@ use rustc_hash::{FxHashMap, FxHashSet};
 #[derive(Clone, Copy, Debug)]
 pub struct LongFork;
 
-const NAME: &str = "long-fork";
+#[doc(hidden)]
+pub const NAME: &str = "long-fork";
 /// How many forks are explained. One is enough for the verdict.
 const FORKS_MAX: usize = 8;
 

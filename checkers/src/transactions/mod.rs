@@ -59,3 +59,6 @@ pub use finding::Anomaly;
 pub use levels::{LEVELS, Level, UNTESTED, named, nearest};
 pub use long_fork::LongFork;
 pub use vocabulary::{Answers, Step, TransactionVocabulary};
+
+#[doc(hidden)]
+pub use {checker::NAME, long_fork::NAME as LONG_FORK_NAME};

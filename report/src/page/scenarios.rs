@@ -10,7 +10,9 @@ const ROWS_MAX: usize = 500;
 
 /// Nothing if the trial had no scenarios.
 pub fn render(verdicts: &[Verdict]) -> Markup {
-    let figure = |name| verdicts.iter().find(|verdict| verdict.checker == "faults")?.figures.get(name);
+    let figure = |name| {
+        verdicts.iter().find(|verdict| verdict.checker == elenchus_checkers::faults::NAME)?.figures.get(name)
+    };
     let runs = figure("scenarios").and_then(Json::as_array).map_or(&[][..], Vec::as_slice);
     let left_out = figure("scenarios_left_out").and_then(Json::as_object);
     let seconds = |time: &Json| time.as_f64().map(|seconds| format!("{seconds:.3} s")).unwrap_or_default();

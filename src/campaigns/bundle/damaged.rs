@@ -3,8 +3,10 @@
 use super::scrub::Scrubber;
 use super::sources::suggests_secret;
 use super::{BYTES_MAX, PRIVATE_KEY, files_in};
+use crate::check::audit;
 use crate::files::{file, read_limited};
 use crate::plan::TrialSpec;
+use elenchus_checkers::{crashes, recovery};
 use elenchus_core::figure;
 use elenchus_core::verdict::Validity;
 use elenchus_nemeses::FaultName;
@@ -53,7 +55,7 @@ fn reports(content: &Content) -> Vec<String> {
 }
 
 /// The checkers whose reasons quote the output of a node.
-const QUOTING: [&str; 3] = ["crashes", "recovery", "restart"];
+const QUOTING: [&str; 3] = [crashes::NAME, recovery::NAME, audit::RESTART];
 
 fn words(text: &str) -> impl Iterator<Item = &str> {
     let words = text.split(|c: char| c.is_whitespace() || "\"'`:;,=|\\()[]".contains(c));

@@ -12,7 +12,7 @@ use elenchus_core::verdict::{Validity, Verdict};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-pub(super) const CHECKER: &str = "crashes";
+pub(super) const CHECKER: &str = elenchus_checkers::crashes::NAME;
 /// The class of every failure with an exit.
 const EXIT_CLASS: &str = "node-crashed";
 

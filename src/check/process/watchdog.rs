@@ -348,7 +348,7 @@ impl Progress {
             0 => format!("all {parts} keys were decided, but no further details are available: {why}"),
             _ => format!("{undecided} of {parts} keys are undecided: {why}"),
         };
-        let checker = "linearizability";
+        let checker = elenchus_checkers::linearizability::NAME;
         let mut verdict = match self.anomalies.values().next() {
             None => Verdict::new(checker, Validity::Unknown, rest),
             Some(first) => Verdict::new(checker, Validity::Invalid, format!("{}; {rest}", first.sentence)),

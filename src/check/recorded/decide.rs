@@ -45,7 +45,7 @@ pub fn judged(job: &Job, input: &Input, budget: &Budget, has_parent: bool) -> Re
 }
 
 fn is_only_stale(verdict: &Verdict) -> bool {
-    verdict.checker == "set-full" && verdict.class.as_deref() == Some("stale")
+    verdict.checker == elenchus_checkers::set_full::NAME && verdict.class.as_deref() == Some("stale")
 }
 
 /// Rewrites a pass for a history in which no operation succeeded. It is `unknown`, except where the user asks

@@ -345,7 +345,7 @@ pub fn validate_condition(name: &str) -> Result<(), String> {
 }
 
 /// The condition by default.
-pub const LINEARIZABILITY: &str = "linearizability";
+pub const LINEARIZABILITY: &str = elenchus_checkers::linearizability::NAME;
 
 fn unknown(name: &str) -> String {
     format!("--model: unknown model `{name}`; expected one of {}, or a FILE.toml", names())

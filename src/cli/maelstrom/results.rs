@@ -5,6 +5,7 @@ use crate::cli::check::warnings;
 use crate::files::{self, file};
 use crate::plan::TrialSpec;
 use crate::run::testbed::maelstrom::verdicts::{LIMITS, NETWORK, OPERATIONS, STRICT_FIGURE, remarks, total};
+use elenchus_checkers::{stats, transactions};
 use elenchus_core::format::edn;
 use elenchus_core::history::{EventRef, History};
 use elenchus_core::plain::from_json;
@@ -98,7 +99,9 @@ fn workload(verdict: &Verdict) -> Value {
     let sentences = Value::vector(verdict.anomalies.iter().map(|anomaly| Value::str(&anomaly.sentence)));
     match verdict.checker.as_str() {
         _ if classes.is_empty() => {}
-        "isolation" => entries.extend([("anomaly-types", Value::vector(classes)), ("anomalies", sentences)]),
+        transactions::NAME => {
+            entries.extend([("anomaly-types", Value::vector(classes)), ("anomalies", sentences)])
+        }
         _ => entries.push(("errors", sentences)),
     }
     map(entries)
@@ -115,7 +118,7 @@ pub(super) fn render(Verdicts { verdicts, validity, .. }: &Verdicts) -> String {
     ];
     let mut entries = ["perf", "timeline", "exceptions"].map(|name| (name, map(vec![passes(true)]))).to_vec();
     entries.extend([
-        ("stats", stats(&figures("stats"))),
+        ("stats", stats(&figures(stats::NAME))),
         ("availability", map(availability)),
         ("net", net(&figures(NETWORK))),
     ]);

@@ -6,6 +6,7 @@ use crate::check::verdicts::Verdicts;
 use crate::files::{self, file, read_json};
 use crate::plan::TrialSpec;
 use elenchus_checkers::models::bank::{self, BankOp, BankRet};
+use elenchus_checkers::transactions;
 use elenchus_checkers::transactions::{Answers, Objects, Step, TransactionVocabulary};
 use elenchus_core::event::Index;
 use elenchus_core::history::History;
@@ -47,7 +48,9 @@ fn model(plan: &TrialSpec) -> Option<Model> {
 pub(super) fn anomalies(verdicts: &Verdicts) -> impl Iterator<Item = &Anomaly> {
     let verdicts = verdicts.verdicts.iter().filter(|verdict| verdict.validity == Validity::Invalid);
     verdicts
-        .filter(|verdict| matches!(verdict.checker.as_str(), "isolation" | "bank"))
+        .filter(|verdict| {
+            matches!(verdict.checker.as_str(), transactions::NAME | elenchus_checkers::bank::NAME)
+        })
         .flat_map(|verdict| &verdict.anomalies)
 }
 

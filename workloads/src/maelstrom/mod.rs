@@ -129,7 +129,7 @@ impl Challenge {
             Echo => vec![rule("echo", replies::echoes)],
             UniqueIds => vec![rule("unique-ids", replies::unique_ids)],
             Broadcast | GSet => vec![rule("set", set::stability), rule(REPLICAS, set::replicas)],
-            GCounter | PnCounter => vec![rule("counter", counter::sum), rule(REPLICAS, counter::replicas)],
+            GCounter | PnCounter => vec![rule(COUNTER, counter::sum), rule(REPLICAS, counter::replicas)],
             LinKv => lin_kv::checkers(),
             Kafka => vec![
                 rule("kafka", kafka::logs),
@@ -155,6 +155,7 @@ impl Challenge {
     }
 }
 
+const COUNTER: &str = "counter";
 const REPLICAS: &str = "replicas";
 const REPLIES: &str = "replies";
 const CONSUMERS: &str = "consumers";
@@ -169,9 +170,9 @@ const POLLING_MAX: Duration = Duration::from_secs(10);
 
 /// Whether a workload's verdict that is not valid goes beyond what Maelstrom checks.
 pub fn is_stricter(challenge: Challenge, level: Option<&Level>, verdict: &Verdict) -> bool {
-    if verdict.checker != "isolation" {
+    if verdict.checker != elenchus_checkers::transactions::NAME {
         return [REPLICAS, REPLIES, CONSUMERS, FINAL_POLLS, REFUSALS].contains(&verdict.checker.as_str())
-            || verdict.checker == "counter" && is_vacuous(verdict);
+            || verdict.checker == COUNTER && is_vacuous(verdict);
     }
     let Some(level) = level else { return false };
     // Without its figures, the checker has crashed or was stopped.

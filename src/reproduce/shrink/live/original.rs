@@ -72,7 +72,8 @@ impl Original {
             (fault.at_ms > seen_ms, times.iter().map(distance).min().unwrap_or(distance(&seen_ms)))
         });
         // This checker's classes describe one violation: a lost write is a stale read, or a value that reappears.
-        let keeps_class = keep.map_or(violation.checker != "linearizability", |keep| keep.contains('/'));
+        let keeps_class = keep
+            .map_or(violation.checker != elenchus_checkers::linearizability::NAME, |keep| keep.contains('/'));
         Ok(Original {
             whole: Candidate::new(limit_ms, faults),
             plan,
