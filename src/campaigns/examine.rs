@@ -1,11 +1,12 @@
 //! Runs one of many trials, judges it, and summarises it as a row of results.
 
-use crate::check::audit::{self, down_nodes};
+use crate::check::checks::audit::{self, down_nodes};
+use crate::check::checks::log_patterns;
 use crate::check::judge::Judge;
+use crate::check::observers::crash_points;
+use crate::check::observers::timing::TIMING;
 use crate::check::signature;
-use crate::check::timing::TIMING;
 use crate::check::verdicts::Verdicts;
-use crate::check::{crash_points, log_patterns};
 use crate::files::lock::Running;
 use crate::files::{self, Coverage, file};
 use crate::plan::TrialSpec;

@@ -1,6 +1,6 @@
 //! Confirms a result that other trials on this machine may have caused, by running its trial again alone.
 
-use crate::check::audit::RESTART;
+use crate::check::checks::audit::RESTART;
 use crate::store::remove::{Part, remove};
 use crate::store::results::{Ending, Row};
 use elenchus_checkers::{progress, recovery};

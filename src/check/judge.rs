@@ -5,7 +5,7 @@ use super::process::watchdog::{Answer, Outcome, Watchdog};
 use super::verdicts::{self, Verdicts};
 use crate::check::report::{self, ReportError};
 use crate::files::{file, traces};
-use crate::plan::TrialSpec;
+use crate::plan::{Testbed, TrialSpec};
 use elenchus_checkers::consensus;
 use elenchus_core::process::NodeId;
 use elenchus_core::verdict::{Validity, Verdict};
@@ -95,19 +95,23 @@ pub(super) fn judge_trial(watchdog: &mut Watchdog, folder: &Path, asked: &Job) -
         verdicts.extend(verdicts::cut_short(folder));
         verdicts.extend(verdicts::unwiped(folder));
         verdicts.extend(verdicts::not_run(&plan));
-        verdicts.extend(crate::check::sql_sessions::verdict(folder, &plan));
+        verdicts.extend(crate::check::checks::sql_sessions::verdict(folder, &plan));
         verdicts::describe_power_failures(folder, &plan, verdicts);
-        super::audit::review(folder, &plan, job.timeout, verdicts);
-        super::operations::review(folder, &plan, verdicts);
-        verdicts.extend(super::log_patterns::verdict(folder, &plan, job.timeout));
-        super::programs::free_names(&plan, verdicts);
-        verdicts.extend(super::programs::verdicts(folder, &plan, asked.run_checkers));
+        crate::check::checks::audit::review(folder, &plan, job.timeout, verdicts);
+        crate::check::checks::operations::review(folder, &plan, verdicts);
+        verdicts.extend(crate::check::checks::log_patterns::verdict(folder, &plan, job.timeout));
+        crate::check::checks::programs::free_names(&plan, verdicts);
+        verdicts.extend(crate::check::checks::programs::verdicts(folder, &plan, asked.run_checkers));
         verdicts::discount_unfit(verdicts);
-        super::mishaps::discount(folder, &plan, verdicts);
-        super::interventions::review(folder, &plan, verdicts);
-        super::strict_disk::review(folder, &plan, verdicts);
+        crate::check::excuses::testbed::discount(folder, &plan, verdicts);
+        crate::check::remarks::interventions::review(folder, &plan, verdicts);
+        crate::check::remarks::strict_disk::review(folder, &plan, verdicts);
         verdicts::drop_advice_unless_valid(verdicts);
-        crate::run::testbed::review(folder, &plan, verdicts);
+        match plan.testbed() {
+            Testbed::Maelstrom => crate::check::checks::maelstrom::review(folder, &plan, verdicts),
+            Testbed::Kubernetes => crate::run::testbed::kubernetes::review(folder, verdicts),
+            _ => {}
+        }
         verdicts.iter_mut().for_each(|verdict| super::signature::accept(&plan.accept, verdict));
         verdicts.iter_mut().for_each(elenchus_report::secrets::hide_in_verdict);
         for verdict in verdicts.iter() {

@@ -28,30 +28,20 @@
 //! | `process` | runs and supervises the child process |
 
 pub(crate) mod agreement;
-pub(crate) mod audit;
 pub(crate) mod batch;
-mod client_mistakes;
-mod conditional_writes;
-pub(crate) mod crash_points;
+pub(crate) mod checks;
 pub(crate) mod dot_file;
+mod excuses;
 pub mod extra_models;
 mod growing_traces;
-mod interventions;
 pub(crate) mod job;
 pub(crate) mod judge;
-mod log_files;
-pub(crate) mod log_patterns;
-mod mishaps;
 mod nodes;
-mod operations;
+pub(crate) mod observers;
 pub(crate) mod process;
-pub(crate) mod programs;
 pub(crate) mod recorded;
+pub(crate) mod remarks;
 pub mod report;
-mod scenarios;
 pub(crate) mod signature;
-pub(crate) mod sql_sessions;
-pub(crate) mod strict_disk;
-pub(crate) mod timing;
 pub mod trace;
 pub mod verdicts;

@@ -2,9 +2,9 @@
 //!
 //! The checkers run in a child process, which `check::judge` starts.
 
-use super::timing;
-use crate::check::conditional_writes::ConditionalWrites;
-use crate::check::scenarios::WithScenarios;
+use crate::check::observers::conditional_writes::ConditionalWrites;
+use crate::check::observers::faults::WithScenarios;
+use crate::check::observers::timing;
 use crate::check::trace::Traces;
 use crate::files::{self, ReadError, TrialEnd, TrialRecord, file, read_json};
 use crate::plan::TrialSpec;

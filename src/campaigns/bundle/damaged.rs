@@ -3,7 +3,7 @@
 use super::scrub::Scrubber;
 use super::sources::suggests_secret;
 use super::{BYTES_MAX, PRIVATE_KEY, files_in};
-use crate::check::audit;
+use crate::check::checks::audit;
 use crate::files::{file, read_limited};
 use crate::plan::TrialSpec;
 use elenchus_checkers::{crashes, recovery};

@@ -1,6 +1,6 @@
 //! What a hunt's trials have measured of the system. Only the latest count, so that it follows the machine's load.
 
-use crate::check::timing::{Timing, low_median};
+use crate::check::observers::timing::{Timing, low_median};
 use crate::store::results::{Drawn, Row, Rows};
 use std::collections::BTreeMap;
 use std::fmt;

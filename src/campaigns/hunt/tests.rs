@@ -1,5 +1,5 @@
 use super::*;
-use crate::check::timing::Timing;
+use crate::check::observers::timing::Timing;
 use crate::registry::Registry;
 use crate::run::setup::{Reach, Setup};
 use crate::settings::Campaign;

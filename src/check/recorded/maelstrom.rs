@@ -69,7 +69,7 @@ pub(super) fn operations(job: &Job, input: &Input) -> Option<Verdict> {
         let value = log.match_indices(option).find_map(|(at, _)| value_of(&log[at + option.len()..]))?;
         if value[0] == "total" { Some(1.0) } else { value[0].parse().ok() }
     });
-    Some(crate::run::testbed::maelstrom::verdicts::operations(&stats, availability, true))
+    Some(crate::check::checks::maelstrom::operations(&stats, availability, true))
 }
 
 /// The workload of the run that has this history, and the beginning of its log. The workload is named there, or else

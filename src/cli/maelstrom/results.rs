@@ -1,10 +1,10 @@
 //! The files that Maelstrom leaves in a test's directory, with the keys and the layout that scripts rely on.
 
+use crate::check::checks::maelstrom::{LIMITS, NETWORK, OPERATIONS, STRICT_FIGURE, remarks, total};
 use crate::check::verdicts::Verdicts;
 use crate::cli::check::warnings;
 use crate::files::{self, file};
 use crate::plan::TrialSpec;
-use crate::run::testbed::maelstrom::verdicts::{LIMITS, NETWORK, OPERATIONS, STRICT_FIGURE, remarks, total};
 use elenchus_checkers::{stats, transactions};
 use elenchus_core::format::edn;
 use elenchus_core::history::{EventRef, History};

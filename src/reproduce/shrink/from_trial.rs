@@ -1,7 +1,7 @@
 //! Writes an invalid trial out as a script, and selects the violation that a smaller script must show.
 
 use super::trials::ScriptedRun;
-use crate::check::audit::down_nodes;
+use crate::check::checks::audit::down_nodes;
 use crate::check::signature;
 use crate::check::verdicts::{self, Verdicts};
 use crate::files::{self, file};

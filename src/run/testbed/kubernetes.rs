@@ -210,7 +210,7 @@ fn complete(description: &mut ClusterDescription) {
 }
 
 /// Applies what only pods add to the meaning of verdicts.
-pub(super) fn review(folder: &Path, verdicts: &mut [Verdict]) {
+pub(crate) fn review(folder: &Path, verdicts: &mut [Verdict]) {
     // Its only warning is that of kills which no client noticed. Here the user chooses what a kill hits.
     let is_unnoticed =
         |it: &&mut Verdict| it.checker == "faults" && it.figures.contains_key(figure::WARNINGS.name());

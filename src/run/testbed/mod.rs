@@ -6,7 +6,7 @@ pub mod bundled;
 mod compose;
 pub mod described;
 mod external;
-mod kubernetes;
+pub(crate) mod kubernetes;
 pub(super) mod local;
 pub(crate) mod maelstrom;
 mod memory;
@@ -20,13 +20,11 @@ use super::context::{Isolation, Trial};
 use super::interrupt::{self, Stop};
 use super::live::LiveWorld;
 use super::site::MakeSystem;
-use crate::plan::{Testbed, TrialSpec};
-use elenchus_core::verdict::Verdict;
+use crate::plan::Testbed;
 use elenchus_core::world::World;
 use elenchus_host::local::LocalTestbed;
 use elenchus_host::signals::Listening;
 use std::fmt::Display;
-use std::path::Path;
 use tokio::runtime::Runtime;
 
 /// The nodes of one trial. Its methods are called once each, in this order; the last two on every way out of a trial.
@@ -105,15 +103,6 @@ impl TestbedChoice {
             TestbedChoice::Kubernetes => Box::new(kubernetes::Pods::default()),
             TestbedChoice::Simulated { traced } => Box::new(simulated::Simulated::new(traced)),
         }
-    }
-}
-
-/// Lets the testbed of a checked trial add verdicts from its own files, and apply its own rules to the others.
-pub(crate) fn review(folder: &Path, plan: &TrialSpec, verdicts: &mut Vec<Verdict>) {
-    match plan.testbed() {
-        Testbed::Maelstrom => maelstrom::verdicts::review(folder, plan, verdicts),
-        Testbed::Kubernetes => kubernetes::review(folder, verdicts),
-        _ => {}
     }
 }
 

@@ -2,7 +2,7 @@
 
 use super::Found;
 use super::{Ending, Row, Rows, UNNAMED};
-use crate::check::crash_points;
+use crate::check::observers::crash_points;
 use elenchus_checkers::recovery;
 use std::collections::BTreeMap;
 

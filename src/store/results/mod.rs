@@ -14,7 +14,7 @@ pub(crate) use merge::results_in;
 pub use merge::{Merged, merge};
 pub use shard::Shard;
 
-use crate::check::timing::Timing;
+use crate::check::observers::timing::Timing;
 use crate::files::Coverage;
 use crate::settings::Nodes;
 use crate::settings::quantity::Span;

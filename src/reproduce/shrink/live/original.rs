@@ -1,8 +1,9 @@
 //! What a live trial's directory says about its violation and its faults.
 
 use super::candidate::Candidate;
+use crate::check::checks::audit;
+use crate::check::signature;
 use crate::check::verdicts::Verdicts;
-use crate::check::{audit, signature};
 use crate::files::{self, file};
 use crate::plan::TrialSpec;
 use crate::plan::script::ViolationKind;

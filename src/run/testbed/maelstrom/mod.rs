@@ -10,16 +10,14 @@
 //! | `services` | the key-value stores and the timestamp oracle that nodes can use |
 //! | `client` | sends the workload's requests |
 //! | `record` | the files that the network leaves |
-//! | `verdicts` | applies Maelstrom's rules to the verdicts, and draws the messages of an anomaly |
 
 mod client;
 mod message;
 mod network;
 mod nodes;
 mod process;
-mod record;
+pub(crate) mod record;
 mod services;
-pub(crate) mod verdicts;
 
 pub(crate) use services::NAMES as SERVICES;
 

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 /// The figure that has each point, and whether a fault hit there.
 pub(crate) const FIGURE: &str = "crash_points";
 
-pub(super) fn add_coverage(mut verdict: Verdict, history: &History) -> Verdict {
+pub(in crate::check) fn add_coverage(mut verdict: Verdict, history: &History) -> Verdict {
     let mut points: BTreeMap<String, bool> = BTreeMap::new();
     for note in fault_log::notes(history).iter().filter(|note| note.is(NoteKind::CrashPoints)) {
         let instance = NodeId::new(note.field("node").unwrap_or_default());

@@ -16,7 +16,7 @@ use serde_json::json;
 use std::collections::BTreeMap;
 
 /// The checker `faults` of a trial that may have scenarios.
-pub(super) struct WithScenarios {
+pub(in crate::check) struct WithScenarios {
     pub faults: Faults,
     pub plan: Option<ScenarioPlan>,
     /// Whether the verdict is `unknown` if no scenario hit.

@@ -1,8 +1,8 @@
 //! Adds to each violation what Elenchus had done before it beyond the campaign's faults: the kill of a node that did
 //! not shut down, and the final restart.
 
-use super::operations::SHUTDOWN;
-use super::verdicts::RecordedTrial;
+use crate::check::checks::operations::SHUTDOWN;
+use crate::check::verdicts::RecordedTrial;
 use crate::plan::TrialSpec;
 use crate::run::audit::REVIVED;
 use elenchus_core::event::Index;
@@ -13,7 +13,7 @@ use elenchus_core::verdict::{Anomaly, Validity, Verdict};
 use std::collections::BTreeSet;
 use std::path::Path;
 
-pub(super) fn review(directory: &Path, plan: &TrialSpec, verdicts: &mut [Verdict]) {
+pub(in crate::check) fn review(directory: &Path, plan: &TrialSpec, verdicts: &mut [Verdict]) {
     let restarts = plan.audit.as_ref().is_some_and(|audit| !audit.restart.is_empty());
     if Verdict::merge(verdicts) != Validity::Invalid || !restarts && !plan.has_trait(Trait::Audited) {
         return;
@@ -41,7 +41,7 @@ pub(super) fn review(directory: &Path, plan: &TrialSpec, verdicts: &mut [Verdict
 }
 
 /// The event that completes the first counterexample.
-pub(super) fn seen_at(verdict: &Verdict) -> Index {
+pub(in crate::check) fn seen_at(verdict: &Verdict) -> Index {
     verdict.anomalies.first().and_then(completed_at).unwrap_or(Index::MAX)
 }
 

@@ -280,7 +280,7 @@ fn two_bugs_in_one_function_differ_only_in_their_last_digits() {
 #[test]
 fn tidb_expects_an_exit_by_its_message_and_not_by_its_backtrace() {
     let campaign: toml::Value =
-        toml::from_str(include_str!("../../../../systems/catalogue/tidb/campaign.toml")).unwrap();
+        toml::from_str(include_str!("../../../../../systems/catalogue/tidb/campaign.toml")).unwrap();
     let pattern = campaign["cluster"]["audit"]["expected-exits"][0].as_str().unwrap();
     let pattern = crate::files::logs::Pattern::new(pattern).unwrap();
     let is_expected =

@@ -7,7 +7,7 @@
 mod tests;
 
 use super::log_files::{LogFile, LogFiles};
-use super::signature;
+use crate::check::signature;
 use crate::files::logs::{Escapes, Lines, LongLine, PIECE_MAX, Pattern, Undecided};
 use crate::files::redaction::Redaction;
 use crate::plan::TrialSpec;
@@ -23,7 +23,7 @@ use std::io;
 use std::path::Path;
 use std::time::Duration;
 
-pub(super) const CHECKER: &str = "log-patterns";
+pub(in crate::check) const CHECKER: &str = "log-patterns";
 const CLASS: &str = "log-pattern";
 
 /// How many matches are listed, besides the first of each pattern. Each is the first of one pattern in one file.

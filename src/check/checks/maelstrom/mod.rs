@@ -29,7 +29,7 @@ pub(crate) const STRICT_FIGURE: &str = "strict";
 /// The checkers of a trial that Maelstrom does not have.
 const STRICTER: [&str; 5] = [PROTOCOL, "faults", "evidence", "availability", "perf"];
 
-pub(in crate::run::testbed) fn review(folder: &Path, plan: &TrialSpec, verdicts: &mut Vec<Verdict>) {
+pub(in crate::check) fn review(folder: &Path, plan: &TrialSpec, verdicts: &mut Vec<Verdict>) {
     let Some(spec) = &plan.node_program else { return };
     let is_whole = verdicts.iter().all(|verdict| verdict.checker != "trial");
     let mut invoked = 0;

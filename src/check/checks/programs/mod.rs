@@ -6,7 +6,7 @@
 mod answer;
 mod process;
 
-use super::verdicts::{self, Verdicts};
+use crate::check::verdicts::{self, Verdicts};
 use crate::files::{self, file};
 use crate::plan::{CheckerProgram, TrialSpec};
 use elenchus_core::verdict::{Validity, Verdict};
@@ -14,7 +14,7 @@ use elenchus_host::shell::quoted;
 use std::path::Path;
 
 /// A verdict for each program of the trial in `folder`. They run one after the other.
-pub(super) fn verdicts(folder: &Path, plan: &TrialSpec, may_run: bool) -> Vec<Verdict> {
+pub(in crate::check) fn verdicts(folder: &Path, plan: &TrialSpec, may_run: bool) -> Vec<Verdict> {
     if plan.checkers.is_empty() && plan.custom_workload.as_ref().is_some_and(|spec| spec.model.is_none()) {
         return vec![Verdict::new("model", Validity::Unknown, "the plan has neither a model nor a checker")];
     }
@@ -33,7 +33,7 @@ pub(super) fn verdicts(folder: &Path, plan: &TrialSpec, may_run: bool) -> Vec<Ve
 }
 
 /// Renames the built-in verdicts whose names the campaign's programs have. They still count.
-pub(super) fn free_names(plan: &TrialSpec, built_in: &mut [Verdict]) {
+pub(in crate::check) fn free_names(plan: &TrialSpec, built_in: &mut [Verdict]) {
     for verdict in built_in {
         if plan.checkers.iter().any(|program| program.name == verdict.checker) {
             verdict.checker.insert_str(0, "built-in-");

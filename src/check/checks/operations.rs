@@ -1,7 +1,7 @@
 //! The verdicts `shutdown` and `upgrade`.
 
-use super::signature::{self, Finding};
-use super::verdicts::RecordedTrial;
+use crate::check::signature::{self, Finding};
+use crate::check::verdicts::RecordedTrial;
 use crate::plan::TrialSpec;
 use elenchus_core::fault_log::{self, Noted, Span};
 use elenchus_core::fault_traits::Trait;
@@ -14,9 +14,9 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Duration;
 
-pub(super) const SHUTDOWN: &str = "shutdown";
+pub(in crate::check) const SHUTDOWN: &str = "shutdown";
 
-pub(super) fn review(directory: &Path, plan: &TrialSpec, verdicts: &mut Vec<Verdict>) {
+pub(in crate::check) fn review(directory: &Path, plan: &TrialSpec, verdicts: &mut Vec<Verdict>) {
     if !plan.has_trait(Trait::Audited) {
         return;
     }

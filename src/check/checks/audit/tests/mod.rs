@@ -139,7 +139,7 @@ fn full_disk() -> Story {
 #[test]
 fn each_failure_has_one_signature_in_every_run_and_quotes_its_cause() {
     let mut wrong = Vec::new();
-    for row in include_str!("../../../../tests/failures/signatures.tsv").lines() {
+    for row in include_str!("../../../../../tests/failures/signatures.tsv").lines() {
         let [name, expected, quote] = Vec::from_iter(row.split('\t'))[..] else { panic!("{row}") };
         let verdict =
             node().fails(&format!("{name}.1")).logs("ready\n").fails(&format!("{name}.2")).verdict("crashes");

@@ -1,7 +1,7 @@
 //! Adds to each violation what the strict disks had lost before it.
 
 use super::interventions::seen_at;
-use super::verdicts::RecordedTrial;
+use crate::check::verdicts::RecordedTrial;
 use crate::plan::TrialSpec;
 use crate::run::live::UNSEEN_CALLS;
 use elenchus_core::event::Index;
@@ -18,7 +18,7 @@ pub(crate) const WITHOUT_EFFECT: &str =
 const UNSEEN: &str = "that proves nothing if the server relies on `sync` or `syncfs`, which the strict disk cannot see \
     on this machine, because it does not allow seccomp notifications";
 
-pub(super) fn review(directory: &Path, plan: &TrialSpec, verdicts: &mut [Verdict]) {
+pub(in crate::check) fn review(directory: &Path, plan: &TrialSpec, verdicts: &mut [Verdict]) {
     if plan.strict_disk.is_lenient() {
         return;
     }

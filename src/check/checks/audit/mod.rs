@@ -35,7 +35,7 @@ pub(crate) use assertions::EVENTS;
 pub(crate) use steps::{REPLICAS, RESTART};
 
 use super::log_files::LogFiles;
-use super::verdicts;
+use crate::check::verdicts;
 use crate::files::{self, file};
 use crate::plan::TrialSpec;
 use crate::run::audit::record::AuditRecord;

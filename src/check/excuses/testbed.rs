@@ -12,7 +12,8 @@ use std::cell::LazyCell;
 use std::path::Path;
 
 /// The checkers that expect the nodes to keep working. No shortage excuses a wrong answer.
-const OF_LIVENESS: [&str; 4] = ["recovery", "progress", "convergence", super::log_patterns::CHECKER];
+const OF_LIVENESS: [&str; 4] =
+    ["recovery", "progress", "convergence", crate::check::checks::log_patterns::CHECKER];
 
 /// The C library's text for an error, in lower case, and what to do about it.
 type Shortage = (&'static str, &'static str);
@@ -24,11 +25,12 @@ const DISK_SPACE: [Shortage; 2] = [
 ];
 
 /// Changes those verdicts from `invalid` to `unknown` if the testbed let the nodes down.
-pub(super) fn discount(folder: &Path, plan: &TrialSpec, verdicts: &mut [Verdict]) {
+pub(in crate::check) fn discount(folder: &Path, plan: &TrialSpec, verdicts: &mut [Verdict]) {
     let is_own = |name: &str| plan.checkers.iter().any(|program| program.name == name);
     let is_of_liveness = |name: &str| {
         OF_LIVENESS.contains(&name)
-            || (super::audit::CHECKERS.contains(&name) || name == super::operations::SHUTDOWN)
+            || (crate::check::checks::audit::CHECKERS.contains(&name)
+                || name == crate::check::checks::operations::SHUTDOWN)
                 && !is_own(name)
     };
     let is_doubtful = |it: &Verdict| it.validity == Validity::Invalid && is_of_liveness(&it.checker);
@@ -40,7 +42,7 @@ pub(super) fn discount(folder: &Path, plan: &TrialSpec, verdicts: &mut [Verdict]
     let shortage = LazyCell::new(|| reported(folder, plan, &read.history));
     for verdict in verdicts.iter_mut().filter(|verdict| is_doubtful(verdict)) {
         let Some(reason) = noted(&read.history, &verdict.checker)
-            .or_else(|| super::client_mistakes::behind(verdict, &read.history))
+            .or_else(|| super::client::behind(verdict, &read.history))
             .or_else(|| shortage.clone())
         else {
             continue;
@@ -55,10 +57,12 @@ fn excuses(mishap: NoteKind, checker: &str) -> bool {
     match mishap {
         NoteKind::Shortage | NoteKind::LostHost => true,
         NoteKind::LostRelay => {
-            ["recovery", "progress", "convergence", super::audit::RESTART].contains(&checker)
+            ["recovery", "progress", "convergence", crate::check::checks::audit::RESTART].contains(&checker)
         }
         NoteKind::StalledRelay => checker == "progress",
-        NoteKind::FailedHook => checker == super::audit::REPLICAS || excuses(NoteKind::LostRelay, checker),
+        NoteKind::FailedHook => {
+            checker == crate::check::checks::audit::REPLICAS || excuses(NoteKind::LostRelay, checker)
+        }
         _ => false,
     }
 }

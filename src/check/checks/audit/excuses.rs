@@ -6,7 +6,7 @@ use super::cause::{self, Cause};
 use super::exits::{Exit, SIGABRT, SIGBUS, Status};
 use super::failures::Failure;
 use super::{Trial, children, network, regex};
-use crate::check::log_files::LogKind;
+use crate::check::checks::log_files::LogKind;
 use crate::files::logs::{Lines, Pattern};
 use crate::files::redaction::Redaction;
 use crate::plan::TrialSpec;

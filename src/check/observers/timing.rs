@@ -36,7 +36,7 @@ pub struct Timing {
 }
 
 /// Measures the history of a plan.
-pub(super) struct Stopwatch {
+pub(in crate::check) struct Stopwatch {
     /// The node of each slot.
     nodes: Vec<NodeId>,
     requested_rate: Option<u64>,
@@ -97,7 +97,7 @@ impl Stopwatch {
 }
 
 /// How long the main phase lasted; zero if it did not end.
-pub(super) fn main_phase(history: &History) -> Duration {
+pub(in crate::check) fn main_phase(history: &History) -> Duration {
     final_phase(&fault_log::notes(history))
         .map_or(Duration::ZERO, |note| note.time.since(first_call(history)))
 }
@@ -106,7 +106,7 @@ fn first_call(history: &History) -> Time {
     history.invocations().next().map_or(Time::ZERO, |call| history.time(call))
 }
 
-pub(super) fn final_phase(notes: &[Noted]) -> Option<&Noted> {
+pub(in crate::check) fn final_phase(notes: &[Noted]) -> Option<&Noted> {
     notes.iter().find(|note| note.is(NoteKind::Phase))
 }
 

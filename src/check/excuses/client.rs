@@ -26,11 +26,11 @@ struct Attempts {
 }
 
 /// Why the client may be the cause of this violation.
-pub(super) fn behind(verdict: &Verdict, history: &History) -> Option<String> {
+pub(in crate::check) fn behind(verdict: &Verdict, history: &History) -> Option<String> {
     if verdict.class.as_deref() != Some(NO_RECOVERY) {
         return None;
     }
-    let final_phase = super::timing::final_phase(&fault_log::notes(history))?.index;
+    let final_phase = crate::check::observers::timing::final_phase(&fault_log::notes(history))?.index;
     broke_protocol(history, final_phase).or_else(|| never_worked(history, final_phase))
 }
 

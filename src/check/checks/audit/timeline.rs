@@ -1,6 +1,6 @@
 //! When a line was logged, and whether anything had disturbed the cluster by then.
 
-use crate::check::log_files::{LogFile, LogKind};
+use crate::check::checks::log_files::{LogFile, LogKind};
 use elenchus_core::fault_log;
 use elenchus_core::history::History;
 use elenchus_core::note::NoteKind;

@@ -1,0 +1,4 @@
+//! What preceded a violation.
+
+pub(super) mod interventions;
+pub(crate) mod strict_disk;
