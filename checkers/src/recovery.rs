@@ -45,7 +45,9 @@ pub struct Recovery {
 
 /// The checker's name in verdicts.
 pub const NAME: &str = "recovery";
-const CLASS: &str = "no-recovery";
+/// The class of a violation that rests only on requests that failed.
+#[doc(hidden)]
+pub const CLASS: &str = "no-recovery";
 
 /// What was found of reads or of writes. `invalid` stands only if recovery is required.
 type Finding = (Validity, String);

@@ -23,6 +23,7 @@ use crate::unsent::Unsent;
 use crate::value::Value;
 use crate::world::Note;
 use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -108,7 +109,7 @@ fn phase(
 pub type Mark = (Index, Time);
 
 /// One fault of a history, from its injection to its healing.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Span {
     /// Its id.
     pub id: FaultId,
@@ -268,7 +269,7 @@ impl Span {
 }
 
 /// A note of a history.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Noted {
     /// Its position in the log.
     pub index: Index,

@@ -97,7 +97,7 @@ fn at_once(rows: &[Row]) -> usize {
 fn judge_one(watchdog: &mut Watchdog, job: &Job) -> Outcome {
     let mut outcome = judge_path(watchdog, job);
     if let Answer::Verdicts(verdicts) = &mut outcome.answer {
-        verdicts.iter_mut().for_each(flags::rename_limits);
+        super::conclude::rename_limits(verdicts);
     }
     outcome
 }

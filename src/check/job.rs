@@ -1,21 +1,30 @@
-//! The protocol between the two processes of a check: jobs in one direction, messages in the other, each as a
+//! The protocol between the two processes of a check: requests in one direction, messages in the other, each as a
 //! line of JSON.
 
+use super::outline::Outline;
 use crate::files::file;
-use elenchus_core::verdict::{Anomaly, Verdict};
+use elenchus_core::event::Index;
+use elenchus_core::verdict::{Anomaly, Exhibit, Verdict};
 use serde::{Deserialize, Serialize};
 use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::Duration;
-
-/// The line that asks for the report of the last job, if that was a trial.
-pub const REPORT: &str = "report";
 
 /// The time limit, if the user sets none.
 pub const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The memory of the search, if the user sets no limit.
 pub const MEMORY: usize = 2 << 30;
+
+/// What the parent asks of the checking process.
+#[derive(Debug, Serialize, Deserialize)]
+pub enum Request {
+    Judge(Box<Job>),
+    /// The operations of these events, in the trial that was checked last.
+    Exhibits(Vec<Index>),
+    /// The report of that trial.
+    Report,
+}
 
 /// A history, and how to check it.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -121,6 +130,8 @@ pub enum Message {
     Read(Read),
     /// The verdicts of the checkers that are quick.
     Quick(Vec<Verdict>),
+    /// What the parent needs to know of a trial's history.
+    Outlined(Box<Outline>),
     /// The process begins to examine a part. Sent only after another process has crashed.
     Begun(usize),
     /// The parts decided since the last message of this kind.
@@ -131,10 +142,21 @@ pub enum Message {
     Refused(String),
     /// There is no verdict, because the program failed.
     Broken(String),
+    /// The operations that were requested, or which index is wrong.
+    Exhibits(Result<Exhibits, String>),
     /// The page of the report, or why there is none.
     Reported(Result<PathBuf, String>),
     /// The process is ready for the next job.
     Done,
+}
+
+/// Some operations of a history.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct Exhibits {
+    /// As many as a report shows.
+    pub first: Vec<Exhibit>,
+    /// The number of all.
+    pub total: usize,
 }
 
 /// What was read.

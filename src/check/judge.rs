@@ -1,14 +1,18 @@
 //! Checks trial directories in a child process, and writes their `verdicts.json`.
 
+use super::checks::{audit, programs};
 use super::job::Job;
+use super::outline::Outline;
 use super::process::watchdog::{Answer, Outcome, Watchdog};
-use super::verdicts::{self, Verdicts};
-use crate::check::report::{self, ReportError};
-use crate::files::{file, traces};
-use crate::plan::{Testbed, TrialSpec};
-use elenchus_checkers::consensus;
+use super::trial::RecordedTrial;
+use super::verdicts::{self, JudgeError, Verdicts};
+use super::{conclude, report};
+use crate::check::report::ReportError;
+use crate::files::{ReadError, file, traces};
+use crate::plan::TrialSpec;
+use elenchus_core::history::History;
 use elenchus_core::process::NodeId;
-use elenchus_core::verdict::{Validity, Verdict};
+use elenchus_core::verdict::Verdict;
 use std::path::{Path, PathBuf};
 
 /// Checks the directories of trials, one after the other, in the same child process.
@@ -78,53 +82,41 @@ pub(super) fn judge_trial(watchdog: &mut Watchdog, folder: &Path, asked: &Job) -
     }
     log::info!("checking {}", folder.display());
     let mut outcome = watchdog.judge(&job);
-    if let Answer::Verdicts(verdicts) = &mut outcome.answer {
-        match verdicts::consensus(folder) {
-            Ok(None) if plan.testbed().can().replay => {
-                let why = format!(
-                    "{} is missing, so the invariants were not checked; run `elenchus replay`",
-                    file::CONSENSUS
-                );
-                verdicts.push(Verdict::new(consensus::NAME, Validity::Unknown, why));
+    let Answer::Verdicts(of_history) = &outcome.answer else { return outcome };
+    let outline = outcome.outline.take().map(|outline| *outline);
+    outcome.answer = match RecordedTrial::read(folder, &plan, outline, job.timeout) {
+        Ok(trial) => {
+            let of_programs = programs::verdicts(&trial, asked.run_checkers, watchdog);
+            let verdicts = Verdicts::of(conclude::trial(&trial, of_history.clone(), of_programs));
+            match store(&trial, &verdicts, asked.run_checkers) {
+                Ok(()) => Answer::Verdicts(verdicts.verdicts),
+                Err(error) => Answer::Broken(error.to_string()),
             }
-            Ok(verdict) => verdicts.extend(verdict),
-            Err(e) => outcome.answer = Answer::Refused(e.to_string()),
         }
-    }
-    if let Answer::Verdicts(verdicts) = &mut outcome.answer {
-        verdicts.extend(verdicts::cut_short(folder));
-        verdicts.extend(verdicts::unwiped(folder));
-        verdicts.extend(verdicts::not_run(&plan));
-        verdicts.extend(crate::check::checks::sql_sessions::verdict(folder, &plan));
-        verdicts::describe_power_failures(folder, &plan, verdicts);
-        crate::check::checks::audit::review(folder, &plan, job.timeout, verdicts);
-        crate::check::checks::operations::review(folder, &plan, verdicts);
-        verdicts.extend(crate::check::checks::log_patterns::verdict(folder, &plan, job.timeout));
-        crate::check::checks::programs::free_names(&plan, verdicts);
-        verdicts.extend(crate::check::checks::programs::verdicts(folder, &plan, asked.run_checkers));
-        verdicts::discount_unfit(verdicts);
-        crate::check::excuses::testbed::discount(folder, &plan, verdicts);
-        crate::check::remarks::interventions::review(folder, &plan, verdicts);
-        crate::check::remarks::strict_disk::review(folder, &plan, verdicts);
-        verdicts::drop_advice_unless_valid(verdicts);
-        match plan.testbed() {
-            Testbed::Maelstrom => crate::check::checks::maelstrom::review(folder, &plan, verdicts),
-            Testbed::Kubernetes => crate::run::testbed::kubernetes::review(folder, verdicts),
-            _ => {}
-        }
-        verdicts.iter_mut().for_each(|verdict| super::signature::accept(&plan.accept, verdict));
-        verdicts.iter_mut().for_each(elenchus_report::secrets::hide_in_verdict);
-        for verdict in verdicts.iter() {
-            log::debug!("{}: {:?}", verdict.checker, verdict.validity);
-        }
-        // The stored verdicts of programs that were not run again must not be lost.
-        let is_partial = !asked.run_checkers && !plan.checkers.is_empty();
-        if is_partial && folder.join(file::VERDICTS).is_file() {
-            return outcome;
-        }
-        if let Err(e) = verdicts::keep(folder, &Verdicts::of(verdicts.clone())) {
-            outcome.answer = Answer::Broken(e.to_string());
-        }
-    }
+        Err(error) => Answer::Refused(error.to_string()),
+    };
     outcome
+}
+
+/// Writes `verdicts.json`, unless that would lose the verdicts of programs that were not run again.
+fn store(trial: &RecordedTrial<'_>, verdicts: &Verdicts, has_run_programs: bool) -> Result<(), JudgeError> {
+    for verdict in &verdicts.verdicts {
+        log::debug!("{}: {:?}", verdict.checker, verdict.validity);
+    }
+    let is_partial = !has_run_programs && !trial.plan.checkers.is_empty();
+    if is_partial && trial.directory.join(file::VERDICTS).is_file() {
+        return Ok(());
+    }
+    verdicts::keep(trial.directory, verdicts)
+}
+
+/// The stored verdicts of a release without the audit, with why each node was down.
+pub(crate) fn with_down_nodes(
+    directory: &Path,
+    plan: &TrialSpec,
+    history: &History,
+    stored: Vec<Verdict>,
+) -> Result<Vec<Verdict>, ReadError> {
+    let trial = RecordedTrial::read(directory, plan, Some(Outline::of(history, plan)), plan.check_timeout.0)?;
+    Ok(conclude::with_check(audit::failures, &trial, stored))
 }

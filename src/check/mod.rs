@@ -1,47 +1,49 @@
 //! Checks trials and recorded histories.
 //!
-//! The checkers themselves are in the crate `elenchus-checkers`. This module chooses them, gives them their
-//! input, and runs them in a child process with limits on time and memory.
+//! The checkers of histories are in the crate `elenchus-checkers`. They run in a child process with limits on time and
+//! memory. `docs/ARCHITECTURE.md` follows a trial from there to its verdict.
 //!
 //! | module | what it does |
 //! |---|---|
-//! | `batch` | checks the histories and trial directories of one `elenchus check` |
-//! | `agreement` | compares their results with the expected ones |
-//! | `dot_file` | writes their dependency cycles for `--dot` |
 //! | `judge` | checks trials one at a time |
-//! | [`verdicts`] | chooses the checkers of a trial, and reads and writes `verdicts.json` |
-//! | `scenarios` | says which scenarios hit |
-//! | `interventions` | says when a violation follows a forced kill or the final restart |
-//! | `mishaps`, `client_mistakes` | excuse a lack of recovery that the testbed or a client explains |
-//! | `strict_disk` | names the unsynced operations that were lost before a violation |
-//! | `conditional_writes` | notices that compare-and-set has stopped working |
-//! | `nodes` | notes the nodes of the operations in a counterexample |
-//! | `programs` | runs the checker programs of a campaign |
+//! | `observers` | chooses the checkers of a history beside the workload's |
+//! | `outline`, `trial`, `log_files` | what the later checks know of the history and the other files |
+//! | `checks` | check the logs and the other records, and run the campaign's checker programs |
+//! | `excuses` | find reasons not to blame the system |
+//! | `remarks` | name what Elenchus had done before a violation |
+//! | `conclude` | combines all of these; no other module changes a verdict |
+//! | `signature` | names each violation, and says whether the campaign accepts it |
+//! | [`verdicts`] | reads the plan, and writes `verdicts.json` |
+//! | `nodes` | finds the nodes of the operations in a counterexample |
 //! | [`trace`], `growing_traces` | check consensus traces |
-//! | `log_files`, `log_patterns` | list the nodes' logs; search them |
-//! | `audit` | finds crashes, races, failed assertions and diverged replicas |
-//! | `signature` | names each violation, and accepts the known ones |
+//! | `batch` | checks the histories and trial directories of one `elenchus check` |
 //! | `recorded` | reads a history without a plan, and chooses its model |
+//! | `agreement` | compares the results with the expected ones |
+//! | `dot_file` | writes dependency cycles for `--dot` |
 //! | [`extra_models`] | lets tests add models |
 //! | [`report`] | writes the HTML and PNG report |
-//! | `job` | describes a check, and the messages of the child process |
+//! | `job` | the requests to the child process, and its messages |
 //! | `process` | runs and supervises the child process |
 
 pub(crate) mod agreement;
 pub(crate) mod batch;
 pub(crate) mod checks;
+mod conclude;
 pub(crate) mod dot_file;
 mod excuses;
 pub mod extra_models;
 mod growing_traces;
 pub(crate) mod job;
 pub(crate) mod judge;
+mod log_files;
 mod nodes;
 pub(crate) mod observers;
+mod outline;
 pub(crate) mod process;
 pub(crate) mod recorded;
-pub(crate) mod remarks;
+mod remarks;
 pub mod report;
 pub(crate) mod signature;
 pub mod trace;
+mod trial;
 pub mod verdicts;

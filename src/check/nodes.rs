@@ -1,4 +1,4 @@
-//! Notes the node of each operation of a counterexample in its verdict, for the terminal and the report.
+//! Finds the node of each operation of a counterexample, for the terminal and the report.
 
 use elenchus_core::history::History;
 use elenchus_core::process::NodeId;
@@ -7,9 +7,9 @@ use elenchus_core::verdict::{Exhibit, Verdict};
 use serde_json::{Map, Value as Json};
 use std::path::Path;
 
-/// Adds the nodes that the history states: in the field `node` of an operation, or else by its slot. Process `p` has the
-/// slot `p mod slots`, and slot `i` uses node `i mod nodes`.
-pub(super) fn add(verdicts: &mut [Verdict], history: &History, slots: u32, nodes: &[NodeId]) {
+/// The nodes by the positions of their calls: from the field `node` of an operation, or else by its slot. Process `p`
+/// has the slot `p mod slots`, and slot `i` uses node `i mod nodes`.
+pub(super) fn of(verdict: &Verdict, history: &History, slots: u32, nodes: &[NodeId]) -> Map<String, Json> {
     let node = |exhibit: &Exhibit| {
         let call = Some(exhibit.call).filter(|call| (*call as usize) < history.len())?;
         let fields =
@@ -23,26 +23,19 @@ pub(super) fn add(verdicts: &mut [Verdict], history: &History, slots: u32, nodes
         let node = stated.or_else(|| Some(nodes[(slot? as usize).checked_rem(nodes.len())?].to_string()))?;
         Some((call.to_string(), Json::from(node)))
     };
-    for verdict in verdicts {
-        let shown =
-            verdict.anomalies.iter().flat_map(|anomaly| anomaly.operations.iter().chain(&anomaly.context));
-        let nodes: Map<String, Json> = shown.filter_map(node).collect_map();
-        if !nodes.is_empty() {
-            verdict.figures.insert(Verdict::NODES_FIGURE.into(), nodes.into());
-        }
-    }
+    let shown =
+        verdict.anomalies.iter().flat_map(|anomaly| anomaly.operations.iter().chain(&anomaly.context));
+    shown.filter_map(node).collect_map()
 }
 
-/// Replaces them with the servers that the SQL clients of the trial in `folder` chose.
-pub(super) fn add_routed(verdicts: &mut [Verdict], history: &History, folder: &Path) {
-    for nodes in
-        verdicts.iter_mut().filter_map(|it| it.figures.get_mut(Verdict::NODES_FIGURE)?.as_object_mut())
-    {
-        let calls: Vec<_> = nodes.keys().flat_map(|call| call.parse()).collect();
-        for (node, sent) in
-            nodes.values_mut().zip(elenchus_report::sql::log::requests(folder, history, &calls))
-        {
-            *node = sent.node.as_deref().unwrap_or("an unknown node").into();
-        }
+/// The same calls with the servers that the SQL clients of the trial in `folder` chose for them.
+pub(super) fn routed(mut nodes: Map<String, Json>, history: &History, folder: &Path) -> Map<String, Json> {
+    if nodes.is_empty() {
+        return nodes;
     }
+    let calls: Vec<_> = nodes.keys().flat_map(|call| call.parse()).collect();
+    for (node, sent) in nodes.values_mut().zip(elenchus_report::sql::log::requests(folder, history, &calls)) {
+        *node = sent.node.as_deref().unwrap_or("an unknown node").into();
+    }
+    nodes
 }

@@ -98,54 +98,40 @@ pub(super) fn with_findings(verdict: Verdict, findings: Vec<Finding>) -> Verdict
     Verdict { validity: Validity::Invalid, class, anomalies, ..verdict }.with(SIGNATURES, signatures)
 }
 
-/// Lets the violations with these signatures pass. They stay in their verdict, and become warnings.
-pub(super) fn accept(accepted: &[String], verdict: &mut Verdict) {
-    let found = of(verdict);
-    let vague = VAGUE.of(verdict).unwrap_or_default();
-    // A short signature was accepted for one bug, so it must not hide another in the same function.
-    let is_ambiguous = |signature: &String| {
-        vague.contains(signature)
-            || found.iter().any(|other| other != signature && short(other) == short(signature))
-    };
-    let is_listed = |form: &str| accepted.iter().any(|it| it == form);
-    let former = FORMER.of(verdict).unwrap_or_default();
-    let is_known = |signature: &String| {
-        is_listed(signature)
-            || is_listed(short(signature)) && !is_ambiguous(signature)
-            || former.get(signature).is_some_and(|former| is_listed(former))
-    };
-    let (known, new): (Vec<String>, Vec<String>) = found.iter().cloned().partition(is_known);
-    let doubtful = Vec::from_iter(new.iter().map(String::as_str).filter(|it| is_listed(short(it))));
-    if !known.is_empty() {
-        let_pass(known, &new, verdict);
-    }
-    if let Some(first) = doubtful.first() {
-        verdict.why += &format!(
-            "; `accept` has {}, which can stand for several bugs in one function: if this is the known one, accept {} \
-             instead",
-            short(first),
-            doubtful.join(" or ")
-        );
+/// The violations of a verdict, by whether a campaign accepts their signatures.
+pub(super) struct Acceptance {
+    pub known: Vec<String>,
+    pub new: Vec<String>,
+    /// The new ones whose short form is accepted, but could stand for another bug.
+    pub too_vague: Vec<String>,
+}
+
+impl Acceptance {
+    pub fn of(verdict: &Verdict, accepted: &[String]) -> Acceptance {
+        let found = of(verdict);
+        let vague = VAGUE.of(verdict).unwrap_or_default();
+        // A short signature was accepted for one bug, so it must not hide another in the same function.
+        let is_ambiguous = |signature: &String| {
+            vague.contains(signature)
+                || found.iter().any(|other| other != signature && short(other) == short(signature))
+        };
+        let is_listed = |form: &str| accepted.iter().any(|it| it == form);
+        let former = FORMER.of(verdict).unwrap_or_default();
+        let is_known = |signature: &String| {
+            is_listed(signature)
+                || is_listed(short(signature)) && !is_ambiguous(signature)
+                || former.get(signature).is_some_and(|former| is_listed(former))
+        };
+        let (known, new): (Vec<String>, Vec<String>) = found.iter().cloned().partition(is_known);
+        let too_vague = new.iter().filter(|it| is_listed(short(it))).cloned().collect();
+        Acceptance { known, new, too_vague }
     }
 }
 
-fn let_pass(known: Vec<String>, new: &[String], verdict: &mut Verdict) {
-    let mut warnings = figure::WARNINGS.of(verdict).unwrap_or_default();
-    warnings.push(format!("known findings occurred, which the campaign accepts: {}", known.join(", ")));
-    let mut rest = verdict.clone().with(figure::WARNINGS, warnings).with(ACCEPTED, known);
-    if let Some(first) = new.first() {
-        let position = of_anomalies(verdict).iter().position(|signature| signature == first);
-        if let Some(anomaly) = position.map(|position| &verdict.anomalies[position]) {
-            rest.why.clone_from(&anomaly.sentence);
-            rest.class = Some(anomaly.class.clone());
-        }
-    } else if let Some(gap) = NOT_SEARCHED.of(verdict).and_then(|gaps| gaps.into_iter().next()) {
-        rest.validity = Validity::Unknown;
-        rest.why = format!("{gap}; {}", rest.why);
-    } else {
-        rest.validity = Validity::Valid;
-    }
-    *verdict = rest;
+/// The first anomaly of a verdict that has this signature.
+pub(super) fn anomaly<'v>(verdict: &'v Verdict, signature: &str) -> Option<&'v Anomaly> {
+    let position = of_anomalies(verdict).iter().position(|own| own == signature)?;
+    verdict.anomalies.get(position)
 }
 
 /// What a check of logs could not examine. A violation outweighs that, until it is accepted.
@@ -169,73 +155,6 @@ pub(crate) fn separate(verdict: &Verdict) -> Vec<(String, &Anomaly)> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use elenchus_core::figure::Caveat;
-
-    fn crashes(causes: &[&str]) -> Verdict {
-        let finding = |cause: &&str| Finding {
-            signature: new("crashes", "panic", cause),
-            class: "panic".into(),
-            sentence: cause.to_string(),
-        };
-        with_findings(
-            Verdict::new("crashes", Validity::Valid, causes[0]),
-            causes.iter().map(finding).collect(),
-        )
-    }
-
-    #[test]
-    fn an_accepted_finding_hides_no_new_one() {
-        let accepted = of(&crashes(&["old"]));
-        let mut both = crashes(&["old", "new"]);
-        accept(&accepted, &mut both);
-        assert_eq!((of(&both), &*both.why), (of(&crashes(&["new"])), "new"));
-
-        let mut incomplete = crashes(&["old"]).with(NOT_SEARCHED, vec!["a log is missing".into()]);
-        accept(&accepted, &mut incomplete);
-        assert_eq!(incomplete.validity, Validity::Unknown);
-
-        let mut alone = crashes(&["old"]);
-        accept(&accepted, &mut alone);
-        assert_eq!((alone.caveat(), alone.anomalies.len()), (Some(Caveat::Accepted), 1));
-    }
-
-    #[test]
-    fn a_short_signature_accepts_only_one_bug_of_its_function() {
-        let short = new("crashes", "panic", "index out of range");
-        let [first, second] = ["a.go:1", "a.go:2"].map(|site| at_site(short.clone(), site));
-        let left = |accepted: &String, found: &[&String], vague: Vec<String>| {
-            let finding = |it: &&String| Finding {
-                signature: it.to_string(),
-                class: "panic".into(),
-                sentence: "".into(),
-            };
-            let verdict = Verdict::new("crashes", Validity::Valid, "").with(VAGUE, vague);
-            let mut verdict = with_findings(verdict, found.iter().map(finding).collect());
-            accept(std::slice::from_ref(accepted), &mut verdict);
-            (of(&verdict), verdict.why)
-        };
-        assert!(left(&short, &[&first], vec![]).0.is_empty());
-        assert!(left(&first, &[&first], vec![first.clone()]).0.is_empty());
-        assert_eq!(left(&first, &[&first, &second], vec![]).0, [second.as_str()]);
-        assert_eq!(left(&short, &[&first], vec![first.clone()]).0, [first.as_str()]);
-        let (open, why) = left(&short, &[&first, &second], vec![]);
-        assert!(open.len() == 2 && why.contains(&format!("{first} or {second}")), "{why}");
-        assert!(
-            [&first, &short, "panic"].iter().all(|name| is_named(&first, name)) && !is_named(&first, &second)
-        );
-    }
-
-    #[test]
-    fn the_signature_of_an_earlier_release_accepts_a_renamed_failure() {
-        let former = new("crashes", "exit", "code 2");
-        let signature = new("crashes", "panic", "nil map");
-        let renamed = BTreeMap::from([(signature.clone(), former.clone())]);
-        let verdict = Verdict::new("crashes", Validity::Valid, "").with(FORMER, renamed);
-        let mut verdict =
-            with_findings(verdict, vec![Finding { signature, class: "panic".into(), sentence: "".into() }]);
-        accept(&[former], &mut verdict);
-        assert_eq!(verdict.validity, Validity::Valid);
-    }
 
     #[test]
     fn a_name_may_omit_the_checker_or_the_fingerprint() {

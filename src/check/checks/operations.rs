@@ -1,51 +1,34 @@
 //! The verdicts `shutdown` and `upgrade`.
 
+use crate::check::outline::{InjectedFault, Outline};
 use crate::check::signature::{self, Finding};
-use crate::check::verdicts::RecordedTrial;
+use crate::check::trial::RecordedTrial;
 use crate::plan::TrialSpec;
-use elenchus_core::fault_log::{self, Noted, Span};
+use elenchus_core::fault_log::{Noted, Span};
 use elenchus_core::fault_traits::Trait;
 use elenchus_core::figure::{FIRST_NS, WARNINGS};
 use elenchus_core::note::NoteKind;
 use elenchus_core::process::NodeId;
 use elenchus_core::verdict::{Validity, Verdict};
-use elenchus_nemeses::upgrade;
+use elenchus_nemeses::{FaultName, upgrade};
 use std::collections::BTreeSet;
-use std::path::Path;
 use std::time::Duration;
 
 pub(in crate::check) const SHUTDOWN: &str = "shutdown";
 
-pub(in crate::check) fn review(directory: &Path, plan: &TrialSpec, verdicts: &mut Vec<Verdict>) {
-    if !plan.has_trait(Trait::Audited) {
-        return;
-    }
-    // The checkers have read the same file, and reported any error.
-    let Ok(RecordedTrial { history, .. }) = RecordedTrial::read(directory) else { return };
-    let notes = fault_log::notes(&history);
-    let spans = fault_log::spans(&history);
-    verdicts.extend(shutdown(&notes, &spans));
-    if plan.has_upgrade() {
-        let upgrades = Vec::from_iter(spans.iter().filter(|span| span.fault == upgrade::NAME));
-        let is_rolled_back =
-            upgrades.iter().all(|span| span.spec(&history).is_some_and(|it| upgrade::is_rollback(&it)));
-        verdicts.push(match upgraded(plan, &notes, &upgrades, is_rolled_back) {
-            Ok(what) => Verdict::new(upgrade::NAME, Validity::Valid, what),
-            Err(why) => Verdict::new(upgrade::NAME, Validity::Unknown, why),
-        });
-    }
-}
-
 /// `None` if every instance stopped in time.
-fn shutdown(notes: &[Noted], spans: &[Span]) -> Option<Verdict> {
-    let hangs = notes.iter().filter(|note| note.is(NoteKind::ShutdownHang));
-    let hang = hangs.min_by_key(|hang| excuse(hang, spans).is_some())?;
+pub(super) fn shutdown(trial: &RecordedTrial<'_>) -> Option<Verdict> {
+    if !trial.plan.has_trait(Trait::Audited) {
+        return None;
+    }
+    let outline = trial.outline.as_ref()?;
+    let hang = outline.noted(NoteKind::ShutdownHang).min_by_key(|hang| excuse(hang, outline).is_some())?;
     let what = format!(
         "{} still ran {} s after it was asked to shut down, and was killed",
         hang.field("node")?,
         waited(hang).as_secs()
     );
-    if let Some(excuse) = excuse(hang, spans) {
+    if let Some(excuse) = excuse(hang, outline) {
         let why = format!("{what}, which is no violation because {excuse}");
         return Some(Verdict::new(SHUTDOWN, Validity::Valid, &why).with(WARNINGS, vec![why]));
     }
@@ -60,25 +43,34 @@ fn waited(hang: &Noted) -> Duration {
     Duration::from_millis(hang.field("waited-ms").and_then(|ms| ms.parse().ok()).unwrap_or(0))
 }
 
-fn excuse<'n>(hang: &'n Noted, spans: &[Span]) -> Option<&'n str> {
+fn excuse<'n>(hang: &'n Noted, outline: &Outline) -> Option<&'n str> {
     let overlaps = |span: &&Span| {
-        let has_lasted = span.fault == "damage" || span.proof_healed.is_none();
+        let has_lasted = span.fault == FaultName::Damage.as_str() || span.proof_healed.is_none();
         span.inject.is_some_and(|(index, _)| index < hang.index)
             && (has_lasted || span.healed.is_none_or(|(_, time)| time + waited(hang) > hang.time))
     };
     // One of them has asked for the shutdown.
-    let has_other_fault = spans.iter().filter(overlaps).count() > 1;
+    let has_other_fault = outline.spans().filter(overlaps).count() > 1;
     hang.field("excuse").or(has_other_fault.then_some("another fault was active"))
 }
 
+/// `None` if the plan has no upgrade.
+pub(super) fn upgrade(trial: &RecordedTrial<'_>) -> Option<Verdict> {
+    if !trial.plan.has_upgrade() {
+        return None;
+    }
+    Some(match upgraded(trial.plan, trial.outline.as_ref()?) {
+        Ok(what) => Verdict::new(upgrade::NAME, Validity::Valid, what),
+        Err(why) => Verdict::new(upgrade::NAME, Validity::Unknown, why),
+    })
+}
+
 /// What the versions show; an error if that is not a whole upgrade.
-fn upgraded(
-    plan: &TrialSpec,
-    notes: &[Noted],
-    upgrades: &[&Span],
-    is_rolled_back: bool,
-) -> Result<String, String> {
-    let last = upgrades.last().ok_or("the trial ended before the upgrade")?;
+fn upgraded(plan: &TrialSpec, outline: &Outline) -> Result<String, String> {
+    let upgrades = Vec::from_iter(outline.faults.iter().filter(|fault| fault.span.fault == upgrade::NAME));
+    let is_rollback = |fault: &&InjectedFault| fault.spec.as_ref().is_some_and(upgrade::is_rollback);
+    let is_rolled_back = upgrades.iter().all(is_rollback);
+    let last = &upgrades.last().ok_or("the trial ended before the upgrade")?.span;
     if last.proof_healed.is_none() {
         return Err(format!(
             "the upgrade did not finish ({})",
@@ -95,17 +87,16 @@ fn upgraded(
         instances.retain(|instance| last.proof().is_some_and(|proof| proof.nodes.contains(instance)));
     }
     let changes: BTreeSet<String> =
-        instances.iter().map(|instance| change(instance, notes)).collect::<Result<_, _>>()?;
+        instances.iter().map(|instance| change(instance, outline)).collect::<Result<_, _>>()?;
     let names = Vec::from_iter(instances.iter().map(NodeId::as_str)).join(", ");
     let back = if is_rolled_back { ", and back" } else { "" };
     Ok(format!("{names} went {}{back}", Vec::from_iter(changes).join(", or ")))
 }
 
-fn change(instance: &NodeId, notes: &[Noted]) -> Result<String, String> {
+fn change(instance: &NodeId, outline: &Outline) -> Result<String, String> {
     let version = |release: &str| {
-        let mut own = notes
-            .iter()
-            .filter(|note| note.is(NoteKind::Version) && note.field("node") == Some(instance.as_str()));
+        let mut own =
+            outline.noted(NoteKind::Version).filter(|note| note.field("node") == Some(instance.as_str()));
         let version =
             own.rfind(|note| note.field("release") == Some(release)).and_then(|note| note.field("version"));
         version.ok_or_else(|| format!("{instance} never reported its {release} version"))

@@ -1,6 +1,7 @@
 //! Reports the isolation level that a SQL trial really ran at, and warns if it does not match the level that was asked
 //! for or the one that is checked.
 
+use crate::check::trial::RecordedTrial;
 use crate::files::{SqlServers, file, read_json};
 use crate::plan::TrialSpec;
 use crate::settings::workloads;
@@ -13,7 +14,6 @@ use elenchus_systems::sql::description::Protocol;
 use elenchus_systems::sql::usage::{Route, Usage};
 use elenchus_workloads::properties::Data;
 use serde_json::json;
-use std::path::Path;
 
 /// SQL's isolation levels, the weakest first.
 const SQL_LEVELS: [&str; 4] = ["read-uncommitted", "read-committed", "repeatable-read", "serializable"];
@@ -22,11 +22,11 @@ const READ_COMMITTED: usize = 1;
 const REPEATABLE_READ: usize = 2;
 const SERIALIZABLE: usize = 3;
 
-/// The verdict on the sessions of the trial in `folder`; `None` if it recorded none, as older trials did not.
-pub(crate) fn verdict(folder: &Path, plan: &TrialSpec) -> Option<Verdict> {
-    let path = Some(folder.join(file::SQL_SERVERS)).filter(|path| path.exists())?;
+/// `None` if the trial recorded no sessions, as older trials did not.
+pub(super) fn verdict(trial: &RecordedTrial<'_>) -> Option<Verdict> {
+    let path = Some(trial.directory.join(file::SQL_SERVERS)).filter(|path| path.exists())?;
     match read_json::<SqlServers>(&path) {
-        Ok(SqlServers { servers, .. }) => of(&servers, plan),
+        Ok(SqlServers { servers, .. }) => of(&servers, trial.plan),
         Err(error) => Some(Verdict::new(
             CHECKER,
             Validity::Unknown,

@@ -1,13 +1,14 @@
-//! Keeps a system from being blamed for a lack of recovery if its client could not have shown one.
+//! Excuses a lack of recovery if the client could not have shown one.
 
+use super::{Excuse, Scope};
+use crate::check::observers::timing;
+use crate::check::trial::RecordedTrial;
 use elenchus_core::event::{Index, Kind};
-use elenchus_core::fault_log;
+use elenchus_core::fault_log::{Noted, Span};
 use elenchus_core::history::History;
 use elenchus_core::verdict::Verdict;
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-
-/// The class of a verdict that rests only on requests that failed.
-const NO_RECOVERY: &str = "no-recovery";
 
 /// How the errors begin that Elenchus records for an answer that breaks the client protocol. A history has only their
 /// text.
@@ -25,27 +26,47 @@ struct Attempts {
     was_tried_before_faults: bool,
 }
 
-/// Why the client may be the cause of this violation.
-pub(in crate::check) fn behind(verdict: &Verdict, history: &History) -> Option<String> {
-    if verdict.class.as_deref() != Some(NO_RECOVERY) {
-        return None;
-    }
-    let final_phase = crate::check::observers::timing::final_phase(&fault_log::notes(history))?.index;
-    broke_protocol(history, final_phase).or_else(|| never_worked(history, final_phase))
+/// Why a client could not have shown a recovery.
+#[derive(Debug, Serialize, Deserialize)]
+pub enum Mistake {
+    BrokeProtocol,
+    /// This function fails without any fault and never succeeds, so it has nothing to recover from.
+    NeverWorked(String),
 }
 
-fn broke_protocol(history: &History, final_phase: Index) -> Option<String> {
+pub(super) fn excuses(trial: &RecordedTrial<'_>, _verdicts: &[Verdict]) -> Vec<Excuse> {
+    let reason = match trial.outline.as_ref().and_then(|outline| outline.client_mistake.as_ref()) {
+        None => return Vec::new(),
+        Some(Mistake::BrokeProtocol) => {
+            "the client broke its protocol (`elenchus client check` tests it)".into()
+        }
+        Some(Mistake::NeverWorked(f)) => {
+            format!(
+                "no `{f}` succeeded before the first fault either (`elenchus client check` tests the client)"
+            )
+        }
+    };
+    vec![Excuse::new(reason, Scope::FailedRequests)]
+}
+
+/// Examines a history with these notes and faults.
+pub(in crate::check) fn mistake(history: &History, notes: &[Noted], faults: &[Span]) -> Option<Mistake> {
+    let final_phase = timing::final_phase(notes)?.index;
+    if broke_protocol(history, final_phase) {
+        return Some(Mistake::BrokeProtocol);
+    }
+    never_worked(history, faults, final_phase).map(Mistake::NeverWorked)
+}
+
+fn broke_protocol(history: &History, final_phase: Index) -> bool {
     let completions =
         history.invocations().filter(|call| *call > final_phase).filter_map(|call| history.partner(call));
     let mut errors = completions.filter_map(|done| history.event_without_value(done).error?.as_text());
-    errors
-        .any(|error| PROTOCOL_ERRORS.iter().any(|start| error.starts_with(start)))
-        .then(|| "the client broke its protocol (`elenchus client check` tests it)".into())
+    errors.any(|error| PROTOCOL_ERRORS.iter().any(|start| error.starts_with(start)))
 }
 
-/// What fails without any fault, and never succeeds, has nothing to recover from.
-fn never_worked(history: &History, final_phase: Index) -> Option<String> {
-    let injections = fault_log::spans(history).into_iter().filter_map(|span| span.inject);
+fn never_worked(history: &History, faults: &[Span], final_phase: Index) -> Option<String> {
+    let injections = faults.iter().filter_map(|span| span.inject);
     let first_fault = injections.map(|(index, _)| index).min().unwrap_or(final_phase);
     let mut functions: BTreeMap<&str, Attempts> = BTreeMap::new();
     for done in history.invocations().filter_map(|call| history.partner(call)) {
@@ -58,7 +79,5 @@ fn never_worked(history: &History, final_phase: Index) -> Option<String> {
     let is_broken =
         |it: &Attempts| !it.was_answered && it.was_tried_before_faults && it.was_tried_after_healing;
     let (f, _) = functions.iter().find(|(_, attempts)| is_broken(attempts))?;
-    Some(format!(
-        "no `{f}` succeeded before the first fault either (`elenchus client check` tests the client)"
-    ))
+    Some(f.to_string())
 }

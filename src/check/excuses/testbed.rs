@@ -1,107 +1,76 @@
-//! Keeps a system from being blamed for what its testbed lacked: disk space, memory, open files or a host.
+//! Excuses the silence of nodes that the testbed has let down.
 
-use crate::files::logs::{Lines, Pattern};
-use crate::files::{self, file};
-use crate::plan::TrialSpec;
-use elenchus_core::fault_log;
-use elenchus_core::history::History;
+use super::Guarantee::{self, Convergence, Progress, Recovery, Replicas, Restart};
+use super::{Excuse, LIVENESS, Scope};
+use crate::check::trial::RecordedTrial;
+use crate::plan::Testbed;
+use crate::run::testbed::kubernetes::PodsRecord;
+use elenchus_core::fault_log::Noted;
 use elenchus_core::note::NoteKind;
-use elenchus_core::verdict::{Validity, Verdict};
-use elenchus_nemeses::FaultName;
-use std::cell::LazyCell;
-use std::path::Path;
+use elenchus_core::verdict::Verdict;
 
-/// The checkers that expect the nodes to keep working. No shortage excuses a wrong answer.
-const OF_LIVENESS: [&str; 4] =
-    ["recovery", "progress", "convergence", crate::check::checks::log_patterns::CHECKER];
-
-/// The C library's text for an error, in lower case, and what to do about it.
-type Shortage = (&'static str, &'static str);
-
-const OPEN_FILES: Shortage = ("too many open files", "raise `ulimit -n`");
-const DISK_SPACE: [Shortage; 2] = [
-    ("no space left on device", "free some, or choose another --store"),
-    ("disk quota exceeded", "raise it, or choose another --store"),
-];
-
-/// Changes those verdicts from `invalid` to `unknown` if the testbed let the nodes down.
-pub(in crate::check) fn discount(folder: &Path, plan: &TrialSpec, verdicts: &mut [Verdict]) {
-    let is_own = |name: &str| plan.checkers.iter().any(|program| program.name == name);
-    let is_of_liveness = |name: &str| {
-        OF_LIVENESS.contains(&name)
-            || (crate::check::checks::audit::CHECKERS.contains(&name)
-                || name == crate::check::checks::operations::SHUTDOWN)
-                && !is_own(name)
+/// The trouble that the controller has noticed itself.
+pub(super) fn noted(trial: &RecordedTrial<'_>, _verdicts: &[Verdict]) -> Vec<Excuse> {
+    if trial.plan.testbed().can().virtual_time {
+        return Vec::new();
+    }
+    let Some(outline) = &trial.outline else {
+        let reason = "the history was not examined for trouble of the testbed";
+        return vec![Excuse::new(reason, Scope::Guarantees(LIVENESS))];
     };
-    let is_doubtful = |it: &Verdict| it.validity == Validity::Invalid && is_of_liveness(&it.checker);
-    if plan.testbed().can().virtual_time || !verdicts.iter().any(is_doubtful) {
-        return;
-    }
-    // The checkers have read the same file, and reported any error.
-    let Ok(read) = files::read_history(&folder.join(file::HISTORY)) else { return };
-    let shortage = LazyCell::new(|| reported(folder, plan, &read.history));
-    for verdict in verdicts.iter_mut().filter(|verdict| is_doubtful(verdict)) {
-        let Some(reason) = noted(&read.history, &verdict.checker)
-            .or_else(|| super::client::behind(verdict, &read.history))
-            .or_else(|| shortage.clone())
-        else {
-            continue;
-        };
-        verdict.validity = Validity::Unknown;
-        verdict.why = format!("not proven, because {reason}: {}", verdict.why);
+    let excuse = |note: &Noted| {
+        let covered = disturbed_by(note.kind()?)?;
+        Some(Excuse::new(note.field("why")?, Scope::Guarantees(covered)))
+    };
+    outline.notes.iter().filter_map(excuse).collect()
+}
+
+fn disturbed_by(trouble: NoteKind) -> Option<&'static [Guarantee]> {
+    match trouble {
+        NoteKind::Shortage | NoteKind::LostHost => Some(LIVENESS),
+        // A relay can only make nodes seem silent.
+        NoteKind::LostRelay => Some(&[Recovery, Progress, Convergence, Restart]),
+        // A stall is much shorter than the time that nodes get to recover.
+        NoteKind::StalledRelay => Some(&[Progress]),
+        NoteKind::FailedHook => Some(&[Recovery, Progress, Convergence, Restart, Replicas]),
+        _ => None,
     }
 }
 
-/// A relay can only make nodes seem silent, and a stall is too short for the time that they get to recover.
-fn excuses(mishap: NoteKind, checker: &str) -> bool {
-    match mishap {
-        NoteKind::Shortage | NoteKind::LostHost => true,
-        NoteKind::LostRelay => {
-            ["recovery", "progress", "convergence", crate::check::checks::audit::RESTART].contains(&checker)
-        }
-        NoteKind::StalledRelay => checker == "progress",
-        NoteKind::FailedHook => {
-            checker == crate::check::checks::audit::REPLICAS || excuses(NoteKind::LostRelay, checker)
-        }
-        _ => false,
+/// A pod that Elenchus could not reach, or that Kubernetes held up.
+pub(super) fn pods(trial: &RecordedTrial<'_>, _verdicts: &[Verdict]) -> Vec<Excuse> {
+    if trial.plan.testbed() != Testbed::Kubernetes {
+        return Vec::new();
     }
+    Vec::from_iter(of_pods(PodsRecord::read(trial.directory).ok()))
 }
 
-/// What the controller has noticed itself.
-fn noted(history: &History, checker: &str) -> Option<String> {
-    let notes = fault_log::notes(history);
-    let note = notes.iter().find(|note| note.kind().is_some_and(|mishap| excuses(mishap, checker)))?;
-    note.field("why").map(str::to_owned)
+fn of_pods(record: Option<PodsRecord>) -> Option<Excuse> {
+    let Some(PodsRecord { failure: None, delayed, .. }) = record else {
+        let reason = "a pod may have been out of reach (see `trial`)";
+        return Some(Excuse::new(reason, Scope::Guarantees(&[Recovery, Convergence, Progress])));
+    };
+    let reason = format!("{} may have waited for the kubelet or for DNS", delayed.first()?);
+    Some(Excuse::new(reason, Scope::Guarantees(&[Recovery, Convergence])))
 }
 
-/// A shortage that a node or a client has reported, and that no fault was meant to cause. The controller sees neither
-/// the disks of hosts, nor a large allocation that fails.
-fn reported(folder: &Path, plan: &TrialSpec, history: &History) -> Option<String> {
-    let spans = fault_log::spans(history);
-    let may_fill_disk =
-        |fault: &str| fault == FaultName::Disk.as_str() || plan.command_faults.contains_key(fault);
-    let mut shortages = vec![OPEN_FILES];
-    if !spans.iter().any(|span| may_fill_disk(&span.fault)) {
-        shortages.extend(DISK_SPACE);
-    }
-    // The first letter is a capital in C, but not in Go.
-    let errors = Vec::from_iter(shortages.iter().map(|(error, _)| &error[1..]));
-    let any = Pattern::new(&errors.join("|")).ok()?;
-    let search = |who: &str, path: &Path| {
-        let mut lines = Lines::open(path).ok()?;
-        while let Some(piece) = lines.next_piece().ok()? {
-            let Some(end) = any.find(&piece.text) else { continue };
-            if let Some((error, advice)) =
-                shortages.iter().find(|(error, _)| piece.text[..end].ends_with(&error[1..]))
-            {
-                return Some(format!("{who} got the error `{error}` ({advice})"));
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::{Value, json};
+
+    #[test]
+    fn only_silence_that_kubernetes_may_have_caused_is_excused() {
+        let excused = |failure: Value, delayed: Value| {
+            let record = json!({ "version": 1, "pods": [], "failure": failure, "delayed": delayed });
+            match of_pods(Some(serde_json::from_value(record).unwrap())) {
+                Some(Excuse { scope: Scope::Guarantees(covered), .. }) => covered,
+                Some(_) => panic!("wrong answers are excused"),
+                None => &[],
             }
-        }
-        None
-    };
-    let in_logs = plan.instances().into_iter().find_map(|instance| {
-        let logs = std::fs::read_dir(folder.join(file::LOGS).join(instance.as_str())).ok()?;
-        logs.flatten().find_map(|log| search(instance.as_str(), &log.path()))
-    });
-    in_logs.or_else(|| search("a client", &folder.join(file::HISTORY)))
+        };
+        assert_eq!(excused(Value::Null, json!([])), []);
+        assert_eq!(excused(Value::Null, json!(["db-0"])), [Recovery, Convergence]);
+        assert_eq!(excused(json!("its stream ended"), json!([])), [Recovery, Convergence, Progress]);
+    }
 }

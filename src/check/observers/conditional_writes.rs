@@ -14,7 +14,7 @@ const NAME: &str = "conditional-writes";
 const ERRORS_MIN: usize = 12;
 
 /// Gives `unknown`. It exists only for a history that has such errors.
-pub(in crate::check) struct ConditionalWrites(String);
+pub(super) struct ConditionalWrites(String);
 
 impl ConditionalWrites {
     /// Counts the errors since the last CAS that replaced a value. Only those count that a client got between two

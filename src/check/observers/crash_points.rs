@@ -1,16 +1,16 @@
-//! Adds to the verdict `faults` how many of the nodes' crash points were covered.
+//! Says how many of the nodes' crash points were covered.
 
 use elenchus_core::fault_log;
 use elenchus_core::history::History;
 use elenchus_core::note::NoteKind;
 use elenchus_core::process::NodeId;
-use elenchus_core::verdict::Verdict;
 use std::collections::BTreeMap;
 
 /// The figure that has each point, and whether a fault hit there.
 pub(crate) const FIGURE: &str = "crash_points";
 
-pub(in crate::check) fn add_coverage(mut verdict: Verdict, history: &History) -> Verdict {
+/// Each crash point that the nodes have learnt, and whether a fault hit there.
+pub(super) fn of(history: &History) -> BTreeMap<String, bool> {
     let mut points: BTreeMap<String, bool> = BTreeMap::new();
     for note in fault_log::notes(history).iter().filter(|note| note.is(NoteKind::CrashPoints)) {
         let instance = NodeId::new(note.field("node").unwrap_or_default());
@@ -21,9 +21,7 @@ pub(in crate::check) fn add_coverage(mut verdict: Verdict, history: &History) ->
             }
         }
     }
-    let Some(line) = coverage(points.iter()) else { return verdict };
-    verdict.why += &format!("; {line}");
-    verdict.with_figure(FIGURE, serde_json::json!(points))
+    points
 }
 
 /// How many of these points were hit at least once; `None` if there are none.

@@ -1,132 +1,157 @@
-//! Adds to the verdict `faults` which scenarios ran, and whether all their steps hit.
+//! The verdict `faults` of a trial: that of the checker [`Faults`], with what only the plan can add.
 
 use super::timing::{Stopwatch, TIMING};
+use super::{crash_points, scenarios};
+use crate::plan::{Testbed, TrialSpec};
 use elenchus_checkers::Faults;
 use elenchus_core::budget::Budget;
 use elenchus_core::checker::Checker;
-use elenchus_core::fault_log::{self, Noted, Span};
-use elenchus_core::figure;
+use elenchus_core::fault::liars_max;
 use elenchus_core::history::{History, Malformed};
-use elenchus_core::note::NoteKind;
+use elenchus_core::process::NodeId;
 use elenchus_core::sorting::CollectMap;
 use elenchus_core::verdict::{Validity, Verdict};
+use elenchus_core::{fault_log, figure};
 use elenchus_nemeses::scenario::ScenarioPlan;
-use serde::Serialize;
+use elenchus_nemeses::{FaultKind, FaultName, Selection};
 use serde_json::json;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-/// The checker `faults` of a trial that may have scenarios.
-pub(in crate::check) struct WithScenarios {
-    pub faults: Faults,
-    pub plan: Option<ScenarioPlan>,
+pub(crate) const IDLE_STRICT_DISK: &str =
+    "`strict-disk` has no effect without the fault `power`, `disk` or `crash-point`";
+
+pub(super) struct TrialFaults {
+    faults: Faults,
+    scenarios: Option<ScenarioPlan>,
     /// Whether the verdict is `unknown` if no scenario hit.
-    pub must_hit: bool,
-    pub stopwatch: Option<Stopwatch>,
+    must_hit: bool,
+    /// Whether it is `unknown` if no client noticed a kill of all servers.
+    must_be_noticed: bool,
+    has_idle_strict_disk: bool,
+    stopwatch: Option<Stopwatch>,
 }
 
-/// One run of a scenario, as the figure `scenarios` has it.
-#[derive(Serialize)]
-struct Run {
-    name: String,
-    from_s: f64,
-    until_s: Option<f64>,
-    faults: Vec<u32>,
-    /// Why not all of its steps hit.
-    missed: Option<String>,
+impl TrialFaults {
+    pub fn of(plan: &TrialSpec, history: &History) -> TrialFaults {
+        let requested = plan.named_faults().map(ToString::to_string).collect();
+        let written = plan.schedule.iter().map(|scheduled| scheduled.fault.clone());
+        TrialFaults {
+            faults: Faults::new(requested)
+                .with_written_specs(written)
+                .beyond(beyond_assumptions(plan, history))
+                .with_serving(plan.client_instances()),
+            scenarios: plan.scenarios.clone(),
+            // In a swarm, the other faults of a trial may keep every scenario from finishing.
+            must_hit: plan.message_faults.is_none(),
+            // In a pod, the user chooses the container that a kill hits, and may choose the wrong one.
+            must_be_noticed: plan.testbed() == Testbed::Kubernetes,
+            has_idle_strict_disk: !plan.strict_disk.is_lenient() && !plan.needs_disks(),
+            stopwatch: Stopwatch::of(plan),
+        }
+    }
+
+    fn with_scenarios(&self, verdict: Verdict, history: &History) -> Verdict {
+        let Some(plan) = &self.scenarios else { return verdict };
+        let runs = scenarios::runs(history);
+        let left_out: BTreeMap<_, _> = plan.left_out.iter().cloned().collect_map();
+        let shortfall = scenarios::shortfall(plan, &runs, self.must_hit);
+        let validity =
+            if shortfall.is_some() { verdict.validity.max(Validity::Unknown) } else { verdict.validity };
+        let mut parts = Vec::from_iter(shortfall);
+        if figure::INJECTED.of(&verdict) != Some(0) {
+            parts.push(verdict.why.clone());
+        }
+        if !runs.is_empty() {
+            parts.push(format!("scenarios: {}", scenarios::summary(&runs)));
+        }
+        if !left_out.is_empty() {
+            let names = Vec::from_iter(plan.left_out.iter().map(|(name, _)| name.as_str()));
+            parts.push(format!("unsupported scenarios: {}", names.join(", ")));
+        }
+        let why = if parts.is_empty() { verdict.why.clone() } else { parts.join("; ") };
+        Verdict { validity, why, ..verdict }
+            .with_figure(figure::SCENARIOS.name(), json!(runs))
+            .with_figure("scenarios_left_out", json!(left_out))
+    }
+
+    fn with_warnings(&self, verdict: Verdict) -> Verdict {
+        // The only warning of the checker is that of a kill which no client noticed.
+        let mut warnings = figure::WARNINGS.of(&verdict).unwrap_or_default();
+        if self.must_be_noticed && !warnings.is_empty() && verdict.validity == Validity::Valid {
+            let why = format!(
+                "{}, but no client noticed a kill of all servers: check `container` in [cluster.kubernetes]",
+                verdict.why
+            );
+            return Verdict { validity: Validity::Unknown, why, ..verdict };
+        }
+        if !self.has_idle_strict_disk {
+            return verdict;
+        }
+        warnings.push(IDLE_STRICT_DISK.into());
+        verdict.with(figure::WARNINGS, warnings)
+    }
 }
 
-impl Checker for WithScenarios {
+impl Checker for TrialFaults {
     fn name(&self) -> &str {
         self.faults.name()
     }
 
     fn check(&self, history: &History, budget: &Budget) -> Result<Verdict, Malformed> {
-        let mut verdict = super::crash_points::add_coverage(self.faults.check(history, budget)?, history);
+        let mut verdict = with_crash_points(self.faults.check(history, budget)?, history);
         if let Some(stopwatch) = &self.stopwatch {
-            verdict = verdict.with_figure(TIMING.name(), json!(stopwatch.measure(history)));
+            verdict = verdict.with(TIMING, stopwatch.measure(history));
         }
-        let Some(plan) = &self.plan else { return Ok(verdict) };
-        let runs = runs(history);
-        let has_hit = |name: &str| runs.iter().any(|run| run.name == name && run.missed.is_none());
-        let mut lacking: Vec<&str> = plan.required.iter().map(String::as_str).collect();
-        lacking.retain(|name| !has_hit(name));
-        let unknown = match &lacking[..] {
-            [] if !self.must_hit || runs.iter().any(|run| run.missed.is_none()) => None,
-            [] => Some("scenarios were requested, but none ran with all its steps".to_owned()),
-            names => Some(format!("requested, but never ran with all steps: {}", names.join(", "))),
+        Ok(self.with_warnings(self.with_scenarios(verdict, history)))
+    }
+}
+
+fn with_crash_points(verdict: Verdict, history: &History) -> Verdict {
+    let points = crash_points::of(history);
+    let Some(coverage) = crash_points::coverage(points.iter()) else { return verdict };
+    let why = format!("{}; {coverage}", verdict.why);
+    Verdict { why, ..verdict }.with_figure(crash_points::FIGURE, json!(points))
+}
+
+/// What the trial did that the system is not made to survive.
+fn beyond_assumptions(plan: &TrialSpec, history: &History) -> Vec<String> {
+    let is_beyond = |kind: &FaultKind| kind.definition().selection == Selection::BeyondAssumptions;
+    let kinds = FaultKind::builtin().filter(is_beyond).filter(|kind| plan.has_fault(kind.clone()));
+    kinds.map(|kind| kind.to_string()).chain(too_many_liars(plan, history)).collect()
+}
+
+/// Says so if more nodes lied than any protocol tolerates.
+fn too_many_liars(plan: &TrialSpec, history: &History) -> Option<String> {
+    if !plan.has_fault(FaultName::Byzantine) {
+        return None;
+    }
+    let lies =
+        fault_log::spans(history).into_iter().filter(|span| span.fault == FaultName::Byzantine.as_str());
+    let liars: BTreeSet<NodeId> =
+        lies.filter_map(|span| span.proof_injected).flat_map(|proof| proof.nodes).collect();
+    let nodes = plan.nodes.len();
+    let tolerated = liars_max(nodes);
+    (liars.len() > tolerated)
+        .then(|| format!("{} nodes lied, but a cluster of {nodes} tolerates {tolerated}", liars.len()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_kill_that_nobody_noticed_in_pods_is_no_pass() {
+        let in_pods = TrialFaults {
+            faults: Faults::new(Vec::new()),
+            scenarios: None,
+            must_hit: false,
+            must_be_noticed: true,
+            has_idle_strict_disk: false,
+            stopwatch: None,
         };
-        let needs_time = lacking.iter().any(|name| runs.iter().all(|run| run.name != *name))
-            || runs.last().is_none_or(|run| {
-                run.missed.as_ref().is_some_and(|why| why.ends_with(elenchus_nemeses::scenario::TRIAL_ENDED))
-            });
-        let mut parts = Vec::new();
-        if let Some(why) = unknown {
-            verdict.validity = verdict.validity.max(Validity::Unknown);
-            parts.push(why + if needs_time { " (try a longer --time-limit)" } else { "" });
-        }
-        parts.extend((figure::INJECTED.of(&verdict) != Some(0)).then_some(verdict.why.clone()));
-        parts.extend((!runs.is_empty()).then(|| format!("scenarios: {}", summary(&runs))));
-        let left_out: Vec<&str> = plan.left_out.iter().map(|(name, _)| name.as_str()).collect();
-        parts.extend(
-            (!left_out.is_empty()).then(|| format!("unsupported scenarios: {}", left_out.join(", "))),
-        );
-        if !parts.is_empty() {
-            verdict.why = parts.join("; ");
-        }
-        let left_out: BTreeMap<_, _> = plan.left_out.iter().cloned().collect_map();
-        Ok(verdict
-            .with_figure(figure::SCENARIOS.name(), json!(runs))
-            .with_figure("scenarios_left_out", json!(left_out)))
-    }
-}
-
-/// Each scenario once, in the order of their first runs.
-fn summary(runs: &[Run]) -> String {
-    let mut parts = Vec::new();
-    for (at, Run { name, .. }) in runs.iter().enumerate() {
-        if runs[..at].iter().any(|run| run.name == *name) {
-            continue;
-        }
-        let same: Vec<&Run> = runs.iter().filter(|run| run.name == *name).collect();
-        let hit = same.iter().filter(|run| run.missed.is_none()).count();
-        parts.push(match (&same[0].missed, same.len()) {
-            (Some(why), _) if hit == 0 => format!("{name} (missed: {why})"),
-            (_, 1) => format!("{name} (all steps hit)"),
-            (_, count) => format!("{name} (all steps hit in {hit} of {count} runs)"),
-        });
-    }
-    parts.join(", ")
-}
-
-fn runs(history: &History) -> Vec<Run> {
-    let spans: BTreeMap<u32, Span> =
-        fault_log::spans(history).into_iter().map(|it| (it.id.0, it)).collect_map();
-    let mut runs: Vec<Run> = Vec::new();
-    for note in fault_log::notes(history).iter().filter(|note| note.is(NoteKind::Scenario)) {
-        match (note.field("event"), runs.last_mut()) {
-            (Some("begin"), _) => runs.push(Run {
-                name: note.field("name").unwrap_or_default().to_owned(),
-                from_s: note.time.as_secs_f64(),
-                until_s: None,
-                faults: Vec::new(),
-                missed: Some("the trial was interrupted".into()),
-            }),
-            (Some("end"), Some(run)) => run.end(note, &spans),
-            _ => {}
-        }
-    }
-    runs
-}
-
-impl Run {
-    fn end(&mut self, note: &Noted, spans: &BTreeMap<u32, Span>) {
-        self.until_s = Some(note.time.as_secs_f64());
-        self.faults = note.field("faults").unwrap_or_default().split(',').flat_map(str::parse).collect();
-        let without_effect = self.faults.iter().find_map(|id| match spans.get(id) {
-            Some(span) if span.hit_while_open() => None,
-            Some(span) => Some(format!("fault {id} ({}) did not hit", span.fault)),
-            None => Some(format!("fault {id} is not in the history")),
-        });
-        self.missed = note.field("missed").map(str::to_owned).or(without_effect);
+        let noticed = Verdict::new("faults", Validity::Valid, "1 of 1 faults hit");
+        let unnoticed = noticed.clone().with(figure::WARNINGS, vec!["disturbed no operation".into()]);
+        let results = [noticed, unnoticed].map(|verdict| in_pods.with_warnings(verdict).validity);
+        assert_eq!(results, [Validity::Valid, Validity::Unknown]);
     }
 }

@@ -36,7 +36,7 @@ pub struct Timing {
 }
 
 /// Measures the history of a plan.
-pub(in crate::check) struct Stopwatch {
+pub(super) struct Stopwatch {
     /// The node of each slot.
     nodes: Vec<NodeId>,
     requested_rate: Option<u64>,
@@ -97,7 +97,7 @@ impl Stopwatch {
 }
 
 /// How long the main phase lasted; zero if it did not end.
-pub(in crate::check) fn main_phase(history: &History) -> Duration {
+pub(super) fn main_phase(history: &History) -> Duration {
     final_phase(&fault_log::notes(history))
         .map_or(Duration::ZERO, |note| note.time.since(first_call(history)))
 }

@@ -1,7 +1,7 @@
 //! A checking process, as its parent controls it.
 
 use super::limits;
-use crate::check::job::{Job, Message, REPORT};
+use crate::check::job::{Job, Message, Request};
 use crate::run::launch::program;
 use crate::settings::quantity::Bytes;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
@@ -31,7 +31,9 @@ impl Worker {
         let mut command = Command::new(program()?);
         command.arg("judge").stdout(Stdio::piped()).stderr(Stdio::piped());
         match job.path == "-" {
-            true => command.arg(serde_json::to_string(job)?).stdin(Stdio::inherit()),
+            true => command
+                .arg(serde_json::to_string(&Request::Judge(Box::new(job.clone())))?)
+                .stdin(Stdio::inherit()),
             false => command.stdin(Stdio::piped()),
         };
         if job.is_running {
@@ -44,19 +46,14 @@ impl Worker {
         Ok(Worker { child, messages: BufReader::new(out), line: Vec::new(), stderr, stderr_end: Vec::new() })
     }
 
-    /// Sends it a job.
-    pub fn assign(self, job: &Job) -> io::Result<Worker> {
-        self.send(serde_json::to_vec(job)?)
+    /// Sends it a request.
+    pub fn request(self, request: &Request) -> io::Result<Worker> {
+        self.send(serde_json::to_vec(request)?)
     }
 
     /// Announces that the trial of its job has ended.
     pub fn end_trial(self) -> io::Result<Worker> {
         self.send(Vec::new())
-    }
-
-    /// Asks for the report of the trial that it has checked last.
-    pub fn ask_for_report(self) -> io::Result<Worker> {
-        self.send(REPORT.into())
     }
 
     fn send(mut self, mut line: Vec<u8>) -> io::Result<Worker> {

@@ -2,19 +2,23 @@
 //! that little is left to do at its end.
 
 use super::early::EarlyCheck;
-use super::limits;
 use super::partial_results::{self, ReportedFile};
 use super::worker::{allow, budget, send};
+use super::{exhibits, limits};
 use crate::check::job::{Job, Judged, Message, Read};
+use crate::check::outline::Outline;
 use crate::check::trace::Traces;
-use crate::check::verdicts::{self, JudgeError, RecordedTrial};
-use crate::check::{extra_models, nodes};
+use crate::check::verdicts::{self, JudgeError};
+use crate::check::{conclude, extra_models, nodes, observers};
+use crate::files::{file, read_json};
+use crate::plan::TrialSpec;
 use crate::registry::Registry;
 use elenchus_checkers::{Checks, check_all};
 use elenchus_core::budget::Budget;
-use elenchus_core::checker::Unwatched;
+use elenchus_core::checker::{Checker, Unwatched};
+use elenchus_core::event::Index;
 use elenchus_core::format::{Format, Recording};
-use elenchus_core::history::Malformed;
+use elenchus_core::history::{History, Malformed};
 use elenchus_core::store::history_file::{self, GrowingLog, HistoryError};
 use elenchus_core::verdict::Verdict;
 use elenchus_report::folder::Folder;
@@ -39,6 +43,11 @@ pub struct JudgedTrial {
 }
 
 impl JudgedTrial {
+    /// Sends the operations that these events belong to.
+    pub fn exhibits(&self, events: &[Index]) -> io::Result<()> {
+        send(&Message::Exhibits(exhibits::of(events, &self.recording.history)))
+    }
+
     /// Builds the report, once the parent has written the verdicts, and sends the result.
     pub fn report(self) -> io::Result<()> {
         let read = Folder::with_history(&self.folder, self.recording);
@@ -94,30 +103,53 @@ fn verdicts(
     } else {
         read(job)
     };
-    let mut recording = recording.map_err(|error| verdicts::unreadable(folder, error))?;
-    let trial = RecordedTrial::of(folder, plan, recording.history);
+    let recording = recording.map_err(|error| verdicts::unreadable(folder, error))?;
+    let history = &recording.history;
+    let malformed = |malformed| JudgeError::Malformed { path: job.history(), malformed };
     let _ = send(&Message::Read(Read { format: Format::Jsonl.name().into(), ..Read::default() }));
-    allow(job, &trial.history, trial.trace_bytes());
-    let (history, budget, malformed) = (&trial.history, budget(job, began), |error| trial.malformed(error));
-    let mut observed = observe(&trial, registry, &budget).map_err(malformed)?;
-    if trial.traces().is_some() {
+
+    let trace_bytes = trace_bytes(folder, &plan);
+    allow(job, history, trace_bytes.unwrap_or(0));
+    let budget = budget(job, began);
+    let record = read_json(&folder.join(file::TRIAL)).ok();
+    let observers = observers::of(&plan, record.as_ref(), history, registry);
+    let mut observed = observe(observers, history, &budget).map_err(malformed)?;
+    if trace_bytes.is_some() {
         observed.extend(traces.finish(history, &budget, &Unwatched).map_err(malformed)?);
     }
+    // The parent gets these first, because the search may never end.
     let _ = send(&Message::Quick(observed.clone()));
+    let _ = send(&Message::Outlined(Box::new(Outline::of(history, &plan))));
     let judged =
         partial_results::watched(job, |watch| checks.finish(history, &budget, watch)).map_err(malformed)?;
+
     let mut verdicts = [judged, observed].concat();
-    nodes::add(&mut verdicts, history, trial.plan.concurrency, &trial.plan.slot_nodes());
-    if trial.plan.cluster.as_ref().is_some_and(|cluster| !cluster.client.sql_usage().route.is_node()) {
-        nodes::add_routed(&mut verdicts, history, Path::new(&job.path));
-    }
-    recording.history = trial.history;
+    let slot_nodes = plan.slot_nodes();
+    let is_routed = plan.cluster.as_ref().is_some_and(|cluster| !cluster.client.sql_usage().route.is_node());
+    conclude::add_nodes(&mut verdicts, |verdict| {
+        let by_slot = nodes::of(verdict, history, plan.concurrency, &slot_nodes);
+        if is_routed { nodes::routed(by_slot, history, folder) } else { by_slot }
+    });
+    conclude::name_power_failures(&mut verdicts, history, &plan);
     Ok((verdicts, recording))
 }
 
+/// The size of the nodes' traces; `None` if there are none to check.
+fn trace_bytes(folder: &Path, plan: &TrialSpec) -> Option<usize> {
+    let traces = Traces::of(folder, plan)?;
+    // A script is checked while it runs.
+    if plan.script.is_some() || !traces.folder.is_dir() {
+        return None;
+    }
+    Some(usize::try_from(Traces::size(&traces.folder)).unwrap_or(usize::MAX))
+}
+
 /// The verdicts of the observers. Each of the first four reads all events.
-fn observe(trial: &RecordedTrial, registry: &Registry, budget: &Budget) -> Result<Vec<Verdict>, Malformed> {
-    let (mut first, history) = (trial.observers(registry), &trial.history);
+fn observe(
+    mut first: Vec<Box<dyn Checker>>,
+    history: &History,
+    budget: &Budget,
+) -> Result<Vec<Verdict>, Malformed> {
     if history.len() <= ONE_THREAD_MAX {
         return check_all(first, history, budget);
     }

@@ -12,9 +12,11 @@
 use super::child::Worker;
 use super::memory;
 use super::progress::{ProgressLine, Stage};
-use crate::check::job::{Decisions, Earlier, Job, Judged, LintMessage, Message, Read};
+use crate::check::job::{Decisions, Earlier, Exhibits, Job, Judged, LintMessage, Message, Read, Request};
+use crate::check::outline::Outline;
 use crate::files::file;
 use crate::settings::quantity::Span;
+use elenchus_core::event::Index;
 use elenchus_core::verdict::{Anomaly, Validity, Verdict};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
@@ -32,6 +34,8 @@ pub struct Outcome {
     pub model: Option<String>,
     /// The verdicts, or why there are none.
     pub answer: Answer,
+    /// What the later checks need to know of the history, if it is a trial's.
+    pub outline: Option<Box<Outline>>,
     /// Likely mistakes in the recording.
     pub lints: Vec<LintMessage>,
     /// The report or why there is none, if one was requested.
@@ -114,17 +118,34 @@ impl Watchdog {
 
     /// Lets the process that checked the last trial build its report. Returns the page, if it did.
     pub fn report(&mut self) -> Option<PathBuf> {
-        let (mut worker, mut page) = (self.worker.take()?.ask_for_report().ok()?, None);
+        match self.ask(&Request::Report)? {
+            Message::Reported(built) => built.ok(),
+            _ => None,
+        }
+    }
+
+    /// The operations of these events of the last trial; `None` if its process has ended.
+    pub fn exhibits(&mut self, events: Vec<Index>) -> Option<Result<Exhibits, String>> {
+        match self.ask(&Request::Exhibits(events))? {
+            Message::Exhibits(exhibits) => Some(exhibits),
+            _ => None,
+        }
+    }
+
+    /// The answer of the process that checked the last trial, if it still has the history.
+    fn ask(&mut self, request: &Request) -> Option<Message> {
+        let mut worker = self.worker.take()?.request(request).ok()?;
+        let mut answer = None;
         loop {
             match worker.next(GRACE) {
-                Ok(Message::Reported(built)) => page = built.ok(),
                 Ok(Message::Done) => break,
-                Ok(_) | Err(RecvTimeoutError::Timeout) => {}
+                Ok(message) => answer = Some(message),
+                Err(RecvTimeoutError::Timeout) => {}
                 Err(RecvTimeoutError::Disconnected) => return None,
             }
         }
         self.worker = Some(worker);
-        page
+        answer
     }
 
     /// A child process that has the job.
@@ -132,7 +153,10 @@ impl Watchdog {
         if job.path == "-" {
             return Worker::start(job);
         }
-        self.worker.take().map_or_else(|| Worker::start(job), Ok)?.assign(job)
+        self.worker
+            .take()
+            .map_or_else(|| Worker::start(job), Ok)?
+            .request(&Request::Judge(Box::new(job.clone())))
     }
 }
 
@@ -260,13 +284,14 @@ impl JobState {
                 }
             }
             Message::Quick(verdicts) => self.quick = verdicts,
+            Message::Outlined(outline) => self.outcome.outline = Some(outline),
             Message::Begun(part) => self.begun = Some(part),
             Message::Decided(news) => self.progress.add(news),
             Message::Judged(judged) => self.conclude(judged),
             Message::Refused(why) => (self.outcome.answer, self.judged) = (Answer::Refused(why), true),
             Message::Broken(why) => (self.outcome.answer, self.judged) = (Answer::Broken(why), true),
             Message::Reported(report) => self.outcome.report = Some(report),
-            Message::Done => {}
+            Message::Exhibits(_) | Message::Done => {}
         }
     }
 

@@ -4,7 +4,7 @@
 
 use super::trial_job::{self, JudgedTrial};
 use super::{limits, memory};
-use crate::check::job::{Job, Judged, Message, REPORT, Read};
+use crate::check::job::{Job, Judged, Message, Read, Request};
 use crate::check::recorded::{decide, input, page};
 use crate::registry::Registry;
 use elenchus_core::budget::Budget;
@@ -25,18 +25,18 @@ pub fn run(job: Option<&str>, registry: &Registry) -> io::Result<()> {
     }
 }
 
-/// Runs one job. An error only means that the parent has closed the pipe.
-fn answer(job: &str, registry: &Registry, judged_trial: &mut Option<JudgedTrial>) -> io::Result<()> {
-    if job == REPORT {
-        judged_trial.take().map_or(Ok(()), JudgedTrial::report)?;
-        return send(&Message::Done);
-    }
-    *judged_trial = None;
-    match serde_json::from_slice::<Job>(job.as_bytes()) {
-        Ok(job) => {
+/// Answers one request. An error only means that the parent has closed the pipe.
+fn answer(request: &str, registry: &Registry, judged_trial: &mut Option<JudgedTrial>) -> io::Result<()> {
+    match serde_json::from_slice(request.as_bytes()) {
+        Ok(Request::Judge(job)) => {
+            *judged_trial = None;
             let judged = catch_unwind(AssertUnwindSafe(|| judge(&job, registry, judged_trial)));
             judged.unwrap_or_else(|_| send(&Message::Broken("the program panicked".into())))?;
         }
+        Ok(Request::Exhibits(events)) => {
+            judged_trial.as_ref().map_or(Ok(()), |trial| trial.exhibits(&events))?
+        }
+        Ok(Request::Report) => judged_trial.take().map_or(Ok(()), JudgedTrial::report)?,
         Err(e) => send(&Message::Broken(format!("unreadable job: {e}")))?,
     }
     send(&Message::Done)

@@ -5,6 +5,7 @@ use super::model::{self, Candidate, NoModel};
 use super::{flags, jepsen_store, maelstrom, unused};
 use crate::check::job::{Job, Judged, LintMessage};
 use crate::check::process::partial_results;
+use crate::check::{conclude, nodes};
 use elenchus_checkers::recorder::saved_verdict;
 use elenchus_checkers::{check_all, check_all_watched, lint};
 use elenchus_core::budget::Budget;
@@ -24,41 +25,29 @@ pub fn judged(job: &Job, input: &Input, budget: &Budget, has_parent: bool) -> Re
         judged.verdicts = unclear(why).verdicts;
     }
     judged.verdicts.extend(maelstrom::operations(&job, input));
-    for verdict in &mut judged.verdicts {
-        flags::rename_limits(verdict);
-        input.gap().into_iter().for_each(|gap| to_unknown(&gap, verdict));
-        if judged.model.as_deref() == Some("set") && is_only_stale(verdict) {
-            verdict.why += "; if reads may lag behind, as in Jepsen's set-full, use --model set-full";
-        }
-    }
-    let (history, header) = (&input.recording.history, &input.recording.header);
-    let (slots, nodes) = header.as_ref().map_or((0, &[][..]), |header| (header.concurrency, &header.nodes));
-    crate::check::nodes::add(&mut judged.verdicts, history, slots, nodes);
-    if !history
-        .invocations()
-        .filter_map(|call| history.partner(call))
-        .any(|done| history.kind(done) == Kind::Ok)
-    {
-        judged.verdicts.iter_mut().for_each(|verdict| without_success(&job, verdict));
-    }
+
+    let history = &input.recording.history;
+    let mut completions = history.invocations().filter_map(|call| history.partner(call));
+    let recorded = conclude::RecordedFile {
+        gap: input.gap(),
+        has_success: completions.any(|done| history.kind(done) == Kind::Ok),
+        has_named_model: job.model.is_some(),
+    };
+    let model = judged.model.as_deref();
+    conclude::rename_limits(&mut judged.verdicts);
+    conclude::recorded(&recorded, &mut judged.verdicts, |verdict| weaker_model(model, verdict));
+    let header = input.recording.header.as_ref();
+    let (slots, names) = header.map_or((0, &[][..]), |header| (header.concurrency, &header.nodes));
+    conclude::add_nodes(&mut judged.verdicts, |verdict| nodes::of(verdict, history, slots, names));
     Ok(judged)
 }
 
-fn is_only_stale(verdict: &Verdict) -> bool {
-    verdict.checker == elenchus_checkers::set_full::NAME && verdict.class.as_deref() == Some("stale")
-}
-
-/// Rewrites a pass for a history in which no operation succeeded. It is `unknown`, except where the user asks
-/// whether the history is linearizable under a given model: Knossos and Porcupine answer that with yes.
-fn without_success(job: &Job, verdict: &mut Verdict) {
-    if verdict.validity != Validity::Valid {
-        return;
-    }
-    verdict.why = "no operation succeeded, so nothing was checked".to_owned();
-    match job.model.is_some() && verdict.checker == model::LINEARIZABILITY {
-        true => verdict.why += ": the history is trivially linearizable and says nothing about the system",
-        false => verdict.validity = Validity::Unknown,
-    }
+/// Suggests the model that would allow a violation.
+fn weaker_model(model: Option<&str>, verdict: &Verdict) -> Option<&'static str> {
+    let is_only_stale =
+        verdict.checker == elenchus_checkers::set_full::NAME && verdict.class.as_deref() == Some("stale");
+    (model == Some("set") && is_only_stale)
+        .then_some("if reads may lag behind, as in Jepsen's set-full, use --model set-full")
 }
 
 /// The verdicts by the model that the user named, or by the first one that fits. If several models fit, a
@@ -139,14 +128,6 @@ fn verdicts(job: &Job, input: &Input, budget: &Budget, has_parent: bool) -> Resu
     }
 }
 
-/// Turns a violation into `unknown`, since the operation that is missing in the file may explain it.
-fn to_unknown(gap: &str, verdict: &mut Verdict) {
-    if verdict.validity == Validity::Invalid {
-        let why = format!("{gap} may explain this: {}", verdict.why);
-        *verdict = Verdict::new(&verdict.checker, Validity::Unknown, why);
-    }
-}
-
 /// No verdict, for this reason.
 fn unclear(why: String) -> Judged {
     let verdict = Verdict::new("check", Validity::Unknown, why);
@@ -155,8 +136,7 @@ fn unclear(why: String) -> Judged {
 
 /// Adds the detected model to the reasons of the verdicts.
 fn with_model(name: &str, mut verdicts: Vec<Verdict>) -> Vec<Verdict> {
-    let detected = format!(" (checked as {}; choose another model with --model)", with_article(name));
-    verdicts.iter_mut().for_each(|verdict| verdict.why.push_str(&detected));
+    conclude::name_model(&mut verdicts, &with_article(name));
     verdicts
 }
 
@@ -174,12 +154,7 @@ fn with_lints(input: &Input, name: String, mut verdicts: Vec<Verdict>) -> Judged
     let history = &input.recording.history;
     let mut lints = lint::lint(history, lint::Habits::default());
     lint::sort_by_relevance(history, &mut lints, &verdicts);
-    for verdict in &mut verdicts {
-        // Some checkers have added the warning themselves.
-        if let Some(warning) = lint::warning(history, &lints, verdict).filter(|w| !verdict.why.contains(w)) {
-            verdict.why = format!("{warning}; {}", verdict.why);
-        }
-    }
+    conclude::warn_of_mistakes(&mut verdicts, |verdict| lint::warning(history, &lints, verdict));
     let message = |lint: &lint::Lint| LintMessage {
         mistake: lint.mistake.name().into(),
         event: lint.event,

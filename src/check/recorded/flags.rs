@@ -13,7 +13,6 @@ use elenchus_core::history::{EventRef, History};
 use elenchus_core::plain;
 use elenchus_core::sorting::CollectMap;
 use elenchus_core::value::Value;
-use elenchus_core::verdict::Verdict;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The models with compare-and-set. Each key has one value.
@@ -47,11 +46,6 @@ pub fn validate_memory(bytes: usize) -> Result<(), String> {
         return Err(format!("--memory: {bytes} bytes is too small; use at least 1MiB"));
     }
     Ok(())
-}
-
-/// Checkers name the flags of a trial in their advice. Those of `check` have other names.
-pub fn rename_limits(verdict: &mut Verdict) {
-    verdict.why = verdict.why.replace("--check-timeout", "--timeout").replace("--check-memory", "--memory");
 }
 
 /// The warning about an option that changes nothing.
@@ -225,14 +219,6 @@ pub fn manifest_warnings(flags: &Job, rows: &[Row]) -> impl Iterator<Item = Stri
 #[cfg(test)]
 mod tests {
     use super::*;
-    use elenchus_core::verdict::Validity;
-
-    #[test]
-    fn advice_names_the_limits_of_check() {
-        let mut verdict = Verdict::new("x", Validity::Unknown, "(--check-timeout); raise --check-memory");
-        rename_limits(&mut verdict);
-        assert_eq!(verdict.why, "(--timeout); raise --memory");
-    }
 
     #[test]
     fn wide_initial_values_stay_exact() {

@@ -43,6 +43,7 @@ pub fn judge(job: &Job) -> Option<Outcome> {
         read: input.summary(),
         model,
         answer: Answer::Verdicts(verdicts),
+        outline: None,
         lints,
         report: None,
     })

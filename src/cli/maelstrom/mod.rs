@@ -12,7 +12,7 @@ use super::Ended;
 use super::exit::Exit;
 use super::test::{self, Style};
 use super::{StoreArgs, broken, check, fresh_seed, serve, usage};
-use crate::check::checks::maelstrom::{STRICT_FIGURE, remarks};
+use crate::check::checks::maelstrom::{PROTOCOL, STRICT, remarks};
 use crate::check::judge::Judge;
 use crate::check::verdicts::{self, Verdicts};
 use crate::files::{self, file, link_latest, utc};
@@ -23,6 +23,7 @@ use crate::terminal;
 use args::TestArgs;
 use clap::{Args, Subcommand};
 use elenchus_core::verdict::{Validity, Verdict};
+use elenchus_workloads::maelstrom::{Challenge, REPLIES};
 use std::ffi::OsString;
 use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
@@ -140,10 +141,12 @@ fn conclude(trial: &TrialSpec, folder: &Path, verdicts: &Verdicts) -> Exit {
     output!();
     map.lines().for_each(|line| output!("{}", terminal::shortened(line)));
     let (mut notes, others): (Vec<&Verdict>, Vec<_>) =
-        verdicts.verdicts.iter().partition(|verdict| verdict.figures.contains_key(STRICT_FIGURE));
+        verdicts.verdicts.iter().partition(|verdict| STRICT.of(verdict).is_some());
     // Beside a failure, most notes only repeat it. These two can explain it.
-    let explains =
-        |note: &Verdict| note.checker == "protocol" || note.checker == "replies" && trial.workload != "echo";
+    let explains = |note: &Verdict| {
+        note.checker == PROTOCOL
+            || note.checker == REPLIES && Challenge::named(&trial.workload) != Some(Challenge::Echo)
+    };
     notes.retain(|note| verdicts.validity == Validity::Valid || explains(note));
     let shown = others.into_iter().filter(|verdict| !test::is_routine(verdict));
     test::print_verdicts(&shown.cloned().collect::<Vec<_>>(), false);

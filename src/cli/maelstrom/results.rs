@@ -1,6 +1,6 @@
 //! The files that Maelstrom leaves in a test's directory, with the keys and the layout that scripts rely on.
 
-use crate::check::checks::maelstrom::{LIMITS, NETWORK, OPERATIONS, STRICT_FIGURE, remarks, total};
+use crate::check::checks::maelstrom::{LIMITS, NETWORK, OPERATIONS, STRICT, remarks, total};
 use crate::check::verdicts::Verdicts;
 use crate::cli::check::warnings;
 use crate::files::{self, file};
@@ -131,8 +131,7 @@ pub(super) fn render(Verdicts { verdicts, validity, .. }: &Verdicts) -> String {
             entries.push((&verdict.checker, entry));
         }
     }
-    let notes =
-        verdicts.iter().filter(|verdict| verdict.figures.contains_key(STRICT_FIGURE)).flat_map(warnings);
+    let notes = verdicts.iter().filter(|verdict| STRICT.of(verdict).is_some()).flat_map(warnings);
     let notes: Vec<Value> = notes.chain(verdicts.iter().flat_map(remarks)).map(Value::str).collect();
     entries.extend((!notes.is_empty()).then(|| ("notes", Value::vector(notes))));
     entries.push(valid(*validity));

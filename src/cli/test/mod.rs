@@ -5,13 +5,13 @@ mod show;
 use super::ci::CiArgs;
 use super::{PlanArgs, StoreArgs, broken, check, expected, fresh_seed, usage};
 use crate::check::judge::Judge;
-use crate::check::remarks::strict_disk;
+use crate::check::observers::faults::IDLE_STRICT_DISK;
 use crate::check::report::index;
 use crate::check::signature;
-use crate::check::verdicts::{self, Verdicts};
+use crate::check::verdicts::Verdicts;
 use crate::cli::exit::Exit;
 use crate::files::lock::Running;
-use crate::files::{self, Store, file, utc};
+use crate::files::{self, Store, TrialRecord, file, utc};
 use crate::plan;
 use crate::plan::{CampaignPlan, TrialSpec};
 use crate::registry::Registry;
@@ -83,7 +83,7 @@ pub fn run(args: &TestArgs, registry: &Registry) -> Exit {
         let has_disks = plans.iter().flat_map(|plan| &plan.trials).any(TrialSpec::needs_disks);
         let is_strict = setup.campaign().strict_disk.is_some_and(|it| !it.is_lenient());
         if args.plan.gives("strict-disk") && is_strict && !has_disks {
-            return Err(format!("{}: add one to --nemesis", strict_disk::WITHOUT_EFFECT));
+            return Err(format!("{}: add one to --nemesis", IDLE_STRICT_DISK));
         }
         if !args.json {
             show::print_subject(&setup);
@@ -245,10 +245,8 @@ pub(super) fn one(
     let has_history = folder.join(file::HISTORY).is_file();
     // On a terminal the error is printed once: the verdict `trial` quotes it.
     let is_quoted = |why: &&String| {
-        is_text
-            && has_history
-            && terminal::width().is_some()
-            && verdicts::cut_short(folder).is_some_and(|verdict| verdict.why.contains(*why))
+        let recorded = files::read_json::<TrialRecord>(&folder.join(file::TRIAL)).ok().and_then(|it| it.why);
+        is_text && has_history && terminal::width().is_some() && recorded.is_some_and(|it| it.contains(*why))
     };
     if let Some(why) = error.as_ref().filter(|why| !is_quoted(why)) {
         message!("elenchus: {why}");

@@ -9,7 +9,7 @@ use crate::registry::Registry;
 use crate::reproduce::sql::{REPRO, Repro};
 use crate::run::setup::{Setup, status};
 use crate::terminal;
-use elenchus_checkers::exercised;
+use elenchus_checkers::{availability, evidence, exercised, perf, stats};
 use elenchus_core::figure::Caveat;
 use elenchus_core::store::sql_sessions;
 use elenchus_core::verdict::Anomaly;
@@ -19,7 +19,7 @@ use elenchus_report::timeline;
 use std::path::Path;
 
 /// The checkers that only report numbers when they are valid.
-const STATISTICS: [&str; 5] = ["stats", "evidence", "availability", "perf", exercised::NAME];
+const STATISTICS: [&str; 5] = [stats::NAME, evidence::NAME, availability::NAME, perf::NAME, exercised::NAME];
 
 /// Prints what a campaign with `[about]` or a variant tests.
 pub(super) fn print_subject(setup: &Setup<'_>) {

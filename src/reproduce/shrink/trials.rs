@@ -4,7 +4,7 @@
 //! script is tried with several seeds, because leaving out one item changes all later latencies. The script
 //! keeps the seed that showed the violation.
 
-use crate::check::verdicts;
+use crate::check::observers;
 use crate::plan::TrialSpec;
 use crate::plan::script::Script;
 use crate::registry::{ErasedWorkload, Registry};
@@ -58,7 +58,7 @@ fn judge(
     let recording = jsonl::read(&rehearsal.history).map_err(|error| error.to_string())?;
     let budget = Budget::new(JUDGING_TIME, MEMORY).with_threads(1);
     let mut checkers = trial.checkers();
-    checkers.extend(verdicts::script_checker(plan));
+    checkers.extend(observers::script_checker(plan));
     let judged = check_all(checkers, &recording.history, &budget);
     let mut verdicts = judged.map_err(|malformed| malformed.to_string())?;
     let mut traced = rehearsal.findings.verdict();

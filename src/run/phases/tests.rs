@@ -1,7 +1,7 @@
 //! Whole trials on two nodes in virtual time, against stores that misbehave after the main phase.
 
 use super::*;
-use crate::check::verdicts::RecordedTrial;
+use crate::check::observers;
 use crate::plan::CampaignPlan;
 use crate::registry::Registry;
 use crate::run::any_workload::Untyped;
@@ -148,13 +148,12 @@ fn trial(after_main: fn(u32, u64) -> State) -> (Vec<(String, Validity)>, String)
         workload.generator(&shape(&plan)).delay(Duration::from_millis(10)).time_limit(plan.time_limit.0);
     drive_to_end(&mut runner, main.boxed(), &*workload, &plan, "t", None).expect("the trial runs");
     let history = jsonl::read(&pages.take()).expect("a history").history;
-    let trial = RecordedTrial::of("".as_ref(), plan, history);
     let checkers = workload
         .checkers()
         .into_iter()
-        .chain(trial.observers(&crate::registry::Registry::builtin()))
+        .chain(observers::of(&plan, None, &history, &Registry::builtin()))
         .collect();
-    let verdicts = check_all(checkers, &trial.history, &Budget::unlimited()).expect("verdicts");
+    let verdicts = check_all(checkers, &history, &Budget::unlimited()).expect("verdicts");
     let recovery = verdicts.iter().find(|verdict| verdict.checker == "recovery").expect("it ran").why.clone();
     let failed = verdicts.into_iter().filter(|verdict| verdict.validity != Valid);
     (failed.map(|verdict| (verdict.checker, verdict.validity)).collect(), recovery)

@@ -3,7 +3,7 @@
 use super::local::output;
 use super::nodes::Nodes;
 use super::{RunningTestbed, listen, runtime};
-use crate::files::{self, CollectedLogs, read_json};
+use crate::files::{self, CollectedLogs, ReadError, read_json};
 use crate::run::any_workload::AnyWorkload;
 use crate::run::commands::{CommandFaults, Place};
 use crate::run::context::{Isolation, Trial};
@@ -13,17 +13,16 @@ use crate::run::startup::SystemConnector;
 use crate::run::{Failed, launch};
 use elenchus_checkers::recovery::RECOVERY_TIME_MAX;
 use elenchus_core::client::Connector;
-use elenchus_core::figure;
 use elenchus_core::outcome::Cause;
 use elenchus_core::process::NodeId;
 use elenchus_core::quantity::Span;
 use elenchus_core::system::System;
-use elenchus_core::verdict::{Validity, Verdict};
 use elenchus_host::kubernetes::{NodePod, PodContainer, PodMachines, PodSettings};
 use elenchus_host::signals::Listening;
 use elenchus_systems::described::description::{ClusterDescription, Kubernetes, Ready};
 use elenchus_systems::described::{DescribedSystem, Placement};
-use serde_json::{Value, json};
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
 use std::path::Path;
 use std::rc::Rc;
 use std::time::Duration;
@@ -31,12 +30,31 @@ use tokio::task::LocalSet;
 
 /// Printed when a second Ctrl-C ends the process.
 const BY_FORCE: &str = "the faults end by themselves, within the lease";
-/// The file with the pods, their images, and what [`review`] needs.
+/// The file of [`PodsRecord`].
 const RECORD: &str = "kubernetes.json";
 /// How long the last output of the containers may take to arrive.
 const LOG_DELAY: Duration = Duration::from_millis(1_200);
 /// How long a leader probe may take at least: a request crosses the API server, and a command starts `kubectl`.
 const LEADER_TIMEOUTS: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(5)];
+
+/// What a trial saw of its pods.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct PodsRecord {
+    /// The instances that waited for the kubelet or for DNS while they should have recovered.
+    #[serde(default)]
+    pub delayed: Vec<NodeId>,
+    /// Why a pod was out of reach.
+    pub failure: Option<String>,
+    /// Each pod with its images.
+    pods: Vec<Value>,
+    version: u32,
+}
+
+impl PodsRecord {
+    pub fn read(directory: &Path) -> Result<PodsRecord, ReadError> {
+        read_json(&directory.join(RECORD))
+    }
+}
 
 #[derive(Default)]
 pub(super) struct Pods {
@@ -112,7 +130,7 @@ impl RunningTestbed for Pods {
     fn collect(&mut self, trial: &mut Trial<'_>, _completed: bool) -> Result<(), Failed> {
         let Some(machines) = &self.machines else { return Ok(()) };
         machines.end();
-        let delayed = machines.delayed(RECOVERY_TIME_MAX);
+        let delayed = machines.delayed(RECOVERY_TIME_MAX).into_iter().cloned().collect();
         let mut unhealed = Vec::new();
         if let Some(world) = &mut self.world {
             world.heal_all().iter().for_each(|error| trial.setup.line(&format!("healing: {error}")));
@@ -123,8 +141,7 @@ impl RunningTestbed for Pods {
         log_errors.iter().for_each(|line| trial.setup.line(line));
         CollectedLogs::write(trial.folder, log_errors);
         let (path, failure) = (trial.folder.join(RECORD), machines.failure().map(|why| why.to_string()));
-        let record =
-            json!({ "version": 1, "pods": machines.records(), "failure": failure, "delayed": delayed });
+        let record = PodsRecord { version: 1, pods: machines.records(), failure: failure.clone(), delayed };
         files::write_json(&path, &record).map_err(|error| Failed::Folder { path, error })?;
         let unhealed =
             unhealed.first().map(|why| format!("faults may still be active: run `elenchus heal` ({why})"));
@@ -206,67 +223,5 @@ fn complete(description: &mut ClusterDescription) {
             let least = LEADER_TIMEOUTS[usize::from(leader.command.is_some())];
             leader.timeout = Some(Span(leader.timeout.map_or(least, |own| own.0.max(least))));
         }
-    }
-}
-
-/// Applies what only pods add to the meaning of verdicts.
-pub(crate) fn review(folder: &Path, verdicts: &mut [Verdict]) {
-    // Its only warning is that of kills which no client noticed. Here the user chooses what a kill hits.
-    let is_unnoticed =
-        |it: &&mut Verdict| it.checker == "faults" && it.figures.contains_key(figure::WARNINGS.name());
-    for verdict in verdicts.iter_mut().filter(is_unnoticed).filter(|it| it.validity == Validity::Valid) {
-        verdict.validity = Validity::Unknown;
-        verdict.why +=
-            ", but no client noticed a kill of all servers: check `container` in [cluster.kubernetes]";
-    }
-    excuse_silence(folder, verdicts);
-}
-
-/// A system is not to blame for the silence of a pod that Elenchus could not reach, or that Kubernetes held up.
-fn excuse_silence(folder: &Path, verdicts: &mut [Verdict]) {
-    let record = read_json::<Value>(&folder.join(RECORD)).unwrap_or_default();
-    let (reason, checkers): (String, &[&str]) = match record["delayed"][0].as_str() {
-        _ if record.is_null() || !record["failure"].is_null() => (
-            "a pod may have been out of reach (see `trial`)".into(),
-            &["recovery", "convergence", "progress"],
-        ),
-        Some(pod) => {
-            (format!("{pod} may have waited for the kubelet or for DNS"), &["recovery", "convergence"])
-        }
-        None => return,
-    };
-    for verdict in
-        verdicts.iter_mut().filter(|it| it.validity == Validity::Invalid && checkers.contains(&&*it.checker))
-    {
-        verdict.validity = Validity::Unknown;
-        verdict.why = format!("not proven, because {reason}: {}", verdict.why);
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_kill_that_nobody_noticed_is_no_pass() {
-        let faults = || Verdict::new("faults", Validity::Valid, "1 of 1 faults hit");
-        let mut verdicts = [faults(), faults().with_figure("warnings", vec!["disturbed no operation"])];
-        review(Path::new("/nowhere"), &mut verdicts);
-        assert_eq!(verdicts.map(|verdict| verdict.validity), [Validity::Valid, Validity::Unknown]);
-    }
-
-    #[test]
-    fn only_silence_that_kubernetes_may_have_caused_is_excused() {
-        let invalid = |record: Value| {
-            let folder = tempfile::tempdir().unwrap();
-            files::write_json(&folder.path().join(RECORD), &record).unwrap();
-            let mut verdicts =
-                ["linearizability", "progress", "recovery"].map(|it| Verdict::new(it, Validity::Invalid, ""));
-            review(folder.path(), &mut verdicts);
-            verdicts.map(|verdict| verdict.validity == Validity::Invalid)
-        };
-        assert_eq!(invalid(json!({ "failure": null, "delayed": [] })), [true, true, true]);
-        assert_eq!(invalid(json!({ "failure": null, "delayed": ["db-0"] })), [true, true, false]);
-        assert_eq!(invalid(json!({ "failure": "its stream ended", "delayed": [] })), [true, false, false]);
     }
 }

@@ -219,10 +219,12 @@ fn every_known_system_can_be_planned_for_its_newest_version() {
 #[test]
 fn an_image_drops_only_the_audit_commands_of_a_known_system_and_lists_them() {
     let plan = trial("--system etcd --image etcd").unwrap();
-    let verdict = crate::check::verdicts::not_run(&plan).expect("the digest was dropped");
+    let verdict = crate::check::checks::course::not_run(&plan).expect("the digest was dropped");
     assert!(verdict.why.contains("`cluster.audit.digest`"), "{}", verdict.why);
 
     let plan = trial("--system etcd --image etcd --set cluster.audit.digest=hash").unwrap();
     assert!(plan.audit_table().unwrap().digest.is_some());
-    assert!(crate::check::verdicts::not_run(&plan).is_none_or(|verdict| !verdict.why.contains("digest")));
+    assert!(
+        crate::check::checks::course::not_run(&plan).is_none_or(|verdict| !verdict.why.contains("digest"))
+    );
 }

@@ -157,7 +157,8 @@ impl Challenge {
 
 const COUNTER: &str = "counter";
 const REPLICAS: &str = "replicas";
-const REPLIES: &str = "replies";
+/// The checker of whether replies have the documented form.
+pub const REPLIES: &str = "replies";
 const CONSUMERS: &str = "consumers";
 const FINAL_POLLS: &str = "final-polls";
 const REFUSALS: &str = "refusals";

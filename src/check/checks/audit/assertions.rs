@@ -1,7 +1,7 @@
 //! The verdict `assertions`, from the local output of the Antithesis SDKs (their protocol 1.1.0).
 
 use super::{Trial, skipped, summary};
-use crate::check::checks::log_files::{LogFile, LogKind};
+use crate::check::log_files::{LogFile, LogKind};
 use crate::check::signature::{self, Finding, NOT_SEARCHED};
 use crate::files::logs::Lines;
 use crate::plan::Testbed;

@@ -8,7 +8,7 @@ use crate::plan::{Testbed, TrialSpec};
 use crate::settings::OnCrash;
 use elenchus_core::figure;
 use elenchus_core::sorting::OrderBy;
-use elenchus_core::verdict::{Validity, Verdict};
+use elenchus_core::verdict::{Anomaly, Validity, Verdict};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -213,25 +213,25 @@ fn real_crashes(trial: &Trial<'_>, failures: &Failures<'_>) -> Vec<serde_json::V
         .collect()
 }
 
-/// Corrects the verdict of the checker `crashes`, which sees only the exit codes of shutdowns.
-pub(super) fn discount_clean_shutdowns(
+/// The verdict of the checker `crashes`, which sees only the exit codes of shutdowns, without those that were clean.
+/// `None` if all were.
+pub(super) fn without_clean_shutdowns(
     trial: &Trial<'_>,
     failures: &Failures<'_>,
-    verdicts: &mut Vec<Verdict>,
-) {
-    let Some(position) = verdicts.iter().position(|verdict| figure::CRASHES.of(verdict).is_some()) else {
-        return;
-    };
+    of_exits: &Verdict,
+) -> Option<Verdict> {
     let real = real_crashes(trial, failures);
     if real.is_empty() {
-        verdicts.remove(position);
-    } else if real.len() < trial.crashes.len() {
-        let exits = failures.all.iter().filter(|failure| failure.exit.is_some());
-        let why = summary(&Vec::from_iter(exits.map(|failure| failure.sentence(trial))));
-        let verdict = &mut verdicts[position];
-        verdict.anomalies.iter_mut().for_each(|anomaly| anomaly.sentence.clone_from(&why));
-        *verdict = Verdict { why, ..verdict.clone() }.with(figure::CRASHES, real);
+        return None;
     }
+    if real.len() == trial.crashes.len() {
+        return Some(of_exits.clone());
+    }
+    let exits = failures.all.iter().filter(|failure| failure.exit.is_some());
+    let why = summary(&Vec::from_iter(exits.map(|failure| failure.sentence(trial))));
+    let restate = |anomaly: &Anomaly| Anomaly { sentence: why.clone(), ..anomaly.clone() };
+    let anomalies = of_exits.anomalies.iter().map(restate).collect();
+    Some(Verdict { why, anomalies, ..of_exits.clone() }.with(figure::CRASHES, real))
 }
 
 fn clean(trial: &Trial<'_>, lines: u64) -> Verdict {

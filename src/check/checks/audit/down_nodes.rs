@@ -6,7 +6,7 @@ use super::{Trial, summary};
 use crate::check::signature::{self, Finding};
 use crate::plan::TrialSpec;
 use crate::run::audit::record::Down;
-use elenchus_checkers::recovery::NAME;
+use elenchus_checkers::recovery::{CLASS, NAME};
 use elenchus_core::figure;
 use elenchus_core::process::NodeId;
 use elenchus_core::verdict::{Validity, Verdict};
@@ -17,7 +17,6 @@ use std::collections::BTreeSet;
 pub(crate) const FIGURE: &str = "node_down";
 /// The class in the signature, if no crash finding has the same cause.
 pub(crate) const NODE_DOWN: &str = "node-down";
-const CLASS: &str = "no-recovery";
 
 /// The instances that have exited at some time, and whose nodes served no final read.
 pub(super) fn silent(verdicts: &[Verdict]) -> Vec<Down> {
@@ -29,41 +28,43 @@ pub(super) fn silent(verdicts: &[Verdict]) -> Vec<Down> {
     silent.map(|instance| Down { instance, not_ready: None }).collect()
 }
 
-pub(super) fn describe(trial: &Trial<'_>, down: &[Down], failures: &Failures<'_>, verdicts: &mut [Verdict]) {
-    let Some(recovery) = verdicts.iter_mut().find(|it| it.checker == NAME && !down.is_empty()) else {
-        return;
-    };
+/// The verdict `recovery` of a trial with these nodes down. `of_reads` is that of the final reads alone.
+pub(super) fn recovery(
+    trial: &Trial<'_>,
+    down: &[Down],
+    failures: &Failures<'_>,
+    of_reads: &Verdict,
+) -> Verdict {
+    let plan = trial.plan;
     let outages = Vec::from_iter(down.iter().map(|down| Outage::of(down, failures)));
     let sentences = summary(&Vec::from_iter(outages.iter().map(|outage| outage.sentence(trial))));
-    let was_valid = recovery.validity == Validity::Valid;
-    recovery.why = match was_valid {
-        true => format!("the final reads were served, but in the end {sentences}"),
-        false => format!("{}; {sentences}", recovery.why),
+    let were_served = of_reads.validity == Validity::Valid;
+    let why = if were_served {
+        format!("the final reads were served, but in the end {sentences}")
+    } else {
+        format!("{}; {sentences}", of_reads.why)
     };
+    let mut recovery = Verdict { why, ..of_reads.clone() };
     if let Some(Failure { instance, cause, .. }) = outages.iter().find_map(|outage| outage.failure) {
         let log = Vec::from_iter(cause.quote.lines().map(elenchus_report::secrets::hide_in_command));
-        recovery.figures.insert(FIGURE.into(), json!({ "node": instance, "log": log }));
+        recovery = recovery.with_figure(FIGURE, json!({ "node": instance, "log": log }));
     }
-    let plan = trial.plan;
+
     let is_violation = |outage: &&Outage<'_>| match plan.audit {
         Some(_) => plan.require_recovery && !outage.is_excused(trial),
-        None => recovery.validity == Validity::Invalid,
+        None => of_reads.validity == Validity::Invalid,
     };
     let mut findings =
         Vec::from_iter(outages.iter().filter(is_violation).map(|outage| outage.finding(trial)));
     findings.dedup_by(|one, other| one.signature == other.signature);
     if !findings.is_empty() {
-        *recovery = signature::with_findings(recovery.clone(), findings);
-    } else if was_valid
-        && !plan.require_recovery
-        && outages.iter().all(|outage| outage.is_left_to_crashes(plan))
-    {
-        recovery.why = format!("not checked on every node: {}", recovery.why);
-        *recovery = recovery.clone().with(figure::UNCHECKED, true);
-    } else {
-        *recovery =
-            Verdict { validity: Validity::Unknown, class: None, anomalies: Vec::new(), ..recovery.clone() };
+        return signature::with_findings(recovery, findings);
     }
+    if were_served && !plan.require_recovery && outages.iter().all(|outage| outage.is_left_to_crashes(plan)) {
+        let why = format!("not checked on every node: {}", recovery.why);
+        return Verdict { why, ..recovery }.with(figure::UNCHECKED, true);
+    }
+    Verdict { validity: Validity::Unknown, class: None, anomalies: Vec::new(), ..recovery }
 }
 
 /// An instance that is down, with its last exit.

@@ -6,14 +6,14 @@ use super::cause::{self, Cause};
 use super::exits::{Exit, SIGABRT, SIGBUS, Status};
 use super::failures::Failure;
 use super::{Trial, children, network, regex};
-use crate::check::checks::log_files::LogKind;
+use crate::check::log_files::LogKind;
+use crate::check::outline::{InjectedFault, Outline};
 use crate::files::logs::{Lines, Pattern};
 use crate::files::redaction::Redaction;
 use crate::plan::TrialSpec;
 use elenchus_core::crash_point::{Action, CRASH_POINT, CrashPoint};
 use elenchus_core::fault::{DiskFault, Fault, Limit, Target};
-use elenchus_core::fault_log::{self, Span};
-use elenchus_core::history::History;
+use elenchus_core::fault_log;
 use elenchus_core::process::NodeId;
 use elenchus_core::time::Time;
 use regex_automata::meta::Regex;
@@ -90,12 +90,12 @@ pub(super) struct Hardship {
 }
 
 impl Hardship {
-    pub fn all(history: &History, plan: &TrialSpec) -> Vec<Hardship> {
-        fault_log::spans(history).iter().filter_map(|span| Hardship::of(span, history, plan)).collect()
+    pub fn all(outline: &Outline, plan: &TrialSpec) -> Vec<Hardship> {
+        outline.faults.iter().filter_map(|fault| Hardship::of(fault, outline.ended, plan)).collect()
     }
 
-    fn of(span: &Span, history: &History, plan: &TrialSpec) -> Option<Hardship> {
-        let spec = span.spec(history)?;
+    fn of(InjectedFault { span, spec }: &InjectedFault, end: Time, plan: &TrialSpec) -> Option<Hardship> {
+        let spec = spec.as_ref()?;
         let may_have_hit = span.hit() || span.proof_healed.is_none();
         let fails_call =
             span.fault == CRASH_POINT && spec.mode().is_some_and(|it: CrashPoint| it.action == Action::Fail);
@@ -117,7 +117,7 @@ impl Hardship {
             (_, Some(Target::Nodes(nodes))) => nodes.clone(),
             _ => plan.nodes.clone(),
         };
-        let time = |mark: Option<fault_log::Mark>| mark.map_or(history.latest_time(), |(_, time)| time);
+        let time = |mark: Option<fault_log::Mark>| mark.map_or(end, |(_, time)| time);
         Some(Hardship {
             kind,
             targets,

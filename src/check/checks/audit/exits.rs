@@ -1,10 +1,10 @@
 //! The processes that ended by themselves, according to the history.
 
 use super::scan::LINE_CHARS_MAX;
+use crate::check::outline::Outline;
 use crate::files::logs::Escapes;
 use crate::run::live::{LOG_BYTES_FIELD, UPTIME_FIELD};
-use elenchus_core::fault_log::{self, Noted};
-use elenchus_core::history::History;
+use elenchus_core::fault_log::Noted;
 use elenchus_core::note::NoteKind;
 use elenchus_core::process::NodeId;
 use elenchus_core::time::Time;
@@ -41,14 +41,9 @@ pub(super) struct Exit {
 
 impl Exit {
     /// `figures` are what the checker `crashes` has worked out about each.
-    pub fn all(history: &History, figures: &[Value]) -> Vec<Exit> {
-        let notes = fault_log::notes(history);
-        notes
-            .iter()
-            .filter(|note| note.is(NoteKind::Exit))
-            .zip(figures)
-            .map(|(note, figure)| Exit::of(note, figure, &notes))
-            .collect()
+    pub fn all(outline: &Outline, figures: &[Value]) -> Vec<Exit> {
+        let exits = outline.noted(NoteKind::Exit).zip(figures);
+        exits.map(|(note, figure)| Exit::of(note, figure, outline)).collect()
     }
 
     /// Whether it only shows a bug if its output does. Servers end a requested shutdown with all kinds of codes.
@@ -56,8 +51,8 @@ impl Exit {
         self.during_shutdown && matches!(self.status, Status::Code(_))
     }
 
-    fn of(note: &Noted, figure: &Value, notes: &[Noted]) -> Exit {
-        let mut restarts = notes.iter().filter(|it| it.is(NoteKind::FinalRestart) && it.index < note.index);
+    fn of(note: &Noted, figure: &Value, outline: &Outline) -> Exit {
+        let mut restarts = outline.noted(NoteKind::FinalRestart).filter(|it| it.index < note.index);
         let number = |field| note.field(field)?.parse::<u64>().ok();
         let how = note.field("status").unwrap_or_default();
         let uptime_ns = number(UPTIME_FIELD).unwrap_or(u64::MAX).saturating_mul(1_000_000);

@@ -8,7 +8,7 @@ use super::formats::Layout;
 use super::scan::{self, Report};
 use super::timeline::When;
 use super::{Trial, children};
-use crate::check::checks::log_files::{LogFile, LogKind};
+use crate::check::log_files::{LogFile, LogKind};
 use crate::check::signature;
 use crate::plan::Testbed;
 use crate::run::audit::record::Down;

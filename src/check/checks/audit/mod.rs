@@ -10,7 +10,7 @@
 //! | `excuses` | says whether a node stopped on purpose |
 //! | `network`, `timeline` | say whether a lost connection explains a failure; when its line was logged |
 //! | `crashes`, `assertions` | the verdicts on those failures, and on the output of the Antithesis SDKs |
-//! | `down_nodes` | adds the nodes that were down in the end to the verdict `recovery` |
+//! | `down_nodes` | the verdict `recovery` with the nodes that were down in the end |
 //! | `steps` | the verdicts `replicas`, `members`, `restart` and `data-check` |
 
 mod assertions;
@@ -34,11 +34,12 @@ mod wrappers;
 pub(crate) use assertions::EVENTS;
 pub(crate) use steps::{REPLICAS, RESTART};
 
-use super::log_files::LogFiles;
-use crate::check::verdicts;
-use crate::files::{self, file};
+use super::{Checked, new};
+use crate::check::log_files::LogFiles;
+use crate::check::outline::Outline;
+use crate::check::trial::RecordedTrial;
 use crate::plan::TrialSpec;
-use crate::run::audit::record::AuditRecord;
+use crate::run::audit::record::Down;
 use elenchus_core::budget::Budget;
 use elenchus_core::figure;
 use elenchus_core::verdict::{Validity, Verdict};
@@ -48,7 +49,6 @@ use exits::Exit;
 use failures::Failures;
 use std::cell::OnceCell;
 use std::path::Path;
-use std::time::Duration;
 use timeline::Timeline;
 
 /// The checkers of this module. A shortage of the testbed can make any of them fail.
@@ -62,15 +62,15 @@ pub(crate) const EXPECTED: figure::Figure<bool> = figure::Figure::new("expected"
 struct Trial<'t> {
     folder: &'t Path,
     plan: &'t TrialSpec,
-    logs: LogFiles,
+    outline: &'t Outline,
+    logs: &'t LogFiles,
     budget: Budget,
     /// The figure `crashes`, which has one entry for each exit.
     crashes: Vec<serde_json::Value>,
-    /// Most trials have no failure, and their histories need not be read again.
+    /// Most trials have no failure, and need none of this.
     events: OnceCell<Events>,
 }
 
-#[derive(Default)]
 struct Events {
     exits: Vec<Exit>,
     hardships: Vec<Hardship>,
@@ -78,28 +78,28 @@ struct Events {
 }
 
 impl<'t> Trial<'t> {
-    fn new(folder: &'t Path, plan: &'t TrialSpec, time: Duration, verdicts: &[Verdict]) -> Trial<'t> {
-        Trial {
-            folder,
-            plan,
-            logs: LogFiles::of(folder, &plan.instances()),
-            budget: Budget::new(time, usize::MAX),
-            crashes: verdicts.iter().find_map(|verdict| figure::CRASHES.of(verdict)).unwrap_or_default(),
-            events: OnceCell::new(),
+    /// `None` if there is nothing to audit, or if it is not known which faults and exits there were.
+    fn of(stored: &'t RecordedTrial<'_>, earlier: &[Verdict]) -> Option<Trial<'t>> {
+        let crashes = earlier.iter().find_map(|verdict| figure::CRASHES.of(verdict));
+        if stored.plan.audit.is_none() && crashes.is_none() {
+            return None;
         }
+        Some(Trial {
+            folder: stored.directory,
+            plan: stored.plan,
+            outline: stored.outline.as_ref()?,
+            logs: stored.logs(),
+            budget: Budget::new(stored.timeout, usize::MAX),
+            crashes: crashes.unwrap_or_default(),
+            events: OnceCell::new(),
+        })
     }
 
     fn events(&self) -> &Events {
-        self.events.get_or_init(|| {
-            // The checkers have read the same file, and reported any error.
-            let Ok(read) = files::read_history(&self.folder.join(file::HISTORY)) else {
-                return Events::default();
-            };
-            Events {
-                exits: Exit::all(&read.history, &self.crashes),
-                hardships: Hardship::all(&read.history, self.plan),
-                timeline: Timeline::of(&read.history, self.folder),
-            }
+        self.events.get_or_init(|| Events {
+            exits: Exit::all(self.outline, &self.crashes),
+            hardships: Hardship::all(self.outline, self.plan),
+            timeline: Timeline::of(self.outline, self.folder),
         })
     }
 
@@ -121,50 +121,66 @@ impl<'t> Trial<'t> {
     }
 }
 
-/// Adds the audit's verdicts to those of the checkers. `time` limits the search of the logs.
-pub(crate) fn review(folder: &Path, plan: &TrialSpec, time: Duration, verdicts: &mut Vec<Verdict>) {
-    let mut down = down_nodes::silent(verdicts);
-    let has_exits = verdicts.iter().any(|verdict| figure::CRASHES.of(verdict).is_some());
-    if plan.audit.is_none() && !has_exits {
-        return;
+/// The verdicts `crashes` and `assertions`, and `recovery` with the nodes that were down.
+///
+/// The checker `crashes` has seen only the exits in the history, so this replaces its verdict. A plan without an audit
+/// only gets that verdict corrected.
+pub(in crate::check) fn failures(stored: &RecordedTrial<'_>, earlier: &[Verdict]) -> Vec<Checked> {
+    let Some(trial) = Trial::of(stored, earlier) else { return Vec::new() };
+    let is_audited = trial.plan.audit.is_some();
+    let down = down(&trial, stored, earlier);
+    if !is_audited && down.is_empty() && !trial.exits().iter().any(Exit::may_be_clean) {
+        return Vec::new();
     }
-    let trial = Trial::new(folder, plan, time, verdicts);
-    down.retain(|it| trial.exits().iter().any(|exit| exit.instance == it.instance && !exit.may_be_clean()));
-    if plan.audit.is_none() {
-        if !down.is_empty() || trial.exits().iter().any(Exit::may_be_clean) {
-            let failures = Failures::of(&trial, &down);
-            crashes::discount_clean_shutdowns(&trial, &failures, verdicts);
-            down_nodes::describe(&trial, &down, &failures, verdicts);
-        }
-        return;
+    let failures = Failures::of(&trial, &down);
+    let of_exits = earlier.iter().position(|verdict| figure::CRASHES.of(verdict).is_some());
+    let of_logs = if is_audited { crashes::verdict(&trial, &failures) } else { None };
+    let mut results = Vec::new();
+    if let Some(verdict) = of_logs {
+        results.extend(of_exits.map(Checked::Withdraws));
+        results.push(Checked::New(verdict));
+    } else if let Some(position) = of_exits {
+        results.push(match crashes::without_clean_shutdowns(&trial, &failures, &earlier[position]) {
+            Some(verdict) => Checked::Replaces(position, verdict),
+            None => Checked::Withdraws(position),
+        });
     }
-    let record = AuditRecord::read(folder);
-    if let Ok(record) = &record {
-        // A node in a crash loop may have been running at that moment. Any other has been started again.
-        down.retain(|it| trial.exits().iter().any(|exit| exit.instance == it.instance && exit.was_restarted));
+    if let Some((position, recovery)) = super::find(earlier, elenchus_checkers::recovery::NAME)
+        && !down.is_empty()
+    {
+        results.push(Checked::Replaces(position, down_nodes::recovery(&trial, &down, &failures, recovery)));
+    }
+    if is_audited {
+        results.extend(new(assertions::verdict(&trial)));
+    }
+    results
+}
+
+/// The instances that were down in the end.
+fn down(trial: &Trial<'_>, stored: &RecordedTrial<'_>, earlier: &[Verdict]) -> Vec<Down> {
+    let has_exit = |down: &Down, is_meant: fn(&Exit) -> bool| {
+        trial.exits().iter().any(|exit| exit.instance == down.instance && is_meant(exit))
+    };
+    let mut down = down_nodes::silent(earlier);
+    down.retain(|it| has_exit(it, |exit| !exit.may_be_clean()));
+    if let Some(Ok(record)) = &stored.audit {
+        // A node in a crash loop may have been running when the audit looked. Any other has been started again.
+        down.retain(|it| has_exit(it, |exit| exit.was_restarted));
         down.retain(|it| record.down.iter().all(|known| known.instance != it.instance));
         down.extend(record.down.iter().cloned());
     }
-    let failures = Failures::of(&trial, &down);
-    match crashes::verdict(&trial, &failures) {
-        Some(crashes) => {
-            verdicts.retain(|verdict| figure::CRASHES.of(verdict).is_none());
-            verdicts.push(crashes);
+    down
+}
+
+/// The verdicts on what the audit did with the nodes at the end of the trial.
+pub(super) fn steps(stored: &RecordedTrial<'_>, earlier: &[Verdict]) -> Vec<Checked> {
+    match (&stored.audit, Trial::of(stored, earlier)) {
+        (Some(Ok(record)), Some(trial)) => new(steps::verdicts(&trial, record, earlier)),
+        // The verdict `trial` already says why a trial that ended early was not audited.
+        (Some(Err(why)), _) if stored.plan.requires_audit() && stored.early_end().is_none() => {
+            new([Verdict::new("audit", Validity::Unknown, format!("the nodes were not audited: {why}"))])
         }
-        None => crashes::discount_clean_shutdowns(&trial, &failures, verdicts),
-    }
-    down_nodes::describe(&trial, &down, &failures, verdicts);
-    verdicts.extend(assertions::verdict(&trial));
-    match record {
-        Ok(record) => steps::add(&trial, &record, verdicts),
-        Err(why) if plan.requires_audit() && verdicts::cut_short(folder).is_none() => {
-            verdicts.push(Verdict::new(
-                "audit",
-                Validity::Unknown,
-                format!("the nodes were not audited: {why}"),
-            ));
-        }
-        Err(_) => {}
+        _ => Vec::new(),
     }
 }
 

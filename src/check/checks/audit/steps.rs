@@ -14,11 +14,11 @@ pub(crate) const RESTART: &str = "restart";
 pub(super) const MEMBERS: &str = "members";
 pub(super) const DATA_CHECK: &str = "data-check";
 
-pub(super) fn add(trial: &Trial<'_>, record: &AuditRecord, verdicts: &mut Vec<Verdict>) {
+pub(super) fn verdicts(trial: &Trial<'_>, record: &AuditRecord, earlier: &[Verdict]) -> Vec<Verdict> {
     let plan = trial.plan;
     // A step that trouble has prevented must not pass if no other verdict reports that trouble.
     let is_unexplained = plan.requires_audit()
-        && Verdict::merge(verdicts) == Validity::Valid
+        && Verdict::merge(earlier) == Validity::Valid
         && matches!(record.replicas, Step::Prevented(_));
     let verdict = |checker: &str, step: &Step, undone: &str, stall_class: &str| {
         match step {
@@ -36,18 +36,20 @@ pub(super) fn add(trial: &Trial<'_>, record: &AuditRecord, verdicts: &mut Vec<Ve
             Step::Stalled(why) | Step::Undecided(why) => Verdict::new(checker, Validity::Unknown, why),
         }
     };
-    if has_news_of_replicas(trial, &record.replicas, verdicts) {
+    let mut verdicts = Vec::new();
+    if has_news_of_replicas(trial, &record.replicas, earlier) {
         verdicts.push(verdict(REPLICAS, &record.replicas, "not compared", "stuck-replica"));
     }
     if let Some(step) = &record.members {
         verdicts.push(verdict(MEMBERS, step, "not compared", "diverged-members"));
     }
     if plan.has_strict_audit() || plan.audit.as_ref().is_some_and(|audit| !audit.restart.is_empty()) {
-        verdicts.push(verdict(RESTART, &record.restart, "not done", "no-recovery"));
+        verdicts.push(verdict(RESTART, &record.restart, "not done", recovery::CLASS));
     }
     if plan.audit_table().is_some_and(|table| table.data_check.is_some()) {
         verdicts.push(data_check(trial, &record.data_checks));
     }
+    verdicts
 }
 
 /// Whether there are replicas, and no other verdict already says as much about them.

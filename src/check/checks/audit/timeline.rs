@@ -1,8 +1,7 @@
 //! When a line was logged, and whether anything had disturbed the cluster by then.
 
-use crate::check::checks::log_files::{LogFile, LogKind};
-use elenchus_core::fault_log;
-use elenchus_core::history::History;
+use crate::check::log_files::{LogFile, LogKind};
+use crate::check::outline::Outline;
 use elenchus_core::note::NoteKind;
 use elenchus_core::time::Time;
 use elenchus_report::log_lines::LOG_SIZES;
@@ -17,7 +16,6 @@ const MARGIN: Duration = Duration::from_millis(500);
 /// The earliest and the latest time at which something may have happened.
 pub(super) type When = RangeInclusive<Time>;
 
-#[derive(Default)]
 pub(super) struct Timeline {
     /// The first fault, exit or final restart. A connection that it broke may be found at any later time.
     first_fault: Option<Time>,
@@ -28,22 +26,18 @@ pub(super) struct Timeline {
 }
 
 impl Timeline {
-    pub fn of(history: &History, folder: &Path) -> Timeline {
-        let notes = fault_log::notes(history);
-        let noted = |kind| notes.iter().find(|note| note.is(kind)).map(|note| note.time);
-        let injected = fault_log::spans(history).iter().find_map(|span| Some(span.inject?.1));
+    pub fn of(outline: &Outline, folder: &Path) -> Timeline {
+        let first = |kind| outline.noted(kind).next().map(|note| note.time);
+        let injected = outline.spans().find_map(|span| Some(span.inject?.1));
         let first_fault =
-            [injected, noted(NoteKind::Exit), noted(NoteKind::FinalRestart)].into_iter().flatten().min();
-        let failed =
-            history.errors().map(|(index, _)| history.event(index)).find(|event| !event.is_refusal());
-        let end = noted(NoteKind::Phase).unwrap_or(history.latest_time());
-        let disturbed =
-            [first_fault, failed.map(|event| event.time)].into_iter().flatten().fold(end, Time::min);
+            [injected, first(NoteKind::Exit), first(NoteKind::FinalRestart)].into_iter().flatten().min();
+        let end = first(NoteKind::Phase).unwrap_or(outline.ended);
+        let disturbed = [first_fault, outline.first_error].into_iter().flatten().fold(end, Time::min);
         let quiet_until = Time(disturbed.0.saturating_sub(MARGIN.as_nanos() as u64));
         let sizes = fs::read_to_string(folder.join(LOG_SIZES)).unwrap_or_default();
         Timeline {
             first_fault,
-            quiet: history.events().next().map(|first| first.time + MARGIN..=quiet_until),
+            quiet: outline.began.map(|began| began + MARGIN..=quiet_until),
             sizes: sizes.lines().flat_map(serde_json::from_str).collect(),
         }
     }

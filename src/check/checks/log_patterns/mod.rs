@@ -6,8 +6,9 @@
 #[cfg(test)]
 mod tests;
 
-use super::log_files::{LogFile, LogFiles};
+use crate::check::log_files::{LogFile, LogFiles};
 use crate::check::signature;
+use crate::check::trial::RecordedTrial;
 use crate::files::logs::{Escapes, Lines, LongLine, PIECE_MAX, Pattern, Undecided};
 use crate::files::redaction::Redaction;
 use crate::plan::TrialSpec;
@@ -33,22 +34,23 @@ const LISTED_MAX: usize = 20;
 const SHOWN_MAX: usize = 150;
 const SHOWN_AFTER: usize = 70;
 
-/// The verdict on the logs of the trial in `folder`; `None` if its plan has no patterns.
-pub(crate) fn verdict(folder: &Path, plan: &TrialSpec, time: Duration) -> Option<Verdict> {
-    (!plan.log_patterns.is_empty()).then(|| check(folder, &plan.instances(), &plan.log_patterns, time))
+/// `None` if the trial's plan has no patterns.
+pub(super) fn verdict(trial: &RecordedTrial<'_>) -> Option<Verdict> {
+    let patterns = &trial.plan.log_patterns;
+    (!patterns.is_empty()).then(|| check(trial.directory, trial.logs(), patterns, trial.timeout))
 }
 
 /// Whether a node logged each of the trial's `[log-events]`.
 pub(crate) fn events(folder: &Path, plan: &TrialSpec) -> BTreeMap<String, bool> {
     let is_logged = |pattern: &str| {
-        check(folder, &plan.instances(), &[pattern.into()], plan.check_timeout.0).validity
-            == Validity::Invalid
+        let logs = LogFiles::of(folder, &plan.instances());
+        check(folder, &logs, &[pattern.into()], plan.check_timeout.0).validity == Validity::Invalid
     };
     plan.settings.log_events().map(|(name, pattern)| (name.clone(), is_logged(pattern))).collect_map()
 }
 
-fn check(folder: &Path, nodes: &[NodeId], patterns: &[String], time: Duration) -> Verdict {
-    let LogFiles { files, mut gaps } = LogFiles::of(folder, nodes);
+fn check(folder: &Path, logs: &LogFiles, patterns: &[String], time: Duration) -> Verdict {
+    let mut gaps = logs.gaps.clone();
     let redaction = Redaction::read(folder).unwrap_or_else(|error| {
         gaps.push(error.to_string());
         Redaction::default()
@@ -70,8 +72,8 @@ fn check(folder: &Path, nodes: &[NodeId], patterns: &[String], time: Duration) -
             Err(why) => search.gaps.push(format!("the plan has an invalid pattern: {why}")),
         }
     }
-    for node in nodes {
-        search.node(node, &files);
+    for node in &logs.instances {
+        search.node(node, &logs.files);
     }
     search.verdict()
 }

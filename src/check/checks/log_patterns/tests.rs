@@ -20,7 +20,7 @@ fn trial(logs: &[(&str, &[u8])]) -> TempDir {
 }
 
 fn checked(folder: &TempDir, pattern: &str) -> Verdict {
-    check(folder.path(), &NodeId::numbered(1), &[pattern.into()], Duration::MAX)
+    check(folder.path(), &LogFiles::of(folder.path(), &NodeId::numbered(1)), &[pattern.into()], Duration::MAX)
 }
 
 /// The number of the first line of this log that matches.
@@ -106,7 +106,12 @@ fn what_was_not_searched_is_unknown() {
     assert_unknown(checked(&trial(&[("client.log", b"fine")]), "panic"), "n1 has no log");
     assert_unknown(checked(&trial(&[("output.log", b"")]), "panic"), "all logs are empty");
     let folder = trial(&[("output.log", b"fine")]);
-    let late = check(folder.path(), &NodeId::numbered(1), &["panic".into()], Duration::ZERO);
+    let late = check(
+        folder.path(),
+        &LogFiles::of(folder.path(), &NodeId::numbered(1)),
+        &["panic".into()],
+        Duration::ZERO,
+    );
     assert_unknown(late, "check-timeout");
     CollectedLogs::write(folder.path(), vec!["n1: db.log is not kept".into()]);
     assert_unknown(checked(&folder, "panic"), "db.log");

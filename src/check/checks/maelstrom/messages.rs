@@ -1,6 +1,7 @@
 //! Searches the message log for what explains an anomaly. It is read line by line, since it can be large.
 
 use super::diagram::{self, Shown};
+use crate::check::checks::Checked;
 use crate::files::{self, open_regular};
 use crate::run::testbed::maelstrom::record::{DELIVERED, LoggedMessage, MESSAGES, NetworkRecord};
 use elenchus_core::sorting::OrderBy;
@@ -49,14 +50,26 @@ fn mentions(body: &str, number: &str) -> bool {
     })
 }
 
-/// Says where the messages with a missing value were dropped, and draws those around the first anomaly.
-pub(super) fn explain(folder: &Path, record: &NetworkRecord, verdicts: &mut [Verdict]) -> io::Result<()> {
-    for verdict in verdicts.iter_mut() {
+/// The verdicts about a missing value, with where the messages that contain it were dropped.
+pub(super) fn explain(
+    folder: &Path,
+    record: &NetworkRecord,
+    verdicts: &[Verdict],
+) -> io::Result<Vec<Checked>> {
+    let mut explained = Vec::new();
+    for (position, verdict) in verdicts.iter().enumerate() {
         let Some(element) = element(verdict) else { continue };
-        let (drops, sentence) = (drops(folder, record, &element)?, &mut verdict.anomalies[0].sentence);
-        verdict.why = verdict.why.replacen(&*sentence, &format!("{sentence}; {drops}"), 1);
-        *sentence += &format!("; {drops}");
+        let mut anomalies = verdict.anomalies.clone();
+        let sentence = format!("{}; {}", anomalies[0].sentence, drops(folder, record, &element)?);
+        let why = verdict.why.replacen(&anomalies[0].sentence, &sentence, 1);
+        anomalies[0].sentence = sentence;
+        explained.push(Checked::Replaces(position, Verdict { why, anomalies, ..verdict.clone() }));
     }
+    Ok(explained)
+}
+
+/// Draws the messages around the first anomaly.
+pub(super) fn draw(folder: &Path, record: &NetworkRecord, verdicts: &[Verdict]) -> io::Result<()> {
     let has_operations =
         |verdict: &&Verdict| verdict.anomalies.first().is_some_and(|one| !one.operations.is_empty());
     let focus = verdicts.iter().filter(|verdict| verdict.validity == Validity::Invalid).find(has_operations);

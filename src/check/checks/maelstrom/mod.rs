@@ -1,4 +1,4 @@
-//! Completes the verdicts of a trial with Maelstrom nodes, and applies Maelstrom's rules to them.
+//! The verdicts that only a trial with Maelstrom nodes has, and which of all verdicts Maelstrom would overlook.
 //!
 //! | module | what it does |
 //! |---|---|
@@ -8,86 +8,94 @@
 mod diagram;
 mod messages;
 
+use super::{Checked, find};
+use crate::check::trial::RecordedTrial;
 use crate::files::read_json;
-use crate::plan::TrialSpec;
 use crate::run::testbed::maelstrom::record::{NetworkRecord, Problem, RECORD};
 use crate::settings::maelstrom::MaelstromSpec;
-use elenchus_core::figure;
+use elenchus_checkers::{availability, evidence, faults, perf, stats};
+use elenchus_core::figure::{self, Figure};
 use elenchus_core::verdict::{Validity, Verdict};
 use elenchus_workloads::maelstrom::{Challenge, NOTES, is_stricter};
 use serde_json::{Value, json};
-use std::path::Path;
 
 pub(crate) const OPERATIONS: &str = "operations";
 pub(crate) const NETWORK: &str = "network";
 pub(crate) const LIMITS: &str = "limits";
-const PROTOCOL: &str = "protocol";
+pub(crate) const PROTOCOL: &str = "protocol";
 
 /// The figure of a verdict that was turned into a note; it has the result that counts with `--strict`.
-pub(crate) const STRICT_FIGURE: &str = "strict";
+pub(crate) const STRICT: Figure<Validity> = Figure::new("strict");
 
 /// The checkers of a trial that Maelstrom does not have.
-const STRICTER: [&str; 5] = [PROTOCOL, "faults", "evidence", "availability", "perf"];
+const STRICTER: [&str; 5] = [PROTOCOL, faults::NAME, evidence::NAME, availability::NAME, perf::NAME];
 
-pub(in crate::check) fn review(folder: &Path, plan: &TrialSpec, verdicts: &mut Vec<Verdict>) {
-    let Some(spec) = &plan.node_program else { return };
-    let is_whole = verdicts.iter().all(|verdict| verdict.checker != "trial");
+pub(super) fn check(trial: &RecordedTrial<'_>, earlier: &[Verdict]) -> Vec<Checked> {
+    let Some(spec) = &trial.plan.node_program else { return Vec::new() };
+    let is_whole = trial.early_end().is_none();
+    let mut results = Vec::new();
     let mut invoked = 0;
-    if let Some(stats) = verdicts.iter_mut().find(|verdict| verdict.checker == "stats") {
+    if let Some((position, stats)) = find(earlier, stats::NAME) {
         invoked = figure::Outcomes::of(stats).map_or(0, figure::Outcomes::total);
-        let operations = operations(stats, spec.availability, is_whole);
-        // The new verdict has the same reason.
-        stats.validity = Validity::Valid;
-        verdicts.push(operations);
+        // The verdict `operations` has the same reason, and decides by Maelstrom's rules.
+        results.push(Checked::Replaces(position, Verdict { validity: Validity::Valid, ..stats.clone() }));
+        results.push(Checked::New(operations(stats, spec.availability, is_whole)));
     }
-    verdicts.iter_mut().filter(|verdict| is_whole && verdict.checker == "evidence").for_each(note_overload);
-    match read_json::<NetworkRecord>(&folder.join(RECORD)) {
-        Ok(record) => {
-            verdicts.extend([network(&record, invoked), protocol(&record)]);
-            verdicts.extend(limits(spec, verdicts, is_whole));
-            if let Err(error) = messages::explain(folder, &record, verdicts) {
-                message!("elenchus: cannot draw the messages: {error}; the verdict is not affected");
-            }
+    if is_whole
+        && let Some((position, evidence)) = find(earlier, evidence::NAME)
+        && let Some(note) = overload(evidence)
+    {
+        results.push(Checked::Replaces(position, evidence.clone().with_figure(NOTES, json!([note]))));
+    }
+    let record = match read_json::<NetworkRecord>(&trial.directory.join(RECORD)) {
+        Ok(record) => record,
+        Err(error) => {
+            results.push(Checked::New(Verdict::new(NETWORK, Validity::Unknown, error.to_string())));
+            return results;
         }
-        Err(error) => verdicts.push(Verdict::new(NETWORK, Validity::Unknown, error.to_string())),
+    };
+    let network = network(&record, invoked);
+    let limits = limits(spec, &Vec::from_iter(earlier.iter().chain([&network])), is_whole);
+    results.extend(super::new([network, protocol(&record)].into_iter().chain(limits)));
+    let drawn = messages::explain(trial.directory, &record, earlier).and_then(|explained| {
+        results.extend(explained);
+        messages::draw(trial.directory, &record, earlier)
+    });
+    if let Err(error) = drawn {
+        message!("elenchus: cannot draw the messages: {error}; the verdict is not affected");
     }
-    for verdict in verdicts.iter_mut().filter(|verdict| !spec.strict && verdict.validity != Validity::Valid) {
-        let of_workload = |challenge| is_stricter(challenge, plan.consistency.level(), verdict);
-        if STRICTER.contains(&verdict.checker.as_str())
-            || Challenge::named(&plan.workload).is_some_and(of_workload)
-        {
-            to_note(verdict);
-        }
-    }
+    results
 }
 
-/// Adds a note if clients sent fewer requests than `--rate` asks for, by more than chance explains.
-fn note_overload(evidence: &mut Verdict) {
-    let [Some(requested), Some(sent)] =
-        [figure::REQUESTED, figure::INVOKED].map(|figure| figure.of(evidence).map(|count| count as f64))
-    else {
-        return;
-    };
-    if requested - sent > (0.1 * requested).max(3.0 * requested.sqrt()) {
-        let note = format!(
-            "rate: only {sent} of about {requested} requested operations were sent, because every client was waiting \
-             for a reply or this machine is overloaded. Latencies and messages per operation are not those of the \
-             requested rate; raise --concurrency, or use an idle machine"
-        );
-        evidence.figures.insert(NOTES.into(), json!([note]));
+/// Whether a verdict fails a trial that Maelstrom would pass, and the user has not asked for `--strict`.
+pub(in crate::check) fn overlooks(trial: &RecordedTrial<'_>, verdict: &Verdict) -> bool {
+    let plan = trial.plan;
+    let is_lenient = plan.node_program.as_ref().is_some_and(|spec| !spec.strict);
+    if !is_lenient || verdict.validity == Validity::Valid {
+        return false;
     }
+    let Some(name) = trial.built_in_name(verdict) else { return false };
+    let of_workload = |challenge| is_stricter(challenge, plan.consistency.level(), verdict);
+    STRICTER.contains(&name) || Challenge::named(&plan.workload).is_some_and(of_workload)
+}
+
+/// A note if clients sent fewer requests than `--rate` asks for, by more than chance explains.
+fn overload(evidence: &Verdict) -> Option<String> {
+    let requested = figure::REQUESTED.of(evidence)? as f64;
+    let sent = figure::INVOKED.of(evidence)? as f64;
+    if requested - sent <= (0.1 * requested).max(3.0 * requested.sqrt()) {
+        return None;
+    }
+    Some(format!(
+        "rate: only {sent} of about {requested} requested operations were sent, because every client was waiting for \
+         a reply or this machine is overloaded. Latencies and messages per operation are not those of the requested \
+         rate; raise --concurrency, or use an idle machine"
+    ))
 }
 
 /// The remarks of a verdict that do not count even with `--strict`.
 pub(crate) fn remarks(verdict: &Verdict) -> impl Iterator<Item = &str> {
     verdict.figures.get(NOTES).and_then(Value::as_array).into_iter().flatten().filter_map(Value::as_str)
-}
-
-fn to_note(verdict: &mut Verdict) {
-    let why = std::mem::replace(&mut verdict.why, "see the warning, which counts only with --strict".into());
-    verdict.figures.insert(figure::WARNINGS.name().into(), json!([format!("{}: {why}", verdict.checker)]));
-    verdict.figures.insert(STRICT_FIGURE.into(), json!(verdict.validity));
-    (verdict.validity, verdict.class, verdict.anomalies) = (Validity::Valid, None, Vec::new());
 }
 
 /// The number of operations in the figures of `stats`.
@@ -146,7 +154,7 @@ fn protocol(record: &NetworkRecord) -> Verdict {
 }
 
 /// Whether the figures are below the limits, if there are any.
-fn limits(spec: &MaelstromSpec, verdicts: &[Verdict], is_whole: bool) -> Option<Verdict> {
+fn limits(spec: &MaelstromSpec, verdicts: &[&Verdict], is_whole: bool) -> Option<Verdict> {
     let figure = |name: &str, part: &str| {
         verdicts.iter().find_map(|verdict| verdict.figures.get(name)?[part].as_f64())
     };
@@ -187,9 +195,8 @@ mod tests {
     fn requests_that_were_never_sent_get_a_note() {
         for (requested, sent, notes) in [(2000, 1500, 1), (2000, 1900, 0), (10, 4, 0), (0, 0, 0)] {
             let evidence = Verdict::new("evidence", Validity::Valid, "");
-            let mut evidence = evidence.with_figure("requested", requested).with_figure("invoked", sent);
-            note_overload(&mut evidence);
-            assert_eq!(remarks(&evidence).count(), notes, "{sent} of {requested}");
+            let evidence = evidence.with_figure("requested", requested).with_figure("invoked", sent);
+            assert_eq!(overload(&evidence).iter().count(), notes, "{sent} of {requested}");
         }
     }
 }

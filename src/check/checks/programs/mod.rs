@@ -6,39 +6,38 @@
 mod answer;
 mod process;
 
-use crate::check::verdicts::{self, Verdicts};
+use crate::check::process::watchdog::Watchdog;
+use crate::check::trial::RecordedTrial;
+use crate::check::verdicts::Verdicts;
 use crate::files::{self, file};
-use crate::plan::{CheckerProgram, TrialSpec};
+use crate::plan::CheckerProgram;
 use elenchus_core::verdict::{Validity, Verdict};
 use elenchus_host::shell::quoted;
 use std::path::Path;
 
-/// A verdict for each program of the trial in `folder`. They run one after the other.
-pub(in crate::check) fn verdicts(folder: &Path, plan: &TrialSpec, may_run: bool) -> Vec<Verdict> {
+/// A verdict for each program of the trial. They run one after the other. `watchdog` has just checked the history.
+pub(in crate::check) fn verdicts(
+    trial: &RecordedTrial<'_>,
+    may_run: bool,
+    watchdog: &mut Watchdog,
+) -> Vec<Verdict> {
+    let directory = trial.directory;
+    let plan = trial.plan;
     if plan.checkers.is_empty() && plan.custom_workload.as_ref().is_some_and(|spec| spec.model.is_none()) {
         return vec![Verdict::new("model", Validity::Unknown, "the plan has neither a model nor a checker")];
     }
     let verdict = |program: &CheckerProgram| {
         let verdict = if !may_run {
-            Err(not_run(folder, program))
-        } else if verdicts::cut_short(folder).is_some() {
+            Err(not_run(directory, program))
+        } else if trial.early_end().is_some() {
             // A program may take missing final reads for lost data.
             Err("not run, because the trial did not complete".into())
         } else {
-            run(folder, program)
+            run(directory, program, watchdog)
         };
         verdict.unwrap_or_else(|why| Verdict::new(&program.name, Validity::Unknown, printable(&why)))
     };
     plan.checkers.iter().map(verdict).collect()
-}
-
-/// Renames the built-in verdicts whose names the campaign's programs have. They still count.
-pub(in crate::check) fn free_names(plan: &TrialSpec, built_in: &mut [Verdict]) {
-    for verdict in built_in {
-        if plan.checkers.iter().any(|program| program.name == verdict.checker) {
-            verdict.checker.insert_str(0, "built-in-");
-        }
-    }
 }
 
 fn not_run(folder: &Path, program: &CheckerProgram) -> String {
@@ -57,10 +56,10 @@ fn not_run(folder: &Path, program: &CheckerProgram) -> String {
     )
 }
 
-fn run(folder: &Path, program: &CheckerProgram) -> Result<Verdict, String> {
+fn run(folder: &Path, program: &CheckerProgram, watchdog: &mut Watchdog) -> Result<Verdict, String> {
     let folder = folder.canonicalize().map_err(|error| format!("{}: {error}", folder.display()))?;
     let ran = process::run(program, &folder);
-    let verdict = ran.output.and_then(|output| answer::verdict(&program.name, &output, &folder));
+    let verdict = ran.output.and_then(|output| answer::verdict(&program.name, &output, watchdog));
     // The ellipsis lets a secret be recognised whose beginning is cut off.
     let cut = if ran.errors.len() == process::ERRORS_MAX { "…" } else { "" };
     verdict.map_err(|why| match String::from_utf8_lossy(&ran.errors).trim() {

@@ -2,6 +2,7 @@
 
 use super::candidate::Candidate;
 use crate::check::checks::audit;
+use crate::check::judge;
 use crate::check::signature;
 use crate::check::verdicts::Verdicts;
 use crate::files::{self, file};
@@ -41,13 +42,14 @@ impl Original {
     pub fn read(plan: TrialSpec, directory: &Path, keep: Option<&str>) -> Result<Original, String> {
         let mut verdicts: Verdicts = files::read_json(&directory.join(file::VERDICTS))
             .map_err(|e| format!("{e}; check the trial first, with `elenchus check`"))?;
-        if plan.audit.is_none() {
-            // An earlier release did not record why a node was down.
-            audit::review(directory, &plan, plan.check_timeout.0, &mut verdicts.verdicts);
-        }
-        let (violation, signature) = from_trial::violation(&verdicts, keep)?;
         let path = directory.join(file::HISTORY);
         let history = files::read_history(&path).map_err(|e| format!("{}: {e}", path.display()))?.history;
+        if plan.audit.is_none() {
+            // An earlier release did not record why a node was down.
+            verdicts.verdicts = judge::with_down_nodes(directory, &plan, &history, verdicts.verdicts)
+                .map_err(|e| e.to_string())?;
+        }
+        let (violation, signature) = from_trial::violation(&verdicts, keep)?;
         let limit_ms = plan.time_limit.0.as_millis() as u64;
         let millis = |time| offset_ms(&history, time);
 

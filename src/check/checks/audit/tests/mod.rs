@@ -4,7 +4,7 @@ mod reports;
 
 use super::*;
 use crate::check::signature;
-use crate::files::CollectedLogs;
+use crate::files::{self, CollectedLogs, file};
 use crate::plan::CampaignPlan;
 use crate::registry::Registry;
 use crate::settings::Campaign;
@@ -14,6 +14,7 @@ use elenchus_core::figure::Caveat;
 use serde_json::{Value, json};
 use std::fs;
 use std::path::PathBuf;
+use std::time::Duration;
 
 fn sample(name: &str) -> String {
     let kept = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/failures/samples");
@@ -117,8 +118,10 @@ impl Story {
         fs::write(folder.join(file::HISTORY), String::from_iter((0..).zip(events).map(line))).unwrap();
         let history = files::read_history(&folder.join(file::HISTORY)).unwrap().history;
         let exits = Crashes::new(false).check(&history, &Budget::new(Duration::MAX, usize::MAX)).unwrap();
-        let mut verdicts = Vec::from_iter(Crashes::has_any(&history).then_some(exits));
-        review(folder, &plan.trials[0], Duration::MAX, &mut verdicts);
+        let earlier = Vec::from_iter(Crashes::has_any(&history).then_some(exits));
+        let outline = Outline::of(&history, &plan.trials[0]);
+        let trial = RecordedTrial::read(folder, &plan.trials[0], Some(outline), Duration::MAX).unwrap();
+        let verdicts = crate::check::conclude::with_check(failures, &trial, earlier);
         verdicts.into_iter().find(|verdict| verdict.checker == checker).unwrap()
     }
 

@@ -27,6 +27,7 @@ pub(super) struct LogFile {
 }
 
 pub(super) struct LogFiles {
+    pub instances: Vec<NodeId>,
     /// In the same order on every machine.
     pub files: Vec<LogFile>,
     /// Why some are missing.
@@ -39,7 +40,7 @@ impl LogFiles {
             Ok(collected) => collected.failures,
             Err(error) => vec![format!("the logs were not collected: {error}")],
         };
-        let mut logs = LogFiles { files: Vec::new(), gaps };
+        let mut logs = LogFiles { instances: instances.to_vec(), files: Vec::new(), gaps };
         instances.iter().for_each(|instance| logs.add(folder, instance));
         logs
     }

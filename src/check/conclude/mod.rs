@@ -1,0 +1,234 @@
+//! The one place that changes verdicts after a check has returned them.
+//!
+//! [`trial`] is the whole answer to why a trial passed or failed. The other modules only return values: verdicts,
+//! excuses and remarks.
+
+#[cfg(test)]
+mod tests;
+
+use super::checks::{self, Check, Checked, maelstrom};
+use super::signature::{self, Acceptance};
+use super::trial::{BUILT_IN_PREFIX, RecordedTrial};
+use super::{excuses, remarks};
+use crate::plan::TrialSpec;
+use elenchus_checkers::{exercised, linearizability, power_failures};
+use elenchus_core::figure;
+use elenchus_core::history::History;
+use elenchus_core::verdict::{Validity, Verdict};
+use elenchus_nemeses::FaultName;
+use serde_json::{Map, Value};
+
+/// The verdicts of a trial, from those on its history and those of its checker programs.
+pub(super) fn trial(
+    trial: &RecordedTrial<'_>,
+    of_history: Vec<Verdict>,
+    of_programs: Vec<Verdict>,
+) -> Vec<Verdict> {
+    let mut verdicts = of_history;
+    for check in checks::ALL {
+        verdicts = with_check(*check, trial, verdicts);
+    }
+    free_names(trial, &mut verdicts);
+    verdicts.extend(of_programs);
+
+    // Excuses come first, since a violation that is not proven needs neither a remark nor acceptance.
+    excuse(trial, &mut verdicts);
+    add_remarks(trial, &mut verdicts);
+    for verdict in &mut verdicts {
+        if maelstrom::overlooks(trial, verdict) {
+            waive(verdict);
+        }
+        accept(&trial.plan.accept, verdict);
+    }
+    // Only now is it known whether the trial passes.
+    drop_advice_unless_valid(&mut verdicts);
+
+    verdicts.iter_mut().for_each(elenchus_report::secrets::hide_in_verdict);
+    verdicts
+}
+
+/// Runs one more check.
+pub(super) fn with_check(check: Check, trial: &RecordedTrial<'_>, earlier: Vec<Verdict>) -> Vec<Verdict> {
+    let results = check(trial, &earlier);
+    let mut verdicts = Vec::from_iter(earlier.into_iter().map(Some));
+    for result in results {
+        match result {
+            Checked::New(verdict) => verdicts.push(Some(verdict)),
+            Checked::Replaces(position, verdict) => verdicts[position] = Some(verdict),
+            Checked::Withdraws(position) => verdicts[position] = None,
+        }
+    }
+    verdicts.into_iter().flatten().collect()
+}
+
+/// Renames the built-in verdicts whose names the campaign's programs have. They still count.
+fn free_names(trial: &RecordedTrial<'_>, built_in: &mut [Verdict]) {
+    for verdict in built_in {
+        if trial.has_program(&verdict.checker) {
+            verdict.checker.insert_str(0, BUILT_IN_PREFIX);
+        }
+    }
+}
+
+/// Makes each violation `unknown` for which something other than the system may be to blame.
+fn excuse(trial: &RecordedTrial<'_>, verdicts: &mut [Verdict]) {
+    for search in excuses::ALL {
+        if Verdict::merge(verdicts) != Validity::Invalid {
+            return;
+        }
+        let found = search(trial, verdicts);
+        for verdict in verdicts.iter_mut() {
+            if let Some(excuse) = found.iter().find(|excuse| excuse.covers(verdict, trial)) {
+                verdict.validity = Validity::Unknown;
+                verdict.why = format!("not proven, because {}: {}", excuse.reason, verdict.why);
+            }
+        }
+    }
+}
+
+fn add_remarks(trial: &RecordedTrial<'_>, verdicts: &mut [Verdict]) {
+    for violation in verdicts.iter_mut().filter(|verdict| verdict.validity == Validity::Invalid) {
+        for remark in remarks::ALL {
+            if let Some(clause) = remark(trial, violation) {
+                violation.why += &format!("; {clause}");
+            }
+        }
+    }
+}
+
+/// Turns a verdict into a warning, and records what it would be with `maelstrom test --strict`.
+fn waive(verdict: &mut Verdict) {
+    let warning = format!("{}: {}", verdict.checker, verdict.why);
+    let why = "see the warning, which counts only with --strict";
+    let figures = std::mem::take(&mut verdict.figures);
+    *verdict = Verdict { figures, ..Verdict::new(&verdict.checker, Validity::Valid, why) }
+        .with(figure::WARNINGS, vec![warning])
+        .with(maelstrom::STRICT, verdict.validity);
+}
+
+/// Lets the violations with these signatures pass. They stay in their verdict, and become warnings.
+fn accept(accepted: &[String], verdict: &mut Verdict) {
+    let Acceptance { known, new, too_vague } = Acceptance::of(verdict, accepted);
+    if !known.is_empty() {
+        if let Some(first) = new.first() {
+            lead_with(first, verdict);
+        } else if let Some(gap) = signature::NOT_SEARCHED.of(verdict).unwrap_or_default().first() {
+            // The violation no longer outweighs what could not be examined.
+            verdict.validity = Validity::Unknown;
+            verdict.why = format!("{gap}; {}", verdict.why);
+        } else {
+            verdict.validity = Validity::Valid;
+        }
+        let mut warnings = figure::WARNINGS.of(verdict).unwrap_or_default();
+        warnings.push(format!("known findings occurred, which the campaign accepts: {}", known.join(", ")));
+        *verdict = verdict.clone().with(figure::WARNINGS, warnings).with(figure::ACCEPTED, known);
+    }
+    if let Some(first) = too_vague.first() {
+        verdict.why += &format!(
+            "; `accept` has {}, which can stand for several bugs in one function: if this is the known one, accept {} \
+             instead",
+            signature::short(first),
+            too_vague.join(" or ")
+        );
+    }
+}
+
+/// Makes a verdict's reason and class those of its anomaly with this signature.
+fn lead_with(signature: &str, verdict: &mut Verdict) {
+    if let Some(anomaly) = signature::anomaly(verdict, signature).cloned() {
+        verdict.why = anomaly.sentence;
+        verdict.class = Some(anomaly.class);
+    }
+}
+
+/// The warnings about what a trial did not exercise qualify a pass. Otherwise another verdict has their cause.
+fn drop_advice_unless_valid(verdicts: &mut [Verdict]) {
+    if Verdict::merge(verdicts) == Validity::Valid {
+        return;
+    }
+    for verdict in verdicts.iter_mut().filter(|verdict| verdict.checker == exercised::NAME) {
+        verdict.figures.remove(figure::WARNINGS.name());
+    }
+}
+
+// The rest runs in the child process, which has the history.
+
+/// Notes the node of each operation that a verdict shows. `locate` returns those by the positions of their calls.
+pub(super) fn add_nodes(verdicts: &mut [Verdict], locate: impl Fn(&Verdict) -> Map<String, Value>) {
+    for verdict in verdicts {
+        let nodes = locate(verdict);
+        if !nodes.is_empty() {
+            verdict.figures.insert(Verdict::NODES_FIGURE.into(), nodes.into());
+        }
+    }
+}
+
+/// Says so where an acknowledged write is missing after a power failure.
+pub(super) fn name_power_failures(verdicts: &mut [Verdict], history: &History, plan: &TrialSpec) {
+    if plan.has_fault(FaultName::Power) {
+        power_failures::describe_instances(history, &plan.instances(), verdicts);
+    }
+}
+
+/// What qualifies the verdicts on a recorded history, which has no plan.
+pub(super) struct RecordedFile {
+    /// An operation that is missing in the file, and may explain any violation.
+    pub gap: Option<String>,
+    /// Whether an operation succeeded.
+    pub has_success: bool,
+    /// Whether the user named the model.
+    pub has_named_model: bool,
+}
+
+/// The verdicts of a recorded history. `advice` may have a clause to add to a verdict.
+pub(super) fn recorded(
+    history: &RecordedFile,
+    verdicts: &mut [Verdict],
+    advice: impl Fn(&Verdict) -> Option<&'static str>,
+) {
+    for verdict in verdicts {
+        if let Some(gap) = &history.gap
+            && verdict.validity == Validity::Invalid
+        {
+            let why = format!("{gap} may explain this: {}", verdict.why);
+            *verdict = Verdict::new(&verdict.checker, Validity::Unknown, why);
+        }
+        if let Some(clause) = advice(verdict) {
+            verdict.why += &format!("; {clause}");
+        }
+        if !history.has_success && verdict.validity == Validity::Valid {
+            verdict.why = "no operation succeeded, so nothing was checked".to_owned();
+            // Knossos and Porcupine answer this one question with yes.
+            if history.has_named_model && verdict.checker == linearizability::NAME {
+                verdict.why += ": the history is trivially linearizable and says nothing about the system";
+            } else {
+                verdict.validity = Validity::Unknown;
+            }
+        }
+    }
+}
+
+/// Says which model was detected, if several fit. `model` has its article.
+pub(super) fn name_model(verdicts: &mut [Verdict], model: &str) {
+    for verdict in verdicts {
+        verdict.why += &format!(" (checked as {model}; choose another model with --model)");
+    }
+}
+
+/// Begins each reason with the likely mistake of the recording that concerns it.
+pub(super) fn warn_of_mistakes(verdicts: &mut [Verdict], warning: impl Fn(&Verdict) -> Option<String>) {
+    for verdict in verdicts {
+        // Some checkers have added the warning themselves.
+        if let Some(warning) = warning(verdict).filter(|warning| !verdict.why.contains(warning)) {
+            verdict.why = format!("{warning}; {}", verdict.why);
+        }
+    }
+}
+
+/// Checkers name the flags of a trial in their advice. Those of `elenchus check` have other names.
+pub(super) fn rename_limits(verdicts: &mut [Verdict]) {
+    for verdict in verdicts {
+        verdict.why =
+            verdict.why.replace("--check-timeout", "--timeout").replace("--check-memory", "--memory");
+    }
+}
