@@ -172,6 +172,11 @@ impl Checker for Faults {
         };
         let verdict =
             if unhealed.is_empty() { verdict } else { verdict.with_figure(UNHEALED_FIGURE, unhealed.len()) };
+        let verdict = if self.beyond.is_empty() {
+            verdict
+        } else {
+            verdict.with(figure::BEYOND_ASSUMPTIONS, self.beyond.clone())
+        };
         Ok(verdict
             .with(figure::INJECTED, spans.len())
             .with_figure("hit", hit)

@@ -139,6 +139,8 @@ pub const INVOKED: Figure<u64> = Figure::new("invoked");
 // Of `faults`, `crashes` and `recovery`.
 pub const INJECTED: Figure<usize> = Figure::new("injected");
 pub const BY_KIND: Figure<Value> = Figure::new("by_kind");
+/// The faults that the system is not made to survive.
+pub const BEYOND_ASSUMPTIONS: Figure<Vec<String>> = Figure::new("beyond_assumptions");
 pub const SCENARIOS: Figure<Vec<Value>> = Figure::new("scenarios");
 pub const CRASHES: Figure<Vec<Value>> = Figure::new("crashes");
 pub const FIRST_OK_MS: Figure<Map<String, Value>> = Figure::new("first_ok_ms");

@@ -314,9 +314,13 @@ fn why(validity: Validity, verdicts: &[Verdict], enabled_bugs: Option<String>) -
 }
 
 /// The faults that the system is not made to survive. A reader who misses them would take it for broken.
-fn beyond_assumptions(verdicts: &[Verdict]) -> Option<&str> {
+fn beyond_assumptions(verdicts: &[Verdict]) -> Option<String> {
     let faults = verdicts.iter().find(|verdict| verdict.checker == elenchus_checkers::faults::NAME)?;
-    Some(faults.why.rsplit_once("; beyond its assumptions: ")?.1)
+    if let Some(kinds) = figure::BEYOND_ASSUMPTIONS.of(faults) {
+        return Some(kinds.join(", "));
+    }
+    // Up to version 0.2.0, only the reason had them.
+    Some(faults.why.rsplit_once("; beyond its assumptions: ")?.1.to_owned())
 }
 
 fn facts(folder: &Folder, operations: &Operations, length: Option<u64>) -> Vec<(String, String)> {
@@ -329,8 +333,8 @@ fn facts(folder: &Folder, operations: &Operations, length: Option<u64>) -> Vec<(
     fact("overrides", folder.trial.entry("overrides"));
     fact("workload", header.workload.clone());
     fact("protocol", folder.plan.entry("protocol"));
-    let sessions = folder.verdicts.iter().find_map(sql_sessions::parts);
-    fact("SQL sessions", sessions.map(|(summary, _)| summary.to_owned()));
+    let sessions = folder.verdicts.iter().find_map(sql_sessions::summary);
+    fact("SQL sessions", sessions);
     fact("faults", folder.plan.entry("nemesis"));
     fact("enabled bugs", folder.plan.entry("bugs"));
     let mut roles: BTreeMap<&str, Vec<&str>> = BTreeMap::new();

@@ -112,6 +112,14 @@ const USUAL: Abilities = Abilities {
     complete: |_, _| (),
 };
 
+/// A testbed that this operating system does not allow.
+#[derive(Debug, thiserror::Error)]
+#[error("{why}; {remedy}")]
+pub(crate) struct NeedsLinux {
+    pub why: String,
+    pub remedy: String,
+}
+
 impl Testbed {
     /// The testbed of the system of this name, or of a described cluster.
     pub(crate) fn of(system: Option<&str>, cluster: Option<&ClusterDescription>) -> Testbed {
@@ -195,7 +203,7 @@ impl Testbed {
     }
 
     /// An error with the alternatives, if this testbed needs Linux and the program runs elsewhere.
-    pub(crate) fn check_platform(self) -> Result<(), String> {
+    pub(crate) fn check_platform(self) -> Result<(), NeedsLinux> {
         let (what, alternative) = match self {
             _ if elenchus_host::platform::is_linux() => return Ok(()),
             Testbed::Memory | Testbed::Maelstrom | Testbed::Simulation => return Ok(()),
@@ -209,7 +217,10 @@ impl Testbed {
                 ("a trial in Docker containers", "test a running cluster with `--at`, or pods on Kubernetes")
             }
         };
-        Err(format!("{what} needs Linux; {alternative}, or run Elenchus in a Linux VM"))
+        Err(NeedsLinux {
+            why: format!("{what} needs Linux"),
+            remedy: format!("{alternative}, or run Elenchus in a Linux VM"),
+        })
     }
 
     /// The nodes that the description lists, with the key that lists them; `None` if `--nodes` decides.

@@ -79,7 +79,7 @@ impl Written {
         };
         let refused = |what| Refused { at: self.fault.span().start, what };
         let fault = read(&self.fault.get_ref().0, Some(nodes)).map_err(refused)?;
-        check_targets(&fault, nodes, instances).map_err(refused)?;
+        check_targets(&fault, nodes, instances, &[]).map_err(refused)?;
         Ok(TimedFault::new(millis(at), millis(lasts), fault))
     }
 }
@@ -96,8 +96,13 @@ fn millis(span: Duration) -> u64 {
     u64::try_from(span.as_millis()).unwrap_or(u64::MAX)
 }
 
-/// Refuses faults without targets, and targets that are not nodes.
-pub(crate) fn check_targets(fault: &FaultSpec, nodes: &[NodeId], instances: &[NodeId]) -> Result<(), String> {
+/// Refuses faults without targets, and targets that are not nodes. The error offers any `placeholders` too.
+pub(crate) fn check_targets(
+    fault: &FaultSpec,
+    nodes: &[NodeId],
+    instances: &[NodeId],
+    placeholders: &[&str],
+) -> Result<(), String> {
     let named: Vec<&NodeId> = match fault.partition() {
         Some(_) if nodes.len() < 2 => {
             return Err("a partition needs at least two nodes".into());
@@ -125,7 +130,14 @@ pub(crate) fn check_targets(fault: &FaultSpec, nodes: &[NodeId], instances: &[No
         Some(unknown) if unknown.role().is_some() && instances.iter().any(|known| known.role().is_some()) => {
             Err(format!("unknown instance `{unknown}`: expected one of {}", join(instances)))
         }
-        Some(unknown) => Err(format!("unknown node `{unknown}`: expected one of {}", join(nodes))),
+        Some(unknown) if placeholders.is_empty() => {
+            Err(format!("unknown node `{unknown}`: expected one of {}", join(nodes)))
+        }
+        Some(unknown) => Err(format!(
+            "unknown node `{unknown}`: expected one of {}, or the placeholders {}",
+            join(nodes),
+            placeholders.join(", ")
+        )),
         None => Ok(()),
     }
 }
@@ -551,8 +563,8 @@ mod tests {
             manner: elenchus_core::fault::CutMode::Drop,
         };
         let leaders = leaders.into();
-        assert!(check_targets(&leaders, &one, &[]).unwrap_err().contains("two nodes"));
-        assert_eq!(check_targets(&leaders, &two, &[]), Ok(()));
+        assert!(check_targets(&leaders, &one, &[], &[]).unwrap_err().contains("two nodes"));
+        assert_eq!(check_targets(&leaders, &two, &[], &[]), Ok(()));
     }
 
     #[test]

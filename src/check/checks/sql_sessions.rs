@@ -7,7 +7,7 @@ use crate::plan::TrialSpec;
 use crate::settings::workloads;
 use elenchus_checkers::transactions::{Level, Order, named};
 use elenchus_core::figure;
-use elenchus_core::store::sql_sessions::{CHECKER, WARNING};
+use elenchus_core::store::sql_sessions::{CHECKER, SUMMARY, WARNING};
 use elenchus_core::verdict::{Validity, Verdict};
 use elenchus_systems::sql::ServerInfo;
 use elenchus_systems::sql::description::Protocol;
@@ -57,12 +57,10 @@ fn of(servers: &[ServerInfo], plan: &TrialSpec) -> Option<Verdict> {
             }
         }
     }
-    let why =
-        warnings.iter().fold(summary(servers) + &notes(&usage, protocol, servers, plan), |why, warning| {
-            why + WARNING + warning
-        });
+    let summary = summary(servers) + &notes(&usage, protocol, servers, plan);
+    let why = warnings.iter().fold(summary.clone(), |why, warning| why + WARNING + warning);
     let verdict = Verdict::new(CHECKER, Validity::Valid, why).with_figure("servers", json!(servers));
-    Some(verdict.with(figure::WARNINGS, warnings))
+    Some(verdict.with(SUMMARY, summary).with(figure::WARNINGS, warnings))
 }
 
 /// What the routing and the isolation level have left untested.
@@ -181,7 +179,6 @@ mod tests {
     use crate::plan::CampaignPlan;
     use crate::registry::Registry;
     use crate::settings::Campaign;
-    use elenchus_core::store::sql_sessions::parts;
 
     /// The summary and the warnings for a trial whose nodes ran at the levels `ran`.
     fn said(kind: &str, check: (&str, &str), asked: &str, ran: &[&str]) -> (String, Vec<String>) {
@@ -196,8 +193,7 @@ mod tests {
         let servers = serde_json::from_value((1..).zip(ran).map(server).collect::<serde_json::Value>());
         let servers: Vec<ServerInfo> = servers.expect("servers");
         let verdict = of(&servers, &plan.trials[0]).expect("a verdict");
-        let (summary, warnings) = parts(&verdict).expect("its own verdict");
-        (summary.to_owned(), warnings.map(str::to_owned).collect())
+        (SUMMARY.of(&verdict).expect("a summary"), figure::WARNINGS.of(&verdict).expect("warnings"))
     }
 
     #[test]

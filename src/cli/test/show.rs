@@ -105,8 +105,8 @@ pub(in crate::cli) fn print_verdicts(verdicts: &[Verdict], is_terse: bool) {
     let (folded, shown): (Vec<&Verdict>, Vec<&Verdict>) =
         verdicts.iter().partition(|verdict| is_terse && is_folded(verdict));
     for verdict in shown {
-        let why = sql_sessions::parts(verdict).map_or(verdict.why.as_str(), |(summary, _)| summary);
-        print_line(verdict.validity, verdict.caveat(), &verdict.checker, why);
+        let why = sql_sessions::summary(verdict).unwrap_or_else(|| verdict.why.clone());
+        print_line(verdict.validity, verdict.caveat(), &verdict.checker, &why);
     }
     if !folded.is_empty() {
         let names: Vec<&str> = folded.iter().map(|verdict| verdict.checker.as_str()).collect();

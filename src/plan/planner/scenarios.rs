@@ -150,12 +150,7 @@ impl Cluster<'_> {
         let (nodes, instances) = (&self.plan.nodes, self.plan.instances());
         let fault = Targets::example(nodes).bind(template);
         faults::check_fault(self.campaign, self.system, self.protocol, &fault, &instances)?;
-        schedule::check_targets(&fault, nodes, &instances).map_err(|why| {
-            match why.starts_with("unknown node") {
-                true => format!("{why}, or the placeholders {}", PLACEHOLDERS.join(", ")),
-                false => why,
-            }
-        })
+        schedule::check_targets(&fault, nodes, &instances, &PLACEHOLDERS)
     }
 
     /// The choices of `fault = "any"`: faults of the trial's other kinds, or else partitions, kills and pauses.

@@ -79,7 +79,7 @@ pub(crate) fn on_testbed(
     if let Some(testbed) = TestbedChoice::without_fork(trial.testbed(), traced) {
         return run(testbed);
     }
-    trial.testbed().check_platform()?;
+    trial.testbed().check_platform().map_err(|error| error.to_string())?;
     let body = |testbed| match run(TestbedChoice::Local(Box::new(testbed), registry.maker_of(trial))) {
         Ok(()) => 0,
         Err(why) => {

@@ -86,10 +86,9 @@ impl<'a> Setup<'a> {
                     .into(),
             );
         }
-        if let Err(why) = setup.campaign().testbed().check_platform() {
+        if let Err(error) = setup.campaign().testbed().check_platform() {
             // The campaign can still be planned.
-            let (why, remedy) = why.split_once("; ").unwrap_or((&why, ""));
-            setup.problem = Some(Finding::missing("Linux", why, remedy));
+            setup.problem = Some(Finding::missing("Linux", error.why, error.remedy));
             return Ok(setup);
         }
         if let Some(Err(why)) = setup.merged.campaign.cluster.as_mut().map(crate::run::kubernetes::select) {
