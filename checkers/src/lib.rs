@@ -16,33 +16,32 @@
 //! | [`transactions`] | isolation levels, from read committed to strict serializability |
 //! | [`watch`] | a watcher sees every change once, in order |
 //! | [`consensus`] | consensus protocol invariants, from the nodes' traces |
-//! | [`faults`], [`recovery`] | the requested faults had an effect; the healed cluster responds |
-//! | [`progress`] | a quorum that is up and connected answers writes |
 //! | [`convergence`] | all nodes return the same values in the end |
 //! | [`durability`] | acknowledged transactional writes survive to the end |
+//! | [`states`] | no verdict: the abstract states that a cluster visited, from its traces |
+//!
+//! The others check the health of a trial: whether the cluster kept working, and whether a pass means something.
+//!
+//! | module | checks |
+//! |---|---|
+//! | [`faults`], [`recovery`] | the requested faults had an effect; the healed cluster responds |
+//! | [`progress`] | a quorum that is up and connected answers writes |
 //! | [`crashes`] | nodes that exited unexpectedly |
 //! | [`power_failures`] | no verdict: which missing writes a power failure explains |
 //! | [`evidence`] | the trial did enough work for a pass to be meaningful |
-//! | [`states`] | no verdict: the abstract states that a cluster visited, from its traces |
 //! | [`stats`], [`availability`], [`perf`] | statistics; `unknown` if there was nothing to measure |
 //!
 //! [`models`] contains the sequential specifications and their on-disk encoding. [`check_all`] runs several
 //! checkers on one history, and [`lint`](mod@lint) warns about mistakes in a recording. [`synthetic`] generates histories for testing
 //! checkers, and [`dot`] draws a verdict's dependency cycles.
 
-pub mod availability;
 pub mod bank;
 pub mod compose;
 pub mod consensus;
 pub mod consistency;
 pub mod convergence;
-pub mod crashes;
 pub mod dot;
 pub mod durability;
-pub mod evidence;
-#[doc(hidden)]
-pub mod exercised;
-pub mod faults;
 pub mod guarded_set;
 pub mod guide;
 #[doc(hidden)]
@@ -51,18 +50,12 @@ pub mod linearizability;
 pub mod lint;
 #[doc(hidden)]
 pub mod losses;
-pub mod message_faults;
 pub mod models;
-pub mod perf;
-pub mod power_failures;
-pub mod progress;
 pub mod recorder;
-pub mod recovery;
 #[doc(hidden)]
 pub mod revisions;
 pub mod set_full;
 pub mod states;
-pub mod stats;
 #[doc(hidden)]
 pub mod stored_values;
 #[doc(hidden)]
@@ -73,6 +66,7 @@ pub mod watch;
 
 mod anomaly_names;
 mod exhibits;
+mod health;
 mod trial;
 mod vacuity;
 
@@ -87,6 +81,9 @@ pub use durability::Durability;
 pub use elenchus_core::verdict::{Validity, Verdict};
 pub use evidence::Evidence;
 pub use faults::Faults;
+pub use health::{
+    availability, crashes, evidence, faults, message_faults, perf, power_failures, progress, recovery, stats,
+};
 pub use linearizability::Linearizability;
 pub use perf::Perf;
 pub use progress::Progress;
@@ -96,6 +93,9 @@ pub use serde_json::json;
 pub use set_full::SetFull;
 pub use stats::Stats;
 pub use watch::WatchChecker;
+
+#[doc(hidden)]
+pub use health::exercised;
 
 #[cfg(test)]
 #[path = "../../tests/common/needs.rs"]
