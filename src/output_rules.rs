@@ -63,7 +63,7 @@ fn raw_writes(text: &str) -> Vec<&str> {
 #[test]
 fn only_the_listed_files_write_without_removing_secrets() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let mut pending: Vec<PathBuf> = vec![root.join("src"), root.join("report/src")];
+    let mut pending: Vec<PathBuf> = vec![root.join("src"), root.join("report/src"), root.join("secrets/src")];
     let mut unused = Vec::from_iter(ALLOWED.iter().flat_map(|(_, files)| files.split_whitespace()));
     let mut wrong = Vec::new();
     while let Some(path) = pending.pop() {

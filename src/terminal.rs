@@ -7,7 +7,7 @@
 
 use anstream::{AutoStream, ColorChoice};
 use clap::builder::styling::{AnsiColor, Style};
-use elenchus_report::secrets::{self, Syntax};
+use elenchus_secrets::{self as secrets, Syntax};
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
 use std::fmt::Arguments;

@@ -9,7 +9,6 @@
 //! | module | what it does |
 //! |---|---|
 //! | [`folder`] | reads a trial directory |
-//! | [`secrets`] | hides passwords and tokens, in all output of Elenchus |
 //! | [`content`] | decides what the report shows |
 //! | [`operations`], [`series`], [`statistics`], [`faults`], [`scene`], [`transactions`], [`sql`], [`log_lines`] | compute its parts |
 //! | [`page`] | renders the HTML page |
@@ -32,7 +31,6 @@ pub mod pictures;
 mod revisions;
 pub mod scale;
 pub mod scene;
-pub mod secrets;
 pub mod series;
 pub mod sql;
 pub mod statistics;
@@ -43,6 +41,8 @@ pub mod transactions;
 pub use content::Content;
 pub use error::{FileError, MissingPicture, PictureError, ReportError};
 pub use page::verdict::name as validity_name;
+
+pub use elenchus_secrets as secrets;
 
 use elenchus_checkers::dot;
 use elenchus_core::store::file;

@@ -10,7 +10,7 @@ use crate::store::heal;
 use crate::store::results::{self, Ending, Head, Identity, RESULTS, Results, Rows, Search, Shard};
 use crate::store::search::CoverageLog;
 use crate::store::search::coverage_log::COVERAGE;
-use elenchus_report::secrets;
+use elenchus_secrets as secrets;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::UNIX_EPOCH;

@@ -18,7 +18,7 @@ use crate::settings::{Campaign, Faults};
 use crate::store::results::{self, Ending, Head, Row, Rows, Search, Shard, findings};
 use crate::terminal;
 use clap::Args;
-use elenchus_report::secrets;
+use elenchus_secrets as secrets;
 use std::io::IsTerminal;
 
 /// A live trial mostly waits. The load decides how many of these really run.

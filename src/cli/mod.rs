@@ -49,7 +49,7 @@ use crate::settings::{Campaign, workloads};
 use crate::terminal;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
-use elenchus_report::secrets;
+use elenchus_secrets as secrets;
 use std::convert::identity;
 use std::fmt::Display;
 use std::path::PathBuf;

@@ -8,7 +8,7 @@ use crate::registry::Registry;
 use crate::run::setup::Reach;
 use crate::terminal::{in_line, shortened};
 use clap::Args;
-use elenchus_report::secrets;
+use elenchus_secrets as secrets;
 
 /// Longer settings push their origin to the right.
 const COLUMN: usize = 48;

@@ -22,7 +22,7 @@ pub use elenchus_core::store::file;
 
 use elenchus_core::format::{Format, Recording};
 use elenchus_core::store::history_file::{self, HistoryError};
-use elenchus_report::secrets::{self, Syntax};
+use elenchus_secrets::{self as secrets, Syntax};
 use elenchus_systems::sql::ServerInfo;
 use nix::fcntl::OFlag;
 use serde::de::DeserializeOwned;

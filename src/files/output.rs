@@ -3,7 +3,7 @@
 //! In `merge --junit a.jsonl b.jsonl` the user has forgotten the file's name, and `a.jsonl` is an input.
 
 use clap::builder::{PathBufValueParser, TypedValueParser};
-use elenchus_report::secrets::{self, Syntax};
+use elenchus_secrets::{self as secrets, Syntax};
 use std::fs::{self, File};
 use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};

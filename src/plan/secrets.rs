@@ -25,7 +25,7 @@ impl TrialSpec {
         });
         let mut searched = SEARCHED.lock().unwrap_or_else(PoisonError::into_inner);
         if *searched != settings {
-            elenchus_report::secrets::learn(&settings);
+            elenchus_secrets::learn(&settings);
             *searched = settings;
         }
     }

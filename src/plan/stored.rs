@@ -4,7 +4,7 @@ use super::TrialSpec;
 use crate::files::{self, file};
 use crate::settings::source::STORED_HEADER;
 use crate::settings::toml_text;
-use elenchus_report::secrets;
+use elenchus_secrets as secrets;
 use serde_json::{Value, json};
 use std::path::Path;
 use std::{fs, io};

@@ -8,7 +8,7 @@ use crate::files::logs::{Escapes, PIECE_MAX, Pattern, decompressed};
 use crate::files::redaction::{ChangedMatch, Redaction};
 use crate::files::{self, file};
 use crate::plan::TrialSpec;
-use elenchus_report::secrets::{self, Secrets};
+use elenchus_secrets::{self as secrets, Secrets};
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use ruzstd::encoding::CompressionLevel;

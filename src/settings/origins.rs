@@ -4,7 +4,7 @@ use super::layers;
 use super::selection::Selection;
 use super::source::Source;
 use super::{Impossible, KEYS, Merged, lines, toml_text};
-use elenchus_report::secrets;
+use elenchus_secrets as secrets;
 use serde_json::{Map, Value};
 
 impl Source {

@@ -2,7 +2,7 @@
 
 use super::layers::{self, Table};
 use super::toml_text;
-use elenchus_report::secrets::MARK;
+use elenchus_secrets::MARK;
 use serde_json::Value;
 use std::fmt;
 use std::str::FromStr;

@@ -9,7 +9,7 @@ use super::layers::{self, Table};
 use super::selection::Selection;
 use super::{Campaign, CampaignError, old_keys};
 use crate::files::text_file;
-use elenchus_report::secrets::{self, MARK};
+use elenchus_secrets::{self as secrets, MARK};
 use elenchus_systems::catalogue::Entry;
 use elenchus_systems::described::description::Compose;
 use std::path::{Path, PathBuf};

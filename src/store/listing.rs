@@ -5,11 +5,11 @@
 
 use crate::check::report::escape::shorten;
 use crate::check::report::index::{Entry, Status};
-use crate::check::report::secrets;
 use crate::files::{TrialEnd, file, is_trial, lock, read_limited, utc};
 use crate::store::results::RESULTS;
 use elenchus_core::format::encoding;
 use elenchus_core::verdict::Validity;
+use elenchus_secrets as secrets;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;

@@ -4,7 +4,7 @@ use super::sources::{Sources, is_installed};
 use crate::files::redaction::Redaction;
 use crate::plan::TrialSpec;
 use elenchus_core::sorting::OrderBy;
-use elenchus_report::secrets::{self, MARK, Secrets, Syntax};
+use elenchus_secrets::{self as secrets, MARK, Secrets, Syntax};
 use regex_automata::meta::Regex;
 use regex_syntax::escape;
 use std::cmp::Reverse;

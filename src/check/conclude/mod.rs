@@ -43,7 +43,7 @@ pub(super) fn trial(
     // Only now is it known whether the trial passes.
     drop_advice_unless_valid(&mut verdicts);
 
-    verdicts.iter_mut().for_each(elenchus_report::secrets::hide_in_verdict);
+    verdicts.iter_mut().for_each(elenchus_secrets::hide_in_verdict);
     verdicts
 }
 

@@ -10,7 +10,7 @@ use crate::files::{self, file};
 use elenchus_core::format::jsonl;
 use elenchus_core::value::Value;
 use elenchus_core::verdict::Verdict;
-use elenchus_report::secrets::{self, HistoryFilter};
+use elenchus_secrets::{self as secrets, HistoryFilter};
 use std::fs;
 use std::path::{Path, PathBuf};
 

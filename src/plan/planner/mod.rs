@@ -58,7 +58,7 @@ use elenchus_core::process::NodeId;
 use elenchus_core::random::Seed;
 use elenchus_nemeses::FaultName;
 use elenchus_reference::protocols::Protocol;
-use elenchus_report::secrets;
+use elenchus_secrets as secrets;
 use std::collections::BTreeMap;
 use std::time::Duration;
 

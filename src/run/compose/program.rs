@@ -56,7 +56,7 @@ impl<'c> Program<'c> {
         // The containers may print what they get from the file, its variables and `env_file`.
         let services =
             model.services().map(|service| json!([service.keys["environment"], service.keys["command"]]));
-        elenchus_report::secrets::learn(&services.collect());
+        elenchus_secrets::learn(&services.collect());
         Ok(model)
     }
 

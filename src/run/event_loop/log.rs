@@ -15,7 +15,7 @@ use elenchus_core::process::Process;
 use elenchus_core::time::Time;
 use elenchus_core::value::Value;
 use elenchus_core::workload::{Call, Vocabulary};
-use elenchus_report::secrets::{self, HistoryFilter};
+use elenchus_secrets::{self as secrets, HistoryFilter};
 use std::borrow::Cow;
 use std::cell::RefCell;
 use std::fs::File;

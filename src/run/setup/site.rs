@@ -182,7 +182,7 @@ impl Site {
 /// The first line with a digit.
 pub(super) fn version_line(output: &str) -> Option<String> {
     let line = output.lines().find(|line| line.contains(|c: char| c.is_ascii_digit()))?;
-    Some(elenchus_report::secrets::hide(line.trim()).chars().take(VERSION_MAX).collect())
+    Some(elenchus_secrets::hide(line.trim()).chars().take(VERSION_MAX).collect())
 }
 
 /// The numbers in a path, by which `9.6` comes before `15`.

@@ -18,7 +18,7 @@ use crate::check::observers::timing::Timing;
 use crate::files::Coverage;
 use crate::settings::Nodes;
 use crate::settings::quantity::Span;
-use elenchus_report::secrets;
+use elenchus_secrets as secrets;
 use nix::errno::Errno;
 use nix::fcntl::{Flock, FlockArg};
 use serde::{Deserialize, Serialize};

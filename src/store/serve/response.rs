@@ -1,6 +1,6 @@
 //! Responses: their headers, and bodies that are streamed from a blocking thread.
 
-use elenchus_report::secrets::{self, Syntax};
+use elenchus_secrets::{self as secrets, Syntax};
 use futures_util::stream;
 use http_body_util::combinators::UnsyncBoxBody;
 use http_body_util::{BodyExt, Full, StreamBody};

@@ -46,7 +46,7 @@ pub(super) fn recovery(
     };
     let mut recovery = Verdict { why, ..of_reads.clone() };
     if let Some(Failure { instance, cause, .. }) = outages.iter().find_map(|outage| outage.failure) {
-        let log = Vec::from_iter(cause.quote.lines().map(elenchus_report::secrets::hide_in_command));
+        let log = Vec::from_iter(cause.quote.lines().map(elenchus_secrets::hide_in_command));
         recovery = recovery.with_figure(FIGURE, json!({ "node": instance, "log": log }));
     }
 

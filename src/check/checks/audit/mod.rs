@@ -43,7 +43,7 @@ use crate::run::audit::record::Down;
 use elenchus_core::budget::Budget;
 use elenchus_core::figure;
 use elenchus_core::verdict::{Validity, Verdict};
-use elenchus_report::secrets;
+use elenchus_secrets as secrets;
 use excuses::Hardship;
 use exits::Exit;
 use failures::Failures;

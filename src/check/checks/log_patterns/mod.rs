@@ -224,9 +224,9 @@ impl Match {
 
 /// The part of a line around the match that ends at this offset.
 fn excerpt(line: &str, end: usize) -> String {
-    let hidden = elenchus_report::secrets::hide(line);
+    let hidden = elenchus_secrets::hide(line);
     // Marks are shorter or longer than what they replace.
-    let end = line.get(..end).map_or(end, |before| elenchus_report::secrets::hide(before).len());
+    let end = line.get(..end).map_or(end, |before| elenchus_secrets::hide(before).len());
     let line = &*hidden;
     let before = line.char_indices().take_while(|(at, _)| *at < end).count();
     let length = line.chars().count();
