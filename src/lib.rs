@@ -10,6 +10,7 @@
 //! | `settings` | merges a known system, a variant, a file and flags into a campaign |
 //! | [`plan`] | turns a campaign into fully specified trials, with the systems and workloads of a [`registry`] |
 //! | `run` | runs one trial, live or simulated, and records its history |
+//! | `preflight`, `drafts` | find what a campaign needs before it runs; write a first campaign for containers or pods |
 //! | `check` | checks the history and the traces of a trial, and writes its report |
 //! | `store` | lists, serves, heals and removes trials, and keeps the results of campaigns |
 //! | `reproduce` | replays and shrinks a violation |
@@ -24,12 +25,14 @@ mod campaigns;
 pub mod check;
 #[doc(hidden)]
 pub mod cli;
+mod drafts;
 mod files;
 #[cfg(test)]
 mod module_order;
 #[cfg(test)]
 mod output_rules;
 pub mod plan;
+mod preflight;
 pub mod registry;
 mod released;
 mod reproduce;
@@ -46,8 +49,9 @@ pub use {
     check::report,
     elenchus_host::{agent, local},
     plan::{hosts, planner},
+    preflight::doctor,
     reproduce::shrink,
-    run::{doctor, sim},
+    run::sim,
     settings as campaign,
     store::{results, search},
 };

@@ -3,12 +3,14 @@
 use std::path::{Path, PathBuf};
 
 /// The modules in the order of the data. Those in one entry may import each other.
-const ORDER: [&[&str]; 10] = [
+const ORDER: [&[&str]; 12] = [
     &["terminal"],
     &["files"],
     &["settings"],
     &["plan", "registry"],
     &["run"],
+    &["preflight"],
+    &["drafts"],
     &["check"],
     &["store"],
     &["reproduce"],

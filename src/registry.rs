@@ -294,7 +294,7 @@ mod tests {
     #[test]
     fn an_added_system_shadows_a_built_in_one() {
         use crate::plan::Testbed;
-        use crate::run::setup::{Reach, Setup};
+        use crate::preflight::setup::{Reach, Setup};
         let known = elenchus_systems::catalogue::ENTRIES.iter().map(|entry| entry.name);
         for name in SYSTEMS.iter().map(|entry| entry.name).chain(known) {
             let own =

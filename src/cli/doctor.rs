@@ -4,9 +4,9 @@ use super::Ended;
 use super::{PlanArgs, usage};
 use crate::cli::exit::Exit;
 use crate::plan::{CampaignPlan, Testbed};
+use crate::preflight::doctor::{Finding, compose, has_all_needed, hosts, machine, needs};
+use crate::preflight::setup::{Reach, self_test, status};
 use crate::registry::Registry;
-use crate::run::doctor::{Finding, compose, has_all_needed, hosts, machine, needs};
-use crate::run::setup::{Reach, self_test, status};
 use crate::store::results::Ending;
 use crate::terminal;
 use clap::Args;
@@ -63,7 +63,8 @@ pub fn run(args: &DoctorArgs, registry: &Registry) -> Ended {
     findings.extend(planned.iter().flat_map(needs::checkers));
     findings.extend(planned.iter().flat_map(hosts::examine));
     findings.extend(planned.iter().flat_map(compose::examine));
-    findings.extend(crate::run::kubernetes::examine(planned.as_ref().map_or(&[], std::slice::from_ref)));
+    findings
+        .extend(crate::preflight::kubernetes::examine(planned.as_ref().map_or(&[], std::slice::from_ref)));
     findings.push(needs::plan(&planned));
     let has_requires = !campaign.requires.is_empty();
     let mut unchecked: Vec<String> = campaign

@@ -3,8 +3,8 @@
 use super::{Ended, faults, usage};
 use crate::cli::exit::Exit;
 use crate::plan::support::{COLUMNS, Column};
+use crate::preflight::setup::status::{self, Status};
 use crate::registry::{Registry, SystemEntry};
-use crate::run::setup::status::{self, Status};
 use crate::settings::scenario::BUILTIN;
 use crate::terminal;
 use clap::Args;

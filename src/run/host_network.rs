@@ -1,6 +1,6 @@
 //! What a campaign needs of the network of its SSH hosts, and whether it gets that. Trials and `doctor` share it.
 
-use super::doctor::Finding;
+use super::finding::Finding;
 use super::host_ports;
 use crate::plan::TrialSpec;
 use crate::plan::hosts::host_of;
@@ -12,10 +12,10 @@ use regex_automata::meta::Regex;
 use serde_json::json;
 
 /// The faults that select packets by their sender.
-pub(super) const BY_SENDER: [FaultName; 2] = [FaultName::Partition, FaultName::Packets];
+pub(crate) const BY_SENDER: [FaultName; 2] = [FaultName::Partition, FaultName::Packets];
 
 /// The needs of the plan's nodes, in their order.
-pub(super) fn needs(plan: &TrialSpec, description: &ClusterDescription) -> Vec<NodeNeeds> {
+pub(crate) fn needs(plan: &TrialSpec, description: &ClusterDescription) -> Vec<NodeNeeds> {
     // Certificates and unit files may have the names of the hosts, and then no address can replace them.
     let tls =
         Regex::new(r#"(?i-u)https://\{|(?:tls|ssl)[-_"]|\.(?:crt|pem)\b"#).expect("the expression is valid");
@@ -34,7 +34,7 @@ pub(super) fn needs(plan: &TrialSpec, description: &ClusterDescription) -> Vec<N
     plan.nodes.iter().map(of_node).collect()
 }
 
-pub(super) fn can_be_relayed(description: &ClusterDescription) -> bool {
+pub(crate) fn can_be_relayed(description: &ClusterDescription) -> bool {
     description.client.check_proxied().is_ok()
 }
 
@@ -48,7 +48,7 @@ fn templates(description: &ClusterDescription) -> String {
 }
 
 /// The addresses of each node, and the ways to it.
-pub(super) fn findings(
+pub(crate) fn findings(
     plan: &TrialSpec,
     description: &ClusterDescription,
     network: &Network,

@@ -5,7 +5,7 @@
 //!
 //! | module | what it does |
 //! |---|---|
-//! | `setup`, [`doctor`] | find a campaign's server, and what else it needs that is missing |
+//! | `finding` | says what a machine lacks |
 //! | `launch` | runs a trial in this process or a new one, on its testbed |
 //! | [`testbed`] | where the nodes run: memory, this machine, SSH hosts, containers, an external cluster, the simulator |
 //! | `phases`, [`script_generator`] | what clients and nemesis do, drawn or written out |
@@ -33,13 +33,13 @@ pub(crate) mod commands;
 pub(crate) mod compose;
 mod context;
 pub(crate) mod database;
-pub mod doctor;
 mod earlier_logs;
 pub(crate) mod early;
 pub mod event_loop;
 mod final_operations;
+pub(crate) mod finding;
 mod headroom;
-mod host_network;
+pub(crate) mod host_network;
 mod host_ports;
 mod interrupt;
 pub(crate) mod kubernetes;
@@ -52,7 +52,6 @@ mod probe;
 pub mod progress;
 mod redact;
 pub mod script_generator;
-pub(crate) mod setup;
 pub mod shutdown;
 pub mod sim;
 pub mod site;

@@ -3,7 +3,7 @@
 //! A draw is a set of flags, so the planner decides what is possible, and each trial has a command that runs it again.
 
 use crate::plan::TrialSpec;
-use crate::run::setup::Setup;
+use crate::preflight::setup::Setup;
 use crate::settings::quantity::Concurrency;
 use crate::settings::selection::Selection;
 use crate::settings::{Campaign, Faults, Setting, Varied, scenario, toml_text, workloads};

@@ -1,7 +1,7 @@
 use super::*;
 use crate::check::observers::timing::Timing;
+use crate::preflight::setup::{Reach, Setup};
 use crate::registry::Registry;
-use crate::run::setup::{Reach, Setup};
 use crate::settings::Campaign;
 use crate::settings::selection::Selection;
 use serde_json::json;

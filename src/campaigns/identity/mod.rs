@@ -74,7 +74,7 @@ pub fn of(trials: &[TrialSpec], store: &Path) -> Result<Subject, String> {
         identity.extend(ids.into_iter().map(|(name, id)| (format!("the image {name}"), id)));
     }
     if first.testbed() == Testbed::Hosts {
-        let sums = crate::run::setup::checksums_on_hosts(first, files.remote_names());
+        let sums = crate::preflight::setup::checksums_on_hosts(first, files.remote_names());
         identity.insert("the hosts' programs".into(), short(&Sha1::from(sums.unwrap_or_default())));
     }
     let unseen = unseen.or(files.unseen);

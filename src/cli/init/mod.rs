@@ -6,8 +6,7 @@ use super::Ended;
 use super::usage;
 use crate::cli::embedded::File;
 use crate::cli::exit::Exit;
-use crate::run::compose::draft;
-use crate::run::kubernetes;
+use crate::drafts;
 use crate::settings::catalogue;
 use crate::settings::templates::{self, STARTERS};
 use clap::Args;
@@ -123,7 +122,7 @@ fn project(embedded: &[File], language: &str) -> Vec<(&'static str, &'static str
 /// The campaign for a compose file or a namespace, if one is asked for.
 fn drafted(args: &InitArgs, directory: &Path) -> Result<Option<String>, Cause> {
     if let Some(file) = &args.compose {
-        return draft::campaign(file, args.name.as_deref(), directory).map(Some);
+        return drafts::compose::campaign(file, args.name.as_deref(), directory).map(Some);
     }
     let Some((context, namespace)) = args.context.clone().zip(args.namespace.clone()) else {
         return Ok(None);
@@ -135,6 +134,6 @@ fn drafted(args: &InitArgs, directory: &Path) -> Result<Option<String>, Cause> {
         entry => Ok(entry.map(|entry| entry.name)),
     };
     let wanted = args.name.as_deref().map(system).transpose()?;
-    kubernetes::draft::campaign(&Kubectl { context, namespace }, wanted, args.sidecar_image.as_deref())
+    drafts::kubernetes::campaign(&Kubectl { context, namespace }, wanted, args.sidecar_image.as_deref())
         .map(Some)
 }

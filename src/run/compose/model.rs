@@ -16,7 +16,7 @@ pub(crate) struct Model {
 #[derive(Clone, Copy)]
 pub(crate) struct Service<'m> {
     pub name: &'m str,
-    pub(super) keys: &'m Value,
+    pub keys: &'m Value,
 }
 
 impl Model {

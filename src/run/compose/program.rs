@@ -68,13 +68,13 @@ impl<'c> Program<'c> {
     }
 
     /// The profiles that the files define. Compose is too old for profiles if it cannot list them.
-    pub(super) async fn defined_profiles(&self) -> Vec<String> {
+    pub async fn defined_profiles(&self) -> Vec<String> {
         let listed = timeout(ANSWER_LIMIT, self.run(&["config", "--profiles"])).await;
         listed.ok().and_then(Result::ok).unwrap_or_default().split_whitespace().map(Into::into).collect()
     }
 
     /// The value of `COMPOSE_PROFILES`, from wherever Compose takes it.
-    pub(super) fn profiles(&self) -> String {
+    pub fn profiles(&self) -> String {
         const NAME: &str = "COMPOSE_PROFILES";
         let from_file = || {
             let text = std::fs::read_to_string(self.compose.file.with_file_name(".env")).ok()?;

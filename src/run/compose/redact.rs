@@ -13,7 +13,7 @@ const BEFORE_SECRET: &str = r#"(?i:pass|pwd|secret|token|credential|auth|(?:\b|_
 const ENTRY: &str = r"^\s*[\w.<-]+:(\s|$)";
 
 /// Whether the name of a variable suggests that its value is a secret.
-pub(super) fn is_secret(name: &str) -> bool {
+pub(crate) fn is_secret(name: &str) -> bool {
     Regex::new(BEFORE_SECRET).expect("the expression is valid").is_match(name)
 }
 

@@ -532,7 +532,8 @@ impl<'t, V: Vocabulary + ?Sized> Runner<'t, V> {
                 return Ok(true);
             }
             Wake::Noted(note) => {
-                self.cx.cues.recoveries += u64::from(matches!(note.kind(), Some(NoteKind::Leader | NoteKind::Restart)));
+                self.cx.cues.recoveries +=
+                    u64::from(matches!(note.kind(), Some(NoteKind::Leader | NoteKind::Restart)));
                 if self
                     .schedule
                     .as_mut()

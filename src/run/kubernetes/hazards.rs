@@ -16,7 +16,7 @@ const RENAMING: [&str; 4] = ["ReplicaSet", "ReplicationController", "DaemonSet",
 /// The volumes that a server cannot write its data to.
 const READ_ONLY: [&str; 5] = ["configMap", "secret", "projected", "downwardAPI", "image"];
 
-pub(super) fn check(settings: &Kubernetes, selected: &Selected<'_>, plan: &TrialSpec) -> Result<(), Cause> {
+pub(crate) fn check(settings: &Kubernetes, selected: &Selected<'_>, plan: &TrialSpec) -> Result<(), Cause> {
     let Selected { instance, pod, server, group, key } = selected;
     let refuse = |why: String| Err(format!("{}: {why}", pod.name()).into());
     if let Some(shared) = ["hostNetwork", "hostPID"].into_iter().find(|key| pod.0["spec"][key] == true) {
@@ -60,7 +60,7 @@ pub(super) fn check(settings: &Kubernetes, selected: &Selected<'_>, plan: &Trial
 
 /// Refuses to delete pods that may never return. With `OrderedReady`, the default, a StatefulSet creates a pod only
 /// when all earlier ones are ready, and those may need a quorum for that.
-pub(super) async fn check_order(
+pub(crate) async fn check_order(
     settings: &Kubernetes,
     pods: &[Selected<'_>],
     plans: &[TrialSpec],
@@ -106,7 +106,7 @@ fn may_exceed_majority(plan: &TrialSpec, kind: &FaultKind) -> bool {
 }
 
 /// The pod's StatefulSet, if that has further pods and they can be running without being ready.
-pub(super) fn set_that_may_wait<'p>(pod: &'p Pod, all: &[&Pod]) -> Option<&'p str> {
+pub(crate) fn set_that_may_wait<'p>(pod: &'p Pod, all: &[&Pod]) -> Option<&'p str> {
     let is_probed =
         |container: &Value| ["readinessProbe", "startupProbe"].iter().any(|key| container[key].is_object());
     let may_wait = pod.containers().any(is_probed) || pod.0["spec"]["readinessGates"].is_array();
@@ -124,19 +124,19 @@ fn may_affect(plan: &TrialSpec, kind: &FaultKind, role: Option<&str>) -> bool {
 }
 
 /// Whether a deleted pod returns under its name.
-pub(super) fn is_replaced(pod: &Pod) -> bool {
+pub(crate) fn is_replaced(pod: &Pod) -> bool {
     pod.owner()["kind"].as_str().is_some_and(|kind| !RENAMING.contains(&kind))
 }
 
 /// The names of the volumes that are deleted with the pod.
-pub(super) fn transient_volumes(pod: &Pod) -> impl Iterator<Item = &str> {
+pub(crate) fn transient_volumes(pod: &Pod) -> impl Iterator<Item = &str> {
     let is_transient =
         |volume: &&Value| ["emptyDir", "ephemeral"].iter().any(|kind| volume.get(kind).is_some());
     items(&pod.0["spec"]["volumes"]).filter(is_transient).map(|volume| text(&volume["name"]))
 }
 
 /// Whether the container can write to a volume that outlives it, other than these.
-pub(super) fn has_data_volume(pod: &Pod, container: &str, disposable: &[String]) -> bool {
+pub(crate) fn has_data_volume(pod: &Pod, container: &str, disposable: &[String]) -> bool {
     let container = pod.container(container);
     let mounts = items(&container["volumeMounts"]).chain(items(&container["volumeDevices"]));
     let written =

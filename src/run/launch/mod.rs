@@ -12,7 +12,7 @@ use crate::files::{TrialEnd, TrialRecord, file};
 use crate::plan::TrialSpec;
 use crate::registry::{Registry, fresh_prefix};
 use crate::run::TestbedChoice;
-use crate::run::doctor::USER_NAMESPACES_REMEDY;
+use crate::run::finding::USER_NAMESPACES_REMEDY;
 use elenchus_core::host::IsolationRequest;
 use elenchus_host::local::{self, Status, TestbedRequest};
 use std::path::{Path, PathBuf};

@@ -2,8 +2,8 @@ use crate::plan::{SETTINGS, TrialSpec, store_plan};
 #[path = "../../../tests/common/needs.rs"]
 mod needs;
 
+use crate::preflight::setup::{Reach, Setup};
 use crate::registry::Registry;
-use crate::run::setup::{Reach, Setup};
 use crate::settings::Campaign;
 use crate::settings::selection::Selection;
 use clap::Parser;

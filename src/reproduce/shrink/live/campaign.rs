@@ -237,7 +237,7 @@ fn short_form(fault: &FaultSpec, nodes: &[NodeId]) -> Value {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::run::setup::{Reach, Setup};
+    use crate::preflight::setup::{Reach, Setup};
     use crate::settings::selection::Selection;
     use elenchus_core::fault::Shape;
     use elenchus_nemeses::TimedFault;

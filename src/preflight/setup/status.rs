@@ -2,8 +2,8 @@
 
 use super::{Reach, Setup};
 use crate::plan::Testbed;
+use crate::preflight::doctor::Finding;
 use crate::registry::Registry;
-use crate::run::doctor::Finding;
 use crate::settings::Campaign;
 use crate::settings::selection::Selection;
 use serde::Serialize;

@@ -2,8 +2,7 @@
 //!
 //! A wrong guess would test something else than the user thinks, so whatever is not certain becomes a question.
 
-use super::model::Service;
-use super::{Model, Program, block_on, project};
+use crate::run::compose::{Model, Program, Service, block_on, project};
 use crate::settings::containers::recognise::{Known, Purpose, Recognised, purpose};
 use crate::settings::containers::words;
 use elenchus_core::outcome::Cause;
@@ -20,7 +19,7 @@ const CONFIGURATION_MAX: u64 = 256 << 10;
 
 /// What the services of a file are for.
 #[derive(Debug, Default)]
-pub(super) struct Layout {
+pub(crate) struct Layout {
     pub system: Option<&'static str>,
     /// The nodes of each role.
     pub roles: BTreeMap<Option<&'static str>, Vec<String>>,
@@ -41,7 +40,7 @@ pub(super) struct Layout {
 
 /// What the user has said about the system under test.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Wanted {
+pub(crate) enum Wanted {
     Known(&'static str),
     /// It is none of the known ones, whatever else the file has.
     Own,
@@ -65,7 +64,7 @@ pub(crate) fn of_system(compose: &Compose, system: &'static str) -> Result<Value
 }
 
 /// The services of a file, and the profiles that it defines and that are not active.
-pub(super) fn read(compose: &Compose) -> Result<(Model, Vec<String>), Cause> {
+pub(crate) fn read(compose: &Compose) -> Result<(Model, Vec<String>), Cause> {
     for file in compose.files() {
         file.metadata().map_err(|error| format!("{}: {error}", file.display()))?;
     }

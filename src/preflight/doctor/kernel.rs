@@ -52,7 +52,7 @@ fn remedy(refusal: &Refusal, kind: &str) -> &'static str {
     let is_user = kind.contains("user");
     match refusal.step.as_str() {
         step if step.contains("nftables") => "a kernel with nf_tables",
-        step if step.starts_with("clone") && is_user => super::USER_NAMESPACES_REMEDY,
+        step if step.starts_with("clone") && is_user => crate::run::finding::USER_NAMESPACES_REMEDY,
         step if step.starts_with("clone") => "root, or CAP_SYS_ADMIN in a container",
         _ if is_user => {
             "sysctl kernel.apparmor_restrict_unprivileged_userns=0: with AppArmor, as on Ubuntu 24.04, a user \

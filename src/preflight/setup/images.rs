@@ -2,8 +2,8 @@
 
 use super::site::{ANSWER_MAX, Lookup, version_line};
 use crate::plan::TrialSpec;
+use crate::preflight::doctor::{Finding, needs};
 use crate::run::compose::{Program, block_on, project};
-use crate::run::doctor::{Finding, needs};
 use crate::settings::containers::Containers;
 use elenchus_core::outcome::Cause;
 use elenchus_host::docker::{Engine, Image, Project};

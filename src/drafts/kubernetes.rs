@@ -2,8 +2,9 @@
 //!
 //! A wrong guess would disturb the wrong pods, so whatever is not certain becomes a question.
 
-use super::hazards::{has_data_volume, is_replaced, set_that_may_wait, transient_volumes};
-use super::{GUIDE, block_on};
+use crate::run::compose::block_on;
+use crate::run::kubernetes::GUIDE;
+use crate::run::kubernetes::hazards::{has_data_volume, is_replaced, set_that_may_wait, transient_volumes};
 use crate::settings::containers::recognise::{Known, Purpose, Recognised, purpose};
 use crate::settings::source::UNDECIDED;
 use crate::settings::toml_text::{comments, inline};

@@ -2,7 +2,7 @@
 
 use super::site::run_here;
 use crate::plan::TrialSpec;
-use crate::run::doctor::Finding;
+use crate::preflight::doctor::Finding;
 use elenchus_host::shell::quoted;
 
 /// The most characters of its output that are shown.

@@ -11,9 +11,9 @@ pub(crate) use self_test::self_test;
 pub(crate) use site::checksums_on_hosts;
 
 use crate::plan::{CampaignPlan, Testbed, TrialSpec};
+use crate::preflight::doctor::{Finding, needs};
+use crate::preflight::layout;
 use crate::registry::Registry;
-use crate::run::compose::layout;
-use crate::run::doctor::{Finding, needs};
 use crate::settings::about::{About, Variant};
 use crate::settings::selection::Selection;
 use crate::settings::source::Source;
@@ -91,7 +91,7 @@ impl<'a> Setup<'a> {
             setup.problem = Some(Finding::missing("Linux", error.why, error.remedy));
             return Ok(setup);
         }
-        if let Some(Err(why)) = setup.merged.campaign.cluster.as_mut().map(crate::run::kubernetes::select) {
+        if let Some(Err(why)) = setup.merged.campaign.cluster.as_mut().map(super::kubernetes::select) {
             return Err(why.to_string());
         }
         let can = setup.campaign().testbed().can();
@@ -368,8 +368,8 @@ impl<'a> Setup<'a> {
         let mut plan = self.plan(seed)?;
         self.check_programs(&plan.trials[0])?;
         plan.trials.iter().try_for_each(|trial| self.check_images(trial))?;
-        crate::run::compose::check(&plan.trials).map_err(|why| why.to_string())?;
-        crate::run::kubernetes::check(&plan.trials)?;
+        super::compose::check(&plan.trials).map_err(|why| why.to_string())?;
+        super::kubernetes::check(&plan.trials)?;
         let version = self.version();
         for server in plan.trials.iter_mut().filter_map(|trial| trial.server.as_mut()) {
             server.version.clone_from(&version);

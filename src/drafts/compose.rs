@@ -1,6 +1,6 @@
 //! Drafts a campaign for a compose file, for `elenchus init --compose`.
 
-use super::layout::{self, Layout, Wanted};
+use crate::preflight::layout::{self, Layout, Wanted};
 use crate::settings::source::UNDECIDED;
 use crate::settings::{catalogue, templates, toml_text};
 use elenchus_core::outcome::Cause;
