@@ -6,7 +6,8 @@ fn layout(services: &[(&str, &str, &str)], wanted: Wanted) -> Layout {
         format!("  {name}:\n    image: {image}\n    {}\n", keys.replace("; ", "\n    "))
     };
     Layout::of(
-        &Model::parse(&format!("services:\n{}", String::from_iter(services.iter().map(service))), "p"),
+        &Model::parse(&format!("services:\n{}", String::from_iter(services.iter().map(service))), "p")
+            .unwrap(),
         wanted,
     )
 }

@@ -135,7 +135,7 @@ mod tests {
             let networks = json!({ "Networks": { network: { "Aliases": [alias] } } });
             let other =
                 json!({ "Name": "/x", "State": { "Running": is_running }, "NetworkSettings": networks });
-            Model::parse(CONFIG, "p").shared_name(&other).is_some()
+            Model::parse(CONFIG, "p").unwrap().shared_name(&other).is_some()
         };
         assert!(is_shared(true, "shared", "db") && is_shared(true, "shared", "Primary"));
         assert!(
@@ -158,7 +158,7 @@ mod tests {
             (json!({ "Source": "/no/conf", "RW": true }), false),
             (json!({ "Source": "/no/app/database", "RW": true }), false),
         ] {
-            let shared = Model::parse(CONFIG, "p").shared_data(
+            let shared = Model::parse(CONFIG, "p").unwrap().shared_data(
                 &json!({ "Mounts": [mount] }),
                 &volumes,
                 Path::new("."),

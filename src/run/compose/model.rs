@@ -20,8 +20,12 @@ pub(crate) struct Service<'m> {
 }
 
 impl Model {
-    pub(super) fn parse(config: &str, project: &str) -> Model {
-        Model { root: yaml::parse(config), project: project.into() }
+    pub(crate) fn parse(config: &str, project: &str) -> Result<Model, Cause> {
+        // The error has a position, but none of the text, which may contain secrets.
+        let root = yaml::parse(config).map_err(|error| {
+            format!("`compose config` did not print valid YAML ({error}); run it to see what it prints")
+        })?;
+        Ok(Model { root, project: project.into() })
     }
 
     /// The same without the services whose profiles are not in this comma-separated list. Compose v2 has left them out
@@ -242,7 +246,7 @@ mod tests {
     #[test]
     fn both_versions_of_compose_give_the_same_findings() {
         for config in [V1, V2] {
-            let model = Model::parse(config, "p");
+            let model = Model::parse(config, "p").unwrap();
             assert_eq!(model.fixed(), ["container names (one)", "host ports (81)"]);
             assert_eq!(model.lasting(), ["bind mounts (/no/data)", "volumes (theirs)"]);
             let check = |node: &str| {
@@ -261,7 +265,9 @@ mod tests {
     #[test]
     fn only_services_with_an_active_profile_count() {
         let config = "services:\n  a:\n    image: x\n  b:\n    profiles:\n    - debug\n    - all\n";
-        let count = |config: &str, active| Model::parse(config, "p").with_profiles(active).services().count();
+        let count = |config: &str, active| {
+            Model::parse(config, "p").unwrap().with_profiles(active).services().count()
+        };
         assert_eq!(
             [count(config, ""), count(config, "web, all"), count(&format!("name: p\n{config}"), "")],
             [1, 2, 2]

@@ -52,7 +52,7 @@ impl<'c> Program<'c> {
 
     /// The services of the files, merged and with the values of their variables.
     pub async fn model(&self) -> Result<Model, Cause> {
-        let model = Model::parse(&self.config().await?, &self.project).with_profiles(&self.profiles());
+        let model = Model::parse(&self.config().await?, &self.project)?.with_profiles(&self.profiles());
         // The containers may print what they get from the file, its variables and `env_file`.
         let services =
             model.services().map(|service| json!([service.keys["environment"], service.keys["command"]]));

@@ -67,7 +67,7 @@ mod tests {
                     URL: db://me:s3cr2@db/x\n      TLS_KEY: |\n        s3cr3\n\n        s3cr4\n      MODE: fast\n    \
                     command:\n      - --requirepass\n      - s3cr5\n      - --appendonly\n    healthcheck:\n      \
                     test: mysql -ps3cr6\n    entrypoint: login s3cr1 now\n";
-        let copy = redacted(file, &Model::parse(file, "p"));
+        let copy = redacted(file, &Model::parse(file, "p").unwrap());
         assert!(!copy.contains("s3cr"), "{copy}");
         for kept in
             ["image: valkey:8", "ROOT_PASSWORD", "MODE: fast", "- --appendonly", "login [redacted] now"]

@@ -22,7 +22,7 @@ pub(crate) fn resolved(compose: &Compose) -> Result<Resolved, Cause> {
     block_on(async {
         let engine = Engine::connect(Engine::default_host()).await?;
         let config = Program::find(compose, PROJECT).await?.config().await?;
-        let model = Model::parse(&config, PROJECT);
+        let model = Model::parse(&config, PROJECT)?;
         let images = ids(&engine, model.services().map(|service| service.key("image").to_owned())).await;
         let builds = config.lines().any(|line| line.starts_with("    build:"));
         Ok(Resolved { config, images, builds })

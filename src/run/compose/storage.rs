@@ -162,6 +162,7 @@ mod tests {
         let volumes = "volumes:\n  ram:\n    driver_opts:\n      type: tmpfs\n      device: tmpfs\n  mine:\n    \
                        driver_opts:\n      o: bind\n      device: /no/home\n  own: {}\n";
         Model::parse(&format!("services:\n  db:\n    {}\n{volumes}", keys.replace('\n', "\n    ")), "p")
+            .unwrap()
     }
 
     fn checked(keys: &str, compose: &str, kills: bool) -> Result<Option<String>, Cause> {

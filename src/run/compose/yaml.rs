@@ -1,88 +1,69 @@
-//! Reads the YAML that `compose config` prints: block style, one key or item on each line.
+//! Reads the YAML that `compose config` prints. Compose v1 cannot print JSON.
 //!
-//! Compose v1 cannot print JSON. This is no parser for the files that people write. All scalars are strings, and
-//! one that spans lines loses its indentation and its blank lines.
+//! The versions of Compose differ in which numbers and booleans they quote, and in whether they print an empty list or
+//! leave its key out. So every scalar but null becomes a string, and an empty list or map becomes null.
 
 use serde_json::{Map, Value};
+use std::collections::BTreeMap;
+use yaml_rust2::parser::{Event, Parser};
+use yaml_rust2::scanner::{ScanError, TScalarStyle};
 
-/// Lines that are not blank, with their indentation; the next one is the last.
-type Lines<'t> = Vec<(usize, &'t str)>;
-
-pub(super) fn parse(text: &str) -> Value {
-    let lines = text.lines().filter(|line| !line.trim().is_empty());
-    block(&mut lines.map(|line| (line.len() - line.trim_start().len(), line.trim())).rev().collect())
+/// The first document of a text; null if it has none.
+pub(super) fn parse(text: &str) -> Result<Value, ScanError> {
+    let mut reader = Reader { parser: Parser::new_from_str(text), anchors: BTreeMap::new() };
+    Ok(reader.next_value()?.unwrap_or_default())
 }
 
-/// The list, map or scalar that begins with the next line.
-fn block(lines: &mut Lines<'_>) -> Value {
-    let Some(&(indent, first)) = lines.last() else { return Value::Null };
-    if first.starts_with("- ") {
-        let mut items = Vec::new();
-        while let Some((_, item)) = lines.pop_if(|(at, line)| *at == indent && line.starts_with("- ")) {
-            let item = &item[2..];
-            if item.starts_with("- ") || entry(item).is_some() {
-                lines.push((indent + 2, item));
-                items.push(block(lines));
-            } else {
-                items.push(scalar(item, lines, indent));
+struct Reader<'t> {
+    parser: Parser<std::str::Chars<'t>>,
+    /// Compose v1 prints a value that several services share only once.
+    anchors: BTreeMap<usize, Value>,
+}
+
+/// The parser's number for a value without an anchor.
+const NO_ANCHOR: usize = 0;
+
+impl Reader<'_> {
+    /// `None` at the end of the enclosing list, map or document.
+    fn next_value(&mut self) -> Result<Option<Value>, ScanError> {
+        let (event, _) = self.parser.next_token()?;
+        let (value, anchor) = match event {
+            Event::Nothing | Event::StreamStart | Event::DocumentStart => return self.next_value(),
+            Event::SequenceEnd | Event::MappingEnd | Event::DocumentEnd | Event::StreamEnd => {
+                return Ok(None);
             }
-            skip_deeper(lines, indent);
+            Event::Alias(anchor) => (self.anchors.get(&anchor).cloned().unwrap_or_default(), NO_ANCHOR),
+            Event::Scalar(text, style, anchor, _) => (scalar(text, style), anchor),
+            Event::SequenceStart(anchor, _) => (self.list()?, anchor),
+            Event::MappingStart(anchor, _) => (self.map()?, anchor),
+        };
+        if anchor != NO_ANCHOR {
+            self.anchors.insert(anchor, value.clone());
         }
-        return items.into();
+        Ok(Some(value))
     }
-    if entry(first).is_none() {
-        lines.pop();
-        return scalar(first, lines, indent);
-    }
-    let mut map = Map::new();
-    while let Some((key, rest)) =
-        lines.last().filter(|(at, _)| *at == indent).and_then(|(_, line)| entry(line))
-    {
-        lines.pop();
-        let is_nested = |&(at, line): &(usize, &str)| at > indent || at == indent && line.starts_with("- ");
-        let is_block = (rest.is_empty() || rest.starts_with('&')) && lines.last().is_some_and(is_nested);
-        map.insert(unquoted(key).into(), if is_block { block(lines) } else { scalar(rest, lines, indent) });
-        skip_deeper(lines, indent);
-    }
-    map.into()
-}
 
-fn skip_deeper(lines: &mut Lines<'_>, indent: usize) {
-    while lines.pop_if(|(at, _)| *at > indent).is_some() {}
-}
-
-/// The key of a line, and the rest.
-fn entry(line: &str) -> Option<(&str, &str)> {
-    let (key, rest) = line.split_once(": ").or_else(|| Some((line.strip_suffix(':')?, "")))?;
-    let is_inside_quotes = key.starts_with(['"', '\'']) && unquoted(key) == key;
-    (!is_inside_quotes && !line.starts_with("- ")).then_some((key, rest))
-}
-
-/// The scalar that begins with `first`, and continues on the lines that are deeper than `indent`.
-fn scalar(first: &str, lines: &mut Lines<'_>, indent: usize) -> Value {
-    let rest = std::iter::from_fn(|| lines.pop_if(|(at, _)| *at > indent)).map(|(_, line)| line);
-    if first.starts_with('|') {
-        return Vec::from_iter(rest).join("\n").into();
-    }
-    let is_escaped = first.starts_with('"');
-    let join = |text: String, line: &str| match text.strip_suffix('\\').filter(|_| is_escaped) {
-        Some(text) => [text, line].concat(),
-        None => [&text, line].join(" "),
-    };
-    let text = rest.fold(first.to_owned(), join);
-    match &*text {
-        "" | "null" | "{}" | "[]" => Value::Null,
-        // JSON has the usual escapes, except that of a space.
-        _ if is_escaped => {
-            serde_json::from_str(&text.replace("\\ ", " ")).unwrap_or_else(|_| unquoted(&text).into())
+    fn list(&mut self) -> Result<Value, ScanError> {
+        let mut items = Vec::new();
+        while let Some(item) = self.next_value()? {
+            items.push(item);
         }
-        _ if text.starts_with('\'') => unquoted(&text).replace("''", "'").into(),
-        _ => text.into(),
+        Ok(if items.is_empty() { Value::Null } else { items.into() })
+    }
+
+    fn map(&mut self) -> Result<Value, ScanError> {
+        let mut entries = Map::new();
+        while let Some(key) = self.next_value()? {
+            let key = key.as_str().map_or_else(|| key.to_string(), str::to_owned);
+            entries.insert(key, self.next_value()?.unwrap_or_default());
+        }
+        Ok(if entries.is_empty() { Value::Null } else { entries.into() })
     }
 }
 
-fn unquoted(text: &str) -> &str {
-    ['"', '\''].into_iter().find_map(|quote| text.strip_prefix(quote)?.strip_suffix(quote)).unwrap_or(text)
+fn scalar(text: String, style: TScalarStyle) -> Value {
+    let is_null = style == TScalarStyle::Plain && ["", "~", "null"].contains(&text.as_str());
+    if is_null { Value::Null } else { text.into() }
 }
 
 #[cfg(test)]
@@ -91,16 +72,30 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn lists_of_both_versions_are_read_and_long_scalars_hide_no_keys() {
-        let text = "a:\n  command: x\n    image: y\n  ports:\n  - 1:2/tcp\n  - published: \"3\"\n    target: 4\n  \
-                    test:\n    - 'b: c'\n    - |-\n      d: e\n  'on': {}\nz: 1\n";
-        let ports = json!(["1:2/tcp", { "published": "3", "target": "4" }]);
-        let a = json!({ "command": "x image: y", "ports": ports, "test": ["b: c", "d: e"], "on": null });
-        assert_eq!(parse(text), json!({ "a": a, "z": "1" }));
-        assert_eq!(parse(""), Value::Null);
-        assert_eq!(
-            parse("a: \"b\\n\\\n  \\ c: \\\"d\\\"\"\ne: 'f ''g''\n  h'"),
-            json!({ "a": "b\n c: \"d\"", "e": "f 'g' h" })
-        );
+    fn both_versions_of_compose_give_the_same_values() {
+        let v1 = "ports:\n- published: 3\n  target: 4\ninit: true\nlabels: {}\nuser: null\n";
+        let v2 = "ports:\n  - published: \"3\"\n    target: 4\ninit: \"true\"\nlabels:\nuser:\n";
+        let ports = json!([{ "published": "3", "target": "4" }]);
+        let expected = json!({ "ports": ports, "init": "true", "labels": null, "user": null });
+        assert_eq!([parse(v1).unwrap(), parse(v2).unwrap()], [expected.clone(), expected]);
+        assert_eq!(parse("").unwrap(), Value::Null);
+    }
+
+    #[test]
+    fn a_script_keeps_its_indentation_and_blank_lines() {
+        let parsed = parse("command: |\n  if true; then\n    image: x\n\n  fi\n").unwrap();
+        assert_eq!(parsed, json!({ "command": "if true; then\n  image: x\n\nfi\n" }));
+    }
+
+    #[test]
+    fn an_alias_has_the_value_of_its_anchor() {
+        let parsed = parse("a: &id001\n- x\nb: *id001\n").unwrap();
+        assert_eq!(parsed, json!({ "a": ["x"], "b": ["x"] }));
+    }
+
+    #[test]
+    fn other_text_is_an_error_with_its_line() {
+        let error = parse("services:\n  db: \"open\n").unwrap_err();
+        assert!(error.to_string().contains("line 2"), "{error}");
     }
 }
