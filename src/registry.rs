@@ -228,6 +228,11 @@ pub(crate) fn extensions(plan: &TrialSpec) -> Vec<Extension> {
 /// The prefix of the names of [`Registry::shadowing`].
 const ADDED: &str = "added:";
 
+/// Whether a plan has this name for an added system that shadows a built-in one.
+pub(crate) fn is_shadowing(planned: &str) -> bool {
+    planned.starts_with(ADDED)
+}
+
 fn added_name(planned: &str) -> &str {
     planned.strip_prefix(ADDED).unwrap_or(planned)
 }

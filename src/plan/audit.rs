@@ -48,14 +48,11 @@ impl TrialSpec {
 
     /// The table `[cluster.audit]`.
     pub(crate) fn audit_table(&self) -> Option<&Audit> {
-        self.cluster.as_ref()?.audit.as_ref()
+        self.members().audit_table()
     }
 
     /// The instances for which the commands of that table run.
     pub(crate) fn audited_instances(&self) -> Vec<NodeId> {
-        match self.audit_table().and_then(|table| table.role.as_deref()) {
-            Some(role) => self.instances().into_iter().filter(|it| it.role() == Some(role)).collect(),
-            None => self.client_instances(),
-        }
+        self.members().audited_instances()
     }
 }

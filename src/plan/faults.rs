@@ -1,14 +1,14 @@
 //! The faults of a plan: which kinds it has, and what its seed draws.
 
-use super::{CommandFault, Testbed, TrialSpec};
+use super::{ChosenFaults, CommandFault, Drawing, Testbed, TrialSpec, drawn_time, kinds_with};
 use elenchus_core::fault::FAULT_TIMEOUT;
 use elenchus_core::fault_spec::FaultSpec;
 use elenchus_core::fault_traits::Trait;
 use elenchus_core::host::IsolationRequest;
 use elenchus_core::process::NodeId;
-use elenchus_nemeses::plan::{self, DrawOptions, Role};
+use elenchus_nemeses::plan::{self, Role};
 use elenchus_nemeses::scenario::{Scenario, ScenarioPlan};
-use elenchus_nemeses::{FaultKind, FaultName, FaultSchedule, ScheduleOptions, Selection, TimedFault};
+use elenchus_nemeses::{FaultKind, FaultSchedule, ScheduleOptions, Selection, TimedFault};
 use elenchus_systems::described::description::ClusterDescription;
 use std::time::Duration;
 
@@ -18,6 +18,20 @@ pub(crate) fn delete_pod() -> FaultKind {
 }
 
 impl TrialSpec {
+    fn chosen_faults(&self) -> ChosenFaults<'_> {
+        ChosenFaults { kinds: &self.nemesis, schedule: &self.schedule, scenarios: self.scenarios.as_ref() }
+    }
+
+    fn drawing(&self) -> Drawing<'_> {
+        Drawing {
+            testbed: self.testbed(),
+            members: self.members(),
+            interval: self.nemesis_interval,
+            failover_time: self.failover_time,
+            seed: self.stream("nemesis"),
+        }
+    }
+
     /// Whether the plan has any fault.
     pub(crate) fn has_faults(&self) -> bool {
         let is_scripted = self.script.as_ref().is_some_and(|script| !script.faults.is_empty());
@@ -28,10 +42,7 @@ impl TrialSpec {
     pub fn has_fault(&self, kind: impl Into<FaultKind>) -> bool {
         let kind = kind.into();
         let mut scripted = self.script.iter().flat_map(|script| &script.faults);
-        self.nemesis.contains(&kind)
-            || self.schedules(&kind)
-            || self.scenario_faults().any(|fault| fault.name() == kind.as_str())
-            || scripted.any(|fault| fault.fault.name() == kind.as_str())
+        self.chosen_faults().has(&kind) || scripted.any(|fault| fault.fault.name() == kind.as_str())
     }
 
     /// Whether any of its faults needs simulated disks.
@@ -40,9 +51,7 @@ impl TrialSpec {
     }
 
     pub(crate) fn has_trait(&self, wanted: Trait) -> bool {
-        // A stored plan may have a command fault whose name a built-in one has taken since.
-        let mut kinds = FaultKind::builtin().filter(|kind| !self.command_faults.contains_key(kind.as_str()));
-        kinds.any(|kind| wanted.is_of(kind.as_str()) && self.has_fault(kind))
+        kinds_with(wanted, &self.command_faults).any(|kind| self.has_fault(kind))
     }
 
     /// Whether the user asked for this kind by name or in the schedule, so that it must hit.
@@ -53,7 +62,7 @@ impl TrialSpec {
             required.flat_map(Scenario::faults).any(|fault| fault.name() == kind.as_str())
         };
         self.named_faults().any(|named| *named == kind)
-            || self.schedules(&kind)
+            || self.chosen_faults().schedules(&kind)
             || self.scenarios.as_ref().is_some_and(needs_it)
     }
 
@@ -65,30 +74,22 @@ impl TrialSpec {
 
     /// The kinds that are drawn independently of each other.
     pub(crate) fn drawn_kinds(&self) -> impl Iterator<Item = &FaultKind> {
-        self.nemesis.iter().filter(|kind| **kind != FaultKind::Scenarios)
+        self.chosen_faults().drawn_kinds()
     }
 
     /// Every fault that a scenario may inject.
     pub(crate) fn scenario_faults(&self) -> impl Iterator<Item = &FaultSpec> {
-        self.scenarios.iter().flat_map(|plan| &plan.scenarios).flat_map(Scenario::faults)
+        self.chosen_faults().of_scenarios()
     }
 
-    /// When the drawn faults end and the scenarios begin. A trial with both gives half its time to each, because
-    /// random faults would keep the steps of a scenario from hitting.
+    /// When the drawn faults end and the scenarios begin.
     pub(crate) fn scenarios_from(&self) -> Duration {
-        match (self.nemesis.contains(&FaultKind::Scenarios), self.drawn_kinds().next()) {
-            (false, _) => self.fault_time(),
-            (true, Some(_)) => self.fault_time() / 2,
-            // They wait for the long fault of `require-progress`, which is listed.
-            (true, None) => {
-                let ends = self.drawn.iter().flatten().filter(|fault| self.draws(fault));
-                Duration::from_millis(ends.map(|fault| fault.at_ms + fault.lasts_ms).max().unwrap_or(0))
-            }
+        if self.nemesis.is_empty() || self.drawn_kinds().next().is_some() {
+            return drawn_time(&self.nemesis, self.fault_time());
         }
-    }
-
-    fn schedules(&self, kind: &FaultKind) -> bool {
-        self.schedule.iter().any(|timed| timed.fault.name() == kind.as_str())
+        // Scenarios alone wait only for the long fault of `require-progress`, which is listed.
+        let listed = self.drawn.iter().flatten().filter(|fault| self.draws(fault));
+        Duration::from_millis(listed.map(|fault| fault.at_ms + fault.lasts_ms).max().unwrap_or(0))
     }
 
     /// Whether clients must connect through a proxy, for the fault `connections`.
@@ -98,10 +99,7 @@ impl TrialSpec {
 
     /// Whether its faults may delete Kubernetes pods.
     pub(crate) fn replaces_pods(&self) -> bool {
-        let Some(settings) = self.cluster.as_ref().and_then(|cluster| cluster.kubernetes.as_ref()) else {
-            return false;
-        };
-        self.has_fault(delete_pod()) || settings.skip_back_off && self.has_fault(FaultName::Kill)
+        self.chosen_faults().replace_pods(self.members())
     }
 
     /// How long drawn faults are in force: the time limit without its quiet end.
@@ -128,29 +126,7 @@ impl TrialSpec {
     /// The options from which the seed draws the faults of this plan. `streams`: nodes are connected by a proxy, which only carries
     /// streams of bytes.
     pub(crate) fn schedule_options(&self, streams: bool) -> ScheduleOptions {
-        ScheduleOptions {
-            faults: self.nemesis.iter().filter_map(FaultKind::standard).collect(),
-            interval: self.nemesis_interval.0,
-            nodes: self.nodes.clone(),
-            seed: self.stream("nemesis"),
-            until: self.scenarios_from(),
-            resets: self.testbed() != Testbed::External,
-            streams,
-            // Real systems refuse membership changes during other faults. The simulated cluster must handle them.
-            membership_during_partitions: self.testbed().can().virtual_time,
-            primaries: self.cluster.as_ref().is_none_or(|cluster| cluster.has_leader(None)),
-        }
-    }
-
-    fn draw_options(&self) -> DrawOptions {
-        let mut options = DrawOptions::from(&self.schedule_options(false));
-        options.faults.clone_from(&self.nemesis);
-        // A simulated seed must give the trial that it always gave.
-        options.confines_damage = !self.testbed().can().virtual_time;
-        options.client_nodes = self.client_nodes();
-        options.failover = self.failover_time.map(|time| time.0);
-        options.roles = self.cluster.as_ref().map(|cluster| roles(cluster, &self.nodes)).unwrap_or_default();
-        options
+        self.drawing().legacy_options(&self.nemesis, self.scenarios_from(), streams)
     }
 
     /// The drawn faults: those that the plan lists, or else those of its seed. `streams`: a proxy connects the nodes.
@@ -158,7 +134,9 @@ impl TrialSpec {
         let mut faults = match (&self.drawn, &self.nemesis_options) {
             // A kind may have been left out because a host does not allow it.
             (Some(listed), _) => listed.iter().filter(|fault| self.draws(fault)).cloned().collect(),
-            (None, Some(options)) => self.draw_options().draw(options, self.nemesis_named),
+            (None, Some(options)) => {
+                self.drawing().options(&self.nemesis, self.scenarios_from()).draw(options, self.nemesis_named)
+            }
             (None, None) => {
                 return plan::draw_legacy(&self.schedule_options(streams))
                     .into_iter()

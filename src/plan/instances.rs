@@ -2,16 +2,61 @@
 
 use super::TrialSpec;
 use elenchus_core::process::NodeId;
+use elenchus_systems::described::description::{Audit, ClusterDescription};
+
+/// The nodes of a trial with their roles. The planner has this before it has a plan.
+#[derive(Clone, Copy)]
+pub(crate) struct Members<'p> {
+    pub nodes: &'p [NodeId],
+    pub cluster: Option<&'p ClusterDescription>,
+}
+
+impl<'p> Members<'p> {
+    pub fn instances(self) -> Vec<NodeId> {
+        self.cluster.map_or_else(|| self.nodes.to_vec(), |cluster| cluster.instances(self.nodes))
+    }
+
+    pub fn client_nodes(self) -> Vec<NodeId> {
+        self.cluster.map_or_else(|| self.nodes.to_vec(), |cluster| cluster.client_nodes(self.nodes))
+    }
+
+    pub fn client_instances(self) -> Vec<NodeId> {
+        let has_clients =
+            |instance: &NodeId| self.cluster.is_none_or(|cluster| cluster.has_clients(instance));
+        self.instances().into_iter().filter(has_clients).collect()
+    }
+
+    pub fn has_roles(self) -> bool {
+        self.cluster.is_some_and(|cluster| !cluster.role.is_empty())
+    }
+
+    /// The table `[cluster.audit]`.
+    pub fn audit_table(self) -> Option<&'p Audit> {
+        self.cluster?.audit.as_ref()
+    }
+
+    /// The instances for which the commands of that table run.
+    pub fn audited_instances(self) -> Vec<NodeId> {
+        match self.audit_table().and_then(|table| table.role.as_deref()) {
+            Some(role) => self.instances().into_iter().filter(|it| it.role() == Some(role)).collect(),
+            None => self.client_instances(),
+        }
+    }
+}
 
 impl TrialSpec {
+    pub(crate) fn members(&self) -> Members<'_> {
+        Members { nodes: &self.nodes, cluster: self.cluster.as_ref() }
+    }
+
     /// The instances, such as `n1/pd`, node by node. Without roles they are the nodes.
     pub fn instances(&self) -> Vec<NodeId> {
-        self.cluster.as_ref().map_or_else(|| self.nodes.clone(), |cluster| cluster.instances(&self.nodes))
+        self.members().instances()
     }
 
     /// The nodes that clients connect to: slot `i` uses the one at `i` modulo their number.
     pub fn client_nodes(&self) -> Vec<NodeId> {
-        self.cluster.as_ref().map_or_else(|| self.nodes.clone(), |cluster| cluster.client_nodes(&self.nodes))
+        self.members().client_nodes()
     }
 
     /// Those of them that have a slot.
@@ -21,9 +66,7 @@ impl TrialSpec {
 
     /// The instances that clients connect to.
     pub(crate) fn client_instances(&self) -> Vec<NodeId> {
-        let has_clients =
-            |instance: &NodeId| self.cluster.as_ref().is_none_or(|cluster| cluster.has_clients(instance));
-        self.instances().into_iter().filter(has_clients).collect()
+        self.members().client_instances()
     }
 
     /// The instances, grouped by the stage in which they start.
@@ -33,6 +76,6 @@ impl TrialSpec {
 
     /// Whether its cluster has roles.
     pub(crate) fn has_roles(&self) -> bool {
-        self.cluster.as_ref().is_some_and(|cluster| !cluster.role.is_empty())
+        self.members().has_roles()
     }
 }

@@ -5,6 +5,7 @@
 mod audit;
 mod build;
 mod checker;
+mod chosen_faults;
 mod faults;
 #[doc(hidden)]
 pub mod hosts;
@@ -25,11 +26,14 @@ pub use crate::settings::{CommandFault, Tolerates};
 pub(crate) use audit::AuditSpec;
 pub(crate) use build::this_build;
 pub(crate) use checker::{CheckerProgram, NAME_RULE, is_name};
+pub(crate) use chosen_faults::{ChosenFaults, Drawing, drawn_time, kinds_with};
 pub(crate) use faults::{delete_pod, roles};
+pub(crate) use instances::Members;
 pub(crate) use progress::ProgressSpec;
 pub(crate) use stored::{SETTINGS, store_plan};
 pub(crate) use testbed::TESTBED_FILES;
 pub use testbed::Testbed;
+use workload_options::StoredOptions;
 
 #[allow(deprecated)]
 pub use crate::released::{Plan, TrialPlan, drawn_from};

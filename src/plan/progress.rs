@@ -24,15 +24,24 @@ pub(crate) struct ProgressSpec {
     pub doubt: Option<String>,
 }
 
+impl Tolerates {
+    /// How many of so many nodes may fail.
+    pub(crate) fn of(self, nodes: usize) -> usize {
+        let others = nodes.saturating_sub(1);
+        match self {
+            Tolerates::Minority => others / 2,
+            Tolerates::Nodes(count) => count.min(others / 2),
+            Tolerates::AllButOne => others,
+        }
+    }
+}
+
 impl TrialSpec {
     /// How many of its nodes may fail, if the campaign or the protocol says so. It is derived on demand, because
     /// shrinking removes nodes.
     pub(crate) fn tolerates(&self, stated: Option<Tolerates>) -> Option<usize> {
-        let others = self.nodes.len().saturating_sub(1);
         match stated {
-            Some(Tolerates::Minority) => Some(others / 2),
-            Some(Tolerates::Nodes(count)) => Some(count.min(others / 2)),
-            Some(Tolerates::AllButOne) => Some(others),
+            Some(stated) => Some(stated.of(self.nodes.len())),
             None if self.testbed().can().protocols => {
                 let common = Simulation::default().settings(Peer(0), self.nodes.len() as u16, self.seed);
                 self.protocol().ok()?.tolerates(&self.node_settings(common))

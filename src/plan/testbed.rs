@@ -6,7 +6,7 @@
 mod maelstrom;
 
 use super::TrialSpec;
-use crate::settings::{Campaign, Impossible};
+use crate::settings::Campaign;
 use elenchus_core::store::SIMULATED;
 use elenchus_systems::described::description::ClusterDescription;
 
@@ -75,10 +75,6 @@ pub(crate) struct Abilities {
     pub fail_fast: Result<(), &'static str>,
     /// `--jobs`; each trial has its own nodes and network.
     pub parallel: Result<(), &'static str>,
-    /// Refuses a campaign for a reason that no other ability expresses.
-    pub admit: fn(&Campaign) -> Result<(), Impossible>,
-    /// Adds its own settings to a plan that has its nodes, its workload and its kinds of fault.
-    pub complete: fn(&Campaign, &mut TrialSpec),
 }
 
 /// The files that only the trials of one testbed have, each list with the key that marks their plans.
@@ -108,8 +104,6 @@ const USUAL: Abilities = Abilities {
     logs: Ok(()),
     fail_fast: Ok(()),
     parallel: Ok(()),
-    admit: |_| Ok(()),
-    complete: |_, _| (),
 };
 
 /// A testbed that this operating system does not allow.

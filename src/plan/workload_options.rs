@@ -3,8 +3,9 @@
 //! They are in `workload-options`. The seven that were released before that key existed keep their own keys, which
 //! scripts and released workloads read; a new option needs nothing here.
 
-use super::TrialSpec;
-use crate::settings::workloads;
+use super::{TransactionShape, TrialSpec, lease_ttl};
+use crate::settings::quantity::Span;
+use crate::settings::{GivenIsolation, Values, workloads};
 use elenchus_core::sorting::CollectMap;
 use elenchus_workloads::OptionValues;
 use serde::de::{DeserializeOwned, Error};
@@ -27,27 +28,43 @@ impl TrialSpec {
         let released = released.into_iter().map(|(name, value)| (name.to_owned(), value));
         released.chain(self.workload_options.clone()).collect_map()
     }
+}
 
-    /// Stores values that their options accept.
-    pub(crate) fn set_options(&mut self, mut values: OptionValues) {
-        let shape = &mut self.transactions;
-        take(&mut values, "values", &mut self.values);
-        take(&mut values, "max-txn-length", &mut shape.max_txn_length);
-        take(&mut values, "max-writes-per-key", &mut shape.max_writes_per_key);
-        take(&mut values, "key-count", &mut shape.key_count);
-        take(&mut values, "blind-writes", &mut shape.blind_writes);
-        take(&mut values, "lease-ttl", &mut self.lease_ttl);
-        take(&mut values, "fencing", &mut self.fencing);
+/// The options of a workload, in the fields that a plan has for them.
+pub(super) struct StoredOptions {
+    pub values: Values,
+    pub transactions: TransactionShape,
+    pub lease_ttl: Span,
+    pub fencing: bool,
+    pub others: OptionValues,
+}
+
+impl StoredOptions {
+    /// `given` has only values that their options accept.
+    pub fn of(mut given: OptionValues, isolation: GivenIsolation) -> StoredOptions {
         // Plans with plain values stay as they were before the option existed.
-        values.retain(|name, value| name != "value-size" || value != "0");
-        self.workload_options = values;
+        given.retain(|name, value| name != "value-size" || value != "0");
+        let usual = TransactionShape::default();
+        StoredOptions {
+            values: take(&mut given, "values", Values::Unique),
+            transactions: TransactionShape {
+                max_txn_length: take(&mut given, "max-txn-length", usual.max_txn_length),
+                max_writes_per_key: take(&mut given, "max-writes-per-key", usual.max_writes_per_key),
+                key_count: take(&mut given, "key-count", usual.key_count),
+                blind_writes: take(&mut given, "blind-writes", usual.blind_writes),
+                isolation,
+            },
+            lease_ttl: take(&mut given, "lease-ttl", lease_ttl()),
+            fencing: take(&mut given, "fencing", false),
+            others: given,
+        }
     }
 }
 
-fn take<T: DeserializeOwned>(values: &mut OptionValues, name: &str, field: &mut T) {
-    if let Some(value) = values.remove(name) {
-        *field = T::deserialize(value).expect("the option has the type of its released field");
-    }
+/// A workload without this option gets the `usual` value.
+fn take<T: DeserializeOwned>(given: &mut OptionValues, name: &str, usual: T) -> T {
+    let read = |value| T::deserialize(value).expect("the option has the type of its released field");
+    given.remove(name).map_or(usual, read)
 }
 
 /// Refuses an option that this program does not have or cannot read: ignoring it could change what is checked.

@@ -1,21 +1,25 @@
 //! How strict a trial's audit is, which nodes it restarts, and which findings are accepted.
 
+use super::fault_plan::FaultPlan;
+use super::placement::Placement;
 use super::{Impossible, impossible};
 use crate::files::logs::Pattern;
-use crate::plan::{AuditSpec, Testbed, TrialSpec};
+use crate::plan::{AuditSpec, Members, Testbed, kinds_with};
 use crate::settings::Campaign;
 use elenchus_core::fault::Target;
 use elenchus_core::fault_traits::Trait;
 use elenchus_core::process::NodeId;
 
-/// The audit of this plan, unless it has none. `kills` checks that nodes can be killed.
+/// The audit of a trial, unless it has none.
 pub(super) fn spec(
     campaign: &Campaign,
-    plan: &TrialSpec,
-    kills: impl Fn() -> Result<(), String>,
+    placement: &Placement<'_>,
+    faults: &FaultPlan,
 ) -> Result<Option<AuditSpec>, Impossible> {
-    check_table(plan).map_err(|why| impossible("cluster", format!("audit.{why}")))?;
-    let has_servers = !matches!(plan.testbed(), Testbed::Memory | Testbed::Simulation | Testbed::Maelstrom);
+    let members = placement.members();
+    check_table(placement).map_err(|why| impossible("cluster", format!("audit.{why}")))?;
+    let has_servers =
+        !matches!(placement.testbed, Testbed::Memory | Testbed::Simulation | Testbed::Maelstrom);
     if !has_servers && campaign.audit == Some(true) {
         return Err(impossible("audit", "only live servers can be audited: remove this option"));
     }
@@ -23,22 +27,24 @@ pub(super) fn spec(
     if !campaign.final_restart.is_empty() && campaign.final_restart != ["none"] {
         let possible = match has_audit {
             false => Err("this trial has no audit: remove this option".into()),
-            true if plan.testbed().can().shared => {
+            true if placement.testbed.can().shared => {
                 Err("the audit never restarts a cluster that was already running: remove this option".into())
             }
-            true => kills(),
+            true => super::faults::check_kills(campaign, placement),
         };
         possible.map_err(|why| impossible("final-restart", why))?;
     }
     if !has_audit {
         return Ok(None);
     }
-    let strict = campaign.audit.unwrap_or(plan.audit_table().is_some() || plan.has_trait(Trait::Audited));
+    let has_audited_fault =
+        kinds_with(Trait::Audited, &faults.commands).any(|kind| faults.chosen().has(&kind));
+    let strict = campaign.audit.unwrap_or(members.audit_table().is_some() || has_audited_fault);
     let restart = if !campaign.final_restart.is_empty() {
-        named(plan, &campaign.final_restart).map_err(|why| impossible("final-restart", why))?
-    } else if strict && !plan.testbed().can().shared {
+        named(members, &campaign.final_restart).map_err(|why| impossible("final-restart", why))?
+    } else if strict && !placement.testbed.can().shared {
         // A campaign that has not asked for the audit gets no kills beyond its own.
-        plan.instances().into_iter().filter(|instance| may_be_killed(plan, instance)).collect()
+        members.instances().into_iter().filter(|instance| may_be_killed(faults, instance)).collect()
     } else {
         Vec::new()
     };
@@ -51,14 +57,14 @@ pub(super) fn spec(
 }
 
 /// The instances that `final-restart` lists.
-fn named(plan: &TrialSpec, names: &[String]) -> Result<Vec<NodeId>, String> {
+fn named(members: Members<'_>, names: &[String]) -> Result<Vec<NodeId>, String> {
     if names == ["none"] {
         return Ok(Vec::new());
     }
     let is_meant = |instance: &NodeId, name: &str| {
         ["all", instance.as_str(), instance.node().as_str()].contains(&name) || instance.role() == Some(name)
     };
-    let mut instances = plan.instances();
+    let mut instances = members.instances();
     if let Some(name) = names.iter().find(|name| !instances.iter().any(|it| is_meant(it, name))) {
         return Err(format!(
             "there is no node or role `{name}`: list nodes or roles, or only `all` or `none`"
@@ -70,23 +76,24 @@ fn named(plan: &TrialSpec, names: &[String]) -> Result<Vec<NodeId>, String> {
 
 /// Whether the campaign's own faults show that this instance is meant to survive a restart. A schedule shows that only
 /// of the nodes that it names: another one may have the only copy of the data in its memory.
-fn may_be_killed(plan: &TrialSpec, instance: &NodeId) -> bool {
+fn may_be_killed(faults: &FaultPlan, instance: &NodeId) -> bool {
     let has_role =
         |roles: &[String]| roles.is_empty() || roles.iter().any(|role| instance.role() == Some(role));
-    let mut drawn = plan.nemesis.iter().filter(|kind| Trait::KeepsData.is_of(kind.as_str()));
+    let mut drawn = faults.kinds.iter().filter(|kind| Trait::KeepsData.is_of(kind.as_str()));
     let mut scheduled =
-        plan.schedule.iter().map(|it| &it.fault).filter(|it| Trait::KeepsData.is_of(it.name()));
+        faults.schedule.iter().map(|it| &it.fault).filter(|it| Trait::KeepsData.is_of(it.name()));
     let is_named = |target: &Target| matches!(target, Target::Nodes(nodes) if nodes.contains(instance) || nodes.contains(&instance.node()));
-    drawn.any(|kind| plan.nemesis_options.as_ref().is_some_and(|options| has_role(&options.of(kind).roles)))
+    drawn.any(|kind| has_role(&faults.options.of(kind).roles))
         || scheduled.any(|fault| has_role(&fault.roles) && fault.nodes().is_some_and(is_named))
 }
 
 /// An error begins with the key of `[cluster.audit]` that is wrong.
-fn check_table(plan: &TrialSpec) -> Result<(), String> {
-    let (Some(cluster), Some(table)) = (&plan.cluster, plan.audit_table()) else { return Ok(()) };
-    let instances = plan.audited_instances();
+fn check_table(placement: &Placement<'_>) -> Result<(), String> {
+    let members = placement.members();
+    let (Some(cluster), Some(table)) = (members.cluster, members.audit_table()) else { return Ok(()) };
+    let instances = members.audited_instances();
     let first = instances.first().ok_or("role: no node has this role")?;
-    let role = first.role().filter(|_| plan.has_roles());
+    let role = first.role().filter(|_| members.has_roles());
     for (key, command) in
         [("digest", &table.digest), ("members", &table.members), ("data-check", &table.data_check)]
     {
@@ -95,7 +102,7 @@ fn check_table(plan: &TrialSpec) -> Result<(), String> {
             .check(&[], |text| cluster.role_template(role, text))
             .map_err(|why| format!("{key}: {why}"))?;
     }
-    if table.data_check.is_some() && !matches!(plan.testbed(), Testbed::Local | Testbed::Hosts) {
+    if table.data_check.is_some() && !matches!(placement.testbed, Testbed::Local | Testbed::Hosts) {
         return Err(
             "data-check: it runs beside a stopped node, which needs local nodes or SSH hosts: remove it"
                 .into(),

@@ -2,7 +2,7 @@
 
 use super::Impossible;
 use crate::files::programs::locate;
-use crate::plan::{CheckerProgram, NAME_RULE, TrialSpec, is_name};
+use crate::plan::{CheckerProgram, NAME_RULE, is_name};
 use crate::settings::Campaign;
 use crate::settings::custom::CheckerTable;
 use std::path::Path;
@@ -41,7 +41,7 @@ const RESERVED: [&str; 28] = [
 ];
 
 /// The programs of the campaign, which must exist on this machine.
-pub(super) fn programs(campaign: &Campaign, plan: &TrialSpec) -> Result<Vec<CheckerProgram>, Impossible> {
+pub(super) fn programs(campaign: &Campaign) -> Result<Vec<CheckerProgram>, Impossible> {
     if campaign.checker.is_empty() {
         return Ok(Vec::new());
     }
@@ -69,7 +69,7 @@ pub(super) fn programs(campaign: &Campaign, plan: &TrialSpec) -> Result<Vec<Chec
             name: name.clone(),
             command: command(table, &directory).map_err(|why| refuse(&table.command, why))?,
             directory,
-            timeout: table.timeout.as_ref().map_or(plan.check_timeout, |timeout| *timeout.get_ref()),
+            timeout: table.timeout.as_ref().map_or(campaign.check_timeout(), |timeout| *timeout.get_ref()),
         });
     }
     Ok(programs)

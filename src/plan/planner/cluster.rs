@@ -9,6 +9,8 @@ use elenchus_reference::protocols::Protocol;
 use elenchus_systems::described::description::{ClusterDescription, InvalidDescription};
 use std::borrow::Cow;
 
+const NO_HOSTS: &str = "there are no SSH hosts: list them in `[cluster.hosts]`";
+
 /// A described cluster needs namespaces, because its nodes find each other by address.
 pub(super) fn isolation(campaign: &Campaign) -> IsolationRequest {
     match (campaign.isolation(), &campaign.cluster) {
@@ -81,23 +83,36 @@ pub(super) fn requires(campaign: &Campaign) -> Result<Vec<String>, Impossible> {
     campaign.requires.iter().map(program).collect()
 }
 
-/// Checks the description of the cluster against this machine.
+/// Refuses the fault `connections` if the client cannot connect through a proxy.
+pub(super) fn check_proxied(plan: &TrialSpec) -> Result<(), Impossible> {
+    match &plan.cluster {
+        Some(cluster) if plan.disrupts_connections() => cluster.client.check_proxied().map_err(refuse),
+        _ => Ok(()),
+    }
+}
+
+/// Refuses the flags of SSH for a campaign without SSH hosts.
+pub(super) fn refuse_ssh_flags(campaign: &Campaign) -> Result<(), Impossible> {
+    let flags = [
+        ("ssh-private-key", campaign.ssh_private_key.is_some()),
+        ("username", campaign.username.is_some()),
+        ("sudo", campaign.sudo),
+        ("strict-host-key-checking", campaign.strict_host_key_checking.is_some()),
+    ];
+    match flags.into_iter().find(|(_, is_given)| *is_given) {
+        Some((flag, _)) if !campaign.testbed().can().ssh => {
+            Err(impossible(flag, format!("{NO_HOSTS} in a campaign file")))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Checks the description of the cluster against this machine, and completes it with the campaign's other keys.
 pub(super) fn described(
     campaign: &Campaign,
+    description: &ClusterDescription,
     nodes: &[NodeId],
-) -> Result<Option<ClusterDescription>, Impossible> {
-    let Some(description) = &campaign.cluster else {
-        let flag = campaign.ssh_private_key.as_ref().map(|_| "ssh-private-key");
-        let flag = flag.or(campaign.username.as_ref().map(|_| "username"));
-        let flag = flag.or(campaign.strict_host_key_checking.map(|_| "strict-host-key-checking"));
-        return match flag.or(campaign.sudo.then_some("sudo")) {
-            None => Ok(None),
-            Some(flag) => Err(impossible(
-                flag,
-                "there are no SSH hosts: list them in `[cluster.hosts]` in a campaign file",
-            )),
-        };
-    };
+) -> Result<ClusterDescription, Impossible> {
     description.check().map_err(refuse)?;
     for (key, variable) in description.secrets() {
         if std::env::var(variable).is_err() {
@@ -127,7 +142,7 @@ pub(super) fn described(
         database.isolation = level;
     }
     reached(campaign, &mut description, nodes)?;
-    Ok(Some(description))
+    Ok(description)
 }
 
 /// Merges the SSH options of flags and file, and refuses impossible ones.
@@ -136,20 +151,9 @@ fn reached(
     description: &mut ClusterDescription,
     nodes: &[NodeId],
 ) -> Result<(), Impossible> {
-    let flags = [
-        ("ssh-private-key", campaign.ssh_private_key.is_some()),
-        ("username", campaign.username.is_some()),
-        ("sudo", campaign.sudo),
-        ("strict-host-key-checking", campaign.strict_host_key_checking.is_some()),
-    ];
     if !campaign.testbed().can().ssh {
-        let key =
-            if description.ssh.is_some() || !description.bind.is_empty() { Some("cluster") } else { None };
-        let flag = flags.iter().find(|(_, is_said)| *is_said).map(|(flag, _)| *flag);
-        return match key.or(flag) {
-            None => Ok(()),
-            Some(key) => Err(impossible(key, "there are no SSH hosts: list them in `[cluster.hosts]`")),
-        };
+        let has_ssh_keys = description.ssh.is_some() || !description.bind.is_empty();
+        return if has_ssh_keys { Err(impossible("cluster", NO_HOSTS)) } else { Ok(()) };
     }
     let mut ssh = description.ssh.take().unwrap_or_default();
     if let Some(key) = &campaign.ssh_private_key {

@@ -1,22 +1,24 @@
 //! The faults that a campaign defines by command, and whether its cluster can run them.
 
-use super::Impossible;
-use crate::plan::{CommandFault, TrialSpec};
+use super::placement::Placement;
+use super::{Impossible, faults};
+use crate::plan::{ChosenFaults, CommandFault};
 use crate::settings::Campaign;
-use elenchus_nemeses::FaultKind;
+use elenchus_nemeses::{FaultKind, NemesisOptions};
 use elenchus_systems::described::description::{ClusterDescription, Secret};
 use std::collections::BTreeMap;
 
-/// The definitions of the command faults that the plan draws or schedules. `kills` checks that nodes can be killed.
+/// The definitions of the command faults that a trial draws or schedules.
 pub(super) fn used(
     campaign: &Campaign,
-    plan: &TrialSpec,
-    kills: impl Fn() -> Result<(), String>,
+    placement: &Placement<'_>,
+    chosen: ChosenFaults<'_>,
+    options: &NemesisOptions,
 ) -> Result<BTreeMap<String, CommandFault>, Impossible> {
     let mut used = BTreeMap::new();
     for (kind, table) in &campaign.nemesis_options {
-        let (Some(fault), Some(cluster)) = (&table.command, &plan.cluster) else { continue };
-        if !plan.has_fault(kind.clone()) {
+        let (Some(fault), Some(cluster)) = (&table.command, placement.cluster()) else { continue };
+        if !chosen.has(kind) {
             if table.is_unused {
                 let what = format!(
                     "[nemesis.{kind}] would be ignored: add it to `faults` or --nemesis, or schedule it"
@@ -30,7 +32,7 @@ pub(super) fn used(
             what: format!("{kind}: {key}: {why}"),
             at: table.place(key),
         };
-        for role in roles(plan, kind) {
+        for role in roles(chosen, options, kind) {
             check(fault, cluster, role).map_err(refuse)?;
         }
         if fault.restart && cluster.has_containers() {
@@ -40,7 +42,7 @@ pub(super) fn used(
             )));
         }
         if fault.restart {
-            kills().map_err(|why| refuse(("restart", why)))?;
+            faults::check_kills(campaign, placement).map_err(|why| refuse(("restart", why)))?;
         }
         used.insert(kind.to_string(), fault.clone());
     }
@@ -48,9 +50,13 @@ pub(super) fn used(
 }
 
 /// The roles for which the commands of this kind run; `None` in a cluster without roles.
-fn roles<'p>(plan: &'p TrialSpec, kind: &FaultKind) -> Vec<Option<&'p str>> {
-    let drawn = plan.nemesis_options.iter().flat_map(|options| &options.of(kind).roles);
-    let written = plan.schedule.iter().map(|timed| &timed.fault).chain(plan.scenario_faults());
+fn roles<'p>(
+    chosen: ChosenFaults<'p>,
+    options: &'p NemesisOptions,
+    kind: &FaultKind,
+) -> Vec<Option<&'p str>> {
+    let drawn = options.of(kind).roles.iter();
+    let written = chosen.schedule.iter().map(|timed| &timed.fault).chain(chosen.of_scenarios());
     let written = written.filter(|fault| fault.name() == kind.as_str());
     let roles = drawn.chain(written.flat_map(|fault| &fault.roles));
     let roles: Vec<Option<&str>> = roles.map(|role| Some(role.as_str())).collect();

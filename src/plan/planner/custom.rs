@@ -2,13 +2,12 @@
 
 use super::{Impossible, impossible};
 use crate::files::text_file;
-use crate::plan::TrialSpec;
 use crate::settings::custom::WorkloadTable;
 use crate::settings::custom::is_model_file;
 use crate::settings::{Campaign, Consistency};
 use elenchus_core::client::Extension;
 use elenchus_workloads::custom::{self, CustomSpec, Model, ModelError, OperationSpec};
-use elenchus_workloads::{AnyOption, FINAL_WAIT};
+use elenchus_workloads::{AnyOption, FINAL_WAIT, OptionValues};
 use std::num::NonZeroU16;
 use std::path::Path;
 use toml::Spanned;
@@ -68,11 +67,15 @@ pub(super) fn spec(campaign: &Campaign) -> Result<Option<CustomSpec>, Impossible
 }
 
 /// Removes the default of `final-wait`, unless the workload is an eventually consistent set.
-pub(super) fn complete(campaign: &Campaign, plan: &mut TrialSpec) {
-    let Some(spec) = &plan.custom_workload else { return };
+pub(super) fn drop_needless_wait(
+    campaign: &Campaign,
+    spec: &CustomSpec,
+    consistency: &Consistency,
+    options: &mut OptionValues,
+) {
     let wait = FINAL_WAIT.spec().name;
-    if !campaign.workload_options.0.contains_key(wait) && !spec.is_eventual(plan.consistency.chosen()) {
-        plan.workload_options.remove(wait);
+    if !campaign.workload_options.0.contains_key(wait) && !spec.is_eventual(consistency.chosen()) {
+        options.remove(wait);
     }
 }
 

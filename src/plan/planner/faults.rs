@@ -2,6 +2,7 @@
 
 use super::cluster::isolation;
 use super::fault_settings::{check_roles, knows_leaders, leader_table};
+use super::placement::Placement;
 use super::{Impossible, control, impossible};
 use crate::plan::{Testbed, support};
 use crate::registry::{DESCRIBED, SystemEntry};
@@ -187,6 +188,11 @@ pub(super) fn check_fault(
         true => Ok(()),
         false => Err(format!("none of its nodes runs {}", fault.roles.join(" or "))),
     }
+}
+
+/// Whether nodes can be killed; an error says why not.
+pub(super) fn check_kills(campaign: &Campaign, placement: &Placement<'_>) -> Result<(), String> {
+    check_kind(campaign, placement.system, placement.protocol, &FaultName::Kill.into())
 }
 
 /// Whether this fault is possible on the campaign's cluster; an error says why not.

@@ -2,10 +2,12 @@
 //!
 //! It comes first, because some faults excuse the rest of a trial. The drawn faults and the scenarios follow it.
 
-use crate::plan::TrialSpec;
+use super::fault_plan::FaultPlan;
+use super::load::Load;
+use super::placement::Placement;
+use crate::plan::{ProgressSpec, drawn_time};
 use elenchus_core::fault::{Cut, Shape, Target};
 use elenchus_core::fault_spec::FaultSpec;
-use elenchus_core::quantity::Span;
 use elenchus_nemeses::{FaultKind, FaultName, TimedFault};
 use elenchus_reference::multi_raft;
 use std::time::Duration;
@@ -24,55 +26,57 @@ const KINDS: [FaultName; 3] = [FaultName::Kill, FaultName::Pause, FaultName::Par
 
 /// The faults of a plan that requires progress, the long one first. `None` if the plan has no suitable kind of fault or
 /// too little time. A swarm trial keeps what its seed chose, and a testbed the faults that it has drawn itself.
-pub(super) fn faults(plan: &TrialSpec) -> Option<Vec<TimedFault>> {
-    let progress = plan.progress.as_ref().filter(|progress| progress.required)?;
-    if plan.message_faults.is_some() || plan.drawn.is_some() {
+pub(super) fn faults(
+    placement: &Placement<'_>,
+    load: &Load,
+    faults: &FaultPlan,
+    progress: Option<&ProgressSpec>,
+) -> Option<Vec<TimedFault>> {
+    let progress = progress.filter(|progress| progress.required)?;
+    if faults.of_messages.is_some() || faults.listed.is_some() {
         return None;
     }
-    let has_only_scenarios = plan.drawn_kinds().next().is_none();
-    let window = if has_only_scenarios { plan.fault_time() / 2 } else { plan.scenarios_from() };
+    let drawn_kinds = Vec::from_iter(faults.chosen().drawn_kinds().cloned());
+    let has_only_scenarios = drawn_kinds.is_empty();
+    let fault_time = load.time_limit.0.saturating_sub(faults.quiet.map_or(Duration::ZERO, |quiet| quiet.0));
+    let window = if has_only_scenarios { fault_time / 2 } else { drawn_time(&faults.kinds, fault_time) };
     // Every other kind must hit too.
-    let others = if plan.drawn_kinds().nth(1).is_some() {
-        plan.nemesis_interval.0.saturating_mul(2).saturating_add(MARGIN)
+    let others = if drawn_kinds.len() > 1 {
+        faults.interval.0.saturating_mul(2).saturating_add(MARGIN)
     } else {
         Duration::ZERO
     };
-    let start = plan.simulation.map_or(START, |simulation| {
+    let start = faults.simulation.map_or(START, |simulation| {
         Duration::from_millis(simulation.election_ms).saturating_mul(START_ELECTIONS)
     });
     let room = window.checked_sub(start.saturating_add(others))?;
-    let lasts = room.min(progress.within.0.saturating_add(plan.timeout.0).saturating_add(OVERDUE));
+    let lasts = room.min(progress.within.0.saturating_add(load.timeout.0).saturating_add(OVERDUE));
     if lasts < progress.within.0.saturating_add(MARGIN) {
         return None;
     }
     let may_last = |kind: &FaultKind| {
-        let longest = plan.nemesis_options.as_ref().and_then(|options| options.of(kind).max_duration);
-        let is_in_scenario = || plan.scenario_faults().any(|fault| fault.name() == kind.as_str());
-        (plan.nemesis.contains(kind) || has_only_scenarios && is_in_scenario())
+        let longest = faults.options.of(kind).max_duration;
+        let is_in_scenario = || faults.chosen().of_scenarios().any(|fault| fault.name() == kind.as_str());
+        (faults.kinds.contains(kind) || has_only_scenarios && is_in_scenario())
             && longest.is_none_or(|longest| longest.0 >= lasts)
     };
-    let kinds = KINDS.into_iter().map(FaultKind::from).filter(may_last).collect();
-    let tolerates = plan.tolerates(progress.tolerates).filter(|nodes| *nodes > 0)?;
-    let mut candidates = draw(plan, kinds, plan.nemesis_interval.0.saturating_mul(INTERVALS));
-    candidates.retain(|timed| is_tolerated(plan, &timed.fault, tolerates));
+    let kinds = Vec::from_iter(KINDS.into_iter().map(FaultKind::from).filter(may_last));
+    let tolerates = placement.tolerates(progress.tolerates).filter(|nodes| *nodes > 0)?;
+    let mut candidates = faults.draw(placement, &kinds, faults.interval.0.saturating_mul(INTERVALS));
+    candidates.retain(|timed| is_tolerated(placement, &timed.fault, tolerates));
     // A stall is likeliest while a leader must be replaced.
     let chosen = candidates.into_iter().min_by_key(|timed| !timed.fault.is_at_leaders())?;
     let end = start + lasts + MARGIN;
-    let mut rest = draw(plan, plan.drawn_kinds().cloned().collect(), window.saturating_sub(end));
+    let mut rest = faults.draw(placement, &drawn_kinds, window.saturating_sub(end));
     rest.iter_mut().for_each(|timed| timed.at_ms += end.as_millis() as u64);
     rest.insert(0, TimedFault::new(start.as_millis() as u64, lasts.as_millis() as u64, chosen.fault));
     Some(rest)
 }
 
-/// The faults of these kinds that the plan's seed draws for this time.
-fn draw(plan: &TrialSpec, nemesis: Vec<FaultKind>, time: Duration) -> Vec<TimedFault> {
-    TrialSpec { nemesis, time_limit: Span(time), quiet: None, ..plan.clone() }.drawn_faults(false)
-}
-
 /// Whether a fault of [`KINDS`] leaves a quorum that is up and connected.
-fn is_tolerated(plan: &TrialSpec, fault: &FaultSpec, tolerates: usize) -> bool {
-    let has_one_leader = plan.protocol != multi_raft::PROTOCOL.name;
-    let nodes = plan.nodes.len();
+fn is_tolerated(placement: &Placement<'_>, fault: &FaultSpec, tolerates: usize) -> bool {
+    let has_one_leader = placement.protocol.name != multi_raft::PROTOCOL.name;
+    let nodes = placement.nodes.len();
     let lost = match (fault.nodes(), fault.partition()) {
         (Some(Target::Nodes(named)), _) => named.len(),
         (Some(Target::Primaries), _) if has_one_leader => 1,

@@ -1,6 +1,7 @@
-//! The defaults that depend on the length of a trial.
+//! The defaults that depend on the length of a trial, and on the pace of its workload.
 
 use crate::plan::TrialSpec;
+use crate::registry::Registry;
 use crate::settings::Campaign;
 use std::time::Duration;
 
@@ -10,7 +11,12 @@ const SHORT_MAX: Duration = Duration::from_secs(300);
 const CHECK_TIME: Duration = Duration::from_micros(100);
 const CHECK_BYTES: usize = 1 << 10;
 
-pub(super) fn scale(campaign: &Campaign, plan: &mut TrialSpec) {
+/// Adds what only the workload itself can say, and the limits that follow from how much it will request.
+pub(super) fn fit_to_workload(registry: &Registry, campaign: &Campaign, mut plan: TrialSpec) -> TrialSpec {
+    if let Some(workload) = registry.workload_of(&plan, "") {
+        plan.waits = workload.waits();
+        plan.writes = workload.writes().map(|writes| writes.into_iter().map(str::to_owned).collect());
+    }
     let operations = u32::try_from(plan.requested().unwrap_or(0)).unwrap_or(u32::MAX);
     if campaign.check_timeout.is_none() {
         let scaled = (CHECK_TIME * operations).max(plan.time_limit.0 / 10);
@@ -23,4 +29,5 @@ pub(super) fn scale(campaign: &Campaign, plan: &mut TrialSpec) {
     if campaign.compress_traces.is_none() {
         plan.compress_traces = plan.time_limit.0 > SHORT_MAX && plan.has_idle_traces();
     }
+    plan
 }

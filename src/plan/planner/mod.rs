@@ -3,37 +3,34 @@
 //! A plan depends on the campaign and the seed alone. What this machine or the system does not allow is refused here, with
 //! the key of the campaign; only whether the kernel grants namespaces is found out when the trial starts.
 //!
-//! | module | what it decides |
-//! |---|---|
-//! | `cluster` | nodes, hosts, isolation, and whether the described cluster is possible |
-//! | `faults` | which faults are injected |
-//! | `fault_settings` | their shapes, targets, roles and bounds |
-//! | `scenarios` | which scenarios run, and which are left out |
-//! | `command_faults` | the commands of the faults that the campaign defines |
-//! | `control` | which standard faults the commands of an external cluster allow |
-//! | `log_patterns` | whether the log patterns are valid, and there are logs to search |
-//! | `protocol` | the protocol of the bundled cluster, its quorums and bugs |
-//! | `custom`, `checkers` | the workload that the campaign describes, and its checker programs |
-//! | `audit` | how strict the audit is, which nodes it restarts, and which findings are accepted |
-//! | `progress` | whether progress is checked, and with which bound |
-//! | `long_fault` | the fault that outlasts that bound |
-//! | `long_trial` | the defaults that grow with the time limit |
-//! | `timing` | the failover time and the soft time limit |
-//! | `unused_keys` | which keys the testbed has no use for |
-//! | `simulation` | the simulated network |
-//! | `swarm` | the subset of the faults that a seed enables, and the sizes of a series of such trials |
+//! A plan has four parts. Each is complete when it is made, and depends only on the campaign and the parts before it.
+//!
+//! | part | what it decides | with the help of |
+//! |---|---|---|
+//! | `placement` | where the nodes run, and what they are | `cluster`, `protocol`, `simulation` |
+//! | `load` | what the clients do, and for how long | `workload`, `custom`, `timing` |
+//! | `fault_plan` | which faults are injected | `faults`, `fault_settings`, `scenarios`, `command_faults`, `control`, `swarm`, `maelstrom` |
+//! | `checks` | what is checked beside the workload's guarantee | `audit`, `progress`, `log_patterns`, `checkers` |
+//!
+//! `long_fault` adds the fault that outlasts the bound of `progress`, and `long_trial` raises the limits of a large
+//! trial. `upgrade` refuses impossible upgrades, and `unused_keys` lists the keys that the testbed has no use for.
 
 mod audit;
 mod checkers;
+mod checks;
 mod cluster;
 mod command_faults;
 mod control;
 mod custom;
+mod fault_plan;
 mod fault_settings;
 mod faults;
+mod load;
 mod log_patterns;
 mod long_fault;
 mod long_trial;
+mod maelstrom;
+mod placement;
 mod progress;
 mod protocol;
 mod scenarios;
@@ -48,19 +45,16 @@ mod workload;
 
 pub use crate::settings::Impossible;
 
-use crate::plan::{CampaignPlan, Testbed, TransactionShape, TrialSpec, lease_ttl, this_build};
-use crate::registry::{self, Registry, SystemEntry};
-use crate::settings::quantity::Span;
-use crate::settings::{Campaign, Settings, Values};
-use elenchus_checkers::convergence::CONVERGENCE_TIME_MAX;
-use elenchus_core::host::IsolationRequest;
-use elenchus_core::process::NodeId;
+use crate::plan::{CampaignPlan, TrialSpec, this_build};
+use crate::registry::Registry;
+use crate::settings::{Campaign, Settings};
+use checks::Checks;
 use elenchus_core::random::Seed;
-use elenchus_nemeses::FaultName;
-use elenchus_reference::protocols::Protocol;
 use elenchus_secrets as secrets;
+use fault_plan::FaultPlan;
+use load::Load;
+use placement::Placement;
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 fn impossible(key: &'static str, what: impl Into<String>) -> Impossible {
     Impossible { key, what: what.into(), at: None }
@@ -126,230 +120,112 @@ impl TrialSpec {
         let shadowing = campaign.system.as_deref().and_then(|name| registry.shadowing(name));
         let renamed = shadowing.map(|name| Campaign { system: Some(name), ..campaign.clone() });
         let campaign = renamed.as_ref().unwrap_or(campaign);
-        let system = system(registry, campaign)?;
-        let protocol = protocol::chosen(registry, campaign)?;
-        let workload = workload::chosen(registry, campaign, protocol)?;
-        (campaign.testbed().can().admit)(campaign)?;
-        if campaign.fail_fast {
-            campaign.testbed().can().fail_fast.map_err(|why| impossible("fail-fast", why))?;
-        }
-        workload::check(campaign, &workload)?;
-        let nodes = cluster::nodes(campaign, protocol)?;
-        let (nemesis, nemesis_named) = faults::kinds(campaign, system, protocol, nodes.len())?;
-        let nemesis_options = Some(fault_settings::options(campaign, protocol, &nemesis, &nodes)?);
-        // The long fault of `require-progress` does not fit into the usual default.
-        let longer = campaign.require_progress.then_some(Span(Duration::from_secs(30)));
-        let time_limit = campaign.time_limit.or(longer).unwrap_or_else(|| campaign.time_limit());
-        if time_limit.0 < Duration::from_millis(100) {
-            return Err(impossible("time-limit", "a trial must last at least 100ms"));
-        }
-        let options = workload::options(registry, campaign, &workload)?;
-        let consistency = workload::consistency(campaign, &workload)?;
-        let custom_workload = custom::spec(campaign)?;
-        // The user says whether the answers of a custom workload can be compared, unless they must agree eventually.
-        let is_comparable =
-            custom_workload.as_ref().is_none_or(|spec| spec.is_eventual(consistency.chosen()));
-        contradictions(campaign)?;
-        let schedule = faults::written(campaign, system, protocol, &nodes, time_limit.0)?;
-        let mut plan = TrialSpec {
-            name: name(campaign, workload.name)?,
-            system: renamed.as_ref().and_then(|own| own.system.clone()).unwrap_or_else(|| system.name.into()),
-            consistency,
-            // `set_options` fills these in.
-            values: Values::Unique,
-            transactions: TransactionShape {
-                isolation: campaign.transaction_isolation(),
-                ..TransactionShape::default()
-            },
-            lease_ttl: lease_ttl(),
-            fencing: false,
-            workload_options: BTreeMap::new(),
-            concurrency: concurrency(campaign, &nodes)?,
-            rate: rate(campaign, system, protocol)?,
-            timeout: campaign.timeout(),
-            // Nodes that answer differently are read again until 30 s have passed.
-            final_limit: Span(CONVERGENCE_TIME_MAX + Duration::from_secs(5)),
-            nemesis_interval: interval(campaign)?,
-            isolation: cluster::isolation(campaign),
-            port_base: port_base(campaign, nodes.len())?,
-            protocol: protocol.name.into(),
-            quorums: protocol::quorums(registry, campaign, protocol)?,
-            protocol_options: protocol::options(campaign, protocol)?,
-            bugs: protocol::bugs(registry, campaign, protocol)?,
-            simulation: simulation::simulation(campaign)?,
-            trace: campaign.trace(),
-            cluster: cluster::described(campaign, &nodes)?,
-            node_program: None,
-            server: unused_keys::added_to_server(campaign),
-            requires: cluster::requires(campaign)?,
-            log_patterns: log_patterns::chosen(campaign)?,
-            // A custom workload has no known write; its final phase tries every operation instead.
-            recovery_probe: custom_workload.is_none(),
-            durability: true,
-            exercised: true,
-            writes: None,
-            fail_fast: campaign.fail_fast,
-            compress_traces: campaign.compress_traces(),
-            require_recovery: campaign.require_recovery,
-            progress: None,
-            on_crash: campaign.on_crash(),
-            audit: None,
-            accept: audit::accepted(campaign)?,
-            converges: campaign.converges.unwrap_or(campaign.converges() && is_comparable),
-            ok_min: campaign.ok_min(),
-            silence_max: campaign.silence_max(),
-            waits: false,
-            leave_running: campaign.leave_running,
-            check_timeout: campaign.check_timeout(),
-            check_memory: campaign.check_memory(),
-            again: String::new(),
-            settings: Settings::default(),
-            build: Some(this_build().into()),
-            workload: workload.name.into(),
-            custom_workload,
-            checkers: Vec::new(),
-            nodes,
-            time_limit,
-            nemesis,
-            nemesis_options,
-            nemesis_named,
-            schedule,
-            command_faults: BTreeMap::new(),
-            scenarios: None,
-            retry_reads: None,
-            rto_min: None,
-            failover_time: timing::failover_time(campaign)?,
-            soft_time_limit: timing::soft_time_limit(campaign)?,
-            strict_disk: faults::strict_disk(campaign)?,
-            key_prefix: key_prefix(campaign)?,
-            drawn: None,
-            script: None,
-            message_faults: None,
-            quiet: None,
-            seed,
-            reseeded: BTreeMap::new(),
-        };
-        plan.set_options(options);
-        custom::complete(campaign, &mut plan);
-        workload::complete(registry, &workload, &mut plan)?;
-        (campaign.testbed().can().complete)(campaign, &mut plan);
-        plan.scenarios = scenarios::Cluster { campaign, system, protocol, plan: &plan }.scenarios()?;
-        plan.retry_reads = retry_reads(campaign)?.or(plan.scenarios.as_ref().map(|_| scenarios::RETRY_READS));
-        plan.rto_min = scenarios::rto_min(campaign, &plan)?;
-        plan.quiet = simulation::quiet(campaign, &plan);
-        if campaign.swarm {
-            swarm::enable_subset(&mut plan)?;
-        }
-        let kills = || faults::check_kind(campaign, system, protocol, &FaultName::Kill.into());
-        plan.command_faults = command_faults::used(campaign, &plan, kills)?;
-        plan.audit = audit::spec(campaign, &plan, kills)?;
-        if let Some(cluster) = plan.cluster.as_ref().filter(|_| plan.disrupts_connections()) {
-            cluster
-                .client
-                .check_proxied()
-                .map_err(|why| impossible("cluster", format!("{}: {}", why.key, why.what)))?;
-        }
-        protocol::check(protocol, &plan)?;
-        upgrade::check(campaign, &plan)?;
-        plan.progress = progress::spec(campaign, protocol, &plan)?;
-        plan.drawn = long_fault::faults(&plan).or(plan.drawn.take());
+
+        let placement = Placement::of(registry, campaign, seed)?;
+        let load = Load::of(registry, campaign, &placement)?;
+        let faults = FaultPlan::of(campaign, &placement, &load, seed)?;
+        let checks = Checks::of(campaign, &placement, &load, &faults)?;
+        let plan = assemble(campaign, seed, placement, load, faults, checks)?;
+
         cluster::check_names(&plan)?;
+        cluster::check_proxied(&plan)?;
+        upgrade::check(campaign, &plan)?;
         workload::capable(registry, &plan)?;
-        plan.checkers = checkers::programs(campaign, &plan)?;
-        if let Some(workload) = registry.workload_of(&plan, "") {
-            plan.waits = workload.waits();
-            plan.writes = workload.writes().map(|writes| writes.into_iter().map(str::to_owned).collect());
-        }
-        long_trial::scale(campaign, &mut plan);
-        Ok(plan)
+        Ok(long_trial::fit_to_workload(registry, campaign, plan))
     }
 }
 
-/// Refuses options that would have no effect.
-fn contradictions(campaign: &Campaign) -> Result<(), Impossible> {
-    let can = campaign.testbed().can();
-    // The ports of a described cluster are refused below.
-    let has_port_base = campaign.port_base.is_some() && campaign.cluster.is_none();
-    for (key, is_given, possible) in [
-        ("isolation", campaign.isolation.is_some(), can.isolation),
-        ("port-base", has_port_base, can.isolation),
-        ("leave-running", campaign.leave_running, can.leave_running),
-        ("transaction-isolation", campaign.transaction_isolation.is_some(), can.transaction_isolation),
-        ("trace", campaign.trace.is_some(), can.trace),
-        ("compress-traces", campaign.compress_traces.is_some() && !can.protocols, can.trace),
-    ] {
-        if is_given {
-            possible.map_err(|why| impossible(key, why))?;
-        }
-    }
-    let mut sections = campaign.cluster.iter().flat_map(|cluster| cluster.sections());
-    let runs_hooks = matches!(campaign.testbed(), Testbed::Local | Testbed::Hosts);
-    if !runs_hooks && sections.any(|(_, section)| !section.after_restart.is_empty()) {
-        return Err(impossible(
-            "cluster",
-            "after-restart: only local nodes and those on SSH hosts support it",
-        ));
-    }
-    let is_sql = campaign.cluster.as_ref().is_some_and(|cluster| cluster.client.database().is_some());
-    if campaign.session_isolation.is_some() && !is_sql {
-        let kinds = elenchus_systems::described::client::kinds().iter().filter(|kind| kind.is_sql());
-        let names = kinds.map(|kind| format!("`{}`", kind.name)).collect::<Vec<_>>().join(" and ");
-        let what = format!(
-            "only the {names} clients have SQL sessions; use `--consistency` to select the level to check"
-        );
-        return Err(impossible("session-isolation", what));
-    }
-    if campaign.isolation == Some(IsolationRequest::Proxy) && campaign.cluster.is_some() {
-        let what = "a described cluster needs namespaces, because each node has its own address";
-        return Err(impossible("isolation", what));
-    }
-    if campaign.port_base.is_some() && campaign.cluster.is_some() {
-        return Err(impossible("port-base", "a described cluster sets its ports in `cluster.ports`"));
-    }
-    if campaign.port_base.is_some() && campaign.isolation == Some(IsolationRequest::Namespaces) {
-        return Err(impossible(
-            "port-base",
-            "has no effect with namespaces, where each node has its own address",
-        ));
-    }
-    Ok(())
-}
+/// Lays the parts out as `plan.json` has them.
+fn assemble(
+    campaign: &Campaign,
+    seed: Seed,
+    placement: Placement<'_>,
+    load: Load,
+    faults: FaultPlan,
+    checks: Checks,
+) -> Result<TrialSpec, Impossible> {
+    let with_long_fault = long_fault::faults(&placement, &load, &faults, checks.progress.as_ref());
+    Ok(TrialSpec {
+        name: name(campaign, load.workload.name)?,
+        seed,
+        build: Some(this_build().into()),
+        server: unused_keys::added_to_server(campaign),
+        leave_running: campaign.leave_running,
 
-fn system<'r>(registry: &'r Registry, campaign: &Campaign) -> Result<&'r SystemEntry, Impossible> {
-    let system = match (campaign.sim, campaign.system.as_deref()) {
-        (true, None | Some("bundled" | registry::SIMULATED)) => Some(registry::SIMULATED),
-        (true, Some(name)) => {
-            return Err(impossible(
-                "sim",
-                format!("the system `{name}` cannot be simulated: remove `sim` or `system`"),
-            ));
-        }
-        (false, name) => name,
-    };
-    let name = match (&campaign.cluster, system) {
-        (Some(_), None) => registry::DESCRIBED,
-        (Some(_), Some(registry::SIMULATED)) => {
-            let what = "only the bundled cluster can be simulated, not the one that `[cluster]` describes";
-            return Err(impossible("sim", what));
-        }
-        (Some(_), Some(name)) if name != registry::DESCRIBED => {
-            let what = format!("`{name}` and `[cluster]` each select a system: remove one of them");
-            return Err(impossible("system", what));
-        }
-        (None, Some(registry::DESCRIBED)) => {
-            return Err(impossible("system", "this system needs a campaign file with a `[cluster]` table"));
-        }
-        (_, name) => name.unwrap_or("bundled"),
-    };
-    registry.planned_system(name).ok_or_else(|| {
-        let mut known: Vec<&str> = registry.systems().iter().map(|entry| entry.name).collect();
-        known.extend(registry.known_systems().map(|entry| entry.name));
-        let is_about = |entry: &&str| crate::settings::catalogue::ALSO_TESTS.contains(&(*entry, name));
-        let others = match known.iter().copied().find(is_about) {
-            Some(entry) => format!("use `{entry}` to test it, with --binary if needed"),
-            None => format!("expected one of {}", known.join(", ")),
-        };
-        impossible("system", format!("unknown system `{name}`: {others}"))
+        system: placement.system_name.clone(),
+        cluster: placement.cluster().cloned(),
+        node_program: placement.node_program().cloned(),
+        protocol: placement.protocol.name.into(),
+        quorums: placement.replicas.quorums,
+        protocol_options: placement.replicas.options,
+        bugs: placement.replicas.bugs,
+        nodes: placement.nodes,
+        isolation: placement.isolation,
+        port_base: placement.port_base,
+        requires: placement.requires,
+
+        workload: load.workload.name.into(),
+        custom_workload: load.custom,
+        consistency: load.consistency,
+        values: load.options.values,
+        transactions: load.options.transactions,
+        lease_ttl: load.options.lease_ttl,
+        fencing: load.options.fencing,
+        workload_options: load.options.others,
+        key_prefix: load.key_prefix,
+        concurrency: load.concurrency,
+        rate: load.rate,
+        timeout: load.timeout,
+        time_limit: load.time_limit,
+        soft_time_limit: load.soft_time_limit,
+        final_limit: load.final_limit,
+
+        nemesis: faults.kinds,
+        nemesis_named: faults.are_named,
+        nemesis_options: Some(faults.options),
+        nemesis_interval: faults.interval,
+        failover_time: faults.failover_time,
+        schedule: faults.schedule,
+        drawn: faults.listed.or(with_long_fault),
+        scenarios: faults.scenarios,
+        command_faults: faults.commands,
+        message_faults: faults.of_messages,
+        simulation: faults.simulation,
+        quiet: faults.quiet,
+        retry_reads: faults.retry_reads,
+        rto_min: faults.rto_min,
+        strict_disk: faults.strict_disk,
+
+        converges: checks.converges,
+        recovery_probe: checks.recovery_probe,
+        durability: true,
+        exercised: checks.exercised,
+        progress: checks.progress,
+        audit: checks.audit,
+        log_patterns: checks.log_patterns,
+        checkers: checks.programs,
+        accept: checks.accept,
+        require_recovery: campaign.require_recovery,
+        on_crash: campaign.on_crash(),
+        ok_min: campaign.ok_min(),
+        silence_max: campaign.silence_max(),
+        fail_fast: campaign.fail_fast,
+        trace: campaign.trace(),
+
+        // A workload is made from a whole plan, so `fit_to_workload` can only add what it says afterwards.
+        writes: None,
+        waits: false,
+        compress_traces: campaign.compress_traces(),
+        check_timeout: campaign.check_timeout(),
+        check_memory: campaign.check_memory(),
+
+        // Only shrinking sets these.
+        script: None,
+        reseeded: BTreeMap::new(),
+
+        // The command leaves out each key without which the plan would be the same, so it cannot be known yet.
+        again: String::new(),
+        settings: Settings::default(),
     })
 }
 
@@ -367,88 +243,14 @@ fn name(campaign: &Campaign, workload: &str) -> Result<String, Impossible> {
     Ok(name)
 }
 
-fn concurrency(campaign: &Campaign, nodes: &[NodeId]) -> Result<u32, Impossible> {
-    let nodes =
-        campaign.cluster.as_ref().map_or(nodes.len(), |cluster| cluster.client_nodes(nodes).len()) as u32;
-    let concurrency = campaign.concurrency().of(nodes);
-    if concurrency > 10_000 {
-        return Err(impossible(
-            "concurrency",
-            format!("{concurrency} concurrent operations are too many: the maximum is 10000"),
-        ));
-    }
-    Ok(concurrency)
-}
-
-fn rate(campaign: &Campaign, system: &SystemEntry, protocol: &Protocol) -> Result<f64, Impossible> {
-    let rate = campaign.rate.unwrap_or(system.rate.min(protocol.rate));
-    if rate.is_finite() && (0.0..=10_000_000.0).contains(&rate) {
-        Ok(rate)
-    } else {
-        Err(impossible(
-            "rate",
-            format!("{rate} is out of range: use up to 10000000 operations per second, or 0 for no limit"),
-        ))
-    }
-}
-
-fn interval(campaign: &Campaign) -> Result<Span, Impossible> {
-    let interval = campaign.nemesis_interval();
-    if interval.0 < Duration::from_millis(10) {
-        return Err(impossible("nemesis-interval", "must be at least 10ms"));
-    }
-    Ok(interval)
-}
-
-fn retry_reads(campaign: &Campaign) -> Result<Option<Span>, Impossible> {
-    match campaign.retry_reads {
-        Some(after) if after.0 < Duration::from_millis(10) => {
-            Err(impossible("retry-reads", "must be at least 10ms"))
-        }
-        after => Ok(after),
-    }
-}
-
-/// Only on a cluster that others use must the keys be under one prefix by default.
-fn key_prefix(campaign: &Campaign) -> Result<Option<String>, Impossible> {
-    let Some(prefix) = &campaign.key_prefix else {
-        return Ok(campaign.testbed().can().shared.then(|| "elenchus/".into()));
-    };
-    campaign.testbed().can().key_prefix.map_err(|why| impossible("key-prefix", why))?;
-    // Keys become parts of URLs and paths.
-    let is_allowed = |c: char| c.is_ascii_alphanumeric() || "-_.:/".contains(c);
-    let is_path = !prefix.starts_with('/')
-        && !prefix.contains("//")
-        && !prefix.split('/').any(|part| part == "." || part == "..");
-    if prefix.len() > 100 || !prefix.chars().all(is_allowed) || !is_path {
-        let what = "use up to 100 letters, digits and `-_.:/`, as in `team/elenchus/`, without a leading `/` or an empty, `.` or `..` part";
-        return Err(impossible("key-prefix", what));
-    }
-    Ok(Some(prefix.clone()))
-}
-
-fn port_base(campaign: &Campaign, nodes: usize) -> Result<Option<u16>, Impossible> {
-    let Some(base) = campaign.port_base else { return Ok(None) };
-    let end = usize::from(base) + nodes;
-    if base < 1024 || end > 65_536 {
-        return Err(impossible(
-            "port-base",
-            format!("the ports of {nodes} nodes, starting at {base}, must be between 1024 and 65535"),
-        ));
-    }
-    for port in base..=(end - 1) as u16 {
-        // The port is released at once.
-        std::net::TcpListener::bind(("127.0.0.1", port))
-            .map_err(|e| impossible("port-base", format!("port {port} cannot be used: {e}")))?;
-    }
-    Ok(Some(base))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::plan::support;
+    use elenchus_core::host::IsolationRequest;
+    use elenchus_nemeses::FaultName;
     use elenchus_systems::described::description::ClusterDescription;
+    use std::time::Duration;
 
     #[test]
     fn an_empty_campaign_has_the_documented_defaults() {

@@ -1,12 +1,14 @@
 //! Whether progress is checked, and with which bound.
 
+use super::fault_plan::FaultPlan;
+use super::load::Load;
+use super::placement::Placement;
 use super::{Impossible, impossible};
-use crate::plan::{ProgressSpec, TrialSpec};
+use crate::plan::ProgressSpec;
 use crate::settings::Campaign;
 use crate::settings::quantity::Span;
 use elenchus_core::random::Seed;
 use elenchus_host::kubernetes::DNS_DELAY;
-use elenchus_reference::protocols::Protocol;
 use elenchus_reference::sim::{Latency, Simulation};
 use std::time::Duration;
 
@@ -24,10 +26,11 @@ const NOISE_PPM_MAX: u64 = 100_000;
 /// The settings of the progress check, if the campaign or the protocol states a tolerance.
 pub(super) fn spec(
     campaign: &Campaign,
-    protocol: &Protocol,
-    plan: &TrialSpec,
+    placement: &Placement<'_>,
+    load: &Load,
+    faults: &FaultPlan,
 ) -> Result<Option<ProgressSpec>, Impossible> {
-    if plan.tolerates(campaign.tolerates).is_none() {
+    if placement.tolerates(campaign.tolerates).is_none() {
         let what = "nothing says which faults this system tolerates; add `--tolerates minority`, or the key \
                     `tolerates`, if a majority of its nodes must keep answering";
         return match (campaign.require_progress, campaign.progress_within) {
@@ -41,37 +44,41 @@ pub(super) fn spec(
     }
     Ok(Some(ProgressSpec {
         tolerates: campaign.tolerates,
-        within: campaign.progress_within.unwrap_or_else(|| bound(protocol, plan)),
+        within: campaign.progress_within.unwrap_or_else(|| bound(campaign, placement, faults)),
         required: campaign.require_progress,
-        doubt: doubt(plan),
+        doubt: doubt(placement, load, faults),
     }))
 }
 
 /// The default bound, in whole seconds. Other systems are assumed to have the bundled election timeout.
-fn bound(protocol: &Protocol, plan: &TrialSpec) -> Span {
-    let election = Duration::from_millis(plan.simulation.unwrap_or_default().election_ms);
-    let failover = election.saturating_mul(protocol.failover_timeouts(plan.nodes.len()));
-    let catch_up = plan.simulation.map_or(Duration::ZERO, |simulation| step(&simulation) * CATCH_UP_STEPS);
-    let bound = failover.max(WITHIN_MIN).saturating_add(catch_up).max(plan.silence_max.0);
-    let bound = if plan.replaces_pods() { bound.saturating_add(DNS_DELAY) } else { bound };
+fn bound(campaign: &Campaign, placement: &Placement<'_>, faults: &FaultPlan) -> Span {
+    let election = Duration::from_millis(faults.simulation.unwrap_or_default().election_ms);
+    let failover = election.saturating_mul(placement.protocol.failover_timeouts(placement.nodes.len()));
+    let catch_up = faults.simulation.map_or(Duration::ZERO, |simulation| step(&simulation) * CATCH_UP_STEPS);
+    let bound = failover.max(WITHIN_MIN).saturating_add(catch_up).max(campaign.silence_max().0);
+    let bound = if faults.chosen().replace_pods(placement.members()) {
+        bound.saturating_add(DNS_DELAY)
+    } else {
+        bound
+    };
     Span(Duration::from_secs(bound.as_secs_f64().ceil() as u64))
 }
 
 /// Why a correct system could stall in this trial, whatever its faults are.
-fn doubt(plan: &TrialSpec) -> Option<String> {
-    if (plan.concurrency as usize) < plan.client_nodes().len() {
+fn doubt(placement: &Placement<'_>, load: &Load, faults: &FaultPlan) -> Option<String> {
+    if (load.concurrency as usize) < placement.members().client_nodes().len() {
         return Some(
             "some nodes have no client, and one of them may be the leader (raise --concurrency)".into(),
         );
     }
-    let Some(simulation) = plan.simulation else {
-        let is_short = plan.timeout.0 < LIVE_STEP * STEPS_PER_TIMEOUT;
-        return is_short.then(|| format!("clients give up after only {} (raise --timeout)", plan.timeout));
+    let Some(simulation) = faults.simulation else {
+        let is_short = load.timeout.0 < LIVE_STEP * STEPS_PER_TIMEOUT;
+        return is_short.then(|| format!("clients give up after only {} (raise --timeout)", load.timeout));
     };
     let conditions = simulation.conditions;
     let held = Duration::from_millis(conditions.priorities.map_or(0, |priorities| priorities.hold_ms));
     let step = step(&simulation) + slow(conditions.client_latency) + held;
-    if step * STEPS_PER_TIMEOUT > plan.timeout.0.min(Duration::from_millis(simulation.election_ms)) {
+    if step * STEPS_PER_TIMEOUT > load.timeout.0.min(Duration::from_millis(simulation.election_ms)) {
         let delay = step.as_millis();
         return Some(format!("the simulated delays of about {delay} ms are too long for the timeouts"));
     }
@@ -95,7 +102,7 @@ fn slow(latency: Latency) -> Duration {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::plan::CampaignPlan;
+    use crate::plan::{CampaignPlan, TrialSpec};
     use crate::registry::Registry;
 
     fn plan(text: &str) -> Result<TrialSpec, String> {

@@ -1,10 +1,10 @@
 //! The protocol of the bundled cluster.
 
 use super::{Impossible, impossible};
-use crate::plan::TrialSpec;
 use crate::registry::Registry;
 use crate::settings::{BugName, Campaign};
 use elenchus_core::client::Capability;
+use elenchus_core::random::Seed;
 use elenchus_reference::ballot::Quorums;
 use elenchus_reference::protocol::Peer;
 use elenchus_reference::protocols::{NodeSettings, Protocol, RAFT};
@@ -33,7 +33,7 @@ pub(super) fn nodes(protocol: &Protocol) -> usize {
 }
 
 /// The sizes of the quorums, if the campaign names them.
-pub(super) fn quorums(
+fn quorums(
     registry: &Registry,
     campaign: &Campaign,
     protocol: &Protocol,
@@ -56,7 +56,7 @@ pub(super) fn quorums(
 }
 
 /// The variants that the campaign names, all of the protocol.
-pub(super) fn options(campaign: &Campaign, protocol: &Protocol) -> Result<Vec<String>, Impossible> {
+fn options(campaign: &Campaign, protocol: &Protocol) -> Result<Vec<String>, Impossible> {
     let known: Vec<&str> = protocol.options.iter().map(|(name, _)| *name).collect();
     let is_known = |option: &str| known.iter().any(|name| name.split('=').next() == option.split('=').next());
     let options: Vec<String> =
@@ -69,25 +69,32 @@ pub(super) fn options(campaign: &Campaign, protocol: &Protocol) -> Result<Vec<St
     ))
 }
 
-/// Refuses nodes, quorums and options with which the protocol cannot create a replica.
-pub(super) fn check(protocol: &Protocol, plan: &TrialSpec) -> Result<(), Impossible> {
-    let common = Simulation::default().settings(Peer(0), plan.nodes.len() as u16, plan.seed);
+/// The settings of the replicas. It refuses those with which the protocol cannot create one.
+pub(super) fn replicas(
+    registry: &Registry,
+    campaign: &Campaign,
+    protocol: &Protocol,
+    nodes: usize,
+    seed: Seed,
+) -> Result<NodeSettings, Impossible> {
+    let all = NodeSettings {
+        common: Simulation::default().settings(Peer(0), nodes as u16, seed),
+        quorums: quorums(registry, campaign, protocol)?,
+        options: options(campaign, protocol)?,
+        bugs: bugs(registry, campaign, protocol)?,
+    };
     let make = |settings: &NodeSettings, key| {
         (protocol.make)(settings).map(drop).map_err(|why| impossible(key, why))
     };
     // One choice after the other, so that the error names its key.
-    let all = plan.node_settings(common);
     make(&NodeSettings { quorums: None, options: Vec::new(), ..all.clone() }, "nodes")?;
     make(&NodeSettings { quorums: None, ..all.clone() }, "protocol-options")?;
-    make(&all, "quorums")
+    make(&all, "quorums")?;
+    Ok(all)
 }
 
 /// The bugs to switch on, all of the protocol.
-pub(super) fn bugs(
-    registry: &Registry,
-    campaign: &Campaign,
-    protocol: &Protocol,
-) -> Result<Vec<String>, Impossible> {
+fn bugs(registry: &Registry, campaign: &Campaign, protocol: &Protocol) -> Result<Vec<String>, Impossible> {
     if !campaign.bug.is_empty() && !campaign.testbed().can().protocols {
         return Err(impossible("bug", "only the bundled cluster has bugs that can be enabled"));
     }

@@ -1,10 +1,11 @@
 //! Which scenarios a trial runs, and why the cluster does not support the others.
 
 use super::fault_settings::{self, knows_leaders, leader_table};
+use super::load::Load;
+use super::placement::Placement;
 use super::{Impossible, faults, impossible};
 use crate::files::logs::Pattern;
-use crate::plan::TrialSpec;
-use crate::registry::SystemEntry;
+use crate::plan::{Drawing, drawn_time};
 use crate::settings::scenario::{BUILTIN, LIBRARY, ScenarioTable};
 use crate::settings::{Campaign, schedule};
 use elenchus_core::fault::Target;
@@ -14,8 +15,7 @@ use elenchus_core::quantity::Span;
 use elenchus_nemeses::scenario::{
     Awaited, FaultTemplate, PLACEHOLDERS, Scenario, ScenarioPlan, Step, Targets,
 };
-use elenchus_nemeses::{FaultKind, FaultName};
-use elenchus_reference::protocols::Protocol;
+use elenchus_nemeses::{FaultKind, FaultName, NemesisOptions};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -29,24 +29,28 @@ const CHOICES_MAX: usize = 12;
 /// The cluster that the scenarios are checked against.
 pub(super) struct Cluster<'c> {
     pub campaign: &'c Campaign,
-    pub system: &'c SystemEntry,
-    pub protocol: &'c Protocol,
-    pub plan: &'c TrialSpec,
+    pub placement: &'c Placement<'c>,
+    pub load: &'c Load,
+    /// The trial's other faults.
+    pub drawing: Drawing<'c>,
+    pub kinds: &'c [FaultKind],
+    pub are_named: bool,
+    pub options: &'c NemesisOptions,
 }
 
 impl Cluster<'_> {
     /// The scenarios of the trial. It is an error if one that the user named or wrote is not supported.
     pub fn scenarios(&self) -> Result<Option<ScenarioPlan>, Impossible> {
         let campaign = self.campaign;
-        if !self.plan.nemesis.contains(&FaultKind::Scenarios) {
+        if !self.kinds.contains(&FaultKind::Scenarios) {
             let what = "the scenarios would be ignored, because other faults are selected: add \
                         `nemesis = \"scenarios\"` to the campaign, or use --nemesis scenarios";
             return if campaign.has_scenarios() { Err(impossible("scenarios", what)) } else { Ok(None) };
         }
         // Users choose the interval so that a failover fits well into one fault.
-        let assumed = Span(self.plan.nemesis_interval.0 / 2);
-        let mut plan = ScenarioPlan::new(self.plan.failover_time.unwrap_or(assumed));
-        plan.knows_failover = self.plan.failover_time.is_some();
+        let assumed = Span(self.drawing.interval.0 / 2);
+        let mut plan = ScenarioPlan::new(self.drawing.failover_time.unwrap_or(assumed));
+        plan.knows_failover = self.drawing.failover_time.is_some();
         for (name, (table, is_required)) in selected(campaign)? {
             let refuse = |(at, why)| Impossible {
                 key: "scenario",
@@ -75,14 +79,14 @@ impl Cluster<'_> {
     /// Fills in what depends on the campaign, and checks the result. An error has the index of the step, if it
     /// is about one.
     fn complete(&self, scenario: &mut Scenario) -> Result<(), (Option<usize>, String)> {
-        if scenario.needs_leader() && !knows_leaders(self.campaign, self.protocol, &[]) {
+        if scenario.needs_leader() && !knows_leaders(self.campaign, self.placement.protocol, &[]) {
             let why = match self.campaign.cluster {
                 Some(_) => format!("the leader is not known without {}", leader_table(self.campaign, &[])),
                 None => "the system has no leader".into(),
             };
             return Err((None, why));
         }
-        if scenario.nodes_min() > self.plan.nodes.len() {
+        if scenario.nodes_min() > self.placement.nodes.len() {
             return Err((None, format!("it needs at least {} nodes", scenario.nodes_min())));
         }
         for (at, step) in scenario.steps.iter_mut().enumerate() {
@@ -105,7 +109,7 @@ impl Cluster<'_> {
             }
             Step::Wait { event: Awaited::Log { pattern, node }, .. } => {
                 Pattern::check(pattern)?;
-                let can = self.plan.testbed().can();
+                let can = self.placement.testbed.can();
                 if !can.local_processes && !can.virtual_time {
                     return Err(
                         "only the logs of local and simulated nodes can be read during a trial".into()
@@ -120,8 +124,8 @@ impl Cluster<'_> {
     }
 
     fn check_node(&self, node: &NodeId) -> Result<(), String> {
-        let known = [&self.plan.nodes[..], &self.plan.instances()].concat();
-        if known.contains(&Targets::example(&self.plan.nodes).node(node)) {
+        let known = [&self.placement.nodes[..], &self.placement.members().instances()].concat();
+        if known.contains(&Targets::example(&self.placement.nodes).node(node)) {
             return Ok(());
         }
         Err(format!("unknown node `{node}`: expected a node name, or one of {}", PLACEHOLDERS.join(", ")))
@@ -130,10 +134,10 @@ impl Cluster<'_> {
     /// The choices that `nodes = "any"` stands for; otherwise the fault as it is.
     fn on_each_instance(&self, template: &FaultTemplate) -> Vec<FaultTemplate> {
         let (any, roles) = (NodeId::new("any"), &template.fault.roles);
-        let mut instances = self.plan.instances();
+        let mut instances = self.placement.members().instances();
         instances.retain(|it| roles.is_empty() || roles.iter().any(|role| it.role() == Some(role)));
         if instances.is_empty()
-            || self.plan.nodes.contains(&any)
+            || self.placement.nodes.contains(&any)
             || template.fault.nodes() != Some(&Target::Nodes(vec![any]))
         {
             return vec![template.clone()];
@@ -147,9 +151,15 @@ impl Cluster<'_> {
     }
 
     fn check_fault(&self, template: &FaultSpec) -> Result<(), String> {
-        let (nodes, instances) = (&self.plan.nodes, self.plan.instances());
+        let (nodes, instances) = (&self.placement.nodes, self.placement.members().instances());
         let fault = Targets::example(nodes).bind(template);
-        faults::check_fault(self.campaign, self.system, self.protocol, &fault, &instances)?;
+        faults::check_fault(
+            self.campaign,
+            self.placement.system,
+            self.placement.protocol,
+            &fault,
+            &instances,
+        )?;
         schedule::check_targets(&fault, nodes, &instances, &PLACEHOLDERS)
     }
 
@@ -158,22 +168,25 @@ impl Cluster<'_> {
         // A step has its own duration, which could exceed these bounds. A second packet fault would replace
         // that of a slow node.
         let is_free = |kind: &FaultKind| {
-            let settings = self.plan.nemesis_options.as_ref().map(|options| options.of(kind));
-            *kind != FaultName::Packets
-                && settings.is_none_or(|settings| settings.max_duration.or(settings.max_skew).is_none())
+            let settings = self.options.of(kind);
+            *kind != FaultName::Packets && settings.max_duration.or(settings.max_skew).is_none()
         };
-        let mut plan = self.plan.clone();
-        if !plan.drawn_kinds().any(is_free) {
+        let time = self.load.time_limit.0;
+        let drawn = if self.kinds.iter().any(|kind| *kind != FaultKind::Scenarios && is_free(kind)) {
+            self.drawing.options(self.kinds, drawn_time(self.kinds, time)).draw(self.options, self.are_named)
+        } else {
+            let Placement { system, protocol, nodes, .. } = self.placement;
             let is_possible = |kind: &FaultKind| {
-                kind.nodes_min() <= plan.nodes.len()
-                    && faults::check_kind(self.campaign, self.system, self.protocol, kind).is_ok()
+                kind.nodes_min() <= nodes.len()
+                    && faults::check_kind(self.campaign, system, protocol, kind).is_ok()
             };
-            let kinds = [FaultName::Partition, FaultName::Kill, FaultName::Pause].map(FaultKind::from);
-            let kinds: Vec<FaultKind> = kinds.into_iter().filter(is_possible).collect();
-            let options = fault_settings::options(self.campaign, self.protocol, &kinds, &plan.nodes);
-            (plan.nemesis, plan.nemesis_options) = (kinds, Some(options.map_err(|why| why.what)?));
-        }
-        let drawn = plan.drawn_faults(false).into_iter().map(|timed| timed.fault);
+            let usual = [FaultName::Partition, FaultName::Kill, FaultName::Pause].map(FaultKind::from);
+            let kinds: Vec<FaultKind> = usual.into_iter().filter(is_possible).collect();
+            let options =
+                fault_settings::options(self.campaign, protocol, &kinds, nodes).map_err(|why| why.what)?;
+            self.drawing.options(&kinds, time).draw(&options, self.are_named)
+        };
+        let drawn = drawn.into_iter().map(|timed| timed.fault);
         let free = drawn.filter(|fault| fault.name().parse().is_ok_and(|kind| is_free(&kind)));
         let choices: Vec<_> = free.take(CHOICES_MAX).map(|fault| FaultTemplate::new(fault, None)).collect();
         if choices.is_empty() {
@@ -185,9 +198,12 @@ impl Cluster<'_> {
 }
 
 /// The shortest TCP retransmission timeout between the nodes, unless it is the kernel's.
-pub(super) fn rto_min(campaign: &Campaign, plan: &TrialSpec) -> Result<Option<Span>, Impossible> {
-    let is_local = plan.testbed().can().isolation.is_ok();
-    let mut steps = plan.scenarios.iter().flat_map(|plan| &plan.scenarios).flat_map(|it| &it.steps);
+pub(super) fn rto_min(
+    campaign: &Campaign,
+    scenarios: Option<&ScenarioPlan>,
+) -> Result<Option<Span>, Impossible> {
+    let is_local = campaign.testbed().can().isolation.is_ok();
+    let mut steps = scenarios.iter().flat_map(|plan| &plan.scenarios).flat_map(|it| &it.steps);
     match campaign.rto_min {
         None => Ok((is_local && steps.any(|step| step.ramp().is_some())).then_some(RTO_MIN)),
         Some(_) if !is_local => Err(impossible("rto-min", "only the routes of local nodes can be changed")),

@@ -1,7 +1,8 @@
 //! The simulated network, and what varies from one seed to the next.
 
+use super::load::Load;
+use super::placement::Placement;
 use super::{Impossible, impossible};
-use crate::plan::TrialSpec;
 use crate::settings::quantity::Span;
 use crate::settings::{Campaign, Faults};
 use elenchus_core::random::Seed;
@@ -45,16 +46,7 @@ pub(super) fn varied(asked: &Campaign, seed: Seed) -> Result<Campaign, Impossibl
 }
 
 /// The simulated network and cluster.
-pub(super) fn simulation(campaign: &Campaign) -> Result<Option<Simulation>, Impossible> {
-    if !campaign.testbed().can().virtual_time {
-        if campaign.priorities.is_some() {
-            return Err(impossible("priorities", "only applies to simulations: add `--sim`"));
-        }
-        return match campaign.simulation {
-            None => Ok(None),
-            Some(_) => Err(impossible("simulation", "only applies to simulations: add `--sim`")),
-        };
-    }
+pub(super) fn of(campaign: &Campaign) -> Result<Simulation, Impossible> {
     let mut simulation = campaign.simulation.unwrap_or_default();
     if let Some(depth) = campaign.priorities {
         prioritize(&mut simulation, depth);
@@ -62,7 +54,7 @@ pub(super) fn simulation(campaign: &Campaign) -> Result<Option<Simulation>, Impo
     // The defaults are valid, so without a description only the flag can be wrong.
     let key = if campaign.simulation.is_some() { "simulation" } else { "priorities" };
     simulation.check().map_err(|why| impossible(key, why))?;
-    Ok(Some(simulation))
+    Ok(simulation)
 }
 
 /// Gives the links random priorities.
@@ -75,10 +67,10 @@ pub(super) fn prioritize(simulation: &mut Simulation, depth: u32) {
 
 /// The quiet end of a trial whose seed chooses how harsh it is. Some seeds leave the cluster no time to answer, and
 /// would end `unknown` without it.
-pub(super) fn quiet(campaign: &Campaign, plan: &TrialSpec) -> Option<Span> {
-    let election = Duration::from_millis(plan.simulation?.election_ms);
-    let limit = plan.time_limit.0;
+pub(super) fn quiet(campaign: &Campaign, placement: &Placement<'_>, load: &Load) -> Option<Span> {
+    let election = Duration::from_millis(placement.simulation()?.election_ms);
+    let limit = load.time_limit.0;
     // The cluster has to elect a leader, and clients have to give up on their old requests.
-    let recovery = election.saturating_mul(2).saturating_add(plan.timeout.0 / 2);
+    let recovery = election.saturating_mul(2).saturating_add(load.timeout.0 / 2);
     (campaign.vary || campaign.swarm).then(|| Span((limit / 10).saturating_add(recovery).min(limit / 2)))
 }

@@ -4,14 +4,14 @@
 //! few kinds has many faults of each.
 
 use super::{Impossible, impossible, simulation};
-use crate::plan::TrialSpec;
 use crate::settings::quantity::Span;
 use crate::settings::{Campaign, Nodes};
 use elenchus_core::process::NodeId;
 use elenchus_core::random::Seed;
 use elenchus_nemeses::FaultKind;
+use elenchus_nemeses::scenario::ScenarioPlan;
 use elenchus_reference::protocols::{self, Protocol};
-use elenchus_reference::sim::{MessageFaultRates, MessageFaults};
+use elenchus_reference::sim::{MessageFaultRates, MessageFaults, Simulation};
 use std::time::Duration;
 
 /// The depth of link priorities, unless the campaign sets it: one more than the number of their changes.
@@ -53,36 +53,48 @@ pub(crate) fn sized(campaign: &Campaign, position: u64, longest: Duration) -> Ca
     sized
 }
 
-/// The seed of a trial's subset of faults, and of the rates of its message faults.
-pub(crate) fn seed(plan: &TrialSpec) -> Seed {
-    plan.seed.stream("swarm")
+/// The seed of the subset of faults of the trial with this seed, and of the rates of its message faults.
+pub(crate) fn seed(trial: Seed) -> Seed {
+    trial.stream("swarm")
 }
 
-/// Keeps a random subset of the plan's fault kinds, and draws its message faults and whether links have priorities.
-pub(super) fn enable_subset(plan: &mut TrialSpec) -> Result<(), Impossible> {
-    let seed = seed(plan);
-    let Some(simulation) = &mut plan.simulation else {
-        return Err(impossible("swarm", "it needs a simulated trial: add `--sim`"));
-    };
-    let chance = |name: &str, times, of| seed.stream(name).rng().chance(times, of);
-    // Other faults keep the steps of a scenario from hitting, so a trial has either scenarios or drawn faults.
-    let has_scenarios = plan.scenarios.is_some() && (plan.nemesis.len() == 1 || chance("scenarios", 1, 4));
-    if simulation.conditions.priorities.is_none() && !has_scenarios && chance("priorities", 1, 4) {
-        simulation::prioritize(simulation, DEPTH);
+/// The part of a trial's faults that a swarm chooses from.
+pub(super) struct Subset {
+    pub kinds: Vec<FaultKind>,
+    pub scenarios: Option<ScenarioPlan>,
+    pub of_messages: Option<MessageFaults>,
+    pub simulation: Option<Simulation>,
+}
+
+impl Subset {
+    /// A random subset of these kinds of fault, with drawn message faults, and sometimes with link priorities.
+    pub fn drawn(self, trial: Seed) -> Result<Subset, Impossible> {
+        let Some(mut simulation) = self.simulation else {
+            return Err(impossible("swarm", "it needs a simulated trial: add `--sim`"));
+        };
+        let seed = seed(trial);
+        let chance = |name: &str, times, of| seed.stream(name).rng().chance(times, of);
+        // Other faults keep the steps of a scenario from hitting, so a trial has either scenarios or drawn faults.
+        let has_scenarios = self.scenarios.is_some() && (self.kinds.len() == 1 || chance("scenarios", 1, 4));
+        if simulation.conditions.priorities.is_none() && !has_scenarios && chance("priorities", 1, 4) {
+            simulation::prioritize(&mut simulation, DEPTH);
+        }
+        let has_messages = chance("messages", if has_scenarios { 2 } else { 4 }, 6);
+        let rates = has_messages.then(|| MessageFaultRates::drawn(seed, simulation.election_ms));
+
+        let mut kinds = self.kinds;
+        kinds.retain(|kind| (*kind == FaultKind::Scenarios) == has_scenarios);
+        let of_four = seed.stream("share").rng().between(1, 4);
+        let is_enabled = |kind: &FaultKind| chance(kind.as_str(), of_four, 4);
+        // A trial needs some fault.
+        if !has_scenarios && (has_messages || kinds.iter().any(is_enabled)) {
+            kinds.retain(is_enabled);
+        }
+        Ok(Subset {
+            kinds,
+            scenarios: if has_scenarios { self.scenarios } else { None },
+            of_messages: Some(MessageFaults::Drawn(rates.unwrap_or_default())),
+            simulation: Some(simulation),
+        })
     }
-    let has_messages = chance("messages", if has_scenarios { 2 } else { 4 }, 6);
-    let rates = has_messages.then(|| MessageFaultRates::drawn(seed, simulation.election_ms));
-    plan.message_faults = Some(MessageFaults::Drawn(rates.unwrap_or_default()));
-    plan.nemesis.retain(|kind| (*kind == FaultKind::Scenarios) == has_scenarios);
-    if has_scenarios {
-        return Ok(());
-    }
-    (plan.scenarios, plan.retry_reads) = (None, None);
-    let of_four = seed.stream("share").rng().between(1, 4);
-    let is_enabled = |kind: &&FaultKind| chance(kind.as_str(), of_four, 4);
-    let subset: Vec<FaultKind> = plan.nemesis.iter().filter(is_enabled).cloned().collect();
-    if !subset.is_empty() || has_messages {
-        plan.nemesis = subset;
-    }
-    Ok(())
 }

@@ -5,6 +5,7 @@ use crate::plan::TrialSpec;
 use crate::registry::{Registry, extensions};
 use crate::settings::quantity::Span;
 use crate::settings::{Campaign, Consistency};
+use elenchus_checkers::convergence::CONVERGENCE_TIME_MAX;
 use elenchus_checkers::transactions::Order;
 use elenchus_core::client::Extension;
 use elenchus_reference::protocols::Protocol;
@@ -12,6 +13,7 @@ use elenchus_systems::exec::capabilities::requests_of;
 use elenchus_systems::sql::usage::Route;
 use elenchus_workloads::{AnyOption, FINAL_WAIT, Guarantees, OptionValues, WorkloadInfo};
 use serde::Deserialize;
+use std::time::Duration;
 
 /// The workload that the campaign names, or the protocol's default.
 pub(super) fn chosen(
@@ -46,26 +48,13 @@ pub(super) fn check(campaign: &Campaign, workload: &WorkloadInfo) -> Result<(), 
     }
 }
 
-/// Refuses a workload whose requests nothing can send, and plans its final phase.
-pub(super) fn complete(
-    registry: &Registry,
-    workload: &WorkloadInfo,
-    plan: &mut TrialSpec,
-) -> Result<(), Impossible> {
-    let is_offered = plan.cluster.as_ref().is_some_and(|cluster| cluster.client.offers(Extension::Custom));
-    let can_send = is_offered || plan.testbed().can().any_request || registry.maker_of(plan).is_some();
-    if let Some(nodes) = workload.needs.filter(|_| !can_send) {
-        let what = format!("`{}` needs {nodes}, or `[cluster.client]` with `kind = \"exec\"`", workload.name);
-        return Err(impossible("workload", what));
-    }
-    if workload.has_own_ending || workload.drain_time.is_some() {
-        (plan.converges, plan.recovery_probe) = (false, false);
-    }
-    plan.final_limit.0 += workload.drain_time.map(|time| time(&plan.workload_options)).unwrap_or_default();
-    let wait =
-        plan.workload_options.get(FINAL_WAIT.spec().name).and_then(|wait| Span::deserialize(wait).ok());
-    plan.final_limit.0 += wait.map(|wait| wait.0).unwrap_or_default();
-    Ok(())
+/// How long healing and the final phase may take together.
+pub(super) fn final_limit(workload: &WorkloadInfo, options: &OptionValues) -> Span {
+    // Nodes that answer differently are read again until that time has passed.
+    let reads = CONVERGENCE_TIME_MAX + Duration::from_secs(5);
+    let drain = workload.drain_time.map(|time| time(options)).unwrap_or_default();
+    let wait = options.get(FINAL_WAIT.spec().name).and_then(|wait| Span::deserialize(wait).ok());
+    Span(reads + drain + wait.map(|wait| wait.0).unwrap_or_default())
 }
 
 /// The guarantee to check, if the workload can check it.
@@ -146,6 +135,14 @@ pub(super) fn options(
 
 /// Refuses a workload if the clients of the system do not support its requests.
 pub(super) fn capable(registry: &Registry, plan: &TrialSpec) -> Result<(), Impossible> {
+    let is_offered = plan.cluster.as_ref().is_some_and(|cluster| cluster.client.offers(Extension::Custom));
+    let can_send = is_offered || plan.testbed().can().any_request || registry.maker_of(plan).is_some();
+    if !can_send
+        && let Some(nodes) = registry.workload_info(&plan.workload).and_then(|workload| workload.needs)
+    {
+        let what = format!("`{}` needs {nodes}, or `[cluster.client]` with `kind = \"exec\"`", plan.workload);
+        return Err(impossible("workload", what));
+    }
     let offered = registry.capabilities(plan);
     let needed = registry.workload_of(plan, "").map_or(&[][..], |trial| trial.needs());
     let mut offered: Vec<&str> = offered.iter().map(|one| one.name()).collect();

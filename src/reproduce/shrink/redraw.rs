@@ -59,7 +59,7 @@ impl Redraws {
             simulation.conditions =
                 NetworkConditions { drift_ppm, ..NetworkConditions::default().reliable() };
         }
-        let rates = if rng.chance(1, 4) { seed } else { swarm::seed(&plan) };
+        let rates = if rng.chance(1, 4) { seed } else { swarm::seed(plan.seed) };
         plan.message_faults = Some(MessageFaults::Drawn(MessageFaultRates::drawn(rates, election_ms)));
         let Some(script) = &mut plan.script else { return plan };
         let length = election_ms.saturating_mul(MS * rng.between(TIMEOUTS.0, TIMEOUTS.1));
