@@ -373,7 +373,7 @@ pub fn command(registry: &Registry) -> clap::Command {
         let name = option.spec().name;
         let is_named = |arg: &&clap::Arg| arg.get_id() == name || arg.get_long() == Some(name);
         let is_twice = |command: &clap::Command| command.get_arguments().filter(is_named).count() > 1;
-        let is_taken = Campaign::has_key(name) || command.get_subcommands().any(is_twice);
+        let is_taken = crate::settings::is_reserved(name) || command.get_subcommands().any(is_twice);
         assert!(
             !is_taken,
             "the workload option `{name}` has the name of a flag or a campaign key: rename it"

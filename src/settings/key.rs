@@ -57,9 +57,20 @@ macro_rules! keys {
 }
 pub(super) use keys;
 
-/// The keys that came after users could name the options of their workloads, and that give way to those.
-pub(super) const LATER: [&str; 7] =
-    ["audit", "final-restart", "accept", "sudo", "failover-time", "soft-time-limit", "strict-disk"];
+/// The keys that existed when users could first name the options of their workloads. This list must not grow: any
+/// other key gives way to an option of its name.
+const RESERVED: &str = "about bug campaign-directory check-memory check-timeout checker cluster compress-traces \
+    concurrency consistency converges fail-fast isolation key-prefix leave-running log-events \
+    log-pattern name nemesis nemesis-interval nodes ok-min on-crash port-base priorities \
+    progress-within protocol protocol-options quorums rate require-progress require-recovery \
+    requires retry-reads rto-min scenario scenarios schedule seed session-isolation silence-max sim \
+    simulation ssh-private-key strict-host-key-checking swarm system test-count time-limit timeout \
+    tolerates trace transaction-isolation unset username vary workload";
+
+/// Whether no option of a workload can have this name.
+pub(crate) fn is_reserved(name: &str) -> bool {
+    RESERVED.split(' ').any(|reserved| reserved == name)
+}
 
 /// A top-level key of a campaign, which is also a flag.
 pub(crate) struct Key {
@@ -139,7 +150,7 @@ impl Key {
 
     /// These keys, without the later ones whose names the options of a user's workload have.
     pub(super) fn unshadowed(mut keys: Vec<Key>) -> Vec<Key> {
-        keys.retain(|key| !LATER.contains(&&*key.name) || workloads::option(&key.name).is_none());
+        keys.retain(|key| is_reserved(&key.name) || workloads::option(&key.name).is_none());
         keys
     }
 

@@ -59,7 +59,7 @@ pub use command_fault::CommandFault;
 pub(crate) use document::Settings;
 pub use errors::{CampaignError, Impossible};
 pub use fault_table::FaultTable;
-pub(crate) use key::Effect;
+pub(crate) use key::{Effect, is_reserved};
 pub use keys::Campaign;
 pub(crate) use keys::KEYS;
 pub(crate) use merge::Merged;

@@ -3,23 +3,12 @@
 use super::{
     Campaign, CampaignError, Document, client_errors, custom, layers, nemesis, selection, source, workloads,
 };
-use serde::de::value::{self, MapDeserializer};
-use serde::{Deserialize, Deserializer};
+use serde::Deserializer;
 use std::path::Path;
 use toml::Spanned;
 use toml::de::DeTable;
 
 impl Campaign {
-    /// Whether a top-level key has this name, so that no option of a workload can have it.
-    pub(crate) fn has_key(name: &str) -> bool {
-        if super::key::LATER.contains(&name) {
-            return false;
-        }
-        let table = MapDeserializer::<_, value::Error>::new([(name, ())].into_iter());
-        name == "unset"
-            || !Campaign::deserialize(table).is_err_and(|it| it.to_string().starts_with("unknown field"))
-    }
-
     /// Reads a campaign file, without looking for its server; returns its text too.
     pub fn read(path: &Path) -> Result<(Campaign, String), CampaignError> {
         let source = source::Source::read(Some(path), None, &|_| false)?;
