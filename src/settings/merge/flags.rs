@@ -1,0 +1,102 @@
+//! Adds the flags of the top-level keys and of the client to a merged document, and reads the campaign.
+
+use super::binary;
+use crate::settings::containers::orchestrated;
+use crate::settings::layers::{self, Table};
+use crate::settings::selection::Selection;
+use crate::settings::source::Source;
+use crate::settings::{Campaign, CampaignError, running};
+use elenchus_nemeses::FaultKind;
+use serde_json::{Map, Value};
+
+impl Source {
+    /// The campaign, and the values that it has without a flag.
+    pub(super) fn read_with_flags(
+        &self,
+        table: &mut Table,
+        selection: &Selection,
+        flags: &Campaign,
+    ) -> Result<(Campaign, Map<String, Value>), CampaignError> {
+        // A mistake in a file is reported even if a flag replaces it.
+        let of_files = self.read_files(table, selection)?;
+        let below = with_client_flags(table, selection)?.unwrap_or(of_files);
+        let mut inherited = self.add_flags(table, &below, flags)?;
+        if self.names_entry {
+            inherited.extend(self.entry.iter().map(|entry| ("system".into(), entry.name().into())));
+        }
+
+        // The tables of faults belong to the file's own list, and stay in force whichever faults a flag selects.
+        let mut rest = table.clone();
+        rest.remove("nemesis");
+        let mut campaign = Campaign {
+            nemesis: flags.nemesis.clone().or(below.nemesis),
+            nemesis_options: below.nemesis_options,
+            ..Campaign::from_table(rest).map_err(|error| self.unparsed(error))?
+        };
+        if selection.upgrade_to.is_some() {
+            binary::select_upgrade(&mut campaign)?;
+        }
+        Ok((campaign, inherited))
+    }
+
+    fn read_files(&self, table: &Table, selection: &Selection) -> Result<Campaign, CampaignError> {
+        Campaign::from_table(table.clone()).map_err(|error| {
+            if error.span() != Some(layers::NOWHERE) || selection.set.is_empty() {
+                return self.unparsed(error);
+            }
+            // Without a text to quote, its second line names the key.
+            CampaignError::Invalid(format!("--set: {}", error.to_string().trim_end().replace('\n', ", ")))
+        })
+    }
+
+    /// Adds the flags to the table, which says `below`. Returns the values that need no flag. Null marks a key whose
+    /// flag is needed whatever its value, because it has removed something.
+    fn add_flags(
+        &self,
+        table: &mut Table,
+        below: &Campaign,
+        flags: &Campaign,
+    ) -> Result<Map<String, Value>, CampaignError> {
+        let before: Vec<String> = table.keys().map(ToString::to_string).collect();
+        let is_table = |key| table.get(key).is_some_and(|value| value.get_ref().is_table());
+        let mut layer = Table::new();
+        for (key, value) in flags.given() {
+            let key = match &*key {
+                // The entry has become the campaign's `[cluster]`.
+                "system" if self.entry.is_some() => continue,
+                "workload" if is_table("workload") && value == elenchus_workloads::custom::NAME => continue,
+                "nemesis" if is_table("nemesis") => "nemesis.faults",
+                key => key,
+            };
+            layers::set(&mut layer, key, layers::from_json(&value));
+        }
+        // `--nemesis` without `scenarios` switches off those of the file.
+        if flags.nemesis.as_ref().is_some_and(|faults| !faults.named().contains(&FaultKind::Scenarios)) {
+            layers::retain(table, |key| key != "scenarios" && key != "scenario");
+        }
+        layers::apply(table, layer, &Table::new()).map_err(|error| self.invalid(error))?;
+        let mut inherited = Map::from_iter(below.given());
+        if below.custom_workload.is_some() || before.iter().any(|key| !table.contains_key(&**key)) {
+            let removing = flags.given().into_iter().filter(|(key, _)| key == "workload" || key == "nemesis");
+            inherited.extend(removing.map(|(key, _)| (key, Value::Null)));
+        }
+        Ok(inherited)
+    }
+}
+
+/// Adds the flags of the client, and reads the campaign again; `None` if there are none.
+fn with_client_flags(table: &mut Table, selection: &Selection) -> Result<Option<Campaign>, CampaignError> {
+    let Some((flag, ..)) = selection.client().next() else { return Ok(None) };
+    if !running::is_external(table) && !orchestrated::is_orchestrated(table) {
+        let what =
+            "only applies to a cluster that is already running, or to a compose file: add --at or --compose";
+        return Err(CampaignError::Invalid(format!("{flag}: {what}")));
+    }
+    selection.set_client(table);
+    Campaign::from_table(table.clone()).map(Some).map_err(|error| {
+        CampaignError::Invalid(format!(
+            "the system's client does not support these flags: {}",
+            error.message()
+        ))
+    })
+}
