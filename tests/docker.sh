@@ -72,9 +72,6 @@ boot() {
     serve
 }
 
-# An engine that cannot start has ended by now, so there is no point in waiting for it.
-has_answered_or_ended() { inside docker info || ! init; }
-
 # Leaves a trap that removes the engine.
 start_engine() {
     case $engine in
@@ -83,8 +80,7 @@ start_engine() {
     esac
     dir=$(realpath "$(mktemp -u -t elenchus-test-engine-XXXXXX)")
     launch
-    retry has_answered_or_ended
-    init >/dev/null || die "the engine did not start"
+    await inside docker info
     ln -s "/proc/$(init)/root/run/docker.sock" "$dir/"
     trap down EXIT
 }

@@ -15,6 +15,14 @@ require() {
     done
 }
 
+# Marks the directories that `launch` has made. No other one is entered or deleted.
+marker=made-by-elenchus-test-script
+
+require_own_directory() {
+    require
+    [ -f "$dir/$marker" ] || die "$dir was not made by this script"
+}
+
 has_cgroup_v2() { [ -e /sys/fs/cgroup/cgroup.controllers ]; }
 
 # Repeats a command until it succeeds, for at most two minutes.
@@ -26,15 +34,24 @@ retry() {
     done
 }
 
+# The same for a command that asks the servers, which will never answer once they have ended.
+await() {
+    retry succeeds_or_ended "$@"
+    init >/dev/null || die "the servers have ended"
+}
+
+succeeds_or_ended() { ("$@") || ! init; }
+
 # Prints the first process of the namespaces. The command line guards against a reused ID.
 init() {
     local pid
-    pid=$(pgrep -P "$(cat "$dir/pid")") && grep -qzxF "$dir" "/proc/$pid/cmdline" && echo "$pid"
+    [ -s "$dir/pid" ] && pid=$(pgrep -P "$(cat "$dir/pid")") && grep -qzxF "$dir" "/proc/$pid/cmdline" && echo "$pid"
 }
 
 # Runs a command in the namespaces. Options of nsenter can precede it.
 enter() {
     local pid
+    require_own_directory
     pid=$(init) || die "nothing is running in $dir"
     nsenter -t "$pid" -m -n -p -u -i --wdns="$PWD" "$@"
 }
@@ -66,6 +83,7 @@ create_cgroup() {
 # Moves this shell into the servers' cgroups.
 join_cgroups() {
     local group leaf=""
+    require_own_directory
     ! has_cgroup_v2 || leaf=/servers
     while read -r group; do echo "$BASHPID" >"$group$leaf/cgroup.procs"; done <"$dir/cgroups"
 }
@@ -123,7 +141,7 @@ serve() {
 launch() {
     mkdir -m 700 "$dir"
     mkdir "$dir"/{lib,log}
-    touch "$dir/cgroups"
+    touch "$dir/cgroups" "$dir/$marker"
     trap 'tail -n 5 "$dir"/log/* >&2 || true; down' EXIT
     (cd "$dir" && configure)
     (
@@ -141,16 +159,29 @@ launch() {
     done
 }
 
+# Ends whatever is still in one of the servers' cgroups, and removes it.
+remove_cgroup() {
+    local pid
+    # A frozen process dies only once it has thawed.
+    find "$1" -name freezer.state -exec sh -c 'echo THAWED >"$0"' {} \;
+    # A process of another PID namespace is listed as 0, which `kill` would take for this script's own group.
+    for pid in $(find "$1" -name cgroup.procs -exec grep -hvx 0 {} +); do kill -KILL "$pid" || true; done
+    find "$1" -depth -type d -delete
+}
+
 down() {
     local pid group
-    [ -e "$dir/cgroups" ] || die "$dir was not made by this script"
-    # All processes, mounts and network devices end with the first process, but frozen ones must thaw first.
-    if pid=$(init); then kill -KILL "$pid"; fi
+    require_own_directory
+    # A second Ctrl-C must not leave the rest behind.
+    trap '' INT TERM HUP
+    # All processes, mounts and network devices end with the first process. After an early interrupt, there is only
+    # the job that would start it.
+    for pid in $(init || true) $(jobs -p); do kill -KILL "$pid" 2>/dev/null || true; done
+    disown -a
+    # The freezer comes first, since a frozen process keeps all of its cgroups busy.
     while read -r group; do
-        [ ! -d "$group" ] || find "$group" -name freezer.state -exec sh -c 'echo THAWED >"$0"' {} \;
-    done <"$dir/cgroups"
-    while read -r group; do
-        [ ! -d "$group" ] || retry find "$group" -depth -type d -delete
-    done <"$dir/cgroups"
+        [[ $group == /sys/fs/cgroup/*elenchus-test-* ]] || die "$dir/cgroups lists $group, which this script did not make"
+        [ ! -d "$group" ] || retry remove_cgroup "$group"
+    done < <(grep /freezer/ "$dir/cgroups" || true; cat "$dir/cgroups")
     rm -rf --one-file-system "$dir"
 }

@@ -24,8 +24,8 @@ configure() {
 ClusterName=test
 SlurmctldHost=node
 AuthInfo=cred_expire=10
-StateSaveLocation=$dir/state
-SlurmdSpoolDir=$dir/spool
+StateSaveLocation="$dir/state"
+SlurmdSpoolDir="$dir/spool"
 ProctrackType=proctrack/linuxproc
 SelectType=select/cons_tres
 SelectTypeParameters=CR_CPU_Memory
@@ -59,7 +59,7 @@ is_idle() { [ "$(inside sinfo --noheader --format %T)" = idle ]; }
 up() {
     require slurmctld slurmd sbatch munged
     launch
-    retry is_idle
+    await is_idle
     trap - EXIT
     echo "$dir"
 }
