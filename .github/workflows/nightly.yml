@@ -1,4 +1,4 @@
-# Runs every test and build that the gate leaves out, each part of .ci/full on its own machine.
+# Runs each part of .ci/full on its own machine. The tests of Kubernetes are skipped, since they need cgroup v1.
 name: nightly
 on:
   schedule:
