@@ -1,7 +1,7 @@
 //! The audit at the end of a live trial: what the nodes hold, beyond what clients saw (`docs/guides/audit.md`).
 //!
 //! Replicas are compared before the restart, which would repair damage in memory, and again after it, which shows damage
-//! on disk. `src/check/audit/` adds what the logs say.
+//! on disk. `src/check/checks/audit/` adds what the logs say.
 //!
 //! | module | what it does |
 //! |---|---|
