@@ -302,8 +302,8 @@ fn why(validity: Validity, verdicts: &[Verdict], enabled_bugs: Option<String>) -
                 verdicts.iter().find(|v| figure::CRASHES.of(v).is_some() && v.checker != first.checker);
             let crashes =
                 crashes.map_or_else(String::new, |verdict| format!(". In addition, {}", verdict.why));
-            let beyond =
-                beyond_assumptions(verdicts).filter(|_| first.checker != elenchus_checkers::faults::NAME);
+            let is_about_faults = first.checker == elenchus_checkers::faults::NAME;
+            let beyond = if is_about_faults { None } else { beyond_assumptions(verdicts) };
             let beyond = beyond.map_or_else(String::new, |what| {
                 format!(". The trial went beyond the system's assumptions: {what}")
             });

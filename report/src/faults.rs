@@ -150,9 +150,9 @@ fn words(note: &Noted) -> String {
         (NoteKind::Reread, ..) => "the restarted nodes are read again".into(),
         (NoteKind::Violation, ..) => "the checker reported a violation".into(),
         (NoteKind::Phase, _, _, Some(phase)) => format!("the {phase} phase begins"),
-        (NoteKind::Probe, Some(node), _, _) => match field("error").filter(|_| field("ok-ns").is_none()) {
-            Some(error) => format!("{node} did not accept a write: {}", shorten(error, 200)),
-            None => format!("{node} accepted a write"),
+        (NoteKind::Probe, Some(node), _, _) => match (field("error"), field("ok-ns")) {
+            (Some(error), None) => format!("{node} did not accept a write: {}", shorten(error, 200)),
+            _ => format!("{node} accepted a write"),
         },
         (NoteKind::Exit, Some(node), _, _) => {
             let when = field("during").map_or_else(String::new, |phase| format!(" during {phase}"));

@@ -141,7 +141,10 @@ fn progress(plan: &TrialSpec, prefix: Option<String>) -> Option<Progress> {
         return Some(progress.with_lasting_fault(FaultName::Clock.as_str()).without_forwarding());
     }
     let has_ranges = spec.tolerates.is_none() && plan.protocol().ok()?.name == multi_raft::PROTOCOL.name;
-    Some(match prefix.zip(plan.workload_properties().key_stem).filter(|_| has_ranges) {
+    if !has_ranges {
+        return Some(progress);
+    }
+    Some(match prefix.zip(plan.workload_properties().key_stem) {
         Some((prefix, stem)) => progress.with_ranges(multi_raft::RANGES, move |key| {
             multi_raft::range_of(&format!("{prefix}/{stem}{key}"))
         }),

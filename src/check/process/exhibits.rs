@@ -27,7 +27,8 @@ pub(super) fn of(events: &[Index], history: &History) -> Result<Exhibits, String
 }
 
 fn exhibit(history: &History, call: Index) -> Exhibit {
-    let (invocation, completion) = (history.event(call), history.partner(call).map(|at| history.event(at)));
+    let invocation = history.event(call);
+    let completion = history.partner(call).map(|at| history.event(at));
     let mut text = invocation.f.to_owned();
     if !invocation.value.is_nil() {
         text += &format!(" {}", shortened(&invocation.value.to_string()));
@@ -40,7 +41,8 @@ fn exhibit(history: &History, call: Index) -> Exhibit {
         Some(done) if done.value.is_nil() && !invocation.value.is_nil() => {}
         Some(done) => text += &format!(" → {}", shortened(&done.value.to_string())),
     }
-    if let Some(key) = invocation.key.filter(|_| history.keys().len() > 1) {
+    let has_several_keys = history.keys().len() > 1;
+    if has_several_keys && let Some(key) = invocation.key {
         text += &format!(" (key {key})");
     }
     Exhibit {

@@ -88,7 +88,10 @@ pub(super) fn of(history: &History, rules: &Progress) -> Vec<Period> {
 
 /// Where a message fault of the simulator began and ended.
 fn message_fault(history: &History, note: &Noted) -> Option<(Index, Mark)> {
-    let lasts = note.field("lasts-ns").filter(|_| note.is(NoteKind::MessageFault))?.parse().ok()?;
+    if !note.is(NoteKind::MessageFault) {
+        return None;
+    }
+    let lasts = note.field("lasts-ns")?.parse().ok()?;
     let until = Time(note.time.0.saturating_add(lasts));
     let end = history.len() as Index;
     Some((note.index, ((note.index..end).find(|index| history.time(*index) >= until).unwrap_or(end), until)))
