@@ -77,12 +77,7 @@ impl FaultPlan {
         let asked = Subset { kinds, scenarios, of_messages: None, simulation: placement.simulation() };
         let Subset { kinds, scenarios, of_messages, simulation } =
             if campaign.swarm { asked.drawn(seed)? } else { asked };
-        let retry_reads = match (retry_reads(campaign)?, &scenarios) {
-            (given, Some(_)) => given.or(Some(scenarios::RETRY_READS)),
-            // In a swarm, only the trials with scenarios retry reads.
-            (_, None) if campaign.swarm => None,
-            (given, None) => given,
-        };
+        let retry_reads = retry_reads(campaign)?.or(scenarios.is_some().then_some(scenarios::RETRY_READS));
         let chosen = ChosenFaults { kinds: &kinds, schedule: &schedule, scenarios: scenarios.as_ref() };
         Ok(FaultPlan {
             commands: command_faults::used(campaign, placement, chosen, &options)?,
