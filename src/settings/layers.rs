@@ -1,7 +1,9 @@
 //! Edits parsed TOML before it becomes a campaign. Values keep their positions, for later errors.
+//!
+//! The functions that take a dotted key are for keys that users type. Our own code goes through `fields`.
 
 use super::setting::INHERITED;
-use super::{Consistency, workloads};
+use super::{Consistency, fields, workloads};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value as Json;
@@ -18,40 +20,49 @@ pub(super) const NOWHERE: Range<usize> = usize::MAX..usize::MAX;
 /// Merges a variant, a user's file or flags into the campaign below it. `written` is that campaign as its
 /// text has it: a key that something else has removed since may be unset again.
 pub(super) fn apply(base: &mut Table, mut layer: Table, written: &Table) -> Result<(), (usize, String)> {
-    if let Some(unset) = layer.remove("unset") {
-        let at = unset.span().start;
-        let keys: Vec<String> = read(unset).map_err(|_| (at, "unset: expected a list of keys".to_owned()))?;
-        if let Some(key) =
-            keys.iter().find(|key| remove(base, key).or_else(|| remove(&mut written.clone(), key)).is_none())
-        {
-            return Err((at, format!("unset: the campaign has no key `{key}`")));
-        }
+    if let Some(keys) = fields::UNSET.remove(&mut layer) {
+        unset(base, keys, written)?;
     }
-    // What belongs to the old workload need not fit the new one.
-    let is_custom = |table: &Table| get(table, "workload").is_some_and(|value| value.get_ref().is_table());
-    let custom = (is_custom(&layer) && !is_custom(base)).then_some(elenchus_workloads::custom::NAME);
-    if let Some(workload) = text(&layer, "workload").or(custom) {
-        // A custom workload can check what the built-in one with its model can.
-        let like = match text(&layer, "workload.model") {
-            Some("list-append" | "rw-register" | "predicate") => "append",
-            Some("register" | "cas-register") => "register",
-            Some("set" | "set-full") => "set",
-            _ => workload,
-        };
-        let consistency = text(base, "consistency").and_then(|name| name.parse::<Consistency>().ok());
-        if consistency.is_some_and(|consistency| !consistency.fits(like)) {
-            base.remove("consistency");
-        }
-        retain(base, |key| !workloads::tunes_others(key, workload));
-    }
-    // These tables are alternatives, whose keys cannot be mixed.
-    let kinds = [&*base, &layer].map(|table| text(table, "cluster.client.kind"));
-    let is_other_client = kinds[1].is_some() && kinds[0] != kinds[1];
-    if is_other_client {
-        remove(base, "cluster.client");
+    forget_workload(base, &layer);
+    // The clients' tables are alternatives, whose keys cannot be mixed.
+    let client = fields::CLIENT_KIND.get(&layer);
+    if client.is_some() && client != fields::CLIENT_KIND.get(base) {
+        fields::CLIENT.remove(base);
     }
     merge(base, layer);
     Ok(())
+}
+
+fn unset(base: &mut Table, keys: Value, written: &Table) -> Result<(), (usize, String)> {
+    let at = keys.span().start;
+    let keys: Vec<String> = read(keys).map_err(|_| (at, "unset: expected a list of keys".to_owned()))?;
+    for key in keys {
+        if remove(base, &key).is_none() && remove(&mut written.clone(), &key).is_none() {
+            return Err((at, format!("unset: the campaign has no key `{key}`")));
+        }
+    }
+    Ok(())
+}
+
+/// If the layer chooses a workload, removes what belongs to the old one and need not fit it.
+fn forget_workload(base: &mut Table, layer: &Table) {
+    let workload = match fields::WORKLOAD.value(layer).map(Spanned::get_ref) {
+        Some(DeValue::String(name)) => name,
+        Some(DeValue::Table(_)) if fields::WORKLOAD.table(base).is_none() => elenchus_workloads::custom::NAME,
+        _ => return,
+    };
+    // A custom workload can check what the built-in one with its model can.
+    let like = match fields::MODEL.get(layer).as_deref() {
+        Some("list-append" | "rw-register" | "predicate") => "append",
+        Some("register" | "cas-register") => "register",
+        Some("set" | "set-full") => "set",
+        _ => workload,
+    };
+    let consistency = fields::CONSISTENCY.get(base).and_then(|name| name.parse::<Consistency>().ok());
+    if consistency.is_some_and(|consistency| !consistency.fits(like)) {
+        fields::CONSISTENCY.remove(base);
+    }
+    retain(base, |key| !workloads::tunes_others(key, workload));
 }
 
 /// Merges tables into tables, and extends a list by one that begins with `"..."`. Other values replace, and so do the
@@ -109,6 +120,12 @@ pub(super) fn table_of(key: &str, value: DeValue<'static>) -> DeValue<'static> {
     DeValue::Table(Table::from_iter([(Spanned::new(NOWHERE, key.to_owned().into()), unplaced(value))]))
 }
 
+/// Puts a value under this name into a table. Unlike a dotted key, the name may contain dots.
+pub(super) fn insert(table: &mut Table, name: &str, value: DeValue<'static>) {
+    table.remove(name);
+    table.insert(Spanned::new(NOWHERE, name.to_owned().into()), unplaced(value));
+}
+
 /// The values that are not tables with keys of their own, each with the keys that lead to it.
 pub(super) fn paths(table: &Table) -> Vec<(Vec<String>, &Value)> {
     let mut all = Vec::new();
@@ -132,11 +149,6 @@ pub(super) fn get<'t>(table: &'t Table, path: &str) -> Option<&'t Value> {
         Some((key, rest)) => get(table.get(key)?.get_ref().as_table()?, rest),
         None => table.get(path),
     }
-}
-
-/// The value of a dotted key, if it is a string.
-pub(super) fn text<'t>(table: &'t Table, path: &str) -> Option<&'t str> {
-    get(table, path)?.get_ref().as_str()
 }
 
 /// The table of this key.
@@ -166,13 +178,9 @@ pub(super) fn retain(table: &mut Table, keep: impl Fn(&str) -> bool) {
 
 /// Sets a dotted key, and creates the tables above it.
 pub(super) fn set(table: &mut Table, path: &str, value: DeValue<'static>) {
-    let key = |name: &str| Spanned::new(NOWHERE, name.to_owned().into());
-    let Some((name, rest)) = path.split_once('.') else {
-        table.remove(path);
-        table.insert(key(path), unplaced(value));
-        return;
-    };
-    let inner = table.entry(key(name)).or_insert_with(|| unplaced(DeValue::Table(Table::new())));
+    let Some((name, rest)) = path.split_once('.') else { return insert(table, path, value) };
+    let key = Spanned::new(NOWHERE, name.to_owned().into());
+    let inner = table.entry(key).or_insert_with(|| unplaced(DeValue::Table(Table::new())));
     // Any other value is refused when the campaign is read.
     if let Some(inner) = as_table(inner) {
         set(inner, rest, value);

@@ -9,7 +9,8 @@
 //! | `workloads`, `selection` | the flags that workloads declare; those that choose a variant and its machines |
 //! | `catalogue`, `source` | the embedded campaigns of known systems; reads and parses all layers |
 //! | `dropped_keys` | finds the keys that a merge leaves out, so that the verdict can list them |
-//! | `merge`, `layers`, `running`, `old_keys` | merge the layers, by editing their tables |
+//! | `merge`, `layers`, `running`, `old_keys` | merge the layers |
+//! | `fields` | declares the keys that a merge reads or changes, with their types |
 //! | `containers` | adapts a campaign to images and compose files; recognises servers in containers |
 //! | `parse`, `errors`, `client_errors`, `lines` | turn the result into a campaign, or into an error with its position |
 //! | `document`, `origins`, `toml_text` | a trial's settings as a file and a command; where each came from |
@@ -25,6 +26,7 @@ mod document;
 pub(crate) mod dropped_keys;
 mod errors;
 mod fault_table;
+mod fields;
 mod key;
 mod keys;
 mod layers;

@@ -3,6 +3,7 @@
 //! A file gets the new names before it is merged with others, so a variant or an `unset` may spell a
 //! key differently from the campaign that it changes.
 
+use super::fields;
 use super::layers::{self, Table};
 use toml::Spanned;
 
@@ -45,11 +46,10 @@ pub(super) fn rename(campaign: &mut Table) -> Result<(), (usize, String)> {
             }
         }
     }
-    if let Some(unset) = campaign.get_mut("unset") {
+    if let Some(unset) = fields::UNSET.value_mut(campaign) {
         layers::map_strings(unset, &rename_path);
     }
-    let variants = layers::table_mut(campaign, "variant").into_iter().flat_map(Table::iter_mut);
-    variants.filter_map(|(_, variant)| layers::as_table(variant)).try_for_each(rename)
+    fields::VARIANT.tables_mut(campaign).try_for_each(rename)
 }
 
 fn rename_path(dotted: &str) -> String {

@@ -11,7 +11,7 @@ impl Source {
     /// The dotted keys with which the file changes a variant whose expectation is the entry's.
     pub fn changed_keys(&self, variant: &str) -> Vec<String> {
         let of_variant = self.variants.get(variant).and_then(|keys| keys.get_ref().as_table());
-        let expect = of_variant.map_or(layers::get(&self.overlay, "about.expect"), |keys| keys.get("expect"));
+        let expect = of_variant.map_or(super::fields::EXPECT.value(&self.overlay), |keys| keys.get("expect"));
         let is_in_file = |at: usize| self.file_at(at) == Some(0);
         if self.entry.is_none() || !self.has_file || expect.is_some_and(|it| is_in_file(it.span().start)) {
             return Vec::new();

@@ -1,7 +1,8 @@
 //! Turns TOML into a [`Campaign`].
 
 use super::{
-    Campaign, CampaignError, Document, client_errors, custom, layers, nemesis, selection, source, workloads,
+    Campaign, CampaignError, Document, client_errors, custom, fields, layers, nemesis, selection, source,
+    workloads,
 };
 use serde::Deserializer;
 use std::path::Path;
@@ -24,7 +25,7 @@ impl Campaign {
             table.remove("vary");
         }
         // The same holds for this one, and for the flags that use it.
-        table.remove(super::containers::KEY);
+        table.remove(fields::CONTAINERS.key());
         let document = Document { keys: layers::to_json(&table), ..Document::default() }.into();
         let campaign = Campaign::from_table(table).map_err(|mut error| {
             // With the text, the error names line and column.

@@ -1,20 +1,22 @@
 //! Turns a campaign that starts its cluster into one for a cluster that is already running.
 
-use super::layers::{self, Table, string};
+use super::fields;
+use super::layers::{self, Table};
 use toml::de::DeValue;
 
 /// The keys of `[cluster]` that do not depend on how the servers are started.
-const INDEPENDENT: [&str; 6] = ["client", "assumptions", "start-timeout", "external", "addresses", "control"];
+pub(super) const INDEPENDENT: [&str; 6] =
+    ["client", "assumptions", "start-timeout", "external", "addresses", "control"];
 
 /// Whether these keys make the cluster external.
 pub(super) fn is_external(layer: &Table) -> bool {
-    layers::get(layer, "cluster.external").is_some_and(|value| value.get_ref().as_bool() == Some(true))
+    fields::EXTERNAL.get(layer) == Some(true)
 }
 
 /// The dotted keys that a layer sets or unsets, each with its position.
 pub(super) fn changed_keys(layer: &Table) -> Vec<(usize, String)> {
     let set = layers::leaves(layer).into_iter().map(|(key, value)| (value.span().start, key));
-    let unset = layer.get("unset").and_then(|keys| keys.get_ref().as_array()).into_iter().flatten();
+    let unset = fields::UNSET.value(layer).and_then(|keys| keys.get_ref().as_array()).into_iter().flatten();
     set.chain(unset.filter_map(|key| Some((key.span().start, key.get_ref().as_str()?.into())))).collect()
 }
 
@@ -33,32 +35,33 @@ pub(super) fn of_servers(dotted: &str) -> Option<String> {
 
 /// Removes what starts the servers. Without control commands the faults go too.
 pub(super) fn strip(base: &mut Table, has_control: bool) -> Stripped {
-    if let Some(cluster) = layers::table_mut(base, "cluster") {
-        layers::retain(cluster, |key| INDEPENDENT.contains(&key));
-    }
+    fields::CLUSTER.retain(base, |key| INDEPENDENT.contains(&key));
     // It may name a port that only the started servers have.
-    layers::remove(base, "cluster.client.address");
-    layers::set(base, "cluster.ready.tcp", string("{ip}:{port.client}"));
+    fields::CLIENT_ADDRESS.remove(base);
+    fields::READY_TCP.set(base, "{ip}:{port.client}");
     strip_machine(base);
-    for key in ["vary.cluster", "vary.nodes", "vary.nemesis", "fault", "log-events"] {
-        layers::remove(base, key);
-    }
-    let is_quiet = base.get("nemesis").is_some_and(|nemesis| match nemesis.get_ref() {
+    fields::VARIED_CLUSTER.remove(base);
+    fields::VARIED_NODES.remove(base);
+    fields::VARIED_FAULTS.remove(base);
+    fields::FAULT_LIBRARY.remove(base);
+    fields::LOG_EVENTS.remove(base);
+
+    let is_quiet = fields::NEMESIS.value(base).is_some_and(|nemesis| match nemesis.get_ref() {
         DeValue::Array(faults) => faults.is_empty(),
         other => other.as_str() == Some("none"),
     });
-    let faults = !has_control && (!is_quiet || base.contains_key("schedule"));
+    let faults = !has_control && (!is_quiet || fields::SCHEDULE.is_set(base));
     if faults {
-        base.remove("nemesis");
-        base.remove("schedule");
+        fields::NEMESIS.remove(base);
+        fields::SCHEDULE.remove(base);
     }
-    Stripped { faults, log_patterns: base.remove("log-pattern").is_some() }
+    Stripped { faults, log_patterns: fields::LOG_PATTERN.remove(base).is_some() }
 }
 
 /// Removes the top-level keys that describe the machines of the servers.
 pub(super) fn strip_machine(layer: &mut Table) {
-    layer.remove("nodes");
-    layer.remove("requires");
+    fields::NODES.remove(layer);
+    fields::REQUIRES.remove(layer);
 }
 
 /// What a campaign would test, and cannot on a running cluster.

@@ -3,9 +3,8 @@
 use super::Setting;
 use super::containers::images::RoleImage;
 use super::layers::{self, Table, string};
-use super::running;
+use super::{fields, running};
 use elenchus_systems::described::hosts::HostAddress;
-use toml::de::DeValue;
 
 /// Flags that change the campaign's tables, and so apply before it is read.
 #[derive(Clone, Debug, Default, clap::Args)]
@@ -191,30 +190,31 @@ impl Selection {
             setting.apply(campaign);
         }
         if let Some(binary) = &self.upgrade_to {
-            layers::set(campaign, "cluster.upgrade.binary", string(binary));
+            fields::UPGRADE_BINARY.set(campaign, binary);
         }
         if !self.hosts.is_empty() {
-            let hosts = self.hosts.iter().map(|host| layers::unplaced(string(host))).collect();
-            layers::set(campaign, "cluster.hosts", DeValue::Array(hosts));
+            fields::HOSTS.set(campaign, self.hosts.clone());
         }
         if !self.at.is_empty() {
-            campaign.remove("nodes");
-            layers::remove(campaign, "cluster.addresses");
-            layers::set(campaign, "cluster.external", DeValue::Boolean(true));
-        }
-        for (number, address) in (1..).zip(&self.at) {
-            layers::set(campaign, &format!("cluster.addresses.n{number}"), string(address));
+            fields::NODES.remove(campaign);
+            fields::EXTERNAL.set(campaign, true);
+            let addresses = (1..).zip(&self.at).map(|(number, address)| (format!("n{number}"), &**address));
+            fields::ADDRESSES.put(campaign, layers::from_json(&addresses.collect()));
         }
     }
 
     /// Writes the flags of the client into a campaign.
     pub(super) fn set_client(&self, campaign: &mut Table) {
+        if !fields::CLIENT.is_set(campaign) {
+            fields::CLIENT.put(campaign, toml::de::DeValue::Table(Table::new()));
+        }
+        let Some(client) = fields::CLIENT.table_mut(campaign) else { return };
         for (_, key, value) in self.client() {
             // The file may have a string where the flag sets a table.
             if let Some(secret) = key.strip_suffix(".env") {
-                layers::remove(campaign, &format!("cluster.client.{secret}"));
+                client.remove(secret);
             }
-            layers::set(campaign, &format!("cluster.client.{key}"), string(value));
+            layers::set(client, key, string(value));
         }
     }
 }

@@ -1,16 +1,15 @@
 //! The tables `[about.since."VERSION"]`: settings for a server of that version or a later one.
 
-use super::layers::{self, Table};
+use super::fields::SINCE;
+use super::layers::Table;
 use super::versions::numbers;
-
-pub(super) const KEY: &str = "about.since";
 
 /// Takes the tables out of a campaign, and returns those for this version, the oldest first. None applies to an unknown
 /// version.
 pub(super) fn take(campaign: &mut Table, version: Option<&[u64]>) -> Result<Vec<Table>, (usize, String)> {
-    let Some(all) = layers::remove(campaign, KEY) else { return Ok(Vec::new()) };
+    let Some(all) = SINCE.remove(campaign) else { return Ok(Vec::new()) };
     let invalid =
-        |at: usize| (at, format!("{KEY}: expected tables such as [{KEY}.\"3.6\"], with the quotes"));
+        |at: usize| (at, format!("{SINCE}: expected tables such as [{SINCE}.\"3.6\"], with the quotes"));
     let mut applicable = Vec::new();
     for (name, value) in all.get_ref().as_table().ok_or_else(|| invalid(all.span().start))? {
         // Without quotes, `3.6` is a table `6` in a table `3`.

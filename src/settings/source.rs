@@ -7,7 +7,7 @@ use super::about::Variant;
 use super::catalogue::{self, Unpacked};
 use super::layers::{self, Table};
 use super::selection::Selection;
-use super::{Campaign, CampaignError, old_keys};
+use super::{Campaign, CampaignError, fields, old_keys};
 use crate::files::text_file;
 use elenchus_secrets::{self as secrets, MARK};
 use elenchus_systems::catalogue::Entry;
@@ -58,7 +58,7 @@ struct File {
 impl Source {
     /// Whether some settings depend on the server's version.
     pub fn depends_on_version(&self) -> bool {
-        [&self.base, &self.overlay].into_iter().any(|table| layers::get(table, super::since::KEY).is_some())
+        fields::SINCE.is_set(&self.base) || fields::SINCE.is_set(&self.overlay)
     }
 
     /// Selects the settings for the version in this output of the server.
@@ -102,14 +102,14 @@ impl Source {
             let absolute = std::path::absolute(path).map_err(unreadable)?;
             source.directory = absolute.parent().map_or_else(PathBuf::new, Path::to_path_buf);
         }
-        let system = system.or(layers::text(&source.base, "system")).filter(|name| !is_own(name));
+        let named = fields::SYSTEM.get(&source.base);
+        let system = system.or(named.as_deref()).filter(|name| !is_own(name));
         if let Some(entry) = system.and_then(catalogue::named) {
-            source.names_entry = layers::text(&source.base, "system") == Some(entry.name);
+            source.names_entry = named.as_deref() == Some(entry.name);
             source.add_entry(entry)?;
         }
-        for variants in
-            [source.base.remove("variant"), source.overlay.remove("variant")].into_iter().flatten()
-        {
+        let variants = [&mut source.base, &mut source.overlay].map(|layer| fields::VARIANT.remove(layer));
+        for variants in variants.into_iter().flatten() {
             source.add_variants(variants)?;
         }
         if source.has_file && source.depends_on_version() {
@@ -150,8 +150,8 @@ impl Source {
         // A file that `init NAME` wrote has the system's name.
         let system = match &self.entry {
             Some(entry) => entry.name(),
-            None if layers::get(&self.base, "cluster.compose").is_some() => return None,
-            None => catalogue::named(layers::text(&self.base, "name")?)?.name,
+            None if fields::COMPOSE.is_set(&self.base) => return None,
+            None => catalogue::named(&fields::NAME.get(&self.base)?)?.name,
         };
         let mut cluster = layers::to_json(&self.overlay).remove("cluster").unwrap_or_default();
         let has_nodes = |section: &serde_json::Value| !section["nodes"].is_null();
@@ -200,8 +200,8 @@ impl Source {
             |entry: &Entry| self.parse(format!("the entry `{}`", entry.name).into(), entry.campaign());
         let mut table = parse(entry)?;
         if let Some(mut parent) = catalogue::parent(entry).map(parse).transpose()? {
-            parent.remove("variant");
-            table.remove("system");
+            fields::VARIANT.remove(&mut parent);
+            fields::SYSTEM.remove(&mut table);
             layers::apply(&mut parent, table, &Table::new()).map_err(|error| self.invalid(error))?;
             table = parent;
         }
@@ -210,7 +210,7 @@ impl Source {
             true => layers::anchor(&mut table, &unpacked.path().to_string_lossy()),
         }
         self.overlay = std::mem::replace(&mut self.base, table);
-        self.overlay.remove("system");
+        fields::SYSTEM.remove(&mut self.overlay);
         self.entry = Some(unpacked);
         Ok(())
     }
@@ -231,7 +231,7 @@ impl Source {
                         Some(_) if name == Variant::DEFAULT => {
                             "this name is reserved for the campaign without a variant: rename it"
                         }
-                        Some(keys) if keys.contains_key("system") || keys.contains_key("variant") => {
+                        Some(keys) if fields::SYSTEM.is_set(keys) || fields::VARIANT.is_set(keys) => {
                             "cannot set `system` or `variant`"
                         }
                         Some(_) => continue,
@@ -272,7 +272,7 @@ impl Source {
 
     /// Whether the file has its own expectation for the campaign without a variant.
     pub fn has_own_expectation(&self) -> bool {
-        layers::get(&self.overlay, "about.expect").is_some()
+        fields::EXPECT.is_set(&self.overlay)
     }
 
     /// The keys of the selected variant, and what it expects.

@@ -2,7 +2,7 @@
 
 use super::layers::{self, Table};
 use super::setting::{self, Setting};
-use super::{toml_text, workloads};
+use super::{fields, toml_text, workloads};
 use serde_json::Value;
 
 /// The top-level keys that can vary, besides the options that tune a workload. None changes what is promised.
@@ -52,15 +52,17 @@ impl Vary {
     pub(super) fn fix(&mut self, below: &mut Table, layer: &Table) {
         for (path, _) in layers::paths(layer) {
             let key = if path[0] == "cluster" { path.join(".") } else { path[0].clone() };
-            layers::remove(below, &format!("vary.{key}"));
+            if let Some(varied) = fields::VARY.table_mut(below) {
+                layers::remove(varied, &key);
+            }
             self.fixed.push(key);
         }
     }
 
     /// Takes the table out of a campaign. `vary = true` is the simulator's switch, and stays.
     pub(super) fn take(&mut self, campaign: &mut Table) -> Result<(), (usize, String)> {
-        let Some(table) = layers::table_mut(campaign, "vary").map(std::mem::take) else { return Ok(()) };
-        campaign.remove("vary");
+        let Some(table) = fields::VARY.table_mut(campaign).map(std::mem::take) else { return Ok(()) };
+        fields::VARY.remove(campaign);
         for (path, list) in layers::paths(&table).into_iter().filter(|(_, it)| !it.get_ref().is_table()) {
             let (at, values) = (list.span().start, layers::read(list.clone()).unwrap_or_default());
             let mut varied = Varied { path, values, at: Some(at) };

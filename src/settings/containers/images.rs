@@ -1,7 +1,9 @@
 //! `--image`: a campaign's own commands run in containers.
 
-use super::{Containers, prefer_program_names, remove_everywhere, role_names};
-use crate::settings::layers::{self, Table, string};
+use super::{Containers, prefer_program_names, remove_everywhere};
+use crate::settings::fields::role::{IMAGE, PRIVATE_TMP};
+use crate::settings::fields::{CLUSTER, ROLES};
+use crate::settings::layers::{self, Table};
 use elenchus_systems::described::description::check_image_name;
 use std::fmt;
 use std::str::FromStr;
@@ -32,14 +34,19 @@ impl fmt::Display for RoleImage {
 
 /// Whether a layer gives any node an image.
 pub(in crate::settings) fn has_images(layer: &Table) -> bool {
-    let of_roles = role_names(layer).into_iter().map(|role| format!("cluster.role.{role}.image"));
-    of_roles.chain(["cluster.image".into()]).any(|key| layers::get(layer, &key).is_some())
+    has_image(layer, None) || ROLES.names(layer).iter().any(|role| has_image(layer, Some(role)))
+}
+
+/// Whether this role, or else `[cluster]` itself, names an image.
+fn has_image(layer: &Table, role: Option<&str>) -> bool {
+    let section = role.map_or(CLUSTER.table(layer), |role| ROLES.entry(layer, role));
+    section.is_some_and(|section| IMAGE.is_set(section))
 }
 
 /// Prepares a campaign for images. `own` is its `[containers.image]`.
 pub(in crate::settings) fn adapt(base: &mut Table, own: Table) -> Result<(), (usize, String)> {
     // Every container has its own `/tmp`.
-    remove_everywhere(base, &["private-tmp"]);
+    remove_everywhere(base, &[PRIVATE_TMP.key()]);
     prefer_program_names(base);
     layers::apply(base, own, &Table::new())
 }
@@ -50,14 +57,14 @@ pub(in crate::settings) fn set(
     images: &[RoleImage],
     containers: &Containers,
 ) -> Result<(), String> {
-    let roles = role_names(campaign);
+    let roles = ROLES.names(campaign);
     for (at, image) in images.iter().enumerate() {
         if images[..at].iter().any(|earlier| earlier.role == image.role) {
             return Err(format!("--image {image}: these nodes already have an image; remove one of the two"));
         }
         match &image.role {
             // It also replaces the images that a file gives to roles.
-            None => remove_everywhere(campaign, &["image"]),
+            None => remove_everywhere(campaign, &[IMAGE.key()]),
             Some(role) if roles.contains(role) => {}
             Some(_) if roles.is_empty() => {
                 return Err(format!("--image {image}: the cluster has no roles; pass only the image"));
@@ -67,11 +74,17 @@ pub(in crate::settings) fn set(
             }
         }
     }
-    let key =
-        |role: Option<&String>| role.map_or("cluster.image".into(), |it| format!("cluster.role.{it}.image"));
-    images.iter().for_each(|image| layers::set(campaign, &key(image.role.as_ref()), string(&image.name)));
-    let has_image = |role| layers::get(campaign, &key(role)).is_some();
-    match roles.iter().find(|role| !images.is_empty() && !has_image(None) && !has_image(Some(role))) {
+    for image in images {
+        let section = match &image.role {
+            Some(role) => ROLES.entry_mut(campaign, role),
+            None => CLUSTER.table_mut(campaign),
+        };
+        section.into_iter().for_each(|section| IMAGE.set(section, &image.name));
+    }
+    if images.is_empty() || has_image(campaign, None) {
+        return Ok(());
+    }
+    match roles.iter().find(|role| !has_image(campaign, Some(role))) {
         None => Ok(()),
         Some(role) => Err(format!(
             "--image: the role `{role}` has no image: add `--image {role}=IMAGE`{}",

@@ -12,13 +12,12 @@ pub(super) mod orchestrated;
 pub(crate) mod recognise;
 pub(crate) mod words;
 
+use super::fields;
 use super::layers::{self, Table};
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use toml::de::DeValue;
 
-/// The name of the table.
-pub(super) const KEY: &str = "containers";
 /// The start of a part of a campaign that is not run because an orchestrator configures the servers.
 pub(crate) const OWN_SETTINGS: &str = "the entry's settings, since the containers have their own";
 
@@ -79,14 +78,14 @@ impl Containers {
     ) -> Result<(Containers, Layers), toml::de::Error> {
         let mut merged = Table::new();
         for layer in [base, overlay] {
-            layers::merge(&mut merged, layer.remove_entry(KEY).into_iter().collect());
+            layers::merge(&mut merged, layer.remove_entry(fields::CONTAINERS.key()).into_iter().collect());
         }
-        let containers = merged.get(KEY).cloned().map(layers::read).transpose()?.unwrap_or_default();
-        let layer = |name| {
-            let value = layers::get(&merged, &format!("{KEY}.{name}"));
-            value.and_then(|value| value.get_ref().as_table()).cloned().unwrap_or_default()
+        let containers = fields::CONTAINERS.value(&merged).cloned().map(layers::read).transpose()?;
+        let own = Layers {
+            image: fields::FOR_IMAGES.table(&merged).cloned().unwrap_or_default(),
+            orchestrated: fields::FOR_ORCHESTRATORS.table(&merged).cloned().unwrap_or_default(),
         };
-        Ok((containers, Layers { image: layer("image"), orchestrated: layer("orchestrated") }))
+        Ok((containers.unwrap_or_default(), own))
     }
 
     /// The server of a role. A role that is not listed runs the program of the first one.
@@ -110,25 +109,18 @@ impl Containers {
     }
 }
 
-/// The names of the roles that a layer mentions.
-fn role_names(layer: &Table) -> Vec<String> {
-    let roles = layers::get(layer, "cluster.role").and_then(|roles| roles.get_ref().as_table());
-    roles.into_iter().flat_map(|roles| roles.keys()).map(ToString::to_string).collect()
-}
-
 /// Removes these keys from `[cluster]` and from its roles.
 fn remove_everywhere(campaign: &mut Table, keys: &[&str]) {
-    let roles = role_names(campaign).into_iter().map(|role| format!("cluster.role.{role}"));
-    for section in roles.chain(["cluster".into()]) {
-        keys.iter().for_each(|key| drop(layers::remove(campaign, &format!("{section}.{key}"))));
-    }
+    let stays = |key: &str| !keys.contains(&key);
+    fields::ROLES.tables_mut(campaign).for_each(|role| layers::retain(role, stays));
+    fields::CLUSTER.retain(campaign, stays);
 }
 
 /// Puts the names among the candidates for `{binary}` first. Unless an image is searched, the first one is used, and
 /// the paths are those of distributions.
 fn prefer_program_names(campaign: &mut Table) {
-    let candidates = layers::table_mut(campaign, "about").and_then(|about| about.get_mut("program"));
-    if let Some(DeValue::Array(candidates)) = candidates.map(|value| value.get_mut()) {
+    if let Some(DeValue::Array(candidates)) = fields::PROGRAMS.value_mut(campaign).map(layers::Value::get_mut)
+    {
         let is_path = |value: &layers::Value| value.get_ref().as_str().is_some_and(|it| it.contains('/'));
         let (paths, names): (Vec<_>, Vec<_>) = candidates.iter().cloned().partition(is_path);
         *candidates = names.into_iter().chain(paths).collect();

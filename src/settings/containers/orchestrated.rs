@@ -2,18 +2,14 @@
 //!
 //! The client, the workload, the ports, the probes, the waits and the command faults stay.
 
-use super::{prefer_program_names, remove_everywhere, role_names};
-use crate::settings::layers::{self, Table, string};
+use super::{prefer_program_names, remove_everywhere};
+use crate::settings::fields::{self, Field, ROLES, fault, role};
+use crate::settings::layers::{self, Table};
 use crate::settings::running;
 use elenchus_nemeses::FaultKind;
-use toml::de::DeValue;
-
-/// The tables that hand the nodes to an orchestrator.
-const ORCHESTRATORS: [&str; 2] = ["cluster.compose", KUBERNETES];
-const KUBERNETES: &str = "cluster.kubernetes";
 
 /// The keys of `[cluster]` and of its roles that say how a node runs.
-const HOW_NODES_RUN: [&str; 17] = [
+pub(in crate::settings) const HOW_NODES_RUN: [&str; 17] = [
     "command",
     "unit",
     "image",
@@ -35,7 +31,7 @@ const HOW_NODES_RUN: [&str; 17] = [
 
 /// Whether these keys hand the nodes to an orchestrator.
 pub(in crate::settings) fn is_orchestrated(layer: &Table) -> bool {
-    ORCHESTRATORS.iter().any(|key| layers::get(layer, key).is_some())
+    fields::COMPOSE.is_set(layer) || fields::KUBERNETES.is_set(layer)
 }
 
 /// Removes what says how a node runs from a campaign, and makes `{binary}` a name in the container's `PATH`.
@@ -68,33 +64,30 @@ pub(in crate::settings) fn adapt(
         layers::remove(base, &key);
     }
 
-    let (mut kept, with_clients) = (role_names(placed), roles_with(base, "clients", true));
-    if let Some(kubernetes) = layers::get(placed, KUBERNETES) {
-        let roles = kubernetes.get_ref().get("role").and_then(|roles| roles.get_ref().as_table());
-        kept.extend(roles.into_iter().flat_map(|roles| roles.keys()).map(ToString::to_string));
+    if fields::KUBERNETES.is_set(placed) {
         leave_set_up(base);
     }
-    if kept.is_empty() {
-        kept = with_clients;
-    } else if let Some(role) =
-        with_clients.first().filter(|_| with_clients.iter().all(|it| !kept.contains(it)))
+    let kept = kept_roles(base, placed)?;
+    ROLES.retain(base, |role| kept.iter().any(|it| it == role));
+    fields::NEMESIS.tables_mut(base).for_each(|fault| aim_at(fault, &kept));
+    Ok(())
+}
+
+fn kept_roles(base: &Table, placed: &Table) -> Result<Vec<String>, (usize, String)> {
+    let mentioned = [ROLES.names(placed), fields::PODS_BY_ROLE.names(placed)].concat();
+    let with_clients = roles_with(base, &role::HAS_CLIENTS, true);
+    if mentioned.is_empty() {
+        return Ok(with_clients);
+    }
+    if let Some(role) = with_clients.first()
+        && !with_clients.iter().any(|role| mentioned.contains(role))
     {
         // Under another name, the servers would silently lose their probes and waits.
-        let at = layers::get(placed, "cluster.role").map_or(layers::NOWHERE, |roles| roles.span()).start;
-        return Err((
-            at,
-            format!(
-                "cluster.role: the system's role `{role}` is missing: list its servers in [cluster.role.{role}]"
-            ),
-        ));
+        let at = ROLES.value(placed).map_or(layers::NOWHERE, layers::Value::span).start;
+        let what = format!("the system's role `{role}` is missing: list its servers in [{ROLES}.{role}]");
+        return Err((at, format!("{ROLES}: {what}")));
     }
-    for role in role_names(base) {
-        if !kept.contains(&role) {
-            layers::remove(base, &format!("cluster.role.{role}"));
-        }
-    }
-    layers::table_mut(base, "nemesis").into_iter().for_each(|faults| aim_at(faults, &kept));
-    Ok(())
+    Ok(mentioned)
 }
 
 /// Removes what would set up or maintain a cluster that was there before the trial. A hunt must not compact it, so it
@@ -102,56 +95,53 @@ pub(in crate::settings) fn adapt(
 fn leave_set_up(campaign: &mut Table) {
     remove_everywhere(campaign, &["setup", "wait", "ready"]);
     let is_command = |name: &str| matches!(name.parse(), Ok(FaultKind::Command(_)));
-    let drawn = layers::table_mut(campaign, "vary").and_then(|vary| vary.get_mut("nemesis"));
-    if let Some(DeValue::Array(faults)) = drawn.map(|faults| faults.get_mut()) {
-        *faults =
-            faults.iter().filter(|it| !it.get_ref().as_str().is_some_and(is_command)).cloned().collect();
-    }
+    fields::VARIED_FAULTS.retain_items(campaign, |fault| !fault.get_ref().as_str().is_some_and(is_command));
 }
 
 /// Completes the roles that a file has added to an [adapted](adapt) campaign, usually for a load balancer: those
 /// that get faults are the servers.
 pub(in crate::settings) fn complete_roles(campaign: &mut Table) {
-    if let [only] = &role_names(campaign)[..]
-        && layers::get(campaign, "cluster.kubernetes.role").is_none()
-        && let Some(pods) = layers::remove(campaign, "cluster.kubernetes.pods")
+    if let [only] = &ROLES.names(campaign)[..]
+        && !fields::PODS_BY_ROLE.is_set(campaign)
+        && let Some(pods) = fields::PODS.remove(campaign)
     {
-        layers::set(campaign, &format!("{KUBERNETES}.role.{only}"), pods.into_inner());
+        fields::PODS_BY_ROLE.put(campaign, layers::table_of(only, pods.into_inner()));
     }
-    let balancers = roles_with(campaign, "faults", false);
-    let mut servers = role_names(campaign);
+    let balancers = roles_with(campaign, &role::GETS_FAULTS, false);
+    let mut servers = ROLES.names(campaign);
     servers.retain(|role| !balancers.contains(role));
-    if servers.is_empty() {
-        return;
-    }
-    let mut with_clients = roles_with(campaign, "clients", true);
+    let Some(first_server) = servers.first() else { return };
+    let with_clients = roles_with(campaign, &role::HAS_CLIENTS, true);
     let has_balancer = with_clients.iter().any(|role| balancers.contains(role));
-    let has_clients = !with_clients.is_empty();
-    with_clients.retain(|role| servers.contains(role));
-    let main = with_clients.first().unwrap_or(&servers[0]);
 
-    let shared = ["ports", "ready", "leader"]
-        .map(|key| layers::table_mut(campaign, "cluster").and_then(|cluster| cluster.remove_entry(key)));
-    for role in &servers {
-        let own = layers::table_mut(campaign, "cluster").and_then(|it| layers::table_mut(it, "role"));
-        let Some(own) = own.and_then(|roles| layers::table_mut(roles, role)) else { continue };
-        let written = std::mem::replace(own, shared.iter().flatten().cloned().collect());
+    let Some(cluster) = fields::CLUSTER.table_mut(campaign) else { return };
+    let shared =
+        Table::from_iter(["ports", "ready", "leader"].iter().filter_map(|key| cluster.remove_entry(*key)));
+    for server in &servers {
+        let Some(own) = ROLES.entry_mut(campaign, server) else { continue };
+        let written = std::mem::replace(own, shared.clone());
         layers::merge(own, written);
-        if has_balancer || !has_clients {
-            layers::set(own, "clients", DeValue::Boolean(!has_clients));
+        if has_balancer || with_clients.is_empty() {
+            role::HAS_CLIENTS.set(own, !has_balancer);
         }
     }
-    // These commands need the servers' programs, and would otherwise run where the clients connect.
-    let first = layers::get(campaign, &format!("cluster.role.{main}.nodes"));
-    let first =
-        first.and_then(|nodes| Some(format!("{}/{main}", nodes.get_ref().get(0)?.get_ref().as_str()?)));
-    let has = |key| layers::get(campaign, key).is_some();
-    if let Some(first) = first.filter(|_| has("cluster.setup") && !has("cluster.setup.node")) {
-        layers::set(campaign, "cluster.setup.node", string(first));
+    let main = with_clients.iter().find(|role| servers.contains(role)).unwrap_or(first_server);
+    run_commands_on(campaign, main);
+}
+
+/// The setup and the command faults need the servers' programs, and would otherwise run where the clients connect.
+fn run_commands_on(campaign: &mut Table, main: &str) {
+    let nodes = ROLES.entry(campaign, main).and_then(|own| role::NODES.get(own)).unwrap_or_default();
+    if let Some(first) = nodes.first()
+        && fields::SETUP.is_set(campaign)
+        && !fields::SETUP_NODE.is_set(campaign)
+    {
+        fields::SETUP_NODE.set(campaign, format!("{first}/{main}"));
     }
-    let faults = layers::table_mut(campaign, "fault").into_iter().flat_map(|faults| faults.iter_mut());
-    for fault in faults.filter_map(|(_, it)| layers::as_table(it)).filter(|it| !it.contains_key("roles")) {
-        layers::set(fault, "roles", layers::from_json(&[main.as_str()].into()));
+    for definition in fields::FAULT_LIBRARY.tables_mut(campaign) {
+        if !fault::ROLES.is_set(definition) {
+            fault::ROLES.set(definition, [main.to_owned()]);
+        }
     }
 }
 
@@ -165,20 +155,17 @@ fn says_how_nodes_run(key: &str) -> bool {
 }
 
 /// The roles in which a switch has this value.
-fn roles_with(campaign: &Table, switch: &str, value: bool) -> Vec<String> {
-    let of =
-        |role: &String| layers::get(campaign, &format!("cluster.role.{role}.{switch}"))?.get_ref().as_bool();
-    role_names(campaign).into_iter().filter(|role| of(role) == Some(value)).collect()
+fn roles_with(campaign: &Table, switch: &Field<bool>, value: bool) -> Vec<String> {
+    let mut roles = ROLES.names(campaign);
+    roles.retain(|role| ROLES.entry(campaign, role).and_then(|own| switch.get(own)) == Some(value));
+    roles
 }
 
-/// Removes all other roles from the tables of faults. A fault that would have none left stays, and is refused.
-fn aim_at(faults: &mut Table, roles: &[String]) {
-    let lists = faults.iter_mut().filter_map(|(_, fault)| layers::as_table(fault)?.get_mut("roles"));
-    for list in lists {
-        let DeValue::Array(listed) = list.get_mut() else { continue };
-        let exists = |role: &&layers::Value| roles.iter().any(|it| role.get_ref().as_str() == Some(it));
-        if listed.iter().any(|role| exists(&role)) {
-            *listed = listed.iter().filter(exists).cloned().collect();
-        }
+/// Removes all other roles from the table of a fault. If none would be left, they stay, and the fault is refused.
+fn aim_at(definition: &mut Table, roles: &[String]) {
+    let listed = fault::ROLES.get(definition).unwrap_or_default();
+    if listed.iter().any(|role| roles.contains(role)) {
+        let exists = |role: &layers::Value| roles.iter().any(|it| role.get_ref().as_str() == Some(it));
+        fault::ROLES.retain_items(definition, exists);
     }
 }

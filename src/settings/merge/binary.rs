@@ -1,8 +1,7 @@
 //! Replaces `{binary}` and `{bindir}`, and works out what an upgrade to another program changes.
 
 use crate::settings::layers::{self, Table};
-
-use crate::settings::{Campaign, CampaignError};
+use crate::settings::{Campaign, CampaignError, fields};
 use elenchus_nemeses::upgrade;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -12,16 +11,15 @@ use toml::de::DeValue;
 /// A program that has not been found is planned as its first candidate. Paths are relative to `directory`.
 pub(super) fn fill(campaign: &mut Table, found: Option<&str>, directory: &Path) {
     default_version(campaign);
-    let first =
-        layers::get(campaign, "about.program").and_then(|list| list.get_ref().get(0)?.get_ref().as_str());
-    let Some(binary) = first.map(|first| found.unwrap_or(first).to_owned()) else { return };
+    let candidates = fields::PROGRAMS.get(campaign).unwrap_or_default();
+    let Some(first) = candidates.first() else { return };
     add_replacements(campaign, directory);
-    let fill = |text: &str| with_binary(text, &binary);
-    for key in ["cluster", "requires", "nemesis"] {
-        campaign.get_mut(key).into_iter().for_each(|value| layers::map_strings(value, &fill));
-    }
-    let version = layers::table_mut(campaign, "about").and_then(|about| about.get_mut("version"));
-    version.into_iter().for_each(|value| layers::map_strings(value, &fill));
+    let fill = |text: &str| with_binary(text, found.unwrap_or(first));
+    let fill_in = |value: Option<&mut layers::Value>| value.map(|value| layers::map_strings(value, &fill));
+    fill_in(fields::CLUSTER.value_mut(campaign));
+    fill_in(fields::REQUIRES.value_mut(campaign));
+    fill_in(fields::NEMESIS.value_mut(campaign));
+    fill_in(fields::VERSION_COMMAND.value_mut(campaign));
 }
 
 fn with_binary(text: &str, binary: &str) -> String {
@@ -33,33 +31,31 @@ fn with_binary(text: &str, binary: &str) -> String {
 }
 
 fn default_version(campaign: &mut Table) {
-    const KEY: &str = "cluster.upgrade.version";
-    let is_missing =
-        layers::get(campaign, "cluster.upgrade").is_some() && layers::get(campaign, KEY).is_none();
-    if let Some(command) = layers::get(campaign, "about.version").filter(|_| is_missing).cloned() {
-        layers::set(campaign, KEY, command.into_inner());
+    if fields::UPGRADE.is_set(campaign)
+        && !fields::UPGRADE_VERSION.is_set(campaign)
+        && let Some(command) = fields::VERSION_COMMAND.value(campaign).cloned()
+    {
+        fields::UPGRADE_VERSION.put(campaign, command.into_inner());
     }
 }
 
 /// Pairs each text that mentions the program with the same text for the new one.
 fn add_replacements(campaign: &mut Table, directory: &Path) {
-    const BINARY: &str = "cluster.upgrade.binary";
-    const REPLACE: &str = "cluster.upgrade.replace";
-    let Some(new) = layers::text(campaign, BINARY) else { return };
+    let Some(new) = fields::UPGRADE_BINARY.get(campaign) else { return };
     let new = directory.join(new.replace("{campaign}", &directory.to_string_lossy())).display().to_string();
     let mut texts = BTreeSet::new();
-    collect_strings(&Value::from(layers::to_json(campaign))["cluster"], &mut texts);
+    collect_strings(&Value::from(layers::to_json(campaign))[fields::CLUSTER.key()], &mut texts);
     let pairs =
         texts.iter().map(|text| [text.clone(), with_binary(text, &new)]).filter(|[old, new]| old != new);
     let pairs = pairs.map(|pair| layers::unplaced(layers::from_json(&json!(pair))));
-    let all = match layers::get(campaign, REPLACE).map(|own| own.get_ref()) {
+    let all = match fields::UPGRADE_REPLACE.value(campaign).map(|own| own.get_ref()) {
         None => pairs.collect(),
         Some(DeValue::Array(own)) => own.iter().cloned().chain(pairs).collect(),
         // It is refused when the campaign is read.
         Some(_) => return,
     };
-    layers::set(campaign, REPLACE, DeValue::Array(all));
-    layers::set(campaign, BINARY, layers::string(new));
+    fields::UPGRADE_REPLACE.put(campaign, DeValue::Array(all));
+    fields::UPGRADE_BINARY.set(campaign, new);
 }
 
 fn collect_strings(value: &Value, found: &mut BTreeSet<String>) {

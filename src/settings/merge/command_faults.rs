@@ -1,53 +1,43 @@
 //! Settles which command faults a merged document defines.
 
-use crate::settings::layers::{self, Table};
+use crate::settings::fields::{self, FAULT_LIBRARY, FAULT_LIST, NEMESIS, SCENARIO, SCHEDULE};
+use crate::settings::layers::{self, Table, Value};
 use crate::settings::vary::Vary;
 use crate::settings::{Campaign, Faults};
-use elenchus_nemeses::FaultKind;
-use serde_json::{Value, json};
+use elenchus_nemeses::{FaultKind, FaultName};
+use serde_json::json;
 use toml::Spanned;
 use toml::de::DeValue;
-
-/// The keys whose tables define command faults.
-const DEFINITIONS: [&str; 2] = ["nemesis", "fault"];
-/// The keys whose values name faults.
-const USES: [&str; 3] = ["nemesis", "schedule", "scenario"];
 
 /// Turns each `[fault.NAME]` that is used into a `[nemesis.NAME]`, and drops the others. Its `cluster` goes into the
 /// campaign's. Returns whether the file's list of faults had to grow by one that only the flags select.
 pub(super) fn define_used(table: &mut Table, flags: &Campaign) -> bool {
-    let Some(library) = layers::table_mut(table, "fault").map(std::mem::take) else { return false };
-    table.remove("fault");
-    let keys = Value::from(layers::to_json(table));
-    let listed = match &keys["nemesis"] {
-        Value::Object(tables) => {
-            tables.get("faults").cloned().unwrap_or_else(|| json!(Vec::from_iter(tables.keys())))
-        }
-        Value::Null => json!(if keys["scenario"].is_null() { "none" } else { "scenarios" }),
-        list => list.clone(),
-    };
+    let Some(library) = FAULT_LIBRARY.table_mut(table).map(std::mem::take) else { return false };
+    FAULT_LIBRARY.remove(table);
     // A mistake in the list is reported when the campaign is read.
-    let Ok(mut faults) = serde_json::from_value::<Faults>(listed) else { return false };
-    let uses = json!(USES.map(|key| &keys[key])).to_string();
+    let Some(mut faults) = listed(table) else { return false };
+    let written = table.clone();
     let mut has_grown = false;
-    for (name, mut definition) in library {
-        let is_named = |faults: &Faults| faults.named().iter().any(|kind| kind.as_str() == name.get_ref());
+    for (key, mut definition) in library {
+        let name = &**key.get_ref();
+        let is_named = |faults: &Faults| faults.named().iter().any(|kind| kind.as_str() == name);
         let is_drawn = flags.nemesis.iter().chain([&faults]).any(is_named);
         let has_all = !matches!(flags.nemesis.as_ref().unwrap_or(&faults), Faults::Named(_));
         // `all` includes membership changes if the cluster describes them even without this table.
         let is_implied =
-            has_all && name.get_ref() == "membership" && keys["cluster"]["membership"].is_object();
-        let is_used = is_drawn || is_implied || uses.contains(&format!("\"{name}\":{{"));
-        if !is_used || !keys["nemesis"][&**name.get_ref()]["inject"].is_null() {
+            has_all && name == FaultName::Membership.as_str() && fields::MEMBERSHIP.table(&written).is_some();
+        let mut uses = [NEMESIS, SCHEDULE, SCENARIO].into_iter().filter_map(|field| field.value(&written));
+        let is_used = is_drawn || is_implied || uses.any(|value| has_table(value, name));
+        if !is_used || has_command(NEMESIS.table(&written), name) {
             continue;
         }
-        if let Some(cluster) = layers::as_table(&mut definition).and_then(|own| own.remove_entry("cluster")) {
-            let mut below = Table::from_iter([cluster]);
+        if let Some(own) = layers::as_table(&mut definition) {
+            let mut below = Table::from_iter(own.remove_entry(fields::CLUSTER.key()));
             layers::merge(&mut below, std::mem::take(table));
             *table = below;
         }
         // Unlike a command, a built-in fault may have a table only if it is listed.
-        match FaultKind::builtin().find(|kind| kind.as_str() == name.get_ref()) {
+        match FaultKind::builtin().find(|kind| kind.as_str() == name) {
             Some(_) if !is_drawn => continue,
             Some(kind) if !is_named(&faults) => {
                 faults = faults.with(kind);
@@ -55,43 +45,71 @@ pub(super) fn define_used(table: &mut Table, flags: &Campaign) -> bool {
             }
             _ => {}
         }
-        let mut tables = Table::from_iter([(name, definition)]);
-        layers::merge(
-            &mut tables,
-            layers::table_mut(table, "nemesis").map(std::mem::take).unwrap_or_default(),
-        );
-        if has_grown || !tables.contains_key("faults") {
-            layers::set(&mut tables, "faults", layers::string(faults.to_string()));
+        let mut tables = Table::from_iter([(key, definition)]);
+        layers::merge(&mut tables, NEMESIS.table_mut(table).map(std::mem::take).unwrap_or_default());
+        NEMESIS.put(table, DeValue::Table(tables));
+        if has_grown || !FAULT_LIST.is_set(table) {
+            FAULT_LIST.put(table, layers::string(faults.to_string()));
         }
-        layers::set(table, "nemesis", DeValue::Table(tables));
     }
     has_grown
+}
+
+/// The faults that a document lists.
+fn listed(table: &Table) -> Option<Faults> {
+    let list = match (FAULT_LIST.value(table), NEMESIS.value(table)) {
+        (Some(list), _) => layers::read(list.clone()).ok()?,
+        (None, Some(nemesis)) => match nemesis.get_ref() {
+            DeValue::Table(tables) => tables.keys().map(ToString::to_string).collect(),
+            _ => layers::read(nemesis.clone()).ok()?,
+        },
+        (None, None) if SCENARIO.is_set(table) => json!(FaultKind::Scenarios.as_str()),
+        (None, None) => json!("none"),
+    };
+    serde_json::from_value(list).ok()
+}
+
+/// Whether there is a table of this name anywhere within a value, as in `fault = { compact = { … } }`.
+fn has_table(value: &Value, name: &str) -> bool {
+    match value.get_ref() {
+        DeValue::Array(items) => items.iter().any(|item| has_table(item, name)),
+        DeValue::Table(table) => {
+            table.get(name).is_some_and(|own| own.get_ref().is_table())
+                || table.values().any(|inner| has_table(inner, name))
+        }
+        _ => false,
+    }
+}
+
+/// Whether these tables of faults define a command fault of this name.
+fn has_command(definitions: Option<&Table>, name: &str) -> bool {
+    let own = definitions.and_then(|all| all.get(name)?.get_ref().as_table());
+    own.is_some_and(|own| fields::fault::INJECT.is_set(own))
 }
 
 /// Renames a command fault to `own-NAME` if a fault of its name was built in later, so that its campaign still runs.
 /// Returns the flags with the same change.
 pub(super) fn rename_clashing(table: &mut Table, flags: &Campaign, vary: &mut Vary) -> Campaign {
     let mut flags = flags.clone();
-    for name in FaultKind::builtin().filter(|kind| matches!(kind, FaultKind::Other { .. })).map(String::from)
-    {
-        if DEFINITIONS.iter().any(|key| layers::get(table, &format!("{key}.{name}.inject")).is_some()) {
-            let word = |word: &str| if word.trim() == name { format!("own-{name}") } else { word.into() };
-            let list = |text: &str| Vec::from_iter(text.split(',').map(word)).join(",");
-            for key in USES.into_iter().chain(["fault"]) {
-                table
-                    .get_mut(key)
-                    .into_iter()
-                    .for_each(|value| rename(value.get_mut(), &list, DEFINITIONS.contains(&key)));
-            }
-            for varied in vary.listed.iter_mut().filter(|varied| varied.key() == "nemesis") {
-                varied
-                    .values
-                    .iter_mut()
-                    .filter(|value| **value == name)
-                    .for_each(|value| *value = word(&name).into());
-            }
-            flags.nemesis = flags.nemesis.map(|faults| list(&faults.to_string()).parse().unwrap_or(faults));
+    let built_in_later = FaultKind::builtin().filter(|kind| matches!(kind, FaultKind::Other { .. }));
+    for name in built_in_later.map(String::from) {
+        if !has_command(NEMESIS.table(table), &name) && !has_command(FAULT_LIBRARY.table(table), &name) {
+            continue;
         }
+        let word = |word: &str| if word.trim() == name { format!("own-{name}") } else { word.into() };
+        let list = |text: &str| Vec::from_iter(text.split(',').map(word)).join(",");
+        let rename_in = |value: Option<&mut Value>, has_definitions| {
+            value.map(|value| rename(value.get_mut(), &list, has_definitions))
+        };
+        rename_in(NEMESIS.value_mut(table), true);
+        rename_in(FAULT_LIBRARY.value_mut(table), true);
+        rename_in(SCHEDULE.value_mut(table), false);
+        rename_in(SCENARIO.value_mut(table), false);
+        let varied = vary.listed.iter_mut().filter(|varied| varied.key() == NEMESIS.key());
+        for value in varied.flat_map(|varied| &mut varied.values).filter(|value| **value == name) {
+            *value = word(&name).into();
+        }
+        flags.nemesis = flags.nemesis.map(|faults| list(&faults.to_string()).parse().unwrap_or(faults));
     }
     flags
 }

@@ -6,7 +6,7 @@ use crate::settings::containers::{Containers, orchestrated};
 use crate::settings::layers::{self, Table};
 use crate::settings::selection::Selection;
 use crate::settings::source::Source;
-use crate::settings::{CampaignError, Setting, Vary, since};
+use crate::settings::{CampaignError, Setting, Vary, fields, since};
 use toml::Spanned;
 
 /// The merged document.
@@ -31,14 +31,14 @@ impl Source {
         let mut overlay = self.overlay.clone();
         let above_overlay = self.take_for_version(&mut overlay)?;
         let mut topmost = selection.layer();
-        layers::merge(&mut overlay, Table::from_iter(topmost.remove_entry("containers")));
+        layers::merge(&mut overlay, Table::from_iter(topmost.remove_entry(fields::CONTAINERS.key())));
         let (containers, for_containers) =
             Containers::take(&mut table, &mut overlay).map_err(|error| self.unparsed(error))?;
         self.name_after_variant(&mut table, variant);
         require_cluster(&table, selection)?;
 
         if let Some(file) = &selection.compose {
-            layers::set(&mut overlay, "cluster.compose.file", layers::string(file));
+            fields::COMPOSE_FILE.set(&mut overlay, file);
         }
         // The user's file and flags say where the nodes are.
         let mut chosen = overlay.clone();
@@ -86,14 +86,14 @@ impl Source {
 
     /// Gives each variant its own directory in the store.
     fn name_after_variant(&self, table: &mut Table, variant: &ChosenVariant<'_>) {
-        let (Some(suffix), Some(base)) = (variant.name, layers::text(table, "name")) else { return };
-        if variant.keys.contains_key("name") {
+        let (Some(suffix), Some(base)) = (variant.name, fields::NAME.get(table)) else { return };
+        if fields::NAME.is_set(&variant.keys) {
             return;
         }
         let at = self.variants.get(suffix).map_or(layers::NOWHERE, Spanned::span);
         let name = Spanned::new(at.clone(), layers::string(format!("{base}-{suffix}")));
-        table.remove("name");
-        table.insert(Spanned::new(at, "name".into()), name);
+        fields::NAME.remove(table);
+        table.insert(Spanned::new(at, fields::NAME.key().into()), name);
     }
 }
 
@@ -102,7 +102,7 @@ fn require_cluster(table: &Table, selection: &Selection) -> Result<(), CampaignE
     let sets_servers = selection.set.iter().any(|setting| Setting::is_of_servers(&setting.path));
     let needs_cluster = |flag: &str| flag != "--variant" && (flag != "--set" || sets_servers);
     match selection.flags().into_iter().find(|(flag, _)| needs_cluster(flag)) {
-        Some((flag, _)) if !table.contains_key("cluster") => {
+        Some((flag, _)) if !fields::CLUSTER.is_set(table) => {
             let what =
                 "needs a known system (--system; see `elenchus list systems`) or a campaign with `[cluster]`";
             Err(CampaignError::Invalid(format!("{flag}: {what}")))
@@ -114,13 +114,13 @@ fn require_cluster(table: &Table, selection: &Selection) -> Result<(), CampaignE
 /// If `nemesis` is a table in one layer, makes it one in the other. Otherwise a limit for one fault would replace the
 /// list of all, and a list would drop the limits.
 fn align_nemesis(both: [&mut Table; 2]) {
-    let has_table = |layer: &Table| layer.get("nemesis").is_some_and(|value| value.get_ref().is_table());
+    let has_table = |layer: &Table| fields::NEMESIS.table(layer).is_some();
     if !both.iter().any(|layer| has_table(layer)) {
         return;
     }
     for layer in both.into_iter().filter(|layer| !has_table(layer)) {
-        if let Some(list) = layer.remove("nemesis") {
-            layers::set(layer, "nemesis.faults", list.into_inner());
+        if let Some(list) = fields::NEMESIS.remove(layer) {
+            fields::FAULT_LIST.put(layer, list.into_inner());
         }
     }
 }

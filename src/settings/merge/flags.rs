@@ -5,7 +5,7 @@ use crate::settings::containers::orchestrated;
 use crate::settings::layers::{self, Table};
 use crate::settings::selection::Selection;
 use crate::settings::source::Source;
-use crate::settings::{Campaign, CampaignError, running};
+use crate::settings::{Campaign, CampaignError, fields, running};
 use elenchus_nemeses::FaultKind;
 use serde_json::{Map, Value};
 
@@ -22,12 +22,13 @@ impl Source {
         let below = with_client_flags(table, selection)?.unwrap_or(of_files);
         let mut inherited = self.add_flags(table, &below, flags)?;
         if self.names_entry {
-            inherited.extend(self.entry.iter().map(|entry| ("system".into(), entry.name().into())));
+            inherited
+                .extend(self.entry.iter().map(|entry| (fields::SYSTEM.to_string(), entry.name().into())));
         }
 
         // The tables of faults belong to the file's own list, and stay in force whichever faults a flag selects.
         let mut rest = table.clone();
-        rest.remove("nemesis");
+        fields::NEMESIS.remove(&mut rest);
         let mut campaign = Campaign {
             nemesis: flags.nemesis.clone().or(below.nemesis),
             nemesis_options: below.nemesis_options,
@@ -58,27 +59,35 @@ impl Source {
         flags: &Campaign,
     ) -> Result<Map<String, Value>, CampaignError> {
         let before: Vec<String> = table.keys().map(ToString::to_string).collect();
-        let is_table = |key| table.get(key).is_some_and(|value| value.get_ref().is_table());
         let mut layer = Table::new();
         for (key, value) in flags.given() {
-            let key = match &*key {
-                // The entry has become the campaign's `[cluster]`.
-                "system" if self.entry.is_some() => continue,
-                "workload" if is_table("workload") && value == elenchus_workloads::custom::NAME => continue,
-                "nemesis" if is_table("nemesis") => "nemesis.faults",
-                key => key,
-            };
-            layers::set(&mut layer, key, layers::from_json(&value));
+            layers::insert(&mut layer, &key, layers::from_json(&value));
+        }
+        // The entry has become the campaign's `[cluster]`.
+        if self.entry.is_some() {
+            fields::SYSTEM.remove(&mut layer);
+        }
+        // These flags must not replace the tables that they refer to.
+        let is_custom = flags.workload.as_deref() == Some(elenchus_workloads::custom::NAME);
+        if is_custom && fields::WORKLOAD.table(table).is_some() {
+            fields::WORKLOAD.remove(&mut layer);
+        }
+        if fields::NEMESIS.table(table).is_some()
+            && let Some(list) = fields::NEMESIS.remove(&mut layer)
+        {
+            fields::FAULT_LIST.put(&mut layer, list.into_inner());
         }
         // `--nemesis` without `scenarios` switches off those of the file.
         if flags.nemesis.as_ref().is_some_and(|faults| !faults.named().contains(&FaultKind::Scenarios)) {
-            layers::retain(table, |key| key != "scenarios" && key != "scenario");
+            fields::SCENARIOS.remove(table);
+            fields::SCENARIO.remove(table);
         }
         layers::apply(table, layer, &Table::new()).map_err(|error| self.invalid(error))?;
         let mut inherited = Map::from_iter(below.given());
         if below.custom_workload.is_some() || before.iter().any(|key| !table.contains_key(&**key)) {
-            let removing = flags.given().into_iter().filter(|(key, _)| key == "workload" || key == "nemesis");
-            inherited.extend(removing.map(|(key, _)| (key, Value::Null)));
+            let given = flags.given().into_iter().map(|(key, _)| key);
+            let can_remove = |key: &String| key == fields::WORKLOAD.key() || key == fields::NEMESIS.key();
+            inherited.extend(given.filter(can_remove).map(|key| (key, Value::Null)));
         }
         Ok(inherited)
     }

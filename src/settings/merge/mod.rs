@@ -18,10 +18,9 @@ mod tests;
 use super::about::Variant;
 use super::containers::{Containers, OWN_SETTINGS, images};
 use super::layers::{self, Table};
-use super::running;
 use super::selection::Selection;
 use super::source::Source;
-use super::{Campaign, CampaignError, Document, Server, Vary};
+use super::{Campaign, CampaignError, Document, Server, Vary, fields, running};
 use files::Files;
 use relocation::{LeftOut, Relocation};
 use serde_json::{Map, Value};
@@ -71,7 +70,7 @@ impl Source {
         binary::fill(&mut table, binary.or(selection.binary.as_deref()), &self.directory);
         let (mut campaign, mut inherited) = self.read_with_flags(&mut table, selection, flags)?;
         if has_longer_list {
-            inherited.insert("nemesis".into(), Value::Null);
+            inherited.insert(fields::NEMESIS.to_string(), Value::Null);
         }
         self.check_node_count(&campaign, &variant)?;
 
@@ -113,10 +112,9 @@ impl Source {
         variant: &ChosenVariant<'_>,
     ) -> Result<(), CampaignError> {
         let Some(entry) = &self.entry else { return Ok(()) };
-        let has_own_servers =
-            ["cluster.command", "cluster.role"].iter().any(|key| layers::get(&self.overlay, key).is_some());
+        let has_own_servers = fields::COMMAND.is_set(&self.overlay) || fields::ROLES.is_set(&self.overlay);
         let is_single_server = has_one_node(&self.base)
-            && (has_one_node(&variant.keys) || !variant.keys.contains_key("nodes"))
+            && (has_one_node(&variant.keys) || !fields::NODES.is_set(&variant.keys))
             && !has_own_servers;
         if is_single_server && campaign.nodes.as_ref().is_some_and(|nodes| nodes.0.len() > 1) {
             return Err(CampaignError::Invalid(format!(
@@ -129,7 +127,7 @@ impl Source {
     }
 
     fn campaign_directory(&self, campaign: &Campaign, table: &Table) -> Result<PathBuf, CampaignError> {
-        let Some(written) = table.get("campaign-directory") else { return Ok(self.directory.clone()) };
+        let Some(written) = fields::DIRECTORY.value(table) else { return Ok(self.directory.clone()) };
         let directory = self.directory.join(&campaign.folder);
         if !directory.is_dir() {
             let what = format!("campaign-directory: {} is not a directory", directory.display());
@@ -179,7 +177,7 @@ fn stored_keys(
     relocation: Relocation,
 ) -> Map<String, Value> {
     let mut keys = layers::to_json(table);
-    keys.insert("campaign-directory".into(), campaign.folder.to_string_lossy().into());
+    keys.insert(fields::DIRECTORY.to_string(), campaign.folder.to_string_lossy().into());
     if let Some(Value::Object(about)) = keys.get_mut("about") {
         if relocation == Relocation::Orchestrated {
             // With these, the document would describe a server on this machine.
@@ -192,5 +190,8 @@ fn stored_keys(
 }
 
 fn has_one_node(table: &Table) -> bool {
-    table.get("nodes").and_then(|nodes| nodes.get_ref().as_integer()).is_some_and(|n| n.as_str() == "1")
+    fields::NODES
+        .value(table)
+        .and_then(|nodes| nodes.get_ref().as_integer())
+        .is_some_and(|n| n.as_str() == "1")
 }

@@ -6,7 +6,7 @@ use crate::settings::layers::{self, Table};
 use crate::settings::running::{self, Stripped};
 use crate::settings::selection::Selection;
 use crate::settings::source::Source;
-use crate::settings::{CampaignError, dropped_keys};
+use crate::settings::{CampaignError, dropped_keys, fields};
 use std::collections::BTreeSet;
 
 /// Where the upper layers move the nodes of a campaign.
@@ -61,7 +61,7 @@ impl Relocating<'_> {
             Relocation::Orchestrated
         } else if is_running && !running::is_external(self.base) {
             Relocation::Running
-        } else if !selection.hosts.is_empty() || layers::get(chosen, "cluster.hosts").is_some() {
+        } else if !selection.hosts.is_empty() || fields::HOSTS.is_set(chosen) {
             Relocation::Hosts
         } else if !selection.image.is_empty()
             || [&*self.base, chosen, &*self.variant].into_iter().any(images::has_images)
@@ -104,7 +104,7 @@ impl Relocating<'_> {
         // A hunt must not compact a store that was there before.
         let is_unit = |path: &[String]| path[0] == "cluster" && path.ends_with(&["unit".into()]);
         if layers::paths(self.chosen).iter().any(|(path, _)| is_unit(path)) {
-            self.base.remove("fault");
+            fields::FAULT_LIBRARY.remove(self.base);
         }
         Ok(left_out)
     }
@@ -132,15 +132,15 @@ impl Relocating<'_> {
             return Err(CampaignError::Invalid(format!("--set: `{key}` {what}")));
         }
         running::strip_machine(self.variant);
-        Ok(running::strip(self.base, layers::get(self.chosen, "cluster.control").is_some()))
+        Ok(running::strip(self.base, fields::CONTROL.is_set(self.chosen)))
     }
 
     /// The hosts are the nodes, except that a single server needs only the first.
     fn for_hosts(&mut self) {
-        let deciding: &Table = if self.variant.contains_key("nodes") { self.variant } else { self.base };
+        let deciding: &Table = if fields::NODES.is_set(self.variant) { self.variant } else { self.base };
         if !has_one_node(deciding) {
-            self.base.remove("nodes");
-            self.variant.remove("nodes");
+            fields::NODES.remove(self.base);
+            fields::NODES.remove(self.variant);
         }
     }
 
@@ -153,9 +153,7 @@ impl Relocating<'_> {
     /// refused where they cannot run.
     fn remove_known_audit_commands(&mut self) {
         if self.source.entry.is_some() {
-            for key in ["digest", "data-check", "role"] {
-                layers::remove(self.base, &format!("cluster.audit.{key}"));
-            }
+            fields::AUDIT.retain(self.base, |key| !["digest", "data-check", "role"].contains(&key));
         }
     }
 }

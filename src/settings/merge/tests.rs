@@ -59,6 +59,50 @@ fn repeated(arguments: &str) -> String {
     first.again[first.again.find("--").unwrap()..].to_owned()
 }
 
+/// A merge would silently skip a key that was misspelt in its declaration, or renamed in the campaign.
+#[test]
+fn a_campaign_has_every_key_that_a_merge_edits() {
+    use crate::settings::containers::orchestrated::HOW_NODES_RUN;
+    use crate::settings::{fields, running};
+
+    let is_unknown = |key: &str| {
+        let last = key.rsplit('.').next().unwrap();
+        // The tables that select among several forms need their key, before any other can be read.
+        let is_of_client = key.starts_with("cluster.client.") && last != "kind";
+        let kind = if is_of_client { "cluster.client.kind = 'etcd'" } else { "" };
+        let read = with_file(&format!("{key} = 1979-05-27\n{kind}"), |file| Campaign::read(Path::new(file)));
+        read.is_err_and(|error| error.to_string().contains(&format!("unknown field `{last}`")))
+    };
+    let in_role = |key: &&str| format!("cluster.role.db.{key}");
+    let in_cluster = |key: &&str| format!("cluster.{key}");
+    let mut keys = Vec::from_iter(fields::ALL.iter().map(ToString::to_string));
+    keys.extend(fields::role::ALL.iter().map(in_role));
+    keys.extend(fields::fault::ALL.iter().map(|key| format!("nemesis.own.{key}")));
+    keys.extend(running::INDEPENDENT.iter().map(in_cluster));
+    keys.retain(|key| is_unknown(key));
+    // Only a merge knows these two, and it removes them.
+    assert_eq!(keys, [fields::UNSET.key(), fields::FAULT_LIBRARY.key()]);
+    for key in &HOW_NODES_RUN {
+        assert!(!is_unknown(&in_cluster(key)) || !is_unknown(&in_role(key)), "{key}");
+    }
+
+    for misspelt in
+        ["nodez", "about.programs", "cluster.host", "cluster.role.db.img", "cluster.client.adress"]
+    {
+        assert!(is_unknown(misspelt), "{misspelt}");
+    }
+}
+
+#[test]
+fn a_swarm_keeps_the_retries_that_the_user_asked_for() {
+    let retries = |text: &str| {
+        let flags = "--sim --swarm --nemesis kill,pause --seed 1";
+        with_file(text, |file| trial(&format!("{file} {flags}"))).unwrap().retry_reads
+    };
+    assert_eq!(retries("retry-reads = '70ms'"), "70ms".parse().ok());
+    assert_eq!(retries("nodes = 3"), None);
+}
+
 #[test]
 fn the_command_names_only_what_differs() {
     for (arguments, again) in [
