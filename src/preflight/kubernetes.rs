@@ -2,7 +2,7 @@
 
 use crate::plan::TrialSpec;
 use crate::run::compose::block_on;
-use crate::run::finding::Finding;
+use crate::run::finding::{Finding, SEE_THE_ERROR};
 use crate::run::kubernetes::{GUIDE, check_pods, kubectl, list, sidecars};
 use elenchus_core::outcome::Cause;
 use elenchus_host::kubernetes::Kubectl;
@@ -54,7 +54,7 @@ pub(crate) fn examine(plans: &[TrialSpec]) -> Vec<Finding> {
             finding(
                 "faults on pods",
                 safe.map(|()| "none would lose data or reach beyond a pod".into()),
-                "see the error",
+                SEE_THE_ERROR,
             ),
         ];
         if let Some(first) = pods.iter().find(|it| missing.is_empty() && it.pod.is_alive()) {
@@ -71,7 +71,7 @@ pub(crate) fn examine(plans: &[TrialSpec]) -> Vec<Finding> {
         }
         Ok(findings)
     });
-    examined.unwrap_or_else(|why| vec![finding("pods", Err(why), "see the error")])
+    examined.unwrap_or_else(|why| vec![finding("pods", Err(why), SEE_THE_ERROR)])
 }
 
 async fn missing_permissions(kubectl: &Kubectl, deletes: bool) -> Result<Vec<String>, Cause> {
@@ -90,7 +90,7 @@ async fn missing_permissions(kubectl: &Kubectl, deletes: bool) -> Result<Vec<Str
 pub(crate) fn check(plans: &[TrialSpec]) -> Result<(), String> {
     match examine(plans).into_iter().find(|finding| !finding.ok) {
         None => Ok(()),
-        Some(Finding { why, remedy, .. }) if remedy == "see the error" => Err(why),
+        Some(Finding { why, remedy, .. }) if remedy == SEE_THE_ERROR => Err(why),
         Some(Finding { why, remedy, .. }) => Err(format!("{why}; {remedy}")),
     }
 }

@@ -50,6 +50,9 @@ impl Finding {
     }
 }
 
+/// The remedy of a failure whose reason already says what to do.
+pub(crate) const SEE_THE_ERROR: &str = "see the error";
+
 /// What allows user namespaces.
 pub(crate) const USER_NAMESPACES_REMEDY: &str = "sysctl user.max_user_namespaces=15000, \
     kernel.unprivileged_userns_clone=1, kernel.apparmor_restrict_unprivileged_userns=0; in a container, a seccomp \

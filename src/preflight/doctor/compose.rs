@@ -3,6 +3,7 @@
 use super::Finding;
 use crate::plan::TrialSpec;
 use crate::run::compose::{self, OtherTrials, Program, project};
+use crate::run::finding::SEE_THE_ERROR;
 use elenchus_core::outcome::Cause;
 use elenchus_host::docker::Engine;
 
@@ -16,7 +17,7 @@ pub fn examine(plan: &TrialSpec) -> Vec<Finding> {
     let mut add = |what: &str, result: Result<String, Cause>| {
         findings.push(match result {
             Ok(how) => Finding::yes(what, how).needed(),
-            Err(why) => Finding::missing(what, why.to_string(), "see the error"),
+            Err(why) => Finding::missing(what, why.to_string(), SEE_THE_ERROR),
         });
     };
     let mut about_faults = Vec::new();

@@ -6,6 +6,7 @@ use super::Finding;
 use super::needs::host_programs;
 use crate::plan::TrialSpec;
 use crate::plan::hosts::{accesses, settings, unit_names};
+use crate::run::finding::SEE_THE_ERROR;
 use elenchus_core::process::NodeId;
 use elenchus_core::sorting::CollectMap;
 use elenchus_host::agent::{Availability, LOCKED_REMEDY};
@@ -35,7 +36,7 @@ pub fn examine(plan: &TrialSpec) -> Vec<Finding> {
     let runtime = runtime.map_err(|error| format!("cannot create the async runtime: {error}"));
     runtime
         .and_then(|runtime| runtime.block_on(check_all(plan, description)))
-        .unwrap_or_else(|why| vec![Finding::missing("hosts", why, "see the error")])
+        .unwrap_or_else(|why| vec![Finding::missing("hosts", why, SEE_THE_ERROR)])
 }
 
 async fn check_all(plan: &TrialSpec, description: &ClusterDescription) -> Result<Vec<Finding>, String> {
@@ -68,9 +69,8 @@ async fn check_all(plan: &TrialSpec, description: &ClusterDescription) -> Result
     if ready.iter().flatten().count() == hosts.len() {
         let network = super::network::examine(plan, description, &hosts, &checks.helper.path).await;
         findings.extend(
-            network.unwrap_or_else(|error| {
-                vec![Finding::missing("network", error.to_string(), "see the error")]
-            }),
+            network
+                .unwrap_or_else(|error| vec![Finding::missing("network", error.to_string(), SEE_THE_ERROR)]),
         );
     }
     Ok(findings)
@@ -212,7 +212,7 @@ impl HostChecks {
 
     async fn helper(&self, found: &mut HostFindings<'_>) -> Result<(), Stop> {
         let installed = self.helper.install(found.host).await;
-        let was_there = installed.map_err(|error| found.stop("helper", error.cause, "see the error"))?;
+        let was_there = installed.map_err(|error| found.stop("helper", error.cause, SEE_THE_ERROR))?;
         let how = if was_there { "is installed" } else { "was installed, and is kept for later trials" };
         found.yes("helper", format!("{} {how}", self.helper.path));
         Ok(())
@@ -242,7 +242,7 @@ impl HostChecks {
         let output = examine_unit(found.host, &self.helper.path, unit).await;
         match or_stop(found, output)? {
             Availability::Yes(how) => found.yes(&format!("unit {unit}"), how),
-            Availability::No(why) => found.missing(&format!("unit {unit}"), why, "see the error"),
+            Availability::No(why) => found.missing(&format!("unit {unit}"), why, SEE_THE_ERROR),
         }
         Ok(())
     }
@@ -251,11 +251,7 @@ impl HostChecks {
         let command = format!("{} agent look --clock {}", quoted(&self.helper.path), self.clock);
         let output = found.run_as_root(&command).await?;
         let answer: HelperAnswer = serde_json::from_slice(output.text().as_bytes()).map_err(|_| {
-            found.stop(
-                "faults",
-                format!("the helper failed: {}", output.status_with_error()),
-                "see the error",
-            )
+            found.stop("faults", format!("the helper failed: {}", output.status_with_error()), SEE_THE_ERROR)
         })?;
         if answer.locked {
             found.missing("lock", "another trial is using this host", LOCKED_REMEDY);

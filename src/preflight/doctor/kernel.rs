@@ -2,6 +2,7 @@
 
 use super::Finding;
 use super::machine::NAMESPACES;
+use crate::run::finding::SEE_THE_ERROR;
 use elenchus_host::agent::Availability;
 use elenchus_host::local::isolation::Refusal;
 use elenchus_host::local::resources::freezer;
@@ -58,7 +59,7 @@ fn remedy(refusal: &Refusal, kind: &str) -> &'static str {
             "sysctl kernel.apparmor_restrict_unprivileged_userns=0: with AppArmor, as on Ubuntu 24.04, a user \
              namespace can be created but has no capabilities"
         }
-        _ => "see the error",
+        _ => SEE_THE_ERROR,
     }
 }
 

@@ -2,6 +2,7 @@
 
 use super::Finding;
 use crate::plan::Testbed;
+use crate::run::finding::SEE_THE_ERROR;
 use elenchus_host::kubernetes::DELETE_POD;
 use elenchus_nemeses::FaultKind;
 
@@ -23,7 +24,7 @@ pub fn faults_on(testbed: Testbed) -> Vec<Finding> {
             Err(why) => {
                 let lost = format!("`{fault}` is excluded from `all`, and is an error if requested");
                 let remedy = match testbed.method(&fault) {
-                    Ok(_) => "see the error",
+                    Ok(_) => SEE_THE_ERROR,
                     Err(_) => "see docs/reference/faults.md (`list --faults`) for where it is supported",
                 };
                 Finding::no(what, why, lost, remedy)

@@ -4,6 +4,7 @@ use super::{Finding, machine};
 use crate::files::programs::{expand_path, is_program, locate};
 use crate::plan::planner::Impossible;
 use crate::plan::{Testbed, TrialSpec};
+use crate::run::finding::SEE_THE_ERROR;
 use crate::settings::Campaign;
 use elenchus_core::host::IsolationRequest;
 use elenchus_core::process::NodeId;
@@ -32,7 +33,7 @@ pub fn plan(planned: &Result<TrialSpec, Impossible>) -> Finding {
                 format!("{} on {nodes} × {}, and all templates are valid", plan.workload, plan.system_name()),
             )
         }
-        Err(why) => Finding::missing(what, why.to_string(), "see the error"),
+        Err(why) => Finding::missing(what, why.to_string(), SEE_THE_ERROR),
     }
 }
 

@@ -4,6 +4,7 @@ use super::site::{ANSWER_MAX, Lookup, version_line};
 use crate::plan::TrialSpec;
 use crate::preflight::doctor::{Finding, needs};
 use crate::run::compose::{Program, block_on, project};
+use crate::run::finding::SEE_THE_ERROR;
 use crate::settings::containers::Containers;
 use elenchus_core::outcome::Cause;
 use elenchus_host::docker::{Engine, Image, Project};
@@ -116,7 +117,7 @@ impl Images {
                 Ok(())
             };
             if let Some(Err(why)) = (!is_known).then(|| self.open(name, search)) {
-                return vec![Finding::missing(format!("image {name}"), why.to_string(), "see the error")];
+                return vec![Finding::missing(format!("image {name}"), why.to_string(), SEE_THE_ERROR)];
             }
         }
         let finding = |(program, images, fault): Need<'_>| {

@@ -14,6 +14,7 @@ use crate::plan::{CampaignPlan, Testbed, TrialSpec};
 use crate::preflight::doctor::{Finding, needs};
 use crate::preflight::layout;
 use crate::registry::Registry;
+use crate::run::finding::SEE_THE_ERROR;
 use crate::settings::about::{About, Variant};
 use crate::settings::selection::Selection;
 use crate::settings::source::Source;
@@ -458,7 +459,7 @@ impl<'a> Setup<'a> {
             Some(Finding::yes(SERVER, format!("{}{version}", self.binary()?)).needed())
         };
         let explained = |problem: Finding| match problem.remedy.is_empty() {
-            true => Finding { remedy: "see the error".into(), ..problem },
+            true => Finding { remedy: SEE_THE_ERROR.into(), ..problem },
             false => problem,
         };
         self.problem.clone().map(explained).or_else(found)

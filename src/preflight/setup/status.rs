@@ -4,6 +4,7 @@ use super::{Reach, Setup};
 use crate::plan::Testbed;
 use crate::preflight::doctor::Finding;
 use crate::registry::Registry;
+use crate::run::finding::SEE_THE_ERROR;
 use crate::settings::Campaign;
 use crate::settings::selection::Selection;
 use serde::Serialize;
@@ -108,7 +109,7 @@ impl Status {
         match &self.missing {
             None => Finding::yes(what, noted(&self.found())),
             Some(missing) => {
-                let (why, remedy) = missing.split_once("; ").unwrap_or((missing, "see the error"));
+                let (why, remedy) = missing.split_once("; ").unwrap_or((missing, SEE_THE_ERROR));
                 Finding::no(what, noted(why), format!("`--system {}`", self.name), remedy)
             }
         }
