@@ -72,9 +72,11 @@ impl<'c> Checks<'c> {
     }
 }
 
+pub(crate) const PANICKED: &str = "the checker panicked";
+
 /// The reason for the verdict of a checker that panicked.
 pub(crate) fn panic_text(panic: &(dyn std::any::Any + Send)) -> String {
-    format!("the checker panicked: {}", panic_message(panic))
+    format!("{PANICKED}: {}", panic_message(panic))
 }
 
 pub(crate) fn panic_message(panic: &(dyn std::any::Any + Send)) -> &str {

@@ -400,7 +400,7 @@ pub struct Proof {
 /// A part of the error of a clock fault whose effect on the program differs from that of a wrong clock on any
 /// machine, so that nothing follows from what the program did meanwhile. Errors reach the log as text, also
 /// from other hosts, so they are recognised by this text.
-pub const UNFIT: &str = "the fault does not fit the program";
+pub const UNFIT: &str = crate::marker::Marker::Unfit.phrase();
 
 /// The time limit for injecting or healing a fault.
 pub const FAULT_TIMEOUT: Duration = Duration::from_secs(10);

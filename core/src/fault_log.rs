@@ -11,10 +11,11 @@
 //! proof that cannot be read becomes an error of its span, never a panic and never a proof.
 
 use crate::event::{Event, Index, Kind};
-use crate::fault::{Fault, FaultId, Proof, UNFIT};
+use crate::fault::{Fault, FaultId, Proof};
 use crate::fault_spec::{FaultAction, FaultSpec};
 use crate::fault_traits::Trait;
 use crate::history::{EventRef, History};
+use crate::marker::Marker;
 use crate::outcome::Cause;
 use crate::plain::{from_value, to_value};
 use crate::process::Process;
@@ -182,16 +183,23 @@ impl Span {
         (from, self.until().map_or(end, |(_, time)| time).max(from))
     }
 
-    /// Why it does not fit the program ([`UNFIT`]), if it does not.
+    /// The error of its injection, if that failed.
+    #[doc(hidden)]
+    pub fn injection_error(&self) -> Option<&str> {
+        // `add_phase` puts the phase before each error.
+        self.errors.iter().find_map(|error| error.strip_prefix("injected: "))
+    }
+
+    /// Why it does not fit the program ([`UNFIT`](crate::fault::UNFIT)), if it does not.
     pub fn unfit(&self) -> Option<&str> {
-        let refused = self.errors.iter().find(|error| error.contains(UNFIT)).map(String::as_str);
+        let refused = self.errors.iter().find(|error| Marker::Unfit.marks(error)).map(String::as_str);
         refused.or_else(|| self.proof_healed.as_ref().map(|proof| &*proof.text).filter(|_| self.was_unfit()))
     }
 
     /// Whether it was in force on a program that it does not fit, until that was noticed: what the program
     /// did meanwhile proves nothing.
     pub fn was_unfit(&self) -> bool {
-        self.proof_healed.as_ref().is_some_and(|proof| proof.text.contains(UNFIT))
+        self.proof_healed.as_ref().is_some_and(|proof| Marker::Unfit.marks(&proof.text))
     }
 
     /// Whether it was injected, and is known to have had an effect.
@@ -466,7 +474,7 @@ mod tests {
             ]);
             spans(&sealed(&events)).remove(0)
         };
-        let why = format!("n1: {UNFIT}: process 7 waits");
+        let why = format!("n1: {}: process 7 waits", Marker::Unfit);
         let fits = span(&Ok(proof(true)), "correct again");
         assert!(fits.hit_while_open() && fits.unfit().is_none());
         let late = span(&Ok(proof(true)), &why);

@@ -95,6 +95,16 @@ pub enum Reason {
     UnfitResponse,
 }
 
+/// What a history shows about an isolation level.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum LevelStatus {
+    Violated,
+    Holds,
+    NotChecked,
+}
+
 /// How many operations had each outcome.
 #[derive(Clone, Copy, Debug, Deserialize)]
 pub struct Outcomes {
@@ -141,11 +151,33 @@ pub const INJECTED: Figure<usize> = Figure::new("injected");
 pub const BY_KIND: Figure<Value> = Figure::new("by_kind");
 /// The faults that the system is not made to survive.
 pub const BEYOND_ASSUMPTIONS: Figure<Vec<String>> = Figure::new("beyond_assumptions");
+/// How many faults did to the program what no real failure would do.
+pub const UNFIT: Figure<usize> = Figure::new("unfit");
+pub const UNHEALED: Figure<usize> = Figure::new("unhealed");
 pub const SCENARIOS: Figure<Vec<Value>> = Figure::new("scenarios");
+/// Why each of these scenarios could not run.
+pub const SCENARIOS_LEFT_OUT: Figure<BTreeMap<String, String>> = Figure::new("scenarios_left_out");
 pub const CRASHES: Figure<Vec<Value>> = Figure::new("crashes");
 pub const FIRST_OK_MS: Figure<Map<String, Value>> = Figure::new("first_ok_ms");
 
 // Of `isolation`, `linearizability` and `consensus`.
 pub const ANOMALIES: Figure<BTreeMap<String, usize>> = Figure::new("anomalies");
+pub const CYCLES: Figure<Value> = Figure::new("cycles");
+pub const CYCLE_COUNTS: Figure<BTreeMap<String, usize>> = Figure::new("cycle_counts");
+pub const LEVELS: Figure<BTreeMap<String, LevelStatus>> = Figure::new("levels");
+pub const REQUESTED_LEVELS: Figure<Vec<String>> = Figure::new("requested");
+/// The weakest isolation levels that the history violates.
+pub const RULED_OUT: Figure<Vec<String>> = Figure::new("ruled_out");
+/// The strongest isolation levels that it satisfies.
+pub const POSSIBLE: Figure<Vec<String>> = Figure::new("possible");
+/// How far an undecided search came.
+pub const REACHED: Figure<u32> = Figure::new("reached");
 pub const ANSWERS_UNEXAMINED: Figure<usize> = Figure::new("answers_unexamined");
 pub const TERMS: Figure<u64> = Figure::new("terms");
+
+// Of `sql-sessions`, and of Maelstrom's sets.
+pub const SQL_SERVERS: Figure<Value> = Figure::new("servers");
+/// The element of the first anomaly, whose messages the report follows.
+pub const ELEMENT: Figure<Value> = Figure::new("element");
+/// How many milliseconds an element took to become stable, by quantile.
+pub const STABLE_LATENCIES: Figure<Map<String, Value>> = Figure::new("stable_latencies");

@@ -48,6 +48,8 @@ pub mod format;
 pub mod generator;
 pub mod history;
 pub mod host;
+#[doc(hidden)]
+pub mod marker;
 pub mod model;
 #[doc(hidden)]
 pub mod note;

@@ -10,8 +10,9 @@ use crate::node_state::{Effect, Effects, NodeStates, RunState};
 use crate::target::{self, Reach};
 use crate::{Colours, wording};
 use elenchus_core::cluster::Cluster;
-use elenchus_core::fault::{ClockFault, Fault, FaultId, UNFIT};
+use elenchus_core::fault::{ClockFault, Fault, FaultId};
 use elenchus_core::fault_spec::FaultSpec;
+use elenchus_core::marker::Marker;
 use elenchus_core::outcome::Cause;
 use elenchus_core::process::NodeId;
 use elenchus_core::random::Rng;
@@ -135,7 +136,7 @@ fn is_correct(offset_ns: i64) -> bool {
 
 /// Reads a clock until it shows what is expected, a few times at most, and returns the last reading; `None`
 /// if the node never read it. A reading on a busy machine may be late, and a strobing clock shows its offset
-/// only half of the time. An error: the fault does not fit the program ([`UNFIT`]).
+/// only half of the time. An error: the fault does not fit the program ([`Marker::Unfit`]).
 async fn read_until(
     cluster: &dyn Cluster,
     node: &NodeId,
@@ -149,7 +150,7 @@ async fn read_until(
         }
         match cluster.clock(node).await {
             Ok(again) => offset = again.or(offset),
-            Err(cause) if cause.0.contains(UNFIT) => return Err(cause),
+            Err(cause) if Marker::Unfit.marks(&cause.0) => return Err(cause),
             Err(_) => break,
         }
     }
@@ -281,6 +282,7 @@ const READINGS_MAX: usize = 32;
 mod tests {
     use super::*;
     use crate::testing::{Trial, clock_jump, kill, nodes, pause};
+    use elenchus_core::fault::UNFIT;
     use elenchus_core::random::Seed;
     use std::collections::HashSet;
 

@@ -20,8 +20,9 @@ use crate::clock::Reading;
 use crate::{kill, power};
 use elenchus_core::LocalFuture;
 use elenchus_core::cluster::{Cluster, HeldBack, ProcessCounts};
-use elenchus_core::fault::{ClockFault, FaultId, FileDamage, Loss, UNFIT};
+use elenchus_core::fault::{ClockFault, FaultId, FileDamage, Loss};
 use elenchus_core::fault_spec::FaultSpec;
+use elenchus_core::marker::Marker;
 use elenchus_core::outcome::Cause;
 use elenchus_core::process::NodeId;
 use std::collections::BTreeMap;
@@ -276,7 +277,7 @@ struct ConditionState {
 
 /// Whether a clock stayed correct because the fault does not fit the program.
 fn is_unfit(cause: &Cause) -> bool {
-    cause.0.contains(UNFIT)
+    Marker::Unfit.marks(&cause.0)
 }
 
 /// The result of reconciling a node, by what was to be changed.

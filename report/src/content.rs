@@ -224,7 +224,7 @@ impl Content {
     pub fn headline(&self) -> Option<(&ShownAnomaly, &Witness, String)> {
         let first = self.anomalies.first()?;
         let why = self.why.strip_prefix(&first.checker)?;
-        Some((first, first.witness.as_ref()?, summary::conclusion(why, &first.anomaly)?))
+        Some((first, first.witness.as_ref()?, summary::conclusion(why, &first.anomaly, &self.verdicts)?))
     }
 
     /// The messages that are missing from a queue or a log, if there are times to plot them by.

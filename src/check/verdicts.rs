@@ -4,6 +4,7 @@ use crate::files::{self, ReadError, file, read_json};
 use crate::plan::TrialSpec;
 use crate::registry::Registry;
 use elenchus_core::checker::Checker;
+use elenchus_core::figure;
 use elenchus_core::history::Malformed;
 use elenchus_core::store::history_file::HistoryError;
 use elenchus_core::verdict::{Validity, Verdict};
@@ -34,8 +35,7 @@ impl Verdicts {
     pub(crate) fn lacks_only_progress(&self) -> bool {
         let mut open = self.verdicts.iter().filter(|verdict| verdict.validity != Validity::Valid);
         let is_unchecked = |verdict: &Verdict| {
-            verdict.checker == elenchus_checkers::progress::NAME
-                && verdict.figures.contains_key(elenchus_checkers::progress::UNCHECKED_FIGURE)
+            verdict.checker == elenchus_checkers::progress::NAME && figure::UNCHECKED.of(verdict).is_some()
         };
         self.validity == Validity::Unknown && open.all(is_unchecked)
     }

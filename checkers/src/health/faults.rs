@@ -12,6 +12,7 @@ use elenchus_core::fault_log::{self, Span};
 use elenchus_core::fault_spec::{FaultAction, FaultSpec};
 use elenchus_core::figure;
 use elenchus_core::history::{History, Malformed};
+use elenchus_core::marker::Marker;
 use elenchus_core::process::NodeId;
 use elenchus_core::sorting::CollectMap;
 use elenchus_core::verdict::{Validity, Verdict};
@@ -34,11 +35,11 @@ pub const NAME: &str = "faults";
 
 /// The name of the figure that counts faults which hit a program for which they are not suitable. If it is
 /// present, no violation of that trial is proven.
-pub const UNFIT_FIGURE: &str = "unfit";
+pub const UNFIT_FIGURE: &str = figure::UNFIT.name();
 
 /// The name of the figure that counts the faults that could not be healed. If it is present, the cluster cannot
 /// be expected to recover.
-pub const UNHEALED_FIGURE: &str = "unhealed";
+pub const UNHEALED_FIGURE: &str = figure::UNHEALED.name();
 
 impl Faults {
     /// A checker for a trial in which these kinds of fault (`partition`, `kill`…) were requested by name.
@@ -168,10 +169,10 @@ impl Checker for Faults {
             kinds.iter().map(|(kind, spans)| ((*kind).to_owned(), figures(spans, history))).collect_map();
         let verdict = match spans.iter().filter(|span| span.was_unfit()).count() {
             0 => verdict,
-            unfit => verdict.with_figure(UNFIT_FIGURE, unfit),
+            unfit => verdict.with(figure::UNFIT, unfit),
         };
         let verdict =
-            if unhealed.is_empty() { verdict } else { verdict.with_figure(UNHEALED_FIGURE, unhealed.len()) };
+            if unhealed.is_empty() { verdict } else { verdict.with(figure::UNHEALED, unhealed.len()) };
         let verdict = if self.beyond.is_empty() {
             verdict
         } else {
@@ -186,7 +187,7 @@ impl Checker for Faults {
 
 /// The kind of a fault whose injection failed, and the error.
 fn failed_injection(span: &Span) -> Option<(&str, &str)> {
-    Some((&span.fault, span.errors.iter().find_map(|error| error.strip_prefix("injected: "))?))
+    Some((&span.fault, span.injection_error()?))
 }
 
 fn is_command(span: &Span, history: &History) -> bool {
@@ -211,11 +212,12 @@ fn why_unhealed(span: &Span) -> Option<String> {
 
 /// Adds the reason why a fault is not suitable for the program, unless `why` contains it already.
 fn with_unfit(why: String, spans: &[Span]) -> String {
-    let unfit = |span: &Span| {
-        span.unfit().map(|why| (span.fault.clone(), why.trim_start_matches("injected: ").to_owned()))
-    };
+    fn unfit(span: &Span) -> Option<(&str, &str)> {
+        let refusal = span.injection_error().filter(|error| Marker::Unfit.marks(error));
+        Some((&span.fault, refusal.or(span.unfit())?))
+    }
     match spans.iter().find_map(unfit) {
-        Some((fault, unfit)) if !why.contains(&unfit) => format!("{why}; {fault}: {unfit}"),
+        Some((fault, unfit)) if !why.contains(unfit) => format!("{why}; {fault}: {unfit}"),
         _ => why,
     }
 }

@@ -9,6 +9,7 @@ use crate::exhibits;
 use crate::vacuity::{Coverage, observes};
 use elenchus_core::budget::Budget;
 use elenchus_core::event::Index;
+use elenchus_core::figure;
 use elenchus_core::model::Model;
 use elenchus_core::operation::Operation;
 use elenchus_core::outcome::{Failure, Outcome};
@@ -136,7 +137,7 @@ pub(super) fn overall_verdict(
         }
     };
     if let Some(first) = unknown.iter().filter_map(|(finding, _)| reached(finding)).min() {
-        verdict = verdict.with_figure("reached", first);
+        verdict = verdict.with(figure::REACHED, first);
     }
     let sum = findings.iter().map(|finding| finding.configurations).sum::<u64>();
     let record_frontier = findings.iter().map(|finding| finding.frontier_max).max().unwrap_or(0);

@@ -1,9 +1,11 @@
 //! A model that is given as an initial state and a step function.
 
 use super::conflict;
+use crate::compose::PANICKED;
 use crate::linearizability::check_operations;
 use crate::linearizability::step_function::StepFunction;
 use elenchus_core::budget::Budget;
+use elenchus_core::figure;
 use elenchus_core::operation::Operation;
 use elenchus_core::outcome::{Failure, Outcome};
 use elenchus_core::verdict::{Validity, Verdict};
@@ -128,8 +130,8 @@ where
         }
         if verdict.validity == Validity::Unknown {
             let blamed = "the step function, which must accept operations in any order, panicked";
-            verdict.why = verdict.why.replace("the checker panicked", blamed);
-            if budget.is_over() || verdict.figures.get("reached").is_some_and(|position| position != 0) {
+            verdict.why = verdict.why.replace(PANICKED, blamed);
+            if budget.is_over() || figure::REACHED.of(&verdict).is_some_and(|position| position != 0) {
                 verdict.why += self.advice();
             }
         }

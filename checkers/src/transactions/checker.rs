@@ -15,12 +15,13 @@ use crate::exhibits::count;
 use crate::models::initial_values::InitialValues;
 use elenchus_core::budget::Budget;
 use elenchus_core::checker::Checker;
-use elenchus_core::figure;
+use elenchus_core::figure::{self, LevelStatus};
 use elenchus_core::history::{History, Malformed};
 use elenchus_core::sorting::CollectMap;
 use elenchus_core::value::Value;
 use elenchus_core::verdict::{self, Validity, Verdict};
-use serde_json::{Map, json};
+use serde_json::json;
+use std::collections::BTreeMap;
 
 /// What transactions read and write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -146,16 +147,8 @@ impl Isolation {
         let broken = self.levels.iter().filter(|level| examined.is_ruled_out(level));
         let broken = broken.map(|level| level.name).collect::<Vec<_>>().join(" and not ");
         let is_any_left = LEVELS.iter().any(|level| !examined.is_ruled_out(level));
-        let still = match (possible.is_empty(), is_any_left) {
-            (false, _) => format!("still possible: {}", possible.join(", ")),
-            (true, false) => "no level is still possible".to_owned(),
-            (true, true) => "the others are undecided".to_owned(),
-        };
-        let mut why = format!(
-            "{}; so the history is not {broken} (ruled out: {} and all stronger levels; {still})",
-            anomaly.sentence,
-            out.join(", ")
-        );
+        let survey = survey(&names(out), &names(possible.clone()), is_any_left);
+        let mut why = format!("{}; so the history is not {broken}{survey}", anomaly.sentence);
         // In SQL this name means another level in some databases.
         if broken == "repeatable-read" && possible.contains(&"strong-snapshot-isolation") {
             why.push_str("; PostgreSQL's REPEATABLE READ is `snapshot-isolation`");
@@ -185,16 +178,15 @@ impl Isolation {
         vacuous(all).is_none() && (examined.has_read || !self.is_trial)
     }
 
-    /// For each level `violated`, `holds` or `not-checked`.
-    fn statuses(&self, all: &Transactions<'_>, examined: &Examined) -> Map<String, serde_json::Value> {
+    fn statuses(&self, all: &Transactions<'_>, examined: &Examined) -> BTreeMap<String, LevelStatus> {
         let is_checked = self.is_checked(all, examined);
         let status =
             |level: &Level| match (examined.is_ruled_out(level), is_checked && examined.is_holding(level)) {
-                (true, _) => "violated",
-                (false, true) => "holds",
-                (false, false) => "not-checked",
+                (true, _) => LevelStatus::Violated,
+                (false, true) => LevelStatus::Holds,
+                (false, false) => LevelStatus::NotChecked,
             };
-        LEVELS.iter().map(|level| (level.name.to_owned(), status(level).into())).collect_map()
+        LEVELS.iter().map(|level| (level.name.to_owned(), status(level))).collect_map()
     }
 
     /// The result for a history without such an anomaly. `counts` says how much was examined.
@@ -230,6 +222,27 @@ impl Isolation {
         };
         (Validity::Valid, format!("{names}: no {sought} anomalies in {counts}{read}{beyond}{interleaved}"))
     }
+}
+
+fn names(levels: Vec<&str>) -> Vec<String> {
+    levels.into_iter().map(str::to_owned).collect()
+}
+
+/// The part of a violation's reason that says which levels are ruled out, and which are not.
+fn survey(ruled_out: &[String], possible: &[String], is_any_left: bool) -> String {
+    let still = match (possible.is_empty(), is_any_left) {
+        (false, _) => format!("still possible: {}", possible.join(", ")),
+        (true, false) => "no level is still possible".to_owned(),
+        (true, true) => "the others are undecided".to_owned(),
+    };
+    format!(" (ruled out: {} and all stronger levels; {still})", ruled_out.join(", "))
+}
+
+/// That part of a stored verdict's reason, from its figures.
+pub fn survey_in(verdict: &Verdict) -> Option<String> {
+    let statuses = figure::LEVELS.of(verdict)?;
+    let is_any_left = statuses.values().any(|status| *status != LevelStatus::Violated);
+    Some(survey(&figure::RULED_OUT.of(verdict)?, &figure::POSSIBLE.of(verdict)?, is_any_left))
 }
 
 /// Why the transactions cannot show an anomaly at all, if so.
@@ -311,15 +324,15 @@ impl Checker for Isolation {
         let requested = self.levels.iter().filter(|_| self.is_promised).map(|level| level.name);
         let possible = if vacuous(&all).is_some() { Vec::new() } else { examined.strongest_holding() };
         let mut verdict = Verdict::new(NAME, validity, why)
-            .with_figure("cycles", cycles)
+            .with(figure::CYCLES, cycles.into())
             .with_figure("transactions", transactions)
             .with_figure("keys", keys)
-            .with_figure(figure::ANOMALIES.name(), json!(class_counts))
-            .with_figure("cycle_counts", json!(cycle_counts))
-            .with_figure("ruled_out", examined.weakest_ruled_out())
-            .with_figure("possible", possible)
-            .with_figure("requested", requested.collect::<Vec<_>>())
-            .with_figure("levels", self.statuses(&all, &examined))
+            .with(figure::ANOMALIES, class_counts)
+            .with(figure::CYCLE_COUNTS, cycle_counts)
+            .with(figure::RULED_OUT, names(examined.weakest_ruled_out()))
+            .with(figure::POSSIBLE, names(possible))
+            .with(figure::REQUESTED_LEVELS, names(requested.collect()))
+            .with(figure::LEVELS, self.statuses(&all, &examined))
             .with_figure(witness::FIGURE, json!(witnesses));
         if validity == Validity::Unknown
             && anomalies.is_empty()

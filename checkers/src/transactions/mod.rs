@@ -61,4 +61,4 @@ pub use long_fork::LongFork;
 pub use vocabulary::{Answers, Step, TransactionVocabulary};
 
 #[doc(hidden)]
-pub use {checker::NAME, long_fork::NAME as LONG_FORK_NAME};
+pub use {checker::NAME, checker::survey_in, long_fork::NAME as LONG_FORK_NAME};

@@ -3,6 +3,7 @@
 use super::player::{Cue, Observations};
 use super::{Awaited, FaultTemplate, Scenario, Step, Targets};
 use elenchus_core::fault::{FaultId, PacketFault};
+use elenchus_core::marker::Marker;
 use elenchus_core::note::NoteKind;
 use elenchus_core::outcome::Cause;
 use elenchus_core::process::NodeId;
@@ -325,7 +326,7 @@ impl Execution {
     /// The last note, also of a scenario that the end of the trial cuts short.
     pub(super) fn end_note(&mut self) -> Note {
         if !self.is_ending {
-            self.miss(super::TRIAL_ENDED);
+            self.miss(Marker::TrialEnded.phrase());
         }
         let faults: Vec<String> = self.injected.iter().map(|id| id.0.to_string()).collect();
         let missed = self.missed.clone().map(|why| ("missed", why));

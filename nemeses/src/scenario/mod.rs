@@ -7,9 +7,6 @@ mod execution;
 mod interval;
 mod player;
 mod targets;
-/// Why a scenario that ran out of time has missed. Histories record it, and checkers read it back.
-#[doc(hidden)]
-pub const TRIAL_ENDED: &str = "the trial ended";
 
 #[cfg(test)]
 mod tests;

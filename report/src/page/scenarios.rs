@@ -1,6 +1,7 @@
 //! The table of scenarios, from the figures of the verdict `faults`.
 
 use super::parts::{prose, table};
+use elenchus_core::figure;
 use elenchus_core::verdict::Verdict;
 use maud::{Markup, html};
 use serde_json::Value as Json;
@@ -10,11 +11,9 @@ const ROWS_MAX: usize = 500;
 
 /// Nothing if the trial had no scenarios.
 pub fn render(verdicts: &[Verdict]) -> Markup {
-    let figure = |name| {
-        verdicts.iter().find(|verdict| verdict.checker == elenchus_checkers::faults::NAME)?.figures.get(name)
-    };
-    let runs = figure("scenarios").and_then(Json::as_array).map_or(&[][..], Vec::as_slice);
-    let left_out = figure("scenarios_left_out").and_then(Json::as_object);
+    let faults = verdicts.iter().find(|verdict| verdict.checker == elenchus_checkers::faults::NAME);
+    let runs = faults.and_then(|faults| figure::SCENARIOS.of(faults)).unwrap_or_default();
+    let left_out = faults.and_then(|faults| figure::SCENARIOS_LEFT_OUT.of(faults));
     let seconds = |time: &Json| time.as_f64().map(|seconds| format!("{seconds:.3} s")).unwrap_or_default();
     let columns = [("scenario", false), ("from", true), ("until", true), ("faults", true), ("result", false)];
     let rows = html! {
@@ -34,7 +33,7 @@ pub fn render(verdicts: &[Verdict]) -> Markup {
         @if !runs.is_empty() { (table(Some("scenarios"), Some("Scenarios"), &columns, rows)) }
         @if runs.len() > ROWS_MAX { p { "Only the first " (ROWS_MAX) " scenarios are listed." } }
         @for (name, why) in left_out.into_iter().flatten() {
-            p { "The scenario " code { (name) } " was left out: " (prose(why.as_str().unwrap_or_default())) "." }
+            p { "The scenario " code { (name) } " was left out: " (prose(&why)) "." }
         }
     }
 }

@@ -1,11 +1,10 @@
 //! The classes of anomalies in a history, including those that the requested level allows.
 
-use super::figure;
 use super::levels::{Levels, Status};
 use elenchus_checkers::transactions::{Anomaly, CycleKind, LEVELS, Level, Order};
+use elenchus_core::figure;
 use elenchus_core::sorting::OrderBy;
 use elenchus_core::verdict::Verdict;
-use std::collections::BTreeMap;
 
 /// A class that was found.
 #[derive(Clone, Debug, PartialEq)]
@@ -30,9 +29,10 @@ pub fn of(verdict: &Verdict, levels: &Levels) -> Vec<Class> {
         (level.is_prefix() || level.is_monotonic_view()) && levels.status(level) == Status::Violated
     };
     let partial: Vec<&Level> = requested.iter().copied().filter(is_violated_in_part).collect();
-    let mut counts: BTreeMap<String, u64> = figure(verdict, "anomalies");
-    counts.extend(figure::<BTreeMap<String, u64>>(verdict, "cycle_counts"));
-    let class = |(name, count): (String, u64)| {
+    let mut counts = figure::ANOMALIES.of(verdict).unwrap_or_default();
+    counts.extend(figure::CYCLE_COUNTS.of(verdict).unwrap_or_default());
+    let class = |(name, count): (String, usize)| {
+        let count = count as u64;
         let of_predicate = Anomaly::of_predicate(&name);
         let anomaly = Anomaly::named(&name).or(of_predicate);
         let is_exempt =

@@ -2,10 +2,9 @@
 //!
 //! A level holds only if the verdict says that it was checked. Not being ruled out is not enough.
 
-use super::figure;
 use elenchus_checkers::transactions::{LEVELS, Level, named};
+use elenchus_core::figure::{self, Figure, LevelStatus};
 use elenchus_core::verdict::{Validity, Verdict};
-use std::collections::BTreeMap;
 
 /// What a history shows about a level.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,20 +31,23 @@ pub struct Levels {
 impl Levels {
     /// Reads the verdict of the isolation checker.
     pub fn of(verdict: &Verdict) -> Levels {
-        let listed = |name| -> Vec<&'static Level> {
-            figure::<Vec<String>>(verdict, name).iter().filter_map(|name| named(name)).collect()
+        let listed = |names: Figure<Vec<String>>| -> Vec<&'static Level> {
+            names.of(verdict).unwrap_or_default().iter().filter_map(|name| named(name)).collect()
         };
-        let statuses: BTreeMap<String, String> = figure(verdict, "levels");
+        let statuses = figure::LEVELS.of(verdict).unwrap_or_default();
         let is_recorded = !statuses.is_empty();
-        let requested = if is_recorded { listed("requested") } else { requested_in(&verdict.why) };
-        let ruled_out = listed("ruled_out");
-        let held =
-            statuses.iter().filter(|(_, status)| *status == "holds").filter_map(|(name, _)| named(name));
+        let requested =
+            if is_recorded { listed(figure::REQUESTED_LEVELS) } else { requested_in(&verdict.why) };
+        let ruled_out = listed(figure::RULED_OUT);
+        let held = statuses
+            .iter()
+            .filter(|(_, status)| **status == LevelStatus::Holds)
+            .filter_map(|(name, _)| named(name));
         let holds = |level: &&Level| match is_recorded {
             // An older verdict lacks the newer levels.
             true => statuses
                 .get(level.name)
-                .map_or(held.clone().any(|one| one.implies(level)), |status| status == "holds"),
+                .map_or(held.clone().any(|one| one.implies(level)), |status| *status == LevelStatus::Holds),
             // The release's figure `possible` also has levels that it did not check.
             false => verdict.validity == Validity::Valid && requested.iter().any(|one| one.implies(level)),
         };

@@ -14,8 +14,8 @@ pub mod levels;
 pub mod summary;
 pub mod vendors;
 
+use elenchus_core::figure;
 use elenchus_core::verdict::Verdict;
-use serde::de::DeserializeOwned;
 
 /// The most transactions of an anomaly that are drawn, and the most dependencies that are listed.
 pub const TRANSACTIONS_MAX: usize = 12;
@@ -34,14 +34,9 @@ pub struct Isolation {
 impl Isolation {
     /// `None` if no isolation levels were checked.
     pub fn of(verdicts: &[Verdict]) -> Option<Isolation> {
-        let verdict = verdicts.iter().find(|verdict| verdict.figures.contains_key("ruled_out"))?;
+        let verdict = verdicts.iter().find(|verdict| figure::RULED_OUT.of(verdict).is_some())?;
         let levels = levels::Levels::of(verdict);
         let (classes, notes) = (classes::of(verdict, &levels), vendors::notes(verdicts, &levels));
         Some(Isolation { classes, levels, notes })
     }
-}
-
-/// A figure of a verdict; empty if it is missing or has another form.
-fn figure<T: DeserializeOwned + Default>(verdict: &Verdict, name: &str) -> T {
-    verdict.figures.get(name).and_then(|figure| T::deserialize(figure).ok()).unwrap_or_default()
 }

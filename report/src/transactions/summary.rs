@@ -1,9 +1,10 @@
 //! An anomaly of transactions in one short sentence, and what follows from it.
 
 use elenchus_checkers::transactions::Anomaly as Class;
+use elenchus_checkers::transactions::survey_in;
 use elenchus_checkers::transactions::witness::{DependencyKind, Witness, name};
 use elenchus_checkers::without_name;
-use elenchus_core::verdict::Anomaly;
+use elenchus_core::verdict::{Anomaly, Verdict};
 
 /// What happened. The values are left to the lines about the dependencies.
 pub fn sentence(anomaly: &Anomaly, witness: &Witness) -> String {
@@ -55,11 +56,8 @@ pub fn sentence(anomaly: &Anomaly, witness: &Witness) -> String {
 
 /// What the reason of a verdict says after the sentence of an anomaly, without the list of levels, which the
 /// report has as a diagram. `None` if the reason is not about this anomaly.
-pub fn conclusion(why: &str, anomaly: &Anomaly) -> Option<String> {
+pub fn conclusion(why: &str, anomaly: &Anomaly, verdicts: &[Verdict]) -> Option<String> {
     let rest = why.split_once(&anomaly.sentence)?.1.strip_prefix("; ")?;
-    let parts = rest
-        .split_once(" (ruled out: ")
-        .and_then(|(before, levels)| Some((before, levels.split_once(')')?.1)));
-    let (before, after) = parts.unwrap_or((rest, ""));
-    Some(format!("{before}{after}."))
+    let survey = verdicts.iter().find_map(survey_in).unwrap_or_default();
+    Some(format!("{}.", rest.replace(&survey, "")))
 }

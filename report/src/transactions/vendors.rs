@@ -1,6 +1,7 @@
 //! SQL isolation levels that have another name in the literature.
 
 use super::levels::Levels;
+use elenchus_core::figure;
 use elenchus_core::store::sql_sessions;
 use elenchus_core::verdict::Verdict;
 
@@ -57,7 +58,9 @@ pub const VENDOR_LEVELS: [VendorLevel; 5] = [
 /// name that is confused most often.
 pub fn notes(verdicts: &[Verdict], levels: &Levels) -> Vec<String> {
     let sessions = verdicts.iter().find(|verdict| verdict.checker == sql_sessions::CHECKER);
-    let Some(servers) = sessions.and_then(|verdict| verdict.figures.get("servers")?.as_array()) else {
+    let Some(serde_json::Value::Array(servers)) =
+        sessions.and_then(|verdict| figure::SQL_SERVERS.of(verdict))
+    else {
         let is_ambiguous = levels.requested.iter().any(|level| level.name == "repeatable-read");
         let note = "`repeatable-read` is the level of the literature, which forbids write skew. In most SQL \
                     databases, REPEATABLE READ is another level.";

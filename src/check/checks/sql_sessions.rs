@@ -59,7 +59,7 @@ fn of(servers: &[ServerInfo], plan: &TrialSpec) -> Option<Verdict> {
     }
     let summary = summary(servers) + &notes(&usage, protocol, servers, plan);
     let why = warnings.iter().fold(summary.clone(), |why, warning| why + WARNING + warning);
-    let verdict = Verdict::new(CHECKER, Validity::Valid, why).with_figure("servers", json!(servers));
+    let verdict = Verdict::new(CHECKER, Validity::Valid, why).with(figure::SQL_SERVERS, json!(servers));
     Some(verdict.with(SUMMARY, summary).with(figure::WARNINGS, warnings))
 }
 

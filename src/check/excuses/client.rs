@@ -6,17 +6,12 @@ use crate::check::trial::RecordedTrial;
 use elenchus_core::event::{Index, Kind};
 use elenchus_core::fault_log::{Noted, Span};
 use elenchus_core::history::History;
+use elenchus_core::marker::Marker;
 use elenchus_core::verdict::Verdict;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// How the errors begin that Elenchus records for an answer that breaks the client protocol. A history has only their
-/// text.
-const PROTOCOL_ERRORS: [&str; 3] = [
-    "the client printed a line that is not a valid answer",
-    "the client answered request",
-    "the client's answer",
-];
+const PROTOCOL_ERRORS: [Marker; 3] = [Marker::NotAnAnswer, Marker::OtherRequest, Marker::MalformedAnswer];
 
 /// What became of the operations of one function.
 #[derive(Default)]
@@ -62,7 +57,7 @@ fn broke_protocol(history: &History, final_phase: Index) -> bool {
     let completions =
         history.invocations().filter(|call| *call > final_phase).filter_map(|call| history.partner(call));
     let mut errors = completions.filter_map(|done| history.event_without_value(done).error?.as_text());
-    errors.any(|error| PROTOCOL_ERRORS.iter().any(|start| error.starts_with(start)))
+    errors.any(|error| PROTOCOL_ERRORS.iter().any(|kind| kind.marks(error)))
 }
 
 fn never_worked(history: &History, faults: &[Span], final_phase: Index) -> Option<String> {

@@ -71,7 +71,7 @@ impl TrialFaults {
         let why = if parts.is_empty() { verdict.why.clone() } else { parts.join("; ") };
         Verdict { validity, why, ..verdict }
             .with_figure(figure::SCENARIOS.name(), json!(runs))
-            .with_figure("scenarios_left_out", json!(left_out))
+            .with(figure::SCENARIOS_LEFT_OUT, left_out)
     }
 
     fn with_warnings(&self, verdict: Verdict) -> Verdict {

@@ -2,9 +2,10 @@
 
 use elenchus_core::fault_log::{self, Noted, Span};
 use elenchus_core::history::History;
+use elenchus_core::marker::Marker;
 use elenchus_core::note::NoteKind;
 use elenchus_core::sorting::CollectMap;
-use elenchus_nemeses::scenario::{ScenarioPlan, TRIAL_ENDED};
+use elenchus_nemeses::scenario::ScenarioPlan;
 use serde::Serialize;
 use std::collections::BTreeMap;
 
@@ -30,8 +31,7 @@ pub(super) fn shortfall(plan: &ScenarioPlan, runs: &[Run], must_hit: bool) -> Op
         names => format!("requested, but never ran with all steps: {}", names.join(", ")),
     };
     let never_began = |name: &&str| runs.iter().all(|run| run.name != *name);
-    // The note has this reason as text, which is part of the history format.
-    let was_cut_off = |run: &Run| run.missed.as_ref().is_some_and(|why| why.ends_with(TRIAL_ENDED));
+    let was_cut_off = |run: &Run| run.missed.as_ref().is_some_and(|why| Marker::TrialEnded.marks(why));
     let needs_time = lacking.iter().any(never_began) || runs.last().is_none_or(was_cut_off);
     Some(if needs_time { format!("{why} (try a longer --time-limit)") } else { why })
 }

@@ -3,6 +3,7 @@
 
 use super::Node;
 use elenchus_core::client::{Request, Response};
+use elenchus_core::marker::Marker;
 use elenchus_core::outcome::{Cause, Failure, Outcome};
 use elenchus_core::plain::{parse_json, to_json};
 use elenchus_core::process::NodeId;
@@ -216,8 +217,8 @@ fn parsed(line: &str, id: u64) -> Result<Object, Cause> {
     let Ok(Json::Object(answer)) = serde_json::from_str(line) else { return Err(invalid(line)) };
     match answer.get("id") {
         Some(found) if *found == json!(id) => Ok(answer),
-        Some(found) => Err(format!("the client answered request {found}, expected {id}").into()),
-        None => Err(format!("the client's answer has no id: {line}").into()),
+        Some(found) => Err(format!("{} {found}, expected {id}", Marker::OtherRequest).into()),
+        None => Err(format!("{} has no id: {line}", Marker::MalformedAnswer).into()),
     }
 }
 
@@ -226,7 +227,7 @@ fn reason(answer: &Object) -> Option<String> {
 }
 
 fn invalid(line: &str) -> Cause {
-    format!("the client printed a line that is not a valid answer: {line}").into()
+    format!("{}: {line}", Marker::NotAnAnswer).into()
 }
 
 fn text(json: &Json) -> String {

@@ -5,6 +5,7 @@
 //! latency* is the time from when it was known to the invocation of the last read that lacks it.
 
 use crate::recorded::{ANOMALIES_MAX, Op, Recorded, count, distinct, json, verdict};
+use elenchus_core::figure;
 use elenchus_core::history::EventRef;
 use elenchus_core::plain::to_json;
 use elenchus_core::sorting::{CollectMap, OrderBy};
@@ -13,9 +14,6 @@ use elenchus_core::verdict::{Anomaly, Verdict};
 use rustc_hash::{FxHashMap, FxHashSet};
 use serde_json::{Map, Value as Json};
 use std::collections::{BTreeMap, BTreeSet};
-
-/// The figure with the element of the first anomaly, whose messages the report follows.
-const ELEMENT: &str = "element";
 
 struct Element<'r, 'h> {
     add: &'r Op<'h>,
@@ -140,7 +138,7 @@ pub(super) fn stability(name: &str, recorded: &Recorded<'_>) -> Verdict {
     }
     if !latencies.is_empty() {
         let quantiles = [0.0, 0.5, 0.95, 0.99, 1.0].map(|q| (q.to_string(), quantile(q).into()));
-        verdict = verdict.with_figure("stable_latencies", Map::from_iter(quantiles));
+        verdict = verdict.with(figure::STABLE_LATENCIES, Map::from_iter(quantiles));
     }
     stale.order_by_key(|element| std::cmp::Reverse(element.latency_ms()));
     let worst = stale.iter().take(ANOMALIES_MAX).map(|element| {
@@ -152,7 +150,7 @@ pub(super) fn stability(name: &str, recorded: &Recorded<'_>) -> Verdict {
 
 fn with_element(verdict: Verdict, element: Option<&Value>) -> Verdict {
     match element.and_then(|element| to_json(element).ok()) {
-        Some(element) => verdict.with_figure(ELEMENT, element),
+        Some(element) => verdict.with(figure::ELEMENT, element),
         None => verdict,
     }
 }

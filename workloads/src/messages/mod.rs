@@ -28,6 +28,7 @@ use elenchus_core::client::Extension;
 use elenchus_core::client::{Capability, Client};
 use elenchus_core::generator::Boxed;
 use elenchus_core::history::{History, Malformed};
+use elenchus_core::marker::Marker;
 use elenchus_core::outcome::{Cause, Failure, Outcome};
 use elenchus_core::quantity::Span;
 use elenchus_core::value::Value;
@@ -110,7 +111,12 @@ impl Messages {
         }
         let key = Some(Value::str(&format!("{}/{}", self.prefix, Workload::name(self))));
         let unexpected = |what: &str, found: &Value| {
-            Outcome::info(format!("the client's answer to `{}` must be {what}, not {}", op.f, json(found)))
+            Outcome::info(format!(
+                "{} to `{}` must be {what}, not {}",
+                Marker::MalformedAnswer,
+                op.f,
+                json(found)
+            ))
         };
         match client.call_custom(&Call { key, ..op.clone() }).await {
             Outcome::Ok(answer) => match expected(op.f) {

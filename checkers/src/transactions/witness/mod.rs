@@ -141,7 +141,7 @@ impl Witness {
         let anomaly = verdict.anomalies.get(position)?;
         let witness = match verdict.figures.get(FIGURE) {
             Some(stored) => Witness::deserialize(stored.get(position)?).ok()?,
-            None => recover::witness(verdict.figures.get("cycles")?, anomaly)?,
+            None => recover::witness(&elenchus_core::figure::CYCLES.of(verdict)?, anomaly)?,
         };
         let count = witness.transactions.len();
         let is_within = |one: &Dependency| {

@@ -4,6 +4,7 @@ use super::diagram::{self, Shown};
 use crate::check::checks::Checked;
 use crate::files::{self, open_regular};
 use crate::run::testbed::maelstrom::record::{DELIVERED, LoggedMessage, MESSAGES, NetworkRecord};
+use elenchus_core::figure;
 use elenchus_core::sorting::OrderBy;
 use elenchus_core::time::Time;
 use elenchus_core::verdict::{Anomaly, Exhibit, Validity, Verdict};
@@ -31,12 +32,10 @@ fn read(folder: &Path, mut visit: impl FnMut(&LoggedMessage<&str>) -> bool) -> i
 
 /// The element of a set that the verdict's first anomaly is about.
 fn element(verdict: &Verdict) -> Option<String> {
-    let is_missing = |anomaly: &Anomaly| anomaly.class != "unexpected-value";
-    verdict
-        .figures
-        .get("element")
-        .filter(|_| verdict.anomalies.first().is_some_and(is_missing))
-        .map(ToString::to_string)
+    if verdict.anomalies.first()?.class == "unexpected-value" {
+        return None;
+    }
+    figure::ELEMENT.of(verdict).map(|element| element.to_string())
 }
 
 /// Whether a body has this number as a whole word, other than as the id of a message.

@@ -54,9 +54,8 @@ pub(super) fn check(trial: &RecordedTrial<'_>, earlier: &[Verdict]) -> Vec<Check
             return results;
         }
     };
-    let network = network(&record, invoked);
-    let limits = limits(spec, &Vec::from_iter(earlier.iter().chain([&network])), is_whole);
-    results.extend(super::new([network, protocol(&record)].into_iter().chain(limits)));
+    let limits = limits(spec, earlier, per_operation(record.servers.sent, invoked), is_whole);
+    results.extend(super::new([network(&record, invoked), protocol(&record)].into_iter().chain(limits)));
     let drawn = messages::explain(trial.directory, &record, earlier).and_then(|explained| {
         results.extend(explained);
         messages::draw(trial.directory, &record, earlier)
@@ -129,9 +128,13 @@ pub(crate) fn operations(stats: &Verdict, availability: Option<f64>, is_whole: b
         .with_figure("is_available", is_available)
 }
 
+fn per_operation(messages: u64, operations: u64) -> Option<f64> {
+    (operations > 0).then(|| messages as f64 / operations as f64)
+}
+
 /// Only figures.
 fn network(record: &NetworkRecord, operations: u64) -> Verdict {
-    let per_op = |sent: u64| (operations > 0).then(|| sent as f64 / operations as f64);
+    let per_op = |sent| per_operation(sent, operations);
     let (clients, servers) = (record.clients, record.servers);
     let all = clients.sent + servers.sent;
     let mut why = format!("{all} messages, of which {} between servers", servers.sent);
@@ -154,20 +157,19 @@ fn protocol(record: &NetworkRecord) -> Verdict {
 }
 
 /// Whether the figures are below the limits, if there are any.
-fn limits(spec: &MaelstromSpec, verdicts: &[&Verdict], is_whole: bool) -> Option<Verdict> {
-    let figure = |name: &str, part: &str| {
-        verdicts.iter().find_map(|verdict| verdict.figures.get(name)?[part].as_f64())
-    };
+fn limits(
+    spec: &MaelstromSpec,
+    earlier: &[Verdict],
+    msgs_per_op: Option<f64>,
+    is_whole: bool,
+) -> Option<Verdict> {
+    let latencies = earlier.iter().find_map(|verdict| figure::STABLE_LATENCIES.of(verdict));
+    let latency = |quantile: &str| latencies.as_ref()?.get(quantile)?.as_f64();
     let ms = |limit: Option<u64>| limit.map(|ms| ms as f64);
     let limits = [
-        (spec.max_msgs_per_op, figure("servers", "per_op"), "messages per operation", ""),
-        (
-            ms(spec.max_median_stable_latency),
-            figure("stable_latencies", "0.5"),
-            "median stable latency",
-            " ms",
-        ),
-        (ms(spec.max_stable_latency), figure("stable_latencies", "1"), "maximum stable latency", " ms"),
+        (spec.max_msgs_per_op, msgs_per_op, "messages per operation", ""),
+        (ms(spec.max_median_stable_latency), latency("0.5"), "median stable latency", " ms"),
+        (ms(spec.max_stable_latency), latency("1"), "maximum stable latency", " ms"),
     ];
     let compare = |(limit, measured, what, unit): (Option<f64>, Option<f64>, &str, &str)| {
         let limit = limit?;

@@ -32,6 +32,7 @@ use elenchus_core::LocalFuture;
 use elenchus_core::checker::Checker;
 use elenchus_core::client::{Capability, Client, Extension};
 use elenchus_core::generator::Boxed;
+use elenchus_core::marker::Marker;
 use elenchus_core::outcome::{Cause, Failure, Outcome};
 use elenchus_core::value::Value;
 use elenchus_core::workload::{Call, Shape, Vocabulary, Workload};
@@ -78,7 +79,8 @@ impl Topics {
             Outcome::Ok(results) => completed(&op.value, &results).map_or_else(
                 || {
                     Outcome::info(format!(
-                        "the client's answer to `{f}` must list the result of each step, not {}",
+                        "{} to `{f}` must list the result of each step, not {}",
+                        Marker::MalformedAnswer,
                         json(&results)
                     ))
                 },
