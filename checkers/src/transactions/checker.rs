@@ -240,7 +240,8 @@ fn survey(ruled_out: &[String], possible: &[String], is_any_left: bool) -> Strin
 
 /// That part of a stored verdict's reason, from its figures.
 pub fn survey_in(verdict: &Verdict) -> Option<String> {
-    let statuses = figure::LEVELS.of(verdict)?;
+    // The verdicts of the first releases lack this figure.
+    let statuses = figure::LEVELS.of(verdict).unwrap_or_default();
     let is_any_left = statuses.values().any(|status| *status != LevelStatus::Violated);
     Some(survey(&figure::RULED_OUT.of(verdict)?, &figure::POSSIBLE.of(verdict)?, is_any_left))
 }
