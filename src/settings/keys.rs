@@ -1,4 +1,4 @@
-//! The top-level keys of a campaign. Each is declared here and nowhere else.
+//! The top-level keys of a campaign. Each is declared here and nowhere else; `key.rs` explains the syntax.
 
 use super::key::{Effect, Key, Shape, keys};
 use super::quantity::{Bytes, Concurrency, Share, Span};
@@ -255,9 +255,9 @@ keys! {
     }
     "SSH" {
         /// Run commands on the hosts as root, with `sudo -n`; sets `cluster.ssh.sudo`
-pub(crate) sudo: bool, effect(Effect::None);
+        pub(crate) sudo: bool, effect(Effect::None);
 
-/// SSH user name; overrides `cluster.ssh.user`
+        /// SSH user name; overrides `cluster.ssh.user`
         pub username: Option<String>, value("USER"), effect(Effect::None);
 
         /// SSH private key, relative to the working directory; overrides `cluster.ssh.key`

@@ -31,7 +31,10 @@ pub(super) fn define_used(table: &mut Table, flags: &Campaign) -> bool {
         if !is_used || has_command(NEMESIS.table(&written), name) {
             continue;
         }
-        if let Some(own) = layers::as_table(&mut definition) {
+        // Any other value of `cluster` stays, and is refused when the campaign is read.
+        if let Some(own) = layers::as_table(&mut definition)
+            && fields::CLUSTER.table(own).is_some()
+        {
             let mut below = Table::from_iter(own.remove_entry(fields::CLUSTER.key()));
             layers::merge(&mut below, std::mem::take(table));
             *table = below;

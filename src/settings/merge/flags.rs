@@ -20,7 +20,7 @@ impl Source {
         // A mistake in a file is reported even if a flag replaces it.
         let of_files = self.read_files(table, selection)?;
         let below = with_client_flags(table, selection)?.unwrap_or(of_files);
-        let mut inherited = self.add_flags(table, &below, flags)?;
+        let mut inherited = self.add_flags(table, selection, &below, flags)?;
         if self.names_entry {
             inherited
                 .extend(self.entry.iter().map(|entry| (fields::SYSTEM.to_string(), entry.name().into())));
@@ -55,6 +55,7 @@ impl Source {
     fn add_flags(
         &self,
         table: &mut Table,
+        selection: &Selection,
         below: &Campaign,
         flags: &Campaign,
     ) -> Result<Map<String, Value>, CampaignError> {
@@ -62,6 +63,13 @@ impl Source {
         let mut layer = Table::new();
         for (key, value) in flags.given() {
             layers::insert(&mut layer, &key, layers::from_json(&value));
+        }
+        // Another workload drops a file's guarantee that it cannot check. One from the command line must be refused.
+        if selection.set_keys().iter().any(|key| key == fields::CONSISTENCY.key())
+            && !fields::CONSISTENCY.is_set(&layer)
+            && let Some(asked) = fields::CONSISTENCY.get(table)
+        {
+            fields::CONSISTENCY.set(&mut layer, asked);
         }
         // The entry has become the campaign's `[cluster]`.
         if self.entry.is_some() {

@@ -73,6 +73,14 @@ impl Source {
             inherited.insert(fields::NEMESIS.to_string(), Value::Null);
         }
         self.check_node_count(&campaign, &variant)?;
+        // The bundled cluster would run instead, under the name of the known system.
+        if let Some(entry) = &self.entry
+            && campaign.cluster.is_none()
+        {
+            let what =
+                format!("`{}` cannot run without its `[cluster]`: unset only keys within it", entry.name());
+            return Err(CampaignError::Invalid(format!("unset: {what}")));
+        }
 
         campaign.folder = self.campaign_directory(&campaign, &table)?;
         let server = self.server(&campaign, &variant, &table).map(|server| match relocation {

@@ -104,6 +104,18 @@ fn a_swarm_keeps_the_retries_that_the_user_asked_for() {
 }
 
 #[test]
+fn what_a_merge_would_silently_drop_is_refused() {
+    for (text, flags, error) in [
+        ("system = 'etcd'\nunset = ['cluster']", "", "cannot run without its `[cluster]`"),
+        ("nodes = 3", "--set consistency=sequential -w set", "does not apply to `set`"),
+        ("system = 'etcd'\n[fault.x]\ninject = 'true'\ncluster = 1", "--nemesis x", "`cluster`"),
+    ] {
+        let refusal = with_file(text, |file| trial(&format!("{file} {flags}"))).expect_err(text);
+        assert!(refusal.contains(error), "{refusal}");
+    }
+}
+
+#[test]
 fn the_command_names_only_what_differs() {
     for (arguments, again) in [
         ("--nodes 5 --workload register --time-limit 20s --rate 2000 --key-count 3", "--seed 1"),
