@@ -3,9 +3,10 @@
 use crate::files::{CollectedLogs, file, read_json};
 use elenchus_core::process::NodeId;
 use elenchus_host::logs::CLIENT_LOG;
+use elenchus_report::log_lines::LOG_SIZES;
 use elenchus_systems::antithesis;
-use std::io;
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum LogKind {
@@ -32,6 +33,8 @@ pub(super) struct LogFiles {
     pub files: Vec<LogFile>,
     /// Why some are missing.
     pub gaps: Vec<String>,
+    /// How the output of local nodes grew: the time in nanoseconds, the instance, and its size then.
+    pub sizes: Vec<(u64, String, u64)>,
 }
 
 impl LogFiles {
@@ -40,9 +43,23 @@ impl LogFiles {
             Ok(collected) => collected.failures,
             Err(error) => vec![format!("the logs were not collected: {error}")],
         };
-        let mut logs = LogFiles { instances: instances.to_vec(), files: Vec::new(), gaps };
+        let sizes = fs::read_to_string(folder.join(LOG_SIZES)).unwrap_or_default();
+        let sizes = sizes.lines().flat_map(serde_json::from_str).collect();
+        let mut logs = LogFiles { instances: instances.to_vec(), files: Vec::new(), gaps, sizes };
         instances.iter().for_each(|instance| logs.add(folder, instance));
+        let cut = Vec::from_iter(logs.files.iter().filter_map(|log| logs.lost_bytes(folder, log)));
+        logs.gaps.extend(cut);
         logs
+    }
+
+    /// Says so if a node's output is shorter than the trial last saw it, as after a copy that failed.
+    fn lost_bytes(&self, folder: &Path, log: &LogFile) -> Option<String> {
+        if log.kind != LogKind::Output {
+            return None;
+        }
+        let (.., seen) = self.sizes.iter().rfind(|(_, instance, _)| instance == log.instance.as_str())?;
+        let size = folder.join(&log.path).metadata().ok()?.len();
+        (size < *seen).then(|| format!("{} has only {size} of its {seen} bytes", log.path.display()))
     }
 
     fn add(&mut self, folder: &Path, instance: &NodeId) {

@@ -99,7 +99,7 @@ impl<'t> Trial<'t> {
         self.events.get_or_init(|| Events {
             exits: Exit::all(self.outline, &self.crashes),
             hardships: Hardship::all(self.outline, self.plan),
-            timeline: Timeline::of(self.outline, self.folder),
+            timeline: Timeline::of(self.outline, self.logs),
         })
     }
 

@@ -1,13 +1,10 @@
 //! When a line was logged, and whether anything had disturbed the cluster by then.
 
-use crate::check::log_files::{LogFile, LogKind};
+use crate::check::log_files::{LogFile, LogFiles, LogKind};
 use crate::check::outline::Outline;
 use elenchus_core::note::NoteKind;
 use elenchus_core::time::Time;
-use elenchus_report::log_lines::LOG_SIZES;
-use std::fs;
 use std::ops::RangeInclusive;
-use std::path::Path;
 use std::time::Duration;
 
 /// How long the effects of the start may last, and how early clients may close their connections before the end.
@@ -26,7 +23,7 @@ pub(super) struct Timeline {
 }
 
 impl Timeline {
-    pub fn of(outline: &Outline, folder: &Path) -> Timeline {
+    pub fn of(outline: &Outline, logs: &LogFiles) -> Timeline {
         let first = |kind| outline.noted(kind).next().map(|note| note.time);
         let injected = outline.spans().find_map(|span| Some(span.inject?.1));
         let first_fault =
@@ -34,11 +31,10 @@ impl Timeline {
         let end = first(NoteKind::Phase).unwrap_or(outline.ended);
         let disturbed = [first_fault, outline.first_error].into_iter().flatten().fold(end, Time::min);
         let quiet_until = Time(disturbed.0.saturating_sub(MARGIN.as_nanos() as u64));
-        let sizes = fs::read_to_string(folder.join(LOG_SIZES)).unwrap_or_default();
         Timeline {
             first_fault,
             quiet: outline.began.map(|began| began + MARGIN..=quiet_until),
-            sizes: sizes.lines().flat_map(serde_json::from_str).collect(),
+            sizes: logs.sizes.clone(),
         }
     }
 

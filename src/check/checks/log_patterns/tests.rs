@@ -121,6 +121,19 @@ fn what_was_not_searched_is_unknown() {
 }
 
 #[test]
+fn a_log_that_has_lost_its_end_is_not_taken_for_whole() {
+    let folder = trial(&[("output.log", b"fine\n")]);
+    let with_sizes = |sizes: &str| {
+        fs::write(folder.path().join(elenchus_report::log_lines::LOG_SIZES), sizes).unwrap();
+        checked(&folder, "panic").validity
+    };
+    assert_eq!(with_sizes("[1,\"n1\",5]\n[2,\"n1\",11]\n"), Validity::Unknown);
+    // The node may have written more after the last look, or have emptied the file itself.
+    assert_eq!(with_sizes("[1,\"n1\",3]\n[2,\"n2\",11]\n"), Validity::Valid);
+    assert_eq!(with_sizes("[1,\"n1\",11]\n[2,\"n1\",5]\n"), Validity::Valid);
+}
+
+#[test]
 fn a_pattern_that_matches_always_or_never_is_refused() {
     for (pattern, reason) in [
         ("(panic", "unclosed group"),
