@@ -129,7 +129,9 @@ impl Report {
             self.examined += 1;
             let Some((class, what)) = expected.violation(balances, debts_allowed) else { continue };
             self.wrong += 1;
-            if self.anomalies.len() < ANOMALIES_MAX {
+            // A campaign may accept the class of the first ones.
+            if self.anomalies.len() < ANOMALIES_MAX || self.anomalies.iter().all(|shown| shown.class != class)
+            {
                 self.anomalies.push(anomaly(operations, read, class, &what));
             }
         }
@@ -265,6 +267,17 @@ mod tests {
     fn reads_that_keep_the_total_are_valid() {
         let verdict = check(&[transfer(Outcome::Ok(BankRet::Done)), read(&[(1, 5), (2, 15)])]);
         assert_eq!((verdict.validity, &verdict.figures["reads"]), (Validity::Valid, &1.into()));
+    }
+
+    #[test]
+    fn a_late_violation_of_another_class_is_shown() {
+        let mut reads = vec![read(&[(1, 5), (2, 10)]); 2 * ANOMALIES_MAX];
+        reads.push(read(&[(1, 20)]));
+        let anomalies = check(&reads).anomalies;
+        assert_eq!(
+            (anomalies.len(), &*anomalies[ANOMALIES_MAX].class),
+            (ANOMALIES_MAX + 1, "missing-account")
+        );
     }
 
     #[test]

@@ -20,6 +20,7 @@ use element::{Element, Status};
 use elenchus_core::budget::Budget;
 use elenchus_core::checker::Checker;
 use elenchus_core::event::Index;
+use elenchus_core::figure;
 use elenchus_core::history::{History, Malformed};
 use elenchus_core::operation::Operation;
 use elenchus_core::sorting::OrderBy;
@@ -202,6 +203,9 @@ impl Report {
     fn verdict(mut self, keys: usize, initial: &BTreeSet<Value>) -> Verdict {
         self.anomalies.order_by_key(|(status, _)| *status);
         let of = |status: Status| self.statuses.get(status.name()).map_or(0, |(number, _)| *number);
+        let unchecked = self.unexamined.first().map(|spent| {
+            format!("{} of {keys} sets were not checked: {}", self.unexamined.len(), spent.why())
+        });
         let verdict = if let Some((_, first)) = self.anomalies.first() {
             let all: Vec<String> = Status::ALL
                 .iter()
@@ -211,9 +215,11 @@ impl Report {
             let why = format!("{} (total: {})", first.sentence, all.join(", "));
             let mut verdict = Verdict::new(NAME, Validity::Invalid, why);
             verdict.class = Some(first.class.clone());
-            verdict
-        } else if let Some(spent) = self.unexamined.first() {
-            let why = format!("{} of {keys} sets were not checked: {}", self.unexamined.len(), spent.why());
+            match unchecked {
+                Some(gap) => verdict.with(figure::NOT_SEARCHED, vec![gap]),
+                None => verdict,
+            }
+        } else if let Some(why) = unchecked {
             Verdict::new(NAME, Validity::Unknown, why)
         } else if self.reads == 0 {
             Verdict::new(NAME, Validity::Unknown, "no read succeeded, so nothing was checked")

@@ -8,6 +8,7 @@ use elenchus_core::budget::Budget;
 use elenchus_core::checker::Checker;
 use elenchus_core::history::{History, Malformed};
 use elenchus_core::verdict::{Anomaly, Exhibit, Validity, Verdict};
+use std::collections::BTreeSet;
 
 const NAME: &str = "stored-values";
 /// The number of values that are described; the figure counts all.
@@ -63,7 +64,12 @@ impl Checker for StoredValues {
             Some((history.partner(done)?, done, Damage::in_error(error.as_text()?)?))
         });
         let damaged: Vec<_> = damaged.collect();
-        let anomalies = damaged.iter().take(ANOMALIES_MAX).map(|&(call, done, (damage, details))| {
+        // A campaign may accept the class of the first ones.
+        let mut classes = BTreeSet::new();
+        let shown = damaged.iter().enumerate().filter(|(position, (.., (damage, _)))| {
+            classes.insert(damage.class()) || *position < ANOMALIES_MAX
+        });
+        let anomalies = shown.map(|(_, &(call, done, (damage, details)))| {
             let (event, class) = (history.event(call), damage.class());
             let (process, what) = (event.process.0, class.replace('-', " "));
             let exhibit = Exhibit {

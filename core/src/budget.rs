@@ -13,6 +13,7 @@ pub struct Budget {
     /// How long a checker may work on the evidence for an answer that it has. Zero: only the answer is
     /// needed.
     pub evidence_max: Duration,
+    needs_every_class: bool,
 }
 
 /// Enough for the evidence on histories of usual length.
@@ -23,12 +24,18 @@ impl Budget {
     pub fn new(time: Duration, memory_max: usize) -> Budget {
         let threads_max = std::thread::available_parallelism().map_or(1, |n| n.get());
         let deadline = Instant::now().checked_add(time);
-        Budget { deadline, memory_max, threads_max, evidence_max: EVIDENCE_MAX }
+        Budget { deadline, memory_max, threads_max, ..Budget::unlimited() }
     }
 
     /// A budget without deadline and limit, on one thread: for tests on small histories.
     pub fn unlimited() -> Budget {
-        Budget { deadline: None, memory_max: usize::MAX, threads_max: 1, evidence_max: EVIDENCE_MAX }
+        Budget {
+            deadline: None,
+            memory_max: usize::MAX,
+            threads_max: 1,
+            evidence_max: EVIDENCE_MAX,
+            needs_every_class: false,
+        }
     }
 
     /// The time left until the deadline, if there is one; zero once it has passed.
@@ -53,6 +60,19 @@ impl Budget {
     pub fn with_evidence(mut self, time: Duration) -> Budget {
         self.evidence_max = time;
         self
+    }
+
+    /// The same budget for a check that must show an anomaly of every class, even if finding those takes longer. Some
+    /// classes are accepted, so the first few anomalies do not decide the result.
+    #[doc(hidden)]
+    pub fn with_every_class(mut self) -> Budget {
+        self.needs_every_class = true;
+        self
+    }
+
+    #[doc(hidden)]
+    pub fn needs_every_class(&self) -> bool {
+        self.needs_every_class
     }
 
     /// Whether the deadline has passed.

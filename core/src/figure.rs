@@ -131,6 +131,8 @@ pub const UNCHECKED: Figure<bool> = Figure::new("unchecked");
 pub const SIGNATURES: Figure<Vec<String>> = Figure::new("signatures");
 /// The signatures of the violations that the campaign accepts.
 pub const ACCEPTED: Figure<Vec<String>> = Figure::new("accepted_signatures");
+/// What a check could not examine. A violation outweighs that, until it is accepted.
+pub const NOT_SEARCHED: Figure<Vec<String>> = Figure::new("not_searched");
 pub const TRACES: Figure<Vec<Trace>> = Figure::new("stack_traces");
 /// Whether a workload's checker has compared answers that each node gave itself.
 pub const COMPARED_REPLICAS: Figure<bool> = Figure::new("compared_replicas");

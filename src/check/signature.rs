@@ -33,6 +33,10 @@ fn general(signature: &str) -> Option<&str> {
     (has_length && last.bytes().all(|it| it.is_ascii_hexdigit())).then_some(general)
 }
 
+pub(super) fn has_fingerprint(signature: &str) -> bool {
+    general(signature).is_some()
+}
+
 /// A signature without the digits of its site.
 pub(crate) fn short(signature: &str) -> &str {
     general(signature).map_or(signature, |general| &signature[..general.len() + 1 + FINGERPRINT_DIGITS])
@@ -133,9 +137,6 @@ pub(super) fn anomaly<'v>(verdict: &'v Verdict, signature: &str) -> Option<&'v A
     let position = of_anomalies(verdict).iter().position(|own| own == signature)?;
     verdict.anomalies.get(position)
 }
-
-/// What a check of logs could not examine. A violation outweighs that, until it is accepted.
-pub(super) const NOT_SEARCHED: figure::Figure<Vec<String>> = figure::Figure::new("not_searched");
 
 /// The signatures whose short form would fit almost any crash of their function, so that it accepts none.
 pub(super) const VAGUE: figure::Figure<Vec<String>> = figure::Figure::new("vague_signatures");

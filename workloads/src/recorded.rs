@@ -273,7 +273,10 @@ pub(crate) fn verdict(
     total: usize,
     otherwise: Result<String, String>,
 ) -> Verdict {
-    anomalies.truncate(ANOMALIES_MAX);
+    // A campaign may accept the classes of the first ones, so every class keeps an example.
+    let later = anomalies.split_off(anomalies.len().min(ANOMALIES_MAX));
+    let mut classes = BTreeSet::from_iter(anomalies.iter().map(|anomaly| anomaly.class.clone()));
+    anomalies.extend(later.into_iter().filter(|anomaly| classes.insert(anomaly.class.clone())));
     let Some(first) = anomalies.first() else {
         return match otherwise {
             Ok(why) => Verdict::new(name, Validity::Valid, why),
@@ -313,7 +316,7 @@ impl<'r, 'h> Findings<'r, 'h> {
     ) {
         let count = self.counts.entry(class).or_default();
         *count += 1;
-        if *count <= Self::EXAMPLES_PER_CLASS && self.examples.len() < ANOMALIES_MAX {
+        if *count == 1 || *count <= Self::EXAMPLES_PER_CLASS && self.examples.len() < ANOMALIES_MAX {
             let (key, sentence) = describe();
             self.examples.push(Anomaly { key, ..self.recorded.anomaly(class, sentence, ops) });
         }
@@ -341,8 +344,8 @@ impl<'r, 'h> Findings<'r, 'h> {
     pub fn headline(mut self, name: &str, otherwise: Result<String, String>) -> Verdict {
         let mut classes = BTreeSet::new();
         self.examples.retain(|anomaly| classes.insert(anomaly.class.clone()));
-        let counts = serde_json::json!(self.counts);
-        self.verdict(name, otherwise).with_figure("anomalies", counts)
+        let counts = self.counts.iter().map(|(class, count)| (class.to_string(), *count)).collect();
+        self.verdict(name, otherwise).with(elenchus_core::figure::ANOMALIES, counts)
     }
 }
 

@@ -153,6 +153,7 @@ impl<'c> ByKey<'c> {
         &self,
         findings: &mut [Finding<usize>],
         excerpts: &BTreeMap<usize, Vec<Index>>,
+        budget: &Budget,
     ) -> Vec<Index> {
         let mut refuted = Vec::new();
         for Finding { key, operations, answer, .. } in findings {
@@ -162,7 +163,10 @@ impl<'c> ByKey<'c> {
         }
         refuted.order_by_key(|(at, ..)| *at);
         let mut calls = Vec::new();
-        for (_, key, operations, failed) in refuted.into_iter().take(ANOMALIES_MAX) {
+        if !budget.needs_every_class() {
+            refuted.truncate(ANOMALIES_MAX);
+        }
+        for (_, key, operations, failed) in refuted {
             let first = calls.len();
             calls.extend_from_slice(excerpts.get(&key).unwrap_or(&self.keys[key].calls));
             *operations = (first..calls.len()).collect();
@@ -183,7 +187,7 @@ impl<'c> ByKey<'c> {
             self.examine_all(history, budget, watch)?;
         unexamined.merge(prepared);
         findings.sort_unstable_by(|one, other| self.recorded.compare(one.key, other.key));
-        let calls = self.calls_for_evidence(&mut findings, &excerpts);
+        let calls = self.calls_for_evidence(&mut findings, &excerpts, budget);
         let counts = (self.keys.iter().map(|key| key.calls.len()).sum(), self.keys.len(), coverage);
         let verdict = self.recorded.with_operations(history, &calls, &|judged| {
             overall_verdict(judged, counts, &findings, self.subject, budget)

@@ -98,7 +98,7 @@ pub(super) struct ModelHistory<'a, M: Model> {
 }
 
 /// The verdict on so many operations and keys. A key that is linearizable without a search needs no finding, and only
-/// the [`ANOMALIES_MAX`] that fail first need their operations.
+/// the [`ANOMALIES_MAX`] that fail first need their operations, unless the budget asks for every class.
 pub(super) fn overall_verdict(
     judged: &dyn JudgedHistory,
     (operations, keys, coverage): (usize, usize, Coverage),
@@ -116,11 +116,15 @@ pub(super) fn overall_verdict(
         }
     }
     refuted.order_by_key(|(_, _, at)| *at);
+    let undecided =
+        unknown.first().map(|(_, why)| format!("{} of {keys} keys are undecided: {why}", unknown.len()));
     let mut verdict = if let Some((_, _, at)) = refuted.first() {
-        let anomalies = anomalies(judged, &refuted, budget);
-        invalid(anomalies, refuted.len(), *at)
-    } else if let Some((_, why)) = unknown.first() {
-        let why = format!("{} of {keys} keys are undecided: {why}", unknown.len());
+        let violation = invalid(anomalies(judged, &refuted, budget), refuted.len(), *at);
+        match undecided {
+            Some(gap) => violation.with(figure::NOT_SEARCHED, vec![gap]),
+            None => violation,
+        }
+    } else if let Some(why) = undecided {
         Verdict::new(NAME, Validity::Unknown, why)
     } else {
         let keys = exhibits::count(keys, "key");
@@ -164,7 +168,8 @@ fn invalid(anomalies: Vec<(Anomaly, Vec<u32>)>, keys: usize, at: u32) -> Verdict
     let why = match keys {
         1 => first,
         _ if keys > anomalies.len() && anomalies.len() > 1 => {
-            format!("{first}; {keys} keys are not linearizable, showing the first {}", anomalies.len())
+            let which = if anomalies.len() <= ANOMALIES_MAX { "the first " } else { "" };
+            format!("{first}; {keys} keys are not linearizable, showing {which}{}", anomalies.len())
         }
         _ => format!("{first}; {keys} keys are not linearizable"),
     };
@@ -177,7 +182,8 @@ fn invalid(anomalies: Vec<(Anomaly, Vec<u32>)>, keys: usize, at: u32) -> Verdict
     verdict
 }
 
-/// The anomalies of the keys that failed first, each with the calls of its longest partial linearization.
+/// The anomalies of the keys that failed first, and if needed one of each further class. Each comes with
+/// the calls of its longest partial linearization.
 fn anomalies(
     judged: &dyn JudgedHistory,
     refuted: &[(&Finding<usize>, usize, u32)],
@@ -190,8 +196,7 @@ fn anomalies(
             .into_iter()
             .collect();
     }
-    let budget = budget.clone().within(budget.evidence_max);
-    let anomaly = |(finding, failed, _): &(&Finding<usize>, usize, u32)| {
+    let anomaly = |(finding, failed, _): &(&Finding<usize>, usize, u32), budget: &Budget| {
         let took = finding.took;
         let limits = match budget.remaining() {
             Some(left) => budget.clone().within(left.saturating_sub(2 * took)),
@@ -202,9 +207,23 @@ fn anomalies(
         let found = judged.evidence(finding, *failed, (&limits, took));
         let partial = &found.partial[found.partial.len().saturating_sub(PARTIAL_MAX)..];
         let partial = partial.iter().map(|at| judged.call(*at)).collect();
-        (judged.describe_anomaly(finding, found, &budget), partial)
+        (judged.describe_anomaly(finding, found, budget), partial)
     };
-    refuted.iter().take(ANOMALIES_MAX).map(anomaly).collect()
+    let for_evidence = || budget.clone().within(budget.evidence_max);
+    let (first, later) = refuted.split_at(refuted.len().min(ANOMALIES_MAX));
+    let shared = for_evidence();
+    let mut shown = Vec::from_iter(first.iter().map(|key| anomaly(key, &shared)));
+    if !budget.needs_every_class() {
+        return shown;
+    }
+    for key in later.iter().take_while(|_| !budget.is_over()) {
+        let found = anomaly(key, &for_evidence());
+        if shown.iter().all(|(known, _)| known.class != found.0.class) {
+            // A report has room for only the first few.
+            shown.insert(1, found);
+        }
+    }
+    shown
 }
 
 fn is_not_done<O, R>(operation: &Operation<O, R>) -> bool {

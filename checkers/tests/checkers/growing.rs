@@ -92,3 +92,26 @@ fn a_long_key_is_judged_as_a_short_one() {
         assert_eq!(validities, [Validity::Valid, Validity::Invalid]);
     }
 }
+
+/// A campaign that accepts stale reads must still learn of the value that nobody wrote.
+#[test]
+fn a_late_key_with_another_class_of_anomaly_is_shown_on_request() {
+    let mut text = String::new();
+    for key in 0..20 {
+        let seen = if key == 19 { 777 } else { 1 };
+        for (f, value) in [("write", 1), ("write", 2), ("read", seen)] {
+            for kind in ["invoke", "ok"] {
+                text += &format!("{{:process 0 :type :{kind} :f :{f} :key {key} :value {value}}}\n");
+            }
+        }
+    }
+    let history = elenchus_core::format::read(text.as_bytes(), None).expect("it is EDN").history;
+    let checker = Linearizability::new(Register::default(), RegisterVocabulary).of(Subject::History);
+    let classes = |budget: Budget| {
+        let anomalies = checker.check(&history, &budget).expect("it can be decoded").anomalies;
+        Vec::from_iter(anomalies.into_iter().map(|anomaly| anomaly.class))
+    };
+    assert_eq!(classes(Budget::unlimited()), ["stale-read"; 8]);
+    let all = classes(Budget::unlimited().with_every_class());
+    assert_eq!((all.len(), &*all[0], &*all[1]), (9, "stale-read", "never-written"));
+}

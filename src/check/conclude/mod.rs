@@ -112,7 +112,7 @@ fn accept(accepted: &[String], verdict: &mut Verdict) {
     if !known.is_empty() {
         if let Some(first) = new.first() {
             lead_with(first, verdict);
-        } else if let Some(gap) = signature::NOT_SEARCHED.of(verdict).unwrap_or_default().first() {
+        } else if let Some(gap) = figure::NOT_SEARCHED.of(verdict).unwrap_or_default().first() {
             // The violation no longer outweighs what could not be examined.
             verdict.validity = Validity::Unknown;
             verdict.why = format!("{gap}; {}", verdict.why);
@@ -159,6 +159,16 @@ pub(super) fn add_nodes(verdicts: &mut [Verdict], locate: impl Fn(&Verdict) -> M
         let nodes = locate(verdict);
         if !nodes.is_empty() {
             verdict.figures.insert(Verdict::NODES_FIGURE.into(), nodes.into());
+        }
+    }
+}
+
+/// Notes that the time limit was reached, so that other violations may be behind those that were found.
+pub(super) fn mark_unfinished(verdicts: &mut [Verdict]) {
+    for violation in verdicts.iter_mut().filter(|verdict| verdict.validity == Validity::Invalid) {
+        if figure::NOT_SEARCHED.of(violation).is_none() {
+            let gap = "the time limit was reached before everything was examined (raise --check-timeout)";
+            *violation = violation.clone().with(figure::NOT_SEARCHED, vec![gap.into()]);
         }
     }
 }

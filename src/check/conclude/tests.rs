@@ -1,15 +1,13 @@
 use super::*;
 use crate::check::outline::Outline;
-use crate::check::signature::{
-    FORMER, Finding, NOT_SEARCHED, VAGUE, at_site, is_named, new, of, with_findings,
-};
+use crate::check::signature::{FORMER, Finding, VAGUE, at_site, is_named, new, of, with_findings};
 use crate::plan::{CampaignPlan, CheckerProgram};
 use crate::registry::Registry;
 use crate::settings::Campaign;
 use Validity::{Invalid, Unknown, Valid};
 use elenchus_checkers::faults::{UNFIT_FIGURE, UNHEALED_FIGURE};
 use elenchus_core::fault_log::encode_note;
-use elenchus_core::figure::Caveat;
+use elenchus_core::figure::{Caveat, NOT_SEARCHED};
 use elenchus_core::note::NoteKind;
 use elenchus_core::time::Time;
 use serde_json::json;
@@ -108,6 +106,15 @@ fn a_trial_that_passes_by_acceptance_keeps_its_advice() {
     };
     assert_eq!(advice(&[]), (Invalid, false));
     assert_eq!(advice(&["linearizability/wrong"]), (Valid, true));
+}
+
+#[test]
+fn an_accepted_violation_does_not_pass_a_check_that_ran_out_of_time() {
+    let mut verdicts = [violation("bank"), faults()];
+    mark_unfinished(&mut verdicts);
+    assert_eq!(Verdict::merge(&verdicts), Invalid);
+    verdicts.iter_mut().for_each(|verdict| accept(&["bank/wrong".into()], verdict));
+    assert_eq!(verdicts.map(|verdict| verdict.validity), [Unknown, Valid]);
 }
 
 #[test]

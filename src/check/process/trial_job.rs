@@ -9,7 +9,7 @@ use crate::check::job::{Job, Judged, Message, Read};
 use crate::check::outline::Outline;
 use crate::check::trace::Traces;
 use crate::check::verdicts::{self, JudgeError};
-use crate::check::{conclude, extra_models, nodes, observers};
+use crate::check::{conclude, extra_models, nodes, observers, signature};
 use crate::files::{file, read_json};
 use crate::plan::TrialSpec;
 use crate::registry::Registry;
@@ -111,6 +111,7 @@ fn verdicts(
     let trace_bytes = trace_bytes(folder, &plan);
     allow(job, history, trace_bytes.unwrap_or(0));
     let budget = budget(job, began);
+    let budget = if accepts_anomalies(&plan) { budget.with_every_class() } else { budget };
     let record = read_json(&folder.join(file::TRIAL)).ok();
     let observers = observers::of(&plan, record.as_ref(), history, registry);
     let mut observed = observe(observers, history, &budget).map_err(malformed)?;
@@ -124,6 +125,9 @@ fn verdicts(
         partial_results::watched(job, |watch| checks.finish(history, &budget, watch)).map_err(malformed)?;
 
     let mut verdicts = [judged, observed].concat();
+    if budget.is_over() {
+        conclude::mark_unfinished(&mut verdicts);
+    }
     let slot_nodes = plan.slot_nodes();
     let is_routed = plan.cluster.as_ref().is_some_and(|cluster| !cluster.client.sql_usage().route.is_node());
     conclude::add_nodes(&mut verdicts, |verdict| {
@@ -132,6 +136,11 @@ fn verdicts(
     });
     conclude::name_power_failures(&mut verdicts, history, &plan);
     Ok((verdicts, recording))
+}
+
+/// Whether the plan accepts a class of anomalies. The other signatures stand for one cause, such as a crash.
+fn accepts_anomalies(plan: &TrialSpec) -> bool {
+    plan.accept.iter().any(|accepted| !signature::has_fingerprint(accepted))
 }
 
 /// The size of the nodes' traces; `None` if there are none to check.

@@ -17,6 +17,7 @@ use crate::check::outline::Outline;
 use crate::files::file;
 use crate::settings::quantity::Span;
 use elenchus_core::event::Index;
+use elenchus_core::figure;
 use elenchus_core::verdict::{Anomaly, Validity, Verdict};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
@@ -376,7 +377,8 @@ impl Progress {
         let checker = elenchus_checkers::linearizability::NAME;
         let mut verdict = match self.anomalies.values().next() {
             None => Verdict::new(checker, Validity::Unknown, rest),
-            Some(first) => Verdict::new(checker, Validity::Invalid, format!("{}; {rest}", first.sentence)),
+            Some(first) => Verdict::new(checker, Validity::Invalid, format!("{}; {rest}", first.sentence))
+                .with(figure::NOT_SEARCHED, vec![rest]),
         };
         verdict.class = self.anomalies.values().next().map(|first| first.class.clone());
         verdict.anomalies = self.anomalies.values().cloned().collect();

@@ -192,7 +192,7 @@ pub(super) fn replicas(name: &str, recorded: &Recorded<'_>) -> Verdict {
         (reads, []) => Ok(format!("{} with every acknowledged value", count(reads, "final read"))),
         (_, silent) => Err(format!("no final read succeeded on {}", silent.join(", "))),
     };
-    let anomalies = unconverged.chain(unexpected).take(ANOMALIES_MAX).collect();
+    let anomalies = unconverged.take(ANOMALIES_MAX).chain(unexpected.take(ANOMALIES_MAX)).collect();
     let verdict = verdict(name, anomalies, missing.len() + invented.len(), otherwise);
     with_element(verdict, missing.keys().next().map(|at| elements[*at].value()))
 }

@@ -247,6 +247,7 @@ fn a_model_that_panics_leaves_its_key_unknown_and_the_others_judged() {
         let verdict = check_operations(&PanicsAtNine::default(), &operations, &budget);
         assert_eq!(verdict.validity, Validity::Invalid);
         assert_eq!(verdict.figures["keys_unknown"], 1);
+        assert!(elenchus_core::figure::NOT_SEARCHED.of(&verdict).is_some());
     }
 }
 

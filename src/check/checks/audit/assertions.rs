@@ -2,7 +2,7 @@
 
 use super::{Trial, skipped, summary};
 use crate::check::log_files::{LogFile, LogKind};
-use crate::check::signature::{self, Finding, NOT_SEARCHED};
+use crate::check::signature::{self, Finding};
 use crate::files::logs::Lines;
 use crate::plan::Testbed;
 use elenchus_core::figure::{self, Figure, Trace};
@@ -98,7 +98,7 @@ pub(super) fn verdict(trial: &Trial<'_>) -> Option<Verdict> {
         Verdict::new(CHECKER, validity, summary(&sentences))
             .with(figure::TRACES, all().map(|it| it.trace.clone()).collect())
             .with(figure::UNCHECKED, !gaps.is_empty())
-            .with(NOT_SEARCHED, if is_strict { gaps } else { Vec::new() })
+            .with(figure::NOT_SEARCHED, if is_strict { gaps } else { Vec::new() })
             .with(super::EXPECTED, failed.is_empty())
     } else if evaluated == 0 {
         skipped(CHECKER, "not checked: an Antithesis SDK started, but evaluated no assertion")

@@ -3,7 +3,7 @@
 use super::failures::{Failure, Failures};
 use super::formats::SEARCHED;
 use super::{Trial, skipped, summary};
-use crate::check::signature::{self, FORMER, Finding, NOT_SEARCHED, VAGUE};
+use crate::check::signature::{self, FORMER, Finding, VAGUE};
 use crate::plan::{Testbed, TrialSpec};
 use crate::settings::OnCrash;
 use elenchus_core::figure;
@@ -162,7 +162,7 @@ pub(super) fn verdict(trial: &Trial<'_>, failures: &Failures<'_>) -> Option<Verd
     let mut verdict = Verdict::new(CHECKER, validity, why)
         .with(figure::CRASHES, real_crashes(trial, failures))
         .with(figure::TRACES, traces.collect())
-        .with(NOT_SEARCHED, doubts)
+        .with(figure::NOT_SEARCHED, doubts)
         .with(super::EXPECTED, !is_unexcused);
     let invalid = Vec::from_iter(with(Validity::Invalid));
     verdict = with_accepted_forms(verdict, &invalid, trial.plan);

@@ -2,7 +2,7 @@
 
 use super::cause::stable;
 use super::{Trial, regex, skipped, summary};
-use crate::check::signature::{self, Finding, NOT_SEARCHED};
+use crate::check::signature::{self, Finding};
 use crate::run::audit::record::{AuditRecord, DataCheck, Step};
 use elenchus_checkers::{convergence, recovery};
 use elenchus_core::figure;
@@ -112,5 +112,8 @@ fn data_check(trial: &Trial<'_>, checks: &[DataCheck]) -> Verdict {
         );
     }
     let verdict = Verdict::new(DATA_CHECK, Validity::Unknown, summary(&sentences));
-    signature::with_findings(verdict.with(figure::TRACES, traces).with(NOT_SEARCHED, doubts), findings)
+    signature::with_findings(
+        verdict.with(figure::TRACES, traces).with(figure::NOT_SEARCHED, doubts),
+        findings,
+    )
 }

@@ -200,7 +200,7 @@ impl Search<'_> {
             .with_figure("lines", lines)
             .with_figure("matches", matches)
             .with_figure("first_matches", json!(listed))
-            .with_figure("not_searched", gaps);
+            .with(figure::NOT_SEARCHED, gaps);
         verdict.class = (validity == Validity::Invalid).then(|| CLASS.into());
         verdict.anomalies = listed.iter().map(Match::anomaly).collect();
         let signatures = Vec::from_iter(listed.iter().map(|it| signature::new(CHECKER, CLASS, &it.pattern)));
