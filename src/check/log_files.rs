@@ -5,6 +5,7 @@ use elenchus_core::process::NodeId;
 use elenchus_host::logs::CLIENT_LOG;
 use elenchus_report::log_lines::LOG_SIZES;
 use elenchus_systems::antithesis;
+use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
@@ -52,14 +53,19 @@ impl LogFiles {
         logs
     }
 
-    /// Says so if a node's output is shorter than the trial last saw it, as after a copy that failed.
+    /// Says so if a node's output was cut off after the trial, as by a copy that failed.
     fn lost_bytes(&self, folder: &Path, log: &LogFile) -> Option<String> {
         if log.kind != LogKind::Output {
             return None;
         }
         let (.., seen) = self.sizes.iter().rfind(|(_, instance, _)| instance == log.instance.as_str())?;
-        let size = folder.join(&log.path).metadata().ok()?.len();
-        (size < *seen).then(|| format!("{} has only {size} of its {seen} bytes", log.path.display()))
+        let path = folder.join(&log.path);
+        let size = path.metadata().ok()?.len();
+        // People replace names and paths before they share a trial. That shortens a log too, but leaves whole lines.
+        if size >= *seen || last_byte(&path, size) == Some(b'\n') {
+            return None;
+        }
+        Some(format!("{} has only {size} of its {seen} bytes", log.path.display()))
     }
 
     fn add(&mut self, folder: &Path, instance: &NodeId) {
@@ -89,6 +95,13 @@ impl LogFile {
     pub fn is_of(&self, instance: &NodeId) -> bool {
         self.instance == *instance && matches!(self.kind, LogKind::Output | LogKind::Listed)
     }
+}
+
+fn last_byte(file: &Path, size: u64) -> Option<u8> {
+    let offset = size.checked_sub(1)?;
+    let mut byte = [0];
+    fs::File::open(file).ok()?.read_exact_at(&mut byte, offset).ok()?;
+    Some(byte[0])
 }
 
 fn entries(folder: &Path, directory: &Path) -> io::Result<Vec<PathBuf>> {

@@ -122,15 +122,18 @@ fn what_was_not_searched_is_unknown() {
 
 #[test]
 fn a_log_that_has_lost_its_end_is_not_taken_for_whole() {
-    let folder = trial(&[("output.log", b"fine\n")]);
-    let with_sizes = |sizes: &str| {
+    let validity = |log: &str, sizes: &[u64]| {
+        let folder = trial(&[("output.log", log.as_bytes()), ("db.log", b"fine\n")]);
+        let sizes = String::from_iter(sizes.iter().map(|size| format!("[1,\"n1\",{size}]\n")));
         fs::write(folder.path().join(elenchus_report::log_lines::LOG_SIZES), sizes).unwrap();
         checked(&folder, "panic").validity
     };
-    assert_eq!(with_sizes("[1,\"n1\",5]\n[2,\"n1\",11]\n"), Validity::Unknown);
-    // The node may have written more after the last look, or have emptied the file itself.
-    assert_eq!(with_sizes("[1,\"n1\",3]\n[2,\"n2\",11]\n"), Validity::Valid);
-    assert_eq!(with_sizes("[1,\"n1\",11]\n[2,\"n1\",5]\n"), Validity::Valid);
+    assert_eq!(validity("fine\npa", &[5, 11]), Validity::Unknown);
+    assert_eq!(validity("", &[11]), Validity::Unknown);
+    // The node wrote more after the last look; it emptied the file itself; somebody replaced a name.
+    assert_eq!(validity("fine\nmore", &[5]), Validity::Valid);
+    assert_eq!(validity("fine", &[11, 4]), Validity::Valid);
+    assert_eq!(validity("at HOST\n", &[20]), Validity::Valid);
 }
 
 #[test]
