@@ -10,6 +10,7 @@ use elenchus_core::budget::Budget;
 use elenchus_core::operation::Operation;
 use elenchus_core::outcome::{Failure, Outcome};
 use std::ops::Range;
+use std::time::Duration;
 
 /// The checker agrees with the oracle for these seeds.
 struct Agreement(Range<u32>);
@@ -67,7 +68,9 @@ fn check_witness<M: Insight>(
 /// happen is not shown, and did not happen.
 #[track_caller]
 fn check_shown<M: Insight>(model: &M, operations: &[Operation<M::Op, M::Ret>]) {
-    let verdict = check_operations(model, operations, &Budget::unlimited());
+    // After its usual few seconds, a thread that had no CPU time would show an unfinished counterexample.
+    let budget = Budget::unlimited().with_evidence(Duration::MAX);
+    let verdict = check_operations(model, operations, &budget);
     let anomaly = verdict.anomalies.first().expect("an invalid verdict has an anomaly");
     let not_done = |o: &Operation<M::Op, M::Ret>| matches!(o.outcome, Outcome::Fail(Failure::NotDone(_)));
     let held = |o: &Operation<M::Op, M::Ret>| {
