@@ -11,9 +11,10 @@ use futures_util::future::try_join_all;
 
 /// Makes the pods that a description selects its nodes. A mistake in the description is left to the planner.
 pub(crate) fn select(description: &mut ClusterDescription) -> Result<(), Cause> {
-    let Some(settings) = description.kubernetes.clone().filter(|_| description.check().is_ok()) else {
+    let Some(settings) = description.kubernetes.clone() else { return Ok(()) };
+    if description.check().is_err() {
         return Ok(());
-    };
+    }
     if !settings.selected.is_empty() || description.role.values().any(|role| role.nodes.is_some()) {
         return Err(
             "the selectors in [cluster.kubernetes] choose the nodes: remove `selected`, and `nodes` of roles"
@@ -35,7 +36,8 @@ pub(crate) fn examine(plans: &[TrialSpec]) -> Vec<Finding> {
     let Some(settings) = plans.first().and_then(|plan| plan.cluster.as_ref()?.kubernetes.as_ref()) else {
         return Vec::new();
     };
-    let (kubectl, sidecars) = (kubectl(settings), sidecars(settings, plans));
+    let kubectl = kubectl(settings);
+    let sidecars = sidecars(settings, plans);
     let finding = |what: &str, result: Result<String, Cause>, remedy: &str| match result {
         Ok(how) => Finding::yes(what, how).needed(),
         Err(why) => Finding::missing(what, why.to_string(), remedy),

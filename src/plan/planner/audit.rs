@@ -93,7 +93,7 @@ fn check_table(placement: &Placement<'_>) -> Result<(), String> {
     let (Some(cluster), Some(table)) = (members.cluster, members.audit_table()) else { return Ok(()) };
     let instances = members.audited_instances();
     let first = instances.first().ok_or("role: no node has this role")?;
-    let role = first.role().filter(|_| members.has_roles());
+    let role = if members.has_roles() { first.role() } else { None };
     for (key, command) in
         [("digest", &table.digest), ("members", &table.members), ("data-check", &table.data_check)]
     {

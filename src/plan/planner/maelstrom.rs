@@ -54,7 +54,8 @@ fn draw(drawing: &Drawing<'_>, time_limit: Span, kind: &FaultKind, nemeses: &[Ne
     let end = time_limit.0.as_millis() as u64;
     // A node that is down from the start has no state to lose, and may never answer anything.
     let first = if *kind == FaultName::Kill || *kind == FaultName::Pause { longest.min(end) / 2 } else { 0 };
-    let (mut faults, mut at) = (Vec::new(), rng.between(first / 2, first));
+    let mut at = rng.between(first / 2, first);
+    let mut faults = Vec::new();
     for nemesis in nemeses.iter().cycle() {
         if at >= end {
             break;
@@ -67,7 +68,8 @@ fn draw(drawing: &Drawing<'_>, time_limit: Span, kind: &FaultKind, nemeses: &[Ne
 }
 
 fn fault(rng: &mut Rng, nemesis: Nemesis, nodes: &[NodeId]) -> Fault {
-    let (count, percent) = (nodes.len(), rng.between(10, 50) as u8);
+    let count = nodes.len();
+    let percent = rng.between(10, 50) as u8;
     let packets = |trouble| Fault::Packets { nodes: Target::Nodes(nodes.to_vec()), trouble };
     let third = (count - 1) / 3;
     let sizes = [rng.between(1, count as u64) as usize, 1, third, minority(count), count / 2 + 1, count];

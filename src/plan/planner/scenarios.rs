@@ -151,7 +151,8 @@ impl Cluster<'_> {
     }
 
     fn check_fault(&self, template: &FaultSpec) -> Result<(), String> {
-        let (nodes, instances) = (&self.placement.nodes, self.placement.members().instances());
+        let nodes = &self.placement.nodes;
+        let instances = self.placement.members().instances();
         let fault = Targets::example(nodes).bind(template);
         faults::check_fault(
             self.campaign,
