@@ -9,6 +9,7 @@
 //! order of events is their position.
 
 mod builder;
+mod column;
 mod documents;
 mod integer_lists;
 mod packed;
@@ -28,6 +29,7 @@ use crate::process::Process;
 use crate::time::Time;
 use crate::value::Value;
 use crate::vocabulary::Vocabulary;
+use column::Column;
 use std::borrow::Cow;
 use std::fmt;
 use std::sync::Arc;
@@ -45,17 +47,17 @@ pub struct Malformed {
 /// A sealed history: events in the order of the log, invocations paired with completions.
 #[derive(Clone)]
 pub struct History {
-    times: Vec<Time>,
-    processes: Vec<Process>,
+    times: Column<u64>,
+    processes: Column<u32>,
     /// The kind in the low two bits, [`DOCUMENT`], [`LIST`], [`PACKED`], [`NEMESIS`] and [`RARE`].
     marks: Vec<u8>,
     functions: Vec<u16>,
     /// Positions in `distinct_keys`, or [`NONE`].
-    keys: Vec<u32>,
+    keys: Column<u32>,
     /// Positions in `distinct_values`, the first of which is nil; or the numbers of packed transactions and lists.
-    values: Vec<u32>,
+    values: Column<u32>,
     /// The position of the completion of an invocation and vice versa, or [`NONE`].
-    partners: Vec<Index>,
+    partners: Column<Index>,
     names: Vec<Arc<str>>,
     distinct_keys: Vec<Value>,
     distinct_values: Vec<Value>,
@@ -227,13 +229,13 @@ impl History {
     /// When there is no event at this position. This also applies to the methods below.
     #[inline]
     pub fn partner(&self, index: Index) -> Option<Index> {
-        some(self.partners[index as usize])
+        some(self.partners.get(index))
     }
 
     /// The time of the event.
     #[inline]
     pub fn time(&self, index: Index) -> Time {
-        self.times[index as usize]
+        Time(self.times.get(index))
     }
 
     /// The latest time of any event.
@@ -244,7 +246,7 @@ impl History {
     /// The process of the event.
     #[inline]
     pub fn process(&self, index: Index) -> Process {
-        self.processes[index as usize]
+        Process(self.processes.get(index))
     }
 
     /// The kind of the event.
@@ -262,14 +264,14 @@ impl History {
     /// The key of the event, as a position in [`History::keys`].
     #[inline]
     pub fn key_id(&self, index: Index) -> Option<u32> {
-        some(self.keys[index as usize])
+        some(self.keys.get(index))
     }
 
     /// The value of the event.
     #[inline]
     pub fn value(&self, index: Index) -> &Value {
         match self.is_packed(index) {
-            false => &self.distinct_values[self.values[index as usize] as usize],
+            false => &self.distinct_values[self.values.get(index) as usize],
             true => self.cached_value(index),
         }
     }
@@ -296,8 +298,8 @@ impl History {
             Some(number) => {
                 &self.packed.values[number as usize][usize::from(self.kind(index) != Kind::Invoke)]
             }
-            None if self.is_document(index) => self.packed.documents.cache(self.values[index as usize]),
-            None => self.packed.integer_lists.cache(self.values[index as usize]),
+            None if self.is_document(index) => self.packed.documents.cache(self.values.get(index)),
+            None => self.packed.integer_lists.cache(self.values.get(index)),
         };
         cache.get_or_init(|| Box::new(self.unpack(index)))
     }
@@ -305,8 +307,8 @@ impl History {
     fn unpack(&self, index: Index) -> Value {
         match self.transaction(index) {
             Some(number) => self.packed.unpack(number, self.kind(index) != Kind::Invoke),
-            None if self.is_document(index) => self.packed.documents.unpack(self.values[index as usize]),
-            None => self.packed.integer_lists.unpack(self.values[index as usize]),
+            None if self.is_document(index) => self.packed.documents.unpack(self.values.get(index)),
+            None => self.packed.integer_lists.unpack(self.values.get(index)),
         }
     }
 
@@ -431,7 +433,7 @@ impl History {
     pub fn bears_times(&self) -> bool {
         const DISTANCE_MIN: u64 = 4;
         let length = self.span.1.0.saturating_sub(self.span.0.0);
-        length / DISTANCE_MIN > self.times.len() as u64 && !self.lacks_some_times
+        length / DISTANCE_MIN > self.len() as u64 && !self.lacks_some_times
     }
 
     /// The operation of a client that is invoked at this position, as [`History::operations`] has it.
@@ -496,7 +498,7 @@ impl History {
     /// The number of the event's transaction, if that is packed.
     #[inline]
     fn transaction(&self, index: Index) -> Option<u32> {
-        (self.marks[index as usize] & PACKED != 0).then(|| self.values[index as usize])
+        (self.marks[index as usize] & PACKED != 0).then(|| self.values.get(index))
     }
 
     #[inline]

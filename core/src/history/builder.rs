@@ -1,5 +1,6 @@
 //! Builds a history, one event at a time, and refuses the first event that cannot be part of one.
 
+use super::column::Column;
 use super::packed::{Packer, ParsedStep};
 use super::{BLOCK, History, LIST, Malformed, NEMESIS, NONE, PACKED, RARE, Rare};
 use super::{DOCUMENT, documents};
@@ -49,13 +50,13 @@ impl HistoryBuilder {
     pub fn new() -> HistoryBuilder {
         HistoryBuilder {
             history: History {
-                times: Vec::new(),
-                processes: Vec::new(),
+                times: Column::new(0),
+                processes: Column::new(Process::NEMESIS.0),
                 marks: Vec::new(),
                 functions: Vec::new(),
-                keys: Vec::new(),
-                values: Vec::new(),
-                partners: Vec::new(),
+                keys: Column::new(NONE),
+                values: Column::new(0),
+                partners: Column::new(NONE),
                 names: Vec::new(),
                 distinct_keys: Vec::new(),
                 distinct_values: vec![Value::Nil],
@@ -122,13 +123,8 @@ impl HistoryBuilder {
     /// The finished history.
     pub fn seal(self) -> History {
         let mut history = self.history;
-        history.times.shrink_to_fit();
-        history.processes.shrink_to_fit();
         history.marks.shrink_to_fit();
         history.functions.shrink_to_fit();
-        history.keys.shrink_to_fit();
-        history.values.shrink_to_fit();
-        history.partners.shrink_to_fit();
         history.distinct_keys.shrink_to_fit();
         history.distinct_values.shrink_to_fit();
         history.rare.shrink_to_fit();
@@ -154,7 +150,7 @@ impl HistoryBuilder {
             (false, None) => self.open.insert(draft.process, index),
             (false, Some(call)) => {
                 self.open.remove(draft.process);
-                self.history.partners[call as usize] = index;
+                self.history.partners.set(call, index);
             }
         }
         let mut mark = draft.kind as u8;
@@ -176,10 +172,10 @@ impl HistoryBuilder {
         };
         let history = &mut self.history;
         history.span = (history.span.0.min(draft.time), history.span.1.max(draft.time));
-        let is_position = draft.time.0 == history.times.len() as u64 && draft.time < history.span.1;
+        let is_position = draft.time.0 == u64::from(index) && draft.time < history.span.1;
         history.lacks_some_times |= is_position && !draft.process.is_nemesis();
-        history.times.push(draft.time);
-        history.processes.push(draft.process);
+        history.times.push(draft.time.0);
+        history.processes.push(draft.process.0);
         history.marks.push(mark);
         history.functions.push(function);
         history.keys.push(key);
@@ -286,7 +282,7 @@ impl HistoryBuilder {
     fn key(&mut self, key: Option<Value>, partner: Option<Index>) -> u32 {
         let Some(key) = key else { return NONE };
         if let Some(call) = partner {
-            let id = self.history.keys[call as usize];
+            let id = self.history.keys.get(call);
             if id != NONE {
                 return id;
             }
@@ -297,7 +293,7 @@ impl HistoryBuilder {
         });
         // Checkers take the key of an operation from its invocation.
         if let Some(call) = partner {
-            self.history.keys[call as usize] = id;
+            self.history.keys.set(call, id);
             self.history.has_late_keys = true;
         }
         id
@@ -336,8 +332,8 @@ impl HistoryBuilder {
                 *mark |= DOCUMENT;
                 return number;
             }
-            if let Some(call) = partner.map(|call| call as usize)
-                && let Some(number) = packed.integer_lists.push(&value, keys[call], processes[call].0)
+            if let Some(call) = partner
+                && let Some(number) = packed.integer_lists.push(&value, keys.get(call), processes.get(call))
             {
                 *mark |= LIST;
                 return number;
@@ -358,7 +354,7 @@ impl HistoryBuilder {
         let partner = partner.filter(|call| !self.history.is_packed(*call));
         let values = &mut self.history.distinct_values;
         if let Some(call) = partner {
-            let id = self.history.values[call as usize];
+            let id = self.history.values.get(call);
             if values[id as usize] == value {
                 return id;
             }

@@ -3,6 +3,7 @@
 //! Each transaction becomes an invocation directly followed by its completion. Only the order within each process is
 //! meaningful.
 
+use super::column::Column;
 use super::packed::{Packed, Packer, ParsedStep, StepFunction, StepValue};
 use super::{Draft, History, HistoryBuilder, Malformed, PACKED};
 use crate::event::Kind;
@@ -89,7 +90,8 @@ impl SessionsBuilder {
         }
         let mut history = builder.seal();
         history.marks.iter_mut().for_each(|mark| *mark |= PACKED);
-        history.values.iter_mut().zip(0..).for_each(|(value, event)| *value = event / 2);
+        history.values = Column::new(0);
+        (0..history.len() as u32).for_each(|event| history.values.push(event / 2));
         Ok(History { packed: Box::new(packed), is_untimed: true, ..history })
     }
 }
