@@ -13,13 +13,17 @@ mod column;
 mod documents;
 mod integer_lists;
 mod packed;
+mod parsed_document;
 mod sessions;
 
 pub(crate) use builder::Draft;
 pub use builder::HistoryBuilder;
 #[doc(hidden)]
+pub use documents::{Part, Parts};
+#[doc(hidden)]
 pub use packed::{Packed, PackedStep, StepFunction};
 pub(crate) use packed::{ParsedStep, StepValue};
+pub(crate) use parsed_document::{ParsedDocument, ParsedPart};
 pub(crate) use sessions::SessionsBuilder;
 
 use crate::event::{Event, Index, Kind};
@@ -352,6 +356,13 @@ impl History {
         self.transaction(index).map(|number| &self.packed.steps[self.packed.range(number)])
     }
 
+    /// The parts of the event's value, if that is a packed document, such as the steps of a Kafka transaction.
+    #[doc(hidden)]
+    #[inline]
+    pub fn packed_parts(&self, index: Index) -> Option<Parts<'_>> {
+        self.document(index).map(|number| self.packed.documents.parts(number))
+    }
+
     /// Whether it was read from a format that has only the order within each process.
     #[doc(hidden)]
     pub fn is_untimed(&self) -> bool {
@@ -490,7 +501,7 @@ impl History {
         &self.names[usize::from(self.name_id(index))]
     }
 
-    #[inline]
+    #[inline(always)]
     fn key(&self, index: Index) -> Option<&Value> {
         self.key_id(index).map(|id| &self.distinct_keys[id as usize])
     }
@@ -499,6 +510,12 @@ impl History {
     #[inline]
     fn transaction(&self, index: Index) -> Option<u32> {
         (self.marks[index as usize] & PACKED != 0).then(|| self.values.get(index))
+    }
+
+    /// The number of the event's document, if that is packed.
+    #[inline]
+    fn document(&self, index: Index) -> Option<u32> {
+        self.is_document(index).then(|| self.values.get(index))
     }
 
     #[inline]

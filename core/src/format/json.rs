@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::fmt::Write;
 
 /// The key of an object that contains a value as EDN.
-const EDN: &str = "#edn";
+pub(super) const EDN: &str = "#edn";
 
 /// Reads a text that is one value. Objects are sorted by key, and no key has a special meaning.
 pub(crate) fn read_plain(text: &str) -> Result<Value, String> {

@@ -12,6 +12,7 @@ pub mod jepsen_log;
 pub(crate) mod json;
 pub mod jsonl;
 mod plain_event;
+mod plain_reader;
 pub mod porcupine_json;
 pub mod sessions;
 mod text;

@@ -1,17 +1,18 @@
-//! What the fast paths of JSON lines and EDN share. They parse the usual line of a log without knowing the lines before
-//! it.
+//! The usual line of a log, as the fast paths of JSON lines and EDN parse it without knowing the lines before it.
 //!
-//! A plain event has a numbered process, no extra field and no escape in its names. The general readers take all other
-//! lines, and describe all errors.
+//! A plain event has a numbered process, no escape in its names, and any extra fields after its process, type and
+//! function. The general readers take all other lines, and describe all errors.
 
+use super::fields::unescape;
 use crate::event::Kind;
-use crate::history::{Draft, HistoryBuilder, ParsedStep, StepFunction};
+use crate::history::{Draft, HistoryBuilder, ParsedDocument, ParsedPart, ParsedStep};
 use crate::process::Process;
 use crate::time::Time;
 use crate::value::Value;
 use std::ops::Range;
+use std::sync::Arc;
 
-/// The fields of a plain event. They are small, so that it is copied without a call.
+/// The fields of a plain event. They own nothing, so that it is quick to hand over and to drop.
 #[derive(Default)]
 pub(super) struct PlainEvent {
     pub index: Option<u32>,
@@ -20,173 +21,148 @@ pub(super) struct PlainEvent {
     pub kind: Option<Kind>,
     /// The place of the function's name in the line.
     pub f: Option<Range<u16>>,
-    pub key: Option<Value>,
-    pub value: Option<Value>,
-    /// The place of a transaction's steps among those of the block. They replace its value.
-    pub steps: Range<u32>,
-    pub error: Option<Value>,
+    pub key: Option<PlainValue>,
+    pub value: Option<PlainValue>,
+    pub error: Option<PlainValue>,
+    /// A place in [`Contents::extra`].
+    pub extra: Range<u32>,
+}
+
+/// A simple value, or its place in the [`Contents`] of its block.
+#[derive(Clone, Copy)]
+pub(super) enum PlainValue {
+    Nil,
+    False,
+    True,
+    Int(i64),
+    Stored(u32),
+    Steps { start: u32, end: u32 },
+    Parts { start: u32, end: u32 },
+}
+
+/// What the plain events of a block refer to.
+#[derive(Default)]
+pub(super) struct Contents {
+    pub values: Vec<Value>,
+    pub steps: Vec<ParsedStep>,
+    pub parts: Vec<ParsedPart>,
+    /// Extra fields, each with the place of its name in its line.
+    pub extra: Vec<(Range<u32>, Value)>,
+}
+
+impl Contents {
+    pub fn clear(&mut self) {
+        self.values.clear();
+        self.steps.clear();
+        self.parts.clear();
+        self.extra.clear();
+    }
+
+    /// Steps and parts are not taken, and give nil.
+    #[inline(always)]
+    fn take(&mut self, value: PlainValue) -> Value {
+        match value {
+            PlainValue::Stored(at) => std::mem::replace(&mut self.values[at as usize], Value::Nil),
+            simple => simple.simple(),
+        }
+    }
+
+    /// Errors and extra fields mostly repeat, and are then dropped. The builder gets a copy, so that each thread frees
+    /// what it has allocated; otherwise the two would wait for the allocator's lock.
+    #[inline(never)]
+    fn copy(&self, value: PlainValue) -> Value {
+        match value {
+            PlainValue::Stored(at) => self.values[at as usize].clone(),
+            simple => simple.simple(),
+        }
+    }
+
+    #[inline(never)]
+    fn copy_extra(
+        &self,
+        place: &Range<u32>,
+        line: &str,
+        builder: &mut HistoryBuilder,
+    ) -> Vec<(Arc<str>, Value)> {
+        let copy = |(name, value): &(Range<u32>, Value)| {
+            let name = &line[name.start as usize..name.end as usize];
+            (builder.extra_name(unescape(name)), value.clone())
+        };
+        self.extra[place.start as usize..place.end as usize].iter().map(copy).collect()
+    }
+}
+
+impl PlainValue {
+    #[inline(always)]
+    fn is_simple(self) -> bool {
+        matches!(self, PlainValue::Nil | PlainValue::False | PlainValue::True | PlainValue::Int(_))
+    }
+
+    /// Nil unless it is simple.
+    #[inline(always)]
+    pub fn simple(self) -> Value {
+        match self {
+            PlainValue::False => Value::Bool(false),
+            PlainValue::True => Value::Bool(true),
+            PlainValue::Int(number) => Value::Int(number),
+            _ => Value::Nil,
+        }
+    }
 }
 
 impl PlainEvent {
     /// Adds the event of this line, if it is complete and has this index or none. `None` if it was not added.
     #[inline(always)]
     pub fn add_to(
-        self,
+        &self,
         builder: &mut HistoryBuilder,
         index: u64,
         line: &str,
-        steps: &mut [ParsedStep],
+        contents: &mut Contents,
     ) -> Option<()> {
-        self.index.is_none_or(|own| u64::from(own) == index).then_some(())?;
-        let draft = Draft {
+        if self.index.is_some_and(|own| u64::from(own) != index) {
+            return None;
+        }
+        let bare = Draft {
             time: Time(self.time.unwrap_or(builder.len() as u64)),
             process: self.process?,
             kind: self.kind?,
-            f: self.f.map(|name| &line[name.start.into()..name.end.into()])?,
-            key: self.key,
-            value: self.value.unwrap_or(Value::Nil),
-            steps: &mut steps[self.steps.start as usize..self.steps.end as usize],
-            error: self.error,
+            f: self.f.as_ref().map(|name| &line[name.start.into()..name.end.into()])?,
+            key: None,
+            value: Value::Nil,
+            steps: &mut [],
+            error: None,
             extra: Vec::new(),
         };
+        let value = self.value.unwrap_or(PlainValue::Nil);
+        // Most events own no memory. The compiler makes a copy of `push_draft` for them that does much less.
+        if self.error.is_none()
+            && self.extra.is_empty()
+            && value.is_simple()
+            && self.key.is_none_or(PlainValue::is_simple)
+        {
+            let draft = Draft { key: self.key.map(PlainValue::simple), value: value.simple(), ..bare };
+            return builder.push_draft(draft).ok();
+        }
+        let draft = Draft {
+            key: self.key.map(|key| contents.take(key)),
+            value: contents.take(value),
+            error: self.error.map(|error| contents.copy(error)),
+            extra: if self.extra.is_empty() {
+                Vec::new()
+            } else {
+                contents.copy_extra(&self.extra, line, builder)
+            },
+            steps: match value {
+                PlainValue::Steps { start, end } => &mut contents.steps[start as usize..end as usize],
+                _ => &mut [],
+            },
+            ..bare
+        };
+        if let PlainValue::Parts { start, end } = value {
+            let parts = &contents.parts[start as usize..end as usize];
+            return builder.push_document(draft, ParsedDocument { parts, line }).ok();
+        }
         builder.push_draft(draft).ok()
     }
-}
-
-/// A reader of one line.
-pub(super) trait PlainReader {
-    const NIL: &'static [u8];
-    /// How a read, a write and an append begin.
-    const STEPS: [&'static [u8]; 3];
-    /// Whether the functions of steps are keywords, and not strings.
-    const HAS_KEYWORDS: bool;
-
-    fn rest(&self) -> &[u8];
-
-    fn position(&mut self) -> &mut usize;
-
-    /// Skips what separates two items.
-    fn separator(&mut self) -> Option<()>;
-
-    /// Any value, inside of `depth` collections.
-    fn general_value(&mut self, depth: usize) -> Option<Value>;
-
-    /// Skips this text if it is next.
-    #[inline(always)]
-    fn eat(&mut self, text: &[u8]) -> bool {
-        let is_next = self.rest().starts_with(text);
-        if is_next {
-            *self.position() += text.len();
-        }
-        is_next
-    }
-
-    #[inline(always)]
-    fn natural(&mut self) -> Option<u64> {
-        let (number, digits) = leading_number(self.rest())?;
-        *self.position() += digits;
-        Some(number)
-    }
-
-    #[inline(always)]
-    fn process(&mut self) -> Option<Process> {
-        u32::try_from(self.natural()?).ok().map(Process).filter(|process| !process.is_nemesis())
-    }
-
-    #[inline(always)]
-    fn kind(&mut self) -> Option<Kind> {
-        if self.eat(b"invoke") {
-            Some(Kind::Invoke)
-        } else if self.eat(b"ok") {
-            Some(Kind::Ok)
-        } else if self.eat(b"fail") {
-            Some(Kind::Fail)
-        } else {
-            self.eat(b"info").then_some(Kind::Info)
-        }
-    }
-
-    #[inline(always)]
-    fn plain_value(&mut self, depth: usize) -> Option<Value> {
-        let start = *self.position();
-        let plain = if self.eat(Self::NIL) {
-            Some(Value::Nil)
-        } else if let Some(number) = self.natural() {
-            number.try_into().ok().map(Value::Int)
-        } else if self.eat(b"true") {
-            Some(Value::Bool(true))
-        } else {
-            self.eat(b"false").then_some(Value::Bool(false))
-        };
-        if plain.is_some() && matches!(self.rest().first(), Some(b',' | b' ' | b'}' | b']')) {
-            return plain;
-        }
-        *self.position() = start;
-        self.general_value(depth)
-    }
-
-    /// The value of an event. If that is a transaction, it is nil, and the steps are appended to `all` at `own`.
-    #[inline(always)]
-    fn event_value(&mut self, all: &mut Vec<ParsedStep>, own: &mut Range<u32>) -> Option<Value> {
-        let (start, first) = (*self.position(), all.len());
-        if self.rest().starts_with(b"[[") {
-            if self.steps(all).is_some() {
-                *own = first.try_into().ok()?..all.len().try_into().ok()?;
-                return Some(Value::Nil);
-            }
-            *self.position() = start;
-        }
-        self.plain_value(0)
-    }
-
-    #[inline(never)]
-    fn steps(&mut self, all: &mut Vec<ParsedStep>) -> Option<()> {
-        self.eat(b"[");
-        loop {
-            let function = if self.eat(Self::STEPS[0]) {
-                StepFunction::Read
-            } else if self.eat(Self::STEPS[1]) {
-                StepFunction::Write
-            } else {
-                self.eat(Self::STEPS[2]).then_some(StepFunction::Append)?
-            };
-            self.separator()?;
-            let key = self.plain_value(2)?;
-            self.separator()?;
-            let value = self.plain_value(2)?;
-            self.eat(b"]").then_some(())?;
-            all.push(ParsedStep { function, is_keyword: Self::HAS_KEYWORDS, key, value });
-            if self.eat(b"]") {
-                return Some(());
-            }
-            self.separator()?;
-        }
-    }
-}
-
-/// The number that a text begins with, and its length. It has at most 19 digits, and no leading zero.
-#[inline(always)]
-pub(super) fn leading_number(rest: &[u8]) -> Option<(u64, usize)> {
-    let (mut number, mut digits) = (0u64, 0);
-    // Eight digits at once, without a branch for each.
-    const BYTES: u64 = u64::MAX / 0xff;
-    const POWERS: [u64; 9] = [1, 10, 100, 1_000, 10_000, 100_000, 1_000_000, 10_000_000, 100_000_000];
-    while let Some(word) = rest[digits..].first_chunk() {
-        let word = u64::from_le_bytes(*word) ^ (BYTES * 0x30);
-        // A byte is no digit if it is 10 or more. A carry only affects the bytes after such a one.
-        let count = ((word.wrapping_add(BYTES * 0x76) | word) & (BYTES * 0x80)).trailing_zeros() / 8;
-        let word = word.unbounded_shl(64 - 8 * count);
-        let word = (word * 10 + (word >> 8)) & 0x00ff_00ff_00ff_00ff;
-        let word = (word * 100 + (word >> 16)) & 0x0000_ffff_0000_ffff;
-        let word = (word * 10_000 + (word >> 32)) & 0xffff_ffff;
-        number = number.wrapping_mul(POWERS[count as usize]).wrapping_add(word);
-        digits += count as usize;
-        if count < 8 {
-            break;
-        }
-    }
-    while let Some(digit @ b'0'..=b'9') = rest.get(digits) {
-        (number, digits) = (number.wrapping_mul(10).wrapping_add(u64::from(digit - b'0')), digits + 1);
-    }
-    (digits == 1 || (2..=19).contains(&digits) && rest[0] != b'0').then_some((number, digits))
 }

@@ -3,7 +3,7 @@
 use super::column::Column;
 use super::packed::{Packer, ParsedStep};
 use super::{BLOCK, History, LIST, Malformed, NEMESIS, NONE, PACKED, RARE, Rare};
-use super::{DOCUMENT, documents};
+use super::{DOCUMENT, ParsedDocument, documents};
 use crate::event::{Event, Index, Kind};
 use crate::process::Process;
 use crate::time::Time;
@@ -29,6 +29,7 @@ pub struct HistoryBuilder {
     /// The position at which any event is refused.
     refused: Option<Index>,
     packer: Option<Packer>,
+    packs_cas: bool,
 }
 
 /// An event to be added, with its function by reference.
@@ -80,12 +81,18 @@ impl HistoryBuilder {
             named_processes: HashMap::new(),
             refused: None,
             packer: None,
+            packs_cas: false,
         }
     }
 
     /// A builder that packs transactions and lists.
     pub(crate) fn packing() -> HistoryBuilder {
         HistoryBuilder { packer: Some(Packer::default()), ..HistoryBuilder::new() }
+    }
+
+    /// One that also packs each `cas`. That suits only trials: detecting the model of a file borrows all values.
+    pub(crate) fn for_trial() -> HistoryBuilder {
+        HistoryBuilder { packs_cas: true, ..HistoryBuilder::packing() }
     }
 
     /// A builder that refuses the event at this position, so that the error of the reader has its line and
@@ -184,6 +191,28 @@ impl HistoryBuilder {
         Ok(())
     }
 
+    /// Adds an event whose value is `document`. Kafka's steps are packed without building that value.
+    #[inline(never)]
+    pub(crate) fn push_document(
+        &mut self,
+        draft: Draft<'_>,
+        document: ParsedDocument<'_>,
+    ) -> Result<(), Malformed> {
+        let is_packed = self.packer.is_some() && documents::has_kafka_steps(draft.f);
+        let number = if is_packed { self.history.packed.documents.push_parsed(document) } else { None };
+        let Some(number) = number else {
+            return self.push_draft(Draft { value: document.into_value(), ..draft });
+        };
+        let index = self.history.len() as Index;
+        self.push_draft(draft)?;
+        // Only the values of clients are packed.
+        if !self.history.process(index).is_nemesis() {
+            self.history.marks[index as usize] |= DOCUMENT;
+            self.history.values.set(index, number);
+        }
+        Ok(())
+    }
+
     #[inline(never)]
     fn push_rare(&mut self, index: Index, rare: Rare) {
         let all = &mut self.history.distinct_rare;
@@ -219,7 +248,8 @@ impl HistoryBuilder {
     /// The invocation that a client's event completes; an error if the event is not possible here.
     #[inline(always)]
     fn partner(&self, draft: &Draft<'_>) -> Result<Option<Index>, String> {
-        let process = draft.process;
+        // A message that borrowed from the draft would keep all of it out of the registers.
+        let Draft { process, f, .. } = *draft;
         if process.is_nemesis() {
             return Ok(None);
         }
@@ -227,32 +257,28 @@ impl HistoryBuilder {
             (Kind::Invoke, None) => return Ok(None),
             (Kind::Invoke, Some(call)) => {
                 return Err(format!(
-                    "process {process} invokes `{}`, but its `{}` from event {call} has not completed",
-                    draft.f,
+                    "process {process} invokes `{f}`, but its `{}` from event {call} has not completed",
                     self.history.name(call)
                 ));
             }
             (kind, None) => {
                 let kind = kind.name();
                 return Err(format!(
-                    "process {process} completes `{}` with `{kind}`, but has no pending invocation",
-                    draft.f
+                    "process {process} completes `{f}` with `{kind}`, but has no pending invocation"
                 ));
             }
             (_, Some(call)) => call,
         };
         let invoked = self.history.name(call);
-        if !is_same_name(invoked, draft.f) {
+        if !is_same_name(invoked, f) {
             return Err(format!(
-                "process {process} completes `{}`, but its pending invocation is `{invoked}` from event {call}",
-                draft.f
+                "process {process} completes `{f}`, but its pending invocation is `{invoked}` from event {call}"
             ));
         }
-        match (self.history.key(call), &draft.key) {
-            (Some(asked), Some(ended)) if asked != ended => Err(format!(
-                "process {process} completes `{}` on key {ended}, but invoked it on key {asked} in event \
-                 {call}",
-                draft.f
+        let Some(ended) = &draft.key else { return Ok(Some(call)) };
+        match self.history.key(call) {
+            Some(asked) if asked != ended => Err(format!(
+                "process {process} completes `{f}` on key {ended}, but invoked it on key {asked} in event {call}"
             )),
             _ => Ok(Some(call)),
         }
@@ -324,10 +350,11 @@ impl HistoryBuilder {
                 *mark |= PACKED;
                 return number;
             }
+            let earlier = partner.and_then(|call| self.history.document(call));
             let History { packed, keys, processes, .. } = &mut self.history;
             if steps.is_empty()
-                && documents::is_meant(f, &value)
-                && let Some(number) = packed.documents.push(&value)
+                && (documents::is_meant(f, &value) || self.packs_cas && f == "cas")
+                && let Some(number) = packed.documents.push(&value, earlier)
             {
                 *mark |= DOCUMENT;
                 return number;
@@ -364,7 +391,8 @@ impl HistoryBuilder {
 }
 
 /// Names are short: a call of `memcmp` would take longer.
-fn is_same_name(a: &str, b: &str) -> bool {
+#[inline]
+pub(super) fn is_same_name(a: &str, b: &str) -> bool {
     a.len() == b.len() && a.bytes().zip(b.bytes()).all(|(a, b)| a == b)
 }
 
@@ -429,6 +457,7 @@ impl Open {
         self.large.get(&process.0).copied()
     }
 
+    #[inline(always)]
     fn insert(&mut self, process: Process, call: Index) {
         if process.0 >= Open::SMALL {
             self.large.insert(process.0, call);
@@ -441,6 +470,7 @@ impl Open {
         self.small[at] = call;
     }
 
+    #[inline(always)]
     fn remove(&mut self, process: Process) {
         if process.0 >= Open::SMALL {
             self.large.remove(&process.0);

@@ -43,6 +43,12 @@ pub fn read_packed(
     read_into(HistoryBuilder::packing(), source, format)
 }
 
+/// The same for the log of a trial, which may have hours of operations.
+#[doc(hidden)]
+pub fn read_trial(source: &mut (dyn Read + Send)) -> Result<Recording, HistoryError> {
+    Ok(read_into(HistoryBuilder::for_trial(), source, Some(Format::Jsonl))?.1)
+}
+
 fn read_into(
     builder: HistoryBuilder,
     source: &mut (dyn Read + Send),
@@ -80,10 +86,10 @@ pub struct GrowingLog {
 }
 
 impl GrowingLog {
-    /// An empty log that is stored as by [`read_packed`].
+    /// An empty log that is stored as by [`read_trial`].
     #[doc(hidden)]
     pub fn packed() -> GrowingLog {
-        GrowingLog { stream: Stream::new(HistoryBuilder::packing()), text: Vec::new() }
+        GrowingLog { stream: Stream::new(HistoryBuilder::for_trial()), text: Vec::new() }
     }
 
     /// Reads one more block, or as much as there is. Returns whether there may be more.

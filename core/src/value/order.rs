@@ -7,6 +7,7 @@
 use super::Value;
 use std::cmp::Ordering;
 use std::hash::{Hash, Hasher};
+use std::mem::discriminant;
 
 impl Value {
     #[inline]
@@ -74,11 +75,12 @@ impl PartialOrd for Value {
 }
 
 impl PartialEq for Value {
-    #[inline]
+    #[inline(always)]
     fn eq(&self, other: &Value) -> bool {
         match (self, other) {
+            (Value::Int(a), Value::Int(b)) => a == b,
             (Value::Bool(a), Value::Bool(b)) => a == b,
-            (a, b) => a.rank() == b.rank() && a.cmp(b) == Ordering::Equal,
+            (a, b) => discriminant(a) == discriminant(b) && a.cmp_any(b) == Ordering::Equal,
         }
     }
 }

@@ -9,7 +9,7 @@ use elenchus_core::value::Value;
 use proptest::sample::select;
 use std::cell::Cell;
 
-const LOG: &str = r#"{"elenchus":"history","version":1}
+const LOG: &str = r##"{"elenchus":"history","version":1}
 {"index":0,"time":1700000000000000000,"process":0,"type":"invoke","f":"cas","key":10,"value":[1,2]}
 {"type": "invoke", "f": "read", "value": null, "process": 4294967294}
 
@@ -18,7 +18,10 @@ const LOG: &str = r#"{"elenchus":"history","version":1}
 {"process":4294967294,"type":"ok","f":"read","value":9223372036854775807}
 {"process":1,"type":"invoke","f":"ändern","value":-1.5,"node":"n1"}
 {"process":1,"type":"info","f":"ändern","value":{"a":"b"}}
-"#;
+{"process":2,"type":"invoke","f":"txn","value":[["send","a-0","m"],["poll"]],"#time":1}
+{"process":2,"type":"ok","f":"txn","log":[{"keys":[1]}],"value":[["poll",{"1":[[0,7], [12,null]],"b": []}],["fence",true]],"x":2}
+{"process":2,"type":"invoke","f":"poll","value":[["poll",{"#edn":"1"}]]}
+"##;
 
 fn in_blocks(text: &[u8], size: usize) -> Result<Recording, ReadError> {
     let (mut stream, mut block, mut rest) = (Stream::default(), Block::default(), Vec::new());
@@ -77,6 +80,8 @@ const EDN: &str = r#"{:index 1, :time 1700000000000000000, :type :invoke, :proce
 {:index 3, :time 25, :process :nemesis, :type :info, :f :kill, :value {:fault 1}}
 {:type :fail, :f :cas, :process 0, :value [1 2], :error [:refused "a"]}
 {:type :ok, :f :read, :process 4294967294, :value 9223372036854775807}
+{:process 2, :type :invoke, :f :txn, :value [[:send "a-0" :m] [:poll]], :#time 1}
+{:process 2 :type :ok :f :txn :log [{:keys [1]}] :value [[:poll {1 [[0 7] [12 nil]], :b []}] [:fence false]] :x 2}
 {:process 1, :type :invoke, :f :ändern,
  :value -1.5, :node "n1"}
 {:process 1, :type :info, :f :ändern, :value 12N}
@@ -102,9 +107,11 @@ fn long_damaged_edn_is_read_as_the_whole_text_is() {
             _ => text.truncate(at),
         }
         let whole = edn::read(&text).map_err(|error| error.to_string());
-        let in_blocks =
-            history_file::read(&mut &text[..], None).map(|(_, read)| read).map_err(|error| error.to_string());
-        assert!(in_blocks == whole, "{}", text[padding.len()..].escape_ascii());
+        for read in [history_file::read, history_file::read_packed] {
+            let in_blocks =
+                read(&mut &text[..], None).map(|(_, read)| read).map_err(|error| error.to_string());
+            assert!(in_blocks == whole, "{}", text[padding.len()..].escape_ascii());
+        }
         (if whole.is_ok() { &read } else { &refused }).update(|count| count + 1);
     });
     assert!(read.get() > cases * 3 / 20 && refused.get() > cases * 3 / 20, "{read:?}, {refused:?}");

@@ -6,7 +6,22 @@ use std::borrow::Cow;
 
 /// Whether a byte may be part of a token: not white space, no delimiter, and not a character that Clojure's
 /// reader treats as a macro inside tokens.
+#[inline]
 pub(super) fn is_token(byte: u8) -> bool {
+    // A lookup has no branch to mispredict.
+    const TABLE: [bool; 256] = {
+        let mut table = [false; 256];
+        let mut byte = 0;
+        while byte < table.len() {
+            table[byte] = is_token_byte(byte as u8);
+            byte += 1;
+        }
+        table
+    };
+    TABLE[usize::from(byte)]
+}
+
+const fn is_token_byte(byte: u8) -> bool {
     !matches!(
         byte,
         0..=b' '

@@ -8,10 +8,12 @@ use super::history::{read_events, read_line, read_sequence};
 use super::name::is_token;
 use crate::format::Recording;
 use crate::format::jsonl::Block;
-use crate::format::plain_event::{PlainEvent, PlainReader};
+use crate::format::plain_event::{Contents, PlainEvent};
+use crate::format::plain_reader::{PlainReader, cut_at_line_end, short_place};
 use crate::format::text::{ReadError, ended, line_end};
-use crate::history::{HistoryBuilder, ParsedStep};
+use crate::history::{HistoryBuilder, ParsedPart};
 use crate::value::Value;
+use std::ops::Range;
 
 const RECORD: &[u8] = b"#jepsen.history.Op";
 
@@ -42,18 +44,20 @@ impl Stream {
     pub fn parse(block: &mut Block, text: &mut Vec<u8>) {
         block.take_lines(text);
         let mut reader = Reader::new(&[]);
-        Block::parse_lines(&block.text, &mut block.lines, |line, event| {
-            reader.restart(line);
-            plain_event(&mut reader, event, &mut block.steps)
+        Block::parse_lines(&block.text, &mut block.lines, |text, event| {
+            reader.restart(text);
+            plain_event(&mut reader, event, &mut block.contents)?;
+            Some(reader.at)
         });
     }
 
     /// Adds the next block.
     pub fn add(&mut self, block: &mut Block) {
         let (text, mut start) = (std::str::from_utf8(&block.text), 0);
-        for (end, event) in block.lines.drain(..).take_while(|_| self.rest.is_none()) {
+        for &(end, ref event) in block.lines.iter().take_while(|_| self.rest.is_none()) {
             let index = self.builder.len() as u64;
-            let add = |text: &str| event.add_to(&mut self.builder, index, &text[start..], &mut block.steps);
+            let add =
+                |text: &str| event.add_to(&mut self.builder, index, &text[start..], &mut block.contents);
             if text.ok().and_then(add).is_none()
                 && read_line(&block.text[start..end], &mut self.builder).is_err()
             {
@@ -92,7 +96,7 @@ fn head(text: &[u8]) -> Option<(usize, bool)> {
 }
 
 /// Sets the fields of an event to those of the reader's line; `None` if that is no [`PlainEvent`].
-fn plain_event(reader: &mut Reader<'_>, event: &mut PlainEvent, steps: &mut Vec<ParsedStep>) -> Option<()> {
+fn plain_event(reader: &mut Reader<'_>, event: &mut PlainEvent, contents: &mut Contents) -> Option<()> {
     while reader.eat(b" ") {}
     reader.eat(RECORD);
     reader.eat(b"{").then_some(())?;
@@ -103,19 +107,18 @@ fn plain_event(reader: &mut Reader<'_>, event: &mut PlainEvent, steps: &mut Vec<
         field(reader, b":time ", &mut event.time, Reader::natural)?;
         field(reader, b":type :", &mut event.kind, Reader::kind)?;
         field(reader, b":process ", &mut event.process, Reader::process)?;
-        field(reader, b":f :", &mut event.f, |reader| {
-            let start = reader.at;
-            reader.at +=
-                reader.rest().iter().position(|byte| !is_token(*byte)).filter(|length| *length > 0)?;
-            Some(start.try_into().ok()?..reader.at.try_into().ok()?)
-        })?;
-        field(reader, b":key ", &mut event.key, |reader| reader.plain_value(0))?;
-        field(reader, b":value ", &mut event.value, |reader| reader.event_value(steps, &mut event.steps))?;
-        field(reader, b":error ", &mut event.error, |reader| reader.plain_value(0))?;
-        if matches!(reader.rest(), b"}" | b"}," | b"} ") {
-            return Some(());
+        field(reader, b":f ", &mut event.f, |reader| short_place(reader.plain_keyword()?))?;
+        field(reader, b":key ", &mut event.key, |reader| reader.plain_value(contents))?;
+        field(reader, b":value ", &mut event.value, |reader| reader.event_value(contents))?;
+        field(reader, b":error ", &mut event.error, |reader| reader.plain_value(contents))?;
+        if reader.eat(b"}") {
+            _ = reader.eat(b",") || reader.eat(b" ");
+            return reader.is_at_line_end().then_some(());
         }
-        (reader.at > before).then_some(())?;
+        if reader.at == before {
+            reader.extra_field(event, contents)?;
+            end_field(reader)?;
+        }
     }
 }
 
@@ -131,13 +134,23 @@ fn field<'a, T>(
         return Some(());
     }
     *field = Some(parse(reader)?);
+    end_field(reader)
+}
+
+#[inline(always)]
+fn end_field(reader: &mut Reader<'_>) -> Option<()> {
     reader.separator().or_else(|| (reader.peek() == Some(b'}')).then_some(()))
 }
 
 impl PlainReader for Reader<'_> {
     const NIL: &'static [u8] = b"nil";
     const STEPS: [&'static [u8]; 3] = [b"[:r", b"[:w", b"[:append"];
+    const KAFKA_STEPS: [&'static [u8]; 2] = [b"[:send", b"[:poll"];
     const HAS_KEYWORDS: bool = true;
+
+    fn line(&self) -> &[u8] {
+        self.bytes
+    }
 
     #[inline(always)]
     fn rest(&self) -> &[u8] {
@@ -154,7 +167,28 @@ impl PlainReader for Reader<'_> {
         (self.eat(b" ") || self.eat(b", ")).then_some(())
     }
 
+    #[inline(always)]
+    fn plain_keyword(&mut self) -> Option<Range<u32>> {
+        self.eat(b":").then_some(())?;
+        let start = self.at;
+        self.at += self.rest().iter().position(|byte| !is_token(*byte)).filter(|length| *length > 0)?;
+        Some(start.try_into().ok()?..self.at.try_into().ok()?)
+    }
+
+    fn field_name(&mut self) -> Option<Range<u32>> {
+        let name = self.plain_keyword()?;
+        self.separator()?;
+        Some(name)
+    }
+
+    #[inline(always)]
+    fn key_part(&mut self, parts: &mut Vec<ParsedPart>, depth: usize) -> Option<()> {
+        self.parts(parts, depth)?;
+        self.separator()
+    }
+
     fn general_value(&mut self, depth: usize) -> Option<Value> {
+        self.bytes = cut_at_line_end(self.bytes, self.at);
         self.skip(depth.max(1)).ok()?;
         self.value(depth).ok()
     }

@@ -1,17 +1,14 @@
 //! Parses a line of JSON that is a [`PlainEvent`].
 
-use crate::format::json::Reader;
-use crate::format::plain_event::{PlainEvent, PlainReader};
-use crate::history::ParsedStep;
+use crate::format::json::{EDN, Reader};
+use crate::format::plain_event::{Contents, PlainEvent};
+use crate::format::plain_reader::{PlainReader, cut_at_line_end, short_place};
+use crate::history::ParsedPart;
 use crate::value::Value;
 use std::ops::Range;
 
 /// Sets the fields of an event to those of the reader's line; `None` if that is no plain event.
-pub(super) fn parse(
-    reader: &mut Reader<'_>,
-    event: &mut PlainEvent,
-    steps: &mut Vec<ParsedStep>,
-) -> Option<()> {
+pub(super) fn parse(reader: &mut Reader<'_>, event: &mut PlainEvent, contents: &mut Contents) -> Option<()> {
     reader.eat(b"{").then_some(())?;
     // The fields are mostly in this order, and then one round reads them all.
     loop {
@@ -23,14 +20,17 @@ pub(super) fn parse(
             reader.eat(b"\"").then_some(())?;
             reader.kind().filter(|_| reader.eat(b"\""))
         })?;
-        field(reader, b"\"f\":", &mut event.f, name)?;
-        field(reader, b"\"key\":", &mut event.key, |reader| reader.plain_value(0))?;
-        field(reader, b"\"value\":", &mut event.value, |reader| reader.event_value(steps, &mut event.steps))?;
-        field(reader, b"\"error\":", &mut event.error, |reader| reader.plain_value(0))?;
+        field(reader, b"\"f\":", &mut event.f, |reader| short_place(reader.plain_string()?))?;
+        field(reader, b"\"key\":", &mut event.key, |reader| reader.plain_value(contents))?;
+        field(reader, b"\"value\":", &mut event.value, |reader| reader.event_value(contents))?;
+        field(reader, b"\"error\":", &mut event.error, |reader| reader.plain_value(contents))?;
+        if reader.at == before {
+            reader.extra_field(event, contents)?;
+            end_field(reader)?;
+        }
         if reader.bytes[reader.at - 1] == b'}' {
             return Some(());
         }
-        (reader.at > before).then_some(())?;
     }
 }
 
@@ -47,32 +47,23 @@ fn field<'a, T>(
     }
     reader.eat(b" ");
     *field = Some(parse(reader)?);
-    reader.separator().or_else(|| (reader.eat(b"}") && reader.at == reader.bytes.len()).then_some(()))
+    end_field(reader)
 }
 
-fn name(reader: &mut Reader<'_>) -> Option<Range<u16>> {
-    reader.eat(b"\"").then_some(())?;
-    let start = reader.at;
-    reader.at += plain_length(reader.rest())?;
-    let end = reader.at;
-    reader.eat(b"\"").then_some(start.try_into().ok()?..end.try_into().ok()?)
-}
-
-/// The position of the first quote, escape or control character.
 #[inline(always)]
-fn plain_length(text: &[u8]) -> Option<usize> {
-    let ends = |byte: u8| (byte == b'"') | (byte == b'\\') | (byte < b' ');
-    // Names come in random order, so the end of a loop over their bytes is mostly mispredicted.
-    match text.first_chunk().map(|first| u128::from_le_bytes(first.map(|byte| u8::from(ends(byte))))) {
-        Some(marks @ 1..) => Some(marks.trailing_zeros() as usize / 8),
-        _ => text.iter().position(|byte| ends(*byte)),
-    }
+fn end_field(reader: &mut Reader<'_>) -> Option<()> {
+    reader.separator().or_else(|| (reader.eat(b"}") && reader.is_at_line_end()).then_some(()))
 }
 
 impl PlainReader for Reader<'_> {
     const NIL: &'static [u8] = b"null";
     const STEPS: [&'static [u8]; 3] = [b"[\"r\"", b"[\"w\"", b"[\"append\""];
+    const KAFKA_STEPS: [&'static [u8]; 2] = [b"[\"send\"", b"[\"poll\""];
     const HAS_KEYWORDS: bool = false;
+
+    fn line(&self) -> &[u8] {
+        self.bytes
+    }
 
     #[inline(always)]
     fn rest(&self) -> &[u8] {
@@ -89,7 +80,30 @@ impl PlainReader for Reader<'_> {
         self.eat(b",").then(|| _ = self.eat(b" "))
     }
 
+    fn plain_keyword(&mut self) -> Option<Range<u32>> {
+        None
+    }
+
+    #[inline(always)]
+    fn field_name(&mut self) -> Option<Range<u32>> {
+        let name = self.plain_string()?;
+        self.eat(b":").then(|| _ = self.eat(b" "))?;
+        Some(name)
+    }
+
+    #[inline(always)]
+    fn key_part(&mut self, parts: &mut Vec<ParsedPart>, _depth: usize) -> Option<()> {
+        let name = self.field_name()?;
+        // Such an object stands for another value.
+        if &self.bytes[name.start as usize..name.end as usize] == EDN.as_bytes() {
+            return None;
+        }
+        parts.push(ParsedPart::Str(name));
+        Some(())
+    }
+
     fn general_value(&mut self, depth: usize) -> Option<Value> {
+        self.bytes = cut_at_line_end(self.bytes, self.at);
         self.value(depth).ok()
     }
 }

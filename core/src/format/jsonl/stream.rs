@@ -6,10 +6,10 @@
 use super::plain_event;
 use super::read::{Content, has_object_a_line};
 use crate::format::json::Reader;
-use crate::format::plain_event::PlainEvent;
+use crate::format::plain_event::{Contents, PlainEvent};
 use crate::format::text::{ReadError, ended, line_end};
 use crate::format::{Format, Recording, detect_text};
-use crate::history::{History, HistoryBuilder, ParsedStep};
+use crate::history::{History, HistoryBuilder};
 
 /// Some lines of a log. A block can be used again, which saves its allocations.
 #[derive(Default)]
@@ -17,7 +17,7 @@ pub struct Block {
     pub(in crate::format) text: Vec<u8>,
     /// The end of each line, and its event; one without fields if it is not plain.
     pub(in crate::format) lines: Vec<(usize, PlainEvent)>,
-    pub(in crate::format) steps: Vec<ParsedStep>,
+    pub(in crate::format) contents: Contents,
 }
 
 impl Block {
@@ -25,9 +25,10 @@ impl Block {
     pub fn parse(&mut self, text: &mut Vec<u8>) {
         self.take_lines(text);
         let mut reader = Reader::new(&[]);
-        Block::parse_lines(&self.text, &mut self.lines, |line, event| {
-            (reader.bytes, reader.at) = (line, 0);
-            plain_event::parse(&mut reader, event, &mut self.steps)
+        Block::parse_lines(&self.text, &mut self.lines, |text, event| {
+            (reader.bytes, reader.at) = (text, 0);
+            plain_event::parse(&mut reader, event, &mut self.contents)?;
+            Some(reader.at)
         });
     }
 
@@ -35,27 +36,31 @@ impl Block {
         let complete = text.iter().rposition(|byte| *byte == b'\n').map_or(0, |end| end + 1);
         std::mem::swap(&mut self.text, text);
         text.clear();
-        self.steps.clear();
+        self.contents.clear();
         text.extend(self.text.drain(complete..));
     }
 
-    /// Sets `lines` to those of a text. `parse` fills in the event of a line, or returns `None` if that is not plain.
+    /// Sets `lines` to those of a text. `parse` fills in the event of the first line of what it gets, and returns the length
+    /// of that line; `None` if it is not plain.
     #[inline(always)]
     pub(in crate::format) fn parse_lines<'t>(
         text: &'t [u8],
         lines: &mut Vec<(usize, PlainEvent)>,
-        mut parse: impl FnMut(&'t [u8], &mut PlainEvent) -> Option<()>,
+        mut parse: impl FnMut(&'t [u8], &mut PlainEvent) -> Option<usize>,
     ) {
         lines.clear();
         let mut start = 0;
         while start < text.len() {
-            let end = line_end(text, start);
-            lines.extend(std::iter::once_with(|| (end, PlainEvent::default())));
-            let (_, event) = lines.last_mut().expect("it was just added");
-            if parse(&text[start..end], event).is_none() {
-                *event = PlainEvent::default();
-            }
-            start = end + 1;
+            lines.extend(std::iter::once_with(Default::default));
+            let (end, event) = lines.last_mut().expect("it was just added");
+            *end = match parse(&text[start..], event) {
+                Some(length) => start + length,
+                None => {
+                    *event = PlainEvent::default();
+                    line_end(text, start)
+                }
+            };
+            start = *end + 1;
         }
     }
 }
@@ -91,13 +96,13 @@ impl Stream {
     pub fn add(&mut self, block: &mut Block) -> Result<(), ReadError> {
         self.content.builder.expect_more();
         let (text, mut start) = (std::str::from_utf8(&block.text), 0);
-        for (end, event) in block.lines.drain(..) {
+        for &(end, ref event) in &block.lines {
             self.lines += 1;
             let index = self.content.next_index();
             let builder = &mut self.content.builder;
             if text
                 .ok()
-                .and_then(|text| event.add_to(builder, index, &text[start..], &mut block.steps))
+                .and_then(|text| event.add_to(builder, index, &text[start..], &mut block.contents))
                 .is_none()
             {
                 let line = &block.text[start..end];
@@ -109,6 +114,7 @@ impl Stream {
             }
             start = end + 1;
         }
+        block.lines.clear();
         Ok(())
     }
 

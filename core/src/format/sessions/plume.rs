@@ -3,7 +3,7 @@
 //! Every key starts as 0, which becomes nil. The transaction -1 stands for all that aborted. A `#` begins a
 //! comment.
 
-use crate::format::plain_event::leading_number;
+use crate::format::plain_reader::leading_number;
 use crate::format::text::{ParseError, line_end};
 use crate::history::{History, SessionsBuilder};
 use crate::process::Process;
