@@ -1,12 +1,13 @@
 //! A history as the checkers of Maelstrom's workloads, queues and logs see it, and the parts of their verdicts.
 
-use crate::messages::topics::steps::Step;
+use crate::messages::topics::step_table::Steps;
 use elenchus_core::event::{Index, Kind};
 use elenchus_core::fault_log;
 use elenchus_core::history::{EventRef, History};
 use elenchus_core::plain::to_json;
 use elenchus_core::process::{NodeId, Process};
 use elenchus_core::sorting::OrderBy;
+use elenchus_core::time::Time;
 use elenchus_core::value::Value;
 use elenchus_core::verdict::{Anomaly, Exhibit, Validity, Verdict};
 use std::collections::{BTreeMap, BTreeSet};
@@ -55,27 +56,81 @@ pub fn final_phase(history: &History) -> Option<Index> {
     history.invocations().find(is_marked).or_else(|| {
         // Maelstrom does not mark the final reads of every workload, but it waits 10 s before them.
         let calls: Vec<Index> = history.invocations().collect();
-        let gaps = calls.windows(2).rev().take_while(|pair| history.event(pair[1]).f == "read");
+        let gaps = calls.windows(2).rev().take_while(|pair| history.event_without_value(pair[1]).f == "read");
         let mut quiet = gaps.filter(|pair| history.time(pair[1]).since(history.time(pair[0])) >= QUIET_MIN);
         quiet.next().map(|pair| pair[1])
     })
 }
 
-/// An operation of a client.
+/// An operation of a client. There may be millions, so it has only the fields of its events that many rules read.
 pub(crate) struct Op<'h> {
-    pub call: EventRef<'h>,
-    /// Without its value in the workloads with sets: see [`Recorded::contents`].
-    pub done: Option<EventRef<'h>>,
+    pub call: Invocation<'h>,
+    pub done: Option<Completion<'h>>,
     /// Whether it was invoked after the nodes had time to converge.
     pub is_final: bool,
     /// Its sends and polls, in Kafka's histories.
-    pub steps: &'h [Step],
+    pub steps: Steps<'h>,
+    history: &'h History,
+}
+
+#[derive(Clone, Copy)]
+pub(crate) struct Invocation<'h> {
+    pub index: Index,
+    pub time: Time,
+    pub process: Process,
+    pub f: &'h str,
+    pub value: &'h Value,
+}
+
+#[derive(Clone, Copy)]
+pub(crate) struct Completion<'h> {
+    pub index: Index,
+    pub time: Time,
+    pub kind: Kind,
+    /// Nil in the workloads with sets: see [`Recorded::contents`].
+    pub value: &'h Value,
 }
 
 impl<'h> Op<'h> {
     /// Its completion, if it succeeded.
-    pub fn ok(&self) -> Option<&EventRef<'h>> {
+    pub fn ok(&self) -> Option<&Completion<'h>> {
         self.done.as_ref().filter(|done| done.kind == Kind::Ok)
+    }
+
+    /// Its invocation with all fields.
+    #[inline]
+    pub fn invocation(&self) -> EventRef<'h> {
+        EventRef { value: self.call.value, ..self.history.event_without_value(self.call.index) }
+    }
+
+    /// Its completion with all fields.
+    #[inline]
+    pub fn completion(&self) -> Option<EventRef<'h>> {
+        self.done.map(|done| EventRef { value: done.value, ..self.history.event_without_value(done.index) })
+    }
+
+    /// The same, if it succeeded.
+    pub fn success(&self) -> Option<EventRef<'h>> {
+        self.completion().filter(|done| done.kind == Kind::Ok)
+    }
+
+    /// The position of its completion, or else of its invocation.
+    pub fn last_index(&self) -> Index {
+        self.done.map_or(self.call.index, |done| done.index)
+    }
+
+    /// The time of that event.
+    pub fn last_time(&self) -> Time {
+        self.done.map_or(self.call.time, |done| done.time)
+    }
+
+    pub fn was_refused(&self) -> bool {
+        self.completion().is_some_and(|done| done.is_refusal())
+    }
+
+    /// The node that answered, if the client has said so.
+    pub fn answered_by(&self) -> Option<&'h str> {
+        self.completion()?.answered_by()
     }
 
     pub fn has_failed(&self) -> bool {
@@ -84,7 +139,7 @@ impl<'h> Op<'h> {
 
     /// Why it did not succeed.
     pub fn error(&self) -> Option<String> {
-        let error = self.done?.error?;
+        let error = self.completion()?.error?;
         Some(error.as_text().map_or_else(|| error.to_string(), str::to_owned))
     }
 }
@@ -100,11 +155,20 @@ pub(crate) fn operations<'h>(
     event: fn(&'h History, Index) -> EventRef<'h>,
 ) -> impl Iterator<Item = Op<'h>> {
     let final_phase = final_phase(history).unwrap_or(Index::MAX);
+    let invocation = move |index| {
+        let EventRef { time, process, f, value, .. } = event(history, index);
+        Invocation { index, time, process, f, value }
+    };
+    let completion = move |index| {
+        let EventRef { time, kind, value, .. } = event(history, index);
+        Completion { index, time, kind, value }
+    };
     history.invocations().map(move |call| Op {
-        call: event(history, call),
-        steps: &[],
-        done: history.partner(call).map(|done| event(history, done)),
+        call: invocation(call),
+        done: history.partner(call).map(completion),
         is_final: call >= final_phase,
+        steps: Steps::default(),
+        history,
     })
 }
 
@@ -162,7 +226,7 @@ impl<'h> Recorded<'h> {
     }
 
     /// The elements that a read of a set returned. All reads together may not fit into memory.
-    pub fn contents(&self, done: &EventRef<'_>) -> Vec<Value> {
+    pub fn contents(&self, done: &Completion<'_>) -> Vec<Value> {
         match self.history.uncached_value(done.index).into_owned() {
             Value::Vector(items) | Value::List(items) | Value::Set(items) => items.into(),
             _ => Vec::new(),
@@ -196,7 +260,7 @@ impl<'h> Recorded<'h> {
     }
 
     /// The successful reads, with their completions.
-    pub fn reads(&self) -> impl DoubleEndedIterator<Item = (&Op<'h>, &EventRef<'h>)> {
+    pub fn reads(&self) -> impl DoubleEndedIterator<Item = (&Op<'h>, &Completion<'h>)> {
         self.ops.iter().filter(|op| op.call.f == "read").filter_map(|op| Some((op, op.ok()?)))
     }
 

@@ -1,7 +1,8 @@
 //! Runs a check of one of these workloads on each key of a history, once its operations are known to be well formed.
 
 use super::{Challenge, kafka};
-use crate::messages::topics::steps::Steps;
+use crate::messages::topics::read_steps;
+use crate::messages::topics::step_table::StepTable;
 use crate::recorded::{Op, Placement, Recorded, json, operations};
 use elenchus_core::budget::Budget;
 use elenchus_core::checker::Checker;
@@ -19,13 +20,13 @@ pub(crate) fn expect(event: &EventRef<'_>, fits: bool, what: &str) -> Result<(),
 
 /// Refuses a recorded operation that the checkers would skip or misread.
 fn validate(history: &History, challenge: Challenge, op: &Op<'_>) -> Result<(), Malformed> {
-    match (challenge, op.call.f, op.ok()) {
+    match (challenge, op.call.f, op.success()) {
         (Challenge::Kafka, ..) => kafka::validate(op),
         (Challenge::GCounter | Challenge::PnCounter, "add", _) => {
-            expect(&op.call, op.call.value.as_int().is_some(), "a 64-bit integer")
+            expect(&op.invocation(), op.call.value.as_int().is_some(), "a 64-bit integer")
         }
         (Challenge::Broadcast | Challenge::GSet, "read", Some(done)) => {
-            let done = EventRef { value: &history.uncached_value(done.index), ..*done };
+            let done = EventRef { value: &history.uncached_value(done.index), ..done };
             expect(
                 &done,
                 matches!(done.value, Value::Nil | Value::Vector(_) | Value::List(_) | Value::Set(_)),
@@ -65,13 +66,16 @@ impl Checker for Rule {
         for op in operations(history, event) {
             validate(history, self.challenge, &op)?;
             // Replies are well formed or not, whatever their keys.
-            let key = op.call.key.filter(|key| !key.is_nil() && self.name != super::REPLIES);
+            let key = op.invocation().key.filter(|key| !key.is_nil() && self.name != super::REPLIES);
             objects.entry(key).or_default().push(op);
         }
         let keys = objects.len();
         let check = |ops: Vec<Op<'_>>| {
-            let polls =
-                if self.challenge == Challenge::Kafka { Steps::of_polls(&ops) } else { Steps::default() };
+            let polls = if self.challenge == Challenge::Kafka {
+                read_steps::polls(&ops)
+            } else {
+                StepTable::default()
+            };
             let mut recorded = Recorded::with(ops, history, &self.placement);
             polls.attach(&mut recorded.ops);
             (self.check)(self.name, &recorded)

@@ -4,9 +4,8 @@
 //! read that was invoked last decides whether it is *stable* or *lost*, whichever node answered it. Its *stable
 //! latency* is the time from when it was known to the invocation of the last read that lacks it.
 
-use crate::recorded::{ANOMALIES_MAX, Op, Recorded, count, distinct, json, verdict};
+use crate::recorded::{ANOMALIES_MAX, Completion, Op, Recorded, count, distinct, json, verdict};
 use elenchus_core::figure;
-use elenchus_core::history::EventRef;
 use elenchus_core::plain::to_json;
 use elenchus_core::sorting::{CollectMap, OrderBy};
 use elenchus_core::value::Value;
@@ -18,7 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 struct Element<'r, 'h> {
     add: &'r Op<'h>,
     /// The first completion that shows it.
-    known: Option<&'r EventRef<'h>>,
+    known: Option<&'r Completion<'h>>,
     /// The last successful read that lacks it.
     absent: Option<&'r Op<'h>>,
     /// Whether the last successful read has it.

@@ -39,7 +39,7 @@ impl Answer {
         match op.done {
             Some(done) if done.kind == Kind::Ok && items(done.value).is_empty() => Answer::Empty,
             Some(done) if done.kind == Kind::Ok => Answer::Messages,
-            Some(done) if done.is_refusal() => Answer::NotFound,
+            Some(_) if op.was_refused() => Answer::NotFound,
             Some(done) if done.kind == Kind::Fail => Answer::Failed,
             _ => Answer::Indeterminate,
         }

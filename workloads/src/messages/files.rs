@@ -97,7 +97,7 @@ impl Checker for File {
 
 fn mark_final_reads(recorded: &mut Recorded<'_>) {
     let is_write = |op: &&Op<'_>| [queue::PUBLISH, queue::RELEASE, log::APPEND].contains(&op.call.f);
-    let last_write = recorded.ops.iter().filter(is_write).map(|op| op.done.unwrap_or(op.call).index).max();
+    let last_write = recorded.ops.iter().filter(is_write).map(|op| op.last_index()).max();
     let has_marks = recorded.has_final_phase();
     for op in &mut recorded.ops {
         op.is_final = Some(op.call.index) > last_write && (op.is_final || !has_marks);

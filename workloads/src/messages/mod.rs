@@ -169,7 +169,7 @@ fn describe(op: &Op<'_>) -> String {
         None => format!("{f} {}", list(value)),
     };
     match op.done {
-        Some(done) if done.is_refusal() => format!("{call} → not found"),
+        _ if op.was_refused() => format!("{call} → not found"),
         _ if op.has_failed() => format!("{call} failed"),
         _ if op.ok().is_none() => format!("{call} (indeterminate)"),
         Some(done) if f == log::APPEND => format!("{call} → offset {}", json(done.value)),

@@ -25,7 +25,7 @@ pub(super) struct Pass<'r, 'h> {
 }
 
 fn lacks_reply(op: &Op<'_>) -> bool {
-    op.ok().is_some_and(|done| done.f == "poll" && arguments(done.value).all(<[Value]>::is_empty))
+    op.ok().is_some_and(|done| op.call.f == "poll" && arguments(done.value).all(<[Value]>::is_empty))
 }
 
 fn is_empty(poll: &Op<'_>) -> bool {
@@ -123,11 +123,11 @@ pub(in crate::maelstrom) fn completeness(name: &str, recorded: &Recorded<'_>) ->
                 let mut later = own.iter().filter(|pass| pass.assign.map(|op| op.call.index) > seen.copied());
                 let proof = later.find_map(|pass| {
                     let beyond =
-                        pass.highest.get(key).filter(|(end, poll)| end > offset && precedes(witness, poll));
+                        pass.highest.get(key).filter(|(end, poll)| *end > offset && precedes(witness, poll));
                     let end = || pass.end(*key, witness).filter(|poll| seen.is_none() || is_empty(poll));
                     beyond.map(|(_, poll)| *poll).or_else(end)
                 });
-                expected.push((Place(*key, *offset), witness.call.time, proof.is_some()));
+                expected.push((Place(*key, offset), witness.call.time, proof.is_some()));
                 match proof {
                     Some(poll) => log.report(&mut findings, "lost-write", &[witness, poll], || {
                         let how = if witness.call.f == "send" { "acknowledged" } else { "returned" };

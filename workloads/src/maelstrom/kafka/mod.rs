@@ -56,12 +56,12 @@ fn by_key(value: &Value) -> impl Iterator<Item = (Key<'_>, &Value)> {
 
 /// The keys of a successful poll, each with its messages.
 fn polled<'h>(op: &Op<'h>) -> impl Iterator<Item = (Key<'h>, &'h Value)> + use<'h> {
-    op.ok().filter(|done| done.f == "poll").map(|done| by_key(done.value)).into_iter().flatten()
+    op.ok().filter(|_| op.call.f == "poll").map(|done| by_key(done.value)).into_iter().flatten()
 }
 
 /// The keys, offsets and messages of a successful send.
 fn acknowledged<'h>(op: &Op<'h>) -> impl Iterator<Item = (Key<'h>, i64, &'h Value)> + use<'h> {
-    op.ok().filter(|done| done.f == "send").map(|done| sent(done.value)).into_iter().flatten()
+    op.ok().filter(|_| op.call.f == "send").map(|done| sent(done.value)).into_iter().flatten()
 }
 
 /// An operation as the rules of logs see it.
@@ -69,7 +69,7 @@ fn steps<'h>(op: &Op<'h>) -> Vec<Step<'h>> {
     if op.call.f == "send" {
         let mut offsets = acknowledged(op).map(|(_, offset, _)| offset);
         return sends(op.call.value)
-            .map(|(key, message)| Step::Append { key, message, offset: offsets.next() })
+            .map(|(key, message)| Step::Append { key, message, offset: offsets.next(), record: None })
             .collect();
     }
     let mut asked: BTreeMap<Key<'_>, &Value> = BTreeMap::new();
@@ -92,7 +92,7 @@ pub(super) fn validate(op: &Op<'_>) -> Result<(), Malformed> {
             _ => false,
         })
     };
-    let call = &op.call;
+    let call = &op.invocation();
     match call.f {
         "send" => {
             expect(
@@ -100,7 +100,7 @@ pub(super) fn validate(op: &Op<'_>) -> Result<(), Malformed> {
                 has_steps(call.value, &|rest| rest.len() == 2),
                 "steps such as [[:send key message]]",
             )?;
-            let Some(done) = op.ok() else { return Ok(()) };
+            let Some(done) = &op.success() else { return Ok(()) };
             let is_same = has_steps(
                 done.value,
                 &|rest| matches!(rest, [_, pair] if offset_and_message(pair).is_some()),
@@ -111,7 +111,7 @@ pub(super) fn validate(op: &Op<'_>) -> Result<(), Malformed> {
             let is_repeated = op.ok().is_some_and(|done| done.value == call.value);
             let has_offsets = call.value.is_nil() || is_poll(call.value, |offset| offset.as_int().is_some());
             expect(call, is_repeated || has_offsets, "steps such as [[:poll]] or [[:poll {key offset}]]")?;
-            let Some(done) = op.ok() else { return Ok(()) };
+            let Some(done) = &op.success() else { return Ok(()) };
             let are_messages = |pairs: &Value| {
                 pairs.is_nil() || pairs.as_items().is_some_and(|all| messages(pairs).count() == all.len())
             };

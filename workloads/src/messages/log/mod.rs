@@ -14,6 +14,7 @@
 //! | `offsets` | committed offsets |
 
 mod generator;
+pub(crate) mod offset_map;
 mod offsets;
 mod replicas;
 pub(crate) mod rules;
@@ -66,7 +67,12 @@ pub(super) fn asked(read: &Value) -> Option<i64> {
 fn steps<'h>(op: &Op<'h>) -> Option<Step<'h>> {
     let (key, answer) = (Key::Only, op.ok().map(|done| done.value));
     match op.call.f {
-        APPEND => Some(Step::Append { key, message: op.call.value, offset: answer.and_then(Value::as_int) }),
+        APPEND => Some(Step::Append {
+            key,
+            message: op.call.value,
+            offset: answer.and_then(Value::as_int),
+            record: None,
+        }),
         READ => Some(Step::Read { key, from: asked(op.call.value), pairs: answer? }),
         _ => None,
     }
@@ -107,9 +113,7 @@ fn check_all_read(recorded: &Recorded<'_>, log: &rules::Log<'_, '_>) -> Result<S
     if let Some(unread) = acknowledged.iter().find(|message| message.read.is_none()) {
         return Err(format!("no read returned message {}, so it may be lost; {ADVICE}", json(unread.value)));
     }
-    let is_answer = |op: &&Op<'_>| {
-        op.call.f == READ && op.done.is_some_and(|done| op.ok().is_some() || done.is_refusal())
-    };
+    let is_answer = |op: &&Op<'_>| op.call.f == READ && (op.ok().is_some() || op.was_refused());
     let denies = |op: &Op<'_>| {
         op.ok().is_none_or(|done| super::items(done.value).is_empty() && asked(op.call.value) <= Some(end))
     };

@@ -98,7 +98,7 @@ fn class(expected: &[(&Op<'_>, bool)]) -> &'static str {
     let of = |is_lost| {
         expected.iter().filter(move |(op, lost)| *lost == is_lost && !op.is_final).map(|(op, _)| *op)
     };
-    let last = of(true).max_by_key(|op| op.ok().unwrap_or(&op.call).index);
+    let last = of(true).max_by_key(|op| op.ok().map_or(op.call.index, |done| done.index));
     let has_before = of(true).next().is_none_or(|first| of(false).any(|kept| precedes(kept, first)));
     let has_after = last.is_some_and(|last| of(false).any(|kept| precedes(last, kept)));
     match (has_before, has_after) {
@@ -219,7 +219,7 @@ impl<'k, 'r, 'h> Comparison<'k, 'r, 'h> {
 /// leader.
 pub(super) fn has_own_answers(recorded: &Recorded<'_>) -> bool {
     let mut reads = recorded.ops.iter().filter(|op| op.is_final && op.call.f == READ);
-    reads.all(|op| op.ok().is_none_or(|done| done.answered_by() == Some(&recorded.node(op))))
+    reads.all(|op| op.ok().is_none() || op.answered_by() == Some(&recorded.node(op)))
 }
 
 /// Returns what was verified, or why that is unknown.

@@ -2,15 +2,17 @@
 //!
 //! Offsets may have gaps, so a read skips something only if a message is known at an offset in between.
 
+use super::offset_map::OffsetMap;
+use crate::messages::topics::step_table::{RecordId, Records};
 use crate::recorded::{Findings, Op, json, precedes};
+use elenchus_core::event::Index;
 use elenchus_core::value::Value;
 use rustc_hash::FxHashMap;
 use std::collections::BTreeMap;
 use std::fmt;
-use std::ops::Bound;
 
 /// The name of a log. `4` and `"4"` are the same one, since the keys of a JSON object are strings.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) enum Key<'v> {
     Number(i64),
     Text(&'v str),
@@ -42,12 +44,12 @@ impl fmt::Display for Key<'_> {
 
 /// What an operation did with one log.
 pub(crate) enum Step<'h> {
-    /// It has an offset if it was acknowledged.
-    Append { key: Key<'h>, message: &'h Value, offset: Option<i64> },
+    /// It has an offset if it was acknowledged, and a record in Kafka's histories.
+    Append { key: Key<'h>, message: &'h Value, offset: Option<i64>, record: Option<RecordId> },
     /// A successful read, from this offset if the history says so.
     Read { key: Key<'h>, from: Option<i64>, pairs: &'h Value },
     /// The same from wherever its consumer was.
-    Poll { key: Key<'h>, records: &'h [(i64, Value)] },
+    Poll { key: Key<'h>, records: Records<'h> },
 }
 
 pub(crate) fn offset_and_message(pair: &Value) -> Option<(i64, &Value)> {
@@ -73,19 +75,33 @@ pub(crate) struct Message<'r, 'h> {
     pub read: Option<&'r Op<'h>>,
 }
 
-/// A message as the key of a table. Following a reference to compare a number would miss the cache.
-#[derive(PartialEq, Eq, Hash)]
-enum MessageId<'h> {
-    Number(i64),
-    Other(&'h Value),
+/// The position of each message in its log.
+#[derive(Default)]
+struct Places<'h> {
+    /// Most messages are integers. In two halves, their entries take 12 bytes, and comparing them follows no reference.
+    integers: FxHashMap<(u32, u32), u32>,
+    others: FxHashMap<&'h Value, u32>,
 }
 
-impl<'h> MessageId<'h> {
-    fn of(message: &'h Value) -> Self {
+impl<'h> Places<'h> {
+    fn halves(number: i64) -> (u32, u32) {
+        (number as u32, (number >> 32) as u32)
+    }
+
+    #[inline]
+    fn get(&self, message: &Value) -> Option<usize> {
+        let place = match message {
+            Value::Int(number) => self.integers.get(&Self::halves(*number)),
+            other => self.others.get(other),
+        };
+        place.map(|place| *place as usize)
+    }
+
+    fn insert(&mut self, message: &'h Value, place: usize) {
         match message {
-            Value::Int(number) => MessageId::Number(*number),
-            other => MessageId::Other(other),
-        }
+            Value::Int(number) => self.integers.insert(Self::halves(*number), place as u32),
+            other => self.others.insert(other, place as u32),
+        };
     }
 }
 
@@ -94,9 +110,11 @@ pub(crate) struct Log<'r, 'h> {
     pub key: Key<'h>,
     /// In the order in which the history mentions them.
     pub messages: Vec<Message<'r, 'h>>,
-    places: FxHashMap<MessageId<'h>, usize>,
+    places: Places<'h>,
+    /// The position of the message of each record.
+    record_places: Vec<Option<u32>>,
     /// The first message that was seen at each offset, with the operation that saw it.
-    pub entries: BTreeMap<i64, (&'h Value, &'r Op<'h>)>,
+    pub entries: OffsetMap<(&'h Value, &'r Op<'h>)>,
     /// The highest offset that was read.
     pub end: Option<(i64, &'r Op<'h>)>,
 }
@@ -104,12 +122,19 @@ pub(crate) struct Log<'r, 'h> {
 impl<'r, 'h> Log<'r, 'h> {
     /// The position in `messages` of one that the history mentions.
     pub fn place(&self, message: &Value) -> usize {
-        self.places[&MessageId::of(message)]
+        self.places.get(message).expect("the history mentions it")
     }
 
-    /// What is known about a message that the history mentions.
-    pub fn get(&self, message: &Value) -> &Message<'r, 'h> {
-        &self.messages[self.place(message)]
+    /// The same for the message of a record.
+    #[inline]
+    pub fn place_of(&self, record: RecordId) -> usize {
+        self.record_places[record.0 as usize].expect("an operation has it") as usize
+    }
+
+    /// What is known about the message of a record.
+    #[inline]
+    pub fn get(&self, record: RecordId) -> &Message<'r, 'h> {
+        &self.messages[self.place_of(record)]
     }
 
     /// Adds an anomaly of this log.
@@ -129,35 +154,51 @@ impl<'r, 'h> Log<'r, 'h> {
         }
     }
 
-    fn message(&mut self, value: &'h Value) -> &mut Message<'r, 'h> {
-        let place = *self.places.entry(MessageId::of(value)).or_insert_with(|| {
+    /// The position of a message, which is added if it is new.
+    fn mention(&mut self, value: &'h Value) -> usize {
+        self.places.get(value).unwrap_or_else(|| {
+            self.places.insert(value, self.messages.len());
             self.messages.push(Message { value, append: None, acknowledged: None, seen: None, read: None });
             self.messages.len() - 1
-        });
-        &mut self.messages[place]
+        })
     }
 
-    fn read(&mut self, findings: &mut Findings<'r, 'h>, op: &'r Op<'h>, offset: i64, message: &'h Value) {
-        let known = self.message(message);
+    /// The same for the message of a record.
+    #[inline]
+    fn mention_record(&mut self, record: RecordId, value: &'h Value) -> usize {
+        let number = record.0 as usize;
+        if number >= self.record_places.len() {
+            self.record_places.resize(number + 1, None);
+        }
+        if self.record_places[number].is_none() {
+            self.record_places[number] = Some(self.mention(value) as u32);
+        }
+        self.place_of(record)
+    }
+
+    #[inline]
+    fn read(&mut self, findings: &mut Findings<'r, 'h>, op: &'r Op<'h>, offset: i64, place: usize) {
+        let known = &mut self.messages[place];
         known.read.get_or_insert(op);
         let is_confirmed = known.seen.is_some_and(|(seen, _)| seen == offset);
         self.end = self.end.filter(|(end, _)| *end >= offset).or(Some((offset, op)));
         if !is_confirmed {
-            self.see(findings, op, offset, message);
+            self.see(findings, op, offset, place);
         }
     }
 
-    /// Notes that an operation saw a message at an offset, and finds what that contradicts.
-    pub fn see(&mut self, findings: &mut Findings<'r, 'h>, op: &'r Op<'h>, offset: i64, message: &'h Value) {
+    /// Notes that an operation saw the message with this position at an offset, and finds what that contradicts.
+    pub fn see(&mut self, findings: &mut Findings<'r, 'h>, op: &'r Op<'h>, offset: i64, place: usize) {
         let recorded = findings.recorded;
-        let (other, first) = *self.entries.entry(offset).or_insert((message, op));
+        let message = self.messages[place].value;
+        let (other, first) = *self.entries.get_or_insert(offset, (message, op));
         if other != message {
             self.report(findings, "inconsistent-offsets", &[first, op], || {
                 let (one, two) = (recorded.place(first), recorded.place(op));
                 format!("offset {offset} has message {} {one} and {} {two}", json(other), json(message))
             });
         }
-        let (other, first) = *self.message(message).seen.get_or_insert((offset, op));
+        let (other, first) = *self.messages[place].seen.get_or_insert((offset, op));
         if other != offset {
             self.report(findings, "duplicate", &[first, op], || {
                 let (one, two) = (recorded.place(first), recorded.place(op));
@@ -166,10 +207,10 @@ impl<'r, 'h> Log<'r, 'h> {
         }
     }
 
-    /// The first known message after `after` and before the offset `before`.
-    fn skipped(&self, after: Bound<i64>, before: i64) -> Option<(i64, &'h Value, &'r Op<'h>)> {
-        let (offset, (message, op)) = self.entries.range((after, Bound::Unbounded)).next()?;
-        (*offset < before).then_some((*offset, message, op))
+    /// The first known message at or after the offset `from`, and before `before`.
+    fn skipped(&self, from: i64, before: i64) -> Option<(i64, &'h Value, &'r Op<'h>)> {
+        let (offset, (message, op)) = self.entries.first_from(from)?;
+        (offset < before).then_some((offset, message, op))
     }
 }
 
@@ -187,25 +228,36 @@ pub(crate) fn collect<'r, 'h, S: IntoIterator<Item = Step<'h>>>(
             let new = || Log {
                 key,
                 messages: Vec::new(),
-                places: FxHashMap::default(),
-                entries: BTreeMap::new(),
+                places: Places::default(),
+                record_places: Vec::new(),
+                entries: OffsetMap::default(),
                 end: None,
             };
             let log = logs.entry(key).or_insert_with(new);
             match step {
-                Step::Append { message, offset, .. } => {
+                Step::Append { message, offset, record, .. } => {
+                    let place = match record {
+                        Some(record) => log.mention_record(record, message),
+                        None => log.mention(message),
+                    };
                     // A message may be sent again after a failure.
-                    let known = log.message(message);
+                    let known = &mut log.messages[place];
                     if known.append.is_none_or(Op::has_failed) {
                         (known.append, known.acknowledged) = (Some(op), offset);
                     }
-                    offset.into_iter().for_each(|offset| log.see(findings, op, offset, message));
+                    offset.into_iter().for_each(|offset| log.see(findings, op, offset, place));
                 }
                 Step::Read { pairs, .. } => {
-                    messages(pairs).for_each(|(offset, message)| log.read(findings, op, offset, message))
+                    for (offset, message) in messages(pairs) {
+                        let place = log.mention(message);
+                        log.read(findings, op, offset, place);
+                    }
                 }
                 Step::Poll { records, .. } => {
-                    records.iter().for_each(|(offset, message)| log.read(findings, op, *offset, message))
+                    for (record, (offset, message)) in records.ids().zip(records.iter()) {
+                        let place = log.mention_record(record, message);
+                        log.read(findings, op, offset, place);
+                    }
                 }
             }
         }
@@ -264,7 +316,7 @@ pub(crate) fn check_first(
     let start = || format!("a read from offset {from} {} began at {first}", recorded.place(op));
     if first < from {
         log.report(findings, "wrong-start", &[op], start);
-    } else if let Some((at, message, witness)) = log.skipped(Bound::Included(from), first) {
+    } else if let Some((at, message, witness)) = log.skipped(from, first) {
         log.report(findings, "wrong-start", &[witness, op], || {
             format!("{}, but offset {at} has message {}", start(), json(message))
         });
@@ -272,6 +324,7 @@ pub(crate) fn check_first(
 }
 
 /// Of two offsets that a client reads one after the other, the second is the next one of the log.
+#[inline]
 pub(crate) fn check_next(
     findings: &mut Findings<'_, '_>,
     log: &Log<'_, '_>,
@@ -287,7 +340,7 @@ pub(crate) fn check_next(
     if offset <= before {
         log.report(findings, back, &[earlier, op], step);
     } else if offset - 1 > before
-        && let Some((at, message, witness)) = log.skipped(Bound::Excluded(before), offset)
+        && let Some((at, message, witness)) = log.skipped(before + 1, offset)
     {
         log.report(findings, skip, &[witness, earlier, op], || {
             format!("{}, but offset {at} has message {}", step(), json(message))
@@ -297,20 +350,32 @@ pub(crate) fn check_next(
 
 /// An append that begins after another was acknowledged gets a higher offset.
 pub(crate) fn check_append_order(findings: &mut Findings<'_, '_>, log: &Log<'_, '_>) {
-    let acknowledged = log.messages.iter().filter(|it| it.append.is_some_and(|op| op.ok().is_some()));
-    let mut appends = Vec::from_iter(
-        acknowledged.filter_map(|it| Some((it.append?, it.acknowledged.unwrap_or(it.seen?.0), it.value))),
-    );
-    appends.sort_by_key(|(op, ..)| op.call.index);
-    let mut ended = appends.clone();
-    ended.sort_by_key(|(op, ..)| op.ok().map(|done| done.index));
+    /// The positions of its events are here, since sorting would miss the cache on each operation.
+    struct Append<'r, 'h> {
+        call: Index,
+        done: Index,
+        offset: i64,
+        op: &'r Op<'h>,
+        message: &'h Value,
+    }
+
+    let mut appends = Vec::from_iter(log.messages.iter().filter_map(|it| {
+        let op = it.append?;
+        let offset = it.acknowledged.unwrap_or(it.seen?.0);
+        Some(Append { call: op.call.index, done: op.ok()?.index, offset, op, message: it.value })
+    }));
+    appends.sort_by_key(|append| append.call);
+    let mut ended = Vec::from_iter(&appends);
+    ended.sort_by_key(|append| append.done);
     let mut ended = ended.into_iter().peekable();
-    let mut highest: Option<(&Op<'_>, i64, &Value)> = None;
-    for (op, offset, second) in appends {
-        while let Some(earlier) = ended.next_if(|(earlier, ..)| precedes(earlier, op)) {
-            highest = highest.filter(|(_, highest, _)| *highest > earlier.1).or(Some(earlier));
+    let mut highest: Option<&Append<'_, '_>> = None;
+    for &Append { call, offset, op, message: second, .. } in &appends {
+        while let Some(earlier) = ended.next_if(|earlier| earlier.done < call) {
+            highest = highest.filter(|highest| highest.offset > earlier.offset).or(Some(earlier));
         }
-        if let Some((earlier, before, first)) = highest.filter(|(_, before, _)| offset < *before) {
+        if let Some(&Append { op: earlier, offset: before, message: first, .. }) = highest
+            && offset < before
+        {
             log.report(findings, "reordered", &[earlier, op], || {
                 format!(
                     "message {} got offset {offset}, after message {} had been acknowledged at {before}",

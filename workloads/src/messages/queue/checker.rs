@@ -113,7 +113,7 @@ fn drain<'r, 'h>(recorded: &'r Recorded<'h>) -> (Vec<Quiet>, Vec<Option<&'r Op<'
     ops.order_by_key(|op| op.done.map_or(u64::MAX, |done| done.index.into()));
     for op in ops {
         let Some(node) = recorded.node_number(op) else { continue };
-        note(&mut nodes, node, op.call.f, Answer::recorded(op), op.done.unwrap_or(op.call).time);
+        note(&mut nodes, node, op.call.f, Answer::recorded(op), op.last_time());
         last[node] = Some(op).filter(|op| op.call.f == RECEIVE).or(last[node]);
     }
     (nodes, last)

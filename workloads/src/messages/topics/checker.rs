@@ -1,12 +1,13 @@
 //! The checker `kafka`, for the histories of a real driver.
 
 use super::losses::FinalReads;
-use super::steps::{self, Step, Steps, is_committed, sends};
+use super::step_table::{Marker, StepTable};
+use super::steps::{self, is_committed, sends};
 use super::syntax::has_steps;
-use super::{group, order, story, transactions};
+use super::{group, order, read_steps, story, transactions};
 use crate::messages::log::rules::{self, Logs};
 use crate::recorded::operations;
-use crate::recorded::{Findings, Op, Placement, Recorded, count, json};
+use crate::recorded::{Findings, Placement, Recorded, count, json};
 use elenchus_checkers::story::Story;
 use elenchus_core::budget::Budget;
 use elenchus_core::checker::Checker;
@@ -33,11 +34,11 @@ impl Checker for Kafka {
         let placement = Placement::default();
         let mut recorded = Recorded::with(operations(history, without_steps).collect(), history, &placement)
             .described_by(story::describe);
-        let steps = Steps::of(&recorded, history)?;
+        let steps = read_steps::all(&recorded.ops, history)?;
         steps.attach(&mut recorded.ops);
         let mut findings = Findings::new(&recorded);
         let mut logs = rules::collect(&mut findings, steps::of_logs);
-        validate_messages(&recorded, &logs)?;
+        validate_messages(&recorded, &steps, &logs)?;
         transactions::infer_commits(&mut findings, &mut logs);
 
         let finals = FinalReads::of(&recorded, &logs, self.loss_timeout);
@@ -73,11 +74,15 @@ fn without_steps(history: &History, index: Index) -> EventRef<'_> {
 }
 
 /// A message must identify its send.
-fn validate_messages(recorded: &Recorded<'_>, logs: &Logs<'_, '_>) -> Result<(), Malformed> {
+fn validate_messages(
+    recorded: &Recorded<'_>,
+    steps: &StepTable,
+    logs: &Logs<'_, '_>,
+) -> Result<(), Malformed> {
     let distinct =
         logs.values().flat_map(|log| &log.messages).filter(|message| message.append.is_some()).count();
     let mut all = recorded.ops.iter().flat_map(|op| sends(op).map(move |sent| (op, sent)));
-    if recorded.ops.iter().flat_map(sends).count() == distinct {
+    if steps.sends() == distinct {
         return Ok(());
     }
     let mut seen = std::collections::BTreeSet::new();
@@ -89,16 +94,23 @@ fn validate_messages(recorded: &Recorded<'_>, logs: &Logs<'_, '_>) -> Result<(),
 }
 
 fn count_transactions(recorded: &Recorded<'_>) -> Result<Option<String>, String> {
-    let all = || recorded.ops.iter().filter(|op| steps::is_transaction(op));
-    let ended_by = |step| all().filter(|op: &&Op<'_>| op.ok().is_some() && op.steps.contains(step)).count();
-    match all().filter(|op| is_committed(op)).count() {
-        0 if all().next().is_none() => Ok(None),
+    let mut all = 0;
+    let mut committed = 0;
+    let mut aborted = 0;
+    let mut fenced = 0;
+    for op in recorded.ops.iter().filter(|op| steps::is_transaction(op)) {
+        let was_ended_by = |marker| op.ok().is_some() && op.steps.has(marker);
+        all += 1;
+        committed += usize::from(is_committed(op));
+        aborted += usize::from(was_ended_by(Marker::Abort) || op.has_failed());
+        fenced += usize::from(was_ended_by(Marker::Fence));
+    }
+    match committed {
+        0 if all == 0 => Ok(None),
         0 => Err("no transaction committed, so transactions were not checked".into()),
-        committed => Ok(Some(format!(
-            "{} committed, {} aborted and {} fenced",
-            count(committed, "transaction"),
-            ended_by(&Step::Abort) + all().filter(|op| op.has_failed()).count(),
-            ended_by(&Step::Fence)
+        _ => Ok(Some(format!(
+            "{} committed, {aborted} aborted and {fenced} fenced",
+            count(committed, "transaction")
         ))),
     }
 }

@@ -1,7 +1,8 @@
 //! Checks that transactions which commit the group's offsets consume each message exactly once (KIP-447).
 
 use super::losses::FinalReads;
-use super::steps::{Step, each, has, is_aborted, is_committed, keys, polled, sends};
+use super::step_table::{Marker, Step};
+use super::steps::{has, is_aborted, is_committed, keys, polled, sends};
 use super::syntax::SUBSCRIBE;
 use super::transactions::first_visible;
 use crate::messages::log::rules::{Key, Log, Logs};
@@ -20,7 +21,7 @@ pub(super) fn check<'r, 'h>(
     finals: &FinalReads<'r, 'h>,
 ) -> Result<Option<String>, String> {
     let ops = &findings.recorded.ops;
-    if !ops.iter().any(|op| has(op, Step::CommitOffsets)) {
+    if !ops.iter().any(|op| has(op, Marker::CommitOffsets)) {
         return Ok(None);
     }
     let committed = Vec::from_iter(ops.iter().filter(|op| has_committed_offsets(op, logs)));
@@ -51,7 +52,9 @@ pub(super) fn check<'r, 'h>(
 /// The offsets of a transaction commit if and only if its messages do, so one visible message proves that an
 /// indeterminate transaction has consumed its input.
 fn has_committed_offsets<'h>(op: &Op<'h>, logs: &Logs<'_, 'h>) -> bool {
-    has(op, Step::CommitOffsets) && !is_aborted(op) && (is_committed(op) || first_visible(op, logs).is_some())
+    has(op, Marker::CommitOffsets)
+        && !is_aborted(op)
+        && (is_committed(op) || first_visible(op, logs).is_some())
 }
 
 /// What the consumers show about an indeterminate transaction.
@@ -85,7 +88,7 @@ fn check_repeats<'r, 'h>(
     let mut consumed: BTreeMap<Key<'h>, Consumed<'r, 'h>> = BTreeMap::new();
     for &op in committed {
         for (key, records) in polled(op) {
-            for (offset, message) in each(records) {
+            for (offset, message) in records.iter() {
                 let earlier = consumed.entry(key).or_default().insert(offset, op);
                 let Some(earlier) = earlier.filter(|earlier| !std::ptr::eq(*earlier, op)) else { continue };
                 // The counterexample needs the poll that proves an indeterminate commit.
@@ -125,10 +128,10 @@ impl<'h> Indeterminate<'h> {
         for op in ops.iter().filter(|op| !is_aborted(op)) {
             if op.call.f == SUBSCRIBE {
                 subscriptions.insert(op.call.process, op.call.value);
-            } else if op.ok().is_none() && has(op, Step::CommitOffsets) {
+            } else if op.ok().is_none() && has(op, Marker::CommitOffsets) {
                 match outcome(op) {
                     Inferred::Aborted => {}
-                    Inferred::Committed if !has(op, Step::Unanswered) => {}
+                    Inferred::Committed if !has(op, Marker::Unanswered) => {}
                     _ => all.add(op, subscriptions.get(&op.call.process).copied()),
                 }
             }
@@ -147,11 +150,10 @@ impl<'h> Indeterminate<'h> {
     fn add(&mut self, op: &Op<'h>, subscription: Option<&'h Value>) {
         self.unchecked += 1;
         self.polled.extend(
-            polled(op).flat_map(|(key, records)| each(records).map(move |(offset, _)| (key, offset))),
+            polled(op).flat_map(|(key, records)| records.iter().map(move |(offset, _)| (key, offset))),
         );
-        self.unanswered.extend(
-            op.steps.iter().filter(|step| **step == Step::Unanswered).map(|_| (op.call.index, subscription)),
-        );
+        let unanswered = op.steps.iter().filter(|step| matches!(step, Step::Marker(Marker::Unanswered)));
+        self.unanswered.extend(unanswered.map(|_| (op.call.index, subscription)));
     }
 }
 
@@ -163,9 +165,9 @@ fn check_gaps<'r, 'h>(
 ) {
     let mut excuses = indeterminate.excuses(log.key).peekable();
     let mut gap = None;
-    for (offset, (message, witness)) in &log.entries {
-        let Some(&op) = consumed.get(offset) else {
-            if !indeterminate.polled.contains(&(log.key, *offset)) {
+    for (offset, (message, witness)) in log.entries.iter() {
+        let Some(&op) = consumed.get(&offset) else {
+            if !indeterminate.polled.contains(&(log.key, offset)) {
                 gap.get_or_insert((offset, message, *witness));
             }
             continue;

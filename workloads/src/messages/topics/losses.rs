@@ -4,7 +4,8 @@
 //! began at the first offset has got past it, and unseen if that consumer has waited for the loss timeout.
 
 use super::order::may_move;
-use super::steps::{Step, each, has, is_aborted, is_committed, keys, polled, rewinds};
+use super::step_table::Marker;
+use super::steps::{has, is_aborted, is_committed, keys, polled, rewinds};
 use super::transactions::first_visible;
 use crate::messages::log::rules::{Key, Logs, Message};
 use crate::recorded::{Findings, Op, Recorded, count, json};
@@ -50,7 +51,7 @@ impl<'r, 'h> FinalReads<'r, 'h> {
             let pass = passes.entry(op.call.process).or_default();
             if may_move(op) {
                 reads.end(std::mem::take(pass), last_polls.remove(&op.call.process));
-            } else if has(op, Step::Poll) {
+            } else if has(op, Marker::Poll) {
                 last_polls.insert(op.call.process, op);
             }
             if let Some(done) = op.ok().filter(|_| rewinds(op)) {
@@ -66,17 +67,16 @@ impl<'r, 'h> FinalReads<'r, 'h> {
         for (key, records) in polled(poll) {
             let log = &logs[&key];
             let partition = self.partitions.entry(key).or_default();
-            each(records).for_each(|(_, message)| partition.returned[log.place(message)] = true);
+            records.ids().for_each(|record| partition.returned[log.place_of(record)] = true);
 
             let Some(since) = pass.get_mut(&key) else { continue };
-            *since = poll.done.unwrap_or(poll.call).time;
+            *since = poll.last_time();
 
-            let end = each(records).map(|(offset, _)| offset).max();
+            let end = records.iter().map(|(offset, _)| offset).max();
             if end > partition.pages.last().map(|(end, _)| *end) {
                 partition.pages.extend(end.zip(Some(poll)));
             }
-            let newest =
-                each(records).filter_map(|(_, message)| Some(log.get(message).append?.call.index)).max();
+            let newest = records.ids().filter_map(|record| Some(log.get(record).append?.call.index)).max();
             if newest > partition.newest.map(|(began, _)| began) {
                 partition.newest = newest.zip(Some(poll));
             }

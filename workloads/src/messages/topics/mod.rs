@@ -3,7 +3,8 @@
 //!
 //! | module | contents |
 //! |---|---|
-//! | `syntax`, `steps` | the operations as a history has them, and as the checker does |
+//! | `syntax` | the operations as a history has them |
+//! | `read_steps`, `step_table`, `steps` | the same for the checker: how it reads, stores and queries them |
 //! | `generator` | the traffic, and the final polls |
 //! | `checker` | applies the rules of logs, and those of the next four modules |
 //! | `order` | the order of each client's sends and polls |
@@ -17,6 +18,8 @@ mod generator;
 mod group;
 mod losses;
 pub(crate) mod order;
+pub(crate) mod read_steps;
+pub(crate) mod step_table;
 pub(crate) mod steps;
 mod story;
 mod syntax;

@@ -1,7 +1,8 @@
 //! Operations in the words of Kafka's API.
 
 use super::losses::FinalReads;
-use super::steps::{Records, Sent, Step, has, is_aborted, is_transaction};
+use super::step_table::{Marker, Records, Sent, Step};
+use super::steps::{has, is_aborted, is_transaction};
 use super::syntax::TXN;
 use super::transactions::{first_visible, offset_bound};
 use crate::messages::log::rules::{Key, Logs};
@@ -13,8 +14,8 @@ use elenchus_core::verdict::Anomaly;
 /// What the producer knows of its transaction, as a clause.
 pub(super) fn fate(op: &Op<'_>) -> &'static str {
     match () {
-        () if has(op, Step::Abort) => "its producer aborted the transaction",
-        () if has(op, Step::Fence) => "its producer was fenced before the commit",
+        () if has(op, Marker::Abort) => "its producer aborted the transaction",
+        () if has(op, Marker::Fence) => "its producer was fenced before the commit",
         () if op.has_failed() && op.call.f == TXN => "its transaction failed without a commit",
         () if op.has_failed() => "its send had failed",
         () if op.ok().is_some() => "commitTransaction() had succeeded",
@@ -30,37 +31,38 @@ struct DriverCall<'h> {
 }
 
 fn calls<'h>(op: &Op<'h>) -> Vec<DriverCall<'h>> {
-    let call = |(at, step): (usize, &'h Step)| {
-        let sent = step.sent();
-        let (text, answer) = match (step, sent) {
-            (_, Some(sent)) => (
+    let call = |(at, step): (usize, Step<'h>)| {
+        let (text, answer) = match step {
+            Step::Send(sent) => (
                 format!("send({}, {})", sent.key, json(sent.message)),
                 sent.offset.map(|offset| format!("offset {offset}")),
             ),
-            (Step::Poll, _) => {
-                ("poll()".into(), offset_ranges(&op.steps[at + 1..]).or(op.ok().map(|_| "nothing".into())))
+            Step::Marker(Marker::Poll) => {
+                let ranges = offset_ranges(op.steps.iter().skip(at + 1));
+                ("poll()".into(), ranges.or(op.ok().map(|_| "nothing".into())))
             }
-            (Step::CommitOffsets, _) => ("sendOffsetsToTransaction()".into(), None),
-            (Step::Abort, _) => ("abortTransaction()".into(), None),
-            (Step::Fence, _) => {
-                let answer = if has(op, Step::Unfenced) { "success" } else { "an error" };
+            Step::Marker(Marker::CommitOffsets) => ("sendOffsetsToTransaction()".into(), None),
+            Step::Marker(Marker::Abort) => ("abortTransaction()".into(), None),
+            Step::Marker(Marker::Fence) => {
+                let answer = if has(op, Marker::Unfenced) { "success" } else { "an error" };
                 ("commitTransaction() when fenced".into(), op.ok().map(|_| answer.into()))
             }
             _ => return None,
         };
+        let sent = if let Step::Send(sent) = step { Some(sent) } else { None };
         Some(DriverCall { text, answer, sent })
     };
     op.steps.iter().enumerate().filter_map(call).collect()
 }
 
 /// `a-0@3..7, b-1@5`
-fn offset_ranges(after_poll: &[Step]) -> Option<String> {
-    let range = |(key, records): (Key<'_>, &Records)| {
-        let (first, _) = records.first()?;
-        let (last, _) = records.last()?;
+fn offset_ranges<'h>(after_poll: impl Iterator<Item = Step<'h>>) -> Option<String> {
+    let range = |(key, records): (Key<'_>, Records<'_>)| {
+        let (first, _) = records.iter().next()?;
+        let (last, _) = records.iter().next_back()?;
         Some(if first == last { format!("{key}@{first}") } else { format!("{key}@{first}..{last}") })
     };
-    let ranges = Vec::from_iter(after_poll.iter().map_while(Step::polled).filter_map(range));
+    let ranges = Vec::from_iter(after_poll.map_while(Step::polled).filter_map(range));
     (!ranges.is_empty()).then(|| ranges.join(", "))
 }
 
@@ -123,7 +125,7 @@ fn tell<'r, 'h>(
     let witness = first_visible(op, logs).map_or(op, |(_, poll)| poll);
     for call in calls(op) {
         let (got, is_wrong) = call.sent.map_or((String::new(), false), |sent| {
-            let message = logs[&sent.key].get(sent.message);
+            let message = logs[&sent.key].get(sent.record);
             match message.read.and(message.seen) {
                 Some((offset, _)) => (format!("{} at offset {offset}", json(sent.message)), is_aborted(op)),
                 None if finals.passed(sent.key, offset_bound(op, sent, logs), witness).is_some() => {

@@ -10,8 +10,8 @@
 use crate::maelstrom::rule::expect;
 use crate::messages::items;
 use crate::messages::log::rules::messages;
-use crate::recorded::Op;
-use elenchus_core::history::Malformed;
+use elenchus_core::event::Kind;
+use elenchus_core::history::{EventRef, Malformed};
 use elenchus_core::value::Value;
 
 pub const SEND: &str = "send";
@@ -66,8 +66,7 @@ pub fn are_records(result: &Value) -> bool {
 }
 
 /// Refuses an operation of which the checker would skip or misread a part.
-pub fn validate(op: &Op<'_>) -> Result<(), Malformed> {
-    let call = &op.call;
+pub fn validate(call: &EventRef<'_>, done: Option<&EventRef<'_>>) -> Result<(), Malformed> {
     let refuse = |what| Err(Malformed { index: call.index, what });
     if !FUNCTIONS.contains(&call.f) {
         return refuse(format!("kafka has no operation `{}`", call.f));
@@ -91,14 +90,15 @@ pub fn validate(op: &Op<'_>) -> Result<(), Malformed> {
         "steps such as [[:send key message] [:poll]]",
     )?;
 
-    let Some(done) = op.done.filter(|done| op.ok().is_some() || done.value.as_items().is_some()) else {
+    let Some(done) = done.filter(|done| done.kind == Kind::Ok || done.value.as_items().is_some()) else {
         return Ok(());
     };
     let completed =
         all(call.value).zip(all(done.value)).filter(|(step, result)| completes(*step, *result)).count();
-    let is_whole = completed == items(done.value).len() && (op.ok().is_none() || count == Some(completed));
+    let is_whole =
+        completed == items(done.value).len() && (done.kind != Kind::Ok || count == Some(completed));
     expect(
-        &done,
+        done,
         is_whole,
         "the invocation's steps, as [:send key [offset message]] and [:poll {key [[offset message] …]}]",
     )
