@@ -64,9 +64,22 @@ impl Coverage {
         operation: &Operation<M::Op, M::Ret>,
         observed_at: Option<Index>,
     ) {
-        self.count(&operation.outcome);
-        if operation.outcome.is_ok() && !model.inert(&operation.op, &operation.outcome) {
-            self.mutation(observed_at.is_some_and(|call| operation.done < call));
+        let is_observed = observed_at.is_some_and(|call| operation.done < call);
+        self.add_outcome(model, &operation.op, &operation.outcome, is_observed);
+    }
+
+    /// The same for the parts of an operation. `is_observed` says whether an observation began after its end.
+    #[inline]
+    pub(crate) fn add_outcome<M: Model>(
+        &mut self,
+        model: &M,
+        op: &M::Op,
+        outcome: &Outcome<M::Ret>,
+        is_observed: bool,
+    ) {
+        self.count(outcome);
+        if outcome.is_ok() && !model.inert(op, outcome) {
+            self.mutation(is_observed);
         }
     }
 

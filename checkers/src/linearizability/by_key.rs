@@ -3,11 +3,11 @@
 //! A decoded operation takes several times the memory of its events. So a key is only a list of positions in the log, and
 //! its operations exist while it is checked.
 
-use super::Subject;
 use super::judge::{Answer, Finding, Limits, run_jobs};
 use super::recorded_keys::{Examined, RecordedKeys};
 use super::unexamined::Unexamined;
 use super::verdict::{ANOMALIES_MAX, overall_verdict};
+use super::{Screened, Subject};
 use crate::lint;
 use crate::vacuity::Coverage;
 use elenchus_core::budget::Budget;
@@ -15,7 +15,7 @@ use elenchus_core::checker::{Decided, Incremental, Watch};
 use elenchus_core::event::{Index, Kind};
 use elenchus_core::history::{History, Malformed};
 use elenchus_core::sorting::OrderBy;
-use elenchus_core::verdict::Verdict;
+use elenchus_core::verdict::{Validity, Verdict};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -96,33 +96,63 @@ impl<'c> ByKey<'c> {
                 // The key of a new invocation has changed anyway.
                 _ => history.partner(index).filter(|call| *call < first),
             };
-            let Some(call) = call else { continue };
-            let number = self.recorded.number(history, call)?;
-            if number == self.keys.len() {
-                self.keys.push(Key::default());
-            }
-            let key = &mut self.keys[number];
-            if call == index {
-                key.calls.push(call);
-            }
-            if key.changed_at.replace(index).is_none() {
-                key.valid.take_if(|_| !key.has_final_state);
-                self.changed.push(number);
+            if let Some(call) = call {
+                self.assign_event(history, index, call)?;
             }
         }
         self.next = history.len() as Index;
         Ok(())
     }
 
+    /// Adds the event at `index`, which belongs to the operation invoked at `call`, to its key.
+    #[inline]
+    fn assign_event(&mut self, history: &History, index: Index, call: Index) -> Result<(), Malformed> {
+        let number = self.recorded.number(history, call)?;
+        if number == self.keys.len() {
+            self.keys.push(Key::default());
+        }
+        let key = &mut self.keys[number];
+        if call == index {
+            key.calls.push(call);
+        }
+        if key.changed_at.replace(index).is_none() {
+            key.valid.take_if(|_| !key.has_final_state);
+            self.changed.push(number);
+        }
+        Ok(())
+    }
+
+    /// Adds the new events to their keys, except those of the keys that the checker's screen accepts.
+    fn screen_and_assign(&mut self, history: &History) -> Result<Screened, Malformed> {
+        // A check that has worked ahead has its keys already.
+        let screened = if self.next == 0 { self.recorded.screen(history) } else { None };
+        let Some(screened) = screened else {
+            self.assign(history)?;
+            return Ok(Screened::default());
+        };
+        for call in &screened.left {
+            self.assign_event(history, *call, *call)?;
+        }
+        Ok(screened)
+    }
+
     /// The result of each key. The longest keys are checked first, and short ones in the order of the log, which keeps
-    /// their events in the cache.
+    /// their events in the cache. `screened` further keys are known to be valid.
     fn examine_all(
         &self,
         history: &History,
+        screened: usize,
         budget: &Budget,
         watch: &dyn Watch,
     ) -> Result<Results, Malformed> {
         let parts = self.keys.len();
+        let all_parts = parts + screened;
+        // Partial results count only if the check is ended early, which is unlikely if nothing is left to do.
+        if parts > 0 {
+            for part in parts..all_parts {
+                watch.decided(Decided { part, parts: all_parts, validity: Validity::Valid, anomaly: None });
+            }
+        }
         let mut numbers: Vec<usize> = (0..parts).collect();
         numbers.order_by_key(|number| Reverse(self.keys[*number].calls.len().max(SHORT_MAX)));
         let results = Mutex::new(Results::default());
@@ -140,7 +170,7 @@ impl<'c> ByKey<'c> {
                     .examine(history, numbers[part], &key.calls, known, &limits)
                     .map_err(Box::new)?,
             };
-            watch.decided(Decided { part, parts, validity: examined.result.validity(), anomaly });
+            watch.decided(Decided { part, parts: all_parts, validity: examined.result.validity(), anomaly });
             results.lock().expect("adding does not panic").add(examined);
             Ok(())
         });
@@ -182,13 +212,15 @@ impl<'c> ByKey<'c> {
         watch: &dyn Watch,
     ) -> Result<Verdict, Malformed> {
         let prepared = self.recorded.prepare(history)?;
-        self.assign(history)?;
-        let Results { mut findings, excerpts, coverage, mut unexamined } =
-            self.examine_all(history, budget, watch)?;
+        let screened = self.screen_and_assign(history)?;
+        let Results { mut findings, excerpts, mut coverage, mut unexamined } =
+            self.examine_all(history, screened.keys, budget, watch)?;
+        coverage.merge(&screened.coverage);
         unexamined.merge(prepared);
         findings.sort_unstable_by(|one, other| self.recorded.compare(one.key, other.key));
         let calls = self.calls_for_evidence(&mut findings, &excerpts, budget);
-        let counts = (self.keys.iter().map(|key| key.calls.len()).sum(), self.keys.len(), coverage);
+        let operations: usize = self.keys.iter().map(|key| key.calls.len()).sum();
+        let counts = (operations + screened.operations, self.keys.len() + screened.keys, coverage);
         let verdict = self.recorded.with_operations(history, &calls, &|judged| {
             overall_verdict(judged, counts, &findings, self.subject, budget)
         })?;

@@ -72,6 +72,7 @@ pub use witness::{Evidence, evidence};
 #[doc(hidden)]
 pub use verdict::NAME;
 
+use crate::vacuity::Coverage;
 use by_key::ByKey;
 use elenchus_core::budget::Budget;
 use elenchus_core::checker::{Checker, Incremental, Unwatched, Watch};
@@ -258,12 +259,26 @@ pub type Reading<O, R> = fn(&mut Operation<O, R>);
 /// order of their calls.
 pub type Preparation<O, R> = fn(&mut [Operation<O, R>]);
 
+/// Finds the keys of a history that are certainly linearizable, faster than checking them one by one.
+pub(crate) type Screen<M> = fn(&M, &History) -> Screened;
+
+/// What a [`Screen`] has accepted. These keys needed no search, and have no result that the model ignores.
+#[derive(Default)]
+pub(crate) struct Screened {
+    pub keys: usize,
+    pub operations: usize,
+    pub coverage: Coverage,
+    /// The calls of all other keys, in order.
+    pub left: Vec<Index>,
+}
+
 /// The checker: decodes a history with a vocabulary and checks it against a model.
 pub struct Linearizability<M, V: Vocabulary> {
     model: M,
     vocabulary: V,
     reading: Option<Reading<V::Op, V::Ret>>,
     preparation: Option<Preparation<V::Op, V::Ret>>,
+    screen: Option<Screen<M>>,
     subject: Subject,
 }
 
@@ -284,7 +299,14 @@ where
 {
     /// Checks against `model` the operations that `vocabulary` decodes.
     pub fn new(model: M, vocabulary: V) -> Linearizability<M, V> {
-        Linearizability { model, vocabulary, reading: None, preparation: None, subject: Subject::Trial }
+        Linearizability {
+            model,
+            vocabulary,
+            reading: None,
+            preparation: None,
+            screen: None,
+            subject: Subject::Trial,
+        }
     }
 
     /// Sets the subject of the verdict; the default is a trial.
@@ -303,6 +325,12 @@ where
     /// others.
     pub fn with_preparation(mut self, preparation: Preparation<V::Op, V::Ret>) -> Linearizability<M, V> {
         self.preparation = Some(preparation);
+        self
+    }
+
+    /// Checks most keys in bulk. A screen reads the history itself, so it knows no reading or preparation.
+    pub(crate) fn with_screen(mut self, screen: Screen<M>) -> Linearizability<M, V> {
+        self.screen = Some(screen);
         self
     }
 

@@ -5,7 +5,7 @@ use super::hash_index::{HashIndex, Lookup};
 use super::judge::{KeyResult, Limits, judge_part};
 use super::unexamined::Unexamined;
 use super::verdict::{JudgedHistory, ModelHistory};
-use super::{Answer, Insight, Linearizability, Scan};
+use super::{Answer, Insight, Linearizability, Scan, Screened};
 use crate::vacuity::{Coverage, observes};
 use elenchus_core::checker::Known;
 use elenchus_core::event::Index;
@@ -42,6 +42,9 @@ pub(super) trait RecordedKeys: Sync {
 
     /// Runs the checker's preparation, if it has one. The answers that are not examined are then counted here.
     fn prepare(&mut self, history: &History) -> Result<Unexamined, Malformed>;
+
+    /// Runs the checker's screen, if it has one.
+    fn screen(&self, history: &History) -> Option<Screened>;
 
     /// The key of an operation.
     fn number(&mut self, history: &History, call: Index) -> Result<usize, Malformed>;
@@ -178,10 +181,14 @@ impl<V: Vocabulary, M: Insight<Op = V::Op, Ret = V::Ret>> RecordedKeys for Model
         Ok(unexamined)
     }
 
+    fn screen(&self, history: &History) -> Option<Screened> {
+        self.checker.screen.map(|screen| screen(&self.checker.model, history))
+    }
+
     fn number(&mut self, history: &History, call: Index) -> Result<usize, Malformed> {
         let op = if self.has_fixed_keys() {
-            let event = history.event(call);
-            let op = self.checker.vocabulary.decode_op(event.f, event.key, event.value);
+            let event = history.event_without_value(call);
+            let op = self.checker.vocabulary.decode_op(event.f, event.key, &history.uncached_value(call));
             op.map_err(|what| Malformed { index: call, what })?
         } else {
             self.decode(history, call)?.op

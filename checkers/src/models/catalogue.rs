@@ -3,7 +3,7 @@
 use super::append_log::{AppendLog, AppendLogVocabulary};
 use super::bag::{Bag, BagVocabulary};
 use super::counter::{Counter, CounterVocabulary};
-use super::element_set::{ElementSet, ElementSetVocabulary};
+use super::element_set::ElementSet;
 use super::fenced_mutex::FencedMutex;
 use super::grow_only_set::GrowOnlySet;
 use super::ignore_nil_reads::with_nil_reads;
@@ -481,7 +481,7 @@ fn multi_register(choices: &Choices) -> Result<Box<dyn Checker>, String> {
 
 fn element_set(choices: &Choices) -> Result<Box<dyn Checker>, String> {
     let initial = set::initial_elements(choices.initial.as_ref())?;
-    let checker = Linearizability::new(ElementSet { initial }, ElementSetVocabulary).of(choices.subject);
+    let checker = ElementSet { initial }.checker().of(choices.subject);
     Ok(needs_update(&["contains", "remove"], choices, checker))
 }
 

@@ -12,6 +12,7 @@
 
 mod added_once;
 mod explain;
+mod screen;
 /// Clones the usual values without a call: an operation is decoded twice, which costs more than its check.
 #[inline(always)]
 fn copy(value: &Value) -> Value {
@@ -26,6 +27,7 @@ fn copy(value: &Value) -> Value {
 mod tests;
 
 use super::{key_column, key_of};
+use crate::linearizability::Linearizability;
 use elenchus_core::model::Model;
 use elenchus_core::outcome::{Failure, Outcome};
 use elenchus_core::value::Value;
@@ -68,6 +70,13 @@ pub enum ElementRet {
 pub struct ElementSet {
     /// The initial elements of every set.
     pub initial: BTreeSet<Value>,
+}
+
+impl ElementSet {
+    /// The checker of recorded histories.
+    pub(super) fn checker(self) -> Linearizability<ElementSet, ElementSetVocabulary> {
+        Linearizability::new(self, ElementSetVocabulary).with_screen(screen::screen)
+    }
 }
 
 impl ElementOp {
