@@ -33,7 +33,8 @@ impl Unexamined {
         operation: &Operation<V::Op, V::Ret>,
     ) {
         let Outcome::Ok(ret) = &operation.outcome else { return };
-        let (argument, answer) = (history.value(operation.call), &*history.uncached_value(operation.done));
+        let argument = &*history.uncached_value(operation.call);
+        let answer = &*history.uncached_value(operation.done);
         if !is_plain_acknowledgement(argument, answer)
             && is_ignored(vocabulary, &operation.op, ret, argument, answer)
         {

@@ -73,7 +73,13 @@ pub fn type_mismatch(history: &History, verdict: &Verdict) -> Option<TypeMismatc
     }
     let mut written: HashSet<&Value> = HashSet::new();
     let mut found: Vec<(Index, &Value, Index, &Value)> = Vec::new();
-    for call in history.invocations() {
+    let is_read = |value: &Value| content(value).is_some_and(|content| read.contains_key(&content));
+    // The history would keep each `cas` that it unpacks.
+    let is_unrelated_cas = |call: &Index| {
+        history.event_without_value(*call).f == "cas"
+            && matches!(history.uncached_value(*call).as_items(), Some([_, to @ Value::Int(_)]) if !is_read(to))
+    };
+    for call in history.invocations().filter(|call| !is_unrelated_cas(call)) {
         for_each_written(history, call, |other| {
             let Some((event, value)) = content(other).and_then(|content| read.get(&content)) else { return };
             if other == *value {

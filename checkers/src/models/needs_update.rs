@@ -43,7 +43,9 @@ impl Checker for NeedsUpdate {
         watch: &dyn Watch,
     ) -> Result<Verdict, Malformed> {
         let mut verdict = self.checker.check_watched(history, budget, watch)?;
-        let updates = || history.invocations().filter(|call| !self.others.contains(&history.event(*call).f));
+        let updates = || {
+            history.invocations().filter(|call| !self.others.contains(&history.event_without_value(*call).f))
+        };
         let is_ok = |call: Index| history.partner(call).is_some_and(|done| history.kind(done) == Kind::Ok);
         if verdict.validity == Validity::Valid && lacks_update(updates().map(is_ok), self.has_initial) {
             verdict.validity = Validity::Unknown;

@@ -24,13 +24,15 @@ impl ConditionalWrites {
         let mut pending: Vec<Option<usize>> = vec![None; concurrency as usize];
         let (mut errors, mut last, mut has_worked) = (0, None, false);
         for at in history.invocations() {
-            let (call, Some(done)) = (history.event(at), history.partner(at)) else { continue };
+            let (call, Some(done)) = (history.event_without_value(at), history.partner(at)) else { continue };
             let done = history.event_without_value(done);
             let client = pending.get_mut(call.process.0.checked_rem(concurrency)? as usize)?;
             match (call.f, done.kind) {
                 ("write", Kind::Ok) => errors += client.replace(0).unwrap_or(0),
                 ("write", _) => *client = None,
-                ("cas", Kind::Ok) if call.value.as_items()?.first().is_some_and(|from| !from.is_nil()) => {
+                ("cas", Kind::Ok)
+                    if history.uncached_value(at).as_items()?.first().is_some_and(|from| !from.is_nil()) =>
+                {
                     pending.iter_mut().flatten().for_each(|count| *count = 0);
                     (errors, has_worked) = (0, true);
                 }

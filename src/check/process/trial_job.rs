@@ -171,7 +171,7 @@ fn observe(
 }
 
 fn read(job: &Job) -> Result<Recording, HistoryError> {
-    Ok(history_file::read_packed(&mut ReportedFile::open(&job.history())?, Some(Format::Jsonl))?.1)
+    history_file::read_trial(&mut ReportedFile::open(&job.history())?)
 }
 
 /// Reads and checks the history until `end` is closed. Returns all of it.
