@@ -5,7 +5,7 @@
 
 use crate::faults::{self, ClusterEvent, FaultRow, Leader, cluster_events, leaders};
 use crate::folder::Folder;
-use crate::operations::{Operations, Role, node_of, text_of};
+use crate::operations::{Op, Operations, Role, node_of, text_of};
 use crate::scale::{count, counted, duration};
 use crate::scene::distinct;
 use crate::scene::{FaultInterval, Scene};
@@ -58,8 +58,8 @@ pub struct Content {
     pub timed: bool,
     /// All operations of the clients.
     pub operations: Operations,
-    /// The operations that are drawn individually, as positions in `operations.all`.
-    pub drawn: Vec<u32>,
+    /// The operations that are drawn individually.
+    pub drawn: Vec<Op>,
     /// Their arguments and results, in the same order.
     pub texts: Vec<String>,
     /// Time series.
@@ -140,7 +140,7 @@ impl Content {
         let history = &folder.history;
         let end = history.latest_time().0;
         let timed = history.is_empty() || history.bears_times();
-        let mut operations = Operations::of(history, header.concurrency);
+        let mut operations = Operations::of(history.clone(), header.concurrency);
         let (anomalies, anomalies_left_out) = collect_anomalies(&folder.verdicts);
         mark_roles(&mut operations, &anomalies);
 
@@ -183,8 +183,7 @@ impl Content {
 
         let drawn = operations.choose(DRAWN_MAX);
         let chars_max = if drawn.len() > TEXTS_LONG_MAX { TEXT_CHARS_MANY } else { TEXT_CHARS_MAX };
-        let text = |&i: &u32| text_of(history, &operations.all[i as usize], chars_max);
-        let texts = drawn.iter().map(text).collect();
+        let texts = drawn.iter().map(|op| text_of(history, op, chars_max)).collect();
         let node_of_operation = |process| node_of(process, header.concurrency, &nodes);
         let statistics = statistics(&operations, &header.nodes, node_of_operation, timed);
         Content {
@@ -200,7 +199,7 @@ impl Content {
             isolation: Isolation::of(&folder.verdicts),
             end,
             timed,
-            series: Series::of(&operations.all, end),
+            series: Series::of(|| operations.iter(), end),
             statistics,
             operations,
             drawn,
@@ -275,10 +274,7 @@ fn with_names(anomaly: &Anomaly, witness: Option<&Witness>) -> Anomaly {
 
 fn mark_roles(operations: &mut Operations, anomalies: &[(&Verdict, usize)]) {
     for exhibit in anomalies.iter().flat_map(|(verdict, at)| &verdict.anomalies[*at].operations) {
-        if let Some(op) = operations.at(exhibit.call) {
-            let role = if exhibit.guilty { Role::Guilty } else { Role::Evidence };
-            op.role = op.role.max(role);
-        }
+        operations.raise_role(exhibit.call, if exhibit.guilty { Role::Guilty } else { Role::Evidence });
     }
 }
 
@@ -346,7 +342,7 @@ fn facts(folder: &Folder, operations: &Operations, length: Option<u64>) -> Vec<(
     }
     fact(if roles.is_empty() { "nodes" } else { "nodes with clients" }, Some(header.nodes.join(", ")));
     fact("concurrency", header.concurrency.map(|n| count(u64::from(n))));
-    fact("operations", Some(count(operations.all.len() as u64)));
+    fact("operations", Some(count(operations.count as u64)));
     fact("length", length.map(duration));
     fact("seed", header.seed.clone());
     fact("network isolation", folder.trial.entry("isolation"));
@@ -377,7 +373,7 @@ fn remarks(folder: &Folder, operations: &Operations, drawn: usize, timed: bool) 
                 .to_owned(),
         );
     }
-    if operations.all.is_empty() {
+    if operations.count == 0 {
         remarks.push("The history has no client operations, so there is nothing to plot.".to_owned());
     } else if !timed {
         remarks.push(
@@ -386,13 +382,13 @@ fn remarks(folder: &Folder, operations: &Operations, drawn: usize, timed: bool) 
                 .to_owned(),
         );
     }
-    if drawn < operations.all.len() {
+    if drawn < operations.count {
         remarks.push(format!(
             "The plots and the timeline show {} of {} operations: all counterexamples first, then \
              indeterminate operations, then an even sample of the rest. Curves and tables include all \
              operations.",
             count(drawn as u64),
-            count(operations.all.len() as u64)
+            count(operations.count as u64)
         ));
     }
     remarks
@@ -404,9 +400,8 @@ fn statistics<'n>(
     node_of: impl Fn(u32) -> Option<&'n str>,
     timed: bool,
 ) -> Vec<(&'static str, Vec<Row>)> {
-    let all = &operations.all;
-    let total = rows(all, &["operations".to_owned()], |_| Some(0));
-    let by_function = rows(all, &operations.functions, |op| Some(op.f as usize));
+    let total = rows(operations.iter(), &["operations".to_owned()], |_| Some(0));
+    let by_function = rows(operations.iter(), &operations.functions, |op| Some(op.f as usize));
     let mut statistics = vec![("all", total), ("function", by_function)];
     if node_of(0).is_some() {
         let number = |name: &str| nodes.iter().position(|node| node == name);
@@ -416,7 +411,7 @@ fn statistics<'n>(
         let node = |lane: u32| {
             of_lanes.get(lane as usize).copied().unwrap_or_else(|| node_of(lane).and_then(number))
         };
-        statistics.push(("node", rows(all, nodes, |op| node(op.lane))));
+        statistics.push(("node", rows(operations.iter(), nodes, |op| node(op.lane))));
     }
     if !timed {
         statistics.iter_mut().flat_map(|(_, rows)| rows).for_each(|row| row.latency = None);

@@ -7,7 +7,7 @@
 use crate::escape::shorten;
 use crate::secrets;
 use crate::{FileError, ReportError};
-use elenchus_core::format::{Format, Recording, encoding, jsonl};
+use elenchus_core::format::{Recording, encoding, jsonl};
 use elenchus_core::history::History;
 use elenchus_core::store::{file, history_file};
 use elenchus_core::verdict::{Validity, Verdict};
@@ -16,6 +16,7 @@ use serde::de::DeserializeOwned;
 use std::fs::{self, File};
 use std::io::ErrorKind;
 use std::path::Path;
+use std::sync::Arc;
 
 /// The diagram of the messages between Maelstrom nodes.
 pub const MESSAGES_DIAGRAM: &str = "messages.svg";
@@ -24,7 +25,7 @@ pub const MESSAGES_DIAGRAM: &str = "messages.svg";
 #[derive(Clone, Debug)]
 pub struct Folder {
     /// The history.
-    pub history: History,
+    pub history: Arc<History>,
     /// The first line of the history.
     pub header: Header,
     /// The worst verdict.
@@ -97,8 +98,7 @@ impl Folder {
     pub fn read(path: &Path) -> Result<Folder, ReportError> {
         let file = path.join(file::HISTORY);
         let mut source = File::open(&file).map_err(|e| ReportError::at(&file, e))?;
-        let (_, recording) = history_file::read_packed(&mut source, Some(Format::Jsonl))
-            .map_err(|e| ReportError::at(&file, e))?;
+        let recording = history_file::read_trial(&mut source).map_err(|e| ReportError::at(&file, e))?;
         Folder::with_history(path, recording)
     }
 
@@ -123,7 +123,7 @@ impl Folder {
             logs: instances.iter().filter(|instance| has_output(path, instance)).cloned().collect(),
             plan: document(plan),
             trial: document(trial),
-            history: recording.history,
+            history: Arc::new(recording.history),
             header,
             // The file's own verdict may be more severe than those of the checkers, but never less.
             validity: verdicts.validity.max(Verdict::merge(&verdicts.verdicts)),

@@ -71,7 +71,6 @@ pub fn build(folder: &Path, read: Folder) -> Result<Built, ReportError> {
     let mut content = Content::of(&read);
     sql::add(&mut content, folder, &read.history);
     content.excerpts = log_lines::excerpts(&content, folder);
-    drop(read);
     let report = folder.join(file::REPORT);
     // A write would follow the link, and replace a file that is no part of the report.
     let files =

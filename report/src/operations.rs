@@ -1,9 +1,10 @@
 //! The clients' operations in the form that plots need: times, outcomes, lanes.
 //!
-//! All operations of a trial are here, as plain numbers; text is only created for those that are drawn
-//! individually. A *lane* is a row of a timeline. If the concurrency is known, it is the slot of the process,
-//! so that a process that was replaced after an `info` needs no further row. Otherwise processes share a lane
-//! if their operations do not overlap.
+//! A long trial has millions, so they are not stored: each pass makes them from the history, as plain numbers. Text is
+//! only created for those that are drawn individually.
+//!
+//! A *lane* is a row of a timeline. If the concurrency is known, it is the slot of the process, so that a process that
+//! was replaced after an `info` needs no further row. Otherwise processes share a lane if their operations do not overlap.
 
 use crate::escape::shorten;
 use elenchus_core::event::{Index, Kind};
@@ -12,6 +13,7 @@ use elenchus_core::process::Process;
 use elenchus_core::value::Value;
 use std::collections::BTreeMap;
 use std::fmt::{self, Write};
+use std::sync::Arc;
 
 /// The outcome of an operation, according to the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -47,13 +49,13 @@ pub enum Role {
 }
 
 /// One operation of a client.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Op {
     /// Position of its invocation in the log.
     pub call: Index,
     /// When it was invoked, in nanoseconds of the trial.
     pub called: u64,
-    /// When its completion was logged, unless it is open. A long trial has too many operations for an `Option` here.
+    /// When its completion was logged, unless it is open.
     pub(crate) until: u64,
     /// The process that performed it.
     pub process: u32,
@@ -61,7 +63,7 @@ pub struct Op {
     pub lane: u32,
     /// Its function, as position in [`Operations::functions`].
     pub f: u16,
-    /// Its key, as position in [`Operations::keys`].
+    /// Its key, for [`Operations::key_text`].
     pub key: Option<u32>,
     /// Its outcome.
     pub outcome: Outcome,
@@ -82,92 +84,156 @@ impl Op {
 }
 
 /// All operations of the clients, in the order of their calls.
-#[derive(Clone, Debug, Default, PartialEq)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct Operations {
-    /// The operations.
-    pub all: Vec<Op>,
+    /// How many there are.
+    pub count: usize,
     /// The functions, in the order of their first call.
     pub functions: Vec<String>,
-    /// The keys, in the order of their first call.
-    pub keys: Vec<String>,
     /// The number of lanes.
     pub lanes: u32,
+    history: Arc<History>,
+    /// The position in `functions` of each name of the history that a client calls.
+    function_numbers: Vec<Option<u16>>,
+    lane_rule: LaneRule,
+    /// The operations that have a role, by their calls.
+    roles: BTreeMap<Index, Role>,
+}
+
+/// Which lane a process has.
+#[derive(Clone, Debug, PartialEq)]
+enum LaneRule {
+    /// Its number modulo the concurrency.
+    Slots(u32),
+    Shared(BTreeMap<u32, u32>),
+}
+
+impl LaneRule {
+    fn lane(&self, process: u32) -> u32 {
+        match self {
+            LaneRule::Slots(slots) => process % slots,
+            LaneRule::Shared(lanes) => lanes[&process],
+        }
+    }
 }
 
 impl Operations {
     /// The operations of a history; `concurrency` is the number of slots, if it is known.
-    pub fn of(history: &History, concurrency: Option<u32>) -> Operations {
-        let mut operations = Operations::default();
-        let mut numbers = vec![None; history.names().len()];
-        let keys = history.keys().iter().map(|key| value_text(key, KEY_CHARS_MAX)).collect();
-        for call in history.invocations() {
-            let (done, name) = (history.partner(call), usize::from(history.name_id(call)));
-            let f = *numbers[name].get_or_insert_with(|| {
-                operations.functions.push(history.names()[name].to_string());
-                (operations.functions.len() - 1) as u16
-            });
-            operations.all.push(Op {
-                call,
-                called: history.time(call).0,
-                until: done.map_or(0, |done| history.time(done).0),
-                process: history.process(call).0,
-                lane: 0,
-                f,
-                key: history.key_id(call),
-                outcome: outcome_of(done.map(|done| history.kind(done))),
-                role: Role::None,
-            });
-        }
-        operations.keys = keys;
-        operations.lanes = match concurrency {
-            Some(slots) if slots > 0 => assign_slots(&mut operations.all, slots),
-            _ => share_lanes(history, &mut operations.all),
+    pub fn of(history: Arc<History>, concurrency: Option<u32>) -> Operations {
+        let lane_rule = match concurrency {
+            Some(slots) if slots > 0 => LaneRule::Slots(slots),
+            _ => LaneRule::Shared(share_lanes(&history)),
         };
-        operations
+        let mut functions = Vec::new();
+        let mut function_numbers = vec![None; history.names().len()];
+        let mut count = 0;
+        let mut lanes = 0;
+        for call in history.invocations() {
+            let name = usize::from(history.name_id(call));
+            function_numbers[name].get_or_insert_with(|| {
+                functions.push(history.names()[name].to_string());
+                (functions.len() - 1) as u16
+            });
+            count += 1;
+            lanes = lanes.max(lane_rule.lane(history.process(call).0) + 1);
+        }
+        Operations { count, functions, lanes, history, function_numbers, lane_rule, roles: BTreeMap::new() }
     }
 
-    /// The operation that was invoked at this position of the log.
-    pub fn at(&mut self, call: Index) -> Option<&mut Op> {
-        let at = self.all.binary_search_by_key(&call, |op| op.call).ok()?;
-        self.all.get_mut(at)
+    /// All of them.
+    pub fn iter(&self) -> impl Iterator<Item = Op> {
+        self.history.invocations().map(|call| self.op(call))
+    }
+
+    /// Those that no order explains.
+    pub fn guilty(&self) -> impl Iterator<Item = Op> {
+        self.roles.iter().filter(|(_, role)| **role == Role::Guilty).map(|(call, _)| self.op(*call))
+    }
+
+    #[inline(always)] // Most passes use a few fields, and the others are then not loaded.
+    fn op(&self, call: Index) -> Op {
+        let history = &*self.history;
+        let done = history.partner(call);
+        let process = history.process(call).0;
+        Op {
+            call,
+            called: history.time(call).0,
+            until: done.map_or(0, |done| history.time(done).0),
+            process,
+            lane: self.lane_rule.lane(process),
+            f: self.function_numbers[usize::from(history.name_id(call))].unwrap_or_default(),
+            key: history.key_id(call),
+            outcome: outcome_of(done.map(|done| history.kind(done))),
+            role: self.roles.get(&call).copied().unwrap_or(Role::None),
+        }
+    }
+
+    /// The number of keys.
+    pub fn key_count(&self) -> usize {
+        self.history.keys().len()
+    }
+
+    /// The name of a key.
+    pub fn key_text(&self, key: u32) -> String {
+        value_text(&self.history.keys()[key as usize], KEY_CHARS_MAX)
+    }
+
+    /// Gives the operation that was invoked at this position of the log, if there is one, at least this role.
+    pub fn raise_role(&mut self, call: Index, role: Role) {
+        let history = &self.history;
+        let is_event = (call as usize) < history.len();
+        if is_event && history.kind(call) == Kind::Invoke && !history.process(call).is_nemesis() {
+            let known = self.roles.entry(call).or_insert(role);
+            *known = role.max(*known);
+        }
     }
 
     /// Chooses the operations that are drawn individually: all if there are at most `count_max`; otherwise
     /// first those that prove an anomaly, then the indeterminate ones, then an even selection of the others.
-    pub fn choose(&self, count_max: usize) -> Vec<u32> {
-        let numbers = 0..self.all.len() as u32;
-        if self.all.len() <= count_max {
-            return numbers.collect();
+    pub fn choose(&self, count_max: usize) -> Vec<Op> {
+        if self.count <= count_max {
+            return self.iter().collect();
         }
-        let rank = |i: u32| match self.all[i as usize] {
+        let rank = |op: &Op| match op {
             Op { role: Role::Evidence | Role::Guilty, .. } => 0,
             Op { outcome: Outcome::Info | Outcome::Open, .. } => 1,
             _ => 2,
         };
-        let mut chosen: Vec<u32> = Vec::with_capacity(count_max);
-        for wanted in 0..3 {
-            let of_rank: Vec<u32> = numbers.clone().filter(|&i| rank(i) == wanted).collect();
-            let room = count_max - chosen.len();
-            let take = of_rank.len().min(room);
-            chosen.extend((0..take).map(|i| of_rank[i * of_rank.len() / take]));
-        }
-        chosen.sort_unstable();
-        chosen
+        let mut counts = [0; 3];
+        self.iter().for_each(|op| counts[rank(&op)] += 1);
+        let mut room = count_max;
+        let mut samples = counts.map(|total| {
+            let wanted = room.min(total);
+            room -= wanted;
+            EvenSample { total, wanted, seen: 0, taken: 0 }
+        });
+        self.iter().filter(|op| samples[rank(op)].takes_next()).collect()
     }
 }
 
-/// The slot of each process is its number modulo the concurrency.
-fn assign_slots(all: &mut [Op], slots: u32) -> u32 {
-    all.iter_mut().for_each(|op| op.lane = op.process % slots);
-    slots.min(all.iter().map(|op| op.lane + 1).max().unwrap_or(0))
+/// Takes `wanted` of `total` items, at equal distances.
+struct EvenSample {
+    total: usize,
+    wanted: usize,
+    seen: usize,
+    taken: usize,
+}
+
+impl EvenSample {
+    fn takes_next(&mut self) -> bool {
+        let is_due = self.taken < self.wanted && self.seen == self.taken * self.total / self.wanted;
+        self.seen += 1;
+        self.taken += usize::from(is_due);
+        is_due
+    }
 }
 
 /// Gives each process the lowest lane whose last process had ended before it began.
-fn share_lanes(history: &History, all: &mut [Op]) -> u32 {
+fn share_lanes(history: &History) -> BTreeMap<u32, u32> {
     let mut lifetimes: BTreeMap<u32, (Index, Index)> = BTreeMap::new();
-    for op in all.iter() {
-        let end = history.partner(op.call).unwrap_or(Index::MAX);
-        let entry = lifetimes.entry(op.process).or_insert((op.call, end));
+    for call in history.invocations() {
+        let end = history.partner(call).unwrap_or(Index::MAX);
+        let entry = lifetimes.entry(history.process(call).0).or_insert((call, end));
         entry.1 = entry.1.max(end);
     }
     let mut by_start: Vec<(Index, Index, u32)> =
@@ -184,8 +250,7 @@ fn share_lanes(history: &History, all: &mut [Op]) -> u32 {
         lanes[lane] = to;
         lane_of.insert(process, lane as u32);
     }
-    all.iter_mut().for_each(|op| op.lane = lane_of[&op.process]);
-    lanes.len() as u32
+    lane_of
 }
 
 fn outcome_of(done: Option<Kind>) -> Outcome {

@@ -30,8 +30,8 @@ pub const QUANTILE_NAMES: [&str; 4] = ["median", "95 %", "99 %", "slowest"];
 const STEPS_MAX: f64 = 120.0;
 
 impl Series {
-    /// The series of these operations in a trial that ended at `end` nanoseconds.
-    pub fn of(operations: &[Op], end: u64) -> Series {
+    /// The series of the operations that each call of `operations` returns, in a trial that ended at `end` nanoseconds.
+    pub fn of<I: Iterator<Item = Op>>(operations: impl Fn() -> I, end: u64) -> Series {
         let step = (round_up(end as f64 / STEPS_MAX) as u64).max(1_000);
         let steps = (end / step).max(1) as usize;
         let mut series = Series {
@@ -43,7 +43,7 @@ impl Series {
         };
         let at = |time: u64| ((time / step) as usize).min(steps - 1);
         let mut took: Vec<Vec<u64>> = vec![Vec::new(); steps];
-        for op in operations {
+        for op in operations() {
             let Some(ended) = op.ended() else { continue };
             if op.outcome != Outcome::Open {
                 series.ended[at(ended)][op.outcome as usize] += 1;
@@ -55,29 +55,35 @@ impl Series {
         for (latency, mut took) in series.latency.iter_mut().zip(took) {
             *latency = quantiles(&mut took, QUANTILES);
         }
-        series.count_open(operations, at);
+        let mut ends = Vec::from_iter(operations().filter_map(|op| op.ended()));
+        ends.sort_unstable();
+        // Calls are in order already, unless a clock ran backwards.
+        let calls = || operations().map(|op| op.called);
+        if calls().is_sorted() {
+            series.count_open(calls(), ends, at);
+        } else {
+            let mut sorted = Vec::from_iter(calls());
+            sorted.sort_unstable();
+            series.count_open(sorted.into_iter(), ends, at);
+        }
         series
     }
 
-    fn count_open(&mut self, operations: &[Op], at: impl Fn(u64) -> usize) {
-        // Calls are in order already, unless a clock ran backwards.
-        let mut calls: Vec<u64> = operations.iter().map(|op| op.called).collect();
-        let mut ends: Vec<u64> = operations.iter().filter_map(Op::ended).collect();
-        calls.sort_unstable();
-        ends.sort_unstable();
-        let (mut called, mut ended) = (0, 0);
+    /// Takes the times of the calls and of the completions, each in ascending order.
+    fn count_open(&mut self, calls: impl Iterator<Item = u64>, ends: Vec<u64>, at: impl Fn(u64) -> usize) {
+        let mut calls = calls.peekable();
+        let mut ends = ends.into_iter().peekable();
         let mut now = 0i32;
         let mut step = 0;
-        while called < calls.len() || ended < ends.len() {
+        loop {
             // At the same time, completions come before calls, so that no slot is counted twice.
-            let is_end = called == calls.len() || ended < ends.len() && ends[ended] <= calls[called];
-            let (time, change) = if is_end { (ends[ended], -1) } else { (calls[called], 1) };
-            *(if is_end { &mut ended } else { &mut called }) += 1;
+            let end = ends.next_if(|end| calls.peek().is_none_or(|call| end <= call));
+            let Some(time) = end.or_else(|| calls.next()) else { break };
             while step < at(time) {
                 step += 1;
                 self.open[step] = now.max(0) as u32;
             }
-            now += change;
+            now += if end.is_some() { -1 } else { 1 };
             self.open[step] = self.open[step].max(now.max(0) as u32);
         }
         for rest in self.open.iter_mut().skip(step + 1) {
@@ -154,7 +160,7 @@ mod tests {
             op(s, Some(2 * s), Outcome::Info),
             op(4 * s, None, Outcome::Open),
         ];
-        let series = Series::of(&operations, 240 * s);
+        let series = Series::of(|| operations.iter().copied(), 240 * s);
         assert_eq!(series.step, 2 * s);
         assert_eq!(&series.ended[..3], &[[1, 0, 0], [1, 0, 1], [0, 0, 0]]);
         assert_eq!(series.latency[0], Some([s / 2, 5 * s / 2, 5 * s / 2, 5 * s / 2]));
@@ -167,7 +173,7 @@ mod tests {
 
     #[test]
     fn an_empty_trial_has_one_empty_step() {
-        let series = Series::of(&[], 0);
+        let series = Series::of(std::iter::empty, 0);
         assert_eq!((series.ended.len(), series.open[0], series.latency[0]), (1, 0, None));
         assert_eq!(series.rate(0).collect::<Vec<_>>(), [0.0]);
     }
@@ -176,7 +182,7 @@ mod tests {
     fn the_last_step_ends_with_the_trial() {
         let ms = 1_000_000;
         let operations: Vec<Op> = (0..1_250).map(|i| op(i * ms, Some(i * ms), Outcome::Ok)).collect();
-        let series = Series::of(&operations, 1_250 * ms);
+        let series = Series::of(|| operations.iter().copied(), 1_250 * ms);
         assert_eq!(series.step, 20 * ms);
         assert_eq!((series.ended.len(), series.bounds(61)), (62, (1_220 * ms, 1_250 * ms)));
         assert!(series.rate(0).all(|rate| (rate - 1_000.0).abs() < 1e-6));

@@ -19,12 +19,16 @@ pub struct Row {
 
 /// One row for each name. `group` returns the position of an operation's name, or none if the operation does
 /// not count.
-pub fn rows(operations: &[Op], names: &[String], group: impl Fn(&Op) -> Option<usize>) -> Vec<Row> {
+pub fn rows(
+    operations: impl Iterator<Item = Op>,
+    names: &[String],
+    group: impl Fn(&Op) -> Option<usize>,
+) -> Vec<Row> {
     let mut rows: Vec<Row> =
         names.iter().map(|name| Row { name: name.clone(), count: 0, ended: [0; 4], latency: None }).collect();
     let mut took: Vec<Vec<u64>> = vec![Vec::new(); names.len()];
     for op in operations {
-        let Some(at) = group(op).filter(|&at| at < rows.len()) else { continue };
+        let Some(at) = group(&op).filter(|&at| at < rows.len()) else { continue };
         rows[at].count += 1;
         rows[at].ended[op.outcome as usize] += 1;
         if op.outcome == Outcome::Ok {

@@ -9,7 +9,6 @@ use super::parts::{fault_entries, legend_entry, noscript};
 use crate::content::Content;
 use crate::escape::shorten;
 use crate::fault_colours;
-use crate::operations::Op;
 use crate::scale::{Decades, Linear, count, counted, duration, plain};
 use crate::series::QUANTILE_NAMES;
 use elenchus_core::sorting::OrderBy;
@@ -47,7 +46,7 @@ pub fn panels(content: &Content) -> Vec<(String, Vec<u16>)> {
     }
     let mut counts: Vec<(usize, usize)> = vec![(0, 0); names.len()];
     counts.iter_mut().enumerate().for_each(|(f, entry)| entry.1 = f);
-    for op in &content.operations.all {
+    for op in content.operations.iter() {
         counts[(op.f as usize).min(names.len() - 1)].0 += 1;
     }
     counts.order_by_key(|&(n, f)| (std::cmp::Reverse(n), f));
@@ -60,7 +59,7 @@ pub fn panels(content: &Content) -> Vec<(String, Vec<u16>)> {
 
 /// The axis of the latency scatter plots.
 pub fn latency_axis(content: &Content) -> Decades {
-    Decades::holding(content.operations.all.iter().filter_map(Op::took))
+    Decades::holding(content.operations.iter().filter_map(|op| op.took()))
 }
 
 /// The outcomes in a legend: the suffix of the CSS class, and the name.
@@ -110,7 +109,7 @@ fn scatter(content: &Content) -> Markup {
         entries.push(("guilty", "contradicts other operations"));
     }
     let is_low = content.operations.functions.len() > 1;
-    let (drawn, total) = (content.drawn.len() as u64, content.operations.all.len() as u64);
+    let (drawn, total) = (content.drawn.len() as u64, content.operations.count as u64);
     html! {
         figure.chart #latency-raw {
             h3 { "Latency of each operation" }

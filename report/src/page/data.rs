@@ -45,7 +45,7 @@ pub fn render(content: &Content) -> Markup {
     let series = &content.series;
     let data = json!({
         "end": content.end,
-        "total": content.operations.all.len(),
+        "total": content.operations.count,
         "count": content.drawn.len(),
         "functions": functions,
         "keys": keys,
@@ -71,14 +71,13 @@ const CALLS_MAX: usize = 1_000;
 const NAME_CHARS_MAX: usize = 80;
 
 /// The stream, and the names of the keys that occur in it.
-fn encode(content: &Content) -> (Vec<u8>, Vec<&str>) {
+fn encode(content: &Content) -> (Vec<u8>, Vec<String>) {
     let operations = &content.operations;
     let mut stream = Vec::with_capacity(content.drawn.len() * 14);
-    let mut keys: Vec<&str> = Vec::new();
-    let mut renumbered: Vec<Option<u32>> = vec![None; operations.keys.len()];
+    let mut keys: Vec<String> = Vec::new();
+    let mut renumbered: Vec<Option<u32>> = vec![None; operations.key_count()];
     let (mut time, mut index) = (0u64, 0u32);
-    for &at in &content.drawn {
-        let op = &operations.all[at as usize];
+    for op in &content.drawn {
         // The times of a recorded history may decrease; those of the stream must not.
         let called = op.called.max(time);
         push(&mut stream, called - time);
@@ -92,7 +91,7 @@ fn encode(content: &Content) -> (Vec<u8>, Vec<&str>) {
         push(&mut stream, u64::from(op.f));
         let key = op.key.map_or(0, |key| {
             *renumbered[key as usize].get_or_insert_with(|| {
-                keys.push(&operations.keys[key as usize]);
+                keys.push(operations.key_text(key));
                 keys.len() as u32
             })
         });

@@ -7,7 +7,7 @@ use maud::{Markup, html};
 
 /// The timeline's part of the page.
 pub fn render(content: &Content) -> Markup {
-    let (drawn, total) = (content.drawn.len() as u64, content.operations.all.len() as u64);
+    let (drawn, total) = (content.drawn.len() as u64, content.operations.count as u64);
     html! {
         section #timeline {
             h2 { "Timeline" }

@@ -6,7 +6,7 @@ use super::canvas::{
 };
 use crate::PictureError;
 use crate::content::Content;
-use crate::operations::{Outcome, Role};
+use crate::operations::Outcome;
 use crate::page::charts::{latency_axis, panels};
 use crate::scale::{Decades, count};
 use crate::series::QUANTILE_NAMES;
@@ -16,7 +16,7 @@ pub fn raw(content: &Content) -> Result<Picture, PictureError> {
     let axis = latency_axis(content);
     let panels = panels(content);
 
-    let (drawn, all) = (content.drawn.len() as u64, content.operations.all.len() as u64);
+    let (drawn, all) = (content.drawn.len() as u64, content.operations.count as u64);
     let words = if drawn < all {
         format!("Operation latency: showing {} of {}", count(drawn), count(all))
     } else {
@@ -61,23 +61,23 @@ fn points(
     axis: Decades,
     functions: &[u16],
 ) -> Result<(), PictureError> {
-    let many = content.operations.all.len() > 20_000;
+    let many = content.operations.count > 20_000;
     let (size, strength) = if many { (1.0, 0.4) } else { (1.5, 0.65) };
     let at = |op: &crate::operations::Op| {
         op.took().map(|took| (area.x(place(content, op.called)), area.y(axis.place(took))))
     };
     for doubt in [false, true] {
         let strength = if doubt { 0.9 } else { strength };
-        let of = content.drawn.iter().map(|&i| &content.operations.all[i as usize]);
+        let of = content.drawn.iter();
         for op in of.filter(|op| (op.outcome >= Outcome::Info) == doubt && functions.contains(&op.f)) {
             let Some((x, y)) = at(op) else { continue };
             let colour = colour::OUTCOMES[op.outcome as usize];
             brush.fill((x - size, y - size), (x + size, y + size), colour, strength)?;
         }
     }
-    let guilty = content.operations.all.iter().filter(|op| op.role == Role::Guilty);
+    let guilty = content.operations.guilty();
     for (number, op) in guilty.filter(|op| functions.contains(&op.f)).enumerate() {
-        let Some(centre) = at(op) else { continue };
+        let Some(centre) = at(&op) else { continue };
         brush.disc(centre, 6.5, plotters::style::WHITE)?;
         brush.disc(centre, 5.0, colour::GUILTY)?;
         if number == 0 {

@@ -5,7 +5,6 @@ use super::canvas::{
 };
 use crate::PictureError;
 use crate::content::Content;
-use crate::operations::Role;
 
 /// The timeline.
 pub fn draw(content: &Content) -> Result<Picture, PictureError> {
@@ -41,7 +40,7 @@ fn marks(brush: &mut Brush<'_>, content: &Content, area: Area, pitch: f64) -> Re
     let inset = if pitch > 8.0 { 2.0 } else { pitch * 0.15 };
     let columns = (area.right - area.left) as usize * 2;
     let mut counts = vec![[0u32; 4]; columns * content.operations.lanes as usize];
-    for op in &content.operations.all {
+    for op in content.operations.iter() {
         let column = |time: u64| (place(content, time) * columns as f64) as usize;
         let from = column(op.called).min(columns - 1);
         let until = column(op.ended().unwrap_or(content.end)).clamp(from, columns - 1);
@@ -78,8 +77,7 @@ fn mark([ok, fail, info, open]: &[u32; 4]) -> Option<usize> {
 
 /// A marker at each operation that contradicts others.
 fn guilty(brush: &mut Brush<'_>, content: &Content, area: Area, pitch: f64) -> Result<(), PictureError> {
-    let guilty = content.operations.all.iter().filter(|op| op.role == Role::Guilty);
-    for (number, op) in guilty.enumerate() {
+    for (number, op) in content.operations.guilty().enumerate() {
         let x = area.x(place(content, op.called));
         let y = area.top + f64::from(op.lane) * pitch;
         brush.polygon(&[(x, y + 1.0), (x - 8.0, y - 12.0), (x + 8.0, y - 12.0)], colour::GUILTY)?;

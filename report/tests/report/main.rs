@@ -100,8 +100,8 @@ fn the_report_of_a_valid_trial_has_no_anomaly() {
     assert_eq!(content.validity, Validity::Valid);
     assert_eq!(content.why, "6 checkers checked this history and found no violation.");
     assert_eq!(content.operations.functions.len(), 3);
-    assert_eq!((content.operations.lanes, content.operations.keys.len()), (10, 40));
-    assert_eq!(content.drawn.len(), content.operations.all.len());
+    assert_eq!((content.operations.lanes, content.operations.key_count()), (10, 40));
+    assert_eq!(content.drawn.len(), content.operations.count);
     let faults: Vec<(&str, bool)> = content.faults.iter().map(|f| (f.fault.as_str(), f.hit)).collect();
     let expected = [("partition", true), ("kill", true), ("pause", true), ("clock", true), ("kill", false)];
     assert_eq!(faults, expected);
@@ -143,7 +143,7 @@ fn a_stale_read_is_shown_with_its_proof() {
     assert_eq!(scene.bars.iter().filter(|bar| bar.guilty).count(), 1);
     assert_eq!(scene.bars.iter().filter(|bar| bar.evidence).count(), 3);
     assert!(!scene.bands.is_empty(), "faults were in force meanwhile");
-    let roles = |role| content.operations.all.iter().filter(|op| op.role == role).count();
+    let roles = |role| content.operations.iter().filter(|op| op.role == role).count();
     assert_eq!((roles(Role::Guilty), roles(Role::Evidence)), (1, 2));
 
     let (built, page) = built(&folder);
@@ -188,7 +188,7 @@ fn the_report_of_an_interrupted_trial_has_open_operations_and_faults() {
     let content = content_of(&folder);
     assert_eq!(content.validity, Validity::Unknown);
     assert_eq!(content.why, "linearizability: The trial was interrupted.");
-    assert!(content.operations.all.iter().any(|op| op.outcome == Outcome::Open && op.ended().is_none()));
+    assert!(content.operations.iter().any(|op| op.outcome == Outcome::Open && op.ended().is_none()));
     assert!(!content.faults[0].healed);
     assert_eq!(content.faults[0].until, content.end);
     assert_eq!(content.remarks, ["The trial did not complete: it was interrupted: Ctrl-C."]);
@@ -210,7 +210,7 @@ fn a_recorded_history_needs_no_header_and_no_plan() {
         ("recorded history", None, None)
     );
     // Retired processes share lanes with their successors, so there are fewer lanes than processes.
-    let processes = content.operations.all.iter().map(|op| op.process).max().expect("there are operations");
+    let processes = content.operations.iter().map(|op| op.process).max().expect("there are operations");
     assert!(content.operations.lanes < processes, "{} lanes", content.operations.lanes);
     built(&folder);
 }
@@ -430,28 +430,27 @@ fn the_page_of_a_hundred_thousand_operations_has_a_limited_size() {
     let folder = Trial::stale("many", 122_000, 20).write();
     let since = std::time::Instant::now();
     let content = content_of(&folder);
-    println!("story: {:?}, {} operations", since.elapsed(), content.operations.all.len());
-    assert!(content.operations.all.len() > 100_000);
-    assert_eq!(content.drawn.len(), content.operations.all.len());
+    println!("story: {:?}, {} operations", since.elapsed(), content.operations.count);
+    assert!(content.operations.count > 100_000);
+    assert_eq!(content.drawn.len(), content.operations.count);
     let since = std::time::Instant::now();
     let (_, page) = built(&folder);
     println!("build: {:?}, {} bytes", since.elapsed(), page.len());
-    assert!(page.len() < 60 * content.operations.all.len(), "{} bytes", page.len());
+    assert!(page.len() < 60 * content.operations.count, "{} bytes", page.len());
 }
 
 #[test]
 fn a_selection_keeps_the_proof_and_operations_in_doubt() {
     let folder = Trial::stale("sampled", 5_000, 10).write();
     let content = content_of(&folder);
-    let all = &content.operations.all;
+    let all = Vec::from_iter(content.operations.iter());
     let chosen = content.operations.choose(1_000);
     assert_eq!(chosen.len(), 1_000);
-    assert!(chosen.is_sorted_by(|a, b| a < b), "each once, in order");
+    assert!(chosen.is_sorted_by(|a, b| a.call < b.call), "each once, in order");
     let must = |op: &elenchus_report::operations::Op| op.role != Role::None || op.outcome >= Outcome::Info;
-    let drawn: Vec<_> = chosen.iter().map(|&i| &all[i as usize]).collect();
-    assert_eq!(drawn.iter().filter(|op| must(op)).count(), all.iter().filter(|op| must(op)).count());
+    assert_eq!(chosen.iter().filter(|op| must(op)).count(), all.iter().filter(|op| must(op)).count());
     let half = all[all.len() / 2].called;
-    let early = drawn.iter().filter(|op| op.called < half).count();
+    let early = chosen.iter().filter(|op| op.called < half).count();
     assert!((300..700).contains(&early), "{early} of 1,000 in the first half");
     assert_eq!(content.operations.choose(all.len()).len(), all.len());
     assert_eq!(content.operations.choose(3).len(), 3);
