@@ -19,6 +19,7 @@
 //! | [`process_group`] | runs a program outside a trial, and ends all its processes |
 //! | [`signals`] | Ctrl-C, SIGTERM and SIGHUP |
 //! | [`platform`] | whether this is Linux |
+//! | [`memory`] | returns freed memory to the system |
 //! | [`logs`], [`shell`], [`directory`], [`lock`] | collected node logs; shell quoting; recursive removal; file locks |
 
 #![allow(unsafe_code, reason = "fork, ptrace, signal handlers and raw system calls")]
@@ -32,6 +33,7 @@ pub mod local;
 pub mod lock;
 pub mod logs;
 pub mod machines;
+pub mod memory;
 pub mod platform;
 pub mod process_group;
 pub mod redirect;

@@ -28,6 +28,8 @@ impl Worker {
     /// Starts a process that takes jobs, or one for only this job: a process that reads a history from
     /// standard input cannot read jobs from there.
     pub fn start(job: &Job) -> io::Result<Worker> {
+        // A simulation has just run in this process, whose memory would otherwise add to that of the check.
+        elenchus_host::memory::release_unused();
         let mut command = Command::new(program()?);
         command.arg("judge").stdout(Stdio::piped()).stderr(Stdio::piped());
         match job.path == "-" {
