@@ -14,16 +14,18 @@ mod documents;
 mod integer_lists;
 mod packed;
 mod parsed_document;
+mod scalar;
 mod sessions;
 
-pub(crate) use builder::Draft;
 pub use builder::HistoryBuilder;
+pub(crate) use builder::{Draft, SimpleDraft};
 #[doc(hidden)]
 pub use documents::{Part, Parts};
 #[doc(hidden)]
 pub use packed::{Packed, PackedStep, StepFunction};
 pub(crate) use packed::{ParsedStep, StepValue};
 pub(crate) use parsed_document::{ParsedDocument, ParsedPart};
+pub(crate) use scalar::Scalar;
 pub(crate) use sessions::SessionsBuilder;
 
 use crate::event::{Event, Index, Kind};
@@ -496,7 +498,7 @@ impl History {
         })
     }
 
-    #[inline]
+    #[inline(always)]
     fn name(&self, index: Index) -> &str {
         &self.names[usize::from(self.name_id(index))]
     }

@@ -5,7 +5,7 @@
 
 use super::fields::unescape;
 use crate::event::Kind;
-use crate::history::{Draft, HistoryBuilder, ParsedDocument, ParsedPart, ParsedStep};
+use crate::history::{Draft, HistoryBuilder, ParsedDocument, ParsedPart, ParsedStep, Scalar, SimpleDraft};
 use crate::process::Process;
 use crate::time::Time;
 use crate::value::Value;
@@ -28,13 +28,10 @@ pub(super) struct PlainEvent {
     pub extra: Range<u32>,
 }
 
-/// A simple value, or its place in the [`Contents`] of its block.
+/// A scalar, or its place in the [`Contents`] of its block.
 #[derive(Clone, Copy)]
 pub(super) enum PlainValue {
-    Nil,
-    False,
-    True,
-    Int(i64),
+    Scalar(Scalar),
     Stored(u32),
     Steps { start: u32, end: u32 },
     Parts { start: u32, end: u32 },
@@ -63,7 +60,8 @@ impl Contents {
     fn take(&mut self, value: PlainValue) -> Value {
         match value {
             PlainValue::Stored(at) => std::mem::replace(&mut self.values[at as usize], Value::Nil),
-            simple => simple.simple(),
+            PlainValue::Scalar(scalar) => scalar.value(),
+            PlainValue::Steps { .. } | PlainValue::Parts { .. } => Value::Nil,
         }
     }
 
@@ -73,7 +71,7 @@ impl Contents {
     fn copy(&self, value: PlainValue) -> Value {
         match value {
             PlainValue::Stored(at) => self.values[at as usize].clone(),
-            simple => simple.simple(),
+            other => other.scalar().map_or(Value::Nil, Scalar::value),
         }
     }
 
@@ -94,19 +92,8 @@ impl Contents {
 
 impl PlainValue {
     #[inline(always)]
-    fn is_simple(self) -> bool {
-        matches!(self, PlainValue::Nil | PlainValue::False | PlainValue::True | PlainValue::Int(_))
-    }
-
-    /// Nil unless it is simple.
-    #[inline(always)]
-    pub fn simple(self) -> Value {
-        match self {
-            PlainValue::False => Value::Bool(false),
-            PlainValue::True => Value::Bool(true),
-            PlainValue::Int(number) => Value::Int(number),
-            _ => Value::Nil,
-        }
+    fn scalar(self) -> Option<Scalar> {
+        if let PlainValue::Scalar(scalar) = self { Some(scalar) } else { None }
     }
 }
 
@@ -123,28 +110,48 @@ impl PlainEvent {
         if self.index.is_some_and(|own| u64::from(own) != index) {
             return None;
         }
-        let bare = Draft {
+        let common = SimpleDraft {
             time: Time(self.time.unwrap_or(builder.len() as u64)),
             process: self.process?,
             kind: self.kind?,
             f: self.f.as_ref().map(|name| &line[name.start.into()..name.end.into()])?,
             key: None,
-            value: Value::Nil,
-            steps: &mut [],
-            error: None,
-            extra: Vec::new(),
+            value: Scalar::Nil,
         };
-        let value = self.value.unwrap_or(PlainValue::Nil);
-        // Most events own no memory. The compiler makes a copy of `push_draft` for them that does much less.
-        if self.error.is_none()
-            && self.extra.is_empty()
-            && value.is_simple()
-            && self.key.is_none_or(PlainValue::is_simple)
-        {
-            let draft = Draft { key: self.key.map(PlainValue::simple), value: value.simple(), ..bare };
-            return builder.push_draft(draft).ok();
+        self.simple(common)
+            .and_then(|draft| builder.push_simple(draft))
+            .or_else(|| self.add_any(common, builder, line, contents))
+    }
+
+    /// Adds the key and the value to the fields that all events have, if there is nothing else.
+    #[inline(always)]
+    fn simple<'l>(&self, common: SimpleDraft<'l>) -> Option<SimpleDraft<'l>> {
+        if self.error.is_some() || !self.extra.is_empty() {
+            return None;
         }
+        let key = match self.key {
+            Some(key) => Some(key.scalar()?),
+            None => None,
+        };
+        let value = self.value.map_or(Some(Scalar::Nil), PlainValue::scalar)?;
+        Some(SimpleDraft { key, value, ..common })
+    }
+
+    #[inline(always)]
+    fn add_any(
+        &self,
+        common: SimpleDraft<'_>,
+        builder: &mut HistoryBuilder,
+        line: &str,
+        contents: &mut Contents,
+    ) -> Option<()> {
+        let SimpleDraft { time, process, kind, f, .. } = common;
+        let value = self.value.unwrap_or(PlainValue::Scalar(Scalar::Nil));
         let draft = Draft {
+            time,
+            process,
+            kind,
+            f,
             key: self.key.map(|key| contents.take(key)),
             value: contents.take(value),
             error: self.error.map(|error| contents.copy(error)),
@@ -157,7 +164,6 @@ impl PlainEvent {
                 PlainValue::Steps { start, end } => &mut contents.steps[start as usize..end as usize],
                 _ => &mut [],
             },
-            ..bare
         };
         if let PlainValue::Parts { start, end } = value {
             let parts = &contents.parts[start as usize..end as usize];

@@ -4,7 +4,7 @@ use super::fields::NAMES;
 use super::plain_event::{Contents, PlainEvent, PlainValue};
 use super::text::line_end;
 use crate::event::Kind;
-use crate::history::{ParsedPart, ParsedStep, StepFunction};
+use crate::history::{ParsedPart, ParsedStep, Scalar, StepFunction};
 use crate::process::Process;
 use crate::value::Value;
 use std::ops::Range;
@@ -86,16 +86,16 @@ pub(super) trait PlainReader {
 
     /// Reads nil, a boolean or a natural number, if one is next.
     #[inline(always)]
-    fn simple_value(&mut self) -> Option<PlainValue> {
+    fn scalar(&mut self) -> Option<Scalar> {
         let start = *self.position();
-        let simple = match self.rest().first()? {
-            b'0'..=b'9' => self.natural().and_then(|number| number.try_into().ok()).map(PlainValue::Int),
-            b't' => self.eat(b"true").then_some(PlainValue::True),
-            b'f' => self.eat(b"false").then_some(PlainValue::False),
-            _ => self.eat(Self::NIL).then_some(PlainValue::Nil),
+        let scalar = match self.rest().first()? {
+            b'0'..=b'9' => self.natural().and_then(|number| number.try_into().ok()).map(Scalar::Int),
+            b't' => self.eat(b"true").then_some(Scalar::True),
+            b'f' => self.eat(b"false").then_some(Scalar::False),
+            _ => self.eat(Self::NIL).then_some(Scalar::Nil),
         };
-        if simple.is_some() && matches!(self.rest().first(), Some(b',' | b' ' | b'}' | b']')) {
-            return simple;
+        if scalar.is_some() && matches!(self.rest().first(), Some(b',' | b' ' | b'}' | b']')) {
+            return scalar;
         }
         *self.position() = start;
         None
@@ -103,13 +103,13 @@ pub(super) trait PlainReader {
 
     #[inline(always)]
     fn value_at(&mut self, depth: usize) -> Option<Value> {
-        self.simple_value().map(PlainValue::simple).or_else(|| self.general_value(depth))
+        self.scalar().map(Scalar::value).or_else(|| self.general_value(depth))
     }
 
     /// The key or the error of an event.
     #[inline(always)]
     fn plain_value(&mut self, contents: &mut Contents) -> Option<PlainValue> {
-        self.simple_value().or_else(|| self.stored_value(contents).map(PlainValue::Stored))
+        self.scalar().map(PlainValue::Scalar).or_else(|| self.stored_value(contents).map(PlainValue::Stored))
     }
 
     #[inline(never)]
@@ -185,9 +185,9 @@ pub(super) trait PlainReader {
             b'{' => return self.map_parts(parts, depth),
             b':' => ParsedPart::Keyword(self.plain_keyword()?),
             b'"' => ParsedPart::Str(self.plain_string()?),
-            _ => match self.simple_value()? {
-                PlainValue::True => ParsedPart::Bool(true),
-                PlainValue::False => ParsedPart::Bool(false),
+            _ => match self.scalar()? {
+                Scalar::True => ParsedPart::Bool(true),
+                Scalar::False => ParsedPart::Bool(false),
                 _ => ParsedPart::Nil,
             },
         };

@@ -2,6 +2,7 @@
 
 use super::column::Column;
 use super::packed::{Packer, ParsedStep};
+use super::scalar::{RecentScalars, Scalar};
 use super::{BLOCK, History, LIST, Malformed, NEMESIS, NONE, PACKED, RARE, Rare};
 use super::{DOCUMENT, ParsedDocument, documents};
 use crate::event::{Event, Index, Kind};
@@ -19,8 +20,8 @@ pub struct HistoryBuilder {
     open: Open,
     name_ids: HashMap<Arc<str>, u16>,
     key_ids: HashMap<Value, u32>,
-    recent_keys: RecentIntegers,
-    recent_values: RecentIntegers,
+    recent_keys: RecentScalars,
+    recent_values: RecentScalars,
     /// Positions in `distinct_rare`, by a part of the hash. Errors and the names of nodes repeat.
     recent_rare: FxHashMap<u16, u32>,
     extra_names: HashSet<Arc<str>>,
@@ -44,6 +45,28 @@ pub(crate) struct Draft<'a> {
     pub steps: &'a mut [ParsedStep],
     pub error: Option<Value>,
     pub extra: Vec<(Arc<str>, Value)>,
+}
+
+/// An event of a client that has no error, no extra field, and only scalars.
+#[derive(Clone, Copy)]
+pub(crate) struct SimpleDraft<'a> {
+    pub time: Time,
+    pub process: Process,
+    pub kind: Kind,
+    pub f: &'a str,
+    pub key: Option<Scalar>,
+    pub value: Scalar,
+}
+
+/// An event as the columns store it.
+struct Row {
+    time: Time,
+    process: Process,
+    mark: u8,
+    function: u16,
+    key: u32,
+    value: u32,
+    partner: Option<Index>,
 }
 
 impl HistoryBuilder {
@@ -74,8 +97,8 @@ impl HistoryBuilder {
             open: Open::default(),
             name_ids: HashMap::new(),
             key_ids: HashMap::new(),
-            recent_keys: RecentIntegers::default(),
-            recent_values: RecentIntegers::default(),
+            recent_keys: RecentScalars::default(),
+            recent_values: RecentScalars::default(),
             recent_rare: FxHashMap::default(),
             extra_names: HashSet::new(),
             named_processes: HashMap::new(),
@@ -152,22 +175,12 @@ impl HistoryBuilder {
         }
         let partner = self.partner(&draft).map_err(malformed)?;
         let function = self.function(draft.f, partner).map_err(malformed)?;
-        match (draft.process.is_nemesis(), partner) {
-            (true, _) => {}
-            (false, None) => self.open.insert(draft.process, index),
-            (false, Some(call)) => {
-                self.open.remove(draft.process);
-                self.history.partners.set(call, index);
-            }
-        }
         let mut mark = draft.kind as u8;
         if draft.process.is_nemesis() {
             mark |= NEMESIS;
             self.history.of_nemesis.push(index);
         }
-        if (index as usize).is_multiple_of(BLOCK) {
-            self.history.rare_before.push(self.history.rare.len() as u32);
-        }
+        self.begin_row(index);
         if draft.error.is_some() || !draft.extra.is_empty() {
             mark |= RARE;
             self.push_rare(index, Rare { error: draft.error, extra: draft.extra.into() });
@@ -177,18 +190,90 @@ impl HistoryBuilder {
             true => self.value(draft.value, partner),
             false => self.collection(draft.f, draft.value, draft.steps, partner, &mut mark),
         };
+        self.end_row(
+            index,
+            Row { time: draft.time, process: draft.process, mark, function, key, value, partner },
+        );
+        Ok(())
+    }
+
+    /// Does the same as [`HistoryBuilder::push_draft`] for the usual event, in half the time. `None` if the event is
+    /// unusual or malformed, and was not added.
+    #[inline(always)]
+    pub(crate) fn push_simple(&mut self, draft: SimpleDraft<'_>) -> Option<()> {
+        let SimpleDraft { time, process, kind, f, key, value } = draft;
+        let index = self.history.len() as Index;
+        if index == NONE || self.has_rules() {
+            return None;
+        }
+        let partner = self.open.get(process);
+        let (function, key) = match (kind, partner) {
+            (Kind::Invoke, None) => (self.usual_function(f)?, key.map_or(NONE, |key| self.scalar_key(key))),
+            (Kind::Invoke, Some(_)) | (_, None) => return None,
+            (_, Some(call)) => {
+                let history = &self.history;
+                let has_same_key = key.is_none() || history.key(call).and_then(Scalar::of) == key;
+                if !has_same_key || !is_same_name(history.name(call), f) {
+                    return None;
+                }
+                (history.name_id(call), if key.is_some() { history.keys.get(call) } else { NONE })
+            }
+        };
+        self.begin_row(index);
+        let value = self.scalar_value(value, partner);
+        self.end_row(index, Row { time, process, mark: kind as u8, function, key, value, partner });
+        Some(())
+    }
+
+    /// Whether it may refuse or change an event that is well formed.
+    #[inline(always)]
+    fn has_rules(&self) -> bool {
+        // Every field is named, so that a new one is not overlooked.
+        let HistoryBuilder {
+            refused,
+            history: _,
+            open: _,
+            name_ids: _,
+            key_ids: _,
+            recent_keys: _,
+            recent_values: _,
+            recent_rare: _,
+            extra_names: _,
+            named_processes: _,
+            packer: _,
+            packs_cas: _,
+        } = self;
+        refused.is_some()
+    }
+
+    #[inline(always)]
+    fn begin_row(&mut self, index: Index) {
+        if (index as usize).is_multiple_of(BLOCK) {
+            self.history.rare_before.push(self.history.rare.len() as u32);
+        }
+    }
+
+    #[inline(always)]
+    fn end_row(&mut self, index: Index, Row { time, process, mark, function, key, value, partner }: Row) {
         let history = &mut self.history;
-        history.span = (history.span.0.min(draft.time), history.span.1.max(draft.time));
-        let is_position = draft.time.0 == u64::from(index) && draft.time < history.span.1;
-        history.lacks_some_times |= is_position && !draft.process.is_nemesis();
-        history.times.push(draft.time.0);
-        history.processes.push(draft.process.0);
+        match (process.is_nemesis(), partner) {
+            (true, _) => {}
+            (false, None) => self.open.insert(process, index),
+            (false, Some(call)) => {
+                self.open.remove(process);
+                history.partners.set(call, index);
+            }
+        }
+        history.span = (history.span.0.min(time), history.span.1.max(time));
+        let is_position = time.0 == u64::from(index) && time < history.span.1;
+        history.lacks_some_times |= is_position && !process.is_nemesis();
+        history.times.push(time.0);
+        history.processes.push(process.0);
         history.marks.push(mark);
         history.functions.push(function);
         history.keys.push(key);
         history.values.push(value);
         history.partners.push(partner.unwrap_or(NONE));
-        Ok(())
     }
 
     /// Adds an event whose value is `document`. Kafka's steps are packed without building that value.
@@ -248,7 +333,6 @@ impl HistoryBuilder {
     /// The invocation that a client's event completes; an error if the event is not possible here.
     #[inline(always)]
     fn partner(&self, draft: &Draft<'_>) -> Result<Option<Index>, String> {
-        // A message that borrowed from the draft would keep all of it out of the registers.
         let Draft { process, f, .. } = *draft;
         if process.is_nemesis() {
             return Ok(None);
@@ -289,9 +373,8 @@ impl HistoryBuilder {
         if let Some(call) = partner {
             return Ok(self.history.functions[call as usize]);
         }
-        // Most histories have a few functions, which are compared sooner than hashed.
-        if let Some(id) = self.history.names.iter().take(8).position(|name| is_same_name(name, f)) {
-            return Ok(id as u16);
+        if let Some(id) = self.usual_function(f) {
+            return Ok(id);
         }
         if let Some(&id) = self.name_ids.get(f) {
             return Ok(id);
@@ -304,6 +387,20 @@ impl HistoryBuilder {
         Ok(id)
     }
 
+    /// Most histories have a few functions, which are compared sooner than hashed.
+    #[inline(always)]
+    fn usual_function(&self, f: &str) -> Option<u16> {
+        let names = &self.history.names;
+        names[..names.len().min(8)].iter().position(|name| is_same_name(name, f)).map(|id| id as u16)
+    }
+
+    #[inline(always)]
+    fn scalar_key(&mut self, key: Scalar) -> u32 {
+        let events = self.history.len();
+        let keys = &mut self.history.distinct_keys;
+        self.recent_keys.position(key, events, || key_id(key.value(), &mut self.key_ids, keys))
+    }
+
     #[inline(always)]
     fn key(&mut self, key: Option<Value>, partner: Option<Index>) -> u32 {
         let Some(key) = key else { return NONE };
@@ -313,10 +410,10 @@ impl HistoryBuilder {
                 return id;
             }
         }
-        let (ids, count) = (&mut self.key_ids, self.history.len());
-        let id = self.recent_keys.position(key, count, &mut self.history.distinct_keys, |key, keys| {
-            *ids.entry(key).or_insert_with_key(|key| push(key.clone(), keys))
-        });
+        let id = match Scalar::of(&key) {
+            Some(scalar) => self.scalar_key(scalar),
+            None => key_id(key, &mut self.key_ids, &mut self.history.distinct_keys),
+        };
         // Checkers take the key of an operation from its invocation.
         if let Some(call) = partner {
             self.history.keys.set(call, id);
@@ -375,19 +472,37 @@ impl HistoryBuilder {
     /// Most completions of writes repeat the invocation's value, most invocations of reads have none.
     #[inline(always)]
     fn value(&mut self, value: Value, partner: Option<Index>) -> u32 {
-        if value.is_nil() {
+        if let Some(scalar) = Scalar::of(&value) {
+            return self.scalar_value(scalar, partner);
+        }
+        let history = &mut self.history;
+        repeated(history, partner, |asked| *asked == value)
+            .unwrap_or_else(|| push(value, &mut history.distinct_values))
+    }
+
+    #[inline(always)]
+    fn scalar_value(&mut self, value: Scalar, partner: Option<Index>) -> u32 {
+        if value == Scalar::Nil {
             return 0;
         }
-        let partner = partner.filter(|call| !self.history.is_packed(*call));
-        let values = &mut self.history.distinct_values;
-        if let Some(call) = partner {
-            let id = self.history.values.get(call);
-            if values[id as usize] == value {
-                return id;
-            }
-        }
-        self.recent_values.position(value, self.history.marks.len(), values, push)
+        let history = &mut self.history;
+        self.recent_values.position(value, history.len(), || {
+            repeated(history, partner, |asked| Scalar::of(asked) == Some(value))
+                .unwrap_or_else(|| push(value.value(), &mut history.distinct_values))
+        })
     }
+}
+
+/// The position of the value of an invocation, if its completion has the same one.
+#[inline(always)]
+fn repeated(history: &History, call: Option<Index>, is_same: impl FnOnce(&Value) -> bool) -> Option<u32> {
+    let id = history.values.get(call.filter(|call| !history.is_packed(*call))?);
+    is_same(&history.distinct_values[id as usize]).then_some(id)
+}
+
+#[inline(never)]
+fn key_id(key: Value, ids: &mut HashMap<Value, u32>, keys: &mut Vec<Value>) -> u32 {
+    *ids.entry(key).or_insert_with_key(|key| push(key.clone(), keys))
 }
 
 /// Names are short: a call of `memcmp` would take longer.
@@ -396,41 +511,10 @@ pub(super) fn is_same_name(a: &str, b: &str) -> bool {
     a.len() == b.len() && a.bytes().zip(b.bytes()).all(|(a, b)| a == b)
 }
 
+#[inline(always)]
 fn push(value: Value, values: &mut Vec<Value>) -> u32 {
     values.push(value);
     (values.len() - 1) as u32
-}
-
-/// The positions of recent integers and booleans in a list, by their low bits. A read mostly returns a value that was just written.
-#[derive(Default)]
-struct RecentIntegers(Vec<u32>);
-
-impl RecentIntegers {
-    const SIZE: usize = 1 << 10;
-
-    /// The position of a value in `values`, after so many events: a recent one, or what `otherwise` returns.
-    #[inline(always)]
-    fn position(
-        &mut self,
-        value: Value,
-        events: usize,
-        values: &mut Vec<Value>,
-        otherwise: impl FnOnce(Value, &mut Vec<Value>) -> u32,
-    ) -> u32 {
-        let slot = match value {
-            Value::Int(number) if events >= Self::SIZE => number as usize % Self::SIZE,
-            Value::Bool(truth) if events >= Self::SIZE => usize::from(truth),
-            _ => return otherwise(value, values),
-        };
-        if self.0.is_empty() {
-            self.0 = vec![NONE; Self::SIZE];
-        }
-        let position = &mut self.0[slot];
-        if values.get(*position as usize) != Some(&value) {
-            *position = otherwise(value, values);
-        }
-        *position
-    }
 }
 
 impl Default for HistoryBuilder {

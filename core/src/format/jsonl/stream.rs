@@ -100,11 +100,11 @@ impl Stream {
             self.lines += 1;
             let index = self.content.next_index();
             let builder = &mut self.content.builder;
-            if text
-                .ok()
-                .and_then(|text| event.add_to(builder, index, &text[start..], &mut block.contents))
-                .is_none()
-            {
+            let added = match text {
+                Ok(text) => event.add_to(builder, index, &text[start..], &mut block.contents),
+                Err(_) => None,
+            };
+            if added.is_none() {
                 let line = &block.text[start..end];
                 let added = self.content.add_line(line);
                 added.map_err(|error| ReadError {
