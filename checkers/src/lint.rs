@@ -188,10 +188,14 @@ fn events_of(exhibit: &Exhibit) -> impl Iterator<Item = Index> {
 
 fn doubt_as_fail(history: &History, observers: &[&str]) -> Vec<Lint> {
     let failed = (0..history.len() as Index).filter(|index| history.kind(*index) == Kind::Fail);
-    // The value counts only without an error, and the history would keep each one that it unpacks.
+    // The value counts only as a text without an error, and the history would keep each one that it unpacks.
     let event = |index| {
         let event = history.event_without_value(index);
-        if event.error.is_some() { event } else { history.event(index) }
+        if event.error.is_some() || history.packed_parts(index).is_some() {
+            event
+        } else {
+            history.event(index)
+        }
     };
     let failed = failed.map(event).filter(|event| !event.process.is_nemesis());
     let suspect = failed.filter(|event| !observers.contains(&event.f) && doubtful_error(event).is_some());
@@ -218,13 +222,17 @@ fn went_on_after_info(history: &History) -> Vec<Lint> {
     let mut doubtful: FxHashMap<Process, Index> = FxHashMap::default();
     let mut found = Vec::new();
     for index in 0..history.len() as Index {
+        let kind = history.kind(index);
+        if kind != Kind::Info && doubtful.is_empty() {
+            continue;
+        }
         let process = history.process(index);
-        match history.kind(index) {
+        match kind {
             _ if process.is_nemesis() => {}
             Kind::Info => {
                 doubtful.insert(process, index);
             }
-            Kind::Invoke if !doubtful.is_empty() => {
+            Kind::Invoke => {
                 // One finding for each indeterminate operation is enough.
                 let earlier = doubtful.remove(&process);
                 let lint = Lint { mistake: Mistake::WentOnAfterInfo, event: index, process, earlier };

@@ -105,14 +105,16 @@ impl<'h> Places<'h> {
     }
 }
 
+const UNMENTIONED: u32 = u32::MAX;
+
 /// What is known about one log.
 pub(crate) struct Log<'r, 'h> {
     pub key: Key<'h>,
     /// In the order in which the history mentions them.
     pub messages: Vec<Message<'r, 'h>>,
     places: Places<'h>,
-    /// The position of the message of each record.
-    record_places: Vec<Option<u32>>,
+    /// The position of the message of each record, or [`UNMENTIONED`].
+    record_places: Vec<u32>,
     /// The first message that was seen at each offset, with the operation that saw it.
     pub entries: OffsetMap<(&'h Value, &'r Op<'h>)>,
     /// The highest offset that was read.
@@ -125,10 +127,15 @@ impl<'r, 'h> Log<'r, 'h> {
         self.places.get(message).expect("the history mentions it")
     }
 
-    /// The same for the message of a record.
+    /// Frees the memory of [`Log::place`], for a caller that only has records.
+    pub fn keep_only_records(&mut self) {
+        self.places = Places::default();
+    }
+
+    /// The position in `messages` of the message of a record.
     #[inline]
     pub fn place_of(&self, record: RecordId) -> usize {
-        self.record_places[record.0 as usize].expect("an operation has it") as usize
+        self.record_places[record.0 as usize] as usize
     }
 
     /// What is known about the message of a record.
@@ -168,10 +175,10 @@ impl<'r, 'h> Log<'r, 'h> {
     fn mention_record(&mut self, record: RecordId, value: &'h Value) -> usize {
         let number = record.0 as usize;
         if number >= self.record_places.len() {
-            self.record_places.resize(number + 1, None);
+            self.record_places.resize(number + 1, UNMENTIONED);
         }
-        if self.record_places[number].is_none() {
-            self.record_places[number] = Some(self.mention(value) as u32);
+        if self.record_places[number] == UNMENTIONED {
+            self.record_places[number] = self.mention(value) as u32;
         }
         self.place_of(record)
     }

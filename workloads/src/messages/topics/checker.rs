@@ -5,7 +5,7 @@ use super::step_table::{Marker, StepTable};
 use super::steps::{self, is_committed, sends};
 use super::syntax::has_steps;
 use super::{group, order, read_steps, story, transactions};
-use crate::messages::log::rules::{self, Logs};
+use crate::messages::log::rules::{self, Log, Logs};
 use crate::recorded::operations;
 use crate::recorded::{Findings, Placement, Recorded, count, json};
 use elenchus_checkers::story::Story;
@@ -38,6 +38,7 @@ impl Checker for Kafka {
         steps.attach(&mut recorded.ops);
         let mut findings = Findings::new(&recorded);
         let mut logs = rules::collect(&mut findings, steps::of_logs);
+        logs.values_mut().for_each(Log::keep_only_records);
         validate_messages(&recorded, &steps, &logs)?;
         transactions::infer_commits(&mut findings, &mut logs);
 

@@ -7,13 +7,13 @@ use crate::messages::log::rules::{self, Key, Logs};
 use crate::recorded::{Findings, Op, json};
 use elenchus_core::process::Process;
 use rustc_hash::FxHashMap;
-use std::collections::btree_map::Entry;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
+use std::collections::hash_map::Entry;
 
 #[derive(Default)]
 struct Consumer<'r, 'h> {
     /// The last offset that it has polled of each partition, if it must continue there.
-    positions: BTreeMap<Key<'h>, (i64, &'r Op<'h>)>,
+    positions: FxHashMap<Key<'h>, (i64, &'r Op<'h>)>,
     is_subscribed: bool,
 }
 
@@ -30,7 +30,7 @@ pub(crate) fn check_polls<'r, 'h>(findings: &mut Findings<'r, 'h>, logs: &Logs<'
             *is_subscribed = op.call.f == SUBSCRIBE;
             positions.retain(|key, _| keys(op.call.value).any(|assigned| assigned == *key));
         }
-        let moved = Vec::from_iter(rebalanced(op));
+        let moved = if op.steps.has_records() { Vec::from_iter(rebalanced(op)) } else { Vec::new() };
         for step in op.steps.iter() {
             // A rebalance may move any position.
             if *is_subscribed && matches!(step, Step::Marker(Marker::Poll)) {

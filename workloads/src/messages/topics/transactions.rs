@@ -178,7 +178,7 @@ impl ReadsFrom {
 
     /// Removes each transaction that has no reader left (Kahn's algorithm). Only a cycle keeps any.
     fn has_cycle(&self) -> bool {
-        let mut readers = vec![0_usize; self.count()];
+        let mut readers = vec![0_u32; self.count()];
         self.writers.iter().for_each(|writer| readers[*writer as usize] += 1);
         let mut unread = Vec::from_iter((0..self.count()).filter(|number| readers[*number] == 0));
         while let Some(reader) = unread.pop() {
