@@ -21,6 +21,7 @@ use elenchus_core::format::{Format, Recording};
 use elenchus_core::history::{History, Malformed};
 use elenchus_core::store::history_file::{self, GrowingLog, HistoryError};
 use elenchus_core::verdict::Verdict;
+use elenchus_host::memory;
 use elenchus_report::folder::Folder;
 use std::fs::File;
 use std::io;
@@ -50,6 +51,7 @@ impl JudgedTrial {
 
     /// Builds the report, once the parent has written the verdicts, and sends the result.
     pub fn report(self) -> io::Result<()> {
+        memory::release_unused();
         let read = Folder::with_history(&self.folder, self.recording);
         let built = read.and_then(|read| elenchus_report::build(&self.folder, read));
         send(&Message::Reported(built.map(|built| built.page).map_err(|error| error.to_string())))
@@ -121,6 +123,8 @@ fn verdicts(
     // The parent gets these first, because the search may never end.
     let _ = send(&Message::Quick(observed.clone()));
     let _ = send(&Message::Outlined(Box::new(Outline::of(history, &plan))));
+    // The allocator would not use what these steps have freed for the checkers on other threads.
+    memory::release_unused();
     let judged =
         partial_results::watched(job, |watch| checks.finish(history, &budget, watch)).map_err(malformed)?;
 
