@@ -2,9 +2,10 @@
 //!
 //! Every read of all accounts must show exactly the existing accounts, a constant total, and no negative
 //! balance unless they are allowed. This is Jepsen's bank test: a read that violates it saw a partial
-//! transfer, or the effect of a lost or repeated one. Not checked: whether all reads can be put in one order,
-//! which is a question of serializability.
+//! transfer, or the effect of a lost or repeated one. Whether all reads can be put in one order is checked
+//! only on request, and only for a recorded history.
 
+mod linearizable;
 mod recorded;
 
 pub use recorded::RecordedBank;
@@ -18,7 +19,7 @@ use elenchus_core::history::{History, Malformed};
 use elenchus_core::operation::Operation;
 use elenchus_core::outcome::{Failure, Outcome};
 use elenchus_core::verdict::{Anomaly, Exhibit, Validity, Verdict};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The checker.
 #[derive(Clone, Debug)]
@@ -52,7 +53,13 @@ impl BankChecker {
 
     fn judge(&self, operations: &[BankOperation], budget: &Budget) -> Verdict {
         let mut report = Report::default();
-        let expected = Expected { accounts: &self.initial, total: total(&self.initial) };
+        let accounts = self.initial.keys().copied().collect();
+        let expected = Expected {
+            accounts,
+            optional: BTreeSet::new(),
+            may_list_empty: false,
+            total: total(&self.initial),
+        };
         report.examine(operations, &expected, self.debts_allowed, budget);
         let coverage = coverage(operations);
         let pass = match vacuous(operations, &coverage) {
@@ -74,23 +81,30 @@ impl Checker for BankChecker {
 }
 
 /// What every read must show.
-struct Expected<'a> {
-    /// Only the keys count.
-    accounts: &'a BTreeMap<i64, i64>,
+struct Expected {
+    accounts: BTreeSet<i64>,
+    /// The accounts that a read may omit when they are empty, and that need not exist at first.
+    optional: BTreeSet<i64>,
+    /// Whether a read may have further accounts without money.
+    may_list_empty: bool,
     total: i128,
 }
 
-impl Expected<'_> {
+impl Expected {
     /// The most severe violation in the balances read, if there is one: its class and a description.
     fn violation(
         &self,
         balances: &BTreeMap<i64, i64>,
         debts_allowed: bool,
     ) -> Option<(&'static str, String)> {
-        if let Some(account) = balances.keys().find(|account| !self.accounts.contains_key(account)) {
+        let mut existing = balances.iter().filter(|(_, balance)| !self.may_list_empty || **balance != 0);
+        let is_known = |account| self.accounts.contains(account) || self.optional.contains(account);
+        if let Some((account, _)) = existing.find(|(account, _)| !is_known(account)) {
             return Some(("unexpected-account", format!("read unknown account {account}")));
         }
-        if let Some(account) = self.accounts.keys().find(|account| !balances.contains_key(account)) {
+        if let Some(account) =
+            self.accounts.difference(&self.optional).find(|account| !balances.contains_key(account))
+        {
             return Some(("missing-account", format!("did not find account {account}")));
         }
         let (total, expected) = (total(balances), self.total);
@@ -117,7 +131,7 @@ impl Report {
     fn examine(
         &mut self,
         operations: &[BankOperation],
-        expected: &Expected<'_>,
+        expected: &Expected,
         debts_allowed: bool,
         budget: &Budget,
     ) {
@@ -213,11 +227,11 @@ fn anomaly(operations: &[BankOperation], guilty: &BankOperation, class: &str, wh
 }
 
 fn exhibit(operation: &BankOperation) -> Exhibit {
-    Exhibit::of(operation, describe(operation))
+    Exhibit::of(operation, describe(&operation.op, &operation.outcome))
 }
 
-fn describe(operation: &BankOperation) -> String {
-    let what = match (&operation.op, &operation.outcome) {
+fn describe(op: &BankOp, outcome: &Outcome<BankRet>) -> String {
+    let what = match (op, outcome) {
         (BankOp::Read, Outcome::Ok(BankRet::Balances(balances))) => {
             let balances: Vec<_> = balances.iter().map(|(account, n)| format!("{account}: {n}")).collect();
             format!("read {{{}}}", balances.join(", "))
@@ -225,7 +239,7 @@ fn describe(operation: &BankOperation) -> String {
         (BankOp::Read, _) => "read".to_owned(),
         (BankOp::Transfer { from, to, amount }, _) => format!("transfer {amount} from {from} to {to}"),
     };
-    match &operation.outcome {
+    match outcome {
         Outcome::Ok(_) => what,
         Outcome::Fail(Failure::Refused(_)) => format!("{what} refused"),
         Outcome::Fail(Failure::NotDone(_)) => format!("{what} failed"),

@@ -175,6 +175,10 @@ pub const POSSIBLE: Figure<Vec<String>> = Figure::new("possible");
 /// How far an undecided search came.
 pub const REACHED: Figure<u32> = Figure::new("reached");
 pub const ANSWERS_UNEXAMINED: Figure<usize> = Figure::new("answers_unexamined");
+/// The position of the first return that no linearization survives.
+pub const PREFIX_END: Figure<u32> = Figure::new("prefix_end");
+/// The rules of a mapping by which the results of updates were checked, although the user did not state them.
+pub const RESULTS_READ_AS: Figure<String> = Figure::new("results_read_as");
 pub const TERMS: Figure<u64> = Figure::new("terms");
 
 // Of `sql-sessions`, and of Maelstrom's sets.

@@ -14,6 +14,7 @@ mod documents;
 mod integer_lists;
 mod packed;
 mod parsed_document;
+mod rewrite;
 mod scalar;
 mod sessions;
 
@@ -287,6 +288,12 @@ impl History {
     #[inline]
     pub fn uncached_value(&self, index: Index) -> Cow<'_, Value> {
         if self.is_packed(index) { Cow::Owned(self.unpack(index)) } else { Cow::Borrowed(self.value(index)) }
+    }
+
+    /// Whether the value of the event is nil. This unpacks nothing.
+    #[doc(hidden)]
+    pub fn has_nil_value(&self, index: Index) -> bool {
+        !self.is_packed(index) && self.value(index).is_nil()
     }
 
     #[inline]

@@ -49,6 +49,8 @@ pub mod generator;
 pub mod history;
 pub mod host;
 #[doc(hidden)]
+pub mod mapping;
+#[doc(hidden)]
 pub mod marker;
 pub mod model;
 #[doc(hidden)]

@@ -45,6 +45,8 @@ pub struct Job {
     pub failed_cas: Option<FailedCas>,
     /// Whether the balances of a bank may be negative.
     pub negative_balances: bool,
+    /// The lists of rules that translate the file's names and values.
+    pub map: Vec<String>,
     /// The keys to check; all if there are none.
     pub keys: Vec<String>,
     /// Whether values are jepsen.independent's tuples `[key value]`; detected if the user did not say.
@@ -106,7 +108,8 @@ impl Job {
         let Job { model, conditions, initial, nil_reads, failed_cas, keys, tuples, .. } = self;
         let has_options =
             nil_reads.is_some() || failed_cas.is_some() || tuples.is_some() || self.negative_balances;
-        model.is_some() || initial.is_some() || has_options || !conditions.is_empty() || !keys.is_empty()
+        let has_lists = !conditions.is_empty() || !keys.is_empty() || !self.map.is_empty();
+        model.is_some() || initial.is_some() || has_options || has_lists
     }
 
     /// The path of the history.

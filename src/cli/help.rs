@@ -32,7 +32,7 @@ const TRIAL_GROUPS: Groups = &[
 
 const CHECK_GROUPS: Groups = &[
     ("Input", "manifest format key tuples"),
-    ("Model", "model condition initial nil-reads failed-cas negative-balances run-checkers"),
+    ("Model", "model map condition initial nil-reads failed-cas negative-balances run-checkers"),
     ("Limits", "timeout memory"),
     ("Output", "json evidence verdict-only report dot"),
 ];

@@ -13,6 +13,7 @@ use toml::de::{DeTable, ValueDeserializer};
 pub struct WorkloadTable {
     pub(crate) model: Option<Spanned<String>>,
     pub(crate) initial: Option<Spanned<serde_json::Value>>,
+    pub(crate) map: Option<Spanned<Vec<String>>>,
     pub(crate) keys: Option<NonZeroU16>,
     pub(crate) operations_per_key: Option<NonZeroU32>,
     #[serde(rename = "operation", default)]

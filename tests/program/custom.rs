@@ -65,6 +65,45 @@ fn run_answering(store: &Store, workload: &str, answer: &str) -> (Option<i32>, S
 }
 
 #[test]
+fn a_mapping_translates_operations_and_results_for_the_model() {
+    let store = Store::new("mapped-workload");
+    let workload = |map: &str| {
+        let operations = "[{ f = 'bump', value = 1 }, { f = 'ping' }, { f = 'load' }]";
+        format!("[workload]\nmodel = 'counter'\nmap = [{map}]\noperation = {operations}")
+    };
+    let (code, said) = run_answering(&store, &workload(""), r#""ok":1"#);
+    assert!(code == Some(254) && said.contains("`map` can rename"), "{said}");
+    let (code, said) = run_answering(&store, &workload("'bump=add', 'load:result=new'"), r#""ok":1"#);
+    assert!(code == Some(254) && said.contains("map: `load:result=new`"), "{said}");
+
+    let mapped = workload("'bump=add,load=read', 'ping=ignore', 'n=value'");
+    write(&store, "c.toml", &answering(&mapped, ""));
+    for (step, expected) in [(1, 0), (2, 1)] {
+        let client = format!(
+            r#"read -r _; echo '{{"id":1,"ok":null}}'; id=1; n=0
+            while read -r line; do
+                id=$((id + 1)); case $line in *bump*) n=$((n + {step}));; esac
+                echo "{{\"id\":$id,\"ok\":{{\"n\":$n}}}}"
+            done"#
+        );
+        write(&store, "client.sh", &client);
+        let (code, said) = store.run(&format!("test c.toml {SHORT}"));
+        assert_eq!(code, Some(expected), "{said}");
+    }
+}
+
+#[test]
+fn a_bank_is_a_state_machine_on_request() {
+    let store = Store::new("bank-workload");
+    let transfer = "{ f = 'transfer', value = { object = { from = 0, to = 1, amount = 1 } } }";
+    let workload = format!("[workload]\nmodel = 'bank'\noperation = [{transfer}, {{ f = 'read' }}]");
+    for (keys, expected) in [("", 0), ("consistency = 'linearizable'", 1)] {
+        let (code, said) = run_answering(&store, &format!("{keys}\n{workload}"), r#""ok":[900,0]"#);
+        assert_eq!(code, Some(expected), "{said}");
+    }
+}
+
+#[test]
 fn an_eventual_set_waits_before_its_final_read() {
     let store = Store::new("eventual");
     let plan = |keys: &str, model: &str, finals: &str| {

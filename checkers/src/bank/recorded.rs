@@ -1,9 +1,13 @@
 //! Checks a recorded bank, whose accounts and total may have to be taken from one of its reads.
+//!
+//! As in Jepsen, an account that a read lacks has no money: some systems delete an account when it becomes empty.
 
+use super::linearizable::{Bank, LinearizableBank};
 use super::{BankOperation, Expected, NAME, NEGATIVE_BALANCE, Report, WRONG_TOTAL};
 use super::{coverage, exhibit, may_transfer, reads, total};
 use crate::exhibits::count;
-use crate::models::bank::{BankVocabulary, calls, decode_balances};
+use crate::linearizability::Subject;
+use crate::models::bank::{BankOp, BankVocabulary, calls, decode_balances, decode_list};
 use crate::vacuity::Coverage;
 use elenchus_core::budget::Budget;
 use elenchus_core::checker::Checker;
@@ -27,14 +31,12 @@ impl RecordedBank {
     /// A checker for banks with this initial state: a map of balances, or only their total. What it leaves open
     /// is taken from a read.
     pub fn new(initial: Option<&Value>) -> Result<RecordedBank, String> {
-        let (accounts, total) = match initial {
+        let of_accounts = |balances: Balances| (Some(total(&balances)), Some(balances));
+        let (total, accounts) = match initial {
             None => (None, None),
-            Some(Value::Int(total)) => (None, Some(i128::from(*total))),
-            Some(Value::Map(pairs)) => {
-                let balances = decode_balances(pairs)?;
-                let total = total(&balances);
-                (Some(balances), Some(total))
-            }
+            Some(Value::Int(total)) => (Some(i128::from(*total)), None),
+            Some(Value::Map(pairs)) => of_accounts(decode_balances(pairs)?),
+            Some(Value::Vector(items) | Value::List(items)) => of_accounts(decode_list(items)?),
             Some(other) => {
                 return Err(format!(
                     "expected a map of account balances, such as {{0 10 1 10}}, or their total, found {other}"
@@ -49,6 +51,13 @@ impl RecordedBank {
         RecordedBank { debts_allowed: true, ..self }
     }
 
+    /// The checker of the same banks as state machines.
+    #[doc(hidden)]
+    pub fn linearizable(&self, subject: Subject) -> Box<dyn Checker> {
+        let bank = Bank { initial: self.accounts.clone(), debts_allowed: self.debts_allowed };
+        Box::new(LinearizableBank { bank, subject })
+    }
+
     /// Checks the reads of one bank. Returns its total, unless it has transfers and no read could be
     /// compared with anything.
     fn examine(
@@ -60,8 +69,20 @@ impl RecordedBank {
     ) -> Option<i128> {
         let (first, _) = reads(operations).next()?;
         let (reference, balances) = reference_read(operations)?;
+        let named =
+            operations.iter().filter(|operation| may_transfer(operation)).flat_map(|transfer| match transfer
+                .op
+            {
+                BankOp::Transfer { from, to, .. } => vec![from, to],
+                BankOp::Read => Vec::new(),
+            });
+        let initial = self.accounts.as_ref().unwrap_or(balances);
+        let empty = initial.iter().filter(|(_, balance)| **balance == 0).map(|(account, _)| *account);
         let expected = Expected {
-            accounts: self.accounts.as_ref().unwrap_or(balances),
+            accounts: initial.keys().copied().collect(),
+            // Only a transfer can empty an account, or fill a new one.
+            optional: named.chain(empty).collect(),
+            may_list_empty: true,
             total: self.total.unwrap_or_else(|| total(balances)),
         };
         let known = report.anomalies.len();
@@ -126,14 +147,13 @@ fn reference_read(operations: &[BankOperation]) -> Option<(&BankOperation, &Bala
     if operations.iter().filter(|o| may_transfer(o)).all(|transfer| first.0.precedes(transfer)) {
         return Some(first);
     }
-    let summary = |balances: &Balances| (balances.len(), total(balances));
     let mut votes: BTreeMap<_, usize> = BTreeMap::new();
     for (_, balances) in reads(operations) {
-        *votes.entry(summary(balances)).or_default() += 1;
+        *votes.entry(total(balances)).or_default() += 1;
     }
     let most = votes.values().copied().max()?;
-    match votes[&summary(first.1)] {
-        1 => reads(operations).find(|(_, balances)| votes[&summary(balances)] == most),
+    match votes[&total(first.1)] {
+        1 => reads(operations).find(|(_, balances)| votes[&total(balances)] == most),
         _ => Some(first),
     }
 }

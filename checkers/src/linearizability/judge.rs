@@ -131,7 +131,14 @@ pub(super) fn judge_part<M: Insight>(
     let answer = |estimate: &TimeEstimate<'_>, usage: BudgetUsage<'_>, result: &mut KeyResult| {
         answer(model, key, Task::some(operations, part), limits.strategy, estimate, usage, result)
     };
-    judge_key(part, (limits.budget, &limits.memory), &answer, &|at| operations[at].done)
+    let mut result = judge_key(part, (limits.budget, &limits.memory), &answer, &|at| operations[at].done);
+    if result.searched
+        && let Answer::Unknown { why, .. } = &mut result.answer
+        && let Some(guarantee) = model.weaker_guarantee(&Task::some(operations, part))
+    {
+        *why += &format!("; {guarantee}");
+    }
+    result
 }
 
 /// Runs the jobs on at most `threads_max` threads; the results are in the order of the jobs.
@@ -287,7 +294,7 @@ fn answer<M: Insight>(
             result.searched = true;
             // The shortcut may know only that the key fails; the search can find an earlier return at which
             // it does.
-            let failure = said.and_then(|said| shortcut::failure(&tasks, said));
+            let failure = said.and_then(|said| shortcut::failure(model, &tasks, said, estimate));
             if failure.is_some() {
                 usage = usage.with_steps(STEPS_MAX);
             }

@@ -22,6 +22,7 @@
 //! | `frontier`, `counts`, `states`, `slot_set` | configurations and their parts |
 //! | `linearizations` | the order of operations behind each configuration |
 //! | `shortcut` | a model's decision without a search, and the first return at which a history fails |
+//! | `sums` | the shortcut of models whose updates add amounts |
 //! | `time_estimate` | whether that decision would be made before the deadline |
 //! | `witness` | the few operations that prove that a key is not linearizable |
 //! | `verdict` | the verdict: sentences, figures, and whether enough was examined |
@@ -49,6 +50,7 @@ mod shortcut;
 mod slot_set;
 mod states;
 pub(crate) mod step_function;
+pub(crate) mod sums;
 mod task;
 mod time_estimate;
 mod unexamined;
@@ -119,6 +121,15 @@ pub trait Insight: Model {
         Self: Sized,
     {
         if self.accepts_stream(count, stream) { Scan::Linearizable } else { Scan::Undecided }
+    }
+
+    /// What holds for these operations, as a clause for the verdict, if the search could not decide them.
+    #[doc(hidden)]
+    fn weaker_guarantee(&self, _tasks: &[Task<'_, Self>]) -> Option<&'static str>
+    where
+        Self: Sized,
+    {
+        None
     }
 
     /// A linearization found without a search, as task numbers ([`Task::id`]) in its order: it contains every

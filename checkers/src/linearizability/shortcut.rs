@@ -53,7 +53,7 @@ pub(super) fn locate<M: Insight>(
 ) -> Option<Result<(), Refuted>> {
     match answer {
         Shortcut::Linearizable => Some(Ok(())),
-        Shortcut::Refuted(ids) => first_failure(model, tasks, &ids, estimate).map(Err),
+        Shortcut::Refuted(ids) => first_failure(model, tasks, &ids, estimate, None).map(Err),
         Shortcut::RefutedAt(id) => failed_at(tasks, id).map(Err),
     }
 }
@@ -76,12 +76,13 @@ fn prefix<'h, M: Insight>(tasks: &[Task<'h, M>], end: Position) -> Vec<Task<'h, 
 }
 
 /// The first return at which operations that are not linearizable fail; `ids` are some that contradict each
-/// other. `None` if the model cannot decide some prefix.
+/// other. A prefix that the model cannot decide counts as `undecided`; without that, the result is `None`.
 fn first_failure<M: Insight>(
     model: &M,
     tasks: &[Task<'_, M>],
     ids: &[u32],
     estimate: &TimeEstimate<'_>,
+    undecided: Option<&Shortcut>,
 ) -> Option<Refuted> {
     let returned = tasks.iter().filter(|task| !task.in_doubt());
     let mut returns: Vec<Position> = Vec::with_capacity(returned.clone().count());
@@ -97,7 +98,7 @@ fn first_failure<M: Insight>(
         let middle = if guided { high - step.min(high - low) } else { low.midpoint(high) };
         let prefix = prefix(tasks, returns[middle]);
         let Ok(answer) = estimate.ask(model, &prefix) else { break };
-        match answer? {
+        match answer.or_else(|| undecided.cloned())? {
             Shortcut::Linearizable => (low, guided) = (middle + 1, false),
             Shortcut::RefutedAt(id) => return failed_at(&prefix, id),
             Shortcut::Refuted(ids) => {
@@ -112,16 +113,17 @@ fn first_failure<M: Insight>(
 }
 
 /// A return by which these operations have failed, if the model refutes them; it need not be the first.
-pub(super) fn failure<M: Insight>(tasks: &[Task<'_, M>], answer: Shortcut) -> Option<Refuted> {
-    let ids = match answer {
-        Shortcut::Linearizable => return None,
-        Shortcut::Refuted(ids) => ids,
-        Shortcut::RefutedAt(id) => return failed_at(tasks, id),
-    };
-    let returned = tasks.iter().filter(|task| !task.in_doubt());
-    let at = last_return(tasks, &ids).or_else(|| returned.map(|task| task.done).max())?;
-    let id = tasks.iter().find(|task| task.done == at)?.id;
-    Some(Refuted { id, at, partial: Vec::new() })
+pub(super) fn failure<M: Insight>(
+    model: &M,
+    tasks: &[Task<'_, M>],
+    answer: Shortcut,
+    estimate: &TimeEstimate<'_>,
+) -> Option<Refuted> {
+    match answer {
+        Shortcut::Linearizable => None,
+        Shortcut::Refuted(ids) => first_failure(model, tasks, &ids, estimate, Some(&Shortcut::Linearizable)),
+        Shortcut::RefutedAt(id) => failed_at(tasks, id),
+    }
 }
 
 /// The failure at the return of this operation.

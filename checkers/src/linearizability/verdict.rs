@@ -173,7 +173,7 @@ fn invalid(anomalies: Vec<(Anomaly, Vec<u32>)>, keys: usize, at: u32) -> Verdict
         }
         _ => format!("{first}; {keys} keys are not linearizable"),
     };
-    let mut verdict = Verdict::new(NAME, Validity::Invalid, why).with_figure("prefix_end", at);
+    let mut verdict = Verdict::new(NAME, Validity::Invalid, why).with(figure::PREFIX_END, at);
     verdict.class = anomalies.first().map(|(anomaly, _)| anomaly.class.clone());
     if let Some((_, partial)) = anomalies.first() {
         verdict = verdict.with_figure("partial_linearization", partial.clone());

@@ -1,7 +1,7 @@
 //! Bank accounts: money is transferred between them, and all balances are read at once.
 //!
-//! This module has no sequential model: the promise that is checked is that the total stays the same
-//! ([`crate::bank`]), which does not depend on the order of the transfers.
+//! This module has only the vocabulary. By default, [`crate::bank`] checks that the total stays the same, which
+//! does not depend on the order of the transfers.
 
 use elenchus_core::event::Index;
 use elenchus_core::history::{History, Malformed};
@@ -36,7 +36,7 @@ pub enum BankRet {
 }
 
 /// The recorded form of bank operations: `transfer` with `{from, to, amount}`; `read` with value nil, then a
-/// map from account to balance. Field names are written as strings, which JSON can represent directly, and
+/// map from account to balance, or a list of balances or of such pairs. Field names are written as strings, which JSON can represent directly, and
 /// read as strings or keywords.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct BankVocabulary;
@@ -71,7 +71,10 @@ impl Vocabulary for BankVocabulary {
     fn decode_op(&self, f: &str, _key: Option<&Value>, value: &Value) -> Result<BankOp, String> {
         match f {
             "transfer" => {
-                let of = |name| field(value, name).ok_or_else(|| format!("a transfer needs {name}: {value}"));
+                let of = |name| {
+                    field(value, name)
+                        .ok_or_else(|| format!("a transfer needs {name} as an integer: {value}"))
+                };
                 Ok(BankOp::Transfer { from: of("from")?, to: of("to")?, amount: of("amount")? })
             }
             "read" => Ok(BankOp::Read),
@@ -83,7 +86,12 @@ impl Vocabulary for BankVocabulary {
         match (op, value) {
             (BankOp::Transfer { .. }, _) => Ok(BankRet::Done),
             (BankOp::Read, Value::Map(pairs)) => decode_balances(pairs).map(BankRet::Balances),
-            (BankOp::Read, _) => Err(format!("a bank read must return a map of balances, not {value}")),
+            (BankOp::Read, Value::Vector(items) | Value::List(items)) => {
+                decode_list(items).map(BankRet::Balances)
+            }
+            (BankOp::Read, _) => {
+                Err(format!("a bank read must return a map or a list of balances, not {value}"))
+            }
         }
     }
 }
@@ -126,6 +134,18 @@ pub(crate) fn decode_balances(pairs: &[(Value, Value)]) -> Result<BTreeMap<i64, 
         }
     }
     Ok(balances)
+}
+
+/// A list of balances whose positions are their accounts, or of rows with an account and its balance.
+pub(crate) fn decode_list(items: &[Value]) -> Result<BTreeMap<i64, i64>, String> {
+    let pair = |(position, item): (i64, &Value)| match item {
+        Value::Vector(row) | Value::List(row) if row.len() == 2 => (row[0].clone(), row[1].clone()),
+        _ => match (field(item, "id").or_else(|| field(item, "account")), field(item, "balance")) {
+            (Some(account), Some(balance)) => (Value::Int(account), Value::Int(balance)),
+            _ => (Value::Int(position), item.clone()),
+        },
+    };
+    decode_balances(&(0..).zip(items).map(pair).collect::<Vec<_>>())
 }
 
 #[cfg(test)]

@@ -11,13 +11,14 @@ use super::initial_values::{InitialValues, PerKey, WithHistory};
 use super::kv::{Kv, KvOp, KvVocabulary};
 use super::lock::names::NamedLocks;
 use super::lock::{Holder, LockOp, LockRet, LockVocabulary, held_by_processes, paired, paired_permits};
-use super::multi_register::{Independent, IndependentVocabulary, MultiRegister};
+use super::multi_register::{Independent, IndependentVocabulary, MultiRegister, SearchOrGraph};
 use super::mutex::Mutex;
 use super::needs_update::needs_update;
 use super::priority_queue::{Priority, PriorityQueue, PriorityQueueVocabulary};
 use super::queue::{Queue, QueueVocabulary};
 use super::reentrant_mutex::ReentrantMutex;
 use super::register::{NilReads, Register, RegisterVocabulary, failed_cas_is_refused};
+use super::results::with_results;
 use super::semaphore::Semaphore;
 use super::set::{self, SetVocabulary};
 use super::set_checker::SetChecker;
@@ -34,6 +35,7 @@ use crate::set_full::SetFull;
 use crate::transactions::{Isolation, LongFork, Objects};
 use crate::watch::WatchChecker;
 use elenchus_core::checker::Checker;
+use elenchus_core::mapping::Mapping;
 use elenchus_core::value::Value;
 use elenchus_core::workload::Vocabulary;
 
@@ -66,7 +68,18 @@ impl Entry {
 
     /// Creates all checkers of the model. An error says which choice is wrong and what was expected.
     pub fn checkers(&self, choices: &Choices) -> Result<Vec<Box<dyn Checker>>, String> {
-        let first = (self.checker)(choices)?;
+        self.checkers_around((self.checker)(choices)?, choices, &Mapping::default())
+    }
+
+    /// The same with this first checker, for a mapping that may state what results mean. An error is about the mapping.
+    #[doc(hidden)]
+    pub fn checkers_around(
+        &self,
+        first: Box<dyn Checker>,
+        choices: &Choices,
+        mapping: &Mapping,
+    ) -> Result<Vec<Box<dyn Checker>>, String> {
+        let first = with_results(self.name, first, choices, mapping)?;
         Ok(std::iter::once(first).chain(self.beside.iter().map(|make| make())).collect())
     }
 }
@@ -467,8 +480,9 @@ where
 fn multi_register(choices: &Choices) -> Result<Box<dyn Checker>, String> {
     let Choices { nil_reads, subject, .. } = *choices;
     let make = move |initial| -> Box<dyn Checker> {
-        let model = Independent(MultiRegister { initial, nil_reads });
-        Box::new(Linearizability::new(model, IndependentVocabulary).of(subject))
+        let model = MultiRegister { initial, nil_reads };
+        let search = Linearizability::new(Independent(model.clone()), IndependentVocabulary).of(subject);
+        Box::new(SearchOrGraph { search: Box::new(search), model })
     };
     let Some(initial) = choices.initial.clone() else { return Ok(make([].into())) };
     if matches!(initial, Value::Map(_)) {
@@ -534,7 +548,7 @@ fn bag(choices: &Choices) -> Result<Box<dyn Checker>, String> {
 }
 
 /// The initial values of a queue or a bag: a list.
-fn initial_list(choices: &Choices) -> Result<Vec<Value>, String> {
+pub(super) fn initial_list(choices: &Choices) -> Result<Vec<Value>, String> {
     match &choices.initial {
         None | Some(Value::Nil) => Ok(Vec::new()),
         Some(value) => match value.as_items() {

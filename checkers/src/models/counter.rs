@@ -6,9 +6,9 @@
 //!
 //! If there is no reset and all amounts have one sign, the values order all operations that saw one, and most
 //! histories need no search (`chain`, `equal_amounts`, `subset_sums`). Otherwise the sums of the amounts that
-//! can have been added bound each value (`bounds`); they can refute a history but never accept it, and the
-//! search decides the rest. That is hard: a single read among adds of many different amounts is a subset-sum
-//! problem.
+//! can have been added bound each value (`bounds`); they can refute a history but never accept it. The
+//! shortcut of `linearizability::sums` decides most other histories, and the search the rest. That is hard: a single
+//! read among adds of many different amounts is a subset-sum problem.
 
 mod bounds;
 mod chain;
@@ -20,6 +20,7 @@ mod subset_sums;
 mod tests;
 
 use super::{key_column, key_of};
+use crate::linearizability::sums::Additive;
 use elenchus_core::model::Model;
 use elenchus_core::outcome::{Failure, Outcome};
 use elenchus_core::value::Value;
@@ -184,6 +185,21 @@ impl Model for Counter {
     }
 
     fn source(&self, op: &CounterOp, outcome: &Outcome<CounterRet>) -> Option<i128> {
+        op.value_before(outcome)
+    }
+}
+
+/// Only for histories without a reset.
+impl Additive for Counter {
+    fn sum(&self, state: &i128) -> Option<i128> {
+        Some(*state)
+    }
+
+    fn amount(&self, op: &CounterOp, outcome: &Outcome<CounterRet>) -> i128 {
+        if matches!(outcome, Outcome::Fail(_)) { 0 } else { op.amount().into() }
+    }
+
+    fn required(&self, op: &CounterOp, outcome: &Outcome<CounterRet>) -> Option<i128> {
         op.value_before(outcome)
     }
 }

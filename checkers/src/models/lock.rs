@@ -11,6 +11,7 @@
 //! | `alternation` | checks locks without owners, in which acquires and releases alternate |
 //! | `tokens` | checks fencing tokens |
 //! | `names` | finds the lock that a value names |
+//! | `owners` | finds the owners that results name |
 //! | `explain` | explains anomalies |
 //! | `proof` | chooses the operations that are shown with them |
 
@@ -19,6 +20,7 @@ pub(super) mod explain;
 pub(super) mod hold_intervals;
 pub(super) mod names;
 pub(super) mod overlap;
+mod owners;
 mod pairing;
 pub(super) mod proof;
 pub(super) mod tokens;
@@ -237,14 +239,35 @@ impl Vocabulary for LockVocabulary {
         if *value == self.encode_op(op).value {
             return Ok(LockRet::Done);
         }
-        Ok(match (value, field(value, "fence")) {
-            (Value::Bool(false), _) => LockRet::Declined,
+        Ok(match (value, token_in(value), field(value, "fence")) {
+            (Value::Bool(false), ..) => LockRet::Declined,
             _ if !self.fenced => LockRet::Done,
-            (Value::Int(fence), _) | (_, Some(Value::Int(fence))) => LockRet::Fence(*fence),
-            (_, Some(other)) => return Err(format!("a fencing token must be an integer, not {other}")),
+            (_, Some(token), _) => LockRet::Fence(token),
+            (_, _, Some(other)) => return Err(format!("a fencing token must be an integer, not {other}")),
             _ => LockRet::Done,
         })
     }
+}
+
+/// The entries of a result that may have its fencing token.
+const TOKEN_NAMES: [&str; 2] = ["fence", "token"];
+
+/// The fencing token in a result.
+pub(super) fn token_in(result: &Value) -> Option<i64> {
+    result.as_int().or_else(|| TOKEN_NAMES.iter().find_map(|name| field(result, name)?.as_int()))
+}
+
+/// What is left of a result without its fencing token.
+pub(super) fn without_token(result: &Value) -> Value {
+    if result.as_int().is_some() { Value::Nil } else { without_entries(result, &TOKEN_NAMES) }
+}
+
+/// A map without these entries; nil if it has no others.
+fn without_entries(value: &Value, names: &[&str]) -> Value {
+    let Value::Map(entries) = value else { return value.clone() };
+    let is_kept = |(name, _): &&(Value, Value)| name.as_text().is_none_or(|name| !names.contains(&name));
+    let others: Box<[_]> = entries.iter().filter(is_kept).cloned().collect();
+    if others.is_empty() { Value::Nil } else { Value::Map(others) }
 }
 
 /// The value of a map at this key.

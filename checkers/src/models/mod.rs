@@ -52,6 +52,8 @@ pub mod priority_queue;
 pub mod queue;
 pub mod reentrant_mutex;
 pub mod register;
+#[doc(hidden)]
+pub mod results;
 pub mod semaphore;
 pub mod set;
 mod set_checker;
@@ -62,7 +64,7 @@ mod versioned_kv;
 pub mod watch;
 
 #[cfg(test)]
-mod testing;
+pub(crate) mod testing;
 
 use crate::linearizability::Case;
 use elenchus_core::model::Model;

@@ -5,8 +5,10 @@
 //! earlier writes of the same transaction. A linearizable history of transactions is strictly serializable
 //! (Herlihy & Wing 1990, section 3.3).
 
+mod by_graph;
 mod independent;
 
+pub(super) use by_graph::SearchOrGraph;
 pub(super) use independent::{Independent, IndependentVocabulary};
 
 use super::heap;

@@ -113,13 +113,21 @@ pub fn compare_with_search<M: Insight>(
     (decided, refuted)
 }
 
-/// The verdict on a history with a row for each operation: its name, its process, and its call and
-/// return in milliseconds. `parse` gives a name's operation, outcome, and whether it never returns.
+/// The verdict on the history of these rows.
 pub fn verdict_on<M: Insight>(
     model: &M,
     rows: &[(&str, u32, u32, u32)],
     parse: impl Fn(&str) -> (M::Op, Outcome<M::Ret>, bool),
 ) -> Verdict {
+    check_operations(model, &operations_of::<M>(rows, parse), &Budget::unlimited())
+}
+
+/// A history with a row for each operation: its name, its process, and its call and
+/// return in milliseconds. `parse` gives a name's operation, outcome, and whether it never returns.
+pub fn operations_of<M: Model>(
+    rows: &[(&str, u32, u32, u32)],
+    parse: impl Fn(&str) -> (M::Op, Outcome<M::Ret>, bool),
+) -> Vec<OperationOf<M>> {
     let time = |at: u32| Time(u64::from(at) * 1_000_000);
     let operation = |&(name, process, call, done): &(&str, u32, u32, u32)| {
         let (op, outcome, open) = parse(name);
@@ -127,7 +135,7 @@ pub fn verdict_on<M: Insight>(
         let done = if open { OperationOf::<M>::OPEN } else { done };
         Operation { process: Process(process), op, outcome, call, done, called, ended }
     };
-    check_operations(model, &rows.iter().map(operation).collect::<Vec<_>>(), &Budget::unlimited())
+    rows.iter().map(operation).collect()
 }
 
 /// Checks the class of a verdict, and its sentence without the name of the anomaly.

@@ -36,7 +36,9 @@ pub(super) fn read_into(mut builder: HistoryBuilder, text: &[u8]) -> Result<Reco
         }
         start = end + 1;
     }
-    if builder.is_empty() && torn.is_none() {
+    // A run that stopped while it set up its nodes has a log, and is no mistake of the user.
+    let is_stopped_run = || builder.mapping().is_some() && doubtful.is_empty() && is_of_jepsen(text);
+    if builder.is_empty() && torn.is_none() && !is_stopped_run() {
         return Err(no_operation(text));
     }
     let mut complaints = Vec::new();
@@ -51,6 +53,14 @@ pub(super) fn read_into(mut builder: HistoryBuilder, text: &[u8]) -> Result<Reco
         ));
     }
     Ok(Recording { header: None, history: builder.seal(), torn, complaints })
+}
+
+/// Whether one of Jepsen's loggers wrote a line.
+fn is_of_jepsen(text: &[u8]) -> bool {
+    let is_logger = |word: &[u8]| {
+        [&b"jepsen."[..], b"[jepsen", b"maelstrom."].iter().any(|start| word.starts_with(start))
+    };
+    text.split(u8::is_ascii_whitespace).any(is_logger)
 }
 
 /// The error for a text that is not a log. It may be in another format, after a title or a comment.

@@ -17,11 +17,13 @@ pub mod porcupine_json;
 pub mod sessions;
 mod text;
 
+pub(crate) use fields::NAMES as FIELD_NAMES;
 pub use text::ReadError;
 pub(crate) use text::push_u64;
 
 use crate::event::Index;
 use crate::history::{History, HistoryBuilder};
+use crate::mapping::Mapping;
 
 /// A history as it was read from a file.
 #[derive(Clone, Debug, PartialEq)]
@@ -127,17 +129,30 @@ pub(crate) fn read_into(
         Format::Edn => edn::read_into(builder, text),
         Format::EdnLines => edn::read_lines_into(builder, text),
         Format::JepsenLog => jepsen_log::read_into(builder, text),
-        Format::PorcupineJson => porcupine_json::read_text(text),
+        Format::PorcupineJson => {
+            porcupine_json::read_text(text, &Mapping::default()).map(|(recording, _)| recording)
+        }
     }
 }
 
 /// The line and the column, from 1, of the event at this position in a file that can be read. `None` if the
 /// events are not in the order of the file.
 pub fn locate(bytes: &[u8], format: Format, index: Index) -> Option<(usize, usize)> {
+    locate_mapped(bytes, format, index, &Mapping::default())
+}
+
+/// The same for a file that needs a mapping.
+#[doc(hidden)]
+pub fn locate_mapped(
+    bytes: &[u8],
+    format: Format,
+    index: Index,
+    mapping: &Mapping,
+) -> Option<(usize, usize)> {
     if format == Format::PorcupineJson {
         return None;
     }
     let text = encoding::decode(bytes).ok()?;
-    let refused = read_into(HistoryBuilder::refusing(index), &text, format);
+    let refused = read_into(HistoryBuilder::refusing(index).with_mapping(mapping.clone()), &text, format);
     refused.err().map(|error| (error.line, error.column))
 }

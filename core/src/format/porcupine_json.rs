@@ -7,32 +7,67 @@
 //! `docs/reference/formats.md` specifies the fields that are accepted here. Any other field is an error: it could be a
 //! condition of the operation, and without it the operation would be checked wrongly.
 
+mod structs;
+
 use super::Recording;
 use super::encoding::decode;
 use super::fields::whole;
 use super::json::Reader;
 use super::text::{ParseError, ReadError, ended};
+use crate::access::Access;
 use crate::event::{Event, Kind};
 use crate::history::{HistoryBuilder, Malformed};
+use crate::mapping::{IGNORED, Mapping};
 use crate::process::Process;
 use crate::time::Time;
 use crate::value::Value;
-use std::collections::HashMap;
+use serde::{Deserialize, Serialize};
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
+use structs::{Decoder, End, INPUT_FIELDS, NUMBERED, OUTPUT_FIELDS, UNEXPORTED, is_zero};
 
 /// Reads an array of operations, or consecutive operations. An operation on a last line that was cut off is
 /// dropped and reported. Other operations may have seen its effect, and can look like violations without it.
 pub fn read(bytes: &[u8]) -> Result<Recording, ReadError> {
-    read_text(&decode(bytes)?)
+    read_text(&decode(bytes)?, &Mapping::default()).map(|(recording, _)| recording)
 }
 
-pub(super) fn read_text(text: &[u8]) -> Result<Recording, ReadError> {
-    let mut operations = Operations::default();
-    let read = operations.read(&mut Reader::new(text));
-    let torn = ended(text, operations.next, read)?;
-    let numbered = operations.names.numbered;
-    let (builder, overlaps) =
-        log_of(operations.entries).map_err(|malformed| ReadError::at(text, 0, malformed.to_string()))?;
+/// What the events of a Go program's history do not show, although it decides how they can be read.
+#[doc(hidden)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct GoHabits {
+    /// Whether the number 2 was read as `append`, as in the labs of MIT 6.5840.
+    pub has_guessed_append: bool,
+    /// Whether outputs say if a value exists, so that the zero value need not stand for none.
+    pub tells_absence: bool,
+    /// Whether the output of a read has no fields.
+    pub has_empty_read: bool,
+}
+
+impl GoHabits {
+    /// Why Go prints a struct without its fields.
+    pub const UNEXPORTED: &str = UNEXPORTED;
+}
+
+pub(crate) fn read_text(text: &[u8], mapping: &Mapping) -> Result<(Recording, GoHabits), ReadError> {
+    let read = |numbered| {
+        let mut operations =
+            Operations { entries: Vec::new(), decoder: Decoder::new(mapping, numbered), next: 0 };
+        let read = operations.read(&mut Reader::new(text));
+        ended(text, operations.next, read).map(|torn| (operations, torn))
+    };
+    let (mut operations, mut torn) = read(NUMBERED)?;
+    let numbered = operations.numbering();
+    if numbered != NUMBERED {
+        (operations, torn) = read(numbered)?;
+    }
+    let Decoder { mut habits, guessed, .. } = operations.decoder;
+    habits.has_guessed_append = guessed[2] && numbered[2] == NUMBERED[2];
+    drop_unset_amounts(&mut operations.entries, mapping);
+    drop_unset_results(&mut operations.entries, mapping);
+    let (builder, overlaps) = log_of(operations.entries, mapping)
+        .map_err(|malformed| ReadError::at(text, 0, malformed.to_string()))?;
     let mut complaints = Vec::new();
     if overlaps > 0 {
         complaints.push(format!(
@@ -40,14 +75,16 @@ pub(super) fn read_text(text: &[u8]) -> Result<Recording, ReadError> {
              client: {overlaps}"
         ));
     }
-    if numbered {
-        let [get, put, append] = NUMBERED;
+    let guesses = (0..NUMBERED.len()).filter(|number| guessed[*number]);
+    let guesses: Vec<String> = guesses.map(|number| format!("{number} as {}", numbered[number])).collect();
+    if !guesses.is_empty() {
+        let source = if numbered == NUMBERED { "as in the MIT 6.5840 labs" } else { "going by their fields" };
         complaints.push(format!(
-            "functions are numbers: reading 0 as {get}, 1 as {put} and 2 as {append}, as in the MIT \
-             6.5840 labs"
+            "functions are numbers: reading {}, {source}; name them as in --map 2=delete",
+            guesses.join(", ")
         ));
     }
-    Ok(Recording { header: None, history: builder.seal(), torn, complaints })
+    Ok((Recording { header: None, history: builder.seal(), torn, complaints }, habits))
 }
 
 /// Whether this name is a field of an operation, by which the format is recognised.
@@ -68,24 +105,32 @@ struct Entry {
     extra: Vec<(Arc<str>, Value)>,
 }
 
-/// The return of an operation.
-struct End {
-    at: i64,
-    kind: Kind,
-    output: Value,
-    error: Option<Value>,
-}
-
 /// The operations that were read so far.
-#[derive(Default)]
-struct Operations {
+struct Operations<'m> {
     entries: Vec<Entry>,
-    names: Names,
+    decoder: Decoder<'m>,
     /// Where the next operation begins.
     next: usize,
 }
 
-impl Operations {
+impl Operations<'_> {
+    /// The functions that the numbers stand for: those of the labs, unless the operations contradict that.
+    fn numbering(&self) -> [&'static str; 3] {
+        let [get, put, append] = NUMBERED;
+        let Decoder { guessed, has_cas_fields, .. } = self.decoder;
+        let of = |f: &'static str| self.entries.iter().filter(move |entry| &*entry.f == f);
+        let has_argument = |f| of(f).any(|entry| !is_zero(&entry.input));
+        let has_result = |f| {
+            let mut results = of(f).filter_map(|entry| entry.end.as_ref().filter(|end| end.kind == Kind::Ok));
+            results.any(|end| !is_zero(&end.output))
+        };
+        let is_swapped =
+            guessed[0] && guessed[1] && has_argument(get) && !has_result(get) && !has_argument(put);
+        // Porcupine's model of etcd has a cas there.
+        let last = if guessed[2] && has_cas_fields { "cas" } else { append };
+        if is_swapped { [put, get, last] } else { [get, put, last] }
+    }
+
     fn read(&mut self, reader: &mut Reader<'_>) -> Result<(), Box<ParseError>> {
         let list = reader.takes(b'[');
         loop {
@@ -94,7 +139,7 @@ impl Operations {
             match next {
                 Some(b']') if list && self.entries.is_empty() => break,
                 None if !list => return Ok(()),
-                _ => self.entries.push(read_operation(reader, &mut self.names)?),
+                _ => self.entries.push(read_operation(reader, &mut self.decoder)?),
             }
             self.next = reader.at;
             if list && !reader.takes(b',') {
@@ -108,7 +153,7 @@ impl Operations {
     }
 }
 
-fn read_operation(reader: &mut Reader<'_>, names: &mut Names) -> Result<Entry, Box<ParseError>> {
+fn read_operation(reader: &mut Reader<'_>, decoder: &mut Decoder<'_>) -> Result<Entry, Box<ParseError>> {
     if !reader.takes(b'{') {
         return reader.expected("an operation: `{`");
     }
@@ -119,14 +164,15 @@ fn read_operation(reader: &mut Reader<'_>, names: &mut Names) -> Result<Entry, B
         reader.peek();
         let at = reader.at;
         let value = reader.value(0)?;
-        let field = match name.to_ascii_lowercase().as_str() {
-            "clientid" => &mut client,
+        let field = match decoder.mapping.field(None, &name).to_ascii_lowercase().as_str() {
+            IGNORED => continue,
+            "clientid" | "process" => &mut client,
             "input" => &mut input,
             "output" => &mut output,
             "call" => &mut call,
             "return" => &mut end,
             _ => {
-                extra.push((names.get(&name), value));
+                extra.push((decoder.name(&name), value));
                 continue;
             }
         };
@@ -136,6 +182,11 @@ fn read_operation(reader: &mut Reader<'_>, names: &mut Names) -> Result<Entry, B
     }
     let missing = |name: &str| ParseError::new(start, format!("this operation has no \"{name}\""));
     let client = client.map(|(value, at)| client_id(&value, at)).transpose()?.unwrap_or(0);
+    let is_flat = input.is_none();
+    if is_flat {
+        input = take_struct(&mut extra, decoder.mapping, |name| name == "op" || INPUT_FIELDS.contains(&name))
+            .map(|input| (input, start));
+    }
     let (input, input_at) = input.ok_or_else(|| missing("Input"))?;
     let (call, call_at) = call.ok_or_else(|| missing("Call"))?;
     let call = time(&call, call_at)?;
@@ -153,13 +204,37 @@ fn read_operation(reader: &mut Reader<'_>, names: &mut Names) -> Result<Entry, B
             later => Some(later),
         },
     };
-    let input = decode_input(input, names).map_err(|what| ParseError::new(input_at, what))?;
-    let (output, output_at) = output.unwrap_or((Value::Nil, start));
+    let mut input = decoder.input(input).map_err(|what| ParseError::new(input_at, what))?;
+    let has_output = output.is_some();
+    let (mut output, output_at) = output.unwrap_or((Value::Nil, start));
+    if is_flat {
+        let f = decoder.mapping.function(&input.f);
+        let has_argument = Access::of(f, &input.value, None) == Access::Write || f == "contains";
+        if !has_output && !has_argument {
+            output = std::mem::replace(&mut input.value, Value::Nil);
+        }
+        if let Some(Value::Map(flags)) =
+            take_struct(&mut extra, decoder.mapping, |name| OUTPUT_FIELDS.contains(&name))
+        {
+            output = Value::Map(flags.into_iter().chain([(Value::str("value"), output)]).collect());
+        }
+    }
     let end = end
-        .map(|at| decode_output(at, &input, output))
+        .map(|at| decoder.output(at, &input, output))
         .transpose()
         .map_err(|what| ParseError::new(output_at, what))?;
     Ok(Entry { client, f: input.f, key: input.key, input: input.value, call, end, extra })
+}
+
+/// Makes a struct of these fields, for an operation that has them beside its times.
+fn take_struct(
+    extra: &mut Vec<(Arc<str>, Value)>,
+    mapping: &Mapping,
+    is_meant: impl Fn(&str) -> bool,
+) -> Option<Value> {
+    let own = extra.extract_if(.., |(name, _)| is_meant(&mapping.field(None, name).to_ascii_lowercase()));
+    let fields: Box<[_]> = own.map(|(name, value)| (Value::str(&name), value)).collect();
+    (!fields.is_empty()).then_some(Value::Map(fields))
 }
 
 fn client_id(value: &Value, at: usize) -> Result<u32, Box<ParseError>> {
@@ -175,153 +250,38 @@ fn time(value: &Value, at: usize) -> Result<i64, Box<ParseError>> {
         .ok_or_else(|| ParseError::new(at, format!("expected a time as a 64-bit integer, found {value}")))
 }
 
-/// The input of an operation.
-struct Input {
-    f: Arc<str>,
-    key: Option<Value>,
-    value: Value,
+/// Forgets the amounts of increments and decrements that are all 0: they do not set that field.
+fn drop_unset_amounts(entries: &mut [Entry], mapping: &Mapping) {
+    let is_step =
+        |entry: &Entry| matches!(mapping.function(&entry.f), "inc" | "increment" | "dec" | "decrement");
+    if entries.iter().filter(|entry| is_step(entry)).all(|entry| is_zero(&entry.input)) {
+        entries.iter_mut().filter(|entry| is_step(entry)).for_each(|entry| entry.input = Value::Nil);
+    }
 }
 
-/// Decodes an input. The names of its fields may be in upper or lower case.
-fn decode_input(input: Value, names: &mut Names) -> Result<Input, String> {
-    const EXPECTED: &str = "expected an input such as {\"f\":\"write\",\"key\":\"x\",\"value\":1}";
-    let Value::Map(fields) = input else { return Err(format!("{EXPECTED}, found {input}")) };
-    let (mut f, mut key, mut value, mut from, mut to) = (None, None, None, None, None);
-    let mut version = None;
-    for (name, mut content) in fields {
-        let name = name.as_text().unwrap_or_default();
-        let field = match name.to_ascii_lowercase().as_str() {
-            "op" if content.as_int().is_some() => {
-                content = names.numbered(&content)?;
-                &mut f
-            }
-            "f" | "op" => &mut f,
-            "key" => &mut key,
-            "value" => &mut value,
-            "from" => &mut from,
-            "to" => &mut to,
-            "version" => &mut version,
-            _ => {
-                return Err(format!(
-                    "unknown input key \"{name}\": expected f (or op), key, value, version, from or to"
-                ));
-            }
-        };
-        if field.replace(content).is_some() {
-            return Err(format!("duplicate input key \"{name}\""));
-        }
-    }
-    let f = match f {
-        Some(Value::Str(name)) => names.get(&name.to_ascii_lowercase()),
-        Some(other) => return Err(format!("expected a function name, found {other}")),
-        None => return Err(format!("{EXPECTED}, but this one has no \"f\"")),
-    };
-    if let Some(version) = version {
-        let (f, value) = match &*f {
-            "get" => (GET_VERSIONED, Value::Nil),
-            "put" => (PUT_VERSIONED, Value::vector([value.unwrap_or(Value::Nil), version])),
-            _ => return Err(format!("expected get or put in an input with a version, found {f}")),
-        };
-        return Ok(Input { f: names.get(f), key, value });
-    }
-    let value = match (from, to) {
-        // Go prints all fields of a struct, so other operations may have these too.
-        (Some(from), Some(to)) if &*f == "cas" => Value::vector([from, to]),
-        _ => value.unwrap_or(Value::Nil),
-    };
-    Ok(Input { f, key, value })
-}
-
-const GET_VERSIONED: &str = "get-versioned";
-const PUT_VERSIONED: &str = "put-versioned";
-
-/// Decodes an output of the versioned store of MIT 6.5840 (`KvOutput` in its `models1/kv.go`).
-fn decode_versioned(at: i64, input: &Input, output: &Value) -> Result<End, String> {
-    let expected = || format!("expected an output with Value, Version and Err, found {output}");
-    let Value::Map(fields) = output else { return Err(expected()) };
-    let field = |name: &str| {
-        let found =
-            fields.iter().find(|(key, _)| key.as_text().is_some_and(|key| key.eq_ignore_ascii_case(name)));
-        found.map(|(_, value)| value.clone()).filter(|_| fields.len() <= 3).ok_or_else(expected)
-    };
-    let (error, absent) = (field("err")?, Value::vector([Value::Nil, Value::Int(0)]));
-    let refused = |saw: Option<Value>| Some(Value::vector([Value::str("refused")].into_iter().chain(saw)));
-    let (kind, output, error) = match (&*input.f, error.as_text().unwrap_or_default()) {
-        (GET_VERSIONED, "OK") => (Kind::Ok, Value::vector([field("value")?, field("version")?]), None),
-        (GET_VERSIONED, "ErrNoKey") => (Kind::Ok, absent, None),
-        (_, "OK") => (Kind::Ok, input.value.clone(), None),
-        (_, "ErrNoKey") => (Kind::Fail, input.value.clone(), refused(Some(absent))),
-        (PUT_VERSIONED, "ErrVersion") => (Kind::Fail, input.value.clone(), refused(None)),
-        (_, "ErrMaybe" | "ErrWrongLeader" | "ErrWrongGroup") => {
-            (Kind::Info, input.value.clone(), Some(error))
-        }
-        _ => {
-            return Err(format!(
-                "expected OK, ErrNoKey, ErrVersion (of a put), ErrMaybe, ErrWrongLeader or ErrWrongGroup, found {error}"
-            ));
-        }
-    };
-    Ok(End { at, kind, output, error })
-}
-
-/// Decodes an output: a value, or an object with further fields.
-fn decode_output(at: i64, input: &Input, output: Value) -> Result<End, String> {
-    if [GET_VERSIONED, PUT_VERSIONED].contains(&&*input.f) {
-        return decode_versioned(at, input, &output);
-    }
-    let mut end = End { at, kind: Kind::Ok, output: Value::Nil, error: None };
-    let fields = match output {
-        Value::Map(fields) => fields,
-        // A bare boolean says whether the swap happened.
-        Value::Bool(_) if &*input.f == "cas" => [(Value::str("ok"), output)].into(),
-        Value::Nil if &*input.f == "cas" => [].into(),
-        output => return Ok(End { output, ..end }),
-    };
-    let (mut saw, mut exists) = (None, true);
-    for (name, content) in fields {
-        let name = name.as_text().unwrap_or_default();
-        match (name.to_ascii_lowercase().as_str(), content) {
-            ("value", value) => end.output = value,
-            ("saw", value) => saw = Some(value),
-            ("ok", Value::Bool(true)) | ("unknown", Value::Bool(false)) | ("error", Value::Nil) => {}
-            ("error", Value::Str(text)) if text.is_empty() => {}
-            ("exists", Value::Bool(there)) => exists = there,
-            ("ok", Value::Bool(false)) if end.kind == Kind::Ok => end.kind = Kind::Fail,
-            ("ok", Value::Bool(false)) => {}
-            ("unknown", Value::Bool(true)) => end.kind = Kind::Info,
-            ("error", Value::Str(text)) => {
-                (end.kind, end.error) = (Kind::Info, Some(Value::Str(text)));
-            }
-            (_, content) => {
-                return Err(format!(
-                    "expected the output keys value, ok, saw, exists, unknown (boolean) or error \
-                     (string), found \"{name}\" with {content}"
-                ));
-            }
-        }
-    }
-    if !exists {
-        end.output = Value::Nil;
-    }
-    match end.kind {
-        // Go prints a zero value if no value was found, so only `saw` is an observation.
-        Kind::Fail => {
-            end.output = input.value.clone();
-            end.error = Some(Value::vector([Value::str("refused")].into_iter().chain(saw)));
-        }
-        Kind::Info => end.output = input.value.clone(),
-        // The model refuses a successful `cas` with the result false.
-        _ if &*input.f == "cas" && end.output != Value::Bool(false) => end.output = input.value.clone(),
-        _ if matches!(&*input.f, "put" | "append" | "write") && end.output.as_text() == Some("") => {
+/// Forgets the results of each update that only ever has the zero value: it does not set that field.
+fn drop_unset_results(entries: &mut [Entry], mapping: &Mapping) {
+    let has_result =
+        |entry: &&Entry| entry.end.as_ref().is_some_and(|end| end.kind == Kind::Ok && !end.may_be_unset);
+    let with_results: HashSet<Arc<str>> =
+        entries.iter().filter(has_result).map(|entry| entry.f.clone()).collect();
+    for entry in entries.iter_mut().filter(|entry| !with_results.contains(&entry.f)) {
+        let f = mapping.function(&entry.f);
+        let is_update =
+            Access::of(f, &entry.input, None) == Access::Write || matches!(f, "acquire" | "release");
+        let needs_result = matches!(f, "cas" | "fetch-and-add" | "add-and-fetch" | "txn");
+        if let Some(end) = &mut entry.end
+            && end.kind == Kind::Ok
+            && is_update
+            && !needs_result
+        {
             end.output = Value::Nil;
         }
-        _ => {}
     }
-    Ok(end)
 }
 
 /// The log of these operations, and how many of them overlapped another operation of their client.
-fn log_of(mut entries: Vec<Entry>) -> Result<(HistoryBuilder, usize), Malformed> {
+fn log_of(mut entries: Vec<Entry>, mapping: &Mapping) -> Result<(HistoryBuilder, usize), Malformed> {
     let mut ends: Vec<(i64, bool, u32)> = Vec::with_capacity(2 * entries.len());
     for (i, entry) in entries.iter().enumerate() {
         let i = u32::try_from(i).unwrap_or(u32::MAX);
@@ -332,7 +292,7 @@ fn log_of(mut entries: Vec<Entry>) -> Result<(HistoryBuilder, usize), Malformed>
     let began = ends.first().map_or(0, |(at, ..)| *at);
     let mut processes = Processes::new(&entries);
     let mut of_entry = vec![Process(0); entries.len()];
-    let mut builder = HistoryBuilder::new();
+    let mut builder = HistoryBuilder::new().with_mapping(mapping.clone());
     for (at, is_return, i) in ends {
         let entry = &mut entries[i as usize];
         let time = Time(at.wrapping_sub(began) as u64);
@@ -380,37 +340,5 @@ impl Processes {
 
     fn free(&mut self, client: u32, process: Process) {
         self.free.entry(client).or_default().push(process);
-    }
-}
-
-/// The functions that have the numbers 0, 1 and 2 in the labs of MIT 6.5840.
-const NUMBERED: [&str; 3] = ["get", "put", "append"];
-
-/// Interned names.
-#[derive(Default)]
-struct Names {
-    known: HashMap<Box<str>, Arc<str>>,
-    /// Whether a function was given by its number.
-    numbered: bool,
-}
-
-impl Names {
-    fn get(&mut self, name: &str) -> Arc<str> {
-        if let Some(known) = self.known.get(name) {
-            return known.clone();
-        }
-        let new: Arc<str> = name.into();
-        self.known.insert(name.into(), new.clone());
-        new
-    }
-
-    fn numbered(&mut self, number: &Value) -> Result<Value, String> {
-        let [get, put, append] = NUMBERED;
-        let known = number.as_int().and_then(|n| NUMBERED.get(usize::try_from(n).ok()?));
-        let name = known.ok_or_else(|| {
-            format!("expected a function: its name, or 0 ({get}), 1 ({put}), 2 ({append}), found {number}")
-        })?;
-        self.numbered = true;
-        Ok(Value::str(name))
     }
 }

@@ -6,6 +6,7 @@ use super::scalar::{RecentScalars, Scalar};
 use super::{BLOCK, History, LIST, Malformed, NEMESIS, NONE, PACKED, RARE, Rare};
 use super::{DOCUMENT, ParsedDocument, documents};
 use crate::event::{Event, Index, Kind};
+use crate::mapping::{IGNORED_EVENT, MARKER_EVENT, Mapping};
 use crate::process::Process;
 use crate::time::Time;
 use crate::value::Value;
@@ -31,6 +32,8 @@ pub struct HistoryBuilder {
     refused: Option<Index>,
     packer: Option<Packer>,
     packs_cas: bool,
+    /// The words of a file from another harness, which may also have markers.
+    mapping: Option<Mapping>,
 }
 
 /// An event to be added, with its function by reference.
@@ -105,6 +108,7 @@ impl HistoryBuilder {
             refused: None,
             packer: None,
             packs_cas: false,
+            mapping: None,
         }
     }
 
@@ -122,6 +126,20 @@ impl HistoryBuilder {
     /// column.
     pub(crate) fn refusing(index: Index) -> HistoryBuilder {
         HistoryBuilder { refused: Some(index), ..HistoryBuilder::new() }
+    }
+
+    /// The same builder for a file from another harness. Markers and ignored operations become notes.
+    pub(crate) fn with_mapping(self, mapping: Mapping) -> HistoryBuilder {
+        HistoryBuilder { mapping: Some(mapping), ..self }
+    }
+
+    pub(crate) fn mapping(&self) -> Option<&Mapping> {
+        self.mapping.as_ref()
+    }
+
+    /// The kind of event that a type stands for.
+    pub(crate) fn kind_named(&self, name: &str) -> Option<Kind> {
+        Kind::named(name).or_else(|| self.mapping()?.kind(name))
     }
 
     /// The number of events.
@@ -173,7 +191,14 @@ impl HistoryBuilder {
         if self.refused == Some(index) {
             return Err(malformed(String::new()));
         }
-        let partner = self.partner(&draft).map_err(malformed)?;
+        if self.has_rules() && self.is_ignored(&draft) {
+            return self.push_note(IGNORED_EVENT, draft.time, draft.f);
+        }
+        let partner = match self.partner(&draft) {
+            Ok(partner) => partner,
+            Err(_) if self.is_marker(&draft) => return self.push_note(MARKER_EVENT, draft.time, draft.f),
+            Err(what) => return Err(malformed(what + &self.advice(&draft))),
+        };
         let function = self.function(draft.f, partner).map_err(malformed)?;
         let mut mark = draft.kind as u8;
         if draft.process.is_nemesis() {
@@ -231,6 +256,7 @@ impl HistoryBuilder {
         // Every field is named, so that a new one is not overlooked.
         let HistoryBuilder {
             refused,
+            mapping,
             history: _,
             open: _,
             name_ids: _,
@@ -243,7 +269,7 @@ impl HistoryBuilder {
             packer: _,
             packs_cas: _,
         } = self;
-        refused.is_some()
+        refused.is_some() || mapping.as_ref().is_some_and(|mapping| !mapping.is_empty())
     }
 
     #[inline(always)]
@@ -296,6 +322,48 @@ impl HistoryBuilder {
             self.history.values.set(index, number);
         }
         Ok(())
+    }
+
+    #[inline(never)]
+    fn is_ignored(&self, draft: &Draft<'_>) -> bool {
+        !draft.process.is_nemesis() && self.mapping().is_some_and(|mapping| mapping.ignores(draft.f))
+    }
+
+    /// Whether an event that completes nothing only marks a moment, as Jepsen allows.
+    #[cold]
+    fn is_marker(&self, draft: &Draft<'_>) -> bool {
+        let may_be_completion = self.open.get(draft.process).is_some() && self.name_ids.contains_key(draft.f);
+        self.mapping.is_some() && draft.kind == Kind::Info && !may_be_completion
+    }
+
+    /// How to read a file in which this event cannot be paired, if its function or that of the pending one is new.
+    #[cold]
+    fn advice(&self, draft: &Draft<'_>) -> String {
+        let history = &self.history;
+        let pending = self.open.get(draft.process).filter(|_| draft.kind == Kind::Invoke);
+        let f = pending.map_or(draft.f, |call| history.name(call));
+        let is_completed =
+            history.invocations().any(|call| history.name(call) == f && history.partner(call).is_some());
+        if self.mapping.is_none() || is_completed {
+            return String::new();
+        }
+        format!("; if `{f}` is no operation, use --map {f}=ignore")
+    }
+
+    /// Keeps the position of an event that is no operation. Checkers skip the events of the nemesis.
+    #[inline(never)]
+    fn push_note(&mut self, note: &str, time: Time, f: &str) -> Result<(), Malformed> {
+        self.push_draft(Draft {
+            time,
+            process: Process::NEMESIS,
+            kind: Kind::Info,
+            f: note,
+            key: None,
+            value: Value::str(f),
+            steps: &mut [],
+            error: None,
+            extra: Vec::new(),
+        })
     }
 
     #[inline(never)]

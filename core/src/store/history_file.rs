@@ -4,8 +4,10 @@
 //! the history.
 
 use crate::format::jsonl::{Block, Stream};
+use crate::format::porcupine_json::{self, GoHabits};
 use crate::format::{self, Format, ReadError, Recording, edn, encoding};
 use crate::history::{History, HistoryBuilder};
+use crate::mapping::Mapping;
 use std::io::{self, Read};
 use std::sync::mpsc::{Receiver, Sender, channel};
 
@@ -30,7 +32,7 @@ pub fn read(
     source: &mut (dyn Read + Send),
     format: Option<Format>,
 ) -> Result<(Format, Recording), HistoryError> {
-    read_into(HistoryBuilder::new(), source, format)
+    read_into(HistoryBuilder::new(), source, format).map(|file| (file.format, file.recording))
 }
 
 /// The same with [packed](History::packed) transactions. That saves time and memory, unless something asks for the values
@@ -40,33 +42,57 @@ pub fn read_packed(
     source: &mut (dyn Read + Send),
     format: Option<Format>,
 ) -> Result<(Format, Recording), HistoryError> {
-    read_into(HistoryBuilder::packing(), source, format)
+    read_into(HistoryBuilder::packing(), source, format).map(|file| (file.format, file.recording))
+}
+
+/// A file from another harness.
+pub struct ForeignFile {
+    pub format: Format,
+    pub recording: Recording,
+    /// Only for Porcupine's operations.
+    pub habits: Option<GoHabits>,
+}
+
+/// As [`read_packed`], for a file that may have markers, and the names of a mapping for the fields of its events.
+pub fn read_foreign(
+    source: &mut (dyn Read + Send),
+    format: Option<Format>,
+    mapping: &Mapping,
+) -> Result<ForeignFile, HistoryError> {
+    let format = format.or(mapping.names_operations().then_some(Format::PorcupineJson));
+    read_into(HistoryBuilder::packing().with_mapping(mapping.clone()), source, format)
 }
 
 /// The same for the log of a trial, which may have hours of operations.
 #[doc(hidden)]
 pub fn read_trial(source: &mut (dyn Read + Send)) -> Result<Recording, HistoryError> {
-    Ok(read_into(HistoryBuilder::for_trial(), source, Some(Format::Jsonl))?.1)
+    Ok(read_into(HistoryBuilder::for_trial(), source, Some(Format::Jsonl))?.recording)
 }
 
 fn read_into(
     builder: HistoryBuilder,
     source: &mut (dyn Read + Send),
     format: Option<Format>,
-) -> Result<(Format, Recording), HistoryError> {
+) -> Result<ForeignFile, HistoryError> {
+    let of_events = |format, recording| ForeignFile { format, recording, habits: None };
     let mut text = Vec::new();
     let is_long = read_block(source, &mut text)?;
     let source = &mut encoding::Decoding::after(&mut text, source);
-    if is_long && format.is_none_or(|format| format == Format::Jsonl) && Stream::can_read(&text) {
-        return Ok((Format::Jsonl, GrowingLog { stream: Stream::new(builder), text }.finish(source)?));
+    // Blocks are parsed without the builder, and so without its mapping.
+    let is_streamed = is_long && !builder.mapping().is_some_and(Mapping::changes_events);
+    if is_streamed && format.is_none_or(|format| format == Format::Jsonl) && Stream::can_read(&text) {
+        return Ok(of_events(
+            Format::Jsonl,
+            GrowingLog { stream: Stream::new(builder), text }.finish(source)?,
+        ));
     }
-    if is_long && format.is_none_or(|format| format == Format::Edn) && edn::Stream::can_read(&text) {
+    if is_streamed && format.is_none_or(|format| format == Format::Edn) && edn::Stream::can_read(&text) {
         let mut stream = edn::Stream::new(builder, &mut text);
         let rest = in_blocks(source, text, edn::Stream::parse, |block| {
             stream.add(block);
             Ok(())
         })?;
-        return Ok((Format::Edn, stream.finish(&rest)?));
+        return Ok(of_events(Format::Edn, stream.finish(&rest)?));
     }
     if is_long {
         source.read_to_end(&mut text)?;
@@ -74,7 +100,12 @@ fn read_into(
     // Decoding happens in place, so that the readers need not copy the text.
     let text = encoding::decode(text)?;
     let format = format.unwrap_or_else(|| format::detect(&text));
-    Ok((format, format::read_into(builder, &text, format)?))
+    if format == Format::PorcupineJson {
+        let (recording, habits) =
+            porcupine_json::read_text(&text, &builder.mapping().cloned().unwrap_or_default())?;
+        return Ok(ForeignFile { format, recording, habits: Some(habits) });
+    }
+    Ok(of_events(format, format::read_into(builder, &text, format)?))
 }
 
 /// The part of a log in JSON lines that was read. It must not be used after an error.

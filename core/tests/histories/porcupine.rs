@@ -105,7 +105,7 @@ fn functions_may_be_the_numbers_of_the_labs() {
         &text.replace("\"Op\":2", "\"Op\":3"),
         2,
         31,
-        "expected a function: its name, or 0 (get), 1 (put), 2 (append), found 3",
+        "expected a function: its name, or 0 (get), 1 (put), 2 (append), found 3; name it as in --map 3=delete",
     );
 }
 
@@ -129,7 +129,8 @@ fn unknown_fields_are_an_error_with_line_and_column() {
         r#"{"Input":{"f":"read","revision":4},"Call":1}"#,
         1,
         10,
-        "unknown input key \"revision\": expected f (or op), key, value, version, from or to",
+        "unknown input key \"revision\": expected f (or op), key, value, version, from, to, amount or owner (if it does not \
+         matter, use --map revision=ignore)",
     );
     refuses(
         r#"{"Input":{"f":"read"},"Call":5,"Return":1}"#,

@@ -225,6 +225,13 @@ pub(super) fn name_model(verdicts: &mut [Verdict], model: &str) {
     }
 }
 
+/// Says in the first passing verdict that a recorded part of the history was not checked.
+pub(super) fn qualify(verdicts: &mut [Verdict], warning: &str) {
+    if let Some(verdict) = verdicts.iter_mut().find(|verdict| verdict.validity == Validity::Valid) {
+        verdict.why += &format!("; {warning}");
+    }
+}
+
 /// Begins each reason with the likely mistake of the recording that concerns it.
 pub(super) fn warn_of_mistakes(verdicts: &mut [Verdict], warning: impl Fn(&Verdict) -> Option<String>) {
     for verdict in verdicts {

@@ -2,7 +2,8 @@
 
 use super::input::{self, Input};
 use super::model::{self, Candidate, NoModel};
-use super::{flags, jepsen_store, maelstrom, unused};
+use super::readings::{self, Readings};
+use super::{advice, flags, jepsen_store, maelstrom, unused, zero_values};
 use crate::check::job::{Job, Judged, LintMessage};
 use crate::check::process::partial_results;
 use crate::check::{conclude, nodes};
@@ -10,16 +11,86 @@ use elenchus_checkers::recorder::saved_verdict;
 use elenchus_checkers::{check_all, check_all_watched, lint};
 use elenchus_core::budget::Budget;
 use elenchus_core::event::Kind;
+use elenchus_core::format::Format;
 use elenchus_core::verdict::{Validity, Verdict};
+use std::collections::BTreeSet;
+use std::time::Duration;
 
 /// The verdicts on a file. With `has_parent`, partial results are sent meanwhile.
 pub fn judged(job: &Job, input: &Input, budget: &Budget, has_parent: bool) -> Result<Judged, String> {
+    if input.recording.history.invocations().next().is_none() && saved_verdict(&input.recording).is_none() {
+        let what = if input.format == Format::JepsenLog { "the run recorded" } else { "the history has" };
+        return Ok(unclear(format!("{what} no operations")));
+    }
+    let mut judged = match readings::of(job, input) {
+        Ok(readings) if readings.all.is_empty() => by_one_reading(job, input, budget, has_parent)?,
+        Ok(readings) => by_all_readings(job, input, &readings, budget)?,
+        Err(why) => unclear(why),
+    };
+    let unused = input
+        .mapping
+        .unused()
+        .map(|rule| flags::no_effect(&format!("--map {rule}"), "the file has no such name or value"));
+    judged.notes.extend(unused);
+    Ok(judged)
+}
+
+/// The verdicts on which the readings agree, or else how they differ.
+fn by_all_readings(job: &Job, input: &Input, readings: &Readings, budget: &Budget) -> Result<Judged, String> {
+    let mut results: Vec<Result<Judged, String>> = Vec::new();
+    let validity =
+        |result: &Result<Judged, String>| result.as_ref().ok().map(|judged| Verdict::merge(&judged.verdicts));
+    for reading in &readings.all {
+        let left = (readings.all.len() - results.len()) as u32;
+        // Only the last reading, which assumes the least, is shown as a violation.
+        let mut share = if left > 1 { budget.clone().with_evidence(Duration::ZERO) } else { budget.clone() };
+        if let Some(time) = budget.remaining() {
+            share = share.within(time / left.min(2));
+        }
+        // If the process were killed, a partial result by one reading would count as a violation.
+        let result =
+            reading.applied(job, input).and_then(|(job, input)| by_one_reading(&job, &input, &share, false));
+        results.push(result);
+        if readings.first_implies_all && validity(&results[0]) == Some(Validity::Valid) {
+            break;
+        }
+    }
+    let subjects = readings.subjects.join(", and ");
+    let found: BTreeSet<Validity> = results.iter().filter_map(validity).collect();
+    let is_refused_by_one = results.iter().any(Result::is_err);
+    let shown = match Vec::from_iter(found)[..] {
+        [] => return results.swap_remove(0),
+        [Validity::Invalid] if !is_refused_by_one => results.pop(),
+        [Validity::Valid | Validity::Unknown] => results.into_iter().find(Result::is_ok),
+        _ => {
+            let outcome = |(reading, result): (&readings::Reading, _)| {
+                let word = validity(result).map_or("malformed", elenchus_report::validity_name);
+                format!("{word} with {}", reading.flags.join(" "))
+            };
+            let outcomes: Vec<String> = readings.all.iter().zip(&results).map(outcome).collect();
+            return Ok(unclear(format!(
+                "the verdict depends on {subjects}: the history is {}",
+                outcomes.join("; ")
+            )));
+        }
+    };
+    let mut judged = shown.expect("a reading has this verdict")?;
+    judged.notes.push(format!("the file does not say {subjects}, but the verdict is the same either way"));
+    Ok(judged)
+}
+
+fn by_one_reading(job: &Job, input: &Input, budget: &Budget, has_parent: bool) -> Result<Judged, String> {
+    let zero = zero_values::initial(job, input);
+    let job = &Job { initial: job.initial.clone().or(zero.as_ref().map(ToString::to_string)), ..job.clone() };
     let (job, note) = jepsen_store::with_logged_levels(job, input);
     let (job, workload) = maelstrom::with_workload(job, input);
     let misreading = unused::misreading(&job, input);
     // A partial result would count even if its verdict is withdrawn.
     let mut judged = verdicts(&job, input, budget, has_parent && misreading.is_none())?;
     judged.notes.extend(workload.into_iter().chain(note));
+    judged.notes.extend(
+        zero.map(|zero| format!("keys start as {zero}, Go's zero value; use --initial for another value")),
+    );
     unused::warn(input, &mut judged);
     if let Some(why) = misreading {
         judged.verdicts = unclear(why).verdicts;
@@ -111,11 +182,13 @@ fn verdicts(job: &Job, input: &Input, budget: &Budget, has_parent: bool) -> Resu
             }
             (Err(_), Some(_)) => {}
             (Err(malformed), None) => {
-                let place = input.whole.then(|| input::place(job, input.format, &malformed)).flatten();
+                let place = input.whole.then(|| input::place(job, input, &malformed)).flatten();
                 let place = place.map(|place| format!("{place}: ")).unwrap_or_default();
                 let path = std::path::Path::new(&job.path).display();
                 let why = format!("{malformed} (as {})", with_article(&name));
-                first_error.get_or_insert(format!("{path}: {place}{why}"));
+                let fit = advice::for_functions(input, Some(&name));
+                let advice = fit.map(|fit| format!("; {}", fit.clause())).unwrap_or_default();
+                first_error.get_or_insert(format!("{path}: {place}{why}{advice}"));
             }
         }
     }

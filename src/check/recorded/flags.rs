@@ -2,7 +2,7 @@
 //! and one that cannot causes a warning, so that a single command line can serve files of several models.
 
 use super::manifest::Row;
-use super::model::{self, LINEARIZABILITY};
+use super::model;
 use crate::check::job::{FailedCas, Job, NilReading};
 use elenchus_checkers::models::initial_values::InitialValues;
 use elenchus_checkers::transactions::{self, Level};
@@ -10,6 +10,7 @@ use elenchus_core::event::Kind;
 use elenchus_core::format::sessions::SessionFormat;
 use elenchus_core::format::{Format, edn};
 use elenchus_core::history::{EventRef, History};
+use elenchus_core::mapping::Mapping;
 use elenchus_core::plain;
 use elenchus_core::sorting::CollectMap;
 use elenchus_core::value::Value;
@@ -37,7 +38,13 @@ pub fn validate(job: &Job) -> Result<(), String> {
     }
     job.model.as_deref().map_or(Ok(()), model::validate)?;
     job.conditions.iter().try_for_each(|name| model::validate_condition(name))?;
+    mapping(job)?;
     initial(job).map(drop)
+}
+
+/// The value of `--map`.
+pub(super) fn mapping(job: &Job) -> Result<Mapping, String> {
+    Mapping::parse(&job.map).map_err(|error| format!("--map: {error}"))
 }
 
 /// Refuses a memory limit so small that it probably lacks its unit.
@@ -106,7 +113,7 @@ fn failed_cas(job: &Job, model: &str, history: &History) -> Result<Option<String
 }
 
 /// Whether `--nil-reads` applies to this model.
-pub(super) fn has_nil_reads(model: &str) -> bool {
+fn has_nil_reads(model: &str) -> bool {
     REGISTERS.contains(&model) || NIL_READS.contains(&model)
 }
 
@@ -149,7 +156,7 @@ fn initial_map(job: &Job, model: &str, history: &History) -> Result<Option<Strin
                     "--initial: the map {initial} is treated as a single value, not as one value per key"
                 )));
             };
-            if let Some(condition) = job.conditions.iter().find(|name| *name != LINEARIZABILITY) {
+            if let Some(condition) = job.conditions.iter().find(|name| !model::is_linearizability(name)) {
                 return Err(format!(
                     "--initial: `{condition}` takes one initial value for all keys, not one per key; \
                      check one key at a time with --key"
@@ -205,6 +212,7 @@ pub fn manifest_warnings(flags: &Job, rows: &[Row]) -> impl Iterator<Item = Stri
             ("model", job.model.clone()),
             ("initial", job.initial.clone()),
             ("consistency", (!job.conditions.is_empty()).then(|| job.conditions.join(","))),
+            ("map", (!job.map.is_empty()).then(|| job.map.join(","))),
             ("negative-balances", job.negative_balances.then(String::new)),
         ]
     };

@@ -1,20 +1,26 @@
 //! Reads a history: decompresses and parses the file, and selects the requested keys.
 
-use super::flags::no_effect;
+use super::flags::{self, no_effect};
+use super::{advice, markers, unused, zero_values};
 use crate::check::job::{self, Job};
 use crate::check::process::partial_results::ReportedFile;
 use crate::files::file;
 use elenchus_checkers::models::fit;
 use elenchus_core::event::{Event, Index, Kind};
+use elenchus_core::format::porcupine_json::GoHabits;
 use elenchus_core::format::sessions::SessionFormat;
 use elenchus_core::format::{self, Format, Recording, edn};
 use elenchus_core::history::{History, Malformed};
-use elenchus_core::store::history_file::{self, HistoryError};
+use elenchus_core::mapping::Mapping;
+use elenchus_core::plain;
+use elenchus_core::store::history_file::{self, ForeignFile, HistoryError};
 use elenchus_core::time::Time;
 use elenchus_core::value::Value;
 use flate2::read::MultiGzDecoder;
 use ruzstd::decoding::errors::{FrameDecoderError, ReadFrameHeaderError};
 use ruzstd::decoding::{BlockDecodingStrategy, FrameDecoder};
+use serde::{Deserialize, Serialize};
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::io::{self, Cursor, Read};
 use std::path::Path;
@@ -25,11 +31,35 @@ const GZIP: [u8; 2] = [0x1f, 0x8b];
 
 /// Those of xz, bzip2 and zip.
 const UNSUPPORTED: [&[u8]; 3] = [b"\xfd7zX", b"BZh", b"PK\x03\x04"];
+/// That of `test.jepsen`.
+const JEPSEN_BINARY: &[u8] = b"JEPSEN\0";
 /// How many bytes show whether a file has a [`SessionFormat`].
 const DETECTED: u64 = 16 << 10;
 
 /// The key in a header that marks the copy of a history without times, which `--report` writes.
 pub(super) const UNTIMED: &str = "untimed-format";
+
+/// The key in a header for the [`Habits`] of the file that `--report` has copied.
+pub(super) const HABITS: &str = "habits";
+
+/// The conventions of the program that wrote a file, as far as its events do not show them.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Habits {
+    /// Whether it may record a read without a result as one of nil, as Knossos does in EDN.
+    pub has_unknown_reads: bool,
+    pub go: Option<GoHabits>,
+}
+
+impl Habits {
+    /// Drops the conventions for absent values if the mapping names one.
+    pub fn settle_absence(&mut self, mapping: &Mapping) {
+        if mapping.names_absent() {
+            self.has_unknown_reads = false;
+            self.go.iter_mut().for_each(|go| go.tells_absence = true);
+        }
+    }
+}
 
 /// A history as it will be checked.
 pub struct Input {
@@ -43,6 +73,9 @@ pub struct Input {
     pub notes: Vec<String>,
     /// Whether the positions of events are those in the file.
     pub whole: bool,
+    /// The user's mapping, which the history has been translated with.
+    pub mapping: Mapping,
+    pub habits: Habits,
     /// An indeterminate update without a key, in a file whose keys are in the completions.
     keyless: Option<Index>,
 }
@@ -53,35 +86,101 @@ pub fn read(job: &Job) -> Result<Input, String> {
     let (mut source, context) = unpacked(path)?;
     let mut beginning = Vec::new();
     source.by_ref().take(DETECTED).read_to_end(&mut beginning).map_err(|e| format!("{context}: {e}"))?;
+    if beginning.starts_with(JEPSEN_BINARY) {
+        return Err(format!(
+            "{}: this is Jepsen's binary format (test.jepsen), which cannot be read; check the run's history.edn, or its \
+             jepsen.log if it has none",
+            path.display()
+        ));
+    }
     let sessions =
         job.format.as_deref().map_or_else(|| SessionFormat::detect(&beginning), SessionFormat::named);
     if let Some(format) = sessions {
         source.read_to_end(&mut beginning).map_err(|e| format!("{context}: {e}"))?;
         return of_sessions(job, format, &beginning);
     }
+    let file = parse(job, &mut Cursor::new(&beginning).chain(source));
+    let file = file.map_err(|error| match error {
+        Unparsed::Options(why) => why,
+        Unparsed::File(HistoryError::Io(e)) => format!("{context}: {e}"),
+        Unparsed::File(HistoryError::Text(e)) => {
+            let advice = suggested_rules(job, &beginning)
+                .map(|rules| format!("; it may fit with {}", advice::flag(&rules)));
+            format!("{}: {e}{}", path.display(), advice.unwrap_or_default())
+        }
+    })?;
+    of_events(job, file)
+}
+
+/// Why a file was not parsed.
+enum Unparsed {
+    Options(String),
+    File(HistoryError),
+}
+
+fn parse(job: &Job, source: &mut (dyn Read + Send)) -> Result<(ForeignFile, Mapping), Unparsed> {
     let named = |name: &String| Format::named(name).ok_or_else(|| format!("unknown format `{name}`"));
-    let format = job.format.as_ref().map(named).transpose()?;
-    let mut source = Cursor::new(beginning).chain(source);
-    let (format, recording) =
-        history_file::read_packed(&mut source, format).map_err(|error| match error {
-            HistoryError::Io(e) => format!("{context}: {e}"),
-            HistoryError::Text(e) => format!("{}: {e}", path.display()),
-        })?;
-    drop(source);
+    let format = job.format.as_ref().map(named).transpose().map_err(Unparsed::Options)?;
+    let mapping = flags::mapping(job).map_err(Unparsed::Options)?;
+    let file = history_file::read_foreign(source, format, &mapping).map_err(Unparsed::File)?;
+    Ok((file, mapping))
+}
+
+fn of_events(job: &Job, (file, mapping): (ForeignFile, Mapping)) -> Result<Input, String> {
+    let ForeignFile { format, recording, habits: go } = file;
+    let in_header = |key: &str| {
+        let mut fields = recording.header.iter().flat_map(|header| &header.extra);
+        fields.find(|(name, _)| name == key).map(|(_, value)| value)
+    };
     // Its order would count as real time, which could raise a false alarm.
-    if recording.header.iter().flat_map(|header| &header.extra).any(|(name, _)| name == UNTIMED) {
+    if in_header(UNTIMED).is_some() {
         let why = "this copy for a report has made-up times; check the original file instead";
-        return Err(format!("{}: {why}", path.display()));
+        return Err(format!("{}: {why}", Path::new(&job.path).display()));
     }
+    let original = in_header(HABITS).and_then(|habits| plain::from_value(habits).ok());
+    let mut habits = original
+        .unwrap_or(Habits { has_unknown_reads: matches!(format, Format::Edn | Format::EdnLines), go });
+    habits.settle_absence(&mapping);
     let notes = recording.torn.iter().chain(&recording.complaints).cloned().collect();
-    let keyless = keyless_update(&recording.history);
-    let mut input = Input { format, sessions: None, recording, notes, whole: true, keyless };
-    input.split_tuples(job.tuples)?;
+    let mut input =
+        Input { format, sessions: None, recording, notes, whole: true, mapping, habits, keyless: None };
+    input.rename_guessed_append()?;
+    input.translate(job)?;
+    input.notes.extend(markers::notes(&input.recording.history));
     input.keep_keys(&job.keys)?;
-    if job.nil_reads.is_none() && matches!(format, Format::Edn | Format::EdnLines) {
+    if job.nil_reads.is_none() && input.habits.has_unknown_reads {
         input.notes.extend(input.ignored_reads());
     }
     Ok(input)
+}
+
+/// The rules, in addition to the user's, with which a file that begins like this may be read and have a model.
+fn suggested_rules(job: &Job, beginning: &[u8]) -> Option<Vec<String>> {
+    let text = format::encoding::decode(beginning).map_or_else(|_| beginning.to_vec(), |text| text.to_vec());
+    let is_new = |rule: &String| {
+        let theirs = rule.split_inclusive('=').next().unwrap_or_default().to_ascii_lowercase();
+        !job.map
+            .iter()
+            .flat_map(|list| list.split(','))
+            .any(|own| own.trim().to_ascii_lowercase().starts_with(&theirs))
+    };
+    let mut rules = advice::for_fields(&String::from_utf8_lossy(&text));
+    rules.retain(is_new);
+    if rules.is_empty() {
+        return None;
+    }
+    let job = Job { map: [&job.map[..], &rules].concat(), keys: Vec::new(), ..job.clone() };
+    // Standard input cannot be read again, so its beginning must do.
+    let path = Path::new(&job.path);
+    let whole = text_size(path).and_then(|_| unpacked(path).ok());
+    let file = match whole {
+        Some((mut source, _)) => parse(&job, &mut source),
+        None => parse(&job, &mut &beginning[..]),
+    };
+    let input = file.ok().and_then(|file| of_events(&job, file).ok());
+    let fit = input.and_then(|input| advice::for_functions(&input, job.model.as_deref()));
+    rules.extend(fit.into_iter().flat_map(|fit| fit.rules));
+    Some(rules)
 }
 
 fn keyless_update(history: &History) -> Option<Index> {
@@ -98,6 +197,7 @@ fn of_sessions(job: &Job, format: SessionFormat, text: &[u8]) -> Result<Input, S
         ("--initial", job.initial.is_some()),
         ("--tuples", job.tuples == Some(true)),
         ("--key", !job.keys.is_empty()),
+        ("--map", !job.map.is_empty()),
     ];
     if let Some((flag, _)) = unfit.iter().find(|(_, is_given)| *is_given) {
         let name = format.name();
@@ -107,16 +207,25 @@ fn of_sessions(job: &Job, format: SessionFormat, text: &[u8]) -> Result<Input, S
     }
     let recording = format.read(text).map_err(|e| format!("{}: {e}", Path::new(&job.path).display()))?;
     let notes = recording.complaints.clone();
-    Ok(Input { format: Format::Jsonl, sessions: Some(format), recording, notes, whole: false, keyless: None })
+    Ok(Input {
+        format: Format::Jsonl,
+        sessions: Some(format),
+        recording,
+        notes,
+        whole: false,
+        mapping: Mapping::default(),
+        habits: Habits::default(),
+        keyless: None,
+    })
 }
 
 /// The position in the file of an event that the model rejects: `line 3, column 1`.
-pub fn place(job: &Job, format: Format, malformed: &Malformed) -> Option<String> {
+pub fn place(job: &Job, input: &Input, malformed: &Malformed) -> Option<String> {
     let path = Path::new(&job.path);
     // Standard input cannot be read again.
     let mut bytes = Vec::new();
     unpacked(Some(path).filter(|path| *path != Path::new("-"))?).ok()?.0.read_to_end(&mut bytes).ok()?;
-    let (line, column) = format::locate(&bytes, format, malformed.index)?;
+    let (line, column) = format::locate_mapped(&bytes, input.format, malformed.index, &input.mapping)?;
     Some(format!("line {line}, column {column}"))
 }
 
@@ -192,6 +301,20 @@ fn unzstd(mut bytes: &[u8]) -> Result<Vec<u8>, String> {
 }
 
 impl Input {
+    /// The copy in a report has `append` where the file had function 2, which a rule may still name.
+    fn rename_guessed_append(&mut self) -> Result<(), String> {
+        let Some(go) = self.habits.go.as_mut().filter(|go| go.has_guessed_append) else { return Ok(()) };
+        let ours = self.mapping.function("2");
+        if ours != "2" {
+            go.has_guessed_append = false;
+            let mapping = Mapping::parse(&[format!("append={ours}")]).map_err(|error| error.to_string())?;
+            let renamed =
+                mapping.translate_names(&self.recording.history).map_err(|error| error.to_string())?;
+            self.recording.history = renamed.into_owned();
+        }
+        Ok(())
+    }
+
     /// What the user is told about the file.
     pub fn summary(&self) -> job::Read {
         job::Read {
@@ -199,6 +322,23 @@ impl Input {
             notes: self.notes.clone(),
             events: self.recording.history.len(),
             bytes: 0,
+        }
+    }
+
+    /// The same file with other operations at the same positions.
+    pub fn with_history(&self, history: History) -> Input {
+        let Recording { header, torn, .. } = &self.recording;
+        Input {
+            recording: Recording {
+                header: header.clone(),
+                history,
+                torn: torn.clone(),
+                complaints: Vec::new(),
+            },
+            notes: Vec::new(),
+            mapping: self.mapping.clone(),
+            habits: self.habits.clone(),
+            ..*self
         }
     }
 
@@ -239,7 +379,49 @@ impl Input {
         let keyless = self.keyless.map(|call| {
             format!("the indeterminate operation at event {call}, whose key is unknown (add keys to the invocations),")
         });
-        is_torn.then(|| "the truncated operation".into()).or(keyless)
+        let history = &self.recording.history;
+        let lone = || {
+            markers::lone_update(history)
+                .map(|at| format!("the `info` at event {at}, which has no invocation,"))
+        };
+        let has_no_results = || {
+            let mut reads =
+                history.events().filter(|event| event.kind == Kind::Ok && flags::READS.contains(&event.f));
+            self.habits.go.as_ref().is_some_and(|go| go.has_empty_read)
+                && reads.all(|read| read.value.is_nil())
+        };
+        let unexported =
+            || has_no_results().then(|| format!("the empty outputs of all reads ({})", GoHabits::UNEXPORTED));
+        is_torn.then(|| "the truncated operation".into()).or(keyless).or_else(lone).or_else(unexported)
+    }
+
+    /// Gives the history our names, keys and values.
+    fn translate(&mut self, job: &Job) -> Result<(), String> {
+        let path = Path::new(&job.path).display();
+        let located = |malformed: Malformed| format!("{path}: {malformed}");
+        if let Cow::Owned(history) = self.mapping.translate_names(&self.recording.history).map_err(located)? {
+            self.recording.history = history;
+        }
+        if job.model.as_deref().is_none_or(unused::is_built_in)
+            && let Some(history) = markers::with_final_reads(&self.recording.history).map_err(located)?
+        {
+            self.recording.history = history;
+            self.notes.push("final reads are checked as reads".into());
+        }
+        self.keyless = keyless_update(&self.recording.history);
+        self.split_tuples(job.tuples)?;
+        if let Cow::Owned(history) =
+            self.mapping.translate_values(&self.recording.history).map_err(located)?
+        {
+            self.recording.history = history;
+        }
+        if job.model.as_deref().is_none_or(unused::is_built_in)
+            && let Some((history, note)) = zero_values::empty_results(self)
+        {
+            self.recording.history = history;
+            self.notes.push(note);
+        }
+        Ok(())
     }
 
     /// Splits the tuples of jepsen.independent into keys and values, if the values are such tuples.

@@ -43,7 +43,8 @@ fn existing(path: &Path) -> Option<PathBuf> {
 fn runs(folder: &Path, depth: u32) -> Vec<PathBuf> {
     if depth == 0 {
         // A run that cannot be read must be refused, not skipped.
-        let names = HISTORIES.iter().chain(&["history.edn.xz", "history.edn.bz2", "history.edn.zip"]);
+        let names =
+            HISTORIES.iter().chain(&["history.edn.xz", "history.edn.bz2", "history.edn.zip", "test.jepsen"]);
         return names.filter_map(|name| existing(&folder.join(name))).take(1).collect();
     }
     // Jepsen links to the latest run, which is in the store under its own name.

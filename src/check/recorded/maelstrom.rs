@@ -3,6 +3,7 @@
 use super::input::Input;
 use super::jepsen_store::{self, value_of};
 use super::model::{Candidate, NoModel};
+use crate::check::extra_models;
 use crate::check::job::Job;
 use elenchus_checkers::Stats;
 use elenchus_core::budget::Budget;
@@ -14,24 +15,40 @@ use elenchus_workloads::maelstrom::{Challenge, Placement};
 use std::borrow::Cow;
 use std::path::Path;
 
+/// The model that checks a history of `kafka` by Maelstrom's rules, and not by those of a real driver.
+pub(super) const KAFKA_BY_MAELSTROM: &str = "maelstrom-kafka";
+
+/// The workload that a model names.
+pub(super) fn challenge(model: &str) -> Option<Challenge> {
+    // Programs could give this name to their own models.
+    let is_ours = model == KAFKA_BY_MAELSTROM && extra_models::named(model).is_none();
+    if is_ours { Some(Challenge::Kafka) } else { Challenge::named(model) }
+}
+
 /// The job with the model of the workload that the user, the store or the functions name. The note says which.
 pub(super) fn with_workload<'j>(job: Cow<'j, Job>, input: &Input) -> (Cow<'j, Job>, Option<String>) {
+    let stored = || of_store(Path::new(&job.path)).map(|(challenge, _)| challenge);
     let found = match &job.model {
-        Some(name) => Challenge::named(name),
-        None => {
-            of_store(Path::new(&job.path)).map(|(challenge, _)| challenge).or_else(|| of_functions(input))
-        }
+        Some(name) => challenge(name),
+        None => stored().or_else(|| of_functions(input)),
     };
     let Some(challenge) = found else { return (job, None) };
-    let is_of_jepsen =
-        challenge == Challenge::Kafka && broker_files::kafka_checker(&input.functions()).is_some();
-    let note = (job.model.is_none() && !is_of_jepsen)
+    // The rules of Kafka follow from who wrote the file, never from which operations it happens to have.
+    let is_of_trial = || {
+        let header = input.recording.header.as_ref();
+        header.is_some_and(|header| header.workload == challenge.name() && !header.nodes.is_empty())
+    };
+    let is_of_driver = challenge == Challenge::Kafka
+        && job.model.as_deref() != Some(KAFKA_BY_MAELSTROM)
+        && stored() != Some(challenge)
+        && !is_of_trial();
+    let note = (job.model.is_none() && !is_of_driver)
         .then(|| format!("checking Maelstrom's workload {}", challenge.name()));
     let mut job = job.into_owned();
     if matches!(challenge, Challenge::ListAppend | Challenge::RwRegister) && job.conditions.is_empty() {
         job.conditions.push("strict-serializable".into());
     }
-    job.model = Some(model_of(challenge).into());
+    job.model = Some(if is_of_driver { challenge.name() } else { model_of(challenge) }.into());
     (Cow::Owned(job), note)
 }
 
@@ -40,6 +57,7 @@ fn model_of(challenge: Challenge) -> &'static str {
         Challenge::LinKv => "cas-register",
         Challenge::ListAppend => "list-append",
         Challenge::RwRegister => "rw-register",
+        Challenge::Kafka => KAFKA_BY_MAELSTROM,
         other => other.name(),
     }
 }
@@ -96,12 +114,7 @@ fn of_functions(input: &Input) -> Option<Challenge> {
         ["echo"] => Some(Challenge::Echo),
         ["generate"] => Some(Challenge::UniqueIds),
         ["broadcast"] | ["broadcast", "read"] => Some(Challenge::Broadcast),
-        _ if functions.iter().any(|f| ["send", "txn"].contains(f))
-            && functions.iter().any(|f| ["poll", "assign", "subscribe"].contains(f)) =>
-        {
-            Some(Challenge::Kafka)
-        }
-        _ => None,
+        _ => broker_files::is_of_kafka(&input.recording.history).then_some(Challenge::Kafka),
     }
 }
 
@@ -112,10 +125,9 @@ pub(super) fn candidate(job: &Job, challenge: Challenge, input: &Input) -> Resul
     if !job.conditions.is_empty() || job.initial.is_some() {
         return refuse(format!("--consistency and --initial do not apply to the workload {name}"));
     }
-    if challenge == Challenge::Kafka
-        && let Some(checker) = broker_files::kafka_checker(&input.functions())
-    {
-        return Ok(Candidate { name: name.into(), checkers: vec![checker], is_lenient: false, doubt: None });
+    if challenge == Challenge::Kafka && job.model.as_deref() != Some(KAFKA_BY_MAELSTROM) {
+        let checkers = vec![broker_files::kafka_checker()];
+        return Ok(Candidate { name: name.into(), checkers, is_lenient: false, doubt: None });
     }
     if let Some(other) = input.functions().into_iter().find(|f| !challenge.functions().contains(f)) {
         return refuse(format!(

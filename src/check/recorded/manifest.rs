@@ -27,7 +27,7 @@ impl Row {
 
 /// Reads the rows of a manifest. The first line names the columns: `file`, and any of `format`, `model`,
 /// `initial`, `consistency` (conditions or levels, separated by commas), `verdict` (or `expected`), `anomalies` (names that
-/// must be found, separated by commas), `negative-balances` and `note` (which is for people). For a field that is empty or `-`, the value of `defaults` is used.
+/// must be found, separated by commas), `negative-balances`, `map` and `note` (which is for people). For a field that is empty or `-`, the value of `defaults` is used.
 /// Paths are relative to the manifest.
 pub fn read(path: &Path, defaults: &Job) -> Result<Vec<Row>, String> {
     let text = text_file::read(path).map_err(|e| format!("cannot read {}: {e}", path.display()))?;
@@ -41,13 +41,14 @@ pub fn read(path: &Path, defaults: &Job) -> Result<Vec<Row>, String> {
     }
 }
 
-const COLUMNS: [&str; 10] = [
+const COLUMNS: [&str; 11] = [
     "file",
     "format",
     "model",
     "initial",
     "consistency",
     "negative-balances",
+    "map",
     "verdict",
     "expected",
     "anomalies",
@@ -168,6 +169,7 @@ fn set(row: &mut Row, column: &str, field: String, folder: &Path) -> Result<(), 
     match column {
         "file" => row.job.path = folder.join(field).into(),
         "format" => row.job.format = Some(field),
+        "map" => row.job.map = vec![field],
         "model" if is_model_file(&field) => {
             row.job.model = Some(folder.join(field).to_string_lossy().into_owned());
         }

@@ -8,6 +8,10 @@
 //! | `brokers` | recognises the histories of queues and logs |
 //! | `flags` | validates options, and refuses or warns of those that the model does not use |
 //! | `input` | reads a history from a file |
+//! | `markers` | reports the events that are no operations, and finds final reads |
+//! | `zero_values` | finds the value with which a Go program says that it found nothing |
+//! | `readings` | lists the ways to read a file that leaves something open |
+//! | `advice` | suggests the mapping that a refused history needs |
 //! | `model` | lists the models that fit |
 //! | `decide` | runs their checkers, and decides which result counts |
 //! | `unused` | reports the fields and values that no checker has looked at |
@@ -15,6 +19,8 @@
 //! | `page` | writes the report of a recorded history |
 //! | `saved_options` | stores the options of a check beside its report, and restores them |
 
+mod advice;
+mod assumed;
 mod brokers;
 pub(super) mod decide;
 pub(crate) mod flags;
@@ -22,10 +28,13 @@ pub(super) mod input;
 pub(super) mod jepsen_store;
 mod maelstrom;
 pub(crate) mod manifest;
+mod markers;
 pub(crate) mod model;
 pub(super) mod page;
+mod readings;
 pub(super) mod saved_options;
 pub(super) mod small_file;
 #[cfg(test)]
 mod tests;
 mod unused;
+mod zero_values;

@@ -1,7 +1,7 @@
 //! Chooses the model that a history is checked by.
 
-use super::brokers;
 use super::input::Input;
+use super::{advice, brokers, maelstrom};
 use crate::check::extra_models;
 use crate::check::job::{FailedCas, Job, NilReading};
 use crate::files::text_file;
@@ -14,12 +14,13 @@ use elenchus_checkers::models::catalogue::{self, CATALOGUE, Choices, Entry};
 use elenchus_checkers::models::compiled;
 use elenchus_checkers::models::fit;
 use elenchus_checkers::models::register::NilReads;
+use elenchus_checkers::models::results::{LINEARIZABLE_BANK, has_fencing_tokens, with_results};
 use elenchus_checkers::models::table::Table;
 use elenchus_checkers::stored_values::StoredValues;
 use elenchus_checkers::transactions::{self, Isolation, LEVELS, Level, Objects, UNTESTED};
 use elenchus_core::checker::Checker;
-use elenchus_core::format::{Format, Recording};
 use elenchus_core::history::{History, StepFunction};
+use elenchus_core::mapping::Mapping;
 use elenchus_core::value::Value;
 use elenchus_workloads::broker_files;
 use elenchus_workloads::maelstrom::Challenge;
@@ -53,6 +54,15 @@ pub enum NoModel {
 /// every function of the history. The caller must find out which of them can decode it.
 pub fn candidates(job: &Job, input: &Input) -> Result<Vec<Candidate>, NoModel> {
     let mut candidates = fitting(job, input)?;
+    if let Some((f, meaning)) = input.mapping.results().first()
+        && let Some(other) = candidates.iter().find(|candidate| !takes_meanings(job, &candidate.name))
+    {
+        let rule = meaning.rule(f);
+        return Err(NoModel::Wrong(format!(
+            "--map: `{rule}`: this check of {} has no such results",
+            other.name
+        )));
+    }
     // The history of a trial with `value-size` has its damaged values only as errors, which no model reads.
     if StoredValues::finds_any(&input.recording.history) {
         candidates.iter_mut().for_each(|candidate| candidate.checkers.push(Box::new(StoredValues)));
@@ -60,15 +70,22 @@ pub fn candidates(job: &Job, input: &Input) -> Result<Vec<Candidate>, NoModel> {
     Ok(candidates)
 }
 
+/// Whether the checkers of a candidate use the meanings that a mapping gives to results.
+fn takes_meanings(job: &Job, model: &str) -> bool {
+    let is_by_default = job.conditions.iter().all(|name| is_linearizability(name) || name == EVENTUAL);
+    is_by_default && catalogue::named(model).is_some_and(|entry| objects(entry).is_none())
+}
+
 fn fitting(job: &Job, input: &Input) -> Result<Vec<Candidate>, NoModel> {
-    let choices = choices(job, input.format, &input.recording)?;
+    let choices = choices(job, input)?;
     // Ignoring a counter's nil reads by default would hide its loss.
     let of_counter = Choices {
         nil_reads: job.nil_reads.map_or(NilReads::SawNil, |_| choices.nil_reads),
         ..choices.clone()
     };
-    let make =
-        |entry: &Entry| candidate(job, entry, if entry.name == "counter" { &of_counter } else { &choices });
+    let make = |entry: &Entry| {
+        candidate(job, entry, if entry.name == "counter" { &of_counter } else { &choices }, &input.mapping)
+    };
     if let Some(candidate) = brokers::candidate(job, input).map_err(NoModel::Wrong)? {
         return Ok(vec![candidate]);
     }
@@ -76,17 +93,13 @@ fn fitting(job: &Job, input: &Input) -> Result<Vec<Candidate>, NoModel> {
         return Ok(vec![eventual_set(job, input, &choices)?]);
     }
     if let Some(name) = &job.model {
-        return match (catalogue::named(name), Challenge::named(name)) {
+        return match (catalogue::named(name), maelstrom::challenge(name)) {
             (Some(entry), _) => Ok(vec![make(entry)?]),
-            (None, Some(challenge)) => Ok(vec![super::maelstrom::candidate(job, challenge, input)?]),
+            (None, Some(challenge)) => Ok(vec![maelstrom::candidate(job, challenge, input)?]),
             (None, None) => Ok(vec![without_entry(job, name, &choices)?]),
         };
     }
     let functions = input.functions();
-    if functions.is_empty() {
-        return Err(NoModel::Unclear("the history has no operations".into()));
-    }
-
     if input.sessions.is_some() {
         return Ok(vec![of_transactions(job, false, &choices)?]);
     }
@@ -122,16 +135,32 @@ fn fitting(job: &Job, input: &Input) -> Result<Vec<Candidate>, NoModel> {
     entries.retain(|entry| seen.insert(entry.checker as usize));
     if entries.is_empty() {
         let functions: Vec<&str> = functions.into_iter().collect();
+        let fit = advice::for_functions(input, None).map(|fit| format!("; {}", fit.clause()));
         return Err(NoModel::Unclear(format!(
-            "no model supports all of its operations ({}); the models are {}",
+            "no model supports all of its operations ({}){}; `elenchus list models` shows the built-in ones, and you can \
+             write your own as a table (--model FILE.toml) or in Rust",
             functions.join(", "),
-            names()
+            fit.unwrap_or_default(),
         )));
     }
-    let entries = if job.conditions.is_empty() { entries } else { registers(entries)? };
+    // Without reads, only a counter's adds can be checked.
+    if functions.iter().eq(&["add"]) && returns_counts(history) {
+        entries.retain(|entry| entry.name == "counter");
+    }
+    // Tokens order the holders of a lock, so it has one at a time.
+    if entries.iter().any(|entry| entry.name == SEMAPHORE) && has_fencing_tokens(history) {
+        entries.retain(|entry| entry.name != SEMAPHORE);
+    }
+    let entries = if job.conditions.iter().all(|name| is_linearizability(name)) {
+        entries
+    } else {
+        registers(entries)?
+    };
     // A model that rejects the initial value is not meant, if there is another one.
     let guess = |entry: &Entry| match make(entry) {
-        Err(_) if choices.initial.is_none() && entry.name == SEMAPHORE => {
+        Err(_)
+            if choices.initial.is_none() && entry.name == SEMAPHORE && input.mapping.results().is_empty() =>
+        {
             Ok(enough_permits(entry, &choices)?)
         }
         made => made.map(|candidate| Candidate { doubt: doubt(job, entry, history), ..candidate }),
@@ -146,6 +175,16 @@ fn fitting(job: &Job, input: &Input) -> Result<Vec<Candidate>, NoModel> {
         made.retain(Result::is_ok);
     }
     made.into_iter().collect()
+}
+
+/// Whether some operation returned a number that is neither its argument nor a flag.
+fn returns_counts(history: &History) -> bool {
+    history.invocations().any(|call| {
+        let result = history.partner(call).map(|done| history.value(done));
+        result.is_some_and(|result| {
+            result != history.value(call) && result.as_int().is_some_and(|n| !(0..=1).contains(&n))
+        })
+    })
 }
 
 /// The model of transactions on rows.
@@ -172,7 +211,7 @@ fn eventual_set(job: &Job, input: &Input, choices: &Choices) -> Result<Candidate
         let why = format!("--consistency: `{EVENTUAL}` applies only to sets, and without other conditions");
         return Err(NoModel::Wrong(why));
     }
-    candidate(&Job { conditions: Vec::new(), ..job.clone() }, entry, choices)
+    candidate(&Job { conditions: Vec::new(), ..job.clone() }, entry, choices, &input.mapping)
 }
 
 /// Why the history's values do not fit a model that was detected by the names of functions.
@@ -193,7 +232,7 @@ fn only_reads_lists(history: &History) -> bool {
 /// Transactions are checked by isolation levels.
 fn of_transactions(job: &Job, append: bool, choices: &Choices) -> Result<Candidate, NoModel> {
     let name = if append { "list-append" } else { "rw-register" };
-    candidate(job, catalogue::named(name).expect("it is in the catalogue"), choices)
+    candidate(job, catalogue::named(name).expect("it is in the catalogue"), choices, &Mapping::default())
 }
 
 /// The model that has no default for its initial value.
@@ -208,7 +247,7 @@ fn enough_permits(entry: &Entry, choices: &Choices) -> Result<Candidate, NoModel
 }
 
 /// A model of the catalogue with the requested conditions.
-fn candidate(job: &Job, entry: &Entry, choices: &Choices) -> Result<Candidate, NoModel> {
+fn candidate(job: &Job, entry: &Entry, choices: &Choices, mapping: &Mapping) -> Result<Candidate, NoModel> {
     let wrong = |e: String| NoModel::Wrong(format!("--initial: {e}"));
     let objects = objects(entry);
     if objects.is_some() && job.nil_reads == Some(NilReading::Nothing) {
@@ -224,25 +263,55 @@ fn candidate(job: &Job, entry: &Entry, choices: &Choices) -> Result<Candidate, N
         let name = entry.name.to_owned();
         return Ok(Candidate { name, checkers: vec![checker], is_lenient: false, doubt: None });
     }
-    let checker = |name: &String| match consistency::named(name) {
-        // As in a trial, a history without a successful read is `unknown`.
+    let unfit_rule = |why: String| NoModel::Wrong(format!("--map: {why}"));
+    let by_default = || {
+        let first = match entry.name {
+            BANK => Box::new(bank(job, choices).map_err(wrong)?),
+            _ => (entry.checker)(choices).map_err(wrong)?,
+        };
+        entry.checkers_around(first, choices, mapping).map_err(unfit_rule)
+    };
+    let of_condition = |name: &String| match consistency::named(name) {
         Some(condition) => {
-            (condition.checker)(&Choices { subject: Subject::Trial, ..choices.clone() }).map_err(wrong)
+            registers(vec![entry])?;
+            // As in a trial, a history without a successful read is `unknown`.
+            Ok(vec![
+                (condition.checker)(&Choices { subject: Subject::Trial, ..choices.clone() })
+                    .map_err(wrong)?,
+            ])
         }
-        None if name != LINEARIZABILITY => Err(NoModel::Wrong(format!(
+        None if !is_linearizability(name) => Err(NoModel::Wrong(format!(
             "--consistency: `{name}` is an isolation level, but the history has no transactions"
         ))),
-        None => (entry.checker)(choices).map_err(wrong),
+        None if entry.name == BANK => {
+            let machine = bank(job, choices).map_err(wrong)?.linearizable(choices.subject);
+            let mut checkers = by_default()?;
+            checkers.push(with_results(LINEARIZABLE_BANK, machine, choices, mapping).map_err(unfit_rule)?);
+            Ok(checkers)
+        }
+        None => match by_default()? {
+            checkers if checkers[0].name() == LINEARIZABILITY => Ok(checkers),
+            _ => Err(NoModel::Wrong(format!(
+                "--consistency: the model {} is not checked for `{name}`",
+                entry.name
+            ))),
+        },
     };
-    let checkers = if job.conditions.is_empty() && job.negative_balances && entry.name == "bank" {
-        vec![Box::new(RecordedBank::new(choices.initial.as_ref()).map_err(wrong)?.allow_debts()) as _]
-    } else if job.conditions.is_empty() {
-        entry.checkers(choices).map_err(wrong)?
-    } else {
-        registers(vec![entry])?;
-        job.conditions.iter().map(checker).collect::<Result<_, _>>()?
+    let checkers = match &job.conditions[..] {
+        [] => by_default()?,
+        names => {
+            names.iter().map(of_condition).collect::<Result<Vec<_>, _>>()?.into_iter().flatten().collect()
+        }
     };
     Ok(Candidate { name: entry.name.to_owned(), checkers, is_lenient: false, doubt: None })
+}
+
+/// The model that checks only totals, unless linearizability is requested.
+const BANK: &str = "bank";
+
+fn bank(job: &Job, choices: &Choices) -> Result<RecordedBank, String> {
+    let bank = RecordedBank::new(choices.initial.as_ref())?;
+    Ok(if job.negative_balances { bank.allow_debts() } else { bank })
 }
 
 /// What the transactions of a model read and write, if it is checked by isolation levels.
@@ -285,7 +354,7 @@ fn registers(entries: Vec<&Entry>) -> Result<Vec<&Entry>, NoModel> {
 
 /// A model that is not in the catalogue: a table of transitions, or one that the program added.
 fn without_entry(job: &Job, name: &str, choices: &Choices) -> Result<Candidate, NoModel> {
-    if !job.conditions.is_empty() {
+    if !job.conditions.iter().all(|name| is_linearizability(name)) {
         registers(Vec::new())?;
     }
     let checker = match extra_models::named(name) {
@@ -310,7 +379,7 @@ fn table(path: &str) -> Result<Table, String> {
 /// Checks that a model exists.
 pub fn validate(name: &str) -> Result<(), String> {
     if catalogue::named(name).is_some()
-        || Challenge::named(name).is_some()
+        || maelstrom::challenge(name).is_some()
         || extra_models::named(name).is_some()
         || broker_files::MODELS.contains(&name)
     {
@@ -321,7 +390,8 @@ pub fn validate(name: &str) -> Result<(), String> {
 
 /// Checks that a condition exists.
 pub fn validate_condition(name: &str) -> Result<(), String> {
-    if [LINEARIZABILITY, EVENTUAL].contains(&name)
+    if is_linearizability(name)
+        || name == EVENTUAL
         || consistency::named(name).is_some()
         || transactions::named(name).is_some()
         || broker_files::is_guarantee(name)
@@ -347,6 +417,11 @@ pub fn validate_condition(name: &str) -> Result<(), String> {
 /// The condition by default.
 pub const LINEARIZABILITY: &str = elenchus_checkers::linearizability::NAME;
 
+/// Whether a condition is that one, by either of its names.
+pub(super) fn is_linearizability(name: &str) -> bool {
+    [LINEARIZABILITY, "linearizable"].contains(&name)
+}
+
 fn unknown(name: &str) -> String {
     format!("--model: unknown model `{name}`; expected one of {}, or a FILE.toml", names())
 }
@@ -358,16 +433,17 @@ fn names() -> String {
         .map(|entry| entry.name)
         .chain(broker_files::MODELS)
         .chain(workloads)
+        .chain([maelstrom::KAFKA_BY_MAELSTROM])
         .collect::<Vec<_>>()
         .join(", ")
 }
 
 /// How to read the history: as the user said, or as usual for its format.
-fn choices(job: &Job, format: Format, recording: &Recording) -> Result<Choices, NoModel> {
+fn choices(job: &Job, input: &Input) -> Result<Choices, NoModel> {
     let nil_reads = match job.nil_reads {
         Some(NilReading::Saw) => NilReads::SawNil,
         Some(NilReading::Nothing) => NilReads::SawNothing,
-        None if matches!(format, Format::Edn | Format::EdnLines) => NilReads::SawNothing,
+        None if input.habits.has_unknown_reads => NilReads::SawNothing,
         None => NilReads::SawNil,
     };
     let failed_cas = match job.failed_cas {
@@ -376,8 +452,9 @@ fn choices(job: &Job, format: Format, recording: &Recording) -> Result<Choices, 
     };
     let initial = job.initial.as_deref().map(super::flags::read_value).transpose();
     let initial = initial.map_err(|e| NoModel::Wrong(format!("--initial: {e}")))?;
+    let initial = initial.map(|value| if input.mapping.is_absent(&value) { Value::Nil } else { value });
     // The header of a file is reliable. Nil there means that it has no initial value.
-    let header = recording.header.as_ref().map(|header| header.initial.clone());
+    let header = input.recording.header.as_ref().map(|header| header.initial.clone());
     let initial = initial.or(header.filter(|initial| !initial.is_nil()));
     Ok(Choices { initial, nil_reads, failed_cas, subject: Subject::History })
 }

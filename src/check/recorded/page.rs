@@ -1,6 +1,6 @@
 //! The report of a recorded history: the same page as for a trial, written into a directory of its own.
 
-use super::input::{Input, UNTIMED};
+use super::input::{HABITS, Habits, Input, UNTIMED};
 use super::saved_options;
 use crate::check::dot_file::is_same_file;
 use crate::check::job::Job;
@@ -8,6 +8,7 @@ use crate::check::report;
 use crate::check::verdicts::Verdicts;
 use crate::files::{self, file};
 use elenchus_core::format::jsonl;
+use elenchus_core::plain;
 use elenchus_core::value::Value;
 use elenchus_core::verdict::Verdict;
 use elenchus_secrets::{self as secrets, HistoryFilter};
@@ -32,14 +33,15 @@ pub fn write(
     }
     fs::create_dir_all(folder).map_err(|e| reason(folder, &e))?;
     // The history of an earlier report may be the input.
-    if !is_same_file(&history, &job.history()) {
+    let is_input = is_same_file(&history, &job.history());
+    if !is_input {
         let mut lines = lines(job, input, model);
         if let Some(mut filter) = HistoryFilter::new(secrets::known()) {
             filter.apply(&mut lines);
         }
         files::write_verbatim(&history, &lines).map_err(|e| reason(&history, &e))?;
     }
-    saved_options::write(folder, job, input, model).map_err(|e| reason(folder, &e))?;
+    saved_options::write(folder, job, input, is_input).map_err(|e| reason(folder, &e))?;
     let verdicts_file = folder.join(file::VERDICTS);
     files::write_json(&verdicts_file, &Verdicts::of(verdicts.to_vec()))
         .map_err(|e| reason(&verdicts_file, &e))?;
@@ -76,7 +78,10 @@ fn lines(job: &Job, input: &Input, model: Option<&str>) -> Vec<u8> {
     if header.name.is_empty() {
         header.name.clone_from(&name);
     }
-    header.extra.retain(|(name, _)| name != CHECKED);
+    header.extra.retain(|(name, _)| name != CHECKED && name != HABITS);
+    if input.habits != Habits::default() {
+        header.extra.push((HABITS.into(), plain::to_value(&input.habits)));
+    }
     header.extra.push((CHECKED.into(), Value::str(&name)));
     header.extra.extend(input.sessions.map(|format| (UNTIMED.into(), Value::str(format.name()))));
     let mut out = Vec::new();

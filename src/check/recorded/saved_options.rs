@@ -5,14 +5,14 @@ use super::{flags, jepsen_store, maelstrom};
 use crate::check::job::{FailedCas, Job, NilReading};
 use crate::files::{self, file};
 use crate::settings::custom::is_model_file;
-use elenchus_core::format::Format;
 use serde::{Deserialize, Serialize};
 use std::io;
 use std::path::Path;
 
 const FILE: &str = "check-options.json";
 
-/// The copy of the history has only the keys of `--key`, and its tuples are split, so neither option is repeated.
+/// The copy of the history has only the keys of `--key`, its tuples are split and its names translated, so these options are
+/// not repeated.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 struct SavedOptions {
@@ -24,28 +24,29 @@ struct SavedOptions {
     failed_cas: Option<FailedCas>,
     negative_balances: bool,
     keeps_tuples: bool,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    map: Vec<String>,
 }
 
 /// Stores the options of this job, including those that followed from the file's format and its neighbours.
-pub(super) fn write(directory: &Path, job: &Job, input: &Input, model: Option<&str>) -> io::Result<()> {
+/// If the history in the directory is the input itself, it is not translated, and needs all the rules.
+pub(super) fn write(directory: &Path, job: &Job, input: &Input, is_input: bool) -> io::Result<()> {
     let path = directory.join(FILE);
     if path.exists() && files::read_json::<SavedOptions>(&path).is_err() {
         return Err(io::Error::other(format!("`check` did not write {FILE}; move that file away")));
     }
     let (job, _) = jepsen_store::with_logged_levels(job, input);
     let (job, _) = maelstrom::with_workload(job, input);
-    // The copy is in JSON lines, whose default differs.
-    let is_edn = input.sessions.is_none() && matches!(input.format, Format::Edn | Format::EdnLines);
-    let ignores_nil_reads = is_edn && model.is_some_and(flags::has_nil_reads);
     let options = SavedOptions {
         version: 1,
         model: job.model.as_deref().map(from_anywhere).transpose()?,
         consistency: job.conditions.clone(),
         initial: job.initial.clone(),
-        nil_reads: job.nil_reads.or(ignores_nil_reads.then_some(NilReading::Nothing)),
+        nil_reads: job.nil_reads,
         failed_cas: job.failed_cas,
         negative_balances: job.negative_balances,
         keeps_tuples: job.tuples == Some(false),
+        map: if is_input { job.map.clone() } else { input.mapping.lasting_rules() },
     };
     files::write_json(&path, &options)
 }
@@ -78,6 +79,9 @@ pub(in crate::check) fn restore(job: &mut Job) -> Result<(), String> {
     job.nil_reads = job.nil_reads.or(saved.nil_reads);
     job.failed_cas = job.failed_cas.or(saved.failed_cas);
     job.negative_balances |= saved.negative_balances;
+    if job.map.is_empty() {
+        job.map = saved.map;
+    }
     job.tuples = job.tuples.or(saved.keeps_tuples.then_some(false));
     flags::validate(job).map_err(|why| format!("{}: {why}", saved_at.display()))
 }

@@ -4,12 +4,13 @@
 use super::flags::{READS, TRANSACTIONS};
 use super::input::Input;
 use super::model::LINEARIZABILITY;
+use crate::check::conclude;
 use crate::check::job::{Job, Judged};
 use elenchus_checkers::models::catalogue;
 use elenchus_core::event::{Index, Kind};
+use elenchus_core::figure;
 use elenchus_core::history::{EventRef, History};
 use elenchus_core::value::Value;
-use elenchus_workloads::maelstrom::Challenge;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Extra fields that say where or when an operation ran, or why it failed.
@@ -28,13 +29,13 @@ const METADATA: [&str; 9] = [
 const VALUE_NAMES: &str = "value values val v result output out ret return response input arg args argument";
 const KEY_NAMES: &str = "key keys k object obj register";
 /// The functions that need neither an argument nor a result.
-const WITHOUT_VALUE: [&str; 8] =
-    ["acquire", "release", "delete", "inc", "increment", "dec", "decrement", "crash"];
+const WITHOUT_VALUE: [&str; 10] =
+    ["acquire", "release", "lock", "unlock", "delete", "inc", "increment", "dec", "decrement", "crash"];
 /// The functions whose results only the linearizability checker compares with their arguments.
 const UPDATES: [&str; 8] = ["add", "write", "enqueue", "transfer", "broadcast", "assign", "seek", "release"];
 /// The entries that a model reads in the maps of a function: a part of the model's name, functions, and entries.
 const ENTRIES: [(&str, &str, &str); 5] = [
-    ("", "acquire release", "lock name resource owner client hold permits fence"),
+    ("", "acquire release", "lock name resource owner client hold permits fence token"),
     ("bank", "transfer", "from to amount"),
     ("watch", "watch", "from last next end changes"),
     ("guarded-set", "add", "element token"),
@@ -44,8 +45,8 @@ const ENTRIES: [(&str, &str, &str); 5] = [
 const NAMED_MAX: usize = 8;
 
 /// The operations of a user's own model may mean anything.
-fn is_built_in(model: &str) -> bool {
-    catalogue::named(model).is_some() || Challenge::named(model).is_some()
+pub(super) fn is_built_in(model: &str) -> bool {
+    catalogue::named(model).is_some() || super::maelstrom::challenge(model).is_some()
 }
 
 /// Why no verdict can be trusted, if the file seems to have its keys or values under other names.
@@ -68,9 +69,15 @@ pub(super) fn warn(input: &Input, judged: &mut Judged) {
     judged.notes.extend(other_process(history));
     judged.notes.extend(process_names(history));
     if is_built_in(model) && !TRANSACTIONS.contains(&model) && model != "long-fork" {
-        let has_checked_results = judged.verdicts.iter().all(|verdict| verdict.checker == LINEARIZABILITY);
-        judged.notes.extend(ignored_value(history, model, has_checked_results));
-        judged.notes.extend(ignored_entry(history, model));
+        let has_checked_results = !input.mapping.results().is_empty()
+            || judged.verdicts.iter().any(|verdict| {
+                verdict.checker == LINEARIZABILITY || figure::RESULTS_READ_AS.of(verdict).is_some()
+            });
+        let ignored = [ignored_value(history, model, has_checked_results), ignored_entry(history, model)];
+        for warning in ignored.into_iter().flatten().chain(super::assumed::warnings(input, model)) {
+            conclude::qualify(&mut judged.verdicts, &warning);
+            judged.notes.push(warning);
+        }
     }
 }
 
@@ -115,7 +122,7 @@ fn misnamed_key(history: &History, fields: &BTreeSet<&str>) -> Option<String> {
     };
     let name = fields.iter().filter(|name| is_one_of(KEY_NAMES, name)).find(differs)?;
     Some(format!(
-        "the field `{name}` is not used, but seems to name objects; rename it to `key`, or remove it"
+        "the field `{name}` is not used, but seems to name objects; use --map {name}=key, or --map {name}=ignore"
     ))
 }
 
@@ -151,7 +158,7 @@ fn missing_value(history: &History, fields: &BTreeSet<&str>, is_built_in: bool) 
         let is_suspect = is_built_in && !has_value;
         match alias.or_else(|| others.next().filter(|_| is_suspect)) {
             Some(name) => Some(format!(
-                "`{f}` has no `value`, but the unused field `{name}`; rename it to `value`, or remove it"
+                "`{f}` has no `value`, but the unused field `{name}`; use --map {name}=value, or --map {name}=ignore"
             )),
             None => (is_suspect && !has_values && !is_read(f))
                 .then(|| "no event has a `value`, so nothing was checked".into()),
@@ -188,9 +195,13 @@ fn ignored_value(history: &History, model: &str, has_checked_results: bool) -> O
         let has_revision =
             model == "watch" && matches!(result.as_items(), Some([own, Value::Int(_)]) if own == argument);
         (!is_blank && !has_revision && argument != result).then(|| {
-            let advice = if is_read { "; if it names an object, move it to `key`" } else { "" };
-            let (f, value) =
-                (history.event(call).f, crate::terminal::shortened(&value.to_string()).to_string());
+            let f = history.event(call).f;
+            let value = crate::terminal::shortened(&value.to_string()).to_string();
+            let advice = if is_read {
+                format!("; if it names an object, use --map {f}:value=key")
+            } else {
+                String::new()
+            };
             format!("warning: the {what} {value} of `{f}` (event {at}) is not checked{advice}")
         })
     })

@@ -32,7 +32,7 @@ pub struct CheckArgs {
     /// Check the histories listed in a tab-separated file
     ///
     /// The first line names the columns: file, and any of format, model, initial, consistency,
-    /// negative-balances, verdict, anomalies and note. Paths are relative to the manifest.
+    /// negative-balances, map, verdict, anomalies and note. Paths are relative to the manifest.
     #[arg(long, value_name = "FILE.tsv")]
     manifest: Option<PathBuf>,
     /// Model to check against [default: detected]
@@ -43,7 +43,7 @@ pub struct CheckArgs {
     model: Option<String>,
     /// Consistency model or isolation level
     ///
-    /// Linearizability, a weaker condition for registers, or an isolation level for transactions (see
+    /// Linearizability (also for a bank), a weaker condition for registers, or an isolation level for transactions (see
     /// `elenchus list conditions`). Repeatable.
     #[arg(long = "condition", visible_alias = "consistency", value_name = "NAME", value_delimiter = ',')]
     conditions: Vec<String>,
@@ -57,6 +57,14 @@ pub struct CheckArgs {
     /// One of jsonl, edn, edn-lines, jepsen-log, porcupine-json, plume or dbcop.
     #[arg(long)]
     format: Option<String>,
+    /// Translate the history's own names and values, such as set=write,ping=ignore,Kind=f,-1=absent
+    ///
+    /// Each rule is THEIRS=OURS, or F:THEIRS=OURS for one function. OURS is a function; a field (f, key, value,
+    /// process, type, error, exists, …); `ignore`; or what a result or an error means (absent, failed, refused,
+    /// indeterminate, ok). F:result=previous, new, size, offset, changed or token says what an update returns.
+    /// Repeatable.
+    #[arg(long, value_name = "RULES", allow_hyphen_values = true)]
+    map: Vec<String>,
     /// Check only this key; repeatable
     ///
     /// Give the key as EDN or as plain text.
@@ -211,6 +219,7 @@ fn job(args: &CheckArgs) -> Job {
         nil_reads: args.nil_reads,
         failed_cas: args.failed_cas,
         negative_balances: args.negative_balances,
+        map: args.map.clone(),
         keys: args.keys.clone(),
         tuples: args.tuples.map(|tuples| tuples == YesNo::Yes),
         timeout: args.timeout.as_ref().map_or(job::TIMEOUT, |span| span.0),

@@ -5,11 +5,11 @@ use crate::files::text_file;
 use crate::settings::custom::WorkloadTable;
 use crate::settings::custom::is_model_file;
 use crate::settings::{Campaign, Consistency};
+use elenchus_checkers::models::results::LINEARIZABLE_BANK;
 use elenchus_core::client::Extension;
 use elenchus_workloads::custom::{self, CustomSpec, Model, ModelError, OperationSpec};
 use elenchus_workloads::{AnyOption, FINAL_WAIT, OptionValues};
 use std::num::NonZeroU16;
-use std::path::Path;
 use toml::Spanned;
 
 /// The most operations, final ones included.
@@ -36,8 +36,9 @@ pub(super) fn spec(campaign: &Campaign) -> Result<Option<CustomSpec>, Impossible
     }
     let plain = |all: &[Spanned<OperationSpec>]| all.iter().map(|one| one.get_ref().clone()).collect();
     let spec = CustomSpec {
-        model: table.model.as_ref().map(|name| model(name, &campaign.folder)).transpose()?,
+        model: table.model.as_ref().map(|name| model(name, campaign)).transpose()?,
         initial: table.initial.clone().map(Spanned::into_inner),
+        map: table.map.clone().map(Spanned::into_inner).unwrap_or_default(),
         keys: table.keys.unwrap_or(NonZeroU16::MIN),
         operations_per_key: table.operations_per_key,
         operations: plain(&table.operations),
@@ -99,11 +100,16 @@ fn check_operations(whole: &Spanned<WorkloadTable>) -> Result<(), Impossible> {
     }
 }
 
-fn model(name: &Spanned<String>, directory: &Path) -> Result<Model, Impossible> {
+fn model(name: &Spanned<String>, campaign: &Campaign) -> Result<Model, Impossible> {
+    // A plan cannot tell the default guarantee from the same one on request, and a bank's default is only its total.
+    if name.get_ref() == "bank" && campaign.consistency.as_ref().is_some_and(|asked| asked.chosen().is_none())
+    {
+        return Ok(Model::BuiltIn(LINEARIZABLE_BANK.into()));
+    }
     if !is_model_file(name.get_ref()) {
         return Ok(Model::BuiltIn(name.get_ref().clone()));
     }
-    let path = directory.join(name.get_ref().trim_start_matches("{campaign}/"));
+    let path = campaign.folder.join(name.get_ref().trim_start_matches("{campaign}/"));
     let unreadable = |why: String| refuse(name, format!("model: cannot read {}: {why}", path.display()));
     if path.metadata().is_ok_and(|file| !file.is_file() || file.len() > TABLE_BYTES_MAX) {
         return Err(unreadable("a table model must be a regular file of at most 1 MiB".into()));
@@ -118,6 +124,7 @@ fn locate(whole: &Spanned<WorkloadTable>, error: ModelError) -> Impossible {
         ModelError::Consistency(what) => return impossible("consistency", what),
         ModelError::Model(what) => (table.model.as_ref().map(Spanned::span), format!("model: {what}")),
         ModelError::Initial(what) => (table.initial.as_ref().map(Spanned::span), format!("initial: {what}")),
+        ModelError::Map(what) => (table.map.as_ref().map(Spanned::span), format!("map: {what}")),
         ModelError::Operation(at, what) => {
             (table.operations.iter().chain(&table.finals).nth(at).map(Spanned::span), what)
         }

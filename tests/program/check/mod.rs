@@ -5,6 +5,7 @@ mod flags;
 mod foreign;
 mod kafka;
 mod large;
+mod mapping;
 mod meanings;
 #[path = "../../common/registers.rs"]
 mod registers;

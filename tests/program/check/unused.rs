@@ -98,7 +98,7 @@ fn logs_are_detected_and_unsupported_operations_are_called_so() {
     let store = Store::new("unsupported");
     let send = "send | 'value':[['send',2,9]] | ok 'value':[['send',2,[0,9]]]";
     let poll = "poll | 'value':[['poll']],'final?':true | ok 'value':[['poll',{'2':[[0,9]]}]]";
-    expect(&store, &events(&[send, poll]), "", 0, "workload kafka");
+    expect(&store, &events(&[send, poll]), "", 0, "model kafka");
     let subscribe = "subscribe | 'value':[2] | ok";
     expect(&store, &events(&[send, subscribe]), "", 2, "before the final polls");
     expect(&store, &events(&[send, subscribe, "pause | 'value':[2] | ok"]), "", 254, "no operation `pause`");

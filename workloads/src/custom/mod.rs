@@ -136,12 +136,16 @@ impl Workload for Custom {
     }
 
     fn writes(&self) -> Option<Vec<&'static str>> {
+        let mapping = self.spec.mapping().unwrap_or_default();
         let is_write = |operation: &&OperationSpec| {
-            let by_name = || Access::of(operation.f.name(), &Value::Nil, None) == Access::Write;
-            operation.write.unwrap_or_else(|| operation.f.name() == "txn" || by_name())
+            let f = mapping.function(operation.f.name());
+            operation.write.unwrap_or_else(|| f == "txn" || Access::of(f, &Value::Nil, None) == Access::Write)
         };
         let writes = || self.spec.all().filter(is_write).map(|operation| operation.f.name()).collect();
-        self.spec.all().any(|operation| operation.write.is_some()).then(writes)
+        let is_declared = |operation: &OperationSpec| {
+            operation.write.is_some() || mapping.function(operation.f.name()) != operation.f.name()
+        };
+        self.spec.all().any(is_declared).then(writes)
     }
 
     fn checkers(&self) -> Vec<Box<dyn Checker>> {

@@ -16,6 +16,9 @@ pub struct CustomSpec {
     /// The model's initial value.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub initial: Option<serde_json::Value>,
+    /// The rules that translate the operations and their results for the model.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub map: Vec<String>,
     /// How many keys are in use at a time.
     pub keys: NonZeroU16,
     /// After how many operations a key is replaced by a new one.

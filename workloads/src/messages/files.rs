@@ -54,11 +54,24 @@ pub fn checker(
     Ok(Box::new(File { guarantee, placement }))
 }
 
-/// The checker `kafka` for a history with these functions, if they are those of a real Kafka driver. Maelstrom's
-/// consumers choose their own offsets, and its verdicts must be kept.
-pub fn kafka_checker(functions: &BTreeSet<&str>) -> Option<Box<dyn Checker>> {
-    let has_driver = ["txn", "subscribe", "debug-topic-partitions"].iter().any(|f| functions.contains(f));
-    has_driver.then(|| Box::new(super::topics::Kafka { loss_timeout: LOSS_TIMEOUT_DEFAULT }) as _)
+/// The checker `kafka`, with the rules of a real driver.
+pub fn kafka_checker() -> Box<dyn Checker> {
+    Box::new(super::topics::Kafka { loss_timeout: LOSS_TIMEOUT_DEFAULT })
+}
+
+/// Whether the operations have Kafka's steps, going by the first one that has any.
+pub fn is_of_kafka(history: &History) -> bool {
+    let may_have_steps = |f: &str| matches!(f, "send" | "poll" | "txn");
+    if !history.names().iter().any(|f| may_have_steps(f)) {
+        return false;
+    }
+    let mut calls = history.invocations().filter(|call| may_have_steps(history.event_without_value(*call).f));
+    let first = calls.find_map(|call| {
+        let steps = history.uncached_value(call);
+        let verb = items(items(&steps).first()?).first()?.as_text()?;
+        Some(matches!(verb, "send" | "poll" | "commit-offsets" | "abort" | "fence"))
+    });
+    first == Some(true)
 }
 
 struct File {

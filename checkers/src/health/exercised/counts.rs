@@ -2,7 +2,7 @@
 
 use super::Exercised;
 use elenchus_core::access::Access;
-use elenchus_core::event::Kind;
+use elenchus_core::event::{Index, Kind};
 use elenchus_core::fault_log;
 use elenchus_core::history::{EventRef, History};
 use elenchus_core::value::Value;
@@ -41,6 +41,11 @@ impl Counts {
         let mut racing = FxHashSet::default();
         // By key and value, where each write that has not been read back was acknowledged.
         let mut unread: FxHashMap<Id, FxHashMap<Id, _>> = FxHashMap::default();
+        let has_other_readers = history.names().iter().any(|f| matches!(&**f, "watch" | "txn"));
+        let mut last_events = vec![0; history.keys().len()];
+        for index in 0..history.len() as Index {
+            history.key_id(index).into_iter().for_each(|key| last_events[key as usize] = index);
+        }
         for event in crate::trial::client_events(history) {
             let call = history.partner(event.index).map_or(event.index, |other| other.min(event.index));
             let call = EventRef { value: &history.uncached_value(call), ..history.event_without_value(call) };
@@ -89,6 +94,13 @@ impl Counts {
                         counts.read_back += 1;
                     }
                 }
+            }
+            // A long trial retires most of its keys. Only watches and transactions read keys that they do not name.
+            if !has_other_readers
+                && let Some(key) = history.key_id(event.index)
+                && last_events[key as usize] == event.index
+            {
+                unread.remove(&id(&history.keys()[key as usize]));
             }
         }
         counts

@@ -9,12 +9,12 @@
 //! The history is linearizable only if no two adds started from the same value or from a value that another
 //! one skipped, and no operation returned before the call of one that must precede it. The gaps are filled by
 //! [`super::equal_amounts`] (if all these amounts are equal) and [`super::subset_sums`] (if they differ, but
-//! all adds are indeterminate). Completed adds of different amounts among reads are left to the bounds and to
-//! the search.
+//! all adds are indeterminate). Completed adds of different amounts among reads are left to the bounds, and then to
+//! [`sums`].
 
 use super::observations::{Observations, Seen, Task};
 use super::{Counter, bounds, equal_amounts, subset_sums};
-use crate::linearizability::{NEVER, Position, Shortcut};
+use crate::linearizability::{NEVER, Position, Shortcut, sums};
 
 /// The operations that saw one value: reads, or one add that returned the value.
 #[derive(Clone, Copy, Debug)]
@@ -40,8 +40,11 @@ pub(super) fn decide(counter: &Counter, tasks: &[Task<'_>]) -> Option<Shortcut> 
     if observations.seen.is_empty() {
         return Some(Shortcut::Linearizable);
     }
+    let by_sums = |observations: &Observations| {
+        bounds::refute(tasks, observations).or_else(|| sums::decide(counter, tasks))
+    };
     if !observations.grows {
-        return bounds::refute(tasks, &observations);
+        return by_sums(&observations);
     }
     observations.seen.sort_unstable();
     let blocks = match blocks(tasks, &observations.seen) {
@@ -53,12 +56,19 @@ pub(super) fn decide(counter: &Counter, tasks: &[Task<'_>]) -> Option<Shortcut> 
     let amounts = unseen.iter().map(|add| add.amount);
     let amounts = amounts.chain(chain.observations.optional.iter().map(|add| add.after - add.before));
     let same = |amount: i64| amounts.clone().all(|other| other == amount);
-    match amounts.clone().next() {
+    let by_gaps = match amounts.clone().next() {
         None => Some(chain.judge_without_adds()),
         Some(amount) if same(amount) => equal_amounts::decide(&chain, amount),
         Some(_) if unseen.iter().all(|add| add.done == NEVER) => subset_sums::decide(&chain),
-        Some(_) => bounds::refute(tasks, &chain.observations),
-    }
+        Some(_) => None,
+    };
+    by_gaps.or_else(|| by_sums(&chain.observations))
+}
+
+/// Whether each value lies within its bounds, which a reset makes meaningless.
+pub(super) fn is_within_bounds(counter: &Counter, tasks: &[Task<'_>]) -> bool {
+    Observations::new(counter, tasks)
+        .is_some_and(|observations| bounds::refute(tasks, &observations).is_none())
 }
 
 /// The blocks in the order of their values. An error holds operations that contradict each other.

@@ -20,6 +20,11 @@ impl Insight for Counter {
         chain::decide(self, tasks)
     }
 
+    fn weaker_guarantee(&self, tasks: &[Task<'_, Counter>]) -> Option<&'static str> {
+        chain::is_within_bounds(self, tasks)
+            .then_some("every read is within its bounds, which is all that Jepsen's counter checker tests")
+    }
+
     fn key_text(&self, key: &Value) -> Option<String> {
         (!key.is_nil()).then(|| key.to_string())
     }

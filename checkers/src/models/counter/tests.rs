@@ -7,13 +7,14 @@ use crate::linearizability::tests::random::compare_many;
 use crate::linearizability::tests::tally::assert_counts;
 use crate::linearizability::tests::{Tally, compare, judge, search_says};
 use crate::linearizability::{Insight, Shortcut, Task, check_operations};
-use crate::models::testing::{check_sentence, verdict_on};
+use crate::models::testing::{check_sentence, compare_with_search, operations_of, verdict_on};
 use crate::sample::size;
 use crate::synthetic::Simulation;
 use elenchus_core::budget::Budget;
 use elenchus_core::operation::Operation;
 use elenchus_core::random::{Rng, Seed};
 use elenchus_core::verdict::{Validity, Verdict};
+use std::time::Duration;
 
 type CounterOperation = Operation<CounterOp, CounterRet>;
 
@@ -156,7 +157,7 @@ const UNITS: &str = "r0 r1 r2 +1 +1? f1@0 f1@1 f1? f1@0~ f1@1~ r!1";
 
 #[test]
 fn all_histories_of_four_increments_and_reads_agree_with_the_oracle() {
-    assert_counts(up_to(UNITS, 4), [(11, 7, 11), (143, 65, 143), (2442, 833, 2438), (51269, 12451, 51173)]);
+    assert_counts(up_to(UNITS, 4), [(11, 7, 11), (143, 65, 143), (2442, 833, 2442), (51269, 12451, 51269)]);
 }
 
 #[test]
@@ -173,7 +174,7 @@ fn all_histories_of_five_fetches_agree_with_the_oracle() {
 fn all_histories_of_different_amounts_agree_with_the_oracle() {
     assert_counts(
         up_to("r1 r2 r3 +1 +2? +1? f1@0 f2@0 f1@2 f2@1 f3@0 f2@1~ f1@2~", 4),
-        [(13, 8, 13), (208, 68, 208), (4433, 734, 4309), (117058, 9123, 113706)],
+        [(13, 8, 13), (208, 68, 208), (4433, 734, 4433), (117058, 9123, 117042)],
     );
 }
 
@@ -181,7 +182,7 @@ fn all_histories_of_different_amounts_agree_with_the_oracle() {
 fn all_histories_of_decrements_agree_with_the_oracle() {
     assert_counts(
         up_to("r0 r-1 r-2 -1 -1? f-1@0 f-1@-1 f-1@0~ f-2@-1 r1", 4),
-        [(10, 5, 10), (135, 43, 135), (2460, 455, 2458), (55729, 5185, 55701)],
+        [(10, 5, 10), (135, 43, 135), (2460, 455, 2460), (55729, 5185, 55729)],
     );
 }
 
@@ -189,7 +190,7 @@ fn all_histories_of_decrements_agree_with_the_oracle() {
 fn all_histories_with_both_signs_and_resets_agree_with_the_oracle() {
     assert_counts(
         up_to("r0 r1 r2 +1 +2? -1 -1? f1@0 f-1@1 =1 =0? +1!1", 4),
-        [(12, 8, 10), (186, 86, 126), (3874, 1406, 2065), (100343, 30334, 45130)],
+        [(12, 8, 10), (186, 86, 135), (3874, 1406, 2460), (100343, 30334, 55727)],
     );
 }
 
@@ -197,20 +198,20 @@ fn all_histories_with_both_signs_and_resets_agree_with_the_oracle() {
 fn all_histories_with_another_initial_value_agree_with_the_oracle() {
     assert_counts(
         of_all(&Counter { initial: 5 }, "r5 r6 r4 +1 +1? f1@5 f1@6 +2? f-1@5", 4),
-        (34691, 4784, 30259),
+        (34691, 4784, 34673),
     );
 }
 
 #[test]
 #[ignore = "long: a large enumeration"]
 fn all_histories_of_five_operations_with_refusals_and_resets_agree_with_the_oracle() {
-    assert_counts(judged("r0 r1 +1 -1? f1@0 =1 =0? r!1 +1!", 5), (798073, 326439, 263463));
+    assert_counts(judged("r0 r1 +1 -1? f1@0 =1 =0? r!1 +1!", 5), (798073, 326439, 301569));
 }
 
 #[test]
 #[ignore = "long: a large enumeration"]
 fn all_histories_of_five_increments_and_reads_agree_with_the_oracle() {
-    assert_counts(judged("r0 r1 r2 r3 +1 +1? f1@0 f1@1 f1? f1@1~", 5), (991912, 88995, 990547));
+    assert_counts(judged("r0 r1 r2 r3 +1 +1? f1@0 f1@1 f1? f1@1~", 5), (991912, 88995, 991906));
 }
 
 fn choose(amounts: &'static [i64]) -> impl FnMut(&mut Rng, usize, &i128) -> CounterOp {
@@ -346,6 +347,54 @@ fn a_contradiction_is_reported_if_the_failing_prefix_is_unknown() {
     let verdict = check_operations(&Counter::default(), &operations, &Budget::unlimited());
     assert_eq!((verdict.validity, verdict.class.as_deref()), (Validity::Invalid, Some("stale-read")));
     assert_eq!(verdict.anomalies[0].operations.len(), 2);
+}
+
+/// A history of a correct counter in which half of the operations are reads, and the adds return nothing.
+fn blind_adds(simulation: Simulation, amounts: &[i64]) -> Vec<CounterOperation> {
+    let choose = |rng: &mut Rng, _: usize, _: &i128| match rng.chance(1, 2) {
+        true => read(),
+        false => add(*rng.pick(amounts), Tells::Nothing),
+    };
+    simulation.run(&Counter::default(), 0, choose, answer)
+}
+
+#[test]
+fn different_amounts_with_timeouts_need_no_search() {
+    for amounts in [&[0, 1, 2, 3, 4][..], &[-2, -1, 1, 3], &[17, 1_003, 40_961, 5, 777]] {
+        let simulation = Simulation { operations: 1_500, clients: 10, doubt_permille: 50, seed: 4 };
+        let verdict =
+            check_operations(&Counter::default(), &blind_adds(simulation, amounts), &Budget::unlimited());
+        let searched = verdict.figures["keys_searched"].as_u64();
+        assert_eq!((verdict.validity, searched), (Validity::Valid, Some(0)), "{amounts:?}");
+    }
+}
+
+/// These are longer than the stretch that a refutation looks at.
+#[test]
+fn the_search_agrees_on_different_amounts() {
+    for amounts in [&[1, 2, 5][..], &[-2, 1, 3]] {
+        let history = |seed| {
+            let simulation = Simulation { operations: 150, clients: 3, doubt_permille: 20, seed };
+            let mut operations = blind_adds(simulation, amounts);
+            corrupt(&mut Seed(seed).rng(), &mut operations[110..125]);
+            operations
+        };
+        let (decided, refuted) = compare_with_search(&Counter::default(), 80, history);
+        assert!(decided >= 60 && (10..=60).contains(&refuted), "{amounts:?}: {decided} {refuted}");
+    }
+}
+
+#[test]
+fn an_undecided_counter_reports_its_bounds() {
+    // No subset of these even amounts is odd, and there are too many to try.
+    let amounts: Vec<String> =
+        (0..60_i64).map(|n| format!("+{}?", 2 * (n * n * n * 7_919 % 1_000_003 + 1))).collect();
+    let mut rows: Vec<_> = (0..).zip(&amounts).map(|(at, name)| (name.as_str(), at, at, 100)).collect();
+    rows.push(("r30000001", 60, 101, 102));
+    let operations = operations_of::<Counter>(&rows, operation);
+    let budget = Budget::new(Duration::from_secs(60), 1 << 20);
+    let verdict = check_operations(&Counter::default(), &operations, &budget);
+    assert!(verdict.validity == Validity::Unknown && verdict.why.contains("within its bounds"), "{verdict}");
 }
 
 /// Long histories need no search, and a single wrong answer in them is found.

@@ -10,6 +10,7 @@
 //! by releases whose text no acquire has. If a log does not show which it is (no text is repeated, or the
 //! values are numbers), it is checked both ways, and there is a verdict only if both agree.
 
+use super::owners;
 use elenchus_core::budget::Budget;
 use elenchus_core::checker::{Checker, Unwatched, Watch};
 use elenchus_core::event::{Event, Index, Kind};
@@ -48,22 +49,23 @@ impl Checker for NamedLocks {
             .invocations()
             .any(|call| is_about_locks(&history.event(call)) && says_more(history.value(call)))
         {
-            return self.checker.check_watched(history, budget, watch);
+            return owners::check(&*self.checker, history, budget, watch);
         }
         let meaning = meaning(history, numbers);
         let named = names_in_keys(history, &names(history, meaning != Meaning::Requests, numbers), numbers)?;
         if meaning != Meaning::Unclear {
-            return self.checker.check_watched(&named, budget, watch);
+            return owners::check(&*self.checker, &named, budget, watch);
         }
-        let apart = self.checker.check(&named, budget)?;
-        let as_one = self.checker.check(&names_in_keys(history, &HashMap::new(), numbers)?, budget)?;
+        let check = |history: &History| owners::check(&*self.checker, history, budget, &Unwatched);
+        let apart = check(&named)?;
+        let as_one = check(&names_in_keys(history, &HashMap::new(), numbers)?)?;
         if apart.validity == as_one.validity {
             return Ok(apart);
         }
         let why = format!(
             "cannot tell whether the values of `acquire` name locks or requests: the history is {} if \
              each names a separate lock, and {} if there is only one lock; write {{:lock \"a\"}} for lock \
-             \"a\", or omit the value if there is only one",
+             \"a\", or choose with --map acquire:value=key,release:value=key or --map acquire:value=ignore,release:value=ignore",
             validity_text(apart.validity),
             validity_text(as_one.validity)
         );

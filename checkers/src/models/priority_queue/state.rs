@@ -13,6 +13,7 @@ use std::sync::Arc;
 pub struct Heap {
     root: Tree,
     hash: u64,
+    count: usize,
 }
 
 type Tree = Option<Arc<Node>>;
@@ -47,20 +48,23 @@ impl Heap {
     pub fn with(&self, value: i64) -> Heap {
         let (less, count, more) = split(&self.root, value);
         let root = join(less, value, count + 1, more);
-        Heap { root, hash: self.hash.wrapping_add(scatter(value)) }
+        Heap { root, hash: self.hash.wrapping_add(scatter(value)), count: self.count + 1 }
     }
 
     /// The heap with this number once less, if it is inside.
     pub fn without(&self, value: i64) -> Heap {
         let (less, count, more) = split(&self.root, value);
-        match count {
-            0 => self.clone(),
-            1 => Heap { root: merge(less, more), hash: self.hash.wrapping_sub(scatter(value)) },
-            _ => Heap {
-                root: join(less, value, count - 1, more),
-                hash: self.hash.wrapping_sub(scatter(value)),
-            },
-        }
+        let root = match count {
+            0 => return self.clone(),
+            1 => merge(less, more),
+            _ => join(less, value, count - 1, more),
+        };
+        Heap { root, hash: self.hash.wrapping_sub(scatter(value)), count: self.count - 1 }
+    }
+
+    /// How many numbers it holds, with their repetitions.
+    pub(in crate::models) fn count(&self) -> usize {
+        self.count
     }
 
     /// The number of distinct values.

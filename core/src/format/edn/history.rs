@@ -12,6 +12,7 @@ use crate::format::encoding::decode;
 use crate::format::fields::{Fields, escape, set_once, unescape};
 use crate::format::text::{Bytes, ParseError, ReadError, ended, line_end, push_u64};
 use crate::history::{EventRef, History, HistoryBuilder, Malformed};
+use crate::mapping::IGNORED;
 use crate::process::Process;
 use crate::time::Time;
 use crate::value::Value;
@@ -241,12 +242,17 @@ fn read_field<'a>(
         return reader.expected(&format!("a value for the key :{key}"));
     }
     let at = reader.at;
+    let key = match builder.mapping().and_then(|mapping| mapping.event_field(&key)) {
+        Some(IGNORED) => return reader.value(0).map(drop),
+        Some(ours) => Cow::Borrowed(ours),
+        None => key,
+    };
     let value = match (key.as_ref(), reader.peek()) {
         ("type" | "f", Some(b':')) => Err(reader.keyword()?),
         _ => Ok(reader.value(0)?),
     };
     let set = match (key.as_ref(), value) {
-        ("type", Err(name)) => kind(name).and_then(|kind| set_once(&mut fields.kind, ":type", kind)),
+        ("type", Err(name)) => kind(builder, name).and_then(|kind| set_once(&mut fields.kind, ":type", kind)),
         ("type", Ok(other)) => Err(wrong_kind(&other.to_string())),
         ("f", Err(name)) => set_once(&mut fields.f, ":f", Cow::Borrowed(name)),
         ("f", Ok(value)) => set_once(&mut fields.f, ":f", Cow::Owned(name_of(&value).into_owned())),
@@ -265,8 +271,8 @@ fn read_field<'a>(
     set.map_err(|what| ParseError::new(at, what))
 }
 
-fn kind(name: &str) -> Result<Kind, String> {
-    Kind::named(name).ok_or_else(|| wrong_kind(&format!(":{name}")))
+fn kind(builder: &HistoryBuilder, name: &str) -> Result<Kind, String> {
+    builder.kind_named(name).ok_or_else(|| wrong_kind(&format!(":{name}")))
 }
 
 fn wrong_kind(found: &str) -> String {

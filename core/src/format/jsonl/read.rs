@@ -15,6 +15,7 @@ use crate::format::fields::{Fields, set_once, unescape, whole};
 use crate::format::json::Reader;
 use crate::format::text::{ParseError, ReadError, ended, line_end};
 use crate::history::HistoryBuilder;
+use crate::mapping::IGNORED;
 use crate::process::{NodeId, Process};
 use crate::time::Time;
 use crate::value::Value;
@@ -192,7 +193,9 @@ fn read_fields<'a>(reader: &mut Reader<'a>, content: &mut Content) -> Result<Fie
         reader.peek();
         let at = reader.at;
         let builder = &mut content.builder;
-        let set = match name.as_ref() {
+        let ours = builder.mapping().and_then(|mapping| mapping.event_field(&name));
+        let set = match ours.unwrap_or(&name) {
+            IGNORED if ours.is_some() => reader.value(0).map(|_| Ok(()))?,
             "index" | "time" if skip_absent(reader) => Ok(()),
             "index" => {
                 let index = natural(reader, "index", u64::MAX)?;
@@ -214,8 +217,8 @@ fn read_fields<'a>(reader: &mut Reader<'a>, content: &mut Content) -> Result<Fie
                 fields.extra.extend(name.map(|name| (builder.extra_name("process"), name)));
                 set_once(&mut fields.process, "process", process)
             }
-            "type" => set_once(&mut fields.kind, "type", kind(reader)?),
-            "f" => set_once(&mut fields.f, "f", text(reader)?),
+            "type" => set_once(&mut fields.kind, "type", kind(reader, builder)?),
+            "f" => set_once(&mut fields.f, "f", function(reader, builder)?),
             "key" => set_once(&mut fields.key, "key", reader.value(0)?),
             "value" => set_once(&mut fields.value, "value", reader.value(0)?),
             "error" => set_once(&mut fields.error, "error", reader.value(0)?),
@@ -337,10 +340,25 @@ fn process(
     number.map(|process| (process, None))
 }
 
-fn kind(reader: &mut Reader<'_>) -> Result<Kind, Box<ParseError>> {
+/// A function may be a number if a rule gives it a name.
+fn function<'a>(reader: &mut Reader<'a>, builder: &HistoryBuilder) -> Result<Cow<'a, str>, Box<ParseError>> {
+    let at = reader.at;
+    if reader.peek() == Some(b'"') {
+        return reader.string();
+    }
+    let name = reader.value(0)?.to_string();
+    match builder.mapping() {
+        Some(mapping) if mapping.renamed_function(&name).is_some() || mapping.ignores(&name) => {
+            Ok(name.into())
+        }
+        _ => Err(ParseError::new(at, "expected a string")),
+    }
+}
+
+fn kind(reader: &mut Reader<'_>, builder: &HistoryBuilder) -> Result<Kind, Box<ParseError>> {
     let at = reader.at;
     let name = text(reader)?;
-    Kind::named(&name).ok_or_else(|| {
+    builder.kind_named(&name).ok_or_else(|| {
         let what = format!("expected \"invoke\", \"ok\", \"fail\" or \"info\", found \"{name}\"");
         ParseError::new(at, what)
     })
