@@ -36,7 +36,7 @@ impl Mapping {
             if let Some(done) = done {
                 self.translate_event(done);
                 // The completion of an update often repeats its argument.
-                if done.value == argument && is_update(call) {
+                if done.value == argument && !argument.is_nil() && is_update(call) {
                     done.value = call.value.clone();
                 }
             }

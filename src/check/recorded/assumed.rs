@@ -46,7 +46,10 @@ fn only_true(input: &Input, model: &str) -> Option<String> {
 fn echoed_amounts(input: &Input, model: &str) -> Option<String> {
     input.habits.go.as_ref().filter(|_| model == "counter")?;
     let is_echo = |argument: &Value, result: &Value| !result.is_nil() && argument == result;
-    let f = ["add", "inc", "increment"].into_iter().find(|f| always_returns(input, f, is_echo))?;
+    // The argument of a single update is also the new count.
+    let is_repeated = |f: &str| successes(&input.recording.history, f).nth(1).is_some();
+    let mut functions = ["add", "inc", "increment"].into_iter();
+    let f = functions.find(|f| is_repeated(f) && always_returns(input, f, is_echo))?;
     Some(format!(
         "warning: every `{f}` returns its argument, which is not checked; if that is the count, use --map {f}:result=new"
     ))
