@@ -138,7 +138,12 @@ fn unknown_fields_are_an_error_with_line_and_column() {
         41,
         "expected a return after the call at 5, found 1; omit it if the operation never returned",
     );
-    refuses("[{\"Input\":{\"f\":1},\"Call\":5}]", 1, 11, "expected a function name, found 1");
+    refuses(
+        "[{\"Input\":{\"f\":7},\"Call\":5}]",
+        1,
+        11,
+        "expected a function: its name, or 0 (get), 1 (put), 2 (append), found 7; name it as in --map 7=delete",
+    );
     refuses(r#"{"Input":{"f":"read"},"Call":1.5}"#, 1, 30, "expected a time as a 64-bit integer, found 1.5");
     refuses("[{\"Call\":1}\n {}]", 1, 2, "this operation has no \"Input\"");
     refuses("[{\"Call\":1,\"Input\":{\"f\":\"read\"}}\n {}]", 2, 2, "expected `,` or `]`, found `{`");

@@ -418,7 +418,8 @@ const BANK: &[(&str, &str)] = &[
     ("", "transfer {:from 0 :to 1 :amount 2}; read -> {0 3 1 7}"),
     ("*", "transfer {:from 0 :to 1 :amount 2}; read -> {0 3 1 5}"),
     ("*", "transfer {:from 0 :to 1 :amount 6}; read -> {0 -1 1 11}"),
-    ("*", "transfer {:from 0 :to 1 :amount 5}; read -> {1 10}"),
+    ("", "transfer {:from 0 :to 1 :amount 5}; read -> {1 10}"),
+    ("*", "transfer {:from 0 :to 1 :amount 4}; read -> {1 9}"),
 ];
 
 const WATCH: &[(&str, &str)] = &[

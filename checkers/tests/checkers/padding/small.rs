@@ -7,7 +7,7 @@ use elenchus_core::event::{self, Event, Index};
 use elenchus_core::history::History;
 use elenchus_core::model::Model;
 use elenchus_core::operation::Operation;
-use elenchus_core::outcome::Outcome;
+use elenchus_core::outcome::{Failure, Outcome};
 use elenchus_core::random::Seed;
 use elenchus_core::time::Time;
 use elenchus_core::verdict::Validity;
@@ -54,11 +54,28 @@ where
         }
         // The oracle gets the operations as they were recorded, which can say less than the generated ones.
         let history = synthetic::history(&vocabulary, &operations);
-        let operations = history.operations(&vocabulary).expect("recorded operations");
+        let mut operations = history.operations(&vocabulary).expect("recorded operations");
+        operations.iter_mut().for_each(|operation| explain_refused_write(&vocabulary, operation));
         let expected = if common::oracle(&model, &operations) { Validity::Valid } else { Validity::Invalid };
         let reads = operations.iter().filter(|o| !o.outcome.is_info() && model.inert(&o.op, &o.outcome));
         Small { reads: reads.map(|o| o.call).collect(), history, expected, is_linearizability: true }
     })
+}
+
+/// No state makes a register or a key refuse a write. In a recorded history, that is at most a read.
+fn explain_refused_write<V: Vocabulary>(vocabulary: &V, operation: &mut Operation<V::Op, V::Ret>) {
+    let call = vocabulary.encode_op(&operation.op);
+    let decode = |f, argument| vocabulary.decode_op(f, call.key.as_ref(), &script::value(argument));
+    let is_write = matches!(call.f, "write" | "put" | "append" | "delete") && decode("cas", "[1 2]").is_ok();
+    match &operation.outcome {
+        Outcome::Fail(Failure::Refused(None)) if is_write => operation.outcome = Outcome::not_done("refused"),
+        Outcome::Fail(Failure::Refused(Some(saw))) if is_write => {
+            let saw = vocabulary.encode_ret(&operation.op, saw);
+            operation.op = decode("read", "nil").or_else(|_| decode("get", "nil")).expect("a read");
+            operation.outcome = Outcome::Ok(vocabulary.decode_ok(&operation.op, &saw).expect("a value"));
+        }
+        _ => {}
+    }
 }
 
 /// One of these scripts. Each comes with the names of the checkers that must find it invalid, or with `*`
