@@ -79,7 +79,7 @@ final class Connection {
 
   private Object execute(Request request) throws Throwable {
     if ("open".equals(request.op())) {
-      client = server.opener.open(node(request));
+      client = server.opener.open(node(request, (Long) request.field("process")));
       return null;
     }
     if (client == null) {
@@ -88,9 +88,9 @@ final class Connection {
     return server.methods.call(client, request);
   }
 
-  private static Node node(Request open) {
+  static Node node(Request open, long process) {
     Map<String, String> addresses = new HashMap<>();
     ((Map<?, ?>) open.field("addresses")).forEach((name, address) -> addresses.put((String) name, (String) address));
-    return new Node(open.text("node"), open.text("ip"), addresses, (Long) open.field("process"));
+    return new Node(open.text("node"), open.text("ip"), addresses, process);
   }
 }

@@ -5,12 +5,31 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 import java.io.BufferedReader;
 import java.io.InputStreamReader;
 import java.io.PrintStream;
+import java.nio.file.Path;
+import java.time.Duration;
+import java.util.Arrays;
+import java.util.Collection;
 import java.util.HashMap;
+import java.util.List;
 import java.util.Map;
+import java.util.Objects;
+import java.util.Random;
+import java.util.concurrent.Callable;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.TimeUnit;
 
-/** Turns a {@link Client} into a client program. */
+/**
+ * Turns a {@link Client}, a model, a generator and a live check into a test program.
+ *
+ * <p>Elenchus starts a separate process for each of these parts. Each {@code serve} method returns
+ * at once unless its part is wanted, so one {@code main} can call several of them in any order.
+ *
+ * <p>Arguments and results are JSON: maps, lists, strings, booleans, {@code null} and numbers.
+ * <b>An integer always arrives as a {@link Long}</b>, even if it was sent as an {@code int}, or as a
+ * {@code BigInteger} if it is too large. A {@code Long} never equals an {@code Integer}, so {@code
+ * result.equals(items.size())} is always false, and makes a correct system seem invalid. Compare
+ * results with {@link #matches}, and keep numbers as {@code long} in states.
+ */
 public final class Elenchus {
   /** Opens one connection. */
   @FunctionalInterface
@@ -19,7 +38,125 @@ public final class Elenchus {
     C open(Node node) throws Exception;
   }
 
+  // These types are nested, because `import elenchus.*` would make their names clash with those of drivers.
+
+  /** The step function of a model whose states have the type {@code S}. */
+  @FunctionalInterface
+  public interface Model<S> {
+    /**
+     * Returns the next state, or {@code null} if this result is impossible. It must not change the state.
+     *
+     * @param result {@link Elenchus#UNKNOWN} for an indeterminate operation, and a {@link Refused} for a refused one
+     */
+    S step(S state, String f, Object argument, Object result) throws Exception;
+  }
+
+  /** The step function of a model in which several states can follow an operation. */
+  @FunctionalInterface
+  public interface NondeterministicModel<S> {
+    /** Returns all states that can follow, which are none if this result is impossible. See {@link Model#step}. */
+    Collection<? extends S> step(S state, String f, Object argument, Object result) throws Exception;
+  }
+
+  /** Splits a history into independent objects, in place of the recorded keys. */
+  @FunctionalInterface
+  public interface KeyFunction {
+    /** Names the object of an operation, with any JSON value. */
+    Object key(String f, Object argument) throws Exception;
+  }
+
+  /** Chooses the operations of a trial. */
+  @FunctionalInterface
+  public interface Generator {
+    /**
+     * Returns the next operation of a key.
+     *
+     * @param earlier the operations of the same key, oldest first, including those that still run. Its size is
+     *     therefore a value that the key has not seen.
+     */
+    Call generate(Random random, List<Operation> earlier) throws Exception;
+  }
+
+  /** A check that runs after healing, while the nodes are up. */
+  @FunctionalInterface
+  public interface Check {
+    /** Reports each violation to the trial. An exception makes the verdict unknown, unless there is a violation. */
+    void check(Trial trial) throws Exception;
+  }
+
+  /** What a model gets as the result of a refused operation. {@code found} is the {@link RefusedException}'s. */
+  public record Refused(Object found) {}
+
+  /** An operation to send: its function, and its argument as JSON. */
+  public record Call(String f, Object value) {
+    /** An operation without an argument. */
+    public Call(String f) {
+      this(f, null);
+    }
+  }
+
+  /** How an operation has ended. It is {@code INFO} as long as there is no reply. */
+  public enum Outcome { OK, REFUSED, FAIL, INFO }
+
+  /**
+   * An operation of the trial.
+   *
+   * @param index in a generator, its position among the operations of its key; in a check, that in the history
+   * @param result what it has returned, what its refusal has found, or else {@link Elenchus#UNKNOWN}
+   */
+  public record Operation(String f, Object key, Object value, long index, Outcome type, Object result) {
+    /** Returns whether it has succeeded, and so has a result. */
+    public boolean ok() {
+      return type == Outcome.OK;
+    }
+
+    Operation completed(Outcome type, Object result) {
+      return new Operation(f, key, value, index, type, result);
+    }
+  }
+
+  /** The healed cluster, and the history so far. */
+  public interface Trial {
+    /** Returns the directory of the trial. */
+    Path directory();
+
+    /** Returns all nodes. */
+    List<Node> nodes();
+
+    /** Returns the node of this name, such as {@code n1}. */
+    Node node(String name);
+
+    /** Returns the operations of these functions, or all, in the order of their invocations. */
+    List<Operation> operations(String... functions);
+
+    /** Returns the key of a custom workload's operation, as its client got it. */
+    String clientKey(Object key);
+
+    /** Reports a violation. {@code name} is its class, such as {@code lost-job}. */
+    void report(String name, String reason, Operation... operations);
+
+    /** Waits for a backlog, which counts as stalled after 15 s. See {@link #drain(Callable, Duration)}. */
+    default <T> T drain(Callable<T> backlog) throws Exception {
+      return drain(backlog, Duration.ofSeconds(15));
+    }
+
+    /**
+     * Waits until {@code backlog} returns 0 or an empty collection, for as long as it shrinks. Returns what is left.
+     *
+     * <p>It is the violation {@code stalled-backlog} if nothing leaves the backlog for the time {@code stalled}. If
+     * it still shrinks when the check's time is nearly up, the check ends, and is unknown unless it has found a
+     * violation.
+     */
+    <T> T drain(Callable<T> backlog, Duration stalled) throws Exception;
+  }
+
+  private enum Unknown { UNKNOWN }
+
+  /** The result of an operation that got no reply. It may have had any result. */
+  public static final Object UNKNOWN = Unknown.UNKNOWN;
+
   private static final long EXIT_MILLIS_MAX = 1000;
+  private static final Duration CHECK_TIMEOUT = Duration.ofMinutes(2);
 
   final Opener<?> opener;
   final Methods methods;
@@ -33,9 +170,12 @@ public final class Elenchus {
 
   /**
    * Serves requests until standard input ends, and then exits. From now on, {@code System.out} goes
-   * to the log.
+   * to the log. Returns at once if Elenchus wants another part of the program than its client.
    */
   public static <C extends Client> void serve(Class<C> type, Opener<C> opener) {
+    if (!Part.isClientWanted()) {
+      return;
+    }
     Elenchus server = new Elenchus(opener, new Methods(type));
     System.setOut(System.err);
     server.write(Map.of("multiplex", true, "requests", server.methods.names()));
@@ -43,6 +183,83 @@ public final class Elenchus {
     server.closeAll();
     // A driver's shutdown hooks may wait for servers that do not answer.
     Runtime.getRuntime().halt(0);
+  }
+
+  /**
+   * Serves a model, in which each key starts in the state {@code initial}.
+   *
+   * <p>States are compared by their contents, so they need no {@code equals}. They can consist of
+   * strings, boxed values, enums, arrays, collections, maps, records and your own classes, whose
+   * {@code transient} fields do not count. The order of a set or map counts only if it keeps one,
+   * as a {@code LinkedHashMap} does. A state must not contain a cycle.
+   */
+  public static <S> void serveModel(S initial, Model<S> model) {
+    serveModel(initial, model, null);
+  }
+
+  /** Serves a model whose independent objects are named by {@code key}. */
+  public static <S> void serveModel(S initial, Model<S> model, KeyFunction key) {
+    serveNondeterministicModel(initial, (state, f, argument, result) -> {
+      S next = model.step(state, f, argument, result);
+      return next == null ? List.of() : List.of(next);
+    }, key);
+  }
+
+  /** Serves a model whose step returns several states. See {@link #serveModel(Object, Model)}. */
+  public static <S> void serveNondeterministicModel(S initial, NondeterministicModel<S> model) {
+    serveNondeterministicModel(initial, model, null);
+  }
+
+  /** Serves a model whose step returns several states, and whose independent objects are named by {@code key}. */
+  public static <S> void serveNondeterministicModel(S initial, NondeterministicModel<S> model, KeyFunction key) {
+    Objects.requireNonNull(
+        initial, "the initial state must not be null, which stands for an impossible result; use Optional.empty()");
+    Map<String, Object> greeting = Map.of("serves", "model", "keys", key != null);
+    if (Part.isWanted(greeting)) {
+      new ModelPart<>(initial, model, key).run(greeting);
+    }
+  }
+
+  /** Serves a generator. After healing, each of {@code finalCalls} is sent to every node for every key. */
+  public static void serveGenerator(Generator generator, Call... finalCalls) {
+    var calls = Arrays.stream(finalCalls).map(GeneratorPart::fields).toList();
+    Map<String, Object> greeting = Map.of("serves", "generator", "final", calls);
+    if (Part.isWanted(greeting)) {
+      new GeneratorPart(generator).run(greeting);
+    }
+  }
+
+  /** Serves a live check that may take two minutes. {@code arguments} are those of {@code main}. */
+  public static void serveCheck(String[] arguments, Check check) {
+    serveCheck(arguments, check, CHECK_TIMEOUT);
+  }
+
+  /** Serves a live check. {@code arguments} are those of {@code main}, and end with the trial's directory. */
+  public static void serveCheck(String[] arguments, Check check, Duration timeout) {
+    if (Part.isWanted(Map.of("serves", "check", "timeout_ms", timeout.toMillis()))) {
+      LiveTrial.run(arguments, check);
+    }
+  }
+
+  /**
+   * Returns whether a result is {@link #UNKNOWN}, or else the same as {@code expected}, which is JSON
+   * or a {@link Refused}. Numbers are compared by their values at any depth, so {@code 1} matches {@code 1L}.
+   */
+  public static boolean matches(Object result, Object expected) {
+    if (result instanceof Refused refusal && expected instanceof Refused expectedRefusal) {
+      return Json.same(refusal.found(), expectedRefusal.found());
+    }
+    return result == UNKNOWN || Json.same(result, expected);
+  }
+
+  /** Parses JSON, such as a server's reply. Throws a runtime exception if it is malformed. */
+  public static Object fromJson(String text) {
+    return Json.readAll(text);
+  }
+
+  /** Writes maps, collections, strings, booleans, numbers and {@code null} as JSON. */
+  public static String toJson(Object value) {
+    return Json.write(value);
   }
 
   private void dispatch(String line) {
