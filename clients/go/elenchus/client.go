@@ -10,6 +10,9 @@
 // A method of this form handles any other request, here read-log, and returns JSON:
 //
 //	ReadLog(ctx context.Context, request *elenchus.Request) (any, error)
+//
+// The same program may also call [ServeModel], [ServeGenerator] and [ServeCheck], in any order.
+// Elenchus starts it once for each part, and the calls for the other parts then return at once.
 package elenchus
 
 import (

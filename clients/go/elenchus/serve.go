@@ -24,8 +24,12 @@ const (
 var errNotOpen = Failed(errors.New("the connection is not open"))
 
 // Serve serves requests until standard input ends. It calls open for each connection, which has its
-// own goroutine. From now on, [os.Stdout] goes to the log.
+// own goroutine. From now on, [os.Stdout] goes to the log. Serve returns at once if Elenchus wants
+// another part of the program, such as its model.
 func Serve[C any](open func(ctx context.Context, node Node) (C, error)) {
+	if os.Getenv(partVariable) != "" {
+		return
+	}
 	methods, err := methodsOf(reflect.TypeOf((*C)(nil)).Elem())
 	if err != nil {
 		log.Fatal(err)
@@ -33,10 +37,9 @@ func Serve[C any](open func(ctx context.Context, node Node) (C, error)) {
 	s := &server{
 		open:        func(ctx context.Context, node Node) (any, error) { return open(ctx, node) },
 		methods:     methods,
-		output:      os.Stdout,
+		output:      takeOutput(),
 		connections: map[uint64]*connection{},
 	}
-	os.Stdout = os.Stderr
 	s.greet()
 	for input := bufio.NewReader(os.Stdin); ; {
 		line, err := input.ReadBytes('\n')

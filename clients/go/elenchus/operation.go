@@ -1,0 +1,72 @@
+package elenchus
+
+import (
+	"encoding/json"
+	"fmt"
+	"reflect"
+)
+
+// Operation is an operation of a history.
+//
+// Key, Value and Result hold JSON as nil, bool, int, float64, string, []any or map[string]any. An
+// integer that does not fit into an int is a [json.Number].
+type Operation struct {
+	F   string
+	Key any
+	// Value is the argument.
+	Value any
+	// Type is "ok", "refused", "fail", or "info" if the operation has got no reply.
+	Type string
+	// Result is the reply. For a refusal, it is the value that was found, or true.
+	Result any
+	// Index is the position among the operations of the key in a generator, and in the history in a
+	// check. A model does not get it.
+	Index int
+
+	// The text of Value and Result, if it is at hand, saves Unmarshal half of its work.
+	valueText, resultText string
+}
+
+// OK reports whether the operation has succeeded, and so has a result.
+func (o Operation) OK() bool { return o.Type == "ok" }
+
+// Unknown reports whether the operation is indeterminate. It may then have had any result.
+func (o Operation) Unknown() bool { return o.Type == "info" }
+
+// Allows reports whether the operation has returned this result, or is indeterminate. It compares
+// results as JSON, so an int64 can equal an int, and a struct can equal a map.
+func (o Operation) Allows(result any) bool {
+	if !o.OK() {
+		return o.Unknown()
+	}
+	switch result.(type) {
+	case nil, bool, int, string:
+		return o.Result == result
+	}
+	return reflect.DeepEqual(o.Result, parseJSON(marshal(result)))
+}
+
+// Unmarshal stores the argument and the result in your own types, as [json.Unmarshal] does. Either
+// pointer may be nil. The result is left unchanged unless the operation has succeeded.
+func (o Operation) Unmarshal(value, result any) error {
+	if err := unmarshal(o.valueText, o.Value, value); err != nil {
+		return fmt.Errorf("cannot decode the argument: %w", err)
+	}
+	if !o.OK() {
+		return nil
+	}
+	if err := unmarshal(o.resultText, o.Result, result); err != nil {
+		return fmt.Errorf("cannot decode the result: %w", err)
+	}
+	return nil
+}
+
+func unmarshal(text string, value, target any) error {
+	if target == nil {
+		return nil
+	}
+	if text == "" {
+		text = marshal(value)
+	}
+	return json.Unmarshal([]byte(text), target)
+}
