@@ -114,7 +114,8 @@ final class ModelPart<S> extends Part {
     for (Object number : stateNumbers) {
       Numbered<S> shown = item(states, number);
       String text = String.valueOf(shown.state);
-      texts.add(IDENTITY.matcher(text).find() ? shown.contents.toString() : text);
+      // The error about a changed state should show what it was before.
+      texts.add(shown.hasChanged() || IDENTITY.matcher(text).find() ? shown.contents.toString() : text);
     }
     return Map.of("states", texts, "operations", Collections.nCopies(operationNumbers.size(), null));
   }
