@@ -7,6 +7,7 @@
 //! | module | what it does |
 //! |---|---|
 //! | `terminal`, `files` | print, and read and write the files of a trial |
+//! | `programs` | runs the user's models and generators |
 //! | `settings` | merges a known system, a variant, a file and flags into a campaign |
 //! | [`plan`] | turns a campaign into fully specified trials, with the systems and workloads of a [`registry`] |
 //! | `run` | runs one trial, live or simulated, and records its history |
@@ -33,6 +34,7 @@ mod module_order;
 mod output_rules;
 pub mod plan;
 mod preflight;
+mod programs;
 pub mod registry;
 mod released;
 mod reproduce;
@@ -77,6 +79,7 @@ pub fn main(registry: registry::Registry) -> ExitCode {
 #[doc(hidden)]
 pub fn main_with(registry: registry::Registry, embedded: cli::Embedded) -> ExitCode {
     let registry = registry.into_main();
+    programs::set_libraries(embedded.files);
     // Without this a panic would end with an exit code that could be taken for a verdict.
     let exit = std::panic::catch_unwind(|| cli::run(&registry, embedded, std::env::args_os().collect()));
     ExitCode::from(exit.map_or(255, cli::exit::Exit::code))

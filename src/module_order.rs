@@ -3,9 +3,10 @@
 use std::path::{Path, PathBuf};
 
 /// The modules in the order of the data. Those in one entry may import each other.
-const ORDER: [&[&str]; 12] = [
+const ORDER: [&[&str]; 13] = [
     &["terminal"],
     &["files"],
+    &["programs"],
     &["settings"],
     &["plan", "registry"],
     &["run"],

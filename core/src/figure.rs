@@ -85,6 +85,18 @@ pub struct Trace {
     pub lines: Vec<String>,
 }
 
+/// A state of a model program on the way to a violation.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ModelState {
+    /// How many updates have led to it.
+    pub updates: usize,
+    /// The last of them.
+    pub after: Option<String>,
+    pub state: String,
+    /// Whether the result that no order explains is possible in it.
+    pub allows_result: bool,
+}
+
 /// Why a verdict is `unknown`, if a later stage treats that case differently.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -179,6 +191,8 @@ pub const ANSWERS_UNEXAMINED: Figure<usize> = Figure::new("answers_unexamined");
 pub const PREFIX_END: Figure<u32> = Figure::new("prefix_end");
 /// The rules of a mapping by which the results of updates were checked, although the user did not state them.
 pub const RESULTS_READ_AS: Figure<String> = Figure::new("results_read_as");
+/// The last states of the longest valid order, by the call of the operation that each anomaly blames.
+pub const MODEL_STATES: Figure<BTreeMap<u32, Vec<ModelState>>> = Figure::new("model_states");
 pub const TERMS: Figure<u64> = Figure::new("terms");
 
 // Of `sql-sessions`, and of Maelstrom's sets.

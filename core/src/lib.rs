@@ -59,6 +59,8 @@ pub mod operation;
 pub mod outcome;
 pub mod plain;
 pub mod process;
+#[doc(hidden)]
+pub mod program;
 pub mod quantity;
 pub mod random;
 #[doc(hidden)]

@@ -73,6 +73,12 @@ pub trait Workload: Vocabulary {
         &[]
     }
 
+    /// Why the generator has stopped before its time, if it has. The trial then ends.
+    #[doc(hidden)]
+    fn failure(&self) -> Option<String> {
+        None
+    }
+
     /// The checkers that judge the history.
     fn checkers(&self) -> Vec<Box<dyn Checker>>;
 }

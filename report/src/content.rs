@@ -19,6 +19,7 @@ use elenchus_checkers::story::Story;
 use elenchus_checkers::transactions::witness::{self, Witness};
 use elenchus_core::event::Index;
 use elenchus_core::fault_log;
+use elenchus_core::figure::{MODEL_STATES, ModelState};
 
 use elenchus_core::figure;
 use elenchus_core::figure::Caveat;
@@ -107,6 +108,8 @@ pub struct ShownAnomaly {
     pub story: Option<Story>,
     /// The revisions around it, if the store has any.
     pub revisions: Option<crate::transactions::graph::Graph>,
+    /// The states that lead up to it, if the model is a program.
+    pub model_states: Vec<ModelState>,
     /// The nodes of its operations by their calls, where they are known.
     pub nodes: BTreeMap<Index, String>,
     /// Its diagram, if it has operations.
@@ -121,6 +124,11 @@ impl ShownAnomaly {
     pub fn name(&self) -> String {
         anomaly_name(&self.anomaly.class)
     }
+}
+
+fn model_states(verdict: &Verdict, anomaly: &Anomaly) -> Vec<ModelState> {
+    let blamed = anomaly.operations.iter().find(|operation| operation.guilty);
+    blamed.and_then(|blamed| MODEL_STATES.of(verdict)?.remove(&blamed.call)).unwrap_or_default()
 }
 
 /// The most operations that are drawn individually.
@@ -175,6 +183,7 @@ impl Content {
                 scene,
                 story: Story::of(verdict, at),
                 revisions: Chart::of(verdict, at).as_ref().map(crate::revisions::layout),
+                model_states: model_states(verdict, anomaly),
                 nodes,
                 witness,
                 sql: Default::default(),

@@ -136,6 +136,6 @@ fn judge_path(watchdog: &mut Watchdog, job: &Job) -> Outcome {
 fn without_programs(mut outcome: Outcome, job: &Job) -> Outcome {
     let warning =
         || flags::no_effect("--run-checkers", "checker programs can only be named in a trial's plan");
-    outcome.read.notes.extend(job.run_checkers.then(warning));
+    outcome.read.notes.extend((job.run_checkers && job.model_program().is_none()).then(warning));
     outcome
 }

@@ -3,6 +3,7 @@
 
 use super::outline::Outline;
 use crate::files::file;
+use crate::settings::custom::is_model_program;
 use elenchus_core::event::Index;
 use elenchus_core::verdict::{Anomaly, Exhibit, Verdict};
 use serde::{Deserialize, Serialize};
@@ -110,6 +111,11 @@ impl Job {
             nil_reads.is_some() || failed_cas.is_some() || tuples.is_some() || self.negative_balances;
         let has_lists = !conditions.is_empty() || !keys.is_empty() || !self.map.is_empty();
         model.is_some() || initial.is_some() || has_options || has_lists
+    }
+
+    /// The model, if it is a program.
+    pub(crate) fn model_program(&self) -> Option<&str> {
+        self.model.as_deref().filter(|name| is_model_program(name))
     }
 
     /// The path of the history.

@@ -28,7 +28,8 @@ impl Judge {
     pub fn begin(&mut self, folder: &Path, plan: &TrialSpec) {
         // A simulation keeps a processor busy, and may write its history twice.
         if !plan.testbed().can().replay {
-            self.watchdog.begin(&job_of(folder, plan));
+            // Whoever runs a plan trusts its programs.
+            self.watchdog.begin(&Job { run_checkers: true, ..job_of(folder, plan) });
             let nodes = plan.nodes.iter().filter(|_| plan.compresses_traces());
             self.uncompressed = nodes.map(|node| (folder.into(), node.clone())).collect();
         }
@@ -73,7 +74,7 @@ pub(super) fn judge_trial(watchdog: &mut Watchdog, folder: &Path, asked: &Job) -
         Ok(plan) => plan,
         Err(e) => return Outcome { answer: Answer::Refused(e.to_string()), ..Outcome::default() },
     };
-    let mut job = job_of(folder, &plan);
+    let mut job = Job { run_checkers: asked.run_checkers, ..job_of(folder, &plan) };
     if asked.has_timeout {
         job.timeout = asked.timeout;
     }
@@ -103,7 +104,8 @@ fn store(trial: &RecordedTrial<'_>, verdicts: &Verdicts, has_run_programs: bool)
     for verdict in &verdicts.verdicts {
         log::debug!("{}: {:?}", verdict.checker, verdict.validity);
     }
-    let is_partial = !has_run_programs && !trial.plan.checkers.is_empty();
+    let has_programs = !trial.plan.checkers.is_empty() || trial.plan.model_program().is_some();
+    let is_partial = !has_run_programs && has_programs;
     if is_partial && trial.directory.join(file::VERDICTS).is_file() {
         return Ok(());
     }

@@ -39,10 +39,14 @@ use workload_options::StoredOptions;
 pub use crate::released::{Plan, TrialPlan, drawn_from};
 
 use crate::plan::script::Script;
+use crate::programs::Program;
 use crate::settings::quantity::{Bytes, Share, Span};
 use crate::settings::{Consistency, GivenIsolation, OnCrash, Server, TraceLevel, Values, maelstrom};
+use elenchus_checkers::linearizability;
+use elenchus_core::checker::Checker;
 use elenchus_core::host::IsolationRequest;
 use elenchus_core::process::NodeId;
+use elenchus_core::program::{StoredProgram, TestProgram};
 use elenchus_core::random::Seed;
 use elenchus_host::local::disk::Strictness;
 use elenchus_nemeses::scenario::ScenarioPlan;
@@ -53,10 +57,11 @@ use elenchus_reference::protocols::{self, NodeSettings, Protocol, RAFT};
 use elenchus_reference::sim::{MessageFaults, Simulation};
 use elenchus_systems::described::description::ClusterDescription;
 use elenchus_workloads::OptionValues;
-use elenchus_workloads::custom::CustomSpec;
+use elenchus_workloads::custom::{CustomSpec, Model};
 use elenchus_workloads::properties::Properties;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// All trials of a campaign.
@@ -306,6 +311,29 @@ pub struct TrialSpec {
 }
 
 impl TrialSpec {
+    /// The program that generates its operations, if it has one.
+    pub(crate) fn generator_program(&self) -> Option<Arc<dyn TestProgram>> {
+        Some(Arc::new(Program::at(self.custom_workload.as_ref()?.generator.as_ref()?)))
+    }
+
+    /// Its model, if that is a program.
+    pub(crate) fn model_program(&self) -> Option<&StoredProgram> {
+        match &self.custom_workload.as_ref()?.model {
+            Some(Model::Program(program)) => Some(program),
+            _ => None,
+        }
+    }
+
+    /// Lets its checkers run the model program. The user must trust the plan.
+    pub(crate) fn allow_model_program(&self, checkers: &mut [Box<dyn Checker>]) {
+        let stand_in = checkers.iter_mut().find(|checker| checker.name() == linearizability::NAME);
+        if let (Some(spec), Some(program), Some(stand_in)) =
+            (&self.custom_workload, self.model_program(), stand_in)
+        {
+            *stand_in = spec.program_checker(Arc::new(Program::stored(program)));
+        }
+    }
+
     /// The name of the system for people: that of a known system or the campaign, instead of `described`.
     pub(crate) fn system_name(&self) -> &str {
         let known = self.server.as_ref().and_then(|server| server.system.as_deref());

@@ -149,7 +149,9 @@ impl Registry {
         setup.requires_recovery = plan.require_recovery;
         setup.has_maelstrom_nodes = plan.node_program.is_some();
         if let Some(spec) = &plan.custom_workload {
-            return Some(erase(Custom::new(spec, &setup, plan.converges)));
+            return Some(erase(
+                Custom::new(spec, &setup, plan.converges).with_generator(plan.generator_program()),
+            ));
         }
         let entry = self.workloads.iter().find(|entry| entry.name == plan.workload)?;
         if !plan.exercised {

@@ -145,6 +145,10 @@ impl<W: Workload> Workload for Untyped<W> {
         })
     }
 
+    fn failure(&self) -> Option<String> {
+        self.0.failure()
+    }
+
     fn encode_partial_result(&self, op: &Opaque, result: &Value) -> Option<Value> {
         self.0.encode_partial_result(op.get()?, result)
     }

@@ -56,6 +56,9 @@ fn drive_drawn(trial: &Trial<'_>, log: Log, world: &mut dyn World<Opaque, Opaque
     let lost_host = runner.lost_host.take();
     drop(runner);
     progress.finish();
+    if let Some(why) = workload.failure() {
+        trial.early_end.get_or_init(|| why);
+    }
     let Some(why) = lost_host else { return Ok(end) };
     trial.early_end.get_or_init(|| format!("the trial stopped, because {why}"));
     Ok(End::Completed)

@@ -1,6 +1,7 @@
 //! The tables `[workload]` and `[[checker]]`, with the positions that the planner's errors need.
 
 use super::quantity::Span;
+use crate::programs::is_program_path;
 use elenchus_workloads::custom::OperationSpec;
 use serde::Deserialize;
 use std::num::{NonZeroU16, NonZeroU32};
@@ -11,6 +12,7 @@ use toml::de::{DeTable, ValueDeserializer};
 #[derive(Clone, Debug, PartialEq, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct WorkloadTable {
+    pub(crate) program: Option<Spanned<String>>,
     pub(crate) model: Option<Spanned<String>>,
     pub(crate) initial: Option<Spanned<serde_json::Value>>,
     pub(crate) map: Option<Spanned<Vec<String>>>,
@@ -40,8 +42,17 @@ pub(super) fn take_workload(
     table.map(|table| Deserialize::deserialize(ValueDeserializer::from(table))).transpose()
 }
 
-/// Whether the name of a model is that of a file.
+/// Whether the name of a model is that of a file: a table or a program.
 pub(crate) fn is_model_file(name: &str) -> bool {
+    is_table_file(name) || is_program_path(name)
+}
+
+/// Whether it is that of a program.
+pub(crate) fn is_model_program(name: &str) -> bool {
+    !is_table_file(name) && is_program_path(name)
+}
+
+fn is_table_file(name: &str) -> bool {
     let name = name.to_ascii_lowercase();
     [".toml", ".json"].iter().any(|end| name.ends_with(end))
 }

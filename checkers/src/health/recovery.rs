@@ -39,6 +39,7 @@ pub struct Recovery {
     required: bool,
     expects_probe: bool,
     expects_operations: bool,
+    expects_only_tried: bool,
     expects_keys: bool,
     writes: Option<Vec<String>>,
 }
@@ -62,6 +63,7 @@ impl Recovery {
             required,
             expects_probe: false,
             expects_operations: false,
+            expects_only_tried: false,
             expects_keys: false,
             writes: None,
         }
@@ -79,6 +81,13 @@ impl Recovery {
     #[must_use]
     pub fn with_every_operation(self) -> Recovery {
         Recovery { expects_operations: true, ..self }
+    }
+
+    /// The same for a workload that cannot make an operation to order. Only those that it sends again must be answered.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_every_tried_operation(self) -> Recovery {
+        Recovery { expects_only_tried: true, ..self.with_every_operation() }
     }
 
     /// The same checker for a workload that repeats each final `read` until it succeeds. A key that no node
@@ -194,6 +203,16 @@ impl Recovery {
         let completions = || calls_after(history, phase).filter_map(|call| call.completion);
         for answer in completions().filter(|done| done.kind == Kind::Ok || done.is_refusal()) {
             missing.remove(answer.f);
+        }
+        if self.expects_only_tried {
+            let tried = BTreeSet::from_iter(calls_after(history, phase).map(|call| call.invocation.f));
+            if !missing.is_empty() && missing.is_disjoint(&tried) {
+                return (
+                    Validity::Valid,
+                    "every operation that was generated after healing was answered".into(),
+                );
+            }
+            missing.retain(|f| tried.contains(f));
         }
         let Some(f) = missing.first() else {
             return (Validity::Valid, "every operation that had succeeded earlier was answered again".into());

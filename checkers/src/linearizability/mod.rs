@@ -18,6 +18,7 @@
 //! | `observers` | until when a state can be observed, so that others can be merged or left out |
 //! | `search` | the exact search, `breadth_first` and `depth_first`, both over a `search_state`; they return a `search_result` |
 //! | `step_function` | the searches that compete with it on a model without hints |
+//! | `program` | the search on a model that is the user's program |
 //! | `erased_model` | a model without its types: the search handles numbers of states and operations |
 //! | `frontier`, `counts`, `states`, `slot_set` | configurations and their parts |
 //! | `linearizations` | the order of operations behind each configuration |
@@ -41,6 +42,8 @@ mod hash_index;
 mod judge;
 mod linearizations;
 mod observers;
+#[doc(hidden)]
+pub mod program;
 mod recorded_keys;
 mod schedule;
 mod search;

@@ -64,8 +64,10 @@ pub(crate) fn read_text(text: &[u8], mapping: &Mapping) -> Result<(Recording, Go
     }
     let Decoder { mut habits, guessed, .. } = operations.decoder;
     habits.has_guessed_append = guessed[2] && numbered[2] == NUMBERED[2];
-    drop_unset_amounts(&mut operations.entries, mapping);
-    drop_unset_results(&mut operations.entries, mapping);
+    if !mapping.keeps_structs {
+        drop_unset_amounts(&mut operations.entries, mapping);
+        drop_unset_results(&mut operations.entries, mapping);
+    }
     let (builder, overlaps) = log_of(operations.entries, mapping)
         .map_err(|malformed| ReadError::at(text, 0, malformed.to_string()))?;
     let mut complaints = Vec::new();
@@ -204,6 +206,12 @@ fn read_operation(reader: &mut Reader<'_>, decoder: &mut Decoder<'_>) -> Result<
             later => Some(later),
         },
     };
+    if decoder.mapping.keeps_structs && !is_flat {
+        let output = output.map_or(Value::Nil, |(output, _)| output);
+        let end = end.map(|at| End { at, kind: Kind::Ok, output, error: None, may_be_unset: false });
+        let f = decoder.function_in(&input).map_err(|what| ParseError::new(input_at, what))?;
+        return Ok(Entry { client, f, key: None, input, call, end, extra });
+    }
     let mut input = decoder.input(input).map_err(|what| ParseError::new(input_at, what))?;
     let has_output = output.is_some();
     let (mut output, output_at) = output.unwrap_or((Value::Nil, start));

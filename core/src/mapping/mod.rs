@@ -35,6 +35,8 @@ pub const MARKER_EVENT: &str = "marker";
 #[derive(Clone, Debug, Default)]
 pub struct Mapping {
     rules: Arc<[Rule]>,
+    /// Whether the input and the output of a Porcupine operation stay as they are.
+    pub(crate) keeps_structs: bool,
 }
 
 impl Mapping {
@@ -55,7 +57,12 @@ impl Mapping {
                 None => rules.push(rule),
             }
         }
-        Ok(Mapping { rules: rules.into() })
+        Ok(Mapping { rules: rules.into(), keeps_structs: false })
+    }
+
+    /// The same rules for the user's own model, which knows the structs of their Go program.
+    pub fn with_whole_structs(self) -> Mapping {
+        Mapping { keeps_structs: true, ..self }
     }
 
     /// Whether there is no rule.

@@ -7,6 +7,7 @@ use crate::escape::{Visible, shorten};
 use crate::fault_colours;
 use crate::scale::{counted, counted_as, duration, seconds};
 use crate::scene::{BAR_HEIGHT, Bar, Scene, have_times};
+use elenchus_core::figure::ModelState;
 use elenchus_core::verdict::Exhibit;
 use maud::{Markup, html};
 
@@ -41,6 +42,7 @@ fn card(number: usize, shown: &ShownAnomaly, content: &Content) -> Markup {
     html! {
         article.card id={ "anomaly-" (number) } {
             (Visible(proof(number, shown, content)))
+            @if !shown.model_states.is_empty() { (Visible(model_states(&shown.model_states))) }
             (crate::sql::render(&shown.sql))
             @if !context.is_empty() {
                 details {
@@ -50,6 +52,25 @@ fn card(number: usize, shown: &ShownAnomaly, content: &Content) -> Markup {
             }
         }
     }
+}
+
+/// The last states of a model program, each with the update that led to it.
+fn model_states(states: &[ModelState]) -> Markup {
+    let rows = html! {
+        @for (at, state) in states.iter().enumerate() {
+            tr {
+                td.n { (state.updates) }
+                td.mono { (shorten(state.after.as_deref().unwrap_or("the initial state"), TEXT_CHARS_MAX)) }
+                td.mono.wide {
+                    (shorten(&state.state, SENTENCE_CHARS_MAX))
+                    @if state.allows_result { " " b { "(the last state that allows the result)" } }
+                    @if at + 1 == states.len() { " " b { "(the state at the contradiction)" } }
+                }
+            }
+        }
+    };
+    let columns = [("update", true), ("operation", false), ("state after it", false)];
+    table(None, Some("States of the model in the longest valid order"), &columns, rows)
 }
 
 /// Whether the first word is the name of a node, such as `n1`, which must keep its case.

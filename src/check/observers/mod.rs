@@ -95,6 +95,9 @@ fn evidence(plan: &TrialSpec, record: Option<&TrialRecord>, history: &History) -
 fn recovery(plan: &TrialSpec, drains: bool) -> Box<dyn Checker> {
     let recovery = Recovery::new(plan.client_nodes(), plan.concurrency, plan.require_recovery)
         .with_writes(plan.writes.clone());
+    if plan.custom_workload.as_ref().is_some_and(|workload| workload.uses_replies()) {
+        return Box::new(recovery.with_every_tried_operation());
+    }
     if drains || plan.custom_workload.is_some() {
         return Box::new(recovery.with_every_operation());
     }

@@ -94,10 +94,13 @@ fn verdicts(
 ) -> Result<(Vec<Verdict>, Recording), JudgeError> {
     let folder = Path::new(&job.path);
     let plan = verdicts::plan(folder)?;
-    let checkers = match extra_models::named(&plan.workload) {
+    let mut checkers = match extra_models::named(&plan.workload) {
         Some(model) => vec![model],
         None => verdicts::checkers(&plan, registry)?,
     };
+    if job.run_checkers {
+        plan.allow_model_program(&mut checkers);
+    }
     let traces: Vec<_> = Traces::of(folder, &plan).into_iter().map(|traces| Box::new(traces) as _).collect();
     let (mut checks, mut traces) = (Checks::new(&checkers), Checks::new(&traces));
     let recording = if job.is_running {

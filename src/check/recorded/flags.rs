@@ -42,9 +42,20 @@ pub fn validate(job: &Job) -> Result<(), String> {
     initial(job).map(drop)
 }
 
+/// Refuses a model program that a file has named, and not the user.
+pub(super) fn refuse_untrusted_model(job: &Job) -> Result<(), String> {
+    match job.model_program() {
+        Some(program) if !job.run_checkers => {
+            Err(format!("the model is the program {program}; if you trust it, pass --run-checkers"))
+        }
+        _ => Ok(()),
+    }
+}
+
 /// The value of `--map`.
 pub(super) fn mapping(job: &Job) -> Result<Mapping, String> {
-    Mapping::parse(&job.map).map_err(|error| format!("--map: {error}"))
+    let mapping = Mapping::parse(&job.map).map_err(|error| format!("--map: {error}"))?;
+    Ok(if job.model_program().is_some() { mapping.with_whole_structs() } else { mapping })
 }
 
 /// Refuses a memory limit so small that it probably lacks its unit.

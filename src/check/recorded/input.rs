@@ -148,7 +148,7 @@ fn of_events(job: &Job, (file, mapping): (ForeignFile, Mapping)) -> Result<Input
     input.translate(job)?;
     input.notes.extend(markers::notes(&input.recording.history));
     input.keep_keys(&job.keys)?;
-    if job.nil_reads.is_none() && input.habits.has_unknown_reads {
+    if job.nil_reads.is_none() && input.habits.has_unknown_reads && job.model_program().is_none() {
         input.notes.extend(input.ignored_reads());
     }
     Ok(input)

@@ -172,6 +172,7 @@ fn set(row: &mut Row, column: &str, field: String, folder: &Path) -> Result<(), 
         "map" => row.job.map = vec![field],
         "model" if is_model_file(&field) => {
             row.job.model = Some(folder.join(field).to_string_lossy().into_owned());
+            super::flags::refuse_untrusted_model(&row.job)?;
         }
         "model" => row.job.model = Some(field),
         // Spreadsheets write booleans in capitals.

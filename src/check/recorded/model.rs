@@ -5,11 +5,13 @@ use super::{advice, brokers, maelstrom};
 use crate::check::extra_models;
 use crate::check::job::{FailedCas, Job, NilReading};
 use crate::files::text_file;
-use crate::settings::custom::is_model_file;
+use crate::programs::{self, Program};
+use crate::settings::custom::{is_model_file, is_model_program};
 use elenchus_checkers::Linearizability;
 use elenchus_checkers::bank::RecordedBank;
 use elenchus_checkers::consistency::{self, CONDITIONS};
 use elenchus_checkers::linearizability::Subject;
+use elenchus_checkers::linearizability::program::ProgramModel;
 use elenchus_checkers::models::catalogue::{self, CATALOGUE, Choices, Entry};
 use elenchus_checkers::models::compiled;
 use elenchus_checkers::models::fit;
@@ -23,10 +25,12 @@ use elenchus_core::history::{History, StepFunction};
 use elenchus_core::mapping::Mapping;
 use elenchus_core::value::Value;
 use elenchus_workloads::broker_files;
+use elenchus_workloads::custom::OWN_MODELS;
 use elenchus_workloads::maelstrom::Challenge;
 use elenchus_workloads::set::EVENTUAL;
 use std::collections::BTreeSet;
 use std::path::Path;
+use std::sync::Arc;
 
 /// A model that fits the history, with its checkers.
 pub struct Candidate {
@@ -137,8 +141,8 @@ fn fitting(job: &Job, input: &Input) -> Result<Vec<Candidate>, NoModel> {
         let functions: Vec<&str> = functions.into_iter().collect();
         let fit = advice::for_functions(input, None).map(|fit| format!("; {}", fit.clause()));
         return Err(NoModel::Unclear(format!(
-            "no model supports all of its operations ({}){}; `elenchus list models` shows the built-in ones, and you can \
-             write your own as a table (--model FILE.toml) or in Rust",
+            "no model supports all of its operations ({}){}; `elenchus list models` shows the built-in ones; \
+             {OWN_MODELS}, and pass it to --model",
             functions.join(", "),
             fit.unwrap_or_default(),
         )));
@@ -352,13 +356,19 @@ fn registers(entries: Vec<&Entry>) -> Result<Vec<&Entry>, NoModel> {
     Ok(registers)
 }
 
-/// A model that is not in the catalogue: a table of transitions, or one that the program added.
+/// A model that is not in the catalogue: the user's program, a table of transitions, or one that this program added.
 fn without_entry(job: &Job, name: &str, choices: &Choices) -> Result<Candidate, NoModel> {
     if !job.conditions.iter().all(|name| is_linearizability(name)) {
         registers(Vec::new())?;
     }
     let checker = match extra_models::named(name) {
         Some(checker) => checker,
+        None if is_model_program(name) => {
+            if job.initial.is_some() {
+                return Err(NoModel::Wrong("--initial: a model program has its own initial state".into()));
+            }
+            Box::new(ProgramModel::new(Arc::new(Program::at(Path::new(name))), choices.subject, Vec::new()))
+        }
         None if is_model_file(name) => {
             let mut table = table(name).map_err(NoModel::Wrong)?;
             if let Some(initial) = &choices.initial {
@@ -384,6 +394,9 @@ pub fn validate(name: &str) -> Result<(), String> {
         || broker_files::MODELS.contains(&name)
     {
         return Ok(());
+    }
+    if is_model_program(name) {
+        return programs::check_path(Path::new(name)).map_err(|how| format!("--model: {name} {how}"));
     }
     if is_model_file(name) { table(name).map(drop) } else { Err(unknown(name)) }
 }
@@ -423,7 +436,7 @@ pub(super) fn is_linearizability(name: &str) -> bool {
 }
 
 fn unknown(name: &str) -> String {
-    format!("--model: unknown model `{name}`; expected one of {}, or a FILE.toml", names())
+    format!("--model: unknown model `{name}`; expected one of {}; {OWN_MODELS}", names())
 }
 
 fn names() -> String {

@@ -71,7 +71,10 @@ pub(in crate::check) fn restore(job: &mut Job) -> Result<(), String> {
     if job.model.is_some() && saved.model.is_some() && job.model != saved.model {
         return Ok(());
     }
-    job.model = job.model.take().or(saved.model);
+    if job.model.is_none() {
+        job.model = saved.model;
+        flags::refuse_untrusted_model(job).map_err(|why| format!("{}: {why}", saved_at.display()))?;
+    }
     if job.conditions.is_empty() {
         job.conditions = saved.consistency;
     }

@@ -37,8 +37,8 @@ pub struct CheckArgs {
     manifest: Option<PathBuf>,
     /// Model to check against [default: detected]
     ///
-    /// A name from `elenchus list models`, or a transition table (FILE.toml or FILE.json). Required if the history
-    /// fits several models that disagree.
+    /// A name from `elenchus list models`, a step function (FILE.py, FILE.go, FILE.java or ./PROGRAM), or a transition
+    /// table (FILE.toml or FILE.json). Required if the history fits several models that disagree.
     #[arg(long)]
     model: Option<String>,
     /// Consistency model or isolation level
@@ -90,7 +90,7 @@ pub struct CheckArgs {
     /// Memory limit, including the history [default: 2GiB plus the history]
     #[arg(long, alias = "check-memory", value_name = "BYTES")]
     memory: Option<Bytes>,
-    /// Run the checker programs named in a trial's plan.json; only for trials that you trust
+    /// Run the model and checker programs that a trial or a manifest names; only for those that you trust
     #[arg(long)]
     run_checkers: bool,
     /// Print one JSON object per file

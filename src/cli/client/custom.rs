@@ -5,13 +5,15 @@ use elenchus_core::budget::Budget;
 use elenchus_core::checker::Checker;
 use elenchus_core::event::Event;
 use elenchus_core::figure;
-use elenchus_core::generator::{Action, Context, Next};
 use elenchus_core::history::History;
+use elenchus_core::outcome::Outcome;
+use elenchus_core::process::Slot;
 use elenchus_core::random::Seed;
+use elenchus_core::value::Value;
 use elenchus_core::verdict::Validity;
 use elenchus_core::workload::{Call, Shape, Workload};
-use elenchus_systems::conformance::{CustomWorkload, Fit};
-use elenchus_workloads::custom::{Custom, CustomSpec, OperationSpec};
+use elenchus_systems::conformance::{Calls, CustomWorkload, Fit};
+use elenchus_workloads::custom::{Custom, CustomSpec, OperationSpec, Operations};
 use elenchus_workloads::{AnyOption, FINAL_WAIT, WorkloadSetup};
 use std::num::NonZeroU16;
 use std::time::Duration;
@@ -36,15 +38,16 @@ pub(super) fn workload(plan: &TrialSpec) -> Option<CustomWorkload> {
         Custom::new(&spec, &setup, false)
     };
     let final_call = |(at, operation)| {
-        let calls = calls(&only(std::slice::from_ref(operation)));
-        std::iter::repeat_with(calls).nth(FINAL_SKIP * (at + 1))
+        let mut calls = calls(&only(std::slice::from_ref(operation)));
+        std::iter::repeat_with(|| calls.draw()).nth(FINAL_SKIP * (at + 1))?.ok()
     };
-    let workload = only(&spec.operations);
-    let checkers = workload.checkers();
+    let workload = only(&spec.operations).with_generator(plan.generator_program());
+    let mut checkers = workload.checkers();
+    plan.allow_model_program(&mut checkers);
     let waits = setup.options.contains_key(FINAL_WAIT.spec().name);
     Some(CustomWorkload {
         operations: spec.operations.iter().map(|operation| operation.f.name()).collect(),
-        draw: Box::new(calls(&workload)),
+        calls: Box::new(calls(&workload)),
         finals: spec.finals.iter().enumerate().filter_map(final_call).collect(),
         final_wait: if waits { setup.get(&FINAL_WAIT).0 } else { Duration::ZERO },
         model: spec.model.is_some().then(|| Box::new(move |events| fit(&checkers, events)) as _),
@@ -52,12 +55,20 @@ pub(super) fn workload(plan: &TrialSpec) -> Option<CustomWorkload> {
 }
 
 /// The seed is fixed, so that a check can be repeated.
-fn calls(workload: &Custom) -> impl FnMut() -> Call + use<> {
-    let mut generator = workload.generator(&Shape { seed: Seed(0), concurrency: 1, nodes: 1 });
-    let mut context = Context::new(1);
-    move || match generator.next(&mut context) {
-        Next::Invoke(_, Action::Client(call)) => call,
-        _ => unreachable!("a custom workload has a call for every free slot"),
+fn calls(workload: &Custom) -> OneClient {
+    OneClient(workload.operations(&Shape { seed: Seed(0), concurrency: 1, nodes: 1 }))
+}
+
+/// The operations of a workload with a single slot.
+struct OneClient(Operations);
+
+impl Calls for OneClient {
+    fn draw(&mut self) -> Result<Call, String> {
+        self.0.draw(Slot(0))
+    }
+
+    fn complete(&mut self, call: &Call, outcome: &Outcome<Value>) {
+        self.0.complete(Slot(0), call, outcome);
     }
 }
 

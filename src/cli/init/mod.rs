@@ -21,6 +21,7 @@ pub struct InitArgs {
     /// Template: python, go, java, bundled, http, exec or a known system; or a path in examples/ or docs/
     ///
     /// `python`, `go` and `java` write a small project with a client library.
+    /// `python-workload`, `go-workload` and `java-workload` write a test with its own operations and model.
     /// `http` is for a store with an HTTP API, and `exec` for your own system with a client program.
     /// `elenchus list systems` shows the known systems.
     /// The default is `bundled`.
@@ -109,8 +110,8 @@ pub fn run(args: &InitArgs, program: &str, embedded: &[File]) -> Ended {
     Ok(Exit::Valid)
 }
 
-/// The languages that have a client library.
-const LANGUAGES: [&str; 3] = ["python", "go", "java"];
+/// The starter projects of the languages that have a library.
+const LANGUAGES: [&str; 6] = ["python", "go", "java", "python-workload", "go-workload", "java-workload"];
 
 /// The files of a language's starter project.
 fn project(embedded: &[File], language: &str) -> Vec<(&'static str, &'static str)> {

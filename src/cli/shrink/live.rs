@@ -110,6 +110,13 @@ fn permitted(args: &ShrinkArgs, mut original: Original) -> Result<Original, Stri
         ));
     }
     if !args.live.run_checkers {
+        let generator = plan.custom_workload.as_ref().and_then(|workload| workload.generator.clone());
+        if let Some(needed) = plan.model_program().map(|model| model.path()).or(generator) {
+            return Err(format!(
+                "this trial needs the program {}; if you trust it, allow it with --run-checkers",
+                needed.display()
+            ));
+        }
         let is_unchecked = plan.custom_workload.as_ref().is_some_and(|workload| workload.model.is_none());
         let programs = std::mem::take(&mut plan.checkers);
         if let Some(needed) = programs.iter().find(|it| is_unchecked || it.name == original.violation.checker)

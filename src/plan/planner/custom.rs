@@ -1,14 +1,16 @@
 //! The workload that `[workload]` describes, and whether it can be run and checked.
 
+use super::test_program::TestProgram;
 use super::{Impossible, impossible};
 use crate::files::text_file;
 use crate::settings::custom::WorkloadTable;
-use crate::settings::custom::is_model_file;
+use crate::settings::custom::{is_model_file, is_model_program};
 use crate::settings::{Campaign, Consistency};
 use elenchus_checkers::models::results::LINEARIZABLE_BANK;
 use elenchus_core::client::Extension;
 use elenchus_workloads::custom::{self, CustomSpec, Model, ModelError, OperationSpec};
 use elenchus_workloads::{AnyOption, FINAL_WAIT, OptionValues};
+use std::collections::BTreeSet;
 use std::num::NonZeroU16;
 use toml::Spanned;
 
@@ -27,22 +29,30 @@ pub(super) fn table(campaign: &Campaign) -> Option<&Spanned<WorkloadTable>> {
 pub(super) fn spec(campaign: &Campaign) -> Result<Option<CustomSpec>, Impossible> {
     let Some(whole) = table(campaign) else { return Ok(None) };
     let table = whole.get_ref();
-    check_operations(whole)?;
+    let program = TestProgram::of(campaign)?;
+    let generator = program.as_ref().filter(|program| program.parts.generator.is_some());
+    check_operations(whole, generator)?;
     if campaign.cluster.as_ref().is_none_or(|cluster| !cluster.client.offers(Extension::Custom)) {
         return Err(refuse(whole, "a custom workload needs `[cluster.client]` with `kind = \"exec\"`"));
     }
-    if table.model.is_none() && campaign.checker.is_empty() {
+    let model = chosen_model(table, program.as_ref(), campaign)?;
+    let has_live_check = program.as_ref().is_some_and(|program| program.parts.check.is_some());
+    if model.is_none() && campaign.checker.is_empty() && !has_live_check {
         return Err(refuse(whole, "nothing would check this workload; add a `model` or a `[[checker]]`"));
     }
     let plain = |all: &[Spanned<OperationSpec>]| all.iter().map(|one| one.get_ref().clone()).collect();
     let spec = CustomSpec {
-        model: table.model.as_ref().map(|name| model(name, campaign)).transpose()?,
+        model,
+        generator: generator.map(|program| program.path.clone()),
         initial: table.initial.clone().map(Spanned::into_inner),
         map: table.map.clone().map(Spanned::into_inner).unwrap_or_default(),
         keys: table.keys.unwrap_or(NonZeroU16::MIN),
         operations_per_key: table.operations_per_key,
         operations: plain(&table.operations),
-        finals: plain(&table.finals),
+        finals: match generator {
+            Some(program) if table.finals.is_empty() => program.final_operations()?,
+            _ => plain(&table.finals),
+        },
     };
     let is_read = |last: &OperationSpec| last.f.name() == "read" && last.value.is_constant();
     if campaign.converges == Some(true) && !spec.finals.last().is_some_and(is_read) {
@@ -80,14 +90,27 @@ pub(super) fn drop_needless_wait(
     }
 }
 
-fn refuse<T>(value: &Spanned<T>, what: impl Into<String>) -> Impossible {
+pub(super) fn refuse<T>(value: &Spanned<T>, what: impl Into<String>) -> Impossible {
     Impossible { key: "workload", what: what.into(), at: Some(value.span().start) }
 }
 
-fn check_operations(whole: &Spanned<WorkloadTable>) -> Result<(), Impossible> {
+fn check_operations(
+    whole: &Spanned<WorkloadTable>,
+    generator: Option<&TestProgram<'_>>,
+) -> Result<(), Impossible> {
     let WorkloadTable { operations, finals, .. } = whole.get_ref();
-    if operations.is_empty() {
-        return Err(refuse(whole, "the workload has no operations; add a `[[workload.operation]]`"));
+    match (generator, operations.first()) {
+        (None, None) => {
+            let what = "the workload has no operations; add a `[[workload.operation]]`, or a `program` with a generator";
+            return Err(refuse(whole, what));
+        }
+        (Some(program), Some(listed)) => {
+            return Err(refuse(
+                listed,
+                format!("{} generates the operations, so remove these", program.name.get_ref()),
+            ));
+        }
+        _ => check_sources(whole.get_ref())?,
     }
     if let Some(surplus) = operations.iter().chain(finals).nth(OPERATIONS_MAX) {
         return Err(refuse(surplus, format!("a workload can have at most {OPERATIONS_MAX} operations")));
@@ -100,6 +123,65 @@ fn check_operations(whole: &Spanned<WorkloadTable>) -> Result<(), Impossible> {
     }
 }
 
+/// Refuses a `result-of` that could never be drawn.
+fn check_sources(table: &WorkloadTable) -> Result<(), Impossible> {
+    if let Some(last) = table.finals.iter().find(|last| !last.get_ref().value.sources().is_empty()) {
+        return Err(refuse(last, "a final operation is sent for every key, so it cannot use `result-of`"));
+    }
+    let mut possible = BTreeSet::new();
+    let mut waiting = Vec::from_iter(&table.operations);
+    loop {
+        let is_possible =
+            |operation: &OperationSpec| operation.value.sources().iter().all(|f| possible.contains(f));
+        let Some(at) = waiting.iter().position(|operation| is_possible(operation.get_ref())) else { break };
+        possible.insert(waiting.remove(at).get_ref().f.name());
+    }
+    let Some(stuck) = waiting.first() else { return Ok(()) };
+    let sources = stuck.get_ref().value.sources();
+    let source = sources.iter().find(|f| !possible.contains(*f)).copied().unwrap_or_default();
+    let is_listed = table.operations.iter().any(|operation| operation.get_ref().f.name() == source);
+    let why = if is_listed {
+        "which itself waits for a result"
+    } else {
+        "which is not an operation of this workload"
+    };
+    Err(refuse(stuck, format!("`result-of` needs a result of `{source}`, {why}")))
+}
+
+/// The model that the campaign names, or that of its `program`.
+fn chosen_model(
+    table: &WorkloadTable,
+    program: Option<&TestProgram<'_>>,
+    campaign: &Campaign,
+) -> Result<Option<Model>, Impossible> {
+    let of_program = program.filter(|program| program.parts.has_model);
+    let Some(name) = &table.model else { return Ok(of_program.map(TestProgram::model)) };
+    let named =
+        is_model_program(name.get_ref()).then(|| TestProgram::named("model", name, campaign)).transpose()?;
+    let is_same = named.as_ref().zip(program).is_some_and(|(named, program)| named.path == program.path);
+    if let Some(program) = of_program.filter(|_| !is_same) {
+        return Err(refuse(
+            name,
+            format!("model: {} has a model already; remove one of the two", program.name.get_ref()),
+        ));
+    }
+    match named {
+        None => model(name, campaign).map(Some),
+        Some(named) if !named.parts.has_model => {
+            Err(refuse(name, format!("model: {} serves no model", name.get_ref())))
+        }
+        Some(named) if named.parts.check.is_some() && !is_same => Err(refuse(
+            name,
+            format!(
+                "model: {} also has a live check, which only runs if you name it as the `program`",
+                name.get_ref()
+            ),
+        )),
+        Some(named) => Ok(Some(named.model())),
+    }
+}
+
+/// A built-in model or a table.
 fn model(name: &Spanned<String>, campaign: &Campaign) -> Result<Model, Impossible> {
     // A plan cannot tell the default guarantee from the same one on request, and a bank's default is only its total.
     if name.get_ref() == "bank" && campaign.consistency.as_ref().is_some_and(|asked| asked.chosen().is_none())

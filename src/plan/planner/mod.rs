@@ -36,6 +36,7 @@ mod protocol;
 mod scenarios;
 mod simulation;
 pub(crate) mod swarm;
+mod test_program;
 #[cfg(test)]
 mod testbed_tests;
 mod timing;

@@ -56,6 +56,9 @@ impl<'t> Alarm<'t> {
                 log.entry(now, &encode_note(&NoteKind::Violation.with(vec![("why", why)])));
             }
         }
+        if let Some(why) = self.trial.workload.failure() {
+            early_end.get_or_init(|| why);
+        }
         if let Some(why) = self.headroom.shortage(log.events()) {
             early_end.get_or_init(|| format!("the trial stopped after {seconds:.0} s, because {why}"));
             if !plan.testbed().can().virtual_time {

@@ -17,25 +17,36 @@ use std::time::Duration;
 
 /// How often each operation is sent on average, so that all are drawn and meet different states.
 const CALLS_PER_OPERATION: usize = 16;
+/// How many operations of a generator program are sent.
+const GENERATED_CALLS: usize = 100;
 /// After this many indeterminate outcomes no more operations are sent, since each may have taken a timeout.
 const INDETERMINATE_MAX: usize = 8;
 /// How often a final operation is tried.
 const FINAL_ATTEMPTS: usize = 5;
-/// The operations that change nothing in any built-in model.
-const READS: [&str; 5] = ["read", "get", "peek", "top", "contains"];
+/// The operations whose names say that they change nothing.
+const READS: [&str; 6] = ["read", "get", "list", "peek", "top", "contains"];
 
 /// A workload that a campaign describes. The keys of its calls are those of a history, without the prefix.
 pub struct CustomWorkload {
-    /// The name of each operation.
+    /// The name of each operation. A generator program shows its names only by using them.
     pub operations: Vec<&'static str>,
-    /// Draws the next call, of each operation equally often.
-    pub draw: Box<dyn FnMut() -> Call>,
+    /// Draws its operations.
+    pub calls: Box<dyn Calls>,
     /// A call of each final operation.
     pub finals: Vec<Call>,
     /// The wait before them.
     pub final_wait: Duration,
     /// Checks a history against its model, if it has one.
     pub model: Option<Box<Model>>,
+}
+
+/// The operations of a workload, one at a time.
+pub trait Calls {
+    /// The next call; of listed operations, each equally often. An error says how the generator has failed.
+    fn draw(&mut self) -> Result<Call, String>;
+
+    /// Takes the outcome of the call that was drawn last.
+    fn complete(&mut self, call: &Call, outcome: &Outcome<Value>);
 }
 
 type Model = dyn Fn(Vec<Event>) -> Fit;
@@ -92,7 +103,7 @@ pub(super) async fn all(
         Fit::Yes => Ok(format!("the answers to {} operations fit the model", run.steps.len())),
         Fit::No(why) => failed(
             why,
-            "answer as docs/reference/models.md describes, and keep the objects of different keys apart. If the \
+            "answer as the model expects (docs/reference/models.md has the built-in ones), and keep the objects of different keys apart. If the \
              client does, the store breaks the model without any fault",
         ),
         Fit::Undecided(why) => Err(Status::NotRun(why)),
@@ -127,9 +138,15 @@ pub(super) async fn all(
 impl Run<'_> {
     /// Checks that each operation is served at least once, as a trial requires.
     async fn serves_all(&mut self) -> Passed {
-        let names = self.workload.operations.clone();
-        let is_complete = self.send_drawn(names.len() * CALLS_PER_OPERATION).await?;
-        for f in names {
+        let listed = self.workload.operations.len();
+        let count = if listed == 0 { GENERATED_CALLS } else { listed * CALLS_PER_OPERATION };
+        let is_complete = self.send_drawn(count).await?;
+        for step in &self.steps {
+            if !self.workload.operations.contains(&step.call.f) {
+                self.workload.operations.push(step.call.f);
+            }
+        }
+        for f in self.workload.operations.clone() {
             let outcomes = || self.steps.iter().filter(|step| step.call.f == f).map(|step| &step.outcome);
             match outcomes().next_back() {
                 _ if outcomes().any(is_served) => {}
@@ -139,6 +156,11 @@ impl Run<'_> {
                         format!("`{f}` was sent {count} times and never served; last: {last}"),
                         MUST_SUCCEED,
                     );
+                }
+                None if is_complete => {
+                    return Err(Status::NotRun(format!(
+                        "no reply had the result that `{f}` needs as its argument"
+                    )));
                 }
                 _ => {
                     return Err(Status::NotRun(format!("too many outcomes were indeterminate to try `{f}`")));
@@ -153,13 +175,25 @@ impl Run<'_> {
     pub(super) async fn send_drawn(&mut self, count: usize) -> Result<bool, Status> {
         let mut indeterminate = 0;
         for _ in 0..count {
-            let call = (self.workload.draw)();
+            let call = self.draw()?;
             indeterminate += usize::from(self.send(call).await?.is_info());
+            self.complete_drawn();
             if indeterminate == INDETERMINATE_MAX {
                 return Ok(false);
             }
         }
         Ok(true)
+    }
+
+    pub(super) fn draw(&mut self) -> Result<Call, Status> {
+        self.workload.calls.draw().map_err(Status::NotRun)
+    }
+
+    /// Tells the workload the outcome of the last step, which it has drawn.
+    pub(super) fn complete_drawn(&mut self) {
+        let Some(Step { call, outcome, .. }) = self.steps.last() else { return };
+        let value = |response| if let Response::Value(value) = response { value } else { Value::Nil };
+        self.workload.calls.complete(call, &outcome.clone().map(value));
     }
 
     /// Sends each final operation for each key, until it succeeds.

@@ -20,6 +20,9 @@ const OBSERVATIONS: usize = 24;
 /// How many clients may be replaced before one gets to the operation that is to be interrupted.
 const CLIENTS_MAX: usize = 4;
 
+/// How many operations are drawn to get one of a given function.
+const DRAWS_MAX: usize = 2_000;
+
 /// An interrupted operation.
 struct Cut {
     /// Its position in the history.
@@ -94,14 +97,19 @@ async fn cut(run: &mut Run<'_>, f: &str, planned: Break) -> Result<Option<Cut>, 
         let mut relayed = Relayed::open(run.clients, None).await?;
         let process = run.new_process();
         let mut is_connected = false;
+        let first_step = run.steps.len();
         let call = loop {
-            let call = (run.workload.draw)();
+            let call = run.draw()?;
             if is_connected && call.f == f {
                 break call;
+            }
+            if run.steps.len() > first_step + DRAWS_MAX {
+                return Err(Status::NotRun(format!("no other `{f}` came up in {DRAWS_MAX} operations")));
             }
             let outcome = relayed.attempt(&run.request(&call)).await?;
             is_connected = !outcome.is_info();
             run.steps.push(Step { process, call, outcome });
+            run.complete_drawn();
             if !is_connected {
                 continue 'clients;
             }
@@ -113,6 +121,7 @@ async fn cut(run: &mut Run<'_>, f: &str, planned: Break) -> Result<Option<Cut>, 
         drop(relayed);
         let (step, key, is_info) = (run.steps.len(), call.key.clone(), outcome.is_info());
         run.steps.push(Step { process, call, outcome });
+        run.complete_drawn();
         if is_broken && (!is_info || may_have_retried) && run.workload.model.is_some() {
             // A read comes first, before a write hides the effect.
             if let Some(read) = run.steps.iter().rfind(|step| is_read(step.call.f)) {

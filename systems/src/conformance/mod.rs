@@ -38,7 +38,7 @@ mod writes;
 pub use crate::released::Finding;
 
 #[doc(hidden)]
-pub use custom::{CustomWorkload, Fit};
+pub use custom::{Calls, CustomWorkload, Fit};
 
 use crate::described::DescribedSystem;
 use crate::exec::{self, Node};

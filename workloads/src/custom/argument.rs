@@ -2,14 +2,17 @@
 //!
 //! A bare string always names a generator, so that a typo is an error and not a constant.
 
-use elenchus_core::plain::from_json;
+use elenchus_core::plain::{from_json, to_json};
 use elenchus_core::random::Rng;
 use elenchus_core::value::Value;
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
+use std::collections::{BTreeMap, VecDeque};
 
 const WORDS: &str = "`unique`, `previous`, `small`, `random` or `null`";
-const TABLES: &str = "`between`, `one-of`, `text`, `object` or `constant`";
+const TABLES: &str = "`between`, `one-of`, `text`, `object`, `result-of` or `constant`";
+/// How many of a key's latest results of one function are kept for `result-of`.
+const REPLIES_MAX: usize = 8;
 /// A plan must stay readable, and serde_json limits nesting to 128.
 const DEPTH_MAX: usize = 32;
 
@@ -32,6 +35,46 @@ enum Form {
     Object(Vec<(Value, Form)>),
     /// The concatenation of its parts.
     Text(Vec<Form>),
+    ResultOf(ResultOf),
+}
+
+/// `{ result-of = "reserve", at = "/id", except = ["sold-out"] }`
+#[derive(Clone, Debug, PartialEq, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct ResultOf {
+    #[serde(rename = "result-of")]
+    f: String,
+    /// A JSON pointer (RFC 6901) to the part of the result.
+    #[serde(default)]
+    at: String,
+    #[serde(default)]
+    except: Vec<Json>,
+}
+
+impl ResultOf {
+    /// The values that it can draw. Nil is none, since it stands for a missing id.
+    fn choices<'r>(&'r self, replies: &'r Replies) -> impl Iterator<Item = &'r Json> {
+        let results = replies.0.get(self.f.as_str()).into_iter().flatten();
+        let parts = results.filter_map(|result| result.pointer(&self.at));
+        parts.filter(|part| !part.is_null() && !self.except.contains(part))
+    }
+}
+
+/// The latest successful results of a key, by function.
+#[derive(Default)]
+pub(super) struct Replies(BTreeMap<&'static str, VecDeque<Json>>);
+
+impl Replies {
+    pub fn add(&mut self, f: &'static str, result: &Value) {
+        let Ok(result) = to_json(result) else { return };
+        let latest = self.0.entry(f).or_default();
+        // A result that repeats, such as "sold-out", must not push out all ids.
+        latest.retain(|earlier| *earlier != result);
+        latest.push_back(result);
+        if latest.len() > REPLIES_MAX {
+            latest.pop_front();
+        }
+    }
 }
 
 /// What arguments are drawn from.
@@ -42,8 +85,18 @@ pub(super) struct Source {
 
 impl Argument {
     /// Draws a value. `previous` is the last unique value of the operation's key, and is updated.
-    pub(super) fn draw(&self, source: &mut Source, previous: &mut Option<i64>) -> Value {
-        self.form.draw(*previous, source, previous)
+    pub(super) fn draw(&self, source: &mut Source, previous: &mut Option<i64>, replies: &Replies) -> Value {
+        self.form.draw(*previous, source, previous, replies)
+    }
+
+    /// Whether there are the replies that it needs.
+    pub(super) fn is_ready(&self, replies: &Replies) -> bool {
+        self.form.results().iter().all(|result| result.choices(replies).next().is_some())
+    }
+
+    /// The functions whose results it uses.
+    pub fn sources(&self) -> Vec<&str> {
+        self.form.results().into_iter().map(|result| result.f.as_str()).collect()
     }
 
     /// Whether it always has the same value.
@@ -91,11 +144,33 @@ impl Form {
                 )
             }),
             Json::Array(items) => Form::parse_all(items).map(Form::List),
+            Json::Object(table) if table.contains_key("result-of") => Form::of_result(json),
             Json::Object(table) => match table.iter().next() {
                 Some((kind, content)) if table.len() == 1 => Form::of_table(kind, content),
                 _ => Err(format!("expected a table with one key: {TABLES}")),
             },
             constant => Ok(Form::Constant(from_json(constant.clone()))),
+        }
+    }
+
+    fn of_result(json: &Json) -> Result<Form, String> {
+        let result = ResultOf::deserialize(json).map_err(|error| {
+            format!("{error}; write {{ result-of = \"reserve\" }}, optionally with `at = \"/id\"` and `except = [...]`")
+        })?;
+        if !result.at.is_empty() && !result.at.starts_with('/') {
+            return Err(format!("`at` is a JSON pointer, which begins with a slash: \"/{}\"", result.at));
+        }
+        Ok(Form::ResultOf(result))
+    }
+
+    fn results(&self) -> Vec<&ResultOf> {
+        match self {
+            Form::ResultOf(result) => vec![result],
+            Form::OneOf(parts) | Form::List(parts) => parts.iter().flat_map(Form::results).collect(),
+            Form::Object(fields) => fields.iter().flat_map(|(_, form)| form.results()).collect(),
+            Form::Constant(_) | Form::Unique | Form::Previous | Form::Between(..) | Form::Text(_) => {
+                Vec::new()
+            }
         }
     }
 
@@ -153,16 +228,26 @@ impl Form {
     fn is_constant(&self) -> bool {
         match self {
             Form::Constant(_) => true,
-            Form::Unique | Form::Previous | Form::Between(..) | Form::OneOf(_) => false,
+            Form::Unique | Form::Previous | Form::Between(..) | Form::OneOf(_) | Form::ResultOf(_) => false,
             Form::List(parts) | Form::Text(parts) => parts.iter().all(Form::is_constant),
             Form::Object(fields) => fields.iter().all(|(_, form)| form.is_constant()),
         }
     }
 
     /// New unique values go to `latest`, so that `previous` is the same in every part.
-    fn draw(&self, previous: Option<i64>, source: &mut Source, latest: &mut Option<i64>) -> Value {
-        let mut draw = |form: &Form, source: &mut Source| form.draw(previous, source, latest);
+    fn draw(
+        &self,
+        previous: Option<i64>,
+        source: &mut Source,
+        latest: &mut Option<i64>,
+        replies: &Replies,
+    ) -> Value {
+        let mut draw = |form: &Form, source: &mut Source| form.draw(previous, source, latest, replies);
         match self {
+            Form::ResultOf(result) => match &Vec::from_iter(result.choices(replies))[..] {
+                [] => Value::Nil,
+                choices => from_json((*source.rng.pick(choices)).clone()),
+            },
             Form::Constant(value) => value.clone(),
             Form::Previous => previous.into(),
             Form::Between(low, high) => {

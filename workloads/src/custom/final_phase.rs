@@ -2,10 +2,11 @@
 //!
 //! Other workloads show recovery with a write to a fresh key. Here it is not known which operations
 //! write, so each of them must be answered again. They are recorded like any other, and come before
-//! the final operations, which therefore see their effects.
+//! the final operations, which therefore see their effects. Operations that depend on replies cannot
+//! be made to order, so their sequence goes on until each has come up.
 
-use super::argument::Source;
-use super::generator::by_weight;
+use super::argument::{Replies, Source};
+use super::generator::{SharedOperations, by_weight};
 use super::{CustomSpec, OperationSpec};
 use crate::final_reads::FinalReads;
 use elenchus_checkers::recovery::RECOVERY_TIME_MAX;
@@ -16,7 +17,7 @@ use elenchus_core::time::Time;
 use elenchus_core::value::Value;
 use elenchus_core::workload::{Call, Shape};
 use std::cell::RefCell;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -24,17 +25,28 @@ use std::time::Duration;
 const PAUSE: Duration = Duration::from_millis(200);
 /// The first unique value of this phase. No main phase reaches it, and it fits 32 bits.
 const FIRST_UNIQUE: i64 = 1_000_000_000;
+/// After so many answers, a sequence is no longer expected to come up with a function that it has not.
+const ANSWERS_MAX: u32 = 200;
 
 /// Steps that run one after the other. Those that have not ended see every event.
 pub(super) struct FinalPhase(VecDeque<Box<dyn Generator<Call, Value>>>);
 
 impl FinalPhase {
-    pub fn new(spec: &CustomSpec, shape: &Shape, converges: bool, wait: Duration) -> FinalPhase {
+    pub fn new(
+        spec: &CustomSpec,
+        shape: &Shape,
+        converges: bool,
+        wait: Duration,
+        sequence: Option<SharedOperations>,
+    ) -> FinalPhase {
         let source = Source { rng: shape.seed.stream("final").rng(), next_unique: FIRST_UNIQUE };
         let source = Rc::new(RefCell::new(source));
         let mut steps: VecDeque<Box<dyn Generator<Call, Value>>> = VecDeque::new();
         steps.push_back(Box::new(Recovering {
-            pending: spec.operations.clone(),
+            pending: spec.operations.iter().map(|operation| operation.f.name()).collect(),
+            sequence,
+            tried: BTreeSet::new(),
+            answers: 0,
             operations: spec.operations.clone(),
             source: source.clone(),
             key: Value::Int(0),
@@ -78,7 +90,11 @@ impl Generator<Call, Value> for FinalPhase {
 }
 
 fn call(operation: &OperationSpec, key: &Value, source: &mut Source) -> Call {
-    Call { f: operation.f.name(), key: Some(key.clone()), value: operation.value.draw(source, &mut None) }
+    Call {
+        f: operation.f.name(),
+        key: Some(key.clone()),
+        value: operation.value.draw(source, &mut None, &Replies::default()),
+    }
 }
 
 /// Like the convergence checker, it ignores the order of a list.
@@ -94,8 +110,13 @@ fn agree(one: &Value, other: &Value) -> bool {
 /// Sends operations, one at a time to each node, until each operation has been answered.
 struct Recovering {
     operations: Vec<OperationSpec>,
-    /// Those that have not been answered since healing.
-    pending: Vec<OperationSpec>,
+    /// The functions that have not been answered since healing.
+    pending: BTreeSet<&'static str>,
+    /// The operations of the main phase, if they depend on replies.
+    sequence: Option<SharedOperations>,
+    /// The functions that have been sent since healing, and the number of answers.
+    tried: BTreeSet<&'static str>,
+    answers: u32,
     source: Rc<RefCell<Source>>,
     /// The last key of the main phase.
     key: Value,
@@ -119,7 +140,8 @@ impl Generator<Call, Value> for Recovering {
     fn next(&mut self, cx: &mut Context) -> Next<Call> {
         let until = *self.until.get_or_insert_with(|| {
             // An operation that never worked cannot recover. The statistics report it.
-            self.pending.retain(|operation| self.has_succeeded.get(operation.f.name()) != Some(&false));
+            self.pending.extend(self.has_succeeded.keys());
+            self.pending.retain(|f| self.has_succeeded.get(f) != Some(&false));
             // The history must show that the cluster had its full time.
             cx.now + RECOVERY_TIME_MAX + 2 * PAUSE
         });
@@ -137,27 +159,37 @@ impl Generator<Call, Value> for Recovering {
                 continue;
             }
             node.attempts += 1;
+            if let Some(sequence) = &self.sequence {
+                return sequence.invoke(slot);
+            }
             let source = &mut self.source.borrow_mut();
             // An operation that stays broken must not make the node look silent.
             let operation = if self.pending.is_empty() || (!node.has_answered && node.attempts % 2 == 0) {
-                by_weight(&self.operations, &mut source.rng)
+                by_weight(self.operations.iter(), &mut source.rng)
             } else {
-                source.rng.pick(&self.pending)
+                let is_pending = |operation: &&OperationSpec| self.pending.contains(operation.f.name());
+                *source.rng.pick(&Vec::from_iter(self.operations.iter().filter(is_pending)))
             };
             return Next::Invoke(slot, Action::Client(call(operation, &self.key, source)));
         }
         Next::Wait(Some(wake))
     }
 
-    fn update(&mut self, _cx: &mut Context, event: &Event<Call, Value>) {
+    fn update(&mut self, cx: &mut Context, event: &Event<Call, Value>) {
+        self.sequence.iter_mut().for_each(|sequence| sequence.update(cx, event));
         let What::Done(call, outcome) = &event.what else { return };
         if self.until.is_none() {
             *self.has_succeeded.entry(call.f).or_default() |= outcome.is_ok();
             self.key = call.key.clone().unwrap_or(Value::Int(0));
         } else if let Some(node) = self.nodes.get_mut(event.slot.0 as usize) {
+            self.tried.insert(call.f);
             if matches!(outcome, Outcome::Ok(_) | Outcome::Fail(Failure::Refused(_))) {
                 node.has_answered = true;
-                self.pending.retain(|operation| operation.f.name() != call.f);
+                self.pending.remove(call.f);
+                self.answers += 1;
+                if self.sequence.is_some() && self.answers >= ANSWERS_MAX {
+                    self.pending.retain(|f| self.tried.contains(f));
+                }
             } else {
                 node.due = event.time + PAUSE;
             }

@@ -8,6 +8,7 @@
 //! | `spec` | the description, as a plan stores it |
 //! | `argument` | how arguments are written and generated |
 //! | `generator` | the operations while faults are injected |
+//! | `program` | a generator that is the user's program |
 //! | `final_phase` | the operations after healing |
 //! | `final_check` | the check that all final operations were answered |
 //! | `model` | the checkers of the model, and whether the operations fit it |
@@ -17,12 +18,14 @@ mod final_check;
 mod final_phase;
 mod generator;
 mod model;
+mod program;
 mod spec;
 #[cfg(test)]
 mod tests;
 
 pub use argument::Argument;
-pub use model::{Model, ModelError};
+pub use generator::Operations;
+pub use model::{Model, ModelError, OWN_MODELS};
 pub use spec::{CustomSpec, Function, OperationSpec};
 
 use crate::FINAL_WAIT;
@@ -32,13 +35,17 @@ use elenchus_core::LocalFuture;
 use elenchus_core::access::Access;
 use elenchus_core::checker::Checker;
 use elenchus_core::client::{Capability, Client};
-use elenchus_core::generator::{Generator, from_fn};
+use elenchus_core::generator::Generator;
 use elenchus_core::outcome::Outcome;
+use elenchus_core::program::TestProgram;
 use elenchus_core::value::Value;
 use elenchus_core::workload::{Call, Shape, Vocabulary, Workload};
 use final_check::FinalCheck;
 use final_phase::FinalPhase;
-use generator::Operations;
+use generator::SharedOperations;
+use serde::Deserialize;
+use serde::de::value::{Error, StrDeserializer};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 /// The name of every custom workload in plans and histories.
@@ -66,6 +73,9 @@ pub struct Custom {
     converges: bool,
     final_wait: Duration,
     final_check: FinalCheck,
+    generator: Option<Arc<dyn TestProgram>>,
+    /// The operations of both phases, if they depend on replies.
+    shared: OnceLock<SharedOperations>,
 }
 
 impl Custom {
@@ -84,7 +94,25 @@ impl Custom {
                 nodes: setup.nodes.to_vec(),
                 concurrency: setup.concurrency,
             },
+            generator: None,
+            shared: OnceLock::new(),
         }
+    }
+
+    /// The same workload with the program that its description names as the `generator`.
+    pub fn with_generator(self, generator: Option<Arc<dyn TestProgram>>) -> Custom {
+        Custom { generator, ..self }
+    }
+
+    /// A new sequence of its operations. This starts a generator program.
+    pub fn operations(&self, shape: &Shape) -> Operations {
+        Operations::new(&self.spec, shape.seed.stream(NAME), self.generator.clone())
+    }
+
+    /// After healing, operations that depend on replies continue the sequence of the main phase.
+    fn shared_operations(&self, shape: &Shape) -> Option<SharedOperations> {
+        let shared = || self.shared.get_or_init(|| SharedOperations::new(self.operations(shape))).clone();
+        self.spec.uses_replies().then(shared)
     }
 }
 
@@ -102,6 +130,8 @@ impl Vocabulary for Custom {
 
     fn decode_op(&self, f: &str, key: Option<&Value>, value: &Value) -> Result<Call, String> {
         let known = self.spec.all().map(|operation| operation.f.name()).find(|known| *known == f);
+        let generated = || Function::deserialize(StrDeserializer::<Error>::new(f)).ok().map(Function::name);
+        let known = if self.spec.generator.is_some() { generated() } else { known };
         let f = known.ok_or_else(|| format!("the workload has no operation `{f}`"))?;
         Ok(Call { f, key: key.cloned(), value: value.clone() })
     }
@@ -127,12 +157,23 @@ impl Workload for Custom {
     }
 
     fn generator(&self, shape: &Shape) -> Box<dyn Generator<Call, Value>> {
-        let mut operations = Operations::new(&self.spec, shape.seed.stream(NAME));
-        Box::new(from_fn(move |_| operations.draw()))
+        Box::new(
+            self.shared_operations(shape).unwrap_or_else(|| SharedOperations::new(self.operations(shape))),
+        )
     }
 
     fn final_generator(&self, shape: &Shape) -> Box<dyn Generator<Call, Value>> {
-        Box::new(FinalPhase::new(&self.spec, shape, self.converges, self.final_wait))
+        Box::new(FinalPhase::new(
+            &self.spec,
+            shape,
+            self.converges,
+            self.final_wait,
+            self.shared_operations(shape),
+        ))
+    }
+
+    fn failure(&self) -> Option<String> {
+        self.shared.get()?.lock().failure()
     }
 
     fn writes(&self) -> Option<Vec<&'static str>> {

@@ -1,11 +1,12 @@
 //! The model of a custom workload: its checkers, and whether the operations fit it.
 
-use super::argument::Source;
+use super::argument::{Replies, Source};
 use super::{CustomSpec, OperationSpec};
 use crate::set::EVENTUAL;
 use elenchus_checkers::bank::RecordedBank;
 use elenchus_checkers::consistency;
-use elenchus_checkers::linearizability::Subject;
+use elenchus_checkers::linearizability::program::ProgramModel;
+use elenchus_checkers::linearizability::{self, Subject};
 use elenchus_checkers::models::catalogue::{self, CATALOGUE, Choices, Entry};
 use elenchus_checkers::models::results::{self, LINEARIZABLE_BANK};
 use elenchus_checkers::models::table::Table;
@@ -19,6 +20,7 @@ use elenchus_core::mapping::{Mapping, ResultMeaning};
 use elenchus_core::model::Model as _;
 use elenchus_core::plain::from_json;
 use elenchus_core::process::Process;
+use elenchus_core::program::{StoredProgram, TestProgram};
 use elenchus_core::random::Seed;
 use elenchus_core::time::Time;
 use elenchus_core::value::Value;
@@ -26,6 +28,7 @@ use elenchus_core::verdict::{Validity, Verdict};
 use elenchus_core::workload::Vocabulary;
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// The models whose operations depend on earlier ones in a way that a list cannot express.
@@ -50,6 +53,9 @@ const BLIND: [&str; 14] = [
     "insert",
     "transfer",
 ];
+/// What to do if no built-in model fits.
+pub const OWN_MODELS: &str = "for other operations, write a step function in FILE.py, FILE.go or FILE.java \
+    (docs/guides/own-operations.md), or a table in FILE.toml";
 /// How many arguments of each operation are tried on the model.
 const SAMPLES: usize = 64;
 
@@ -61,6 +67,8 @@ pub enum Model {
     BuiltIn(String),
     /// The text of a transition table.
     Table(String),
+    /// The user's program, with a copy of its sources.
+    Program(StoredProgram),
 }
 
 /// Why a model cannot check a workload, by the key at fault.
@@ -93,14 +101,22 @@ impl CustomSpec {
             || self.all().filter(is_checked).map(|operation| mapping.function(operation.f.name()));
         let misfit = |fits: &dyn Fn(&OperationSpec) -> Result<(), String>| {
             let check = |(at, operation)| fits(operation).map_err(|why| ModelError::Operation(at, why));
-            self.all().enumerate().filter(|(_, operation)| is_checked(operation)).try_for_each(check)
+            // What a reply will be is not known yet.
+            let can_be_drawn = |operation: &OperationSpec| operation.value.sources().is_empty();
+            let operations = self.all().enumerate();
+            operations
+                .filter(|(_, operation)| is_checked(operation) && can_be_drawn(operation))
+                .try_for_each(check)
         };
         match &self.model {
             None if !mapping.is_empty() => Err(ModelError::Map("it needs a `model`".into())),
-            None => Ok(()),
+            None | Some(Model::Program(_)) => Ok(()),
             Some(Model::BuiltIn(name)) => {
                 let entry = entry(name)?;
                 misfit(&|operation| fits_entry(entry, &checkers, operation, &mapping))?;
+                if self.generator.is_some() {
+                    return Ok(());
+                }
                 if functions().all(|f| BLIND.contains(&f)) && !states_results(&mapping) {
                     let reads = entry.functions.iter().filter(|f| !BLIND.contains(f)).copied();
                     let reads = reads.collect::<Vec<_>>().join(", ");
@@ -125,6 +141,17 @@ impl CustomSpec {
                 Ok(())
             }
         }
+    }
+
+    /// The checker that runs the model program. [`Workload::checkers`](elenchus_core::workload::Workload::checkers) has
+    /// one of the same name in its place, which runs nothing, since a plan may come from anybody.
+    pub fn program_checker(&self, program: Arc<dyn TestProgram>) -> Box<dyn Checker> {
+        let mapping = self.mapping().unwrap_or_default();
+        let declared = |operation: &OperationSpec| {
+            Some((mapping.function(operation.f.name()).into(), !operation.write?))
+        };
+        let model = ProgramModel::new(program, Subject::Trial, self.all().filter_map(declared).collect());
+        Box::new(Lenient { checker: Ok(Box::new(model)), mapping })
     }
 
     pub(super) fn mapping(&self) -> Result<Mapping, ModelError> {
@@ -178,6 +205,10 @@ impl CustomSpec {
         let entry = match &self.model {
             Some(Model::BuiltIn(name)) => entry(name)?,
             _ if consistency.is_some() => return Err(unfit()),
+            Some(Model::Program(_)) if self.initial.is_some() => {
+                return Err(ModelError::Initial("a model program has its own initial state".into()));
+            }
+            Some(Model::Program(program)) => return Ok(vec![Box::new(NotRun(program.path()))]),
             Some(Model::Table(text)) => {
                 table(text)?;
                 return Ok(vec![catalogue::of_table(text, &choices).map_err(ModelError::Initial)?]);
@@ -227,7 +258,7 @@ fn entry(name: &str) -> Result<&'static Entry, ModelError> {
     catalogue::named(if name == LINEARIZABLE_BANK { "bank" } else { name }).ok_or_else(|| {
         let known = CATALOGUE.iter().map(|entry| entry.name).filter(|name| !UNSUPPORTED.contains(name));
         let known = known.collect::<Vec<_>>().join(", ");
-        ModelError::Model(format!("unknown model `{name}`; expected one of {known}, or a FILE.toml"))
+        ModelError::Model(format!("unknown model `{name}`; expected one of {known}; {OWN_MODELS}"))
     })
 }
 
@@ -238,7 +269,7 @@ fn table(text: &str) -> Result<Table, ModelError> {
 fn samples(operation: &OperationSpec) -> impl Iterator<Item = Value> {
     let (mut source, mut previous) = (Source { rng: Seed(0).rng(), next_unique: 1 }, None);
     let count = if operation.value.is_constant() { 1 } else { SAMPLES };
-    (0..count).map(move |_| operation.value.draw(&mut source, &mut previous))
+    (0..count).map(move |_| operation.value.draw(&mut source, &mut previous, &Replies::default()))
 }
 
 /// The samples of an operation as a translated history, in which each one has failed.
@@ -308,6 +339,24 @@ pub(super) fn checkers(spec: &CustomSpec, consistency: Option<&str>) -> Vec<Box<
     match spec.mapping().and_then(|mapping| spec.model_checkers(consistency, &mapping)) {
         Ok(checkers) => checkers.into_iter().map(Ok).map(mapped).collect(),
         Err(why) => vec![mapped(Err(why))],
+    }
+}
+
+/// Stands in for a model program that the user has not asked to run.
+struct NotRun(std::path::PathBuf);
+
+impl Checker for NotRun {
+    fn name(&self) -> &str {
+        linearizability::NAME
+    }
+
+    fn check(&self, _history: &History, _budget: &Budget) -> Result<Verdict, Malformed> {
+        let why = format!(
+            "not run: the model is the program {}, and a stored plan can have any program. If you trust this trial, pass \
+             --run-checkers",
+            self.0.display()
+        );
+        Ok(Verdict::new(self.name(), Validity::Unknown, why))
     }
 }
 

@@ -1,9 +1,11 @@
 //! The description of a custom workload, as a plan stores it.
 
 use super::{Argument, Model};
+use elenchus_checkers::linearizability::program::is_named_like_a_read;
 use serde::{Deserialize, Deserializer, Serialize, de};
 use std::collections::BTreeSet;
 use std::num::{NonZeroU16, NonZeroU32};
+use std::path::PathBuf;
 use std::sync::{Mutex, PoisonError};
 
 /// A custom workload.
@@ -24,7 +26,10 @@ pub struct CustomSpec {
     /// After how many operations a key is replaced by a new one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub operations_per_key: Option<NonZeroU32>,
-    /// The operations while faults are injected. Running the workload needs at least one.
+    /// The program that generates the operations, in place of `operations`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub generator: Option<PathBuf>,
+    /// The operations while faults are injected. Without a `generator`, one of them must need no replies.
     pub operations: Vec<OperationSpec>,
     /// The operations that are sent to every node for every key after healing, in this order.
     #[serde(rename = "final", default, skip_serializing_if = "Vec::is_empty")]
@@ -35,6 +40,19 @@ impl CustomSpec {
     /// The operations, then the final ones.
     pub fn all(&self) -> impl Iterator<Item = &OperationSpec> {
         self.operations.iter().chain(&self.finals)
+    }
+
+    /// Whether later operations depend on the outcomes of earlier ones.
+    pub fn uses_replies(&self) -> bool {
+        let has_sources = |operation: &OperationSpec| !operation.value.sources().is_empty();
+        let has_program = self.generator.is_some() || matches!(self.model, Some(Model::Program(_)));
+        has_program || self.operations.iter().any(has_sources)
+    }
+
+    /// Whether a function is declared to be a read, or is named like one.
+    pub(super) fn is_read(&self, f: &str) -> bool {
+        let declared = self.all().find_map(|operation| operation.write.filter(|_| operation.f.name() == f));
+        declared.map_or_else(|| is_named_like_a_read(f), |is_write| !is_write)
     }
 }
 

@@ -2,6 +2,7 @@ use super::*;
 use elenchus_core::generator::Context;
 use elenchus_core::generator::simulate::{Pretend, simulate};
 use elenchus_core::plain::to_json;
+use elenchus_core::process::Slot;
 use elenchus_core::random::Seed;
 use elenchus_core::time::Time;
 use serde_json::{Value as Json, json};
@@ -14,8 +15,8 @@ fn spec(mut json: Json) -> CustomSpec {
 }
 
 fn drawn(spec: &CustomSpec, seed: u64, count: usize) -> Vec<Call> {
-    let mut operations = Operations::new(spec, Seed(seed));
-    (0..count).map(|_| operations.draw()).collect()
+    let mut operations = Operations::new(spec, Seed(seed), None);
+    (0..count).map(|_| operations.draw(Slot(0)).expect("no program can fail")).collect()
 }
 
 fn values(value: Json, count: usize) -> Vec<Json> {
@@ -37,11 +38,41 @@ fn arguments_have_the_form_that_was_written() {
 }
 
 #[test]
+fn an_argument_is_a_result_of_the_same_key() {
+    let pay = json!({"f": "pay", "value": {"result-of": "reserve", "at": "/id", "except": [0]}});
+    let spec = spec(json!({"keys": 3, "operations-per-key": 20, "operations": [{"f": "reserve"}, pay]}));
+    let mut operations = Operations::new(&spec, Seed(1), None);
+    let mut ids = BTreeSet::new();
+    let mut payments = 0;
+    for number in 0..600 {
+        let call = operations.draw(Slot(0)).expect("no program can fail");
+        let result = |id: i64| Outcome::Ok(elenchus_core::plain::from_json(json!({ "id": id })));
+        let outcome = match (call.f, number % 4) {
+            ("pay", _) => {
+                assert!(ids.contains(&(call.key.clone(), call.value.clone())), "{call:?}");
+                payments += 1;
+                result(-1)
+            }
+            (_, 0) => Outcome::info("timeout"),
+            (_, 1) => result(0),
+            _ => {
+                ids.insert((call.key.clone(), Value::Int(number)));
+                result(number)
+            }
+        };
+        operations.complete(Slot(0), &call, &outcome);
+    }
+    assert!(payments > 150, "{payments}");
+}
+
+#[test]
 fn wrong_arguments_are_refused() {
     for (value, words) in [
         (json!("uniqe"), "{ constant = \"uniqe\" }"),
         (json!({"between": [2, 1]}), "lower one first"),
         (json!({"one-of": []}), "at least one"),
+        (json!({"result-of": "f", "at": "id"}), "begins with a slash"),
+        (json!({"result-of": "f", "path": "/id"}), "unknown field `path`"),
         (json!({"text": "{uniqe}"}), "braces"),
         (json!({"text": "{unique"}), "braces"),
         (json!({"from": 1, "to": 2}), "one key"),

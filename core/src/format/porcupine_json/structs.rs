@@ -139,6 +139,24 @@ impl<'m> Decoder<'m> {
         Ok(Input { f, key, value })
     }
 
+    /// The function of an input that stays whole: its `f` or `op` as it is written, or else `call`.
+    pub fn function_in(&mut self, input: &Value) -> Result<Arc<str>, String> {
+        let fields = match input {
+            Value::Map(fields) if fields.is_empty() => {
+                return Err(format!("this input is empty: {UNEXPORTED}"));
+            }
+            Value::Map(fields) => &fields[..],
+            _ => &[],
+        };
+        let function = fields.iter().find(|(name, _)| matches!(&*self.field(None, name), "f" | "op"));
+        Ok(match function {
+            Some((_, function)) => {
+                self.name(&function.as_text().map_or_else(|| function.to_string(), str::to_owned))
+            }
+            None => self.name("call"),
+        })
+    }
+
     /// The name of a function as the file has it. Only a number that no rule names gets that of the labs.
     fn function(&mut self, function: &Value) -> Result<Arc<str>, String> {
         let written = function.as_text().map_or_else(|| function.to_string(), str::to_ascii_lowercase);

@@ -189,6 +189,7 @@ fn custom_workload(spec: &CustomSpec, out: &Path) -> Result<Value, String> {
     let model = match &spec.model {
         None => Value::Null,
         Some(Model::BuiltIn(name)) => json!(name),
+        Some(Model::Program(program)) => json!(program.path()),
         Some(Model::Table(text)) => {
             let path = out.join(if text.trim_start().starts_with('{') { "model.json" } else { "model.toml" });
             files::write_verbatim(&path, text.as_bytes())
@@ -198,6 +199,7 @@ fn custom_workload(spec: &CustomSpec, out: &Path) -> Result<Value, String> {
     };
     let mut table = json!(spec);
     (table["operation"], table["model"]) = (table["operations"].take(), model);
+    table["program"] = table["generator"].take();
     Ok(table)
 }
 

@@ -1,0 +1,215 @@
+//! The few operations that show why a key is not linearizable, and the model's states between them.
+//!
+//! The usual witness lets all other operations happen at any time, with any result. A user's model may learn from results
+//! what the state is, such as the id that a server chose, so such operations would contradict each other falsely. The
+//! counterexample therefore follows the longest valid order. It names the update after which the failed operation's result
+//! is no longer possible, and the operation that forces this update to come first.
+
+use super::calls::{Recorded, has_failed};
+use super::contest::Contest;
+use super::session::{INITIAL, Session, Stop};
+use super::timeline::{Task, Timeline};
+use crate::anomaly_names::anomaly_name;
+use crate::exhibits;
+use elenchus_core::event::Index;
+use elenchus_core::figure::ModelState;
+use elenchus_core::outcome::Outcome;
+use elenchus_core::program::one_line;
+use elenchus_core::value::Value;
+use elenchus_core::verdict::{Anomaly, Exhibit};
+use std::collections::BTreeSet;
+
+const CLASS: &str = "nonlinearizable";
+/// In how many of the last states the failed operation is tried.
+const TRIED_MAX: usize = 2_000;
+/// The most updates that are shown before a result that was never possible.
+const UPDATES_MAX: usize = 3;
+/// The most failed or indeterminate operations that are shown because the result has their argument.
+const SOURCES_MAX: usize = 2;
+/// How many of the last states are shown, in addition to those around the decisive update.
+const STATES_MAX: usize = 6;
+const CONTEXT_MAX: usize = 6;
+/// The longest text of a state in the sentence, in characters.
+const STATE_IN_SENTENCE_MAX: usize = 200;
+
+#[derive(Clone)]
+pub(super) struct Counterexample {
+    pub anomaly: Anomaly,
+    pub states: Vec<ModelState>,
+    /// The updates of the longest valid order, as positions among the operations of the key.
+    pub order: Vec<usize>,
+}
+
+/// The longest valid order of a refuted key.
+struct Order<'k> {
+    operations: &'k [&'k Recorded],
+    timeline: &'k Timeline,
+    updates: Vec<&'k Task>,
+    /// The state before each update, and the last one.
+    states: Vec<u32>,
+    failed: &'k Task,
+}
+
+/// The anomaly that names only the operation which no order explains.
+pub(super) fn plain(key: Option<&str>, failed: &Recorded, text: String) -> Anomaly {
+    let of_key = key.map(|key| format!(" of key {key}")).unwrap_or_default();
+    let sentence = format!(
+        "{}: no order of the operations explains `{text}`{of_key} by process {}",
+        anomaly_name(CLASS),
+        failed.process
+    );
+    let operations = vec![Exhibit { guilty: true, ..Exhibit::of(failed, text) }];
+    Anomaly { class: CLASS.into(), key: key.map(str::to_owned), sentence, operations, context: Vec::new() }
+}
+
+pub(super) fn find(
+    key: Option<&str>,
+    operations: &[&Recorded],
+    contest: &Contest,
+    session: &mut Session<'_>,
+) -> Result<Counterexample, Stop> {
+    let order = Order::of(operations, contest);
+    let decisive = order.decisive_update(session)?;
+    let mut shown = match decisive {
+        Some(update) => order.around(update, session)?,
+        None => order.since_last_success(),
+    };
+    shown.insert(order.failed.at);
+
+    let last = order.updates.len();
+    let mut moments = BTreeSet::from_iter(last.saturating_sub(STATES_MAX - 1)..=last);
+    moments.extend(decisive.iter().flat_map(|update| [*update, update + 1]));
+    let states = Vec::from_iter(moments.iter().map(|moment| order.states[*moment]));
+    let update_before = |moment: usize| moment.checked_sub(1).map(|at| order.updates[at].at);
+    let context = order.context(&shown);
+    let described =
+        shown.iter().chain(&context).copied().chain(moments.iter().filter_map(|it| update_before(*it)));
+    let described =
+        Vec::from_iter(described.filter_map(|at| order.timeline.tasks.iter().find(|task| task.at == at)));
+    let texts = session.show(&states, &Vec::from_iter(described.iter().map(|task| task.operation)))?;
+    let text = |at: u32| {
+        let own =
+            described.iter().position(|task| task.at == at).and_then(|place| texts.operations[place].clone());
+        let Recorded { op, outcome, .. } = operations[at as usize];
+        own.unwrap_or_else(|| op.text(outcome))
+    };
+    let exhibit = |at: &u32| Exhibit {
+        guilty: *at == order.failed.at,
+        ..Exhibit::of(operations[*at as usize], text(*at))
+    };
+
+    let mut anomaly = plain(key, operations[order.failed.at as usize], text(order.failed.at));
+    let when = match decisive {
+        Some(update) => format!("was last possible before `{}`", text(order.updates[update].at)),
+        None if last < TRIED_MAX => "was never possible".to_owned(),
+        None => format!("was not possible during the last {TRIED_MAX} updates"),
+    };
+    let state = one_line(texts.states.last().map_or("", String::as_str), STATE_IN_SENTENCE_MAX);
+    anomaly.sentence +=
+        &format!("; in the longest valid order, that result {when}, and the state is `{state}`");
+    anomaly.operations = shown.iter().map(exhibit).collect();
+    anomaly.context = context.iter().map(exhibit).collect();
+    let row = |(moment, state): (&usize, &String)| ModelState {
+        updates: *moment,
+        after: update_before(*moment).map(text),
+        state: state.clone(),
+        allows_result: decisive == Some(*moment),
+    };
+    Ok(Counterexample {
+        anomaly,
+        states: moments.iter().zip(&texts.states).map(row).collect(),
+        order: order.updates.iter().map(|task| task.at as usize).collect(),
+    })
+}
+
+impl<'k> Order<'k> {
+    fn of(operations: &'k [&'k Recorded], contest: &'k Contest) -> Order<'k> {
+        let timeline = &contest.timeline;
+        let search = contest.refutation();
+        let changes = search.longest_order();
+        Order {
+            operations,
+            timeline,
+            updates: changes.iter().map(|(task, _)| timeline.task(*task)).collect(),
+            states: [INITIAL].into_iter().chain(changes.iter().map(|(_, state)| *state)).collect(),
+            failed: timeline.task(timeline.returns[search.farthest_return()].task),
+        }
+    }
+
+    /// The update that ended the last state in which the failed operation was possible.
+    fn decisive_update(&self, session: &mut Session<'_>) -> Result<Option<usize>, Stop> {
+        let first = self.updates.len().saturating_sub(TRIED_MAX);
+        let earlier = &self.states[first..self.updates.len()];
+        let steps = Vec::from_iter(earlier.iter().map(|state| (*state, self.failed.operation)));
+        let answers = session.probe(&steps)?.unwrap_or_default();
+        Ok(answers.iter().rposition(|next| !next.states().is_empty()).map(|at| first + at))
+    }
+
+    /// The decisive update, the one before it, and an operation that shows its effect before the failed one began.
+    fn around(&self, decisive: usize, session: &mut Session<'_>) -> Result<BTreeSet<u32>, Stop> {
+        let update = self.updates[decisive];
+        let mut shown =
+            BTreeSet::from_iter(self.updates[decisive.saturating_sub(1)..=decisive].iter().map(|it| it.at));
+        if update.done < self.failed.call {
+            return Ok(shown);
+        }
+        let is_between = |task: &&Task| update.call < task.done && task.done < self.failed.call;
+        let is_earlier_update =
+            |task: &Task| self.updates[..decisive].iter().any(|other| other.at == task.at);
+        let between = self.timeline.tasks.iter().rev().filter(is_between).take(TRIED_MAX);
+        let between = Vec::from_iter(between.filter(|task| !is_earlier_update(task)));
+        let steps = Vec::from_iter(between.iter().map(|task| (self.states[decisive], task.operation)));
+        let answers = session.probe(&steps)?.unwrap_or_default();
+        let observer =
+            between.iter().zip(answers).find(|(_, next)| next.states().is_empty()).map(|(task, _)| *task);
+        let later_update = self.updates[decisive..].iter().copied().find(|task| task.done < self.failed.call);
+        shown.extend(observer.or(later_update).map(|task| task.at));
+        Ok(shown)
+    }
+
+    /// The last success of the failed function, the updates since then, and the operations without a result whose
+    /// arguments are in the failed one's result.
+    fn since_last_success(&self) -> BTreeSet<u32> {
+        let failed = self.operations[self.failed.at as usize];
+        let is_success =
+            |other: &&Recorded| other.op.f == failed.op.f && other.outcome.is_ok() && other.precedes(failed);
+        let success = self.operations.iter().rposition(is_success);
+        let since: Index = success.map_or(0, |at| self.operations[at].call);
+        let updates = self.updates.iter().rev().take_while(|task| task.done > since).take(UPDATES_MAX);
+
+        let is_seen = |argument: &Value| {
+            !argument.is_nil() && matches!(&failed.outcome, Outcome::Ok(result) if contains(result, argument))
+        };
+        let is_source = |at: &usize| {
+            let other = self.operations[*at];
+            (has_failed(other) || other.outcome.is_info())
+                && other.call < failed.done
+                && is_seen(&other.op.value)
+        };
+        let sources = (0..self.operations.len()).rev().filter(is_source).take(SOURCES_MAX);
+        let others = success.into_iter().chain(sources).map(|at| at as u32);
+        updates.map(|task| task.at).chain(others).collect()
+    }
+
+    /// The other operations that are nearest to the failed one.
+    fn context(&self, shown: &BTreeSet<u32>) -> Vec<u32> {
+        let others = Vec::from_iter(self.timeline.tasks.iter().filter(|task| !shown.contains(&task.at)));
+        let intervals = Vec::from_iter(others.iter().map(|task| (task.call, task.done)));
+        let nearest =
+            exhibits::nearest_intervals(&intervals, (self.failed.call, self.failed.done), CONTEXT_MAX);
+        nearest.into_iter().map(|at| others[at].at).collect()
+    }
+}
+
+fn contains(whole: &Value, part: &Value) -> bool {
+    match whole {
+        _ if whole == part => true,
+        Value::List(items) | Value::Vector(items) | Value::Set(items) => {
+            items.iter().any(|it| contains(it, part))
+        }
+        Value::Map(entries) => {
+            entries.iter().any(|(key, value)| contains(key, part) || contains(value, part))
+        }
+        _ => false,
+    }
+}
