@@ -141,6 +141,8 @@ pub const WARNINGS: Figure<Vec<String>> = Figure::new("warnings");
 pub const UNCHECKED: Figure<bool> = Figure::new("unchecked");
 /// The signature of each anomaly, if they have separate causes that their classes do not tell apart.
 pub const SIGNATURES: Figure<Vec<String>> = Figure::new("signatures");
+/// How many violations of each class a checker program has listed. One anomaly of each class comes first.
+pub const VIOLATIONS: Figure<BTreeMap<String, usize>> = Figure::new("violations");
 /// The signatures of the violations that the campaign accepts.
 pub const ACCEPTED: Figure<Vec<String>> = Figure::new("accepted_signatures");
 /// What a check could not examine. A violation outweighs that, until it is accepted.

@@ -94,6 +94,14 @@ impl Verdict {
         self.figures.get(Verdict::NODES_FIGURE)?.get(exhibit.call.to_string())?.as_str()
     }
 
+    /// Whether the anomaly at this position stands for a class that a checker program has listed. No limit on the
+    /// number of anomalies may hide it.
+    #[doc(hidden)]
+    pub fn leads_class(&self, position: usize) -> bool {
+        let classes = self.figures.get(crate::figure::VIOLATIONS.name()).and_then(|it| it.as_object());
+        classes.is_some_and(|classes| position < classes.len())
+    }
+
     /// A verdict without evidence yet.
     pub fn new(checker: &str, validity: Validity, why: impl Into<String>) -> Verdict {
         Verdict {

@@ -133,7 +133,7 @@ fn model_states(verdict: &Verdict, anomaly: &Anomaly) -> Vec<ModelState> {
 
 /// The most operations that are drawn individually.
 pub const DRAWN_MAX: usize = 200_000;
-/// The most anomalies that are shown.
+/// The most anomalies that are shown, unless a checker program has listed further classes.
 const ANOMALIES_MAX: usize = 8;
 /// The longest text of an operation.
 const TEXT_CHARS_MAX: usize = 80;
@@ -265,7 +265,10 @@ fn collect_anomalies(verdicts: &[Verdict]) -> (Vec<(&Verdict, usize)>, usize) {
     by_weight.order_by_key(|verdict| std::cmp::Reverse(verdict.validity));
     let all =
         || by_weight.iter().flat_map(|verdict| (0..verdict.anomalies.len()).map(move |at| (*verdict, at)));
-    let shown: Vec<_> = all().take(ANOMALIES_MAX).collect();
+    let is_shown =
+        |rank: usize, (verdict, at): (&Verdict, usize)| rank < ANOMALIES_MAX || verdict.leads_class(at);
+    let shown: Vec<_> =
+        all().enumerate().filter(|(rank, it)| is_shown(*rank, *it)).map(|(_, it)| it).collect();
     let untold = all().count() - shown.len();
     (shown, untold)
 }

@@ -104,7 +104,8 @@ fn store(trial: &RecordedTrial<'_>, verdicts: &Verdicts, has_run_programs: bool)
     for verdict in &verdicts.verdicts {
         log::debug!("{}: {:?}", verdict.checker, verdict.validity);
     }
-    let has_programs = !trial.plan.checkers.is_empty() || trial.plan.model_program().is_some();
+    let has_checker_programs = trial.plan.checkers.iter().any(|program| !program.live);
+    let has_programs = has_checker_programs || trial.plan.model_program().is_some();
     let is_partial = !has_run_programs && has_programs;
     if is_partial && trial.directory.join(file::VERDICTS).is_file() {
         return Ok(());

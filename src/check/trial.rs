@@ -74,6 +74,11 @@ impl<'t> RecordedTrial<'t> {
         self.plan.checkers.iter().any(|program| program.name == name)
     }
 
+    /// Whether a verdict is that of a program which queried the nodes.
+    pub fn is_of_live_checker(&self, verdict: &Verdict) -> bool {
+        self.plan.checkers.iter().any(|program| program.live && program.name == verdict.checker)
+    }
+
     /// The name under which a concluded verdict's check is declared; `None` for the verdict of a checker program.
     pub fn built_in_name<'v>(&self, verdict: &'v Verdict) -> Option<&'v str> {
         if self.has_program(&verdict.checker) {

@@ -1,8 +1,10 @@
 //! A checker program, as a plan stores it.
 
+use super::TrialSpec;
 use crate::settings::quantity::Span;
 use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
+use std::time::Duration;
 
 /// A `[[checker]]` with every choice made.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -15,6 +17,20 @@ pub(crate) struct CheckerProgram {
     /// Its working directory: that of the campaign.
     pub directory: PathBuf,
     pub timeout: Span,
+    /// Whether it runs during the trial, while the nodes are up.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub live: bool,
+}
+
+impl CheckerProgram {
+    /// The default `timeout` of a live one, which may have to wait for a backlog.
+    pub const LIVE_TIMEOUT: Span = Span(Duration::from_secs(120));
+}
+
+impl TrialSpec {
+    pub(crate) fn has_live_checkers(&self) -> bool {
+        self.checkers.iter().any(|program| program.live)
+    }
 }
 
 /// What [`is_name`] accepts, for messages.

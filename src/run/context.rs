@@ -13,6 +13,7 @@ use elenchus_host::sidecar::relay::Relay;
 use elenchus_report::sql::log as sql_log;
 use elenchus_systems::described::DescribedSystem;
 use elenchus_systems::described::description::ClusterDescription;
+use elenchus_systems::described::reachable::ReachableNodes;
 use elenchus_systems::proxy::ConnectionProxy;
 use elenchus_systems::sql::SqlConnector;
 use std::cell::OnceCell;
@@ -41,6 +42,8 @@ pub(super) struct Trial<'t> {
     pub early_end: OnceCell<String>,
     /// What the audit examines, once it runs.
     pub servers: Option<Servers>,
+    /// Where live checkers find the nodes.
+    pub reachable: ReachableNodes,
 }
 
 /// How the nodes are isolated from each other, and why so.
@@ -74,6 +77,7 @@ impl<'t> Trial<'t> {
             undo,
             early_end: OnceCell::new(),
             servers: None,
+            reachable: ReachableNodes::default(),
         };
         trial.keep_record()?;
         Ok(trial)
@@ -95,12 +99,17 @@ impl<'t> Trial<'t> {
         Ok(())
     }
 
-    /// Makes this the trial's system: its clients get the trial's proxy, and the trial its SQL connector.
+    /// Makes this the trial's system: its clients get the trial's proxy, and the trial its SQL connector and
+    /// the addresses for its live checkers.
     pub fn adopt(&mut self, mut system: DescribedSystem) -> Result<DescribedSystem, Failed> {
         if let Some(proxy) = &self.proxy {
             system = system.with_proxy(proxy).map_err(|why| Failed::Setup(why.to_string()))?;
         }
         self.sql = system.sql();
+        if self.plan.has_live_checkers() {
+            let reachable = system.reachable(&self.plan.nodes, self.proxy.as_deref());
+            self.reachable = reachable.map_err(|why| Failed::Setup(why.to_string()))?;
+        }
         Ok(system)
     }
 

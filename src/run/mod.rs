@@ -12,6 +12,7 @@
 //! | `early`, `headroom` | reasons to end early: a violation, or too little disk space or memory |
 //! | `log_lines` | finds the log lines that scenarios wait for |
 //! | `final_operations`, `probe` | send the final reads; try a write after them |
+//! | `live_checks`, `checker_process` | run the checker programs that query the nodes; run any checker program |
 //! | `audit` | then compares the replicas, restarts the nodes, and looks for those that are down |
 //! | [`event_loop`] | invokes operations and faults and records all events |
 //! | [`live`] | clients, nodes and faults in real time |
@@ -28,6 +29,7 @@
 
 mod any_workload;
 pub(crate) mod audit;
+pub(crate) mod checker_process;
 pub mod client_check;
 pub(crate) mod commands;
 pub(crate) mod compose;
@@ -45,6 +47,7 @@ mod interrupt;
 pub(crate) mod kubernetes;
 pub(crate) mod launch;
 pub mod live;
+pub(crate) mod live_checks;
 pub(crate) mod log_lines;
 mod phases;
 mod private_tmp;

@@ -1,5 +1,5 @@
 //! What happens in a trial: a main phase with operations and faults, then, with all faults healed, the last operations,
-//! the recovery probe and the audit.
+//! the recovery probe, the live checkers and the audit.
 
 use super::any_workload::{AnyWorkload, Opaque};
 use super::audit::Auditor;
@@ -9,7 +9,7 @@ use super::final_operations::FinalOperations;
 use super::probe::Probed;
 use super::progress::Progress;
 use super::script_generator::ScriptGenerator;
-use super::{Failed, probe};
+use super::{Failed, live_checks, probe};
 use crate::files::file;
 use crate::plan::TrialSpec;
 use crate::plan::script::Script;
@@ -52,7 +52,7 @@ fn drive_drawn(trial: &Trial<'_>, log: Log, world: &mut dyn World<Opaque, Opaque
         return Ok(End::Interrupted);
     }
     let main = main_generator(trial, &shape);
-    let end = drive_to_end(&mut runner, main, &**workload, plan, &trial.record.prefix, Auditor::of(trial))?;
+    let end = drive_to_end(&mut runner, main, &**workload, plan, &trial.record.prefix, Some(trial))?;
     let lost_host = runner.lost_host.take();
     drop(runner);
     progress.finish();
@@ -64,15 +64,17 @@ fn drive_drawn(trial: &Trial<'_>, log: Log, world: &mut dyn World<Opaque, Opaque
     Ok(End::Completed)
 }
 
-/// Runs the main phase, heals all faults, and runs the last operations of the workload, the recovery probe and the audit.
+/// Runs the main phase, heals all faults, and runs the last operations of the workload, the recovery probe, the live checkers
+/// and the audit. A script has no `trial`, and so neither of the last two.
 fn drive_to_end(
     runner: &mut Runner<'_, AnyWorkload>,
     main: Boxed<Opaque, Opaque>,
     workload: &AnyWorkload,
     plan: &TrialSpec,
     prefix: &str,
-    auditor: Option<Auditor<'_>>,
+    trial: Option<&Trial<'_>>,
 ) -> Result<End, Failed> {
+    let auditor = trial.and_then(Auditor::of);
     let final_operations = || FinalOperations::new(workload, plan, &shape(plan));
     let mut last = final_operations();
     let mut reread = auditor.as_ref().is_some_and(Auditor::rereads).then(final_operations);
@@ -104,6 +106,11 @@ fn drive_to_end(
         Probed::Failed(_) => false,
         Probed::Passed => last.is_finished,
     };
+    if let Some(trial) = trial
+        && live_checks::run(trial, runner)? == End::Interrupted
+    {
+        return Ok(End::Interrupted);
+    }
     auditor.map_or(Ok(End::Completed), |auditor| auditor.run(runner, has_recovered, reread))
 }
 

@@ -31,6 +31,7 @@ pub struct CheckerTable {
     pub(crate) name: Spanned<String>,
     pub(crate) command: Spanned<Vec<String>>,
     pub(crate) timeout: Option<Spanned<Span>>,
+    pub(crate) live: Option<Spanned<bool>>,
 }
 
 /// Takes `workload` out of a campaign if it is a table, and not the name of a workload.

@@ -21,7 +21,7 @@ const CHECKED: &str = "plan.json trial.json history.jsonl verdicts.json report r
 const RUN: &str = "campaign.toml settings.toml setup.log journal.jsonl undo.jsonl hosts.json kubernetes.json logs.json \
     consensus.json states.json sql-servers.json sql.jsonl repro.sql shrunk.json story.svg story.txt \
     log-sizes.jsonl trace trace/*.jsonl system/** compose compose/* logs logs/*/** data data/*/** \
-    trace/*.jsonl.gz .early-violation audit.json redacted.json";
+    trace/*.jsonl.gz .early-violation audit.json live-checks.json redacted.json";
 
 /// Whether Elenchus created this directory for a trial. Users have files named `plan.json` too.
 pub(crate) fn has_own_plan(directory: &Path) -> bool {
@@ -66,6 +66,9 @@ fn is_of_other_trials(path: &Path, plan: &serde_json::Value, directory: &Path) -
         Some(_) if directory.join(format!("{name}.gz")).exists() => true,
         Some(node) => plan["nodes"].as_array().is_some_and(|nodes| nodes.iter().all(|own| own != node)),
         None if name == "audit.json" => plan["audit"].is_null(),
+        None if name == "live-checks.json" => {
+            plan["checkers"].as_array().is_none_or(|all| all.iter().all(|checker| checker["live"] != true))
+        }
         None if name == "repro.sql" => !directory.join(file::SQL_SERVERS).exists(),
         None if ["shrunk.json", "story.svg", "story.txt"].contains(&name) => plan["script"].is_null(),
         None => TESTBED_FILES
@@ -115,6 +118,7 @@ mod tests {
             "trace/n1-annotated.jsonl",
             "trace/n1.jsonl.gz",
             "history.edn",
+            "live-checks.json",
             "repro.sql",
             "story.txt",
         ] {

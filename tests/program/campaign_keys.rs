@@ -105,6 +105,7 @@ fn campaigns(heading: &str) -> Vec<String> {
         CLIENT => client("redis"),
         "[cluster.client.OPERATION]" => http + get,
         "[nemesis.NAME]" => format!("{etcd}{leader}[nemesis.own]\ninject = 'true'\n"),
+        "[[checker]]" => "[[checker]]\nname = 'own'\ncommand = ['sh']\n".into(),
         "[cluster]" => etcd,
         "[cluster.audit]" | "[cluster.upgrade]" => format!("{etcd}{heading}\n"),
         "[cluster.leader]" => etcd + leader,

@@ -43,6 +43,7 @@ mod install;
 mod kubernetes;
 mod library;
 mod live;
+mod live_checks;
 mod log_patterns;
 mod logging;
 mod long_trials;

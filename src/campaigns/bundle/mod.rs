@@ -19,6 +19,7 @@ mod used;
 use crate::check::verdicts;
 use crate::files::file;
 use crate::files::logs::decompressed;
+use crate::run::live_checks;
 use elenchus_report::folder::Folder;
 use elenchus_report::{Content, log_lines};
 use elenchus_secrets::{self as secrets, MARK, Syntax};
@@ -34,7 +35,8 @@ use std::time::UNIX_EPOCH;
 const BYTES_MAX: u64 = 256 << 20;
 const PRIVATE_KEY: &str = "PRIVATE KEY-----";
 /// The files of the trial besides its logs.
-const RECORDS: [&str; 4] = [file::HISTORY, file::VERDICTS, "report/index.html", "repro.sql"];
+const RECORDS: [&str; 5] =
+    [file::HISTORY, file::VERDICTS, live_checks::record::FILE, "report/index.html", "repro.sql"];
 
 /// An archive that was written.
 pub(crate) struct Bundle {

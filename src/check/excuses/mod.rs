@@ -70,7 +70,7 @@ enum Guarantee {
     Replicas,
     /// No node crashes, hangs, damages its files or logs an error.
     NodeHealth,
-    /// The answers themselves are right, or whatever a checker program checks.
+    /// The answers themselves are right, or whatever a checker program finds in the trial's files.
     Correctness,
 }
 
@@ -95,6 +95,8 @@ impl Guarantee {
             Some(audit::REPLICAS) => Guarantee::Replicas,
             Some(log_patterns::CHECKER | operations::SHUTDOWN) => Guarantee::NodeHealth,
             Some(name) if audit::CHECKERS.contains(&name) => Guarantee::NodeHealth,
+            // It may report work that the healed nodes have not finished.
+            None if trial.is_of_live_checker(verdict) => Guarantee::Recovery,
             _ => Guarantee::Correctness,
         }
     }
@@ -122,6 +124,8 @@ impl Scope {
             Scope::FailedRequests => {
                 LIVENESS.contains(&guarantee) && verdict.class.as_deref() == Some(recovery::CLASS)
             }
+            // A live checker saw its violations at the end, however early their operations were.
+            Scope::After(_) if trial.is_of_live_checker(verdict) => true,
             Scope::After(event) => *event < seen_at(verdict),
         }
     }

@@ -117,8 +117,10 @@ fn permitted(args: &ShrinkArgs, mut original: Original) -> Result<Original, Stri
                 needed.display()
             ));
         }
-        let is_unchecked = plan.custom_workload.as_ref().is_some_and(|workload| workload.model.is_none());
-        let programs = std::mem::take(&mut plan.checkers);
+        // A live checker is a part of each trial, like the servers and the client program that shrinking runs anyway.
+        let programs = Vec::from_iter(plan.checkers.extract_if(.., |program| !program.live));
+        let lacks_model = plan.custom_workload.as_ref().is_some_and(|workload| workload.model.is_none());
+        let is_unchecked = lacks_model && plan.checkers.is_empty();
         if let Some(needed) = programs.iter().find(|it| is_unchecked || it.name == original.violation.checker)
         {
             return Err(format!(

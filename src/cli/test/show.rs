@@ -12,7 +12,6 @@ use crate::terminal;
 use elenchus_checkers::{availability, evidence, exercised, perf, stats};
 use elenchus_core::figure::Caveat;
 use elenchus_core::store::sql_sessions;
-use elenchus_core::verdict::Anomaly;
 use elenchus_core::verdict::{Validity, Verdict};
 use elenchus_report::folder::Folder;
 use elenchus_report::timeline;
@@ -117,24 +116,38 @@ pub(in crate::cli) fn print_verdicts(verdicts: &[Verdict], is_terse: bool) {
         output!();
         terminal::wrapped("warning: ", warning);
     }
-    let anomalies =
-        verdicts.iter().flat_map(|verdict| verdict.anomalies.iter().map(move |one| (verdict, one)));
-    let is_new = |(verdict, anomaly): &(&Verdict, &Anomaly)| {
-        !anomaly.operations.is_empty() || !verdict.why.contains(&anomaly.sentence)
-    };
-    for (verdict, anomaly) in anomalies.filter(is_new).take(3) {
-        output!();
-        if !verdict.why.contains(&anomaly.sentence) {
-            terminal::wrapped("", &anomaly.sentence);
-        } else if !anomaly.operations.is_empty() {
-            output!("counterexample ({}):", terminal::in_line(&anomaly.class));
-        }
-        check::print_operations(verdict, anomaly);
-    }
+    print_counterexamples(verdicts);
     let signatures = signature::of_trial(verdicts);
     if !signatures.is_empty() {
         output!();
         terminal::wrapped("signature: ", &signatures.join(", "));
+    }
+}
+
+/// Prints the first few anomalies, and one of each class that a checker program has listed.
+fn print_counterexamples(verdicts: &[Verdict]) {
+    const SHOWN_MAX: usize = 3;
+    let mut shown = 0;
+    for verdict in verdicts {
+        for (position, anomaly) in verdict.anomalies.iter().enumerate() {
+            let is_quoted = verdict.why.contains(&anomaly.sentence);
+            let is_new = !is_quoted || !anomaly.operations.is_empty();
+            if !is_new || shown >= SHOWN_MAX && !verdict.leads_class(position) {
+                continue;
+            }
+            shown += 1;
+            output!();
+            let class = terminal::in_line(&anomaly.class);
+            if is_quoted {
+                output!("counterexample ({class}):");
+            } else if verdict.leads_class(0) {
+                // The sentences of a program need not name their classes.
+                terminal::wrapped(&format!("{class}: "), &anomaly.sentence);
+            } else {
+                terminal::wrapped("", &anomaly.sentence);
+            }
+            check::print_operations(verdict, anomaly);
+        }
     }
 }
 

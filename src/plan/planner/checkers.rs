@@ -65,14 +65,26 @@ pub(super) fn programs(campaign: &Campaign) -> Result<Vec<CheckerProgram>, Impos
             .ok()
             .filter(|directory| directory.to_str().is_some())
             .ok_or_else(|| refuse(&table.command, "the campaign's path must be valid UTF-8".into()))?;
+        let live = is_live(table, campaign)?;
+        let default_timeout = if live { CheckerProgram::LIVE_TIMEOUT } else { campaign.check_timeout() };
         programs.push(CheckerProgram {
             name: name.clone(),
             command: command(table, &directory).map_err(|why| refuse(&table.command, why))?,
             directory,
-            timeout: table.timeout.as_ref().map_or(campaign.check_timeout(), |timeout| *timeout.get_ref()),
+            timeout: table.timeout.as_ref().map_or(default_timeout, |timeout| *timeout.get_ref()),
+            live,
         });
     }
     Ok(programs)
+}
+
+/// Whether the program runs during the trial; an error if it could not reach the nodes.
+fn is_live(table: &CheckerTable, campaign: &Campaign) -> Result<bool, Impossible> {
+    let Some(live) = table.live.as_ref().filter(|live| *live.get_ref()) else { return Ok(false) };
+    match campaign.testbed().can().live_checkers {
+        Ok(()) => Ok(true),
+        Err(why) => Err(refuse(live, format!("{why}: remove `live`, and check only the history"))),
+    }
 }
 
 fn refuse<T>(value: &Spanned<T>, what: String) -> Impossible {

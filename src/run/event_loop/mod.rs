@@ -383,6 +383,13 @@ impl<'t, V: Vocabulary + ?Sized> Runner<'t, V> {
         self.log.flush().map_err(EventLoopError::Log)
     }
 
+    /// Tells the user about a long step, and flushes the history, which that step may read.
+    pub(super) fn announce(&mut self, step: &str) -> Result<(), EventLoopError> {
+        ::log::info!("{step}");
+        self.observer.told(step);
+        self.log.flush().map_err(EventLoopError::Log)
+    }
+
     /// Whether all faults are healed.
     pub fn has_no_faults(&self) -> bool {
         self.faults.is_empty() && self.unhealed.is_empty()

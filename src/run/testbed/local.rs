@@ -17,6 +17,7 @@ use elenchus_core::process::NodeId;
 use elenchus_core::system::System;
 use elenchus_host::local::LocalTestbed;
 use elenchus_host::machines::{LocalMachines, Machines};
+use elenchus_systems::exec;
 use elenchus_systems::proxy::ConnectionProxy;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
@@ -57,11 +58,11 @@ impl RunningTestbed for Local {
                 let system = Rc::new(trial.adopt(system.map_err(Failed::Setup)?)?);
                 (system.clone(), Some(system))
             }
-            (make, _) => (
-                system(make, &trial.plan, &testbed, trial.folder, trial.proxy.as_deref())
-                    .map_err(Failed::Setup)?,
-                None,
-            ),
+            (make, _) => {
+                trial.reachable.nodes = with_client_ports(&trial.plan.nodes, &testbed);
+                let system = system(make, &trial.plan, &testbed, trial.folder, trial.proxy.as_deref());
+                (system.map_err(Failed::Setup)?, None)
+            }
         };
         let logs = self.logs.insert(Collector::new(system.clone(), &trial.plan.instances(), trial.folder));
         trial.record.assumptions = system.assumptions().lines;
@@ -113,6 +114,16 @@ impl RunningTestbed for Local {
         }
         Ok(())
     }
+}
+
+/// The nodes of a system without a description, each of which listens on one address.
+fn with_client_ports(nodes: &[NodeId], testbed: &LocalTestbed) -> Vec<exec::Node> {
+    let with_port = |node: &NodeId| {
+        let address = testbed.addresses.listen(node);
+        let addresses = [("client".to_owned(), address.to_string())].into();
+        exec::Node { name: node.to_string(), ip: address.ip().to_string(), addresses }
+    };
+    nodes.iter().map(with_port).collect()
 }
 
 /// Where the output of a node goes, for the trial in this folder.

@@ -10,6 +10,7 @@
 //! | `membership` | removing and adding members |
 //! | `local_host` | this machine as a host |
 //! | [`probe`] | tests whether a node answers and whether it leads |
+//! | `reachable` | the addresses that a live checker gets |
 
 pub mod client;
 pub mod command;
@@ -18,6 +19,8 @@ pub mod hosts;
 mod local_host;
 mod membership;
 pub mod probe;
+#[doc(hidden)]
+pub mod reachable;
 pub mod template;
 
 use crate::exec::{self, Program};

@@ -10,6 +10,8 @@ use std::time::{Duration, Instant};
 super::on_hosts! {
     #[ignore = "slow: the gate runs it"]
     gate_only_serializable_reads_are_invalid => stale_reads;
+    #[ignore = "slow: the gate runs it"]
+    gate_only_a_live_checker_reaches_every_node => live_checker;
     #[ignore = "slow: the full suite runs it"]
     full_only_no_fault_cuts_the_way_through_a_node => through_a_node;
     #[ignore = "slow: the full suite runs it"]
@@ -65,6 +67,24 @@ fn stale_reads(testbed: &Testbed) {
     // If the two writes overlap, either read may be the stale one, and the class does not name it.
     Verdicts::of(&lab.trial()).expect("linearizability", "invalid");
     assert_eq!(logins() - before, 2, "the command and the trial's process each log in to the bastion once");
+}
+
+/// It connects to the addresses that it is given, and then to those that the members advertise.
+fn live_checker(testbed: &Testbed) {
+    const CHECKER: &str = r#"
+import json, sys, urllib.request
+fetch = urllib.request.build_opener(urllib.request.ProxyHandler({})).open
+given = ["http://" + node["addresses"]["client"] for node in json.load(sys.stdin)["nodes"]]
+members = json.load(fetch(given[0] + "/v3/cluster/member/list", b"{}", 20))["members"]
+urls = given + [member["clientURLs"][0] for member in members]
+answers = [fetch(url + "/version", None, 20).read() for url in urls]
+print(json.dumps({"verdict": "valid", "reason": f"{len(answers)} answers"}))
+"#;
+    let Some(lab) = Lab::new(testbed, "bastion") else { return };
+    let checker = format!("name = 'members'\nlive = true\ncommand = ['python3', '-c', '''{CHECKER}''']");
+    write_campaign(testbed, &format!("time-limit = '2s'\n[[checker]]\n{checker}"));
+    lab.run("test db.toml", 0);
+    assert_eq!(Verdicts::of(&lab.trial()).expect("members", "valid")["why"], "6 answers");
 }
 
 /// The first two faults outlast the relay's lease.

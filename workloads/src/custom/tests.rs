@@ -111,7 +111,7 @@ impl Pretend<Call, Value> for Broken {
 /// The time, the process and the name of each operation of the final phase, on three nodes.
 fn final_phase(spec: &CustomSpec, broken: &'static str) -> Vec<(Time, u32, &'static str)> {
     let mut phase =
-        FinalPhase::new(spec, &Shape { seed: Seed(1), concurrency: 3, nodes: 3 }, false, Duration::ZERO);
+        FinalPhase::new(spec, &Shape { seed: Seed(1), concurrency: 3, nodes: 3 }, false, Duration::ZERO, None);
     let calls = simulate(&mut phase, &mut Broken(broken), Context::new(3), 10_000).invocations();
     calls.into_iter().map(|(time, process, call)| (time, process.0, call.f)).collect()
 }
@@ -138,7 +138,7 @@ fn a_broken_operation_gets_the_whole_recovery_time() {
 fn the_final_wait_begins_when_every_node_has_answered() {
     let spec = spec(json!({"operations": [{"f": "put"}], "final": [{"f": "size"}]}));
     let shape = Shape { seed: Seed(1), concurrency: 3, nodes: 3 };
-    let mut phase = FinalPhase::new(&spec, &shape, false, Duration::from_secs(40));
+    let mut phase = FinalPhase::new(&spec, &shape, false, Duration::from_secs(40), None);
     let calls = simulate(&mut phase, &mut Broken(""), Context::new(3), 10_000).invocations();
     let seconds: Vec<_> =
         calls.iter().map(|(time, _, call)| (call.f, time.since(Time::ZERO).as_secs())).collect();

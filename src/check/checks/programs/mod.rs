@@ -2,15 +2,19 @@
 //!
 //! A plan may come from anybody, so its programs run only if the user has named the campaign or has
 //! asked for it. A program that did not run, for any reason, has the verdict `unknown`.
+//!
+//! A live checker has already run during its trial, so its verdict comes from `live-checks.json`.
 
 mod answer;
-mod process;
+mod verdict;
 
 use crate::check::process::watchdog::Watchdog;
 use crate::check::trial::RecordedTrial;
 use crate::check::verdicts::Verdicts;
 use crate::files::{self, file};
 use crate::plan::CheckerProgram;
+use crate::run::checker_process::{self, Ran};
+use crate::run::live_checks::record::LiveCheckRecord;
 use elenchus_core::verdict::{Validity, Verdict};
 use elenchus_host::shell::quoted;
 use std::path::Path;
@@ -27,14 +31,17 @@ pub(in crate::check) fn verdicts(
         return vec![Verdict::new("model", Validity::Unknown, "the plan has neither a model nor a checker")];
     }
     let verdict = |program: &CheckerProgram| {
-        let verdict = if !may_run {
+        let ran = if program.live {
+            recorded(trial, program)
+        } else if !may_run {
             Err(not_run(directory, program))
         } else if trial.early_end().is_some() {
             // A program may take missing final reads for lost data.
             Err("not run, because the trial did not complete".into())
         } else {
-            run(directory, program, watchdog)
+            run(directory, program)
         };
+        let verdict = ran.and_then(|ran| verdict_of(program, ran, watchdog));
         verdict.unwrap_or_else(|why| Verdict::new(&program.name, Validity::Unknown, printable(&why)))
     };
     plan.checkers.iter().map(verdict).collect()
@@ -56,15 +63,25 @@ fn not_run(folder: &Path, program: &CheckerProgram) -> String {
     )
 }
 
-fn run(folder: &Path, program: &CheckerProgram, watchdog: &mut Watchdog) -> Result<Verdict, String> {
+fn run(folder: &Path, program: &CheckerProgram) -> Result<Ran, String> {
     let folder = folder.canonicalize().map_err(|error| format!("{}: {error}", folder.display()))?;
-    let ran = process::run(program, &folder);
-    let verdict = ran.output.and_then(|output| answer::verdict(&program.name, &output, watchdog));
-    // The ellipsis lets a secret be recognised whose beginning is cut off.
-    let cut = if ran.errors.len() == process::ERRORS_MAX { "…" } else { "" };
-    verdict.map_err(|why| match String::from_utf8_lossy(&ran.errors).trim() {
+    Ok(checker_process::run_on_files(program, &folder))
+}
+
+/// What a live checker left during the trial.
+fn recorded(trial: &RecordedTrial<'_>, program: &CheckerProgram) -> Result<Ran, String> {
+    if trial.early_end().is_some() {
+        return Err("not checked, because the trial did not complete".into());
+    }
+    LiveCheckRecord::read(trial.directory, &program.name)
+        .map_err(|why| format!("its answer is missing, and only a new trial can run it again: {why}"))
+}
+
+fn verdict_of(program: &CheckerProgram, ran: Ran, watchdog: &mut Watchdog) -> Result<Verdict, String> {
+    let verdict = ran.output.and_then(|output| verdict::of(&program.name, &output, watchdog));
+    verdict.map_err(|why| match ran.errors.as_str() {
         "" => why,
-        errors => format!("{why}; its stderr ends with: {cut}{errors}"),
+        errors => format!("{why}; its stderr ends with: {errors}"),
     })
 }
 

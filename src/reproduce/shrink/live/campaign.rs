@@ -154,10 +154,14 @@ fn resolved_keys(plan: &TrialSpec, out: &Path) -> Result<Map<String, Value>, Str
             key == "audit" || key != "campaign" && ![json!([]), json!({})].contains(value)
         });
     }
-    let checkers = plan
-        .checkers
-        .iter()
-        .map(|it| json!({ "name": it.name, "command": it.command, "timeout": it.timeout }));
+    let checkers = plan.checkers.iter().map(|program| {
+        let mut table =
+            json!({ "name": program.name, "command": program.command, "timeout": program.timeout });
+        if program.live {
+            table["live"] = true.into();
+        }
+        table
+    });
     let keys = [
         ("name", json!(name)),
         ("campaign-directory", json!(directory(plan, &cluster)?)),

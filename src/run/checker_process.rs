@@ -1,57 +1,106 @@
 //! Runs a checker program with limits on its time and output, and ends its whole process group.
 
 use crate::plan::CheckerProgram;
+use crate::settings::quantity::Span;
 use elenchus_host::process_group::ProcessGroup;
+use elenchus_host::redirect::Redirects;
 use nix::poll::{PollFd, PollFlags, poll};
 use std::fs::File;
-use std::io::{self, Read};
+use std::io::{self, Read, Write};
 use std::os::fd::{AsFd, OwnedFd};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 
 const OUTPUT_MAX: usize = 1 << 20;
 /// How many bytes are kept of the error output.
-pub(super) const ERRORS_MAX: usize = 2000;
+const ERRORS_MAX: usize = 2000;
 /// How long to wait for output before looking whether the program has ended.
 const POLL_MS: u8 = 10;
 
+/// A program that is about to run.
+pub(super) struct Launch<'l> {
+    pub command: Command,
+    pub timeout: Span,
+    /// What it reads from its standard input.
+    pub input: Option<String>,
+    pub redirects: Redirects,
+    /// Another thread sets this to end the program.
+    pub is_cancelled: &'l AtomicBool,
+}
+
 /// What a program left.
-pub(super) struct Ran {
+pub(crate) struct Ran {
     /// Its standard output if it exited with 0, or else what went wrong.
     pub output: Result<Vec<u8>, String>,
     /// The end of its standard error.
-    pub errors: Vec<u8>,
+    pub errors: String,
 }
 
-/// Runs the program with `trial` as its last argument.
-pub(super) fn run(program: &CheckerProgram, trial: &Path) -> Ran {
+/// The command of any checker program, with `trial` as its last argument.
+pub(super) fn command(program: &CheckerProgram, trial: &Path) -> Command {
+    // Only an edited plan has no words, and its program then cannot be started.
+    let mut command = Command::new(program.command.first().map_or("", String::as_str));
+    command.args(program.command.iter().skip(1)).arg(trial).current_dir(&program.directory);
+    // One file may be both the client and the checker.
+    command.env("ELENCHUS_PART", "check");
+    command
+}
+
+/// Runs a program that reads only the directory of a trial that has ended.
+pub(crate) fn run_on_files(program: &CheckerProgram, trial: &Path) -> Ran {
+    run(Launch {
+        command: command(program, trial),
+        timeout: program.timeout,
+        input: None,
+        redirects: Redirects::default(),
+        is_cancelled: &AtomicBool::new(false),
+    })
+}
+
+pub(super) fn run(mut launch: Launch<'_>) -> Ran {
     let mut errors = Vec::new();
-    let output = match start(program, trial) {
-        Err(error) => Err(format!("it cannot be started in {}: {error}", program.directory.display())),
+    let output = match start(&mut launch) {
+        Err(error) => {
+            let directory = launch.command.get_current_dir().unwrap_or(Path::new("."));
+            Err(format!("it cannot be started in {}: {error}", directory.display()))
+        }
         Ok((group, mut child)) => {
-            let output = collect(program, &group, &mut child, &mut errors);
+            let output = collect(&launch, &group, &mut child, &mut errors);
             group.kill();
             // It may have left the group. Errors mean that it has ended already.
             let _ = child.kill().and_then(|()| child.wait());
             output
         }
     };
+    // The ellipsis lets a secret be recognised whose beginning is cut off.
+    let cut = if errors.len() == ERRORS_MAX { "…" } else { "" };
+    let errors = match String::from_utf8_lossy(&errors).trim() {
+        "" => String::new(),
+        text => format!("{cut}{text}"),
+    };
     Ran { output, errors }
 }
 
-fn start(program: &CheckerProgram, trial: &Path) -> io::Result<(ProcessGroup, Child)> {
-    let (file, arguments) = program.command.split_first().ok_or(io::Error::other("the command is empty"))?;
+fn start(launch: &mut Launch<'_>) -> io::Result<(ProcessGroup, Child)> {
+    let Launch { command, input, redirects, .. } = launch;
     let group = ProcessGroup::new()?;
-    let mut command = Command::new(file);
-    command.args(arguments).arg(trial).current_dir(&program.directory);
-    let child = group.spawn(command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()));
-    Ok((group, child.map_err(|error| io::Error::other(format!("{file}: {error}")))?))
+    let stdin = if input.is_some() { Stdio::piped() } else { Stdio::null() };
+    command.stdin(stdin).stdout(Stdio::piped()).stderr(Stdio::piped());
+    let (child, _) = redirects.apply(|| group.spawn(command));
+    let file = command.get_program().display();
+    let mut child = child.map_err(|error| io::Error::other(format!("{file}: {error}")))?;
+    if let (Some(mut pipe), Some(input)) = (child.stdin.take(), input.take()) {
+        // A program need not read its input, so the write may block or fail.
+        std::thread::spawn(move || drop(pipe.write_all(input.as_bytes())));
+    }
+    Ok((group, child))
 }
 
 /// Reads until the program ends. Waiting for the pipes to close would wait for its children too.
 fn collect(
-    program: &CheckerProgram,
+    launch: &Launch<'_>,
     group: &ProcessGroup,
     child: &mut Child,
     errors: &mut Vec<u8>,
@@ -73,9 +122,10 @@ fn collect(
         match status.filter(|_| !has_read) {
             Some(status) if status.success() => return Ok(output),
             Some(status) => return Err(format!("it failed ({status})")),
-            None if began.elapsed() > program.timeout.0 => {
-                return Err(format!("it did not exit within its `timeout` of {}", program.timeout));
+            None if began.elapsed() > launch.timeout.0 => {
+                return Err(format!("it did not exit within its `timeout` of {}", launch.timeout));
             }
+            None if launch.is_cancelled.load(Ordering::Relaxed) => return Err("it was interrupted".into()),
             None => {}
         }
     }
