@@ -55,6 +55,7 @@ kinds! {
     /// `node` leads, in `term` if that is known.
     Leader = "leader",
     /// `node` has ended by itself with a `status`, possibly `during` startup or shutdown. `last` has its last lines.
+    /// An instance that starts before it may have been `unavailable`, in the way that `outage` says.
     Exit = "exit",
     /// `node` was started again after an exit, or that failed with an `error`.
     Restart = "restart",

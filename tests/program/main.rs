@@ -28,6 +28,7 @@ mod connections;
 mod coordination;
 mod custom;
 mod databases;
+mod dependencies;
 mod described;
 mod docs;
 mod exercised;

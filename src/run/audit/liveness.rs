@@ -3,6 +3,7 @@
 use super::record::Down;
 use super::{Auditor, Runner, Stop, await_task};
 use crate::run::live::{LiveCluster, REMOTE_SIZE_LIMIT};
+use crate::run::startup::start_timeout;
 use elenchus_checkers::recovery::RECOVERY_TIME_MAX;
 use elenchus_core::process::NodeId;
 use elenchus_systems::described::description::Ready;
@@ -26,6 +27,9 @@ pub(super) struct Watched {
 impl Auditor<'_> {
     /// The instances that have exited. If it `may_wait`, also those that fail their `ready` probes for too long.
     pub(super) fn find_down(&self, runner: &mut Runner<'_>, may_wait: bool) -> Result<Vec<Down>, Stop> {
+        if may_wait {
+            self.await_dependents(runner)?;
+        }
         let may_wait = may_wait && self.plan.requires_audit();
         let checks = self.watched().into_iter().map(move |watched| async move {
             if may_wait { watched.stays_down().await } else { watched.exited().await }
@@ -36,6 +40,16 @@ impl Auditor<'_> {
             await_task(runner, async { sleep(REMOTE_SIZE_LIMIT).await })?;
         }
         Ok(down)
+    }
+
+    /// Gives the instances that have exited for lack of a dependency the time to start again, or to fail by themselves.
+    pub(super) fn await_dependents(&self, runner: &mut Runner<'_>) -> Result<(), Stop> {
+        let limit = start_timeout(self.plan);
+        let waits = self.watched().into_iter().map(move |watched| async move {
+            // One that is still down afterwards is reported as such.
+            let _ = timeout(limit, watched.cluster.await_settling(&watched.instance)).await;
+        });
+        await_task(runner, join_all(waits)).map(drop)
     }
 
     pub(super) fn watched(&self) -> Vec<Watched> {

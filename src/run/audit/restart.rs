@@ -165,6 +165,7 @@ impl Auditor<'_> {
                 return Ok(Some(Step::Undecided(cluster.unfinished_hook(instance).unwrap_or(why))));
             }
         }
+        self.await_dependents(runner)?;
         self.write_everywhere(runner, instance, &format!("restart-{number}"))
     }
 

@@ -1,6 +1,7 @@
 //! A running cluster: the machines of its nodes, and the system that they belong to.
 
 pub(super) mod crash_points;
+mod dependents;
 pub(super) mod exits;
 mod hooks;
 mod processes;
@@ -10,6 +11,7 @@ pub(super) mod strict_disk;
 pub(super) mod upgrade;
 
 use super::leaders;
+use super::outages::{Outage, Outages};
 use super::restart::{Change, Restarts};
 use super::watch::{Leaders, Notes, RecordNote};
 use crate::files::file;
@@ -69,6 +71,8 @@ pub struct LiveCluster {
     ready_lines: BTreeMap<NodeId, ready::ReadyLine>,
     private_tmp: BTreeMap<NodeId, local::PrivateTmp>,
     restarts: Restarts,
+    dependencies: dependents::Dependencies,
+    pub(super) outages: Outages,
     hooks: Option<hooks::Hooks>,
     /// The system again, if this trial starts the processes of a described one.
     described: Option<Rc<DescribedSystem>>,
@@ -127,6 +131,8 @@ impl LiveCluster {
             system,
             machines,
             restarts: Restarts::of(plan),
+            dependencies: dependents::Dependencies::of(plan),
+            outages: Outages::of(plan),
             hooks: None,
             described: None,
             old_binary: plan.server.as_ref().and_then(|server| server.binary.clone()),
@@ -212,7 +218,7 @@ impl LiveCluster {
 
     /// The same cluster, in which these instances are restarted when they end by themselves.
     pub(crate) fn with_restarts(self, instances: Vec<NodeId>) -> LiveCluster {
-        LiveCluster { restarts: Restarts::new(instances), ..self }
+        LiveCluster { restarts: self.restarts.after_any_exit(instances), ..self }
     }
 
     /// Lets the nemesis inject the faults that the campaign defines.
@@ -280,6 +286,10 @@ impl LiveCluster {
             self.dead.borrow_mut().extend(status.map(|status| (node.clone(), status)));
         }
         started?;
+        // The new process may already have ended, and that outage must go on.
+        if self.died(node).is_none() {
+            self.outages.process_starts(node, is_restart);
+        }
         self.hooks.iter().filter(|_| is_restart).for_each(|hooks| hooks.begin(node));
         self.catch_up(node).await
     }
@@ -337,6 +347,11 @@ impl LiveCluster {
         let ends_processes = action.ends_processes();
         let change = if ends_processes { Change::Kill } else { Change::Pause };
         let _no_restart = self.restarts.begin(node, change).await;
+        if ends_processes {
+            self.outages.process_ends(node, Outage::Stopped(node.clone()));
+        } else {
+            self.outages.begin(Outage::Paused(node.clone()));
+        }
         self.affected.borrow_mut().remove(node);
         let effect = self.machines.act(node, action).await?;
         if ends_processes {
@@ -380,10 +395,12 @@ impl Cluster for LiveCluster {
     }
 
     fn cut<'a>(&'a self, id: FaultId, links: &'a [Link]) -> LocalFuture<'a, Result<(), Cause>> {
+        self.outages.begin(Outage::Cut(id, links.to_vec()));
         self.machines.cut(id, links)
     }
 
     fn reset<'a>(&'a self, id: FaultId, links: &'a [Link]) -> LocalFuture<'a, Result<(), Cause>> {
+        self.outages.begin(Outage::Cut(id, links.to_vec()));
         self.machines.reset(id, links)
     }
 
@@ -414,6 +431,7 @@ impl Cluster for LiveCluster {
         Box::pin(async move {
             let _no_restart = self.restarts.begin(node, Change::Resume).await;
             self.machines.act(node, NodeAction::Resume).await?;
+            self.outages.set(Outage::Paused(node.clone()), false);
             self.catch_up(node).await
         })
     }
@@ -446,6 +464,7 @@ impl Cluster for LiveCluster {
         node: &'a NodeId,
         fault: Option<PacketFault>,
     ) -> LocalFuture<'a, Result<HeldBack, Cause>> {
+        self.outages.set(Outage::Packets(node.clone()), fault.is_some());
         Box::pin(async move { self.machines.act(node, NodeAction::PacketFault(fault)).await?.affected() })
     }
 
@@ -475,6 +494,7 @@ impl Cluster for LiveCluster {
         node: &'a NodeId,
         fault: Option<DiskFault>,
     ) -> LocalFuture<'a, Result<HeldBack, Cause>> {
+        self.outages.set(Outage::Impaired(node.clone(), "disk".into()), fault.is_some());
         Box::pin(async move {
             let affected = self.machines.act(node, NodeAction::DiskFault(fault)).await?.affected()?;
             let ended = self.disk_faults.borrow_mut().insert(node.clone(), fault).flatten();
@@ -513,6 +533,7 @@ impl Cluster for LiveCluster {
         node: &'a NodeId,
         limit: Option<Limit>,
     ) -> LocalFuture<'a, Result<HeldBack, Cause>> {
+        self.outages.set(Outage::Impaired(node.clone(), "resources".into()), limit.is_some());
         Box::pin(async move { self.machines.act(node, NodeAction::Limit(limit)).await?.affected() })
     }
 
@@ -522,6 +543,7 @@ impl Cluster for LiveCluster {
         kind: &'a str,
         fault: Option<FaultSpec>,
     ) -> LocalFuture<'a, Result<HeldBack, Cause>> {
+        self.outages.set(Outage::Impaired(node.clone(), kind.into()), fault.is_some());
         Box::pin(async move {
             let point = fault.as_ref().and_then(|fault| fault.mode::<CrashPoint>());
             let effect = self.machines.act(node, NodeAction::Other(kind.into(), fault)).await?;
@@ -571,6 +593,7 @@ impl Cluster for LiveCluster {
             // The data of a member may be deleted only after its removal. Otherwise a majority could lose entries.
             // A member may end by itself when it is removed.
             let _no_restart = self.restarts.begin(node, Change::Kill).await;
+            self.outages.process_ends(node, Outage::Stopped(node.clone()));
             membership.remove(node).await?;
             self.machines.act(node, NodeAction::Kill).await?;
             self.processes.ended(node);
@@ -609,6 +632,7 @@ impl Cluster for LiveCluster {
         phase: FaultPhase,
     ) -> LocalFuture<'a, Result<Proof, Cause>> {
         Box::pin(async move {
+            self.outages.begin(Outage::Command(id, instance.clone()));
             // The command may restart the node by itself.
             self.save_logs(instance).await;
             self.commands

@@ -8,6 +8,7 @@ mod clients;
 mod cluster;
 mod disks;
 pub(super) mod leaders;
+mod outages;
 mod readiness;
 mod restart;
 mod watch;
@@ -22,6 +23,7 @@ pub use elenchus_host::machines::{
     DataFolder, Disks, LocalMachines, Machines, NodeAction, NodeCondition, NodeEffect,
 };
 
+pub(crate) use outages::{OUTAGE_FIELD, UNAVAILABLE_FIELD};
 pub(super) use watch::last_lines;
 pub(crate) use watch::{LOG_BYTES_FIELD, UPTIME_FIELD};
 
@@ -232,11 +234,15 @@ impl<W: Workload + ?Sized> World<W::Op, W::Ret> for LiveWorld<W> {
             injection.abort();
         }
         let (nemesis, wake) = (self.nemesis.clone(), self.wake.clone());
+        let observed = self.cluster.clone();
         self.tasks.spawn_local(async move {
             let proof = match nemesis {
                 Some((nemesis, cluster)) => nemesis.heal(&*cluster, id).await,
                 None => Err("this system does not support faults".into()),
             };
+            if let (Some(cluster), Ok(_)) = (observed, &proof) {
+                cluster.outages.healed(id);
+            }
             log_fault(id, "healed", &proof);
             let _ = wake.send(Wake::Healed(id, proof));
         });

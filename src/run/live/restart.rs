@@ -1,4 +1,4 @@
-//! `restart = "on-exit"`: when an instance that ended by itself may be started again.
+//! `restart = "on-exit"` and `depends-on`: when an instance that ended by itself may be started again.
 //!
 //! The nemesis does not know about these restarts. So each instance remembers what faults ask of it,
 //! and a restart never undoes a kill, a pause or a clock fault.
@@ -8,8 +8,8 @@ use elenchus_core::fault::ClockFault;
 use elenchus_core::process::NodeId;
 use elenchus_core::sorting::CollectMap;
 use elenchus_systems::described::description::Restart;
-use std::cell::Cell;
-use std::collections::BTreeMap;
+use std::cell::{Cell, RefCell};
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::sync::{Mutex, MutexGuard};
 use tokio::time::Instant;
@@ -21,9 +21,13 @@ const DELAY_MAX: Duration = Duration::from_secs(4);
 /// An instance that ran for this long is not in a crash loop.
 const STABLE_AFTER: Duration = Duration::from_secs(5);
 
-/// The instances that are restarted.
+/// The instances that may be restarted.
 pub struct Restarts {
     instances: BTreeMap<NodeId, Mutex<Supervised>>,
+    /// Those that are restarted after any exit.
+    always: BTreeSet<NodeId>,
+    /// Those whose last exit fell into an outage of a dependency, or may yet turn out to.
+    excused: RefCell<BTreeSet<NodeId>>,
     has_ended: Cell<bool>,
 }
 
@@ -56,17 +60,42 @@ impl Restarts {
                 .as_ref()
                 .is_some_and(|cluster| cluster.settings_of(instance).restart == Some(Restart::OnExit))
         };
-        Restarts::new(plan.instances().into_iter().filter(is_restarted))
+        let is_dependent = |instance: &NodeId| match (&plan.cluster, instance.role()) {
+            (Some(cluster), Some(role)) => !cluster.dependencies(role).is_empty(),
+            _ => false,
+        };
+        let dependents = plan.instances().into_iter().filter(is_dependent);
+        let restarts = Restarts {
+            instances: dependents.map(|one| (one, Mutex::default())).collect_map(),
+            always: BTreeSet::new(),
+            excused: RefCell::default(),
+            has_ended: Cell::new(false),
+        };
+        restarts.after_any_exit(plan.instances().into_iter().filter(is_restarted).collect())
     }
 
-    pub fn new(instances: impl IntoIterator<Item = NodeId>) -> Restarts {
-        let instances = instances.into_iter().map(|one| (one, Mutex::default()));
-        Restarts { instances: instances.collect_map(), has_ended: Cell::new(false) }
+    /// The same, in which exactly these instances are restarted whatever their dependencies do.
+    pub fn after_any_exit(mut self, instances: Vec<NodeId>) -> Restarts {
+        self.instances.extend(instances.iter().map(|one| (one.clone(), Mutex::default())));
+        Restarts { always: instances.into_iter().collect(), ..self }
     }
 
-    /// Whether the instance is restarted when it ends.
+    /// Whether the instance is restarted when it ends. For a dependent one, its last exit decides.
     pub fn covers(&self, instance: &NodeId) -> bool {
-        !self.has_ended.get() && self.instances.contains_key(instance)
+        !self.has_ended.get() && (self.always.contains(instance) || self.is_excused(instance))
+    }
+
+    pub fn is_excused(&self, instance: &NodeId) -> bool {
+        self.excused.borrow().contains(instance)
+    }
+
+    /// Notes whether an outage of a dependency explains the instance's last exit.
+    pub fn set_excused(&self, instance: &NodeId, is_excused: bool) {
+        if is_excused {
+            self.excused.borrow_mut().insert(instance.clone());
+        } else {
+            self.excused.borrow_mut().remove(instance);
+        }
     }
 
     /// No instance is restarted from now on.
@@ -74,10 +103,10 @@ impl Restarts {
         self.has_ended.set(true);
     }
 
-    /// The state of an instance that is restarted.
+    /// The state of an instance that may be restarted.
     pub async fn lock(&self, instance: &NodeId) -> Option<MutexGuard<'_, Supervised>> {
         let state = self.instances.get(instance)?.lock().await;
-        self.covers(instance).then_some(state)
+        (!self.has_ended.get()).then_some(state)
     }
 
     /// Records a change. The instance is not restarted while the result is held.

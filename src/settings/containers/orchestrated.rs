@@ -9,7 +9,7 @@ use crate::settings::running;
 use elenchus_nemeses::FaultKind;
 
 /// The keys of `[cluster]` and of its roles that say how a node runs.
-pub(in crate::settings) const HOW_NODES_RUN: [&str; 17] = [
+pub(in crate::settings) const HOW_NODES_RUN: [&str; 18] = [
     "command",
     "unit",
     "image",
@@ -25,6 +25,7 @@ pub(in crate::settings) const HOW_NODES_RUN: [&str; 17] = [
     "restart",
     "private-tmp",
     "after",
+    "depends-on",
     "logs",
     "membership",
 ];

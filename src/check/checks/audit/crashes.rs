@@ -2,7 +2,7 @@
 
 use super::failures::{Failure, Failures};
 use super::formats::SEARCHED;
-use super::{Trial, skipped, summary};
+use super::{Trial, dependencies, skipped, summary};
 use crate::check::signature::{self, FORMER, Finding, VAGUE};
 use crate::plan::{Testbed, TrialSpec};
 use crate::settings::OnCrash;
@@ -54,11 +54,14 @@ impl Failure<'_> {
             let place = if cause.place.is_empty() { String::new() } else { format!(" in {}", cause.place) };
             return format!("{who}{instance} reported {}{place} ({source})", trial.quoted(&cause.quote));
         };
-        let when = if exit.during_startup {
+        let mut when = if exit.during_startup {
             "during startup".into()
         } else {
             format!("after {:.1} s", exit.time.as_secs_f64())
         };
+        if let (Some(dependencies::EXCUSE), Some(outage)) = (self.excuse, &exit.outage) {
+            when += &format!(", when {outage}");
+        }
         let is_expected = self.excuse.is_some() && self.validity(trial.plan) == Validity::Valid;
         let manner = if is_expected { "" } else { " unexpectedly" };
         let restarted = if exit.was_restarted { " and was restarted" } else { "" };
@@ -123,6 +126,11 @@ impl<'f> Group<'f> {
             let instances =
                 BTreeSet::from_iter(self.failures.iter().map(|failure| failure.instance.as_str()));
             sentence += &format!(" ({count} times, on {})", Vec::from_iter(instances).join(", "));
+        }
+        if let (None, Some(exit)) = (first.excuse, first.exit)
+            && let Some(advice) = dependencies::advice(trial.plan, exit, &first.cause)
+        {
+            sentence += &format!("; {advice}");
         }
         sentence
     }

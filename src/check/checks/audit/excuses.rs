@@ -5,7 +5,7 @@
 use super::cause::{self, Cause};
 use super::exits::{Exit, SIGABRT, SIGBUS, Status};
 use super::failures::Failure;
-use super::{Trial, children, network, regex};
+use super::{Trial, children, dependencies, network, regex};
 use crate::check::log_files::LogKind;
 use crate::check::outline::{InjectedFault, Outline};
 use crate::files::logs::{Lines, Pattern};
@@ -214,6 +214,8 @@ impl<'t> Excuses<'t> {
         let is_graceful = exit.status == Status::Code(0) || exit.status.is_from_outside();
         let excuse = if let Some(hardship) = hardship {
             hardship.kind.excuse()
+        } else if dependencies::excuses(self.trial.plan, exit, cause) {
+            dependencies::EXCUSE
         } else if exit.during_startup && !cause.is_accident {
             "while the cluster was forming"
         } else if self.trial.plan.testbed().can().shared && is_graceful {

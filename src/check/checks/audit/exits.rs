@@ -1,5 +1,6 @@
 //! The processes that ended by themselves, according to the history.
 
+use super::dependencies::Outage;
 use super::scan::LINE_CHARS_MAX;
 use crate::check::outline::Outline;
 use crate::files::logs::Escapes;
@@ -37,6 +38,7 @@ pub(super) struct Exit {
     pub how: String,
     /// The kinds of fault that were active on it.
     pub faults: Vec<String>,
+    pub outage: Option<Outage>,
 }
 
 impl Exit {
@@ -69,6 +71,7 @@ impl Exit {
             follows_final_restart: restarts.any(|it| it.field("node") == note.field("node")),
             how: how.into(),
             faults: serde_json::from_value(figure["faults"].clone()).unwrap_or_default(),
+            outage: Outage::of(note),
         }
     }
 }

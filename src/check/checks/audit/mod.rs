@@ -7,7 +7,7 @@
 //! | `cause`, `erlang` | reduce it, or a process's last lines, to one line and a fingerprint |
 //! | `exits`, `failures` | read the exits in the history; match them with what the logs have |
 //! | `children` | reads the notes that a process below the main one has died of a signal |
-//! | `excuses` | says whether a node stopped on purpose |
+//! | `excuses`, `dependencies` | say whether a node stopped on purpose; whether it lacked a role that it needs |
 //! | `network`, `timeline` | say whether a lost connection explains a failure; when its line was logged |
 //! | `crashes`, `assertions` | the verdicts on those failures, and on the output of the Antithesis SDKs |
 //! | `down_nodes` | the verdict `recovery` with the nodes that were down in the end |
@@ -17,6 +17,7 @@ mod assertions;
 mod cause;
 mod children;
 mod crashes;
+mod dependencies;
 pub(crate) mod down_nodes;
 mod erlang;
 mod excuses;

@@ -1,6 +1,7 @@
 //! Notices the instances that end by themselves, and restarts them if their settings ask for that.
 
 use super::{LiveCluster, READY_PAUSE};
+use crate::run::live::outages::{OUTAGE_FIELD, Outage, UNAVAILABLE_FIELD};
 use crate::run::live::restart::Change;
 use crate::run::live::watch;
 use elenchus_core::fault::ClockFault;
@@ -24,6 +25,7 @@ impl LiveCluster {
     /// for that. It must be called in a `LocalSet`, before the first start.
     pub fn supervise(self: &Rc<Self>) {
         let Some(mut exits) = self.machines.exits() else { return };
+        self.watch_dependencies();
         let cluster = self.clone();
         tokio::task::spawn_local(async move {
             while let Some(local::Exit { node, status, expected, .. }) = exits.recv().await {
@@ -36,8 +38,12 @@ impl LiveCluster {
                 cluster.outdate_output(&node);
                 cluster.dead.borrow_mut().insert(node.clone(), status.clone());
                 let uptime = cluster.processes.ended(&node);
+                cluster.outages.process_ends(&node, Outage::Exited(node.clone()));
+                let is_dependent = !cluster.dependencies.declared(&node).is_empty();
+                // Until that is decided, nobody may take the instance for lost.
+                cluster.restarts.set_excused(&node, is_dependent);
                 let recorded = cluster.clone().record_exit(node, status, uptime);
-                if cluster.remote.is_some() && cluster.notes.is_recording() {
+                if is_dependent || cluster.remote.is_some() && cluster.notes.is_recording() {
                     tokio::task::spawn_local(recorded);
                 } else {
                     recorded.await;
@@ -47,8 +53,19 @@ impl LiveCluster {
     }
 
     async fn record_exit(self: Rc<Self>, instance: NodeId, status: String, uptime: Option<Duration>) {
+        let mut dependency = self.unavailable_dependency(&instance, uptime.unwrap_or_default());
+        let predecessor = self.unavailable_predecessor(&instance, uptime.unwrap_or_default());
         let size = self.output_size(&instance).await;
-        self.notes.add(watch::exit_note(&instance, status, &self.log(&instance), size, uptime));
+        let mut note = watch::exit_note(&instance, status, &self.log(&instance), size, uptime);
+        if dependency.is_none() {
+            dependency = self.crashed_dependency(&instance).await;
+        }
+        self.restarts.set_excused(&instance, dependency.is_some());
+        if let Some(unavailable) = dependency.or(predecessor) {
+            note.fields.push((UNAVAILABLE_FIELD, unavailable.instance.to_string()));
+            note.fields.push((OUTAGE_FIELD, unavailable.how));
+        }
+        self.notes.add(note);
         if self.is_restarted(&instance) {
             tokio::task::spawn_local(self.restart(instance));
         }
@@ -86,9 +103,10 @@ impl LiveCluster {
     /// Starts an instance that has ended, as soon as no fault holds it, unless healing starts it first.
     async fn restart(self: Rc<Self>, instance: NodeId) {
         while let Some(delay) = self.restarts.lock(&instance).await.map(|mut state| state.next_delay()) {
-            tokio::time::sleep(delay).await;
+            self.await_restart_delay(&instance, delay).await;
             let Some(mut state) = self.restarts.lock(&instance).await else { return };
-            if self.died(&instance).is_none() {
+            // Healing may have started it, and its next exit may have had no excuse.
+            if self.died(&instance).is_none() || !self.is_restarted(&instance) {
                 return;
             }
             if state.is_held() {

@@ -60,7 +60,11 @@ impl LiveCluster {
     /// Waits until each instance is ready or has ended for good. Returns the nodes that are not ready by then.
     pub(in crate::run) async fn await_restarts(&self, limit: Duration) -> Vec<NodeId> {
         let if_not_ready = async |instance: &NodeId| {
-            let is_ready = tokio::time::timeout(limit, self.becomes_ready(instance)).await;
+            let becomes_ready = async {
+                self.await_settling(instance).await;
+                self.becomes_ready(instance).await
+            };
+            let is_ready = tokio::time::timeout(limit, becomes_ready).await;
             if let Some(why) = self.unfinished_hook(instance).filter(|_| self.died(instance).is_none()) {
                 message!("warning: {why}");
                 self.notes.add(NoteKind::FailedHook.because(why));

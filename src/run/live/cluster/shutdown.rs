@@ -2,6 +2,7 @@
 
 use super::{Change, LiveCluster};
 use crate::plan::operations::grace_period;
+use crate::run::live::outages::Outage;
 use crate::run::live::watch;
 use elenchus_core::note::NoteKind;
 
@@ -45,6 +46,7 @@ impl LiveCluster {
         // A freeze could not be healed while the node stops.
         self.machines.act(instance, NodeAction::Thaw).await?;
         let was_ready = timeout(PROBE_LIMIT, self.is_ready(instance)).await == Ok(true);
+        self.outages.process_ends(instance, Outage::Stopped(instance.clone()));
         let ending = self.request_stop(instance, was_ready).await?;
         // A server that is still starting may have no handler yet.
         if was_ready { Ok(ending) } else { Err(format!("was not ready, and {ending}").into()) }

@@ -106,6 +106,7 @@ impl ClusterDescription {
                 ("restart", section.restart.is_some()),
                 ("private-tmp", section.private_tmp.is_some()),
                 ("after", !section.after.is_empty()),
+                ("depends-on", !section.depends_on.is_empty()),
             ];
             if let Some((key, _)) = settings.into_iter().find(|(_, is_set)| *is_set) {
                 return invalid(&(prefix + key), &format!("{who}: remove it"));

@@ -29,6 +29,9 @@ pub struct RoleDescription {
     /// The roles that must be ready before it starts.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub after: Vec<String>,
+    /// The roles without which it may exit. It also starts after them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) depends_on: Vec<String>,
     /// Shell commands that are repeated until they succeed, before the next stage starts.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub wait: Vec<String>,

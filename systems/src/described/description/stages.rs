@@ -1,11 +1,11 @@
-//! The order in which roles start.
+//! The order in which roles start, and which of them need each other.
 
-use super::{ClusterDescription, InvalidDescription};
+use super::{ClusterDescription, InvalidDescription, RoleDescription};
 use elenchus_core::process::NodeId;
 use elenchus_core::sorting::CollectMap;
 use petgraph::algo::{astar, toposort};
 use petgraph::graph::{DiGraph, NodeIndex};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// How long a cluster may take to come up, unless `start-timeout` says otherwise.
@@ -33,25 +33,59 @@ impl ClusterDescription {
         self.start_timeout.map_or(default, |span| span.0)
     }
 
-    /// The stage of each role: the first one that follows all roles of its `after`.
+    /// The roles that this one depends on, directly or through others.
+    #[doc(hidden)]
+    pub fn dependencies(&self, role: &str) -> BTreeSet<&str> {
+        self.reachable_roles(role, |role| role.depends_on.iter().collect())
+    }
+
+    /// The roles that this one waits for at the start, directly or through others.
+    #[doc(hidden)]
+    pub fn earlier_roles(&self, role: &str) -> BTreeSet<&str> {
+        self.reachable_roles(role, |role| role.after.iter().chain(&role.depends_on).collect())
+    }
+
+    fn reachable_roles(&self, from: &str, next: fn(&RoleDescription) -> Vec<&String>) -> BTreeSet<&str> {
+        let mut found = BTreeSet::new();
+        let mut pending = Vec::from_iter(self.role.get(from));
+        while let Some(role) = pending.pop() {
+            for name in next(role) {
+                if found.insert(name.as_str()) {
+                    pending.extend(self.role.get(name));
+                }
+            }
+        }
+        found
+    }
+
+    /// The stage of each role: the first one that follows all roles of its `after` and `depends-on`.
     pub(super) fn stage_numbers(&self) -> Result<BTreeMap<&str, usize>, InvalidDescription> {
-        let invalid = |role: &str, what| InvalidDescription { key: format!("role.{role}.after"), what };
+        // The error is at the key in which `role` names `earlier`.
+        let invalid = |role: &str, earlier: &str, what| {
+            let is_dependency = self.role[role].depends_on.iter().any(|name| name == earlier);
+            let key = if is_dependency { "depends-on" } else { "after" };
+            InvalidDescription { key: format!("role.{role}.{key}"), what }
+        };
         // An edge leads from a role to one that it waits for.
         let mut graph = DiGraph::<&str, ()>::new();
         let vertices: BTreeMap<&str, NodeIndex> =
             self.role.keys().map(|name| (name.as_str(), graph.add_node(name))).collect_map();
         for (name, role) in &self.role {
-            for earlier in &role.after {
-                let earlier =
-                    vertices.get(earlier.as_str()).ok_or_else(|| invalid(name, self.no_role(earlier)))?;
+            for earlier in role.after.iter().chain(&role.depends_on) {
+                let earlier = vertices
+                    .get(earlier.as_str())
+                    .ok_or_else(|| invalid(name, earlier, self.no_role(earlier)))?;
                 graph.add_edge(vertices[name.as_str()], *earlier, ());
             }
         }
         let order = toposort(&graph, None).map_err(|found| {
-            let cycle = cycle(&graph).join(" after ");
-            let role = cycle.split(' ').next().filter(|role| !role.is_empty());
-            let what = format!("the roles wait for each other ({cycle}): remove one of these");
-            invalid(role.unwrap_or(graph[found.node_id()]), what)
+            let cycle = cycle(&graph);
+            let what =
+                format!("the roles wait for each other ({}): remove one of these", cycle.join(" after "));
+            match cycle[..] {
+                [role, earlier, ..] => invalid(role, earlier, what),
+                _ => invalid(graph[found.node_id()], "", what),
+            }
         })?;
         let mut numbers = BTreeMap::new();
         for vertex in order.into_iter().rev() {
@@ -90,6 +124,22 @@ mod tests {
         let stages = [&["n1/pd", "n1/ui"][..], &["n1/kv"], &["n1/a"]];
         let stages = stages.map(|stage| stage.iter().map(|name| NodeId::new(name)).collect::<Vec<_>>());
         assert_eq!(description.stages(&NodeId::numbered(1)), stages);
+    }
+
+    #[test]
+    fn a_dependency_is_transitive_and_orders_the_start() {
+        let description = described("a.depends-on = ['b']\nb.depends-on = ['c']\nc.after = ['d']\nd = {}");
+        assert_eq!(description.dependencies("a"), ["b", "c"].into());
+        assert_eq!(description.earlier_roles("a"), ["b", "c", "d"].into());
+        assert_eq!(description.stage_numbers().unwrap()["a"], 3);
+
+        let error = |roles| described(roles).stage_numbers().unwrap_err().to_string();
+        assert!(error("a.depends-on = ['x']").starts_with("cluster.role.a.depends-on: there is no role `x`"));
+        let cycle = error("a.depends-on = ['b']\nb.after = ['a']");
+        assert!(
+            cycle.starts_with("cluster.role.a.depends-on") && cycle.contains("(a after b after a)"),
+            "{cycle}"
+        );
     }
 
     #[test]
