@@ -62,9 +62,13 @@ impl Checker for Stats {
         }
         let main_ok = working_calls(history).filter(|call| ended(history, *call) == Kind::Ok).count();
         let mut verdict = judge(&all, main_ok as u64, &by_f);
-        let errors = errors(history);
-        // A refusal is an answer, and so is not why a function never succeeded.
-        let cause = errors.iter().find(|(error, _)| error != "refused").or(errors.first());
+        let errors = errors_of(history, |_| true);
+        // The errors of other functions do not say why one never succeeded. Nor does a refusal, which is an answer.
+        let relevant = match verdict.validity {
+            Validity::Unknown => &errors_of(history, |f| by_f.get(f).is_some_and(|tally| tally.ok == 0)),
+            _ => &errors,
+        };
+        let cause = relevant.iter().find(|(error, _)| error != "refused").or(relevant.first());
         match (verdict.validity, cause) {
             (_, None) => {}
             (Validity::Unknown, Some((error, count))) => {
@@ -122,13 +126,14 @@ fn judge(all: &Tally, main_ok: u64, by_f: &BTreeMap<&str, Tally>) -> Verdict {
     }
 }
 
-/// The errors with their numbers, the most common first, then in alphabetical order.
-fn errors(history: &History) -> Vec<(String, usize)> {
+/// The errors of some functions with their numbers, the most common first, then in alphabetical order.
+fn errors_of(history: &History, has_function: impl Fn(&str) -> bool) -> Vec<(String, usize)> {
     let mut counts: BTreeMap<String, usize> = BTreeMap::new();
     let mut values: FxHashMap<&Value, usize> = FxHashMap::default();
     let completions = history
         .errors()
-        .filter(|(at, _)| history.kind(*at) != Kind::Invoke && history.partner(*at).is_some());
+        .filter(|(at, _)| history.kind(*at) != Kind::Invoke && history.partner(*at).is_some())
+        .filter(|(at, _)| has_function(&history.names()[usize::from(history.name_id(*at))]));
     completions.for_each(|(_, error)| *values.entry(error).or_default() += 1);
     for (error, count) in values {
         let error = match error.as_items() {
@@ -212,6 +217,23 @@ mod tests {
         let tied = [failed(0, "b"), failed(1, "a")];
         let verdict = check(&history(tied.into_iter().flatten()));
         assert!(verdict.why.ends_with("most common error (1 times): a"), "{}", verdict.why);
+    }
+
+    #[test]
+    fn the_error_is_that_of_the_function_that_never_succeeded() {
+        let failed = |process: u32, f: &str, error: &str| {
+            let mut events = call(process, f, u64::from(process), u64::from(process) + 1, Kind::Fail);
+            events[1].error = Some(Value::str(error));
+            events
+        };
+        let events = [
+            call(0, "submit", 0, 1, Kind::Ok),
+            failed(1, "submit", "reset"),
+            failed(2, "submit", "reset"),
+            failed(3, "report", "busy"),
+        ];
+        let verdict = check(&history(events.into_iter().flatten()));
+        assert_eq!(verdict.why, "no report ever succeeded; most common error (1 times): busy");
     }
 
     #[test]
