@@ -99,7 +99,10 @@ impl Auditor<'_> {
         }
         let restarted = format!("restarted {}{remark}", list(instances));
         let Some(mut reread) = reread else {
-            return Ok(Step::Passed(format!("{restarted}; this workload cannot repeat its final reads")));
+            return Ok(Step::Passed(format!(
+                "{restarted}; this checks only that they start again, and not their data, because this workload cannot \
+                 repeat its final reads"
+            )));
         };
         runner.note(&NoteKind::Reread.with(Vec::new()))?;
         if reread.run(runner)? == End::Interrupted {
