@@ -34,6 +34,8 @@ pub struct Folder {
     pub verdicts: Vec<Verdict>,
     /// `plan.json`.
     pub plan: Document,
+    /// The names of its checker programs.
+    pub programs: Vec<String>,
     /// `trial.json`.
     pub trial: Document,
     /// The diagram of a shrunk violation (SVG), if there is one.
@@ -115,6 +117,8 @@ impl Folder {
         let header = recording.header.map(Header::of).unwrap_or_default();
         let instances = if header.instances.is_empty() { &header.nodes } else { &header.instances };
         let [mut plan, trial] = [file::PLAN, file::TRIAL].map(|name| read_object(path, name, &mut remarks));
+        let checkers = plan["checkers"].as_array().into_iter().flatten();
+        let programs = checkers.filter_map(|checker| Some(checker["name"].as_str()?.to_owned())).collect();
         secrets::learn(&plan);
         secrets::hide_in_settings(&mut plan);
         // Those of earlier releases have secrets, and pictures cannot be searched once they are drawn.
@@ -122,6 +126,7 @@ impl Folder {
         Ok(Folder {
             logs: instances.iter().filter(|instance| has_output(path, instance)).cloned().collect(),
             plan: document(plan),
+            programs,
             trial: document(trial),
             history: Arc::new(recording.history),
             header,

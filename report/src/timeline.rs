@@ -27,8 +27,13 @@ pub fn of(folder: &Folder, most: usize) -> Vec<(String, String)> {
     let anomaly = violation.and_then(|verdict| verdict.anomalies.first());
     let mut symptoms = anomaly.map(of_anomaly).unwrap_or_default();
     let has_operations = !symptoms.is_empty();
-    let end = symptoms.last().map_or(folder.history.latest_time().0, |line| line.time);
-    if !has_operations {
+    // A program may name the request of a job, and the fault that lost the job came later.
+    let is_of_program = violation.is_some_and(|verdict| folder.programs.contains(&verdict.checker));
+    let end = match symptoms.last() {
+        Some(last) if !is_of_program => last.time,
+        _ => folder.history.latest_time().0,
+    };
+    if !has_operations || is_of_program {
         let outcome = violation.map(|verdict| format!(", and the check `{}` fails", verdict.checker));
         symptoms.push(Line {
             time: end,

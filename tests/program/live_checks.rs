@@ -246,6 +246,32 @@ fn no_limit_and_no_accepted_class_hides_another_class() {
 }
 
 #[test]
+fn a_finding_of_a_program_is_counted_behind_that_of_another() {
+    let store = Store::new("violations-counted");
+    let answer = json!({ "verdict": "invalid", "reason": "wrong", "class": "lost", "operations": [0] });
+    write(
+        &store,
+        "c.toml",
+        &format!("{MEMORY}{}{}", printing("first", &answer), printing("second", &answer)),
+    );
+    let (code, said) = store.run(&format!("campaign c.toml --count 1 {SHORT}"));
+    assert!(code == Some(1) && said.contains("signature: first/lost, second/lost"), "{said}");
+}
+
+#[test]
+fn the_timeline_of_a_program_has_the_faults_after_its_operations() {
+    let store = Store::new("violations-timeline");
+    let answer = r#"first=$(grep -m 1 '"invoke"' "$1/history.jsonl" | sed 's/.*"index":\([0-9]*\).*/\1/')
+        echo "{\"verdict\":\"invalid\",\"reason\":\"lost\",\"operations\":[$first]}" "#;
+    let kill = "schedule = [{ at = '3s', for = '1s', fault.kill.nodes = 'n1' }]";
+    write(&store, "c.toml", &format!("{kill}\n{}", checker("own", "", answer)));
+    let (code, said) = store.run("test c.toml --sim --seed 1 --time-limit 5s --store .");
+    assert_eq!(code, Some(1), "{said}");
+    let (_, timeline) = said.split_once("timeline:").expect("a timeline");
+    assert!(timeline.contains("kill: ") && !timeline.contains("no fault had been injected"), "{said}");
+}
+
+#[test]
 fn a_contradictory_or_unfinished_answer_never_passes() {
     let store = Store::new("violations-unknown");
     let known = json!([{ "class": "known", "reason": "seen before" }]);

@@ -75,13 +75,15 @@ fn of_violations(
         why += &format!("; the first {PER_CLASS_MAX} of each class are kept");
     }
     why.push(')');
-    let signatures = anomalies.iter().map(|anomaly| format!("{name}/{}", anomaly.class)).collect();
-    Ok(invalid(name, why, anomalies).with(figure::SIGNATURES, signatures).with(figure::VIOLATIONS, counts))
+    Ok(invalid(name, why, anomalies).with(figure::VIOLATIONS, counts))
 }
 
 fn invalid(name: &str, why: String, anomalies: Vec<Anomaly>) -> Verdict {
     let class = anomalies.first().map(|first| first.class.clone());
+    // With signatures, a hunt counts each class by itself, even if another checker has failed first.
+    let signatures = anomalies.iter().map(|anomaly| format!("{name}/{}", anomaly.class)).collect();
     Verdict { class, anomalies, ..Verdict::new(name, Validity::Invalid, why) }
+        .with(figure::SIGNATURES, signatures)
 }
 
 /// Adds what the program has not checked, so that the verdict cannot pass, even if its violations are accepted.
