@@ -36,6 +36,9 @@ impl Contest {
             self.add_rivals();
         }
         self.drop_endless_search();
+        if session.refuses_speculation {
+            self.searches.retain(|search| !search.is_speculative());
+        }
         // The first search is the best one for most histories, and gets half of the work.
         let share = |at: &usize| self.searches[*at].work * if *at == 0 { 1 } else { 2 };
         let at = (0..self.searches.len()).min_by_key(share).expect("the first search is never dropped");

@@ -145,11 +145,18 @@ impl<'k> Order<'k> {
         Ok(answers.iter().rposition(|next| !next.states().is_empty()).map(|at| first + at))
     }
 
-    /// The decisive update, the one before it, and an operation that shows its effect before the failed one began.
+    /// The decisive update, the one before it if that had made the result possible, and an operation that shows the
+    /// effect of the decisive update before the failed one began.
     fn around(&self, decisive: usize, session: &mut Session<'_>) -> Result<BTreeSet<u32>, Stop> {
         let update = self.updates[decisive];
-        let mut shown =
-            BTreeSet::from_iter(self.updates[decisive.saturating_sub(1)..=decisive].iter().map(|it| it.at));
+        let mut shown = BTreeSet::from([update.at]);
+        if let Some(previous) = decisive.checked_sub(1) {
+            let before =
+                session.probe(&[(self.states[previous], self.failed.operation)])?.unwrap_or_default();
+            if before.iter().all(|next| next.states().is_empty()) {
+                shown.insert(self.updates[previous].at);
+            }
+        }
         if update.done < self.failed.call {
             return Ok(shown);
         }

@@ -229,7 +229,7 @@ impl Search {
         let mut is_known = true;
         for task in timeline.open(next_return).iter().map(|task| timeline.task(*task)) {
             if node.applied & task.slot == 0 {
-                match session.want((node.state, task.operation)) {
+                match session.want((node.state, task.operation), self.is_speculative()) {
                     Some(next) if next.states().contains(&node.state) => node.explained |= task.slot,
                     Some(_) => {}
                     None => is_known = false,
@@ -318,7 +318,7 @@ impl Search {
         let mut choices = Vec::new();
         let mut is_known = true;
         for at in candidates.by_ref().take(CHUNK) {
-            let next = session.want((node.state, task(at).operation));
+            let next = session.want((node.state, task(at).operation), self.is_speculative());
             is_known &= next.is_some();
             let changed = next.iter().flat_map(|next| next.states()).filter(|state| **state != node.state);
             choices.extend(changed.map(|state| Choice::Use { indeterminate: at as u32, state: *state }));
@@ -338,6 +338,11 @@ impl Search {
         }
         choices.into_iter().for_each(|choice| self.push(priority, from, choice));
         Tried::Done
+    }
+
+    /// Whether it reaches states that no order of the operations has. A model may rightly fail in those.
+    pub fn is_speculative(&self) -> bool {
+        self.strategy == Strategy::Repeating
     }
 
     fn use_cost(&self) -> i64 {

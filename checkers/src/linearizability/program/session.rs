@@ -73,6 +73,10 @@ pub(super) struct Session<'s> {
     /// `None` while a step is only wanted.
     answers: FxHashMap<Step, Option<Next>>,
     wanted: Vec<Step>,
+    /// The wanted steps that may never occur in any order of the operations.
+    speculative: Vec<Step>,
+    /// Whether the model has failed on one of those.
+    pub refuses_speculation: bool,
     /// The answered steps, in the order in which they were asked.
     log: Vec<Step>,
     states: u32,
@@ -92,6 +96,8 @@ impl<'s> Session<'s> {
             defined: 0,
             answers: FxHashMap::default(),
             wanted: Vec::new(),
+            speculative: Vec::new(),
+            refuses_speculation: false,
             log: Vec::new(),
             states: 1,
         };
@@ -115,8 +121,8 @@ impl<'s> Session<'s> {
     }
 
     /// The same, but [`Session::ask_wanted`] will ask an unknown step.
-    pub fn want(&mut self, step: Step) -> Option<&Next> {
-        let wanted = &mut self.wanted;
+    pub fn want(&mut self, step: Step, is_speculative: bool) -> Option<&Next> {
+        let wanted = if is_speculative { &mut self.speculative } else { &mut self.wanted };
         let add = || {
             wanted.push(step);
             None
@@ -138,11 +144,27 @@ impl<'s> Session<'s> {
         let steps = std::mem::take(&mut self.wanted);
         for batch in steps.chunks(BATCH_MAX) {
             let answers = self.ask(batch)?;
-            for (step, next) in batch.iter().zip(answers) {
-                self.refuse_changing_refusal(*step, &next)?;
-                self.answers.insert(*step, Some(next));
-                self.log.push(*step);
-            }
+            self.remember(batch, answers)?;
+        }
+
+        let steps = std::mem::take(&mut self.speculative);
+        if let Some(answers) = self.probe(&steps)? {
+            return self.remember(&steps, answers);
+        }
+        // A search that needs one of them will want it again.
+        self.refuses_speculation = true;
+        for step in &steps {
+            self.answers.remove(step);
+        }
+        self.log.extend(steps);
+        Ok(())
+    }
+
+    fn remember(&mut self, steps: &[Step], answers: Vec<Next>) -> Result<(), Stop> {
+        for (step, next) in steps.iter().zip(answers) {
+            self.refuse_changing_refusal(*step, &next)?;
+            self.answers.insert(*step, Some(next));
+            self.log.push(*step);
         }
         Ok(())
     }
