@@ -75,7 +75,7 @@ impl<'t> RecordedTrial<'t> {
     }
 
     /// Whether a verdict is that of a program which queried the nodes.
-    pub fn is_of_live_checker(&self, verdict: &Verdict) -> bool {
+    pub fn is_of_live_check(&self, verdict: &Verdict) -> bool {
         self.plan.checkers.iter().any(|program| program.live && program.name == verdict.checker)
     }
 

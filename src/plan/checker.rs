@@ -3,7 +3,7 @@
 use super::TrialSpec;
 use crate::settings::quantity::Span;
 use serde::{Deserialize, Serialize};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 /// A `[[checker]]` with every choice made.
@@ -20,15 +20,23 @@ pub(crate) struct CheckerProgram {
     /// Whether it runs during the trial, while the nodes are up.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub live: bool,
+    /// Whether it is the live check of the workload's `program`. The command is then only the path of that file.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub test_program: bool,
 }
 
 impl CheckerProgram {
     /// The default `timeout` of a live one, which may have to wait for a backlog.
     pub const LIVE_TIMEOUT: Span = Span(Duration::from_secs(120));
+
+    /// The test program whose live check this is, if it is one.
+    pub fn test_program(&self) -> Option<&Path> {
+        self.command.first().filter(|_| self.test_program).map(Path::new)
+    }
 }
 
 impl TrialSpec {
-    pub(crate) fn has_live_checkers(&self) -> bool {
+    pub(crate) fn has_live_checks(&self) -> bool {
         self.checkers.iter().any(|program| program.live)
     }
 }

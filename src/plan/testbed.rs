@@ -72,7 +72,7 @@ pub(crate) struct Abilities {
     /// `[[log-pattern]]`; the nodes have logs.
     pub logs: Result<(), &'static str>,
     /// `live` of a `[[checker]]`; the nodes have addresses.
-    pub live_checkers: Result<(), &'static str>,
+    pub live_checks: Result<(), &'static str>,
     /// `--fail-fast`; the history is checked while it grows.
     pub fail_fast: Result<(), &'static str>,
     /// `--jobs`; each trial has its own nodes and network.
@@ -104,7 +104,7 @@ const USUAL: Abilities = Abilities {
     client_check: Ok(()),
     key_prefix: Ok(()),
     logs: Ok(()),
-    live_checkers: Ok(()),
+    live_checks: Ok(()),
     fail_fast: Ok(()),
     parallel: Ok(()),
 };
@@ -142,7 +142,7 @@ impl Testbed {
                 isolation: Err("the system `memory` has no processes to isolate"),
                 client_check: Err("the system `memory` has a built-in client, which needs no test"),
                 logs: Err("the system `memory` has no logs to search: remove the table"),
-                live_checkers: Err("the system `memory` has no address that a program could query"),
+                live_checks: Err("the system `memory` has no address that a program could query"),
                 ..USUAL
             },
             Testbed::Maelstrom => maelstrom::ABILITIES,
@@ -155,7 +155,7 @@ impl Testbed {
                 trace: Err("simulated nodes always write a full trace: remove this option"),
                 key_prefix: Err(NO_PREFIX),
                 logs: Err("simulated nodes have no logs to search: remove the table"),
-                live_checkers: Err("simulated nodes have no addresses that a program could query"),
+                live_checks: Err("simulated nodes have no addresses that a program could query"),
                 ..USUAL
             },
             Testbed::Bundled => Abilities { protocols: true, local_processes: true, trace: Ok(()), ..USUAL },

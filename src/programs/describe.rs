@@ -8,18 +8,20 @@ use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-/// How long a live check may take if it does not say.
-const CHECK_TIMEOUT: Duration = Duration::from_secs(120);
-
 #[derive(Clone, Default)]
 pub(crate) struct Parts {
     pub has_model: bool,
     /// The final operations of its generator, if it has one.
     pub generator: Option<Vec<FinalCall>>,
-    /// The timeout of its live check, if it has one.
-    pub check: Option<Duration>,
+    pub check: Option<LiveCheck>,
     /// The files that a Python program has imported.
     pub modules: Vec<PathBuf>,
+}
+
+#[derive(Clone)]
+pub(crate) struct LiveCheck {
+    /// How long it may take, if it says so.
+    pub timeout: Option<Duration>,
 }
 
 #[derive(Clone, Deserialize)]
@@ -57,10 +59,10 @@ fn ask(path: &Path) -> Result<Parts, String> {
         let is_repeated = match greeting.serves {
             Part::Model => std::mem::replace(&mut parts.has_model, true),
             Part::Generator => parts.generator.replace(greeting.finals.unwrap_or_default()).is_some(),
-            Part::Check => parts
-                .check
-                .replace(greeting.timeout_ms.map_or(CHECK_TIMEOUT, Duration::from_millis))
-                .is_some(),
+            Part::Check => {
+                let timeout = greeting.timeout_ms.map(Duration::from_millis);
+                parts.check.replace(LiveCheck { timeout }).is_some()
+            }
         };
         if is_repeated {
             return Err(format!(

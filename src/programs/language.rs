@@ -159,8 +159,11 @@ fn java(path: &Path, directory: &Path) -> Result<Command, String> {
         javac.arg("-cp").arg(&jars).arg("-sourcepath").arg(joined(&library, root.as_os_str())).arg(path);
         let output =
             javac.stdin(Stdio::null()).output().map_err(|error| format!("cannot be compiled: {error}"))?;
-        let errors = one_line(&String::from_utf8_lossy(&output.stderr), 2_000);
-        if output.status.success() { Ok(()) } else { Err(format!("does not compile: {errors}")) }
+        let errors = one_line(&String::from_utf8_lossy(&output.stderr), 600);
+        match output.status.success() {
+            true => Ok(()),
+            false => Err(format!("does not compile with the jars in lib/ and in CLASSPATH: {errors}")),
+        }
     })?;
     let class = path.file_stem().unwrap_or_default().to_string_lossy();
     let mut command = tool("java")?;

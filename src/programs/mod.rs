@@ -15,7 +15,7 @@ mod process;
 mod sources;
 
 pub(crate) use describe::{Parts, parts};
-pub(crate) use language::{check_path, is_program_path, set_libraries};
+pub(crate) use language::{check_path, command, is_program_path, set_libraries};
 pub(crate) use sources::copy;
 
 use elenchus_core::program::{Connection, Part, StoredProgram, TestProgram};

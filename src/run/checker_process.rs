@@ -1,7 +1,9 @@
 //! Runs a checker program with limits on its time and output, and ends its whole process group.
 
 use crate::plan::CheckerProgram;
+use crate::programs::{self, PART_VARIABLE};
 use crate::settings::quantity::Span;
+use elenchus_core::program::Part;
 use elenchus_host::process_group::ProcessGroup;
 use elenchus_host::redirect::Redirects;
 use nix::poll::{PollFd, PollFlags, poll};
@@ -39,24 +41,30 @@ pub(crate) struct Ran {
 }
 
 /// The command of any checker program, with `trial` as its last argument.
-pub(super) fn command(program: &CheckerProgram, trial: &Path) -> Command {
-    // Only an edited plan has no words, and its program then cannot be started.
-    let mut command = Command::new(program.command.first().map_or("", String::as_str));
-    command.args(program.command.iter().skip(1)).arg(trial).current_dir(&program.directory);
+pub(super) fn command(program: &CheckerProgram, trial: &Path) -> Result<Command, String> {
+    let mut command = match program.test_program() {
+        Some(path) => programs::command(path).map_err(|how| format!("{} {how}", path.display()))?,
+        None => {
+            let (file, arguments) = program.command.split_first().ok_or("its command is empty")?;
+            let mut command = Command::new(file);
+            command.args(arguments).current_dir(&program.directory);
+            command
+        }
+    };
     // One file may be both the client and the checker.
-    command.env("ELENCHUS_PART", "check");
-    command
+    command.arg(trial).env(PART_VARIABLE, Part::Check.name());
+    Ok(command)
 }
 
 /// Runs a program that reads only the directory of a trial that has ended.
-pub(crate) fn run_on_files(program: &CheckerProgram, trial: &Path) -> Ran {
-    run(Launch {
-        command: command(program, trial),
+pub(crate) fn run_on_files(program: &CheckerProgram, trial: &Path) -> Result<Ran, String> {
+    Ok(run(Launch {
+        command: command(program, trial)?,
         timeout: program.timeout,
         input: None,
         redirects: Redirects::default(),
         is_cancelled: &AtomicBool::new(false),
-    })
+    }))
 }
 
 pub(super) fn run(mut launch: Launch<'_>) -> Ran {

@@ -42,7 +42,7 @@ pub(super) struct Trial<'t> {
     pub early_end: OnceCell<String>,
     /// What the audit examines, once it runs.
     pub servers: Option<Servers>,
-    /// Where live checkers find the nodes.
+    /// Where live checks find the nodes.
     pub reachable: ReachableNodes,
 }
 
@@ -100,13 +100,13 @@ impl<'t> Trial<'t> {
     }
 
     /// Makes this the trial's system: its clients get the trial's proxy, and the trial its SQL connector and
-    /// the addresses for its live checkers.
+    /// the addresses for its live checks.
     pub fn adopt(&mut self, mut system: DescribedSystem) -> Result<DescribedSystem, Failed> {
         if let Some(proxy) = &self.proxy {
             system = system.with_proxy(proxy).map_err(|why| Failed::Setup(why.to_string()))?;
         }
         self.sql = system.sql();
-        if self.plan.has_live_checkers() {
+        if self.plan.has_live_checks() {
             let reachable = system.reachable(&self.plan.nodes, self.proxy.as_deref());
             self.reachable = reachable.map_err(|why| Failed::Setup(why.to_string()))?;
         }

@@ -1,5 +1,5 @@
 //! What happens in a trial: a main phase with operations and faults, then, with all faults healed, the last operations,
-//! the recovery probe, the live checkers and the audit.
+//! the recovery probe, the live checks and the audit.
 
 use super::any_workload::{AnyWorkload, Opaque};
 use super::audit::Auditor;
@@ -64,7 +64,7 @@ fn drive_drawn(trial: &Trial<'_>, log: Log, world: &mut dyn World<Opaque, Opaque
     Ok(End::Completed)
 }
 
-/// Runs the main phase, heals all faults, and runs the last operations of the workload, the recovery probe, the live checkers
+/// Runs the main phase, heals all faults, and runs the last operations of the workload, the recovery probe, the live checks
 /// and the audit. A script has no `trial`, and so neither of the last two.
 fn drive_to_end(
     runner: &mut Runner<'_, AnyWorkload>,

@@ -175,7 +175,7 @@ fn each_class_is_a_finding_and_a_stored_trial_is_checked_without_the_program() {
 }
 
 #[test]
-fn a_live_checker_that_fails_or_hangs_is_unknown_and_its_secrets_are_removed() {
+fn a_live_check_that_fails_or_hangs_is_unknown_and_its_secrets_are_removed() {
     let _turn = turn();
     let store = Store::new("live-check-failures");
     let valid = r#"echo '{"verdict":"valid","reason":"fine"}' "#;
@@ -200,7 +200,7 @@ fn a_live_checker_that_fails_or_hangs_is_unknown_and_its_secrets_are_removed() {
 }
 
 #[test]
-fn an_interruption_ends_a_live_checker() {
+fn an_interruption_ends_a_live_check() {
     let _turn = turn();
     let store = Store::new("live-check-interrupted");
     let waits = checker("waits", "live = true", "touch began; sleep 600; true");

@@ -74,3 +74,4 @@ mod startup;
 mod stop;
 mod strict_disk;
 mod systems;
+mod test_programs;

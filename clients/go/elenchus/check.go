@@ -5,7 +5,6 @@ import (
 	"io"
 	"log"
 	"os"
-	"strings"
 	"time"
 )
 
@@ -90,13 +89,14 @@ func invalidAnswer(violations []violation, unchecked error) object {
 		byClass[found.Class] = append(byClass[found.Class], found)
 	}
 	var shown []violation
-	var counts []string
 	for _, class := range classes {
 		some := byClass[class]
 		shown = append(shown, some[:min(len(some), violationsPerClassMax)]...)
-		counts = append(counts, fmt.Sprint(len(some), " ", class))
 	}
-	reason := fmt.Sprintf("%s (found: %s)", violations[0].Reason, strings.Join(counts, ", "))
+	reason := violations[0].Reason
+	if len(shown) < len(violations) {
+		reason += fmt.Sprintf("; %d violations were found, and some are listed", len(violations))
+	}
 	answer := object{"verdict": "invalid", "reason": reason, "violations": shown}
 	if unchecked != nil {
 		answer["unchecked"] = unchecked.Error()

@@ -71,7 +71,7 @@ func TestAnswers(t *testing.T) {
 			trial.Report("other", "odd")
 			panic("late")
 		}, []string{
-			`"verdict":"invalid"`, `"reason":"lost (found: 30 lost-job, 1 other)"`, `"unchecked":"panic: late`,
+			`"verdict":"invalid"`, `"reason":"lost; 31 violations were found, and some are listed"`, `"unchecked":"panic: late`,
 			`"violations":[` + strings.Repeat(`{"class":"lost-job","reason":"lost","operations":[5]},`, 20) +
 				`{"class":"other","reason":"odd","operations":[]}]`,
 		}},

@@ -2,17 +2,20 @@
 
 import http.client
 import json
+from random import Random
+from typing import Any
 
 import elenchus
 
 SEATS = 6
-INITIAL = {}  # guest -> (id, status); the id is None until a reply reveals it
+Show = dict[int, tuple[Any, str]]  # guest -> (id, status); the id is None until a reply reveals it
+INITIAL: Show = {}
 
 
-def step(state, f, argument, result):
+def step(state: Show, f: str, argument: int, result: Any) -> Any:
     """Returns the next state, or None if this result is impossible."""
 
-    def gives(expected, after):
+    def gives(expected: str, after: Show) -> Any:
         return after if result is elenchus.UNKNOWN or result == expected else None
 
     guests = {id: guest for guest, (id, _) in state.items()}
@@ -36,7 +39,7 @@ def step(state, f, argument, result):
     return gives("refunded" if is_paid else "cancelled", others)
 
 
-def generate(random, earlier):
+def generate(random: Random, earlier: list[elenchus.Operation]) -> tuple[str, object]:
     """Chooses the next operation. `pay` and `cancel` use an id that `reserve` has returned."""
     ids = [op.result for op in earlier if op.f == "reserve" and op.ok and op.result != "sold-out"]
     f = random.choice(["reserve", "list", "pay", "cancel"] if ids else ["reserve", "list"])
@@ -46,12 +49,12 @@ def generate(random, earlier):
 
 
 class Seats(elenchus.Client):
-    def __init__(self, node):
+    def __init__(self, node: elenchus.Node) -> None:
         self.http = http.client.HTTPConnection(node.ip, node.port, timeout=3)
         self.http.connect()
 
     @elenchus.handler
-    def reserve(self, request):
+    def reserve(self, request: elenchus.Request) -> object:
         self.http.request("POST", "/", json.dumps([request.fields["op"], request.key, request.value]))
         response = self.http.getresponse()
         if response.status != 200:

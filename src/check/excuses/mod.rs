@@ -96,7 +96,7 @@ impl Guarantee {
             Some(log_patterns::CHECKER | operations::SHUTDOWN) => Guarantee::NodeHealth,
             Some(name) if audit::CHECKERS.contains(&name) => Guarantee::NodeHealth,
             // It may report work that the healed nodes have not finished.
-            None if trial.is_of_live_checker(verdict) => Guarantee::Recovery,
+            None if trial.is_of_live_check(verdict) => Guarantee::Recovery,
             _ => Guarantee::Correctness,
         }
     }
@@ -124,8 +124,8 @@ impl Scope {
             Scope::FailedRequests => {
                 LIVENESS.contains(&guarantee) && verdict.class.as_deref() == Some(recovery::CLASS)
             }
-            // A live checker saw its violations at the end, however early their operations were.
-            Scope::After(_) if trial.is_of_live_checker(verdict) => true,
+            // A live check saw its violations at the end, however early their operations were.
+            Scope::After(_) if trial.is_of_live_check(verdict) => true,
             Scope::After(event) => *event < seen_at(verdict),
         }
     }

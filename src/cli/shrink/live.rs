@@ -117,7 +117,7 @@ fn permitted(args: &ShrinkArgs, mut original: Original) -> Result<Original, Stri
                 needed.display()
             ));
         }
-        // A live checker is a part of each trial, like the servers and the client program that shrinking runs anyway.
+        // A live check is a part of each trial, like the servers and the client program that shrinking runs anyway.
         let programs = Vec::from_iter(plan.checkers.extract_if(.., |program| !program.live));
         let lacks_model = plan.custom_workload.as_ref().is_some_and(|workload| workload.model.is_none());
         let is_unchecked = lacks_model && plan.checkers.is_empty();

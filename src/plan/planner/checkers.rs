@@ -1,12 +1,17 @@
 //! The checker programs of a trial.
 
-use super::Impossible;
+use super::test_program::TestProgram;
+use super::{Impossible, custom};
 use crate::files::programs::locate;
 use crate::plan::{CheckerProgram, NAME_RULE, is_name};
 use crate::settings::Campaign;
 use crate::settings::custom::CheckerTable;
+use crate::settings::quantity::Span;
 use std::path::Path;
 use toml::Spanned;
+
+/// The name of the verdict of a test program's live check.
+const LIVE_CHECK: &str = "live-check";
 
 /// The names that were never free. This list must not grow: any other built-in verdict gives way to the user's.
 const RESERVED: [&str; 28] = [
@@ -42,11 +47,7 @@ const RESERVED: [&str; 28] = [
 
 /// The programs of the campaign, which must exist on this machine.
 pub(super) fn programs(campaign: &Campaign) -> Result<Vec<CheckerProgram>, Impossible> {
-    if campaign.checker.is_empty() {
-        return Ok(Vec::new());
-    }
-
-    let mut programs: Vec<CheckerProgram> = Vec::new();
+    let mut programs = Vec::from_iter(live_check(campaign)?);
     for table in &campaign.checker {
         let name = table.name.get_ref();
         if !is_name(name) {
@@ -73,15 +74,33 @@ pub(super) fn programs(campaign: &Campaign) -> Result<Vec<CheckerProgram>, Impos
             directory,
             timeout: table.timeout.as_ref().map_or(default_timeout, |timeout| *timeout.get_ref()),
             live,
+            test_program: false,
         });
     }
     Ok(programs)
 }
 
+/// The live check of the workload's `program`, if that has one.
+fn live_check(campaign: &Campaign) -> Result<Option<CheckerProgram>, Impossible> {
+    let Some(program) = TestProgram::of(campaign)? else { return Ok(None) };
+    let Some(check) = &program.parts.check else { return Ok(None) };
+    if let Err(why) = campaign.testbed().can().live_checks {
+        return Err(custom::refuse(program.name, format!("program: {why}; remove its live check")));
+    }
+    Ok(Some(CheckerProgram {
+        name: LIVE_CHECK.into(),
+        command: vec![program.path.to_string_lossy().into_owned()],
+        directory: program.path.parent().unwrap_or(&program.path).to_owned(),
+        timeout: check.timeout.map_or(CheckerProgram::LIVE_TIMEOUT, Span),
+        live: true,
+        test_program: true,
+    }))
+}
+
 /// Whether the program runs during the trial; an error if it could not reach the nodes.
 fn is_live(table: &CheckerTable, campaign: &Campaign) -> Result<bool, Impossible> {
     let Some(live) = table.live.as_ref().filter(|live| *live.get_ref()) else { return Ok(false) };
-    match campaign.testbed().can().live_checkers {
+    match campaign.testbed().can().live_checks {
         Ok(()) => Ok(true),
         Err(why) => Err(refuse(live, format!("{why}: remove `live`, and check only the history"))),
     }

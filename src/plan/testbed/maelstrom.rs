@@ -9,7 +9,7 @@ pub(super) const ABILITIES: Abilities = Abilities {
     leave_running: Err("Maelstrom nodes end with their trial"),
     client_check: Err("Maelstrom nodes have built-in clients, which need no test"),
     key_prefix: Err(super::NO_PREFIX),
-    live_checkers: Err("Maelstrom nodes have no addresses that a program could query"),
+    live_checks: Err("Maelstrom nodes have no addresses that a program could query"),
     fail_fast: Err("Maelstrom nodes are checked only at the end: remove this option"),
     ..USUAL
 };

@@ -15,14 +15,12 @@ use elenchus_systems::described::reachable::ReachableNodes;
 use record::{LiveCheckRecord, Run};
 use serde_json::json;
 use std::collections::BTreeMap;
-use std::path::Path;
-use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::sync::oneshot;
 
-/// Runs the trial's live checkers one after the other, and writes their record.
+/// Runs the trial's live checks one after the other, and writes their record.
 pub(super) fn run(trial: &Trial<'_>, runner: &mut Runner<'_, AnyWorkload>) -> Result<End, Failed> {
-    if !trial.plan.has_live_checkers() {
+    if !trial.plan.has_live_checks() {
         return Ok(End::Completed);
     }
     let mut runs = BTreeMap::new();
@@ -57,15 +55,19 @@ fn run_one(
 ) -> Result<Option<Run>, Failed> {
     let unusable = |error| Failed::Folder { path: trial.folder.into(), error };
     let directory = trial.folder.canonicalize().map_err(unusable)?;
+    let command = match checker_process::command(program, &directory) {
+        Ok(command) => command,
+        Err(why) => return Ok(Some(Run::failed(why))),
+    };
     let is_cancelled = AtomicBool::new(false);
     let launch = Launch {
-        command: command(program, &directory),
+        command,
         timeout: program.timeout,
         input: Some(input(program, &trial.reachable, &trial.record.prefix)),
         redirects: trial.reachable.redirects.clone(),
         is_cancelled: &is_cancelled,
     };
-    runner.announce(&format!("running the live checker `{}` for up to {}", program.name, program.timeout))?;
+    runner.announce(&format!("running the live check `{}` for up to {}", program.name, program.timeout))?;
     // The event loop goes on meanwhile, since it records exits, restarts nodes, and notices Ctrl-C.
     let (sender, receiver) = oneshot::channel();
     let ran = std::thread::scope(|scope| {
@@ -75,11 +77,6 @@ fn run_one(
         ran
     })?;
     Ok(ran.flatten().map(Run::from))
-}
-
-/// How a live checker is started. The caller adds its pipes and its process group.
-fn command(program: &CheckerProgram, trial_directory: &Path) -> Command {
-    checker_process::command(program, trial_directory)
 }
 
 /// The line on a program's standard input.

@@ -1,4 +1,4 @@
-//! `live-checks.json`: what each live checker printed, or why it failed.
+//! `live-checks.json`: what each live check printed, or why it failed.
 
 use crate::files;
 use crate::run::Failed;

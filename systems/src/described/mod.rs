@@ -10,7 +10,7 @@
 //! | `membership` | removing and adding members |
 //! | `local_host` | this machine as a host |
 //! | [`probe`] | tests whether a node answers and whether it leads |
-//! | `reachable` | the addresses that a live checker gets |
+//! | `reachable` | the addresses that a live check gets |
 
 pub mod client;
 pub mod command;

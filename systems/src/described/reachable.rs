@@ -10,7 +10,7 @@ use elenchus_host::redirect::Redirects;
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 
-/// The nodes as a live checker sees them.
+/// The nodes as a live check sees them.
 #[derive(Default)]
 pub struct ReachableNodes {
     pub nodes: Vec<exec::Node>,

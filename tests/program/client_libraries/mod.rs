@@ -1,6 +1,7 @@
 //! The libraries in `clients/`, and the part of the protocol that they use.
 
 mod multiplexing;
+mod own_tests;
 mod projects;
 mod transcripts;
 

@@ -11,7 +11,7 @@ super::on_hosts! {
     #[ignore = "slow: the gate runs it"]
     gate_only_serializable_reads_are_invalid => stale_reads;
     #[ignore = "slow: the gate runs it"]
-    gate_only_a_live_checker_reaches_every_node => live_checker;
+    gate_only_a_live_check_reaches_every_node => live_check;
     #[ignore = "slow: the full suite runs it"]
     full_only_no_fault_cuts_the_way_through_a_node => through_a_node;
     #[ignore = "slow: the full suite runs it"]
@@ -70,7 +70,7 @@ fn stale_reads(testbed: &Testbed) {
 }
 
 /// It connects to the addresses that it is given, and then to those that the members advertise.
-fn live_checker(testbed: &Testbed) {
+fn live_check(testbed: &Testbed) {
     const CHECKER: &str = r#"
 import json, sys, urllib.request
 fetch = urllib.request.build_opener(urllib.request.ProxyHandler({})).open

@@ -110,8 +110,13 @@ impl Pretend<Call, Value> for Broken {
 
 /// The time, the process and the name of each operation of the final phase, on three nodes.
 fn final_phase(spec: &CustomSpec, broken: &'static str) -> Vec<(Time, u32, &'static str)> {
-    let mut phase =
-        FinalPhase::new(spec, &Shape { seed: Seed(1), concurrency: 3, nodes: 3 }, false, Duration::ZERO, None);
+    let mut phase = FinalPhase::new(
+        spec,
+        &Shape { seed: Seed(1), concurrency: 3, nodes: 3 },
+        false,
+        Duration::ZERO,
+        None,
+    );
     let calls = simulate(&mut phase, &mut Broken(broken), Context::new(3), 10_000).invocations();
     calls.into_iter().map(|(time, process, call)| (time, process.0, call.f)).collect()
 }

@@ -3,7 +3,7 @@
 //! A plan may come from anybody, so its programs run only if the user has named the campaign or has
 //! asked for it. A program that did not run, for any reason, has the verdict `unknown`.
 //!
-//! A live checker has already run during its trial, so its verdict comes from `live-checks.json`.
+//! A live check has already run during its trial, so its verdict comes from `live-checks.json`.
 
 mod answer;
 mod verdict;
@@ -65,10 +65,10 @@ fn not_run(folder: &Path, program: &CheckerProgram) -> String {
 
 fn run(folder: &Path, program: &CheckerProgram) -> Result<Ran, String> {
     let folder = folder.canonicalize().map_err(|error| format!("{}: {error}", folder.display()))?;
-    Ok(checker_process::run_on_files(program, &folder))
+    checker_process::run_on_files(program, &folder)
 }
 
-/// What a live checker left during the trial.
+/// What a live check left during the trial.
 fn recorded(trial: &RecordedTrial<'_>, program: &CheckerProgram) -> Result<Ran, String> {
     if trial.early_end().is_some() {
         return Err("not checked, because the trial did not complete".into());

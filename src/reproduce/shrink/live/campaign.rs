@@ -147,14 +147,14 @@ fn audit_keys(plan: &TrialSpec) -> Vec<(String, Value)> {
 fn resolved_keys(plan: &TrialSpec, out: &Path) -> Result<Map<String, Value>, String> {
     let name =
         Some(format!("{}-shrunk", plan.name.trim_end_matches("-shrunk"))).filter(|name| name.len() <= 200);
-    let workload = plan.custom_workload.as_ref().map(|spec| custom_workload(spec, out)).transpose()?;
+    let workload = plan.custom_workload.as_ref().map(|spec| custom_workload(spec, plan, out)).transpose()?;
     let mut cluster = json!(plan.cluster);
     if let Value::Object(keys) = &mut cluster {
         keys.retain(|key, value| {
             key == "audit" || key != "campaign" && ![json!([]), json!({})].contains(value)
         });
     }
-    let checkers = plan.checkers.iter().map(|program| {
+    let checkers = plan.checkers.iter().filter(|program| !program.test_program).map(|program| {
         let mut table =
             json!({ "name": program.name, "command": program.command, "timeout": program.timeout });
         if program.live {
@@ -180,7 +180,8 @@ fn directory<'p>(plan: &'p TrialSpec, cluster: &Value) -> Result<Option<&'p Path
     let has_paths =
         ["{campaign}", "\"upload\":", "\"control\":", "\"ssh\":"].iter().any(|it| text.contains(it));
     let of_cluster = plan.cluster.as_ref().filter(|_| has_paths).map(|cluster| Path::new(&cluster.campaign));
-    match of_cluster.or(plan.checkers.first().map(|checker| &*checker.directory)) {
+    let of_checker = plan.checkers.iter().find(|checker| !checker.test_program);
+    match of_cluster.or(of_checker.map(|checker| &*checker.directory)) {
         Some(missing) if !missing.is_dir() => Err(format!(
             "the trial uses files in {}, which no longer exists; restore it, or correct the path in plan.json",
             missing.display()
@@ -189,7 +190,7 @@ fn directory<'p>(plan: &'p TrialSpec, cluster: &Value) -> Result<Option<&'p Path
     }
 }
 
-fn custom_workload(spec: &CustomSpec, out: &Path) -> Result<Value, String> {
+fn custom_workload(spec: &CustomSpec, plan: &TrialSpec, out: &Path) -> Result<Value, String> {
     let model = match &spec.model {
         None => Value::Null,
         Some(Model::BuiltIn(name)) => json!(name),
@@ -203,7 +204,9 @@ fn custom_workload(spec: &CustomSpec, out: &Path) -> Result<Value, String> {
     };
     let mut table = json!(spec);
     (table["operation"], table["model"]) = (table["operations"].take(), model);
-    table["program"] = table["generator"].take();
+    let generator = table["generator"].take();
+    let live_check = plan.checkers.iter().find_map(|checker| checker.test_program());
+    table["program"] = live_check.map_or(generator, |path| json!(path));
     Ok(table)
 }
 

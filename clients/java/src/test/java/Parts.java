@@ -181,7 +181,7 @@ final class Parts implements Client {
     Map<?, ?> answer = (Map<?, ?>) printed.get(0);
     String seen = "70 p/3 [REFUSED 9, OK 8, INFO UNKNOWN]";
     expect(answer.get("verdict"), "'invalid'");
-    expect(answer.get("reason"), "'" + seen + " (found: 1 seen, 1 stalled-backlog)'");
+    expect(answer.get("reason"), "'" + seen + "'");
     expect(answer.get("violations"), "[{'class':'seen','reason':'" + seen + "','operations':[]},{'operations':[3],"
         + "'class':'stalled-backlog','reason':'the backlog has not shrunk for 0.1 s, and has 1 left'}]");
     expectText(answer.get("unchecked"), "the backlog was still draining");

@@ -19,7 +19,6 @@ import java.util.List;
 import java.util.Locale;
 import java.util.Map;
 import java.util.Set;
-import java.util.StringJoiner;
 import java.util.concurrent.Callable;
 import java.util.stream.Collectors;
 
@@ -200,14 +199,16 @@ final class LiveTrial implements Elenchus.Trial {
     Map<String, List<Violation>> classes =
         violations.stream().collect(Collectors.groupingBy(Violation::name, LinkedHashMap::new, Collectors.toList()));
     List<Object> shown = new ArrayList<>();
-    StringJoiner counts = new StringJoiner(", ", " (found: ", ")");
-    classes.forEach((name, some) -> {
+    for (List<Violation> some : classes.values()) {
       some.stream().limit(VIOLATIONS_PER_CLASS).forEach(violation -> shown.add(violation.fields()));
-      counts.add(some.size() + " " + name);
-    });
+    }
+    String reason = violations.get(0).reason;
+    if (shown.size() < violations.size()) {
+      reason += "; " + violations.size() + " violations were found, and some are listed";
+    }
     Map<String, Object> answer = new HashMap<>();
     answer.put("verdict", "invalid");
-    answer.put("reason", violations.get(0).reason + counts);
+    answer.put("reason", reason);
     answer.put("violations", shown);
     if (unchecked != null) {
       answer.put("unchecked", unchecked);
