@@ -53,7 +53,7 @@ pub(crate) fn set_libraries(embedded: &'static [File]) {
 /// Whether the name of a model, which is not that of a table, stands for a program.
 pub(crate) fn is_program_path(name: &str) -> bool {
     let name = name.to_ascii_lowercase();
-    name.contains('/') || [".py", ".go", ".java"].iter().any(|end| name.ends_with(end))
+    name == "." || name.contains('/') || [".py", ".go", ".java"].iter().any(|end| name.ends_with(end))
 }
 
 /// Refuses a path that is not that of a program, without running anything.
@@ -118,7 +118,10 @@ fn python(path: &Path) -> Result<Command, String> {
 fn go(path: &Path, directory: &Path) -> Result<Command, String> {
     let mut command = tool("go")?;
     command.args(["run", "-buildvcs=false"]);
-    if sources::go_module(directory).is_some() {
+    if let Some(module) = sources::go_module(directory) {
+        if imports_embedded_library(path) {
+            command.env("GOWORK", go_workspace(module)?);
+        }
         command.arg(if path.is_dir() { Path::new(".") } else { path });
         return Ok(command);
     }
@@ -135,6 +138,28 @@ fn go(path: &Path, directory: &Path) -> Result<Command, String> {
     files.extend(own.iter().map(|(name, text)| (name.as_str(), text.as_bytes())));
     command.arg("./program").current_dir(cache::with_files(&files)?).env("GOWORK", "off");
     Ok(command)
+}
+
+/// Whether a program in a module imports our library, although its module does not provide that.
+fn imports_embedded_library(path: &Path) -> bool {
+    let mentions = |file: &Path| sources::text(file).is_some_and(|text| text.contains("elenchus/clients/go"));
+    let is_provided = sources::go_module(path).is_some_and(|module| mentions(&module.join("go.mod")));
+    !is_provided && sources::go_package(path).iter().any(|file| mentions(file))
+}
+
+/// A `go.work` file that joins a module and our library, so that the module need not change.
+fn go_workspace(module: &Path) -> Result<PathBuf, String> {
+    const OLDEST_VERSION: &str = "1.21";
+    let declaration = sources::text(&module.join("go.mod")).unwrap_or_default();
+    let declared = declaration.lines().find_map(|line| line.strip_prefix("go ")?.split_whitespace().next());
+    let minor = |version: &str| version.split('.').nth(1).and_then(|minor| minor.parse::<u32>().ok());
+    // A workspace must be at least as new as each of its modules.
+    let version = declared.filter(|it| minor(it) >= minor(OLDEST_VERSION)).unwrap_or(OLDEST_VERSION);
+    let library_module = format!("module elenchus/clients/go\n\ngo {OLDEST_VERSION}\n");
+    let workspace = format!("go {version}\n\nuse .\nuse {module:?}\n");
+    let mut files: Vec<(&str, &[u8])> = library(GO_LIBRARY);
+    files.extend([("go.mod", library_module.as_bytes()), ("go.work", workspace.as_bytes())]);
+    Ok(cache::with_files(&files)?.join("go.work"))
 }
 
 fn java(path: &Path, directory: &Path) -> Result<Command, String> {

@@ -20,7 +20,9 @@ pub(crate) fn copy(path: &Path, modules: &[PathBuf]) -> StoredProgram {
         (Language::Python, _) => {
             let is_installed = |file: &Path| file.iter().any(|part| part == "site-packages");
             let is_local = |file: &&PathBuf| file.starts_with(directory) && !is_installed(file);
-            (directory.to_owned(), modules.iter().filter(is_local).cloned().collect())
+            let mut files = Vec::from_iter(modules.iter().filter(is_local).cloned());
+            files.extend(mentioned_modules(path, directory));
+            (directory.to_owned(), files)
         }
         (Language::Go, Some(module)) => {
             let is_source = |name: &str| is_go_source(name) || name == "go.mod" || name == "go.sum";
@@ -39,6 +41,18 @@ pub(crate) fn copy(path: &Path, modules: &[PathBuf]) -> StoredProgram {
     let relative = |file: &Path| file.strip_prefix(&root).unwrap_or(file).to_string_lossy().into_owned();
     let sources = own.iter().chain(&others).filter_map(|file| Some((relative(file), text(file)?)));
     StoredProgram { entry: relative(path), sources: BTreeMap::from_iter(sources), root }
+}
+
+/// The modules beside a Python file that its import statements name. Those inside a function are not loaded yet.
+fn mentioned_modules(path: &Path, directory: &Path) -> Vec<PathBuf> {
+    let source = text(path).unwrap_or_default();
+    let imported = source.lines().filter_map(|line| {
+        let statement = line.trim_start();
+        let rest = statement.strip_prefix("import ").or(statement.strip_prefix("from "))?;
+        rest.split([' ', ',', ';']).next().filter(|name| *name != "elenchus")
+    });
+    let files = imported.map(|name| directory.join(name.trim_start_matches('.').replace('.', "/") + ".py"));
+    files.filter(|file| file.starts_with(directory) && file.is_file()).collect()
 }
 
 /// Where a stored program can be run. The original is preferred, since it has its data files and jars beside it.

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"reflect"
+	"strings"
 )
 
 // Operation is an operation of a history.
@@ -40,14 +41,20 @@ func (o Operation) Allows(result any) bool {
 		return o.Unknown()
 	}
 	switch result.(type) {
-	case nil, bool, int, string:
+	case nil, bool, string:
 		return o.Result == result
+	case int:
+		if _, isFraction := o.Result.(float64); !isFraction {
+			return o.Result == result
+		}
 	}
-	return reflect.DeepEqual(o.Result, parseJSON(marshal(result)))
+	// Writing both sides turns 5.0 into 5.
+	return reflect.DeepEqual(parseJSON(marshal(o.Result)), parseJSON(marshal(result)))
 }
 
 // Unmarshal stores the argument and the result in your own types, as [json.Unmarshal] does. Either
-// pointer may be nil. The result is left unchanged unless the operation has succeeded.
+// pointer may be nil. The result is left unchanged unless the operation has succeeded. In a field
+// of type any, an integer becomes an int and not a float64.
 func (o Operation) Unmarshal(value, result any) error {
 	if err := unmarshal(o.valueText, o.Value, value); err != nil {
 		return fmt.Errorf("cannot decode the argument: %w", err)
@@ -68,5 +75,41 @@ func unmarshal(text string, value, target any) error {
 	if text == "" {
 		text = marshal(value)
 	}
-	return json.Unmarshal([]byte(text), target)
+	decoder := json.NewDecoder(strings.NewReader(text))
+	decoder.UseNumber()
+	if err := decoder.Decode(target); err != nil {
+		return err
+	}
+	replaceNumbers(reflect.ValueOf(target))
+	return nil
+}
+
+// replaceNumbers turns each json.Number in an interface into an int or a float64.
+func replaceNumbers(value reflect.Value) {
+	switch value.Kind() {
+	case reflect.Interface:
+		if !value.IsNil() && value.CanSet() && value.NumMethod() == 0 {
+			value.Set(reflect.ValueOf(parseJSON(marshal(value.Interface()))))
+		}
+	case reflect.Pointer:
+		replaceNumbers(value.Elem())
+	case reflect.Struct:
+		for i := 0; i < value.NumField(); i++ {
+			replaceNumbers(value.Field(i))
+		}
+	case reflect.Slice, reflect.Array:
+		for i := 0; i < value.Len(); i++ {
+			replaceNumbers(value.Index(i))
+		}
+	case reflect.Map:
+		if !value.CanSet() {
+			return
+		}
+		for _, key := range value.MapKeys() {
+			item := reflect.New(value.Type().Elem()).Elem()
+			item.Set(value.MapIndex(key))
+			replaceNumbers(item)
+			value.SetMapIndex(key, item)
+		}
+	}
 }

@@ -37,12 +37,16 @@ func (t *Trial) Node(name string) Node {
 }
 
 // Operations returns the operations of these functions, or all, in the order of their invocations.
+// It panics if none of these functions occurs.
 func (t *Trial) Operations(functions ...string) []Operation {
 	var operations []Operation
 	for _, operation := range t.history {
 		if len(functions) == 0 || slices.Contains(functions, operation.F) {
 			operations = append(operations, operation)
 		}
+	}
+	if len(functions) > 0 && len(operations) == 0 {
+		stopf("the history has no operation named %s, so nothing can be checked", strings.Join(functions, " or "))
 	}
 	return operations
 }

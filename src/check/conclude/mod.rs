@@ -186,7 +186,7 @@ pub(super) struct RecordedFile {
     pub gap: Option<String>,
     /// Whether an operation succeeded.
     pub has_success: bool,
-    /// Whether the user named the model.
+    /// Whether the user named a built-in model or a table.
     pub has_named_model: bool,
 }
 

@@ -6,12 +6,14 @@
 //! | `faults` | the verdict on whether the faults hit |
 //! | `scenarios`, `crash_points`, `timing` | its parts: which of those hit, and how fast the system was |
 //! | `conditional_writes` | notices that compare-and-set has stopped working |
+//! | `unsent_operations` | notices an operation whose `result-of` never had a result |
 
 mod conditional_writes;
 pub(crate) mod crash_points;
 pub(crate) mod faults;
 mod scenarios;
 pub(crate) mod timing;
+mod unsent_operations;
 
 use crate::files::{TrialEnd, TrialRecord};
 use crate::plan::TrialSpec;
@@ -26,6 +28,7 @@ use elenchus_nemeses::FaultName;
 use elenchus_reference::multi_raft;
 use elenchus_workloads::properties::{Data, Races};
 use faults::TrialFaults;
+use unsent_operations::UnsentOperation;
 
 /// The observers of a trial, in the order of their verdicts.
 pub(crate) fn of(
@@ -61,6 +64,9 @@ pub(crate) fn of(
         && let Some(broken) = ConditionalWrites::of(history, plan.concurrency)
     {
         observers.push(Box::new(broken));
+    }
+    if let Some(unsent) = plan.custom_workload.as_ref().and_then(|spec| UnsentOperation::of(spec, history)) {
+        observers.push(Box::new(unsent));
     }
     if Crashes::has_any(history) {
         observers.push(Box::new(Crashes::new(plan.on_crash == OnCrash::Fail)));

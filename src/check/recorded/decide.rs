@@ -102,7 +102,7 @@ fn by_one_reading(job: &Job, input: &Input, budget: &Budget, has_parent: bool) -
     let recorded = conclude::RecordedFile {
         gap: input.gap(),
         has_success: completions.any(|done| history.kind(done) == Kind::Ok),
-        has_named_model: job.model.is_some(),
+        has_named_model: job.model.is_some() && job.model_program().is_none(),
     };
     let model = judged.model.as_deref();
     conclude::rename_limits(&mut judged.verdicts);

@@ -49,10 +49,7 @@ pub(super) fn spec(campaign: &Campaign) -> Result<Option<CustomSpec>, Impossible
         keys: table.keys.unwrap_or(NonZeroU16::MIN),
         operations_per_key: table.operations_per_key,
         operations: plain(&table.operations),
-        finals: match generator {
-            Some(program) if table.finals.is_empty() => program.final_operations()?,
-            _ => plain(&table.finals),
-        },
+        finals: final_operations(generator, plain(&table.finals))?,
     };
     let is_read = |last: &OperationSpec| last.f.name() == "read" && last.value.is_constant();
     if campaign.converges == Some(true) && !spec.finals.last().is_some_and(is_read) {
@@ -75,6 +72,17 @@ pub(super) fn spec(campaign: &Campaign) -> Result<Option<CustomSpec>, Impossible
         return Err(impossible(wait, "the workload has no `[[workload.final]]` to wait for"));
     }
     Ok(Some(spec))
+}
+
+/// The final operations of the campaign, and then those of the generator that the campaign does not list.
+fn final_operations(
+    generator: Option<&TestProgram<'_>>,
+    mut listed: Vec<OperationSpec>,
+) -> Result<Vec<OperationSpec>, Impossible> {
+    let mut generated = generator.map(TestProgram::final_operations).transpose()?.unwrap_or_default();
+    generated.retain(|operation| !listed.contains(operation));
+    listed.extend(generated);
+    Ok(listed)
 }
 
 /// Removes the default of `final-wait`, unless the workload is an eventually consistent set.

@@ -119,6 +119,11 @@ impl Client for ExecClient {
 
     fn call_custom<'a>(&'a mut self, call: &'a Call) -> LocalFuture<'a, Outcome<Value>> {
         Box::pin(async move {
+            if call.f == "close" && matches!(self.link, Link::Shared(..)) {
+                return Outcome::not_done(
+                    "`close` is the request that ends a connection; rename this operation",
+                );
+            }
             match protocol::custom_request(call) {
                 Ok(request) => self.send(request, protocol::custom_outcome).await,
                 Err(why) => Outcome::not_done(why),

@@ -87,6 +87,7 @@ fn a_faulty_model_gives_unknown_with_the_operation() {
             model("0", "seen.append(f)\n    return state if len(seen) < 4 else None"),
             vec!["two different answers"],
         ),
+        (model("0", "return result == 1, state + 1000"), vec!["returned (True, 1000)"]),
         (model("0", "return state"), vec!["accepts every result"]),
         (model("None", COUNTER), vec!["must not be None"]),
         ("import elenchus\n".into(), vec!["without serving a model", "serve_model"]),
@@ -142,6 +143,33 @@ fn a_model_may_rely_on_each_operation_taking_effect_only_once() {
     let mut operations = Vec::from_iter((0..11).map(|member| ("add", json!(member), "info", Value::Null)));
     operations.push(("size", Value::Null, "ok", json!(12)));
     expect(&project("once", &model("frozenset()", body), &sequence(&operations)), CHECK, 1, &["`size → 12`"]);
+}
+
+#[test]
+fn states_that_python_calls_equal_stay_apart() {
+    if !is_here("python3") {
+        return;
+    }
+    let body = "return (argument,) if f == 'write' else state if repr(result) == repr(state[0]) else None";
+    let pairs = [(json!(1), json!(true)), (json!(1), json!(1.0)), (json!({"a": 0}), json!({"a": false}))];
+    for (old, new) in pairs {
+        for (read, code) in [(&new, 0), (&old, 1)] {
+            let write = |value: &Value| ("write", value.clone(), "ok", value.clone());
+            let history = sequence(&[write(&old), write(&new), ("read", Value::Null, "ok", read.clone())]);
+            expect(&project("equal-states", &model("(None,)", body), &history), CHECK, code, &[]);
+        }
+    }
+}
+
+#[test]
+fn a_history_without_results_is_unknown() {
+    if !is_here("python3") {
+        return;
+    }
+    for (kind, words) in [("info", "nothing was checked"), ("ok", "exported fields")] {
+        let history = sequence(&[("add", json!(1), kind, json!({}))]);
+        expect(&project("no-results", &model("0", COUNTER), &history), CHECK, 2, &[words]);
+    }
 }
 
 #[test]
@@ -207,13 +235,14 @@ while read -r request; do case $request in *step*) echo "$STEPS" ;; *) echo '{"o
 }
 
 /// A model in a directory that has nothing else.
-fn lone_file_works(name: &str, source: &str) {
+fn lone_file_works(name: &str, source: &str) -> Store {
     let store = project(name, "", &additions("info", 3));
     write(&store, name, source);
     let words = format!("check h.jsonl --model {name}");
     expect(&store, &words, 0, &[]);
     write(&store, "h.jsonl", &additions("ok", 1));
     expect(&store, &words, 1, &["the state is `3`"]);
+    store
 }
 
 #[test]
@@ -230,7 +259,9 @@ func step(count int, op elenchus.Operation) (bool, int) {
 func main() { elenchus.ServeModel(elenchus.NewModel(0, step)) }
 "#;
     if is_here("go") {
-        lone_file_works("counter.go", source);
+        let store = lone_file_works("counter.go", source);
+        write(&store, "go.mod", "module example.com/own\n\ngo 1.18\n");
+        expect(&store, "check h.jsonl --model .", 1, &["the state is `3`"]);
     }
 }
 

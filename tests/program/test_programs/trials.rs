@@ -133,6 +133,9 @@ fn listed_operations_take_their_arguments_from_results() {
     };
     let stale = SHORT.replace("--store .", "--store stale --variant stale-list");
     all_at_once(&[&passes, &|| _ = expect(&store, &stale, 1, &[])]);
+
+    replace(&store, "campaign.toml", "except = ['sold-out']", "at = '/id'");
+    expect(&store, SHORT, 2, &["`pay` was never sent"]);
 }
 
 #[test]

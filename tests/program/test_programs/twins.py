@@ -1,6 +1,6 @@
 """Python twins of built-in models, and histories for both: `twins.py MODEL COUNT` writes MODEL-0.jsonl and so on.
 
-As a model program, it takes the model from its own file name, such as `queue_twin.py`.
+As a model program, it takes the model from its own file name, such as `counter_twin.py`.
 """
 
 from __future__ import annotations
@@ -12,15 +12,15 @@ from pathlib import Path
 from typing import Any
 
 REFUSED = "refused"
-FUNCTIONS = {"cas-register": ["read", "write", "cas"], "queue": ["enqueue", "dequeue"], "counter": ["read", "add"]}
-INITIAL: dict[str, Any] = {"cas-register": (None,), "queue": (), "counter": 0}
+FUNCTIONS = {"cas-register": ["read", "write", "cas"], "fifo-queue": ["enqueue", "dequeue"], "counter": ["read", "add"]}
+INITIAL: dict[str, Any] = {"cas-register": (None,), "fifo-queue": (), "counter": 0}
 
 
 def execute(model: str, state: Any, f: str, argument: Any) -> tuple[Any, Any]:
     """Returns the result and the next state. An update returns its argument, as in Jepsen."""
     if model == "counter":
         return (state, state) if f == "read" else (argument, state + argument)
-    if model == "queue":
+    if model == "fifo-queue":
         return (argument, (*state, argument)) if f == "enqueue" else (next(iter(state), None), state[1:])
     if f == "cas":
         return (argument, (argument[1],)) if state[0] == argument[0] else (REFUSED, state)
@@ -28,10 +28,9 @@ def execute(model: str, state: Any, f: str, argument: Any) -> tuple[Any, Any]:
 
 
 def history(model: str, seed: int) -> list[dict[str, object]]:
-    """Four clients use one or two objects. One operation in ten times out, and every other history has a changed result."""
+    """Four clients use two objects. One operation in ten times out, and every other history has a changed result."""
     rng = random.Random(seed)
-    # The built-in queue takes only one key.
-    states = [INITIAL[model]] * (1 if model == "queue" else 2)
+    states = [INITIAL[model]] * 2
     events: list[dict[str, Any]] = []
     running: dict[int, dict[str, Any]] = {}
     processes = list(range(4))

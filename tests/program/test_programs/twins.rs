@@ -12,7 +12,7 @@ fn compare(histories: usize) {
     if !is_here("python3") {
         return;
     }
-    side_by_side(&["cas-register", "queue", "counter"], |model| {
+    side_by_side(&["cas-register", "fifo-queue", "counter"], |model| {
         let store = Store::new("twins");
         let twin = format!("{model}_twin.py");
         write(&store, &twin, TWINS);

@@ -34,7 +34,9 @@ use calls::{AnyCall, Recorded};
 use elenchus_core::budget::Budget;
 use elenchus_core::checker::Checker;
 use elenchus_core::history::{History, Malformed};
+use elenchus_core::outcome::Outcome;
 use elenchus_core::program::{Connection, Part, TestProgram};
+use elenchus_core::value::Value;
 use elenchus_core::verdict::{Validity, Verdict};
 use group::{AFTER_VIOLATION, Effort, Key};
 use session::{Session, Stop};
@@ -137,6 +139,12 @@ impl ProgramModel {
     }
 }
 
+fn has_only_empty_results(operations: &[Recorded]) -> bool {
+    let mut successes = operations.iter().filter(|operation| operation.outcome.is_ok()).peekable();
+    successes.peek().is_some()
+        && successes.all(|it| matches!(&it.outcome, Outcome::Ok(Value::Map(fields)) if fields.is_empty()))
+}
+
 fn groups_by_size<'k, 'h>(keys: Vec<&'k mut Key<'h>>) -> Vec<Vec<&'k mut Key<'h>>> {
     let mut groups: Vec<Vec<_>> = Vec::new();
     let mut size = GROUP_OPERATIONS;
@@ -167,6 +175,10 @@ impl Checker for ProgramModel {
 
     fn check(&self, history: &History, budget: &Budget) -> Result<Verdict, Malformed> {
         let operations = history.operations(&AnyCall)?;
+        if has_only_empty_results(&operations) {
+            let why = "every result is `{}`, so nothing can be checked; Go writes only the exported fields of a struct";
+            return Ok(Verdict::new(NAME, Validity::Unknown, why));
+        }
         let why = match self.verdict(&operations, budget) {
             Ok(verdict) => return Ok(lint::with_warning(history, verdict)),
             Err(Stop::OutOfTime) => Spent::Time.why().to_owned(),

@@ -114,7 +114,15 @@ final class LiveTrial implements Elenchus.Trial {
   @Override
   public List<Operation> operations(String... functions) {
     List<String> wanted = List.of(functions);
-    return history.stream().filter(operation -> wanted.isEmpty() || wanted.contains(operation.f())).toList();
+    if (wanted.isEmpty()) {
+      return List.copyOf(history);
+    }
+    List<Operation> operations = history.stream().filter(operation -> wanted.contains(operation.f())).toList();
+    if (operations.isEmpty()) {
+      throw new Part.Stop(
+          "the history has no operation named " + String.join(" or ", wanted) + ", so nothing can be checked");
+    }
+    return operations;
   }
 
   @Override
