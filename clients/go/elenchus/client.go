@@ -13,6 +13,8 @@
 //
 // The same program may also call [ServeModel], [ServeGenerator] and [ServeCheck], in any order.
 // Elenchus starts it once for each part, and the calls for the other parts then return at once.
+//
+// [StartCluster] gives your own tests a cluster, and faults on demand.
 package elenchus
 
 import (

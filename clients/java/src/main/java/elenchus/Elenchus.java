@@ -150,6 +150,77 @@ public final class Elenchus {
     <T> T drain(Callable<T> backlog, Duration stalled) throws Exception;
   }
 
+  /**
+   * A running cluster for your own tests. Its methods throw {@link IllegalStateException} if Elenchus reports an error.
+   */
+  public interface Cluster extends AutoCloseable {
+    /**
+     * Starts a cluster. The arguments are those of {@code elenchus up}, such as {@code "--system", "etcd"}.
+     *
+     * <p>Under {@code elenchus test -- COMMAND} or {@code elenchus up -- COMMAND}, it ignores them and attaches to
+     * that cluster.
+     */
+    static Cluster start(String... arguments) {
+      return RunningCluster.start(List.of(arguments));
+    }
+
+    /** Returns the whole environment for an application, with variables such as {@code DATABASE_URL}. */
+    Map<String, String> env();
+
+    /** Returns all nodes, with the addresses at which the tests reach them. */
+    List<Node> nodes();
+
+    /** Waits up to 30 s for a leader. See {@link #leader(Duration, Node...)}. */
+    default Node leader(Node... otherThan) {
+      return leader(Duration.ofSeconds(30), otherThan);
+    }
+
+    /** Waits until exactly one node says that it leads. Pass an isolated leader, which may still say so. */
+    Node leader(Duration timeout, Node... otherThan);
+
+    /**
+     * Injects a fault in the words of {@code elenchus fault}, and returns once it is in force. A word may be a
+     * {@link Node}. The fault lasts until it is healed or the cluster is closed, so leave out {@code for=}.
+     */
+    Fault fault(Object... words);
+
+    /** Cuts a node off from the other nodes. The tests still reach it. */
+    default Fault partition(Node node) {
+      return fault("partition", node);
+    }
+
+    /** Kills a node. Healing restarts it. */
+    default Fault kill(Node node) {
+      return fault("kill", node);
+    }
+
+    /** Pauses a node. Healing resumes it. */
+    default Fault pause(Node node) {
+      return fault("pause", node);
+    }
+
+    /** Heals the remaining faults as {@link Fault#heal} does, and stops the cluster unless it was only attached. */
+    @Override
+    void close();
+  }
+
+  /**
+   * A fault that {@link Cluster#fault} has injected. As a resource, it heals itself.
+   *
+   * <p>{@code -Xlint:try} warns about a resource that is declared but not used. To avoid that, declare it first:
+   * {@code var partition = cluster.partition(node); try (partition) { ... }}.
+   */
+  public interface Fault extends AutoCloseable {
+    /** Heals the fault, once. Throws {@link IllegalStateException} if it never hit, or if a node does not come back. */
+    void heal();
+
+    /** Heals the fault. */
+    @Override
+    default void close() {
+      heal();
+    }
+  }
+
   private enum Unknown { UNKNOWN }
 
   /** The result of an operation that got no reply. It may have had any result. */

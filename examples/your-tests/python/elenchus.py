@@ -1,0 +1,1 @@
+../../../clients/python/elenchus/__init__.py
