@@ -74,6 +74,22 @@ pub fn lacks_fuse(campaign: &str, error: &str) -> bool {
     is_refused
 }
 
+/// Debian's driver for ZooKeeper, which the Java examples need in `CLASSPATH`.
+pub const ZOOKEEPER_JAR: &str = "/usr/share/java/zookeeper.jar";
+
+/// Whether this is the example whose plan compiles a Java program, and that cannot be done here. If so, prints that.
+#[track_caller]
+pub fn lacks_zookeeper_driver(campaign: &str) -> bool {
+    if !campaign.contains("zookeeper-tree") {
+        return false;
+    }
+    let has_jar = std::path::Path::new(ZOOKEEPER_JAR).exists();
+    if !has_jar {
+        skip("zookeeper", &format!("{campaign} needs {ZOOKEEPER_JAR}"));
+    }
+    !has_jar || !is_here("javac")
+}
+
 /// The path of a program in `PATH`. If it is missing, prints that the caller's test is skipped.
 #[track_caller]
 pub fn find(program: &str) -> Option<PathBuf> {

@@ -7,7 +7,7 @@
 use crate::common::live::{User, command, is_root, nothing_left, turn};
 use crate::common::parallel::side_by_side;
 use crate::common::verdicts::Verdicts;
-use crate::common::{Store, elenchus, expect_code, needs, skip, text};
+use crate::common::{Store, expect_code, needs, skip, text};
 use std::path::Path;
 
 /// The programs of the databases.
@@ -87,7 +87,12 @@ fn every_example_campaign_can_be_planned() {
     let mut planned = Vec::new();
     // Planning that one lists pods, so `kubernetes::refusals` does it.
     for campaign in campaigns.filter(|file| !file.ends_with("kubernetes/campaign.toml")) {
-        let output = elenchus(&["plan", campaign.to_str().expect("text")]);
+        if needs::lacks_zookeeper_driver(&campaign.to_string_lossy()) {
+            continue;
+        }
+        let mut plan = crate::common::program_command();
+        plan.arg("plan").arg(&campaign).env("CLASSPATH", needs::ZOOKEEPER_JAR);
+        let output = plan.output().expect("the program starts");
         if text(&output.stderr).contains("there is no user") {
             skip("postgres", &format!("{}: {}", campaign.display(), text(&output.stderr)));
             continue;

@@ -243,7 +243,7 @@ fn the_suggested_mapping_makes_a_refused_file_fit() {
         expect(&store, &file("z"), &flag, 1, "");
     }
     expect(&store, &functions("a"), "--model register", 254, "fit with --map get=read,ping=ignore,set=write");
-    expect(&store, &edn("0 book 1; 0 pay 1"), "", 2, "--model FILE.toml");
+    expect(&store, &edn("0 book 1; 0 pay 1"), "", 2, "a table in FILE.toml");
 }
 
 #[test]

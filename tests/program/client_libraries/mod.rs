@@ -51,7 +51,7 @@ impl Project {
         command
             .args(words.split(' '))
             .current_dir(self.path(""))
-            .env("CLASSPATH", "/usr/share/java/zookeeper.jar");
+            .env("CLASSPATH", crate::common::needs::ZOOKEEPER_JAR);
         let output = command.output().unwrap();
         let said = text(&output.stdout) + &text(&output.stderr);
         if said.contains("no isolation") {

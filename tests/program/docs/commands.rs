@@ -62,7 +62,10 @@ fn check(cli: &clap::Command, call: &[String], is_complete: bool) -> Result<(), 
     let is_readers_file = |file: &std::path::PathBuf| !root().join(file).exists();
     let needs_readers_setup = matches.get_one("file").is_some_and(is_readers_file)
         || call.iter().any(|word| word == "--password-env" || word == "--compose");
-    if needs_readers_setup || (!is_complete && call.len() < 3) {
+    if needs_readers_setup
+        || (!is_complete && call.len() < 3)
+        || needs::lacks_zookeeper_driver(&call.join(" "))
+    {
         return Ok(());
     }
     // Leave out the flags that `plan` lacks, with their values.
@@ -74,7 +77,7 @@ fn check(cli: &clap::Command, call: &[String], is_complete: bool) -> Result<(), 
         cli.find_subcommand(command).unwrap().get_arguments().find(is_named)
     };
     let (mut plan, mut words) = (program_command(), call[1..].iter());
-    plan.arg("plan").current_dir(root());
+    plan.arg("plan").current_dir(root()).env("CLASSPATH", needs::ZOOKEEPER_JAR);
     while let Some(word) = words.next() {
         match flag(name, word).filter(|_| flag("plan", word).is_none()) {
             Some(arg) if arg.get_action().takes_values() => _ = words.next(),

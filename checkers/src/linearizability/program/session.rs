@@ -63,6 +63,9 @@ pub(super) struct Shown {
     pub operations: Vec<Option<String>>,
 }
 
+/// An error that the model has reported, with its position among the steps.
+type ModelError = (String, Option<usize>);
+
 pub(super) struct Session<'s> {
     program: &'s dyn TestProgram,
     connection: &'s mut dyn Connection,
@@ -244,8 +247,7 @@ impl<'s> Session<'s> {
         Ok(())
     }
 
-    /// The inner error is one that the model has reported, with its position among the steps.
-    fn try_ask(&mut self, steps: &[Step]) -> Result<Result<Vec<Next>, (String, Option<usize>)>, Stop> {
+    fn try_ask(&mut self, steps: &[Step]) -> Result<Result<Vec<Next>, ModelError>, Stop> {
         self.send_operations()?;
         let mut answers = Vec::with_capacity(steps.len());
         for batch in steps.chunks(BATCH_MAX) {

@@ -77,6 +77,9 @@ impl Original {
         // This checker's classes describe one violation: a lost write is a stale read, or a value that reappears.
         let keeps_class = keep
             .map_or(violation.checker != elenchus_checkers::linearizability::NAME, |keep| keep.contains('/'));
+        // The signatures of a checker program are only its classes, of which any will then do.
+        let class_signature = format!("{}/{}", violation.checker, violation.class);
+        let signature = signature.filter(|signature| keeps_class || *signature != class_signature);
         Ok(Original {
             whole: Candidate::new(limit_ms, faults),
             plan,
