@@ -41,7 +41,7 @@ const ALLOWED: [(&str, &str); 7] = [
     (
         "`run::redact` removes the secrets when the trial ends",
         "src/run/context.rs src/run/live/watch.rs src/run/shutdown.rs src/run/testbed/maelstrom/network.rs \
-         src/run/testbed/maelstrom/nodes.rs",
+         src/run/testbed/maelstrom/nodes.rs src/run/application/output.rs",
     ),
     (
         "it has only numbers, the traces of bundled nodes, or a history that is free of secrets",

@@ -33,6 +33,8 @@ pub mod checker;
 pub mod client;
 pub mod cluster;
 #[doc(hidden)]
+pub mod command_run;
+#[doc(hidden)]
 pub mod coordination;
 #[doc(hidden)]
 pub mod crash_point;

@@ -50,6 +50,12 @@ kinds! {
     FinalRestart = "final-restart",
     /// The final reads are repeated on the restarted nodes.
     Reread = "reread",
+    /// A run of the application's command has ended. `command_run` has its fields.
+    Run = "run-ended",
+    /// `elenchus fault` has asked for the `fault` with this id, or for one that was `refused` for this reason.
+    Requested = "requested",
+    /// The worker `node` has kept exiting after all faults were healed.
+    CrashLoop = "crash-loop",
 
     // The nodes.
     /// `node` leads, in `term` if that is known.

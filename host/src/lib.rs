@@ -17,6 +17,7 @@
 //! | [`sidecar`] | the process that injects faults into any container or pod, and its client |
 //! | [`redirect`] | leads a client program's connections to other addresses |
 //! | [`process_group`] | runs a program outside a trial, and ends all its processes |
+//! | `keeper` | does the same for a program that uses the terminal |
 //! | [`signals`] | Ctrl-C, SIGTERM and SIGHUP |
 //! | [`platform`] | whether this is Linux |
 //! | [`memory`] | returns freed memory to the system |
@@ -26,8 +27,12 @@
 #![cfg_attr(not(target_os = "linux"), allow(dead_code, reason = "shared types whose other side needs Linux"))]
 
 pub mod agent;
+#[cfg(target_os = "linux")]
+mod descriptors;
 pub mod directory;
 pub mod docker;
+#[cfg(target_os = "linux")]
+pub mod keeper;
 pub mod kubernetes;
 pub mod local;
 pub mod lock;

@@ -1,4 +1,4 @@
-//! Connection faults: a proxy between the clients and a node drops or delays requests, drops replies, or
+//! Connection faults: a proxy in front of a node or one of its roles drops or delays requests, drops replies, or
 //! resets connections. Affected requests are counted when the fault heals.
 
 use crate::draw::Drawer;
@@ -25,7 +25,6 @@ pub(crate) const KIND: Definition = Definition {
         set: |cluster, node, fault| cluster.disrupt_connections(node, fault.and_then(FaultSpec::mode)),
         may_end_node: false,
     }),
-    is_per_node: true,
     injected: |fault, effects| format!("to {}", wording::counted_later(effects, fault, "request")),
     healed: |effect| wording::affected(effect, "request"),
     support: |place| match place {

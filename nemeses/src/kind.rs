@@ -200,6 +200,12 @@ impl Definition {
     pub fn replaces_earlier(&self) -> bool {
         matches!(self.injection, Injection::Clock | Injection::Condition(_))
     }
+
+    /// Whether its injection shows its effect. That of the others is counted when they are healed.
+    #[doc(hidden)]
+    pub fn hits_at_once(&self) -> bool {
+        matches!(self.injection, Injection::Stop(_) | Injection::Commands)
+    }
 }
 
 /// Refuses a share that is out of range.

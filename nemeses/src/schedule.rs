@@ -246,6 +246,12 @@ impl FaultSchedule {
         FaultSchedule { unheard: client_nodes.clone(), client_nodes, ..self }
     }
 
+    /// Leaves the ids below this one to other faults.
+    #[doc(hidden)]
+    pub fn skip_ids_below(&mut self, id: FaultId) {
+        self.next_id = self.next_id.max(id.0);
+    }
+
     /// Whether it has ended by its soft limit, so that the operations should end too.
     #[doc(hidden)]
     pub fn has_ended_early(&self) -> bool {

@@ -17,6 +17,7 @@ use elenchus_checkers::losses::Losses;
 use elenchus_checkers::revisions::Chart;
 use elenchus_checkers::story::Story;
 use elenchus_checkers::transactions::witness::{self, Witness};
+use elenchus_core::command_run::CommandRun;
 use elenchus_core::event::Index;
 use elenchus_core::fault_log;
 use elenchus_core::figure::{MODEL_STATES, ModelState};
@@ -69,6 +70,8 @@ pub struct Content {
     pub statistics: Vec<(&'static str, Vec<Row>)>,
     /// The faults, in the order of their injections.
     pub faults: Vec<FaultRow>,
+    /// The runs of an application's command, each with the time of its end.
+    pub runs: Vec<(CommandRun, elenchus_core::time::Time)>,
     /// The leaders that were observed.
     pub leaders: Vec<Leader>,
     /// Other events of the cluster.
@@ -214,6 +217,7 @@ impl Content {
             drawn,
             texts,
             faults,
+            runs: CommandRun::all(history),
             leaders: leaders(&notes),
             events: cluster_events(&notes),
             logs: folder.logs.clone(),

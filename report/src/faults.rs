@@ -132,8 +132,9 @@ fn term(note: &Noted) -> Option<&str> {
 /// The events of the cluster.
 pub fn cluster_events(notes: &[Noted]) -> Vec<ClusterEvent> {
     let event = |note: &Noted| ClusterEvent { time: note.time.0, kind: note.f.clone(), text: words(note) };
-    // The proofs of the faults say which crash points hit.
-    notes.iter().filter(|note| !note.is(NoteKind::CrashPoints)).map(event).collect()
+    // The proofs of the faults say which crash points hit, and runs have their own section.
+    let is_shown = |note: &&Noted| !note.is(NoteKind::CrashPoints) && !note.is(NoteKind::Run);
+    notes.iter().filter(is_shown).map(event).collect()
 }
 
 fn words(note: &Noted) -> String {
@@ -147,6 +148,7 @@ fn words(note: &Noted) -> String {
             None => "the nodes are ready".into(),
         },
         (NoteKind::FinalRestart, Some(node), ..) => format!("the audit restarts {node}"),
+        (NoteKind::Requested, ..) => "the next fault is requested with `elenchus fault`".into(),
         (NoteKind::Reread, ..) => "the restarted nodes are read again".into(),
         (NoteKind::Violation, ..) => "the checker reported a violation".into(),
         (NoteKind::Phase, _, _, Some(phase)) => format!("the {phase} phase begins"),

@@ -53,7 +53,7 @@ impl<'t> RecordedTrial<'t> {
 
     /// The logs of the nodes and their clients.
     pub fn logs(&self) -> &LogFiles {
-        self.logs.get_or_init(|| LogFiles::of(self.directory, &self.plan.instances()))
+        self.logs.get_or_init(|| LogFiles::of(self.directory, &self.plan.instances_and_workers()))
     }
 
     /// Why the trial did not run as long as it was planned to, if it did not.

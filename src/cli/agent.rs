@@ -9,6 +9,7 @@ use clap::{Args, Subcommand};
 use elenchus_core::process::NodeId;
 use elenchus_host::agent::{self, FilterRequest, Options};
 use elenchus_host::local::PrivateTmp;
+use elenchus_host::redirect::Redirects;
 use elenchus_host::sidecar;
 use std::ffi::OsString;
 use std::net::IpAddr;
@@ -53,6 +54,18 @@ pub enum AgentCommand {
         /// A path that stays reachable
         #[arg(long, value_name = "PATH")]
         keep: Vec<PathBuf>,
+        /// The program and its arguments
+        #[arg(last = true, required = true)]
+        command: Vec<OsString>,
+    },
+    /// Run a command on this terminal, and end all its processes when it or the parent ends
+    Keep {
+        /// The parent process
+        #[arg(long, value_name = "PID")]
+        parent: i32,
+        /// Where its connections go instead
+        #[arg(long, value_name = "JSON")]
+        redirects: String,
         /// The program and its arguments
         #[arg(last = true, required = true)]
         command: Vec<OsString>,
@@ -131,6 +144,14 @@ pub enum Clock {
 pub fn run(command: AgentCommand) -> Ended {
     match command {
         AgentCommand::Serve(args) => return serve(args),
+        AgentCommand::Keep { parent, redirects, command: words } => {
+            let mut redirects: Redirects = serde_json::from_str(&redirects).map_err(usage)?;
+            redirects.may_drop_privileges = true;
+            let mut command = Command::new(&words[0]);
+            command.args(&words[1..]);
+            let kept = elenchus_host::keeper::run(command, &redirects, parent);
+            std::process::exit(kept.map_err(|error| broken(format!("{}: {error}", words[0].display())))?);
+        }
         AgentCommand::Attach { folder, from } => {
             let connection = std::env::var("SSH_CONNECTION").unwrap_or_default();
             let from = from.or_else(|| agent::ssh_client_address(&connection));

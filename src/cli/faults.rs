@@ -165,7 +165,7 @@ max-skew = "400ms"
 
 | key | applies to | meaning |
 |---|---|---|
-| `roles` | all but `connections` and `membership` | the [roles](../guides/roles.md) to target |
+| `roles` | all but `membership` | the [roles](../guides/roles.md) to target |
 | `max-duration` | all faults | the longest time from injection to healing |
 | `max-skew` | `clock` | the largest jump or total drift: 100ms to 24h |
 | `max-delay` | `packets`, `connections` | the longest delay, including jitter: 1ms to 60s |

@@ -14,7 +14,7 @@ const TRIAL_GROUPS: Groups = &[
     ("Campaign", "budget count workloads nemeses jobs shard resume stop-at-first keep max-size"),
     ("Search", "search"),
     ("System", "variant expected binary upgrade-to set"),
-    ("Workload", ""),
+    ("Workload", "worker"),
     (WORKLOAD_OPTIONS, ""),
     ("Faults", ""),
     ("Trials", ""),
@@ -62,14 +62,24 @@ const PAGES: &[Page] = &[
     Page {
         path: "test",
         groups: TRIAL_GROUPS,
-        common: "system nodes workload rate nemesis time-limit test-count seed bug sim store verbose",
+        common: "system nodes workload nemesis time-limit test-count seed bug sim store verbose",
         examples: &[
             ("Find a known bug in the bundled Raft cluster", "--bug stale-read"),
             (
                 "Test etcd under partitions and crashes",
                 "--system etcd --nemesis partition,kill --time-limit 60s",
             ),
+            ("Run your own tests under crashes", "--system postgres --nemesis kill -- pytest"),
             ("Test your own system in CI", "campaign.toml --test-count 5 --junit junit.xml"),
+        ],
+    },
+    Page {
+        path: "up",
+        groups: TRIAL_GROUPS,
+        common: "system variant nodes worker set store",
+        examples: &[
+            ("Keep three etcd nodes running until Ctrl-C", "--system etcd"),
+            ("Open a shell with the variables of a database", "--system postgres -- bash"),
         ],
     },
     Page {
@@ -160,6 +170,7 @@ const PAGES: &[Page] = &[
 const TASKS: Groups = &[
     ("Set up", "init list doctor client plan completions"),
     ("Run trials", "test campaign hunt maelstrom merge"),
+    ("Try a cluster by hand", "up fault"),
     ("Investigate a finding", "report serve shrink replay"),
     ("Check recordings", "check check-trace"),
     ("Study the bundled protocols", "gallery diagram"),
@@ -167,8 +178,19 @@ const TASKS: Groups = &[
 ];
 
 /// The commands that the program's own `-h` leaves out.
-const RARE_COMMANDS: [&str; 9] =
-    ["plan", "report", "store", "heal", "merge", "gallery", "diagram", "check-trace", "completions"];
+const RARE_COMMANDS: [&str; 11] = [
+    "fault",
+    "replay",
+    "plan",
+    "report",
+    "store",
+    "heal",
+    "merge",
+    "gallery",
+    "diagram",
+    "check-trace",
+    "completions",
+];
 
 /// The command line with its help laid out for `-h` (`is_short`) or for `--help`.
 pub(super) fn arranged(root: Command, is_short: bool) -> Command {

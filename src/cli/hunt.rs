@@ -150,6 +150,8 @@ fn check(args: &HuntArgs, campaign: &Campaign) -> Result<(), &'static str> {
         "--test-count: a hunt runs trials until its --budget is spent"
     } else if campaign.leave_running {
         "--leave-running: a hunt stops each cluster; rerun one of its trials with `test`"
+    } else if campaign.application.as_ref().is_some_and(|application| !application.command.is_empty()) {
+        "a hunt cannot run `application.command`; use `elenchus test` with --nemesis and --test-count"
     } else if args.resume && campaign.seed.is_none() {
         "--resume: give the --seed of the earlier run"
     } else if args.shard.is_some() && campaign.seed.is_none() {

@@ -2,6 +2,7 @@
 
 #[cfg(target_os = "linux")]
 mod agent;
+mod application;
 mod campaign;
 mod check;
 mod check_trace;
@@ -12,6 +13,7 @@ mod doctor;
 pub(crate) mod embedded;
 pub mod exit;
 mod expected;
+mod fault;
 mod faults;
 #[cfg(test)]
 mod flag_tests;
@@ -36,6 +38,7 @@ mod store;
 mod summary;
 mod test;
 mod trial;
+mod up;
 
 pub use embedded::Embedded;
 
@@ -72,7 +75,21 @@ enum Command {
     ///
     /// Starts a cluster, runs concurrent clients against it while injecting faults, checks the recorded
     /// history and writes an HTML report. Without arguments, it tests the bundled Raft cluster.
+    ///
+    /// With a command after `--`, such as your test suite, that command replaces the clients. There are then no
+    /// faults unless you ask for them.
     Test(Box<test::TestArgs>),
+    /// Start a cluster, and keep it until Ctrl-C
+    ///
+    /// Prints the loopback addresses of its nodes, and where their logs are. With a command after `--`, such as a
+    /// shell, it runs that with the cluster's environment variables instead, and exits with its exit code.
+    Up(Box<up::UpArgs>),
+    /// Inject a fault into a running cluster, or heal it
+    ///
+    /// Addresses the cluster of `elenchus up`, or the trial whose command this is a part of. It returns once the
+    /// fault is in force. `heal` exits with 2 if a fault never hit, or a node does not come back.
+    #[command(after_help = fault::EXAMPLES)]
+    Fault(fault::FaultArgs),
     /// Run many trials and summarise their verdicts
     ///
     /// Runs every combination of workload, nemesis and seed. With the same --seed, an interrupted campaign
@@ -295,7 +312,12 @@ pub(crate) fn run(registry: &Registry, embedded: Embedded, arguments: Vec<std::f
         note_unoptimised();
     }
     let ended = match cli.command {
-        Command::Test(args) => Ok(test::run(&args, registry)),
+        Command::Test(mut args) => {
+            args.application.move_into(&mut args.plan);
+            Ok(test::run(&args, registry))
+        }
+        Command::Up(args) => up::run(*args, registry),
+        Command::Fault(args) => fault::run(&args),
         Command::Campaign(args) => campaign::run(&args, registry),
         Command::Hunt(args) => hunt::run(&args, registry),
         Command::Maelstrom(command) => maelstrom::run(command, &arguments[2..], registry),
@@ -305,7 +327,10 @@ pub(crate) fn run(registry: &Registry, embedded: Embedded, arguments: Vec<std::f
         Command::Gallery(args) => gallery::run(&args, registry),
         Command::Diagram(args) => diagram::run(&args, registry),
         Command::Init(args) => init::run(&args, registry.program_name(), embedded.files),
-        Command::Plan(args) => plan::run(&args, registry),
+        Command::Plan(mut args) => {
+            args.application.move_into(&mut args.plan);
+            plan::run(&args, registry)
+        }
         Command::Doctor(args) => doctor::run(&args, registry),
         Command::Check(args) => check::run(&args),
         Command::CheckTrace(args) => check_trace::run(&args),

@@ -1,6 +1,7 @@
 //! `elenchus plan`: prints the plan of a campaign, or where each of its settings came from.
 
 use super::Ended;
+use super::application::ApplicationArgs;
 use super::exit::Exit;
 use super::{PlanArgs, fresh_seed, usage};
 use crate::plan::TrialSpec;
@@ -17,7 +18,9 @@ const COLUMN: usize = 48;
 #[derive(Debug, Args)]
 pub(super) struct ShowPlanArgs {
     #[command(flatten)]
-    plan: PlanArgs,
+    pub plan: PlanArgs,
+    #[command(flatten)]
+    pub application: ApplicationArgs,
     /// Print each setting and where its value came from
     #[arg(long)]
     explain: bool,

@@ -166,14 +166,19 @@ impl Store {
     /// Creates the folder of a trial; `time` is [`crate::files::utc::basic`], `member` is its seed if there
     /// are several trials.
     pub fn create(&self, name: &str, time: &str, member: Option<u64>) -> io::Result<PathBuf> {
+        let folder = self.create_unlinked(name, time, member)?;
+        link_latest(&self.root, &folder)?;
+        Ok(folder)
+    }
+
+    /// The same, but `latest` stays as it is.
+    pub(crate) fn create_unlinked(&self, name: &str, time: &str, member: Option<u64>) -> io::Result<PathBuf> {
         let mut folder = self.campaign_directory(name).join(time);
         if let Some(seed) = member {
             folder.push(seed.to_string());
         }
         fs::create_dir_all(&folder)?;
-        let folder = folder.canonicalize()?;
-        link_latest(&self.root, &folder)?;
-        Ok(folder)
+        folder.canonicalize()
     }
 
     /// Every trial's folder, oldest first: a folder with a plan, a history or a journal.

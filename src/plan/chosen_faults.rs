@@ -96,7 +96,10 @@ impl Drawing<'_> {
         options.faults = kinds.to_vec();
         // A simulated seed must give the trial that it always gave.
         options.confines_damage = !self.testbed.can().virtual_time;
-        options.client_nodes = self.members.client_nodes();
+        options.client_nodes = match self.testbed {
+            Testbed::Local => self.members.called_nodes(),
+            _ => self.members.client_nodes(),
+        };
         options.failover = self.failover_time.map(|time| time.0);
         options.roles =
             self.members.cluster.map(|cluster| roles(cluster, self.members.nodes)).unwrap_or_default();

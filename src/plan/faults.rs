@@ -42,7 +42,9 @@ impl TrialSpec {
     pub fn has_fault(&self, kind: impl Into<FaultKind>) -> bool {
         let kind = kind.into();
         let mut scripted = self.script.iter().flat_map(|script| &script.faults);
-        self.chosen_faults().has(&kind) || scripted.any(|fault| fault.fault.name() == kind.as_str())
+        self.chosen_faults().has(&kind)
+            || self.is_on_demand(&kind)
+            || scripted.any(|fault| fault.fault.name() == kind.as_str())
     }
 
     /// Whether any of its faults needs simulated disks.
@@ -94,7 +96,7 @@ impl TrialSpec {
 
     /// Whether clients must connect through a proxy, for the fault `connections`.
     pub fn disrupts_connections(&self) -> bool {
-        self.has_fault(FaultKind::Connections)
+        self.has_fault(FaultKind::Connections) || self.application.is_some()
     }
 
     /// Whether its faults may delete Kubernetes pods.
@@ -135,7 +137,13 @@ impl TrialSpec {
             // A kind may have been left out because a host does not allow it.
             (Some(listed), _) => listed.iter().filter(|fault| self.draws(fault)).cloned().collect(),
             (None, Some(options)) => {
-                self.drawing().options(&self.nemesis, self.scenarios_from()).draw(options, self.nemesis_named)
+                let mut drawn = self
+                    .drawing()
+                    .options(&self.nemesis, self.scenarios_from())
+                    .draw(options, self.nemesis_named);
+                self.share_with_workers(&mut drawn);
+                self.thin_connection_faults(&mut drawn);
+                drawn
             }
             (None, None) => {
                 return plan::draw_legacy(&self.schedule_options(streams))

@@ -20,6 +20,20 @@ impl<'p> Members<'p> {
         self.cluster.map_or_else(|| self.nodes.to_vec(), |cluster| cluster.client_nodes(self.nodes))
     }
 
+    /// Those, and the nodes whose ports another role may connect to.
+    pub fn called_nodes(self) -> Vec<NodeId> {
+        let Some(cluster) = self.cluster.filter(|cluster| cluster.role.len() > 1) else {
+            return self.client_nodes();
+        };
+        let is_called = |instance: &NodeId| {
+            cluster.has_clients(instance) || !cluster.settings_of(instance).ports.is_empty()
+        };
+        let mut nodes =
+            Vec::from_iter(self.instances().into_iter().filter(is_called).map(|instance| instance.node()));
+        nodes.dedup();
+        nodes
+    }
+
     pub fn client_instances(self) -> Vec<NodeId> {
         let has_clients =
             |instance: &NodeId| self.cluster.is_none_or(|cluster| cluster.has_clients(instance));

@@ -2,6 +2,7 @@
 //!
 //! The module `planner` makes plans from campaigns.
 
+mod application;
 mod audit;
 mod build;
 mod checker;
@@ -23,6 +24,7 @@ mod testbed;
 mod workload_options;
 
 pub use crate::settings::{CommandFault, Tolerates};
+pub(crate) use application::is_at_workers;
 pub(crate) use audit::AuditSpec;
 pub(crate) use build::this_build;
 pub(crate) use checker::{CheckerProgram, NAME_RULE, is_name};
@@ -40,6 +42,7 @@ pub use crate::released::{Plan, TrialPlan, drawn_from};
 
 use crate::plan::script::Script;
 use crate::programs::Program;
+use crate::settings::application::Application;
 use crate::settings::quantity::{Bytes, Share, Span};
 use crate::settings::{Consistency, GivenIsolation, OnCrash, Server, TraceLevel, Values, maelstrom};
 use elenchus_checkers::linearizability;
@@ -144,6 +147,9 @@ pub struct TrialSpec {
     /// The workload, if the campaign describes it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) custom_workload: Option<CustomSpec>,
+    /// The application, if its command is the workload.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) application: Option<Application>,
     /// The programs that check the trial.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) checkers: Vec<CheckerProgram>,
@@ -343,7 +349,9 @@ impl TrialSpec {
     /// What may be assumed about its workload.
     pub(crate) fn workload_properties(&self) -> Properties {
         match crate::settings::workloads::named(&self.workload) {
-            Some(workload) if self.custom_workload.is_none() => workload.properties,
+            Some(workload) if self.custom_workload.is_none() && self.application.is_none() => {
+                workload.properties
+            }
             _ => Properties::DEFAULT,
         }
     }

@@ -148,6 +148,9 @@ impl Registry {
         setup.options = plan.options();
         setup.requires_recovery = plan.require_recovery;
         setup.has_maelstrom_nodes = plan.node_program.is_some();
+        if plan.application.is_some() {
+            return Some(erase(elenchus_workloads::command::Runs));
+        }
         if let Some(spec) = &plan.custom_workload {
             return Some(erase(
                 Custom::new(spec, &setup, plan.converges).with_generator(plan.generator_program()),

@@ -2,6 +2,7 @@
 
 use super::Failed;
 use super::any_workload::AnyWorkload;
+use super::application::Application;
 use super::audit::Servers;
 use super::commands::UndoJournal;
 use super::event_loop::{End, Log};
@@ -44,6 +45,8 @@ pub(super) struct Trial<'t> {
     pub servers: Option<Servers>,
     /// Where live checks find the nodes.
     pub reachable: ReachableNodes,
+    /// The application, if its command is the workload.
+    pub application: Option<Rc<Application>>,
 }
 
 /// How the nodes are isolated from each other, and why so.
@@ -78,6 +81,7 @@ impl<'t> Trial<'t> {
             early_end: OnceCell::new(),
             servers: None,
             reachable: ReachableNodes::default(),
+            application: None,
         };
         trial.keep_record()?;
         Ok(trial)
@@ -102,10 +106,13 @@ impl<'t> Trial<'t> {
     /// Makes this the trial's system: its clients get the trial's proxy, and the trial its SQL connector and
     /// the addresses for its live checks.
     pub fn adopt(&mut self, mut system: DescribedSystem) -> Result<DescribedSystem, Failed> {
-        if let Some(proxy) = &self.proxy {
-            system = system.with_proxy(proxy).map_err(|why| Failed::Setup(why.to_string()))?;
+        // An application never opens the system's client, which would also create its tables.
+        if self.plan.application.is_none() {
+            if let Some(proxy) = &self.proxy {
+                system = system.with_proxy(proxy).map_err(|why| Failed::Setup(why.to_string()))?;
+            }
+            self.sql = system.sql();
         }
-        self.sql = system.sql();
         if self.plan.has_live_checks() {
             let reachable = system.reachable(&self.plan.nodes, self.proxy.as_deref());
             self.reachable = reachable.map_err(|why| Failed::Setup(why.to_string()))?;
@@ -185,8 +192,9 @@ pub(super) fn record(plan: &TrialSpec, isolation: Isolation, prefix: &str) -> Tr
 /// The first line of the trial's history.
 pub(super) fn header(plan: &TrialSpec, record: &TrialRecord) -> Header {
     let mut extra = vec![("prefix".into(), Value::str(&record.prefix))];
-    if plan.has_roles() {
-        let instances = plan.instances().into_iter().map(|instance| Value::str(instance.as_str()));
+    if plan.has_roles() || plan.application.is_some() {
+        let instances = plan.instances().into_iter().chain(plan.application_processes());
+        let instances = instances.map(|instance| Value::str(instance.as_str()));
         extra.push(("instances".into(), Value::vector(instances)));
     }
     Header {

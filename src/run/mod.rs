@@ -9,6 +9,7 @@
 //! | `launch` | runs a trial in this process or a new one, on its testbed |
 //! | [`testbed`] | where the nodes run: memory, this machine, SSH hosts, containers, an external cluster, the simulator |
 //! | `phases`, [`script_generator`] | what clients and nemesis do, drawn or written out |
+//! | `application` | the same for a command as the workload, with its workers and the faults that it requests |
 //! | `early`, `headroom` | reasons to end early: a violation, or too little disk space or memory |
 //! | `log_lines` | finds the log lines that scenarios wait for |
 //! | `final_operations`, `probe` | send the final reads; try a write after them |
@@ -28,6 +29,7 @@
 //! | `interrupt`, [`progress`], `context` | Ctrl-C, the line on the terminal, what all of these share |
 
 mod any_workload;
+pub(crate) mod application;
 pub(crate) mod audit;
 pub(crate) mod checker_process;
 pub mod client_check;
@@ -133,6 +135,7 @@ fn run(
     log::debug!("releasing the testbed");
     // The testbed must be the last owner of its machines.
     trial.servers = None;
+    trial.application = None;
     testbed.release(&mut trial);
     // Only now the logs in the trial's folder are complete.
     drop(testbed);

@@ -9,7 +9,7 @@ use super::final_operations::FinalOperations;
 use super::probe::Probed;
 use super::progress::Progress;
 use super::script_generator::ScriptGenerator;
-use super::{Failed, live_checks, probe};
+use super::{Failed, application, live_checks, probe};
 use crate::files::file;
 use crate::plan::TrialSpec;
 use crate::plan::script::Script;
@@ -26,6 +26,9 @@ pub(super) fn drive(trial: &Trial<'_>, world: &mut dyn World<Opaque, Opaque>) ->
     let log = Log::create(&path, &header(&trial.plan, &trial.record));
     let log = log.map_err(|error| Failed::Folder { path, error })?;
     let log = if trial.plan.testbed().can().virtual_time { log.in_blocks() } else { log.without_secrets() };
+    if let Some(application) = &trial.application {
+        return application::drive(trial, application, log, world);
+    }
     match &trial.plan.script {
         None => drive_drawn(trial, log, world),
         Some(script) => drive_scripted(&*trial.workload, &trial.plan, script, log, world),
@@ -160,7 +163,7 @@ fn read_retries(plan: &TrialSpec) -> Option<ReadRetries> {
 }
 
 /// Marks in the history where the last operations begin.
-fn final_phase() -> Note {
+pub(super) fn final_phase() -> Note {
     NoteKind::Phase.with(vec![("phase", "final".into())])
 }
 

@@ -16,6 +16,8 @@ pub(crate) struct Document {
     pub inherited: Map<String, Value>,
     /// The flags that selected the system, its variant and its nodes.
     pub selected: Vec<(&'static str, String)>,
+    /// The application's command, if the command line has it.
+    pub command: Vec<String>,
 }
 
 /// The document of one trial: its campaign's, with the trial's seed and whatever else was chosen for it.
@@ -64,6 +66,10 @@ impl Settings {
         }));
         if inherited.get("test-count").is_some_and(|count| count != 1) {
             words.push("--test-count 1".into());
+        }
+        if !self.document.command.is_empty() {
+            words.push("--".into());
+            words.extend(self.document.command.iter().map(|word| quoted(word)));
         }
         words.join(" ")
     }

@@ -35,6 +35,9 @@ fields! {
     LOG_PATTERN: Value = "log-pattern";
     LOG_EVENTS: Table = "log-events";
 
+    APPLICATION_COMMAND: Vec<String> = "application.command";
+    ON_DEMAND: Value = "application.on-demand";
+
     NEMESIS: Value = "nemesis";
     FAULT_LIST: Value = "nemesis.faults";
     FAULT_LIBRARY: Table = "fault";

@@ -6,7 +6,7 @@ use super::schedule::Written;
 use super::values::{self, BugName, Consistency, GivenIsolation, Nodes, OnCrash, QuorumSizes};
 use super::values::{StrictHostKeyChecking, TraceLevel};
 use super::{Document, Faults, Options, Server, Tolerates, WorkloadOptions};
-use super::{about, custom, log_pattern, maelstrom, scenario};
+use super::{about, application, custom, log_pattern, maelstrom, scenario};
 use elenchus_core::host::IsolationRequest;
 use elenchus_host::local::disk::Strictness;
 use elenchus_reference::sim::Simulation;
@@ -280,6 +280,8 @@ keys! {
         pub(crate) rto_min: Option<Span>,
         /// The cluster under test.
         pub cluster: Option<ClusterDescription>,
+        /// A command as the workload, its workers and its environment.
+        pub(crate) application: Option<application::Application>,
         /// The simulated network and cluster.
         pub simulation: Option<Simulation>,
         /// Faults at given times.
@@ -307,6 +309,9 @@ keys! {
         /// What the plan records about the server.
         #[serde(skip)]
         pub(crate) server: Option<Server>,
+        /// Whether the cluster only stays up, for `elenchus up`.
+        #[serde(skip)]
+        pub(crate) is_up: bool,
         /// The nodes of `maelstrom test`.
         #[serde(skip)]
         pub(crate) maelstrom: Option<maelstrom::MaelstromSpec>,

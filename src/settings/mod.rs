@@ -17,6 +17,7 @@
 //! | the others | one table or key each |
 
 pub(crate) mod about;
+pub(crate) mod application;
 pub(crate) mod catalogue;
 mod client_errors;
 mod command_fault;
@@ -26,6 +27,7 @@ mod document;
 pub(crate) mod dropped_keys;
 mod errors;
 mod fault_table;
+pub(crate) mod fault_words;
 mod fields;
 mod key;
 mod keys;

@@ -36,6 +36,8 @@ impl Source {
                 .filter(|at| self.file_at(*at).is_some()),
         });
         match (at, self.name()) {
+            // A known system has this table too, but the command and its workers are the user's.
+            _ if *key == "application" && at.and_then(|at| self.place_in_file(at)).is_none() => what.clone(),
             (Some(at), _) => self.invalid((at, impossible.to_string())).to_string(),
             // The file calls this table `cluster`.
             (None, Some(file)) if *key == "simulation" => format!("{}: cluster: {what}", file.display()),

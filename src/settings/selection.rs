@@ -76,6 +76,15 @@ pub(crate) struct Selection {
     /// Environment variable that holds the S3 session token
     #[arg(long, value_name = "VARIABLE")]
     session_token_env: Option<String>,
+
+    /// The application's command and workers, which only some subcommands take.
+    #[arg(skip)]
+    pub command: Vec<String>,
+    #[arg(skip)]
+    pub workers: Vec<String>,
+    /// Whether the subcommand is `up`.
+    #[arg(skip)]
+    pub is_up: bool,
 }
 
 fn host(text: &str) -> Result<String, String> {
@@ -165,6 +174,7 @@ impl Selection {
         let own = own.into_iter().filter_map(|(flag, value)| Some((flag, value?)));
         let own = own.chain(self.image.iter().map(|image| ("--image", image.to_string())));
         let own = own.chain(self.set.iter().map(|setting| ("--set", setting.to_string())));
+        let own = own.chain(self.workers.iter().map(|command| ("--worker", command.clone())));
         own.chain(self.client().map(|(flag, _, value)| (flag, value.clone()))).collect()
     }
 

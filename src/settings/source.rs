@@ -61,6 +61,11 @@ impl Source {
         fields::SINCE.is_set(&self.base) || fields::SINCE.is_set(&self.overlay)
     }
 
+    /// Whether this position is in the user's file, and not in the entry.
+    pub(super) fn is_in_file(&self, at: usize) -> bool {
+        self.has_file && self.files.first().is_some_and(|file| at < file.padded.len())
+    }
+
     /// Selects the settings for the version in this output of the server.
     pub fn set_version(&mut self, printed: &str) {
         self.version = super::versions::version_in(printed);

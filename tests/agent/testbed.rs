@@ -50,10 +50,9 @@ impl Testbed {
                     argv: vec!["/proc/self/exe".into()],
                     env: vec![(toy::ROLE.into(), "sleeper".into())],
                     cwd: None,
-                    user: None,
-                    tmp: None,
                     stdout: "/dev/null".into(),
                     stderr: "/dev/null".into(),
+                    ..Spawn::default()
                 };
                 let pid = supervisor.start(node, &sleeper).await.unwrap();
                 networks.push(fs::File::open(format!("/proc/{pid}/ns/net")).unwrap());
@@ -159,10 +158,9 @@ impl Testbed {
                 ("MARK".into(), self.folder.display().to_string()),
             ],
             cwd: Some(self.folder.clone()),
-            user: None,
-            tmp: None,
             stdout: "/nowhere/on/this/host".into(),
             stderr: "/nowhere/on/this/host".into(),
+            ..Spawn::default()
         }
     }
 

@@ -28,6 +28,7 @@ pub fn scenario(name: &str, folder: &str) -> ExitCode {
     let (_, play) = SCENARIOS.iter().find(|(known, _)| *known == name).expect("a scenario of this name");
     let nodes = NodeId::numbered(3);
     let request = TestbedRequest {
+        outside: &[],
         isolation: IsolationRequest::Namespaces,
         nodes: &nodes,
         limits_resources: false,

@@ -5,6 +5,7 @@
 //! processors at the end.
 
 mod action;
+mod application;
 mod audit;
 mod brokers;
 mod builds;

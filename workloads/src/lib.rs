@@ -27,6 +27,8 @@
 #[doc(hidden)]
 pub use messages::files as broker_files;
 pub mod bank;
+#[doc(hidden)]
+pub mod command;
 mod coordination;
 pub mod counter;
 #[doc(hidden)]

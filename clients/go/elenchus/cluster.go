@@ -102,7 +102,7 @@ func (c *Cluster) Leader(otherThan ...Node) Node {
 }
 
 // Fault injects a fault in the words of `elenchus fault`, and returns once it is in force. It lasts
-// until it is healed or the test ends, so leave out `for=`.
+// until it is healed or the test ends.
 func (c *Cluster) Fault(words ...string) *Fault {
 	c.t.Helper()
 	var injected struct{ ID int }

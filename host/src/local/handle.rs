@@ -82,7 +82,8 @@ impl Supervisor {
         spawn: &Spawn,
         disk: Option<PathBuf>,
     ) -> Result<Started, SupervisorError> {
-        let done = self.send(Request::Start { node: node.clone(), spawn: spawn.clone(), disk }).await?;
+        let done =
+            self.send(Request::Start { node: node.clone(), spawn: Box::new(spawn.clone()), disk }).await?;
         match (done.pid, done.subreaper) {
             (Some(pid), Some(subreaper)) => Ok(Started { pid, subreaper, misses_syncs: done.misses_syncs }),
             _ => Err(SupervisorError::Failed(format!("{node} was started but has no process"))),

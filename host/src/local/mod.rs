@@ -17,6 +17,8 @@
 //! | [`packets`] | packet faults between nodes |
 //! | `namespaces`, [`netlink`] | creates network namespaces and interfaces with netlink messages |
 //! | [`addresses`], [`interrupts`] | addresses of the nodes; signals of the user |
+//! | [`outside`] | the processes of an application, which stay on the user's network |
+//! | [`network`], `interception` | sockets in other namespaces; the system calls of a node that are answered for it |
 //! | [`disk`] | disk faults and power loss for data directories |
 //! | `private_tmp` | a private `/tmp` for a node and its commands |
 //! | [`resources`] | limits on what a node may use |
@@ -41,6 +43,8 @@ mod firewall;
 #[cfg(target_os = "linux")]
 mod graceful_stop;
 pub mod handle;
+#[cfg(target_os = "linux")]
+mod interception;
 pub mod interrupts;
 pub mod isolation;
 pub mod journal;
@@ -48,6 +52,8 @@ pub mod links;
 #[cfg(target_os = "linux")]
 mod namespaces;
 pub mod netlink;
+pub mod network;
+pub mod outside;
 pub mod packets;
 mod private_tmp;
 #[cfg(target_os = "linux")]
@@ -102,6 +108,8 @@ pub struct TestbedRequest<'a> {
     pub port_base: Option<u16>,
     /// Whether the trial may limit their CPU time or memory.
     pub limits_resources: bool,
+    /// The names of the processes that run [`outside`] its network. They need namespaces.
+    pub outside: &'a [elenchus_core::process::NodeId],
 }
 
 /// How a trial's processes ended.

@@ -69,11 +69,7 @@ pub fn set_up(nodes: &[NodeId], identity: Option<Identity>) -> Result<Namespaces
     }
     let private = MsFlags::MS_REC | MsFlags::MS_PRIVATE;
     step("private mounts", mount(None::<&str>, "/", None::<&str>, private, None::<&str>))?;
-    // Programs that look themselves up by their pid need a /proc that belongs to their pid namespace. Where
-    // parts of /proc are masked, as in a container, the kernel refuses the mount; other programs work without
-    // it.
-    let quiet = MsFlags::MS_NOSUID | MsFlags::MS_NODEV | MsFlags::MS_NOEXEC;
-    let _ = mount(Some("proc"), "/proc", Some("proc"), quiet, None::<&str>);
+    mount_own_proc();
 
     let mut route = step("netlink socket", Socket::route())?;
     step("loopback up", route.request(netlink::link_up(1)))?;
@@ -92,6 +88,13 @@ pub fn set_up(nodes: &[NodeId], identity: Option<Identity>) -> Result<Namespaces
         all.filters.push(filter);
     }
     Ok(all)
+}
+
+/// Programs that look themselves up by their pid need a /proc that belongs to their pid namespace. Where parts of /proc
+/// are masked, as in a container, the kernel refuses the mount; other programs work without it.
+pub(super) fn mount_own_proc() {
+    let quiet = MsFlags::MS_NOSUID | MsFlags::MS_NODEV | MsFlags::MS_NOEXEC;
+    let _ = mount(Some("proc"), "/proc", Some("proc"), quiet, None::<&str>);
 }
 
 /// Maps the user and group to themselves in the new user namespace: a node that is executed there has the

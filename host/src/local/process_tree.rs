@@ -18,6 +18,8 @@ use super::interrupts::Interrupts;
 use super::isolation::{Isolation, Refusal, SetupMethod, describe};
 use super::journal::{Journal, Role};
 use super::namespaces::{Identity, NODES_MAX};
+use super::outside::Outside;
+use super::outside::tree::Tree;
 use super::processes::{self, Process};
 use super::protocol::{Decoder, Report, Status, encode};
 use super::resources::sweeper::Sweeper;
@@ -161,6 +163,11 @@ struct Outer<'a, F> {
 }
 
 impl<F: FnOnce(LocalTestbed) -> i32> Outer<'_, F> {
+    fn start_outside(&self, method: SetupMethod) -> io::Result<Option<(Tree, Outside)>> {
+        let names = self.request.outside;
+        (!names.is_empty()).then(|| Tree::start(names, method, &self.journal)).transpose()
+    }
+
     /// Runs the trial with one set-up method. The inner error is the refusal of the kernel; then nothing is
     /// left of the attempt.
     fn attempt(
@@ -168,6 +175,12 @@ impl<F: FnOnce(LocalTestbed) -> i32> Outer<'_, F> {
         method: SetupMethod,
         isolation: Isolation,
     ) -> Result<Result<TrialExit, Refusal>, HostError> {
+        let _ = (io::stdout().flush(), io::stderr().flush());
+        // It ends with this attempt.
+        let (_application, outside) = match self.start_outside(method) {
+            Ok(started) => started.unzip(),
+            Err(error) => return Ok(Err(Refusal::new("namespaces for the application", &error))),
+        };
         let (lifeline, mut lifeline_writer) = pipe().map_err(HostError::io("a pipe"))?;
         let (reports, report) = pipe().map_err(HostError::io("a pipe"))?;
         let (interrupts, interrupt) = pipe().map_err(HostError::io("a pipe"))?;
@@ -177,7 +190,6 @@ impl<F: FnOnce(LocalTestbed) -> i32> Outer<'_, F> {
             prctl::set_child_subreaper(true).map_err(HostError::io("subreaper"))?;
         }
         let identity = Identity::current();
-        let _ = (io::stdout().flush(), io::stderr().flush());
         let supervisor = match fork_into(method) {
             Ok(ForkResult::Parent { child }) => child,
             Err(errno) => return Ok(Err(Refusal { step: method.fork_step().into(), errno: errno as i32 })),
@@ -193,6 +205,7 @@ impl<F: FnOnce(LocalTestbed) -> i32> Outer<'_, F> {
                     mask: self.signals.before,
                 };
                 let body = self.body.take().expect("only one attempt comes to its controller");
+                let body = |testbed| body(LocalTestbed { outside, ..testbed });
                 let pipes = SupervisorPipes { lifeline, report, interrupts };
                 exit_with(|| supervise(setup, pipes, body))
             }
@@ -323,7 +336,11 @@ impl SetupMethod {
 
 /// Forks; the child is the first process of its new namespaces, if there are any.
 pub(super) fn fork_into(method: SetupMethod) -> nix::Result<ForkResult> {
-    let flags = method.clone_flags();
+    fork_with(method.clone_flags())
+}
+
+/// Forks into these new namespaces.
+pub(super) fn fork_with(flags: CloneFlags) -> nix::Result<ForkResult> {
     if flags.is_empty() {
         // SAFETY: this process has a single thread, which `check` has verified.
         return unsafe { fork() };

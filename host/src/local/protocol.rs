@@ -6,6 +6,7 @@
 
 use super::PrivateTmp;
 use super::isolation::Refusal;
+use crate::redirect::Redirects;
 use elenchus_core::cluster::ProcessCounts;
 use elenchus_core::process::NodeId;
 use serde::de::DeserializeOwned;
@@ -20,7 +21,7 @@ use tokio::net::unix::OwnedWriteHalf;
 use tokio::sync::mpsc::UnboundedReceiver;
 
 /// How to start a node's process.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Spawn {
     /// The program (absolute, or found in `PATH`) and its arguments.
     pub argv: Vec<String>,
@@ -38,6 +39,15 @@ pub struct Spawn {
     pub stdout: PathBuf,
     /// The file to which its standard error is appended; may be the same.
     pub stderr: PathBuf,
+    /// Variables that are removed from its environment.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unset: Vec<String>,
+    /// Where its connections go instead.
+    #[serde(default, skip_serializing_if = "Redirects::is_empty")]
+    pub redirects: Redirects,
+    /// Whether it ends with its first process, even if that leaves a daemon behind.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_job: bool,
 }
 
 /// How to stop a node gracefully.
@@ -61,7 +71,7 @@ pub(super) enum Request {
         /// The node.
         node: NodeId,
         /// Its process.
-        spawn: Spawn,
+        spawn: Box<Spawn>,
         /// Where its simulated disk is mounted, if it has one.
         disk: Option<PathBuf>,
     },

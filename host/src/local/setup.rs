@@ -8,10 +8,12 @@ use super::interrupts::Interrupts;
 use super::isolation::{Isolation, Refusal, SetupMethod};
 use super::links::Links;
 use super::namespaces::{self, Identity};
+use super::network::Network;
 use super::packets::Packets;
 use super::proxy::Ports;
 use super::testbed::LocalTestbed;
 use elenchus_core::process::NodeId;
+use std::collections::BTreeMap;
 use std::io;
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
@@ -63,8 +65,12 @@ impl Prepared {
         socket: UnixStream,
         interrupts: Interrupts,
     ) -> io::Result<LocalTestbed> {
+        let mut for_sockets = BTreeMap::new();
         let (links, packets, addresses) = match self {
             Prepared::Namespaces { networks, filters, addresses } => {
+                for (node, network) in nodes.iter().zip(&networks) {
+                    for_sockets.insert(node.clone(), Network::of_namespace(network.try_clone()?));
+                }
                 let node_networks = nodes.iter().cloned().zip(networks).zip(&filters);
                 let packets = Packets::in_namespaces(
                     node_networks.map(|((node, network), filter)| (node, filter.address(), network)),
@@ -78,6 +84,16 @@ impl Prepared {
             }
         };
         let supervisor = SupervisorSocket::new(socket);
-        Ok(LocalTestbed { isolation, token, addresses, links, packets, supervisor, interrupts })
+        Ok(LocalTestbed {
+            isolation,
+            token,
+            addresses,
+            links,
+            packets,
+            supervisor,
+            interrupts,
+            networks: for_sockets,
+            outside: None,
+        })
     }
 }

@@ -1,6 +1,7 @@
 //! Starts the process of a node: in its own network namespace, session, process group and cgroups,
 //! without inherited descriptors.
 
+use super::interception::Filter;
 use super::journal::{Journal, Role, VARIABLE};
 use super::processes::Process;
 use super::protocol::Spawn;
@@ -32,13 +33,21 @@ pub(super) struct SpawnContext<'a> {
 
 /// Starts the process and returns its pid. After an error there is no process. With a private `/tmp` the
 /// caller enters it too, so it must be a subreaper, which serves a single start.
-pub(super) fn spawn(spawn: &Spawn, context: SpawnContext<'_>, groups: &Groups) -> io::Result<i32> {
+pub(super) fn spawn(
+    spawn: &Spawn,
+    context: SpawnContext<'_>,
+    groups: &Groups,
+    filter: Option<Filter>,
+) -> io::Result<i32> {
     let Some((program, arguments)) = spawn.argv.split_first() else {
         return Err(io::Error::new(io::ErrorKind::InvalidInput, "the command is empty"));
     };
     let mut command = Command::new(program);
     if let Some(tmp) = &spawn.tmp {
         tmp.enter(&mut command)?;
+    }
+    for name in &spawn.unset {
+        command.env_remove(name);
     }
     command.args(arguments).envs(spawn.env.iter().map(|(name, value)| (name, value)));
     command.env(VARIABLE, context.journal.token());
@@ -63,6 +72,8 @@ pub(super) fn spawn(spawn: &Spawn, context: SpawnContext<'_>, groups: &Groups) -
         command.pre_exec(move || {
             let network = network.map(|fd| BorrowedFd::borrow_raw(fd));
             groups.enter();
+            // Before the change of user, since it needs privileges.
+            filter.as_ref().map_or(Ok(()), Filter::install)?;
             prepare_child(network, journal.as_deref(), account.as_ref(), parent)
         });
     }

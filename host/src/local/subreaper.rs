@@ -13,9 +13,9 @@
 //! becomes the main process. During a graceful stop, the node runs as long as any of its processes.
 
 use super::descendants::{self, Descendant};
-use super::disk::whole_syncs::WholeSyncs;
 use super::fatal_signals::{FatalSignals, SEARCH_INTERVAL};
 use super::graceful_stop::GracefulStop;
+use super::interception::{self, Interception};
 use super::process_tree::exit_with;
 use super::processes::Identity;
 use super::protocol::{
@@ -133,6 +133,8 @@ struct NodeProcesses<'a> {
     /// The pid of the first process, which is also the id of its session.
     first_pid: i32,
     target: TargetState,
+    /// Whether no daemon can replace the main process.
+    is_job: bool,
     /// Whether a request has killed the node.
     is_killed: bool,
     shutdown: Option<GracefulStop>,
@@ -168,6 +170,7 @@ impl<'a> NodeProcesses<'a> {
             main: MainProcess::NotStarted,
             first_pid: 0,
             target: TargetState::Running,
+            is_job: false,
             is_killed: false,
             shutdown: None,
             misses_syncs: false,
@@ -244,7 +247,8 @@ impl<'a> NodeProcesses<'a> {
     fn replace(&mut self, pid: i32, status: Status) {
         if self.shutdown.is_some() {
             self.main = MainProcess::Outlived { pid, status };
-        } else if status == Status::Exited(0) && !matches!(self.target, TargetState::Dead(_)) {
+        } else if status == Status::Exited(0) && !self.is_job && !matches!(self.target, TargetState::Dead(_))
+        {
             self.main = MainProcess::Replaced { pid, until: Instant::now() + DAEMON_TIMEOUT };
         } else {
             self.report_exit(pid, status);
@@ -329,12 +333,21 @@ impl<'a> NodeProcesses<'a> {
 
     fn start_main(&mut self, id: u64, spawn_request: &Spawn, disk: Option<PathBuf>) {
         self.groups = Groups::make(self.context.journal.token(), self.node.as_str());
-        self.fatal_signals.write_to(spawn_request.stderr.clone());
-        let syncs = disk.map(WholeSyncs::intercept);
-        match spawn(spawn_request, self.context, &self.groups) {
-            Ok(pid) => {
+        // Only its exit code decides about a job, and its output is shown as its own.
+        if !spawn_request.is_job {
+            self.fatal_signals.write_to(spawn_request.stderr.clone());
+        }
+        self.is_job = spawn_request.is_job;
+        let has_disk = disk.is_some();
+        let started = interception::prepare(disk, &spawn_request.redirects).and_then(|prepared| {
+            let (interception, filter) = prepared.unzip();
+            Ok((spawn(spawn_request, self.context, &self.groups, filter)?, interception))
+        });
+        match started {
+            Ok((pid, interception)) => {
                 // Only now, since the fork needs a single thread.
-                self.misses_syncs = syncs.is_some_and(|syncs| syncs.and_then(WholeSyncs::serve).is_err());
+                let is_refused = interception.map(Interception::serve).is_some_and(|served| served.is_err());
+                self.misses_syncs = has_disk && is_refused;
                 (self.main, self.first_pid) = (MainProcess::Running(pid), pid);
                 self.answer_start(id, pid);
             }

@@ -5,7 +5,11 @@ use super::handle::SupervisorSocket;
 use super::interrupts::Interrupts;
 use super::isolation::Isolation;
 use super::links::Links;
+use super::network::Network;
+use super::outside::Outside;
 use super::packets::Packets;
+use elenchus_core::process::NodeId;
+use std::collections::BTreeMap;
 
 /// Everything that a controller needs to run nodes and to inject faults.
 #[derive(Debug)]
@@ -24,4 +28,8 @@ pub struct LocalTestbed {
     pub supervisor: SupervisorSocket,
     /// The signals by which the user stops the trial.
     pub interrupts: Interrupts,
+    /// The network namespace of each node, if nodes have one.
+    pub networks: BTreeMap<NodeId, Network>,
+    /// The processes outside these networks, if any were requested.
+    pub outside: Option<Outside>,
 }

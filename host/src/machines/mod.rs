@@ -4,10 +4,12 @@
 
 mod disks;
 mod local;
+mod outside;
 
 pub use crate::local::disk::pattern::check_pattern;
 pub use disks::{DataFolder, DataFolderError, Disks};
 pub use local::LocalMachines;
+pub use outside::OutsideMachines;
 
 use crate::local::disk::undone::Undone;
 use crate::local::{Exits, Spawn, StopRequest};

@@ -13,15 +13,21 @@ mod kernel {
     pub fn intercept(_: &super::Redirects) -> std::io::Result<()> {
         Err(std::io::ErrorKind::Unsupported.into())
     }
+
+    #[cfg(target_os = "linux")]
+    pub fn redirect(_: &libc::seccomp_notif, _: &super::Redirects) -> Option<nix::Result<()>> {
+        None
+    }
 }
 
-use std::net::{SocketAddr, ToSocketAddrs};
+use serde::{Deserialize, Serialize};
+use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4, ToSocketAddrs};
 
 /// Where a program's connections go instead.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Redirects {
-    /// Each address, with the port on 127.0.0.1 that replaces it.
-    routes: Vec<(SocketAddr, u16)>,
+    /// Each address, with the one that replaces it.
+    routes: Vec<(SocketAddr, SocketAddrV4)>,
     /// Whether the program may lose the use of `sudo`, which the kernel demands unless we have `CAP_SYS_ADMIN`.
     pub may_drop_privileges: bool,
 }
@@ -30,8 +36,24 @@ impl Redirects {
     /// Leads the connections to a `host:port` to this port of 127.0.0.1. No program can connect to a name that does not
     /// resolve, so that is ignored.
     pub fn add(&mut self, address: &str, port: u16) {
+        self.add_to(address, SocketAddrV4::new(Ipv4Addr::LOCALHOST, port));
+    }
+
+    /// The same with any other address.
+    pub fn add_to(&mut self, address: &str, instead: SocketAddrV4) {
         let resolved = address.to_socket_addrs().into_iter().flatten();
-        self.routes.extend(resolved.map(|address| (address, port)));
+        self.routes.extend(resolved.map(|address| (address, instead)));
+    }
+
+    /// Whether every connection goes where it is meant to.
+    pub fn is_empty(&self) -> bool {
+        self.routes.is_empty()
+    }
+
+    /// Answers an intercepted `connect`, unless the kernel should execute it.
+    #[cfg(target_os = "linux")]
+    pub(crate) fn answer(&self, call: &libc::seccomp_notif) -> Option<nix::Result<()>> {
+        kernel::redirect(call, self)
     }
 
     /// Calls `start`, and redirects the processes that it starts, and their children. Also returns whether the kernel
@@ -49,10 +71,10 @@ impl Redirects {
         ended.unwrap_or_else(|panic| std::panic::resume_unwind(panic))
     }
 
-    fn port_for(&self, wanted: SocketAddr) -> Option<u16> {
+    fn instead_of(&self, wanted: SocketAddr) -> Option<SocketAddrV4> {
         // Java connects to IPv4 addresses through IPv6 sockets.
         let wanted = SocketAddr::new(wanted.ip().to_canonical(), wanted.port());
-        self.routes.iter().find(|(address, _)| *address == wanted).map(|(_, port)| *port)
+        self.routes.iter().find(|(address, _)| *address == wanted).map(|(_, instead)| *instead)
     }
 }
 

@@ -7,7 +7,7 @@ use nix::sys::socket::{SockType, SockaddrStorage, connect, getsockopt, sockopt};
 use nix::sys::uio::{RemoteIoVec, process_vm_readv};
 use nix::unistd::Pid;
 use std::io::{self, IoSliceMut};
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::net::{IpAddr, SocketAddr};
 use std::os::fd::{AsRawFd, OwnedFd, RawFd};
 use std::sync::mpsc;
 
@@ -32,16 +32,16 @@ pub fn intercept(redirects: &Redirects) -> io::Result<()> {
 }
 
 /// Connects the caller's socket, if its address has a route.
-fn redirect(call: &libc::seccomp_notif, redirects: &Redirects) -> Option<nix::Result<()>> {
+pub fn redirect(call: &libc::seccomp_notif, redirects: &Redirects) -> Option<nix::Result<()>> {
     let [descriptor, pointer, length, ..] = call.data.args;
     let wanted = read_address(call.pid, pointer as usize, length as usize)?;
-    let port = redirects.port_for(wanted)?;
+    let instead = redirects.instead_of(wanted)?;
     let socket = duplicate(call.pid, descriptor as RawFd)?;
-    let loopback: IpAddr = match wanted {
-        SocketAddr::V4(_) => Ipv4Addr::LOCALHOST.into(),
-        SocketAddr::V6(_) => Ipv4Addr::LOCALHOST.to_ipv6_mapped().into(),
+    let ip: IpAddr = match wanted {
+        SocketAddr::V4(_) => (*instead.ip()).into(),
+        SocketAddr::V6(_) => instead.ip().to_ipv6_mapped().into(),
     };
-    let address = SockaddrStorage::from(SocketAddr::new(loopback, port));
+    let address = SockaddrStorage::from(SocketAddr::new(ip, instead.port()));
     let is_tcp = getsockopt(&socket, sockopt::SockType) == Ok(SockType::Stream);
     is_tcp.then(|| connect(socket.as_raw_fd(), &address))
 }

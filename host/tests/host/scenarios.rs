@@ -73,10 +73,9 @@ fn spawn(addresses: &Addresses, folder: &Path, node: &NodeId) -> Spawn {
             ("MARK".into(), folder.display().to_string()),
         ],
         cwd: Some(folder.to_owned()),
-        user: None,
-        tmp: None,
         stdout: log.clone(),
         stderr: log,
+        ..Spawn::default()
     }
 }
 

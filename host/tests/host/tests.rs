@@ -34,6 +34,7 @@ pub fn trial(scenario: &str, isolation: &str, folder: &str) -> ExitCode {
     let outside = (mounts(), network());
     let nodes = NodeId::numbered(2);
     let wish = TestbedRequest {
+        outside: &[],
         isolation: isolation.parse().unwrap(),
         nodes: &nodes,
         limits_resources: false,

@@ -13,6 +13,7 @@
 //! | `isolation` | the classes of anomalies, and the isolation levels |
 //! | `diagram` | the causes of a shrunk violation |
 //! | `logs` | stack traces, and what the nodes logged around the anomaly |
+//! | `runs` | the runs of an application's command, between the faults |
 //! | `charts` | plots of latency, rates and open operations |
 //! | `timeline` | the interactive timeline |
 //! | `scenarios` | the scenarios that ran, and those that were left out |
@@ -28,6 +29,7 @@ mod isolation;
 mod logs;
 pub(crate) mod losses;
 pub(crate) mod parts;
+mod runs;
 mod scenarios;
 mod tables;
 mod timeline;
@@ -67,6 +69,7 @@ pub fn render(content: &Content, pictures: &[String], failures: &[MissingPicture
                     // This section applies `Visible` itself, because its SQL has line breaks.
                     (anomaly::render(content))
                     (diagram::render(content))
+                    (runs::render(content))
                     (logs::traces(content))
                     (logs::render(content))
                     (Visible(isolation::render(content)))
@@ -113,6 +116,9 @@ fn header(content: &Content) -> Markup {
             }
             @if !content.anomalies.is_empty() {
                 a href="#anomalies" { "Anomaly" }
+            }
+            @if !content.runs.is_empty() {
+                a href="#runs" { "Runs" }
             }
             @if content.isolation.is_some() {
                 a href="#isolation" { "Isolation" }

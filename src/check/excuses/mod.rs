@@ -87,7 +87,7 @@ const LIVENESS: &[Guarantee] = &[
 impl Guarantee {
     fn of(verdict: &Verdict, trial: &RecordedTrial<'_>) -> Guarantee {
         match trial.built_in_name(verdict) {
-            Some(recovery::NAME) => Guarantee::Recovery,
+            Some(recovery::NAME | elenchus_core::command_run::COMMAND) => Guarantee::Recovery,
             Some(progress::NAME) => Guarantee::Progress,
             Some(convergence::NAME) => Guarantee::Convergence,
             Some(durability::NAME) => Guarantee::Durability,

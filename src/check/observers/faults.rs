@@ -6,8 +6,10 @@ use crate::plan::{Testbed, TrialSpec};
 use elenchus_checkers::Faults;
 use elenchus_core::budget::Budget;
 use elenchus_core::checker::Checker;
-use elenchus_core::fault::liars_max;
+use elenchus_core::command_run::{CommandRun, Phase};
+use elenchus_core::fault::{FaultId, liars_max};
 use elenchus_core::history::{History, Malformed};
+use elenchus_core::note::NoteKind;
 use elenchus_core::process::NodeId;
 use elenchus_core::sorting::CollectMap;
 use elenchus_core::verdict::{Validity, Verdict};
@@ -28,6 +30,9 @@ pub(super) struct TrialFaults {
     /// Whether it is `unknown` if no client noticed a kill of all servers.
     must_be_noticed: bool,
     has_idle_strict_disk: bool,
+    has_application: bool,
+    /// Whether the faults wait until an application's command has passed.
+    follows_command: bool,
     stopwatch: Option<Stopwatch>,
 }
 
@@ -46,6 +51,8 @@ impl TrialFaults {
             // In a pod, the user chooses the container that a kill hits, and may choose the wrong one.
             must_be_noticed: plan.testbed() == Testbed::Kubernetes,
             has_idle_strict_disk: !plan.strict_disk.is_lenient() && !plan.needs_disks(),
+            has_application: plan.application.is_some(),
+            follows_command: plan.application.is_some() && plan.has_faults(),
             stopwatch: Stopwatch::of(plan),
         }
     }
@@ -98,12 +105,57 @@ impl Checker for TrialFaults {
     }
 
     fn check(&self, history: &History, budget: &Budget) -> Result<Verdict, Malformed> {
+        if self.follows_command
+            && CommandRun::all(history).iter().all(|(run, _)| run.phase == Phase::Before)
+            && fault_log::spans(history).is_empty()
+        {
+            let why = "none was injected, because the command must first pass twice, and reach the cluster";
+            return Ok(Verdict::new(self.name(), Validity::Unknown, why.to_owned()));
+        }
         let mut verdict = with_crash_points(self.faults.check(history, budget)?, history);
+        if self.has_application {
+            verdict = with_missed_requests(verdict, history);
+        }
         if let Some(stopwatch) = &self.stopwatch {
             verdict = verdict.with(TIMING, stopwatch.measure(history));
         }
         Ok(self.with_warnings(self.with_scenarios(verdict, history)))
     }
+}
+
+/// The faults that `elenchus fault` has asked for.
+pub(super) fn requested(history: &History) -> BTreeSet<FaultId> {
+    let notes = fault_log::notes(history).into_iter().filter(|note| note.is(NoteKind::Requested));
+    notes.filter_map(|note| note.field("fault")?.parse().ok().map(FaultId)).collect()
+}
+
+/// Why `elenchus fault` has refused a request, if it has.
+pub(super) fn first_refusal(history: &History) -> Option<String> {
+    let mut requests = fault_log::notes(history).into_iter().filter(|note| note.is(NoteKind::Requested));
+    requests.find_map(|note| note.field("refused").map(str::to_owned))
+}
+
+/// Each fault that was requested must have hit, in at least one run of the command.
+fn with_missed_requests(verdict: Verdict, history: &History) -> Verdict {
+    if let Some(why) = first_refusal(history) {
+        let why = format!("a requested fault was refused: {why}");
+        return Verdict { validity: verdict.validity.max(Validity::Unknown), why, ..verdict };
+    }
+    let requested = requested(history);
+    if requested.is_empty() {
+        return verdict;
+    }
+    let mut spans = fault_log::spans(history);
+    spans.retain(|span| requested.contains(&span.id));
+    let hits = Vec::from_iter(spans.iter().filter(|span| span.hit()).map(|span| span.spec(history)));
+    let Some(missed) = spans.iter().find(|span| !hits.contains(&span.spec(history))) else { return verdict };
+    let reason =
+        missed.injection_error().or(missed.proof().map(|proof| proof.text.as_str())).unwrap_or("no proof");
+    let why = format!(
+        "the requested fault {} ({}) never hit ({reason}); {}",
+        missed.id.0, missed.fault, verdict.why
+    );
+    Verdict { validity: verdict.validity.max(Validity::Unknown), why, ..verdict }
 }
 
 fn with_crash_points(verdict: Verdict, history: &History) -> Verdict {
@@ -142,6 +194,8 @@ mod tests {
     #[test]
     fn a_kill_that_nobody_noticed_in_pods_is_no_pass() {
         let in_pods = TrialFaults {
+            has_application: false,
+            follows_command: false,
             faults: Faults::new(Vec::new()),
             scenarios: None,
             must_hit: false,

@@ -3,11 +3,13 @@
 //!
 //! | module | what it does |
 //! |---|---|
+//! | `command` | the verdict on an application's command |
 //! | `faults` | the verdict on whether the faults hit |
 //! | `scenarios`, `crash_points`, `timing` | its parts: which of those hit, and how fast the system was |
 //! | `conditional_writes` | notices that compare-and-set has stopped working |
 //! | `unsent_operations` | notices an operation whose `result-of` never had a result |
 
+mod command;
 mod conditional_writes;
 pub(crate) mod crash_points;
 pub(crate) mod faults;
@@ -19,6 +21,7 @@ use crate::files::{TrialEnd, TrialRecord};
 use crate::plan::TrialSpec;
 use crate::registry::Registry;
 use crate::settings::OnCrash;
+use command::CommandVerdict;
 use conditional_writes::ConditionalWrites;
 use elenchus_checkers::exercised::Exercised;
 use elenchus_checkers::{Availability, Convergence, Crashes, Evidence, Perf, Progress, Recovery, Stats};
@@ -41,6 +44,9 @@ pub(crate) fn of(
         // A script shows one violation only. It need not examine anything else.
         let statistics: [Box<dyn Checker>; 2] = [Box::new(Availability::new()), Box::new(Perf::new())];
         return statistics.into_iter().chain(script_checker(plan)).collect();
+    }
+    if plan.application.is_some() {
+        return of_application(plan, history);
     }
     let mut observers: Vec<Box<dyn Checker>> = vec![
         Box::new(Stats::new(plan.client_nodes(), plan.concurrency)),
@@ -81,6 +87,16 @@ pub(crate) fn of(
         && (is_required || progress.applies_to(history))
     {
         observers.push(Box::new(progress));
+    }
+    observers
+}
+
+/// A command has no operations that could be counted or compared.
+fn of_application(plan: &TrialSpec, history: &History) -> Vec<Box<dyn Checker>> {
+    let mut observers: Vec<Box<dyn Checker>> =
+        vec![Box::new(CommandVerdict::of(plan)), Box::new(TrialFaults::of(plan, history))];
+    if Crashes::has_any(history) {
+        observers.push(Box::new(Crashes::new(plan.on_crash == OnCrash::Fail)));
     }
     observers
 }

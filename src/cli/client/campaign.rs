@@ -166,6 +166,7 @@ fn on_local_testbed(
         i32::from(exit.code())
     };
     let wish = TestbedRequest {
+        outside: &[],
         isolation: plan.isolation,
         nodes: &plan.nodes,
         limits_resources: false,

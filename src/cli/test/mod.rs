@@ -2,6 +2,7 @@
 
 mod show;
 
+use super::application::ApplicationArgs;
 use super::ci::CiArgs;
 use super::{PlanArgs, StoreArgs, broken, check, expected, fresh_seed, usage};
 use crate::check::judge::Judge;
@@ -43,7 +44,7 @@ pub struct TestArgs {
     pub(super) store: StoreArgs,
     /// Run every variant of the system, and compare each verdict with the documented one
     #[arg(long, conflicts_with_all = KEYS.iter().filter(|key| key.effect == Effect::Subject).map(|key| &*key.name))]
-    #[arg(conflicts_with_all = ["test-count", "leave-running", "junit", "summary", "verbose"])]
+    #[arg(conflicts_with_all = ["test-count", "leave-running", "junit", "summary", "verbose", "worker", "command"])]
     expected: bool,
     /// Print one JSON object per trial instead of text
     #[arg(long)]
@@ -56,6 +57,8 @@ pub struct TestArgs {
     verbose: bool,
     #[command(flatten)]
     ci: CiArgs,
+    #[command(flatten)]
+    pub(super) application: ApplicationArgs,
 }
 
 /// What is printed of a trial.
@@ -213,7 +216,9 @@ pub(super) fn prepare(
     time: &str,
 ) -> Result<PathBuf, String> {
     let member = (plan.trials.len() > 1).then_some(trial.seed.0);
-    let prepared = store.create(&trial.name, time, member).and_then(|folder| {
+    // A cluster that is only up has no result, and `latest` may be the very trial that it repeats.
+    let create = if trial.only_stays_up() { Store::create_unlinked } else { Store::create };
+    let prepared = create(store, &trial.name, time, member).and_then(|folder| {
         plan::store_plan(trial, &folder)?;
         if let Some(text) = text {
             files::write_verbatim(&folder.join(file::CAMPAIGN), text.as_bytes())?;

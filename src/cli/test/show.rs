@@ -10,6 +10,8 @@ use crate::registry::Registry;
 use crate::reproduce::sql::{REPRO, Repro};
 use crate::terminal;
 use elenchus_checkers::{availability, evidence, exercised, perf, stats};
+use elenchus_core::command_run::COMMAND;
+use elenchus_core::figure;
 use elenchus_core::figure::Caveat;
 use elenchus_core::store::sql_sessions;
 use elenchus_core::verdict::{Validity, Verdict};
@@ -23,7 +25,8 @@ const STATISTICS: [&str; 5] = [stats::NAME, evidence::NAME, availability::NAME, 
 /// Prints what a campaign with `[about]` or a variant tests.
 pub(super) fn print_subject(setup: &Setup<'_>) {
     let (campaign, variant) = (setup.campaign(), setup.variant());
-    if !variant.about.is_empty() {
+    // What a variant expects is about its workload.
+    if !variant.about.is_empty() && campaign.application.as_ref().is_none_or(|it| it.command.is_empty()) {
         let expected = variant.expect.map(|expect| format!(" (expected: {})", expect.word()));
         terminal::wrapped("testing: ", &format!("{}{}", variant.about, expected.unwrap_or_default()));
     }
@@ -59,13 +62,16 @@ pub(in crate::cli) fn print_plan(trial: &TrialSpec, folder: &Path) {
         many => Some(format!("{many} scheduled faults")),
     });
     let faults = if faults.is_empty() { "no faults".into() } else { faults.join(" + ") };
+    let load = match &trial.application {
+        None => format!("{} clients, {}", trial.concurrency, length(trial)),
+        Some(_) if trial.has_faults() => format!("repeated for {}", length(trial)),
+        Some(_) => "one run".to_owned(),
+    };
     let summary = format!(
-        "{} on {} × {}: {} clients, {}, {faults}, seed {}",
+        "{} on {} × {}: {load}, {faults}, seed {}",
         trial.workload,
         trial.nodes.len(),
         trial.system_name(),
-        trial.concurrency,
-        length(trial),
         trial.seed.0
     );
     terminal::wrapped("", &summary);
@@ -200,13 +206,21 @@ pub(super) fn print_closing(
     if validity == Validity::Valid {
         if_valid.iter().for_each(|line| output!("{line}"));
     } else {
-        output!("run it again: {}{}", trial.again, store.as_flag());
+        // Flags must precede a command.
+        let (flags, command) = trial.again.split_at(trial.again.find(" -- ").unwrap_or(trial.again.len()));
+        output!("run it again: {flags}{}{command}", store.as_flag());
     }
+    let has_failed_runs = verdicts
+        .verdicts
+        .iter()
+        .any(|verdict| verdict.checker == COMMAND && figure::WARNINGS.of(verdict).is_some());
     let (word, meaning) = match validity {
         Validity::Valid if has(Caveat::Accepted) => {
             ("Valid", "no new violation found; see the accepted ones above.")
         }
-        Validity::Valid if has(Caveat::Warning) => ("Valid", "no violation found. See the warning above."),
+        Validity::Valid if has(Caveat::Warning) || has_failed_runs => {
+            ("Valid", "no violation found. See the warning above.")
+        }
         Validity::Valid => ("Valid", "no violation found."),
         Validity::Unknown => ("Unknown", "something could not be checked; see above."),
         Validity::Invalid => ("Invalid", "a violation was found."),

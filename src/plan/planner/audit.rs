@@ -1,6 +1,7 @@
 //! How strict a trial's audit is, which nodes it restarts, and which findings are accepted.
 
 use super::fault_plan::FaultPlan;
+use super::load::Load;
 use super::placement::Placement;
 use super::{Impossible, impossible};
 use crate::files::logs::Pattern;
@@ -14,6 +15,7 @@ use elenchus_core::process::NodeId;
 pub(super) fn spec(
     campaign: &Campaign,
     placement: &Placement<'_>,
+    load: &Load,
     faults: &FaultPlan,
 ) -> Result<Option<AuditSpec>, Impossible> {
     let members = placement.members();
@@ -42,7 +44,7 @@ pub(super) fn spec(
     let strict = campaign.audit.unwrap_or(members.audit_table().is_some() || has_audited_fault);
     let restart = if !campaign.final_restart.is_empty() {
         named(members, &campaign.final_restart).map_err(|why| impossible("final-restart", why))?
-    } else if strict && !placement.testbed.can().shared {
+    } else if strict && !placement.testbed.can().shared && load.application.is_none() {
         // A campaign that has not asked for the audit gets no kills beyond its own.
         members.instances().into_iter().filter(|instance| may_be_killed(faults, instance)).collect()
     } else {

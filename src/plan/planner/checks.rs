@@ -34,11 +34,11 @@ impl Checks {
                 && campaign.converges.unwrap_or(campaign.converges() && is_comparable),
             // A custom workload has no known write; its final phase tries every operation instead.
             recovery_probe: !checks_own_ending && load.custom.is_none(),
-            // Maelstrom's faults do not wait for a first write.
-            exercised: placement.node_program().is_none(),
+            // Maelstrom's faults do not wait for a first write, and a command has no known operations.
+            exercised: placement.node_program().is_none() && load.application.is_none(),
             log_patterns: log_patterns::chosen(campaign)?,
             accept: audit::accepted(campaign)?,
-            audit: audit::spec(campaign, placement, faults)?,
+            audit: audit::spec(campaign, placement, load, faults)?,
             progress: progress::spec(campaign, placement, load, faults)?,
             programs: checkers::programs(campaign)?,
         })

@@ -50,7 +50,7 @@ impl FaultPlan {
         let Placement { system, protocol, nodes, .. } = placement;
         let (kinds, are_named) = faults::kinds(campaign, system, protocol, nodes.len())?;
         let options = fault_settings::options(campaign, protocol, &kinds, nodes)?;
-        let schedule = faults::written(campaign, system, protocol, nodes, load.time_limit.0)?;
+        let schedule = faults::written(campaign, system, protocol, nodes, load)?;
         let interval = interval(campaign)?;
         let failover_time = timing::failover_time(campaign)?;
         let drawing = Drawing {
@@ -78,7 +78,9 @@ impl FaultPlan {
         let Subset { kinds, scenarios, of_messages, simulation } =
             if campaign.swarm { asked.drawn(seed)? } else { asked };
         let retry_reads = retry_reads(campaign)?.or(scenarios.is_some().then_some(scenarios::RETRY_READS));
-        let chosen = ChosenFaults { kinds: &kinds, schedule: &schedule, scenarios: scenarios.as_ref() };
+        let on_demand = load.application.iter().flat_map(|application| &application.on_demand);
+        let possible = Vec::from_iter(kinds.iter().chain(on_demand).cloned());
+        let chosen = ChosenFaults { kinds: &possible, schedule: &schedule, scenarios: scenarios.as_ref() };
         Ok(FaultPlan {
             commands: command_faults::used(campaign, placement, chosen, &options)?,
             quiet: simulation::quiet(campaign, placement, load),

@@ -130,8 +130,8 @@ pub(super) fn check_roles(campaign: &Campaign, kind: &FaultKind, roles: &[String
         )),
         _ if roles.is_empty() => Ok(()),
         _ if known.is_empty() => Err("the cluster has no roles: define them in [cluster.role.NAME]".into()),
-        FaultKind::Connections => {
-            Err("`connections` always affects the role that clients connect to: remove `roles`".into())
+        FaultKind::Connections if campaign.testbed() != plan::Testbed::Local => {
+            Err("here, `connections` affects only the role that clients connect to: remove `roles`".into())
         }
         _ => check_list(&roles, &known),
     }

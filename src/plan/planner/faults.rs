@@ -2,8 +2,10 @@
 
 use super::cluster::isolation;
 use super::fault_settings::{check_roles, knows_leaders, leader_table};
+use super::load::Load;
 use super::placement::Placement;
 use super::{Impossible, control, impossible};
+use crate::plan::application::check_worker_fault;
 use crate::plan::{Testbed, support};
 use crate::registry::{DESCRIBED, SystemEntry};
 use crate::settings::schedule::Written;
@@ -18,7 +20,6 @@ use elenchus_reference::protocols::Protocol;
 use elenchus_reference::replica::Reads;
 use elenchus_systems::described::description::ClusterDescription;
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 /// How strict the trial's disks are; an error where it can have no strict ones.
 pub(super) fn strict_disk(campaign: &Campaign) -> Result<Strictness, Impossible> {
@@ -59,8 +60,11 @@ pub(super) fn kinds(
         let at = campaign.nemesis_options.get(fault).and_then(|table| table.place("inject"));
         check_kind(fault).map_err(|what| Impossible { key: "nemesis", what, at })?;
         if fault.nodes_min() > nodes {
-            let what =
+            let mut what =
                 format!("`{fault}` needs at least {} nodes, but the cluster has {nodes}", fault.nodes_min());
+            if campaign.application.as_ref().is_some_and(|application| !application.command.is_empty()) {
+                what += "; to cut the command off from a node, use `connections`";
+            }
             return Err(impossible("nemesis", what));
         }
     }
@@ -74,22 +78,26 @@ pub(super) fn written(
     system: &SystemEntry,
     protocol: &Protocol,
     nodes: &[NodeId],
-    limit: Duration,
+    load: &Load,
 ) -> Result<Vec<TimedFault>, Impossible> {
-    let instances = campaign.cluster.as_ref().map(|cluster| cluster.instances(nodes)).unwrap_or_default();
+    let workers =
+        Vec::from_iter(load.application.iter().flat_map(|it| it.worker.keys()).map(|name| NodeId::new(name)));
+    let mut instances = campaign.cluster.as_ref().map(|cluster| cluster.instances(nodes)).unwrap_or_default();
+    instances.extend_from_slice(&workers);
     let fault = |(number, written): (usize, &Written)| {
         let refuse = |at, what| {
             let what = format!("fault {number}: {what}");
             Impossible { key: "schedule", what, at: Some(at) }
         };
         let mut fault = written
-            .to_timed_fault(nodes, &instances, limit)
+            .to_timed_fault(nodes, &instances, load.time_limit.0)
             .map_err(|refused| refuse(refused.at, refused.what))?;
         if fault.fault.roles.is_empty() {
             fault.fault.roles = command_roles(campaign, &fault.fault);
         }
         let can = check_fault(campaign, system, protocol, &fault.fault, &instances);
-        can.map_err(|what| refuse(written.fault.span().start, what))?;
+        can.and_then(|()| check_worker_fault(&fault.fault, &workers))
+            .map_err(|what| refuse(written.fault.span().start, what))?;
         Ok(fault)
     };
     let scheduled: Vec<TimedFault> = (1..).zip(&campaign.schedule).map(fault).collect::<Result<_, _>>()?;

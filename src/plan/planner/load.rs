@@ -1,9 +1,10 @@
 //! What the clients of a trial do, and for how long.
 
 use super::placement::Placement;
-use super::{Impossible, custom, impossible, timing, workload};
+use super::{Impossible, application, custom, impossible, timing, workload};
 use crate::plan::StoredOptions;
 use crate::registry::Registry;
+use crate::settings::application::Application;
 use crate::settings::quantity::Span;
 use crate::settings::{Campaign, Consistency};
 use elenchus_workloads::WorkloadInfo;
@@ -14,6 +15,8 @@ pub(super) struct Load {
     pub workload: WorkloadInfo,
     /// The workload, if the campaign describes it.
     pub custom: Option<CustomSpec>,
+    /// The application, if its command is the workload.
+    pub application: Option<Application>,
     pub consistency: Consistency,
     pub options: StoredOptions,
     pub key_prefix: Option<String>,
@@ -31,7 +34,11 @@ impl Load {
         campaign: &Campaign,
         placement: &Placement<'_>,
     ) -> Result<Load, Impossible> {
-        let workload = workload::chosen(registry, campaign, placement.protocol)?;
+        let application = application::spec(campaign, placement)?;
+        let workload = match application {
+            Some(_) => elenchus_workloads::command::info(),
+            None => workload::chosen(registry, campaign, placement.protocol)?,
+        };
         workload::check(campaign, &workload)?;
         let mut values = workload::options(registry, campaign, &workload)?;
         let consistency = workload::consistency(campaign, &workload)?;
@@ -46,7 +53,8 @@ impl Load {
             final_limit: workload::final_limit(&workload, &values),
             options: StoredOptions::of(values, campaign.transaction_isolation()),
             key_prefix: key_prefix(campaign)?,
-            concurrency: concurrency(campaign, placement)?,
+            concurrency: if application.is_some() { 1 } else { concurrency(campaign, placement)? },
+            application,
             rate: rate(campaign, placement)?,
             timeout: campaign.timeout(),
             time_limit: time_limit(campaign)?,

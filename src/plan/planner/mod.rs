@@ -8,13 +8,14 @@
 //! | part | what it decides | with the help of |
 //! |---|---|---|
 //! | `placement` | where the nodes run, and what they are | `cluster`, `protocol`, `simulation` |
-//! | `load` | what the clients do, and for how long | `workload`, `custom`, `timing` |
+//! | `load` | what the clients do, and for how long | `workload`, `custom`, `application`, `timing` |
 //! | `fault_plan` | which faults are injected | `faults`, `fault_settings`, `scenarios`, `command_faults`, `control`, `swarm`, `maelstrom` |
 //! | `checks` | what is checked beside the workload's guarantee | `audit`, `progress`, `log_patterns`, `checkers` |
 //!
 //! `long_fault` adds the fault that outlasts the bound of `progress`, and `long_trial` raises the limits of a large
 //! trial. `upgrade` refuses impossible upgrades, and `unused_keys` lists the keys that the testbed has no use for.
 
+mod application;
 mod audit;
 mod checkers;
 mod checks;
@@ -129,9 +130,12 @@ impl TrialSpec {
         let plan = assemble(campaign, seed, placement, load, faults, checks)?;
 
         cluster::check_names(&plan)?;
-        cluster::check_proxied(&plan)?;
         upgrade::check(campaign, &plan)?;
-        workload::capable(registry, &plan)?;
+        // An application never opens the campaign's client.
+        if plan.application.is_none() {
+            cluster::check_proxied(&plan)?;
+            workload::capable(registry, &plan)?;
+        }
         Ok(long_trial::fit_to_workload(registry, campaign, plan))
     }
 }
@@ -167,6 +171,7 @@ fn assemble(
 
         workload: load.workload.name.into(),
         custom_workload: load.custom,
+        application: load.application,
         consistency: load.consistency,
         values: load.options.values,
         transactions: load.options.transactions,

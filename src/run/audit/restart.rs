@@ -68,6 +68,9 @@ impl Auditor<'_> {
         let Some(cluster) = self.own_cluster() else {
             return Ok(Step::Skipped("the cluster was already running".into()));
         };
+        if self.plan.application.is_some() {
+            return Ok(Step::Skipped("nothing would read the command's data again".into()));
+        }
         if self.spec.restart.is_empty() {
             let why = "no node is known to survive a kill; if they do, set `final-restart = [\"all\"]`";
             return Ok(Step::Skipped(why.into()));

@@ -14,11 +14,13 @@
 
 mod alarm;
 mod log;
+mod requests;
 mod retries;
 
 pub(super) use alarm::Alarm;
 pub(super) use log::stored_error;
 pub use log::{Log, Pages};
+pub(super) use requests::FaultRequests;
 pub(super) use retries::ReadRetries;
 
 use elenchus_core::access::Access;
@@ -35,7 +37,9 @@ use elenchus_core::workload::Vocabulary;
 use elenchus_core::world::{Note, Wake, World};
 use elenchus_nemeses::Definition;
 use elenchus_nemeses::schedule::{FaultSchedule, FaultStep};
+use requests::FaultRequest;
 use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
 use std::time::Duration;
 use tokio::sync::oneshot::error::TryRecvError;
 
@@ -105,6 +109,7 @@ pub struct Runner<'t, V: Vocabulary + ?Sized> {
     /// Only in the first phase.
     alarm: Option<Alarm<'t>>,
     retries: Option<ReadRetries>,
+    requests: Option<Rc<FaultRequests>>,
     /// The functions that the workload declares as writes.
     writes: Option<Vec<String>>,
     faults: BTreeMap<FaultId, Pending>,
@@ -173,6 +178,7 @@ impl<'t, V: Vocabulary + ?Sized> Runner<'t, V> {
             schedule: None,
             alarm: None,
             retries: None,
+            requests: None,
             writes: None,
             faults: BTreeMap::new(),
             names: BTreeMap::new(),
@@ -210,6 +216,17 @@ impl<'t, V: Vocabulary + ?Sized> Runner<'t, V> {
     /// The same runner, which knows the functions that the workload declares as writes.
     pub(super) fn with_writes(self, writes: Option<Vec<String>>) -> Self {
         Runner { writes, ..self }
+    }
+
+    /// The same runner, which also injects and heals faults on request.
+    pub(super) fn with_requests(self, requests: Rc<FaultRequests>) -> Self {
+        Runner { requests: Some(requests), ..self }
+    }
+
+    /// Makes the next phase the one with the schedule and the alarm.
+    pub(super) fn follow(&mut self, schedule: FaultSchedule, alarm: Alarm<'t>) {
+        self.schedule = Some(schedule);
+        self.alarm = Some(alarm);
     }
 
     /// Lets the generators use an optional request.
@@ -259,6 +276,7 @@ impl<'t, V: Vocabulary + ?Sized> Runner<'t, V> {
                 }
             }
             self.expire(generator);
+            self.serve_requests(generator);
             let asked = if self.ends_early()? {
                 (None, None)
             } else {
@@ -284,6 +302,26 @@ impl<'t, V: Vocabulary + ?Sized> Runner<'t, V> {
             if self.handle(wake, generator)? {
                 return Ok(End::Interrupted);
             }
+        }
+    }
+
+    fn serve_requests(&mut self, generator: &mut dyn Generator<V::Op, V::Ret>) {
+        let Some(requests) = self.requests.clone() else { return };
+        let free_id =
+            |names: &BTreeMap<FaultId, _>| FaultId(names.keys().next_back().map_or(0, |last| last.0 + 1));
+        while let Some((request, id)) = requests.take(free_id(&self.names)) {
+            let now = self.world.now();
+            match request {
+                FaultRequest::Inject(fault) => {
+                    let note = NoteKind::Requested.with(vec![("fault", id.0.to_string())]);
+                    self.log.entry(now, &fault_log::encode_note(&note));
+                    self.inject(id, fault, now, generator);
+                }
+                FaultRequest::Heal(id) => self.heal(id, now, generator),
+            }
+        }
+        if let Some(schedule) = &mut self.schedule {
+            schedule.skip_ids_below(free_id(&self.names));
         }
     }
 
@@ -598,6 +636,7 @@ impl<'t, V: Vocabulary + ?Sized> Runner<'t, V> {
             retries.injected(id, self.names[&id], proof);
         }
         self.log.entry(now, &fault_log::encode_injected(id, self.names[&id], &proof));
+        self.requests.iter().for_each(|requests| requests.answer(id, &proof));
         self.show(Context::NEMESIS, Process::NEMESIS, What::Injected(id, proof), now, generator);
     }
 
@@ -619,6 +658,7 @@ impl<'t, V: Vocabulary + ?Sized> Runner<'t, V> {
             self.unhealed.remove(&id);
         }
         self.log.entry(now, &fault_log::encode_healed(id, self.names[&id], &proof));
+        self.requests.iter().for_each(|requests| requests.answer(id, &proof));
         self.show(Context::NEMESIS, Process::NEMESIS, What::Healed(id, proof), now, generator);
     }
 

@@ -47,7 +47,7 @@ pub(crate) fn carry_out_traced(
 ) -> Result<(), String> {
     if !trial.testbed().can().virtual_time {
         // A cluster that is left running must end with its terminal.
-        let ended = process::start(folder, &[], trial.leave_running);
+        let ended = process::start(folder, &[], trial.leave_running || trial.only_stays_up());
         // The process may have died before it could do this.
         return ended.inspect_err(|_| super::redact::trial(trial, folder));
     }
@@ -95,6 +95,7 @@ pub(crate) fn on_testbed(
         nodes: &trial.nodes,
         limits_resources: trial.has_fault(elenchus_nemeses::FaultName::Resources),
         port_base: trial.port_base,
+        outside: &trial.application_processes(),
     };
     let ended = local::run_trial(request, folder, body).map_err(|error| with_remedy(&error, trial))?;
     if !ended.left.is_empty() {

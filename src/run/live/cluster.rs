@@ -28,12 +28,13 @@ use elenchus_core::crash_point::{CRASH_POINT, CrashPoint};
 use elenchus_core::fault::{
     ClockFault, DiskFault, FAULT_TIMEOUT, FaultId, FileDamage, Lie, Limit, Link, Loss, PacketFault, Proof,
 };
-use elenchus_core::fault_spec::{ConnectionFault, FaultSpec};
+use elenchus_core::fault_spec::{CONNECTIONS, ConnectionFault, FaultSpec};
 use elenchus_core::outcome::Cause;
 use elenchus_core::process::NodeId;
 use elenchus_core::system::System;
 use elenchus_host::local;
 use elenchus_host::machines::{Machines, NodeAction, NodeEffect};
+use elenchus_host::redirect::Redirects;
 use elenchus_systems::described::DescribedSystem;
 use elenchus_systems::described::command::UserCommand;
 use elenchus_systems::described::description::Upgrade;
@@ -87,6 +88,12 @@ pub struct LiveCluster {
     /// The system again, if its output is on other machines.
     remote: Option<Rc<DescribedSystem>>,
     proxy: Option<Rc<ConnectionProxy>>,
+    /// The instances that clients connect to.
+    serving: Vec<NodeId>,
+    /// Where the connections of each instance go instead.
+    redirects: BTreeMap<NodeId, Redirects>,
+    /// The environment variables that no instance inherits.
+    unset: Vec<String>,
     earlier_logs: Option<Rc<EarlierLogs>>,
     notes: Notes,
     processes: processes::Processes,
@@ -147,6 +154,9 @@ impl LiveCluster {
             commands: OnceCell::new(),
             remote: None,
             proxy: None,
+            serving: plan.client_instances(),
+            redirects: BTreeMap::new(),
+            unset: Vec::new(),
             earlier_logs: None,
             notes: Notes::default(),
             processes: processes::Processes::of(plan),
@@ -165,6 +175,16 @@ impl LiveCluster {
     /// The same cluster, with the proxy through which its clients connect.
     pub(crate) fn with_proxy(self, proxy: Option<Rc<ConnectionProxy>>) -> LiveCluster {
         LiveCluster { proxy, ..self }
+    }
+
+    /// The same cluster, whose instances connect to other addresses than they mean to.
+    pub(in crate::run) fn with_redirects(self, redirects: BTreeMap<NodeId, Redirects>) -> LiveCluster {
+        LiveCluster { redirects, ..self }
+    }
+
+    /// The same cluster, whose instances do not inherit these environment variables.
+    pub(in crate::run) fn without_variables(self, unset: Vec<String>) -> LiveCluster {
+        LiveCluster { unset, ..self }
     }
 
     /// The same cluster, which saves an instance's logs before anything that may overwrite them.
@@ -278,6 +298,9 @@ impl LiveCluster {
             tmp: self.private_tmp.get(node).cloned(),
             stdout: log.clone(),
             stderr: log,
+            unset: self.unset.clone(),
+            redirects: self.redirects.get(node).cloned().unwrap_or_default(),
+            is_job: false,
         };
         // Before the start, since the new process may end before the start is confirmed.
         let status = self.dead.borrow_mut().remove(node);
@@ -303,6 +326,17 @@ impl LiveCluster {
     /// The instances that report that they are a leader; without one, an error with what they answered.
     pub async fn leaders(&self) -> Result<Vec<NodeId>, Cause> {
         self.leaders_among(&self.probed).await
+    }
+
+    pub(in crate::run) fn has_leader_probe(&self) -> bool {
+        !self.probed.is_empty()
+    }
+
+    /// The nodes that lead the role with clients, or any role if that has no leader.
+    pub(in crate::run) async fn leading_nodes(&self) -> Vec<NodeId> {
+        let serving = Vec::from_iter(self.probed.iter().filter(|it| self.serving.contains(it)).cloned());
+        let leaders = self.leaders_among(if serving.is_empty() { &self.probed } else { &serving }).await;
+        leaders.unwrap_or_default().iter().map(NodeId::node).collect()
     }
 
     /// As [`LiveCluster::leaders`], but asks only these instances.
@@ -473,9 +507,12 @@ impl Cluster for LiveCluster {
         node: &'a NodeId,
         fault: Option<ConnectionFault>,
     ) -> LocalFuture<'a, Result<HeldBack, Cause>> {
+        self.outages.set(Outage::Impaired(node.clone(), CONNECTIONS.into()), fault.is_some());
         Box::pin(async move {
             let proxy = self.proxy.as_ref().ok_or("the clients do not connect through a proxy")?;
-            Ok(proxy.disrupt(node, fault).await)
+            // Clients know only nodes.
+            let target = if self.serving.contains(node) { node.node() } else { node.clone() };
+            Ok(proxy.disrupt(&target, fault).await)
         })
     }
 

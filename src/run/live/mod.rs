@@ -24,10 +24,10 @@ pub use elenchus_host::machines::{
 };
 
 pub(crate) use outages::{OUTAGE_FIELD, UNAVAILABLE_FIELD};
-pub(super) use watch::last_lines;
 pub(crate) use watch::{LOG_BYTES_FIELD, UPTIME_FIELD};
+pub(super) use watch::{RecordNote, last_lines};
 
-use crate::plan::TrialSpec;
+use crate::plan::{TrialSpec, is_at_workers};
 use clients::Clients;
 use elenchus_core::LocalFuture;
 use elenchus_core::client::Connector;
@@ -59,6 +59,8 @@ pub struct LiveWorld<W: Workload + ?Sized> {
     wakes: UnboundedReceiver<Wake<W::Ret>>,
     wake: UnboundedSender<Wake<W::Ret>>,
     nemesis: Option<(Rc<Nemesis>, Rc<dyn Cluster>)>,
+    /// The same for the workers of an application.
+    of_workers: Option<(Rc<Nemesis>, Rc<dyn Cluster>)>,
     injections: BTreeMap<FaultId, JoinHandle<()>>,
 }
 
@@ -94,6 +96,7 @@ impl<W: Workload + ?Sized> LiveWorld<W> {
             wakes,
             wake,
             nemesis: None,
+            of_workers: None,
             injections: BTreeMap::new(),
         }
     }
@@ -116,15 +119,27 @@ impl<W: Workload + ?Sized> LiveWorld<W> {
         self.nemesis = Some((Rc::new(Nemesis::of(&*cluster).restarting(cluster.fault_restarts())), cluster));
     }
 
+    /// Lets the world inject faults into these workers, and record their exits.
+    pub(super) fn attach_workers(&mut self, workers: Rc<LiveCluster>) {
+        workers.record_exits(self.recorder());
+        self.of_workers = Some((Rc::new(Nemesis::of(&*workers)), workers));
+    }
+
+    /// A function that ends a wait of the event loop.
+    pub(super) fn waker(&self) -> Box<dyn Fn()> {
+        let wake = self.wake.clone();
+        Box::new(move || drop(wake.send(Wake::Timeout)))
+    }
+
     /// What opens the clients before the main phase. The world then does the same before the final one.
     pub(super) fn readiness(&mut self, plan: &TrialSpec) -> Rc<Readiness<W>> {
         self.readiness.insert(Rc::new(Readiness::new(self.clients.clone(), plan))).clone()
     }
 
     /// Records in a trial's directory when its local nodes wrote their log lines. The report can do without that.
-    pub(super) fn time_logs(&self, cluster: Rc<LiveCluster>, directory: &std::path::Path) {
+    pub(super) fn time_logs(&self, logs: Vec<(std::path::PathBuf, NodeId)>, directory: &std::path::Path) {
         let file = directory.join(elenchus_report::log_lines::LOG_SIZES);
-        self.tasks.spawn_local(watch::log_sizes(cluster, file, self.began));
+        self.tasks.spawn_local(watch::log_sizes(logs, file, self.began));
     }
 
     /// Lets the world inject faults into a cluster that it does not observe.
@@ -177,7 +192,9 @@ impl<W: Workload + ?Sized> LiveWorld<W> {
 
     fn spawn_injection(&mut self, id: FaultId, fault: FaultSpec) {
         log::debug!("fault {}: injecting {}", id.0, fault.name());
-        let (nemesis, wake) = (self.nemesis.clone(), self.wake.clone());
+        let of_workers =
+            self.of_workers.clone().filter(|(_, workers)| is_at_workers(&fault, workers.instances()));
+        let (nemesis, wake) = (of_workers.or_else(|| self.nemesis.clone()), self.wake.clone());
         let observed = self.cluster.clone();
         let injection = self.tasks.spawn_local(async move {
             let proof = match nemesis {
@@ -193,7 +210,7 @@ impl<W: Workload + ?Sized> LiveWorld<W> {
         self.injections.insert(id, injection);
     }
 
-    fn recorder(&self) -> watch::RecordNote {
+    pub(super) fn recorder(&self) -> RecordNote {
         let wake = self.wake.clone();
         Box::new(move |note| {
             // The receiver is gone only after the end of the trial.
@@ -233,7 +250,8 @@ impl<W: Workload + ?Sized> World<W::Op, W::Ret> for LiveWorld<W> {
         if let Some(injection) = self.injections.remove(&id) {
             injection.abort();
         }
-        let (nemesis, wake) = (self.nemesis.clone(), self.wake.clone());
+        let of_workers = self.of_workers.clone().filter(|(nemesis, _)| nemesis.in_force().contains(&id));
+        let (nemesis, wake) = (of_workers.or_else(|| self.nemesis.clone()), self.wake.clone());
         let observed = self.cluster.clone();
         self.tasks.spawn_local(async move {
             let proof = match nemesis {

@@ -2,7 +2,6 @@
 
 use super::cluster::LiveCluster;
 use crate::run::log_lines::AwaitedLines;
-use elenchus_core::cluster::Cluster;
 use elenchus_core::fault::FaultId;
 use elenchus_core::note::NoteKind;
 use elenchus_core::process::NodeId;
@@ -90,10 +89,9 @@ pub async fn log(awaited: Rc<AwaitedLines>, instance: NodeId, path: PathBuf, rec
 }
 
 /// Records the sizes of the instances' output in `file` as it grows, with the time since `began`.
-pub async fn log_sizes(cluster: Rc<LiveCluster>, file: PathBuf, began: Instant) -> io::Result<()> {
+pub async fn log_sizes(logs: Vec<(PathBuf, NodeId)>, file: PathBuf, began: Instant) -> io::Result<()> {
     let mut file = File::create(file)?;
-    let mut logs =
-        Vec::from_iter(cluster.instances().iter().map(|instance| (instance, cluster.log(instance), 0)));
+    let mut logs = Vec::from_iter(logs.into_iter().map(|(path, instance)| (instance, path, 0)));
     loop {
         for (instance, path, known) in &mut logs {
             let size = path.metadata().map_or(0, |data| data.len());

@@ -6,6 +6,7 @@ use crate::files::file;
 use crate::plan::TrialSpec;
 use crate::run::Failed;
 use crate::run::any_workload::AnyWorkload;
+use crate::run::application::Application;
 use crate::run::context::{Isolation, Trial};
 use crate::run::interrupt::{Stop, announce};
 use crate::run::live::{LiveCluster, LiveWorld, local_disks};
@@ -68,7 +69,17 @@ impl RunningTestbed for Local {
         trial.record.assumptions = system.assumptions().lines;
         trial.keep_record()?;
         let plan = &trial.plan;
-        let LocalTestbed { supervisor, links, packets, token, mut interrupts, isolation, .. } = testbed;
+        let LocalTestbed {
+            supervisor,
+            links,
+            packets,
+            token,
+            mut interrupts,
+            isolation,
+            networks,
+            outside,
+            ..
+        } = testbed;
         if let Some(rto_min) = plan.rto_min {
             packets
                 .set_rto_min(rto_min.0)
@@ -84,19 +95,38 @@ impl RunningTestbed for Local {
         let cluster = LiveCluster::new(plan, system.clone(), machines.clone(), trial.folder, output);
         let cluster = cluster.map_err(Failed::Setup)?.with_earlier_logs(logs.earlier(plan));
         let cluster = cluster.with_commands_of(described.clone());
+        let between_roles =
+            described.as_ref().zip(trial.proxy.as_ref()).map(|(it, proxy)| it.proxy_roles(proxy, &networks));
+        let between_roles = between_roles.transpose().map_err(|why| Failed::Setup(why.to_string()))?;
+        let cluster = cluster.with_redirects(between_roles.unwrap_or_default());
         let cluster = Rc::new(cluster.with_proxy(trial.proxy.clone()));
-        let connector: Rc<dyn Connector> = Rc::new(SystemConnector(system.clone()));
+        let application = described.as_ref().zip(outside).map(|(system, outside)| {
+            let _inside = runtime.enter();
+            Application::new(trial, system, cluster.clone(), outside)
+        });
+        let application = application.transpose().map_err(Failed::Setup)?;
+        let connector: Rc<dyn Connector> = match &application {
+            Some(application) => application.connector(),
+            None => Rc::new(SystemConnector(system.clone())),
+        };
         let workload = trial.workload.clone();
         let world =
             LiveWorld::new(runtime, workload, connector.clone(), &plan.client_nodes(), plan.concurrency);
+        let is_checked = !plan.only_stays_up();
         let stop: Stop = Box::pin(async move {
             // An error means that the process which the user started is gone. That ends the trial too.
-            if interrupts.next().await.is_ok() {
+            if interrupts.next().await.is_ok() && is_checked {
                 announce("");
             }
         });
         let world = self.world.insert(world);
-        world.time_logs(cluster.clone(), trial.folder);
+        let logged = plan.instances().into_iter().chain(plan.application_processes());
+        world.time_logs(
+            logged.map(|process| (self::output(trial.folder)(&process), process)).collect(),
+            trial.folder,
+        );
+        application.iter().for_each(|application| application.attach(world));
+        trial.application = application;
         let nodes = self.nodes.insert(Nodes { system, described, connector, machines, cluster });
         nodes.start(trial, world, stop)
     }
@@ -107,6 +137,9 @@ impl RunningTestbed for Local {
 
     fn collect(&mut self, trial: &mut Trial<'_>, completed: bool) -> Result<(), Failed> {
         if let (Some(nodes), Some(world)) = (&self.nodes, &mut self.world) {
+            if let Some(application) = &trial.application {
+                world.block_on(application.stop());
+            }
             nodes.stop(trial, world, completed);
             if let Some(logs) = &mut self.logs {
                 logs.optional = nodes.cluster.assertion_files();

@@ -45,7 +45,7 @@ impl Nodes {
             if let Some(described) = described.as_deref().filter(|_| plan.testbed().can().shared) {
                 spare_other_data(described, plan).await?;
             }
-            if let Some(described) = described {
+            if let Some(described) = described.as_deref().filter(|_| plan.application.is_none()) {
                 check_bucket(described, plan).await?;
             }
             set_up_sql(sql.as_deref(), setup).await?;

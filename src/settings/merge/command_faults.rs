@@ -27,7 +27,10 @@ pub(super) fn define_used(table: &mut Table, flags: &Campaign) -> bool {
         let is_implied =
             has_all && name == FaultName::Membership.as_str() && fields::MEMBERSHIP.table(&written).is_some();
         let mut uses = [NEMESIS, SCHEDULE, SCENARIO].into_iter().filter_map(|field| field.value(&written));
-        let is_used = is_drawn || is_implied || uses.any(|value| has_table(value, name));
+        let is_used = is_drawn
+            || is_implied
+            || is_on_demand(&written, name)
+            || uses.any(|value| has_table(value, name));
         if !is_used || has_command(NEMESIS.table(&written), name) {
             continue;
         }
@@ -56,6 +59,16 @@ pub(super) fn define_used(table: &mut Table, flags: &Campaign) -> bool {
         }
     }
     has_grown
+}
+
+fn is_on_demand(table: &Table, name: &str) -> bool {
+    let lists = |value: &Value| {
+        value.get_ref().as_str().is_some_and(|text| text.split(',').any(|it| it.trim() == name))
+    };
+    fields::ON_DEMAND.value(table).is_some_and(|value| match value.get_ref() {
+        DeValue::Array(names) => names.iter().any(lists),
+        _ => lists(value),
+    })
 }
 
 /// The faults that a document lists.

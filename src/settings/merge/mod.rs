@@ -5,8 +5,10 @@
 //! | `relocation` | adapts a campaign to the testbed that its upper layers choose |
 //! | `files` | merges the known system, the variant, the file and `--set` |
 //! | `flags` | adds the other flags, and reads the result |
+//! | `application` | lets a command replace the workload |
 //! | `binary`, `command_faults` | fill in the server's program; settle which command faults are defined |
 
+mod application;
 mod binary;
 mod command_faults;
 mod files;
@@ -64,6 +66,8 @@ impl Source {
         let is_adapted = relocation == Relocation::Orchestrated;
 
         images::set(&mut table, &selection.image, &containers).map_err(CampaignError::Invalid)?;
+        let adapted = self.adapt_to_application(&mut table, &variant, selection, flags)?;
+        let flags = adapted.as_ref().map_or(flags, |adapted| &adapted.flags);
         let flags = &command_faults::rename_clashing(&mut table, flags, &mut vary);
         let has_longer_list = command_faults::define_used(&mut table, flags);
         selection.set_nodes(&mut table);
@@ -88,10 +92,14 @@ impl Source {
             _ => Server { binary: binary.map(str::to_owned), ..server },
         });
         campaign.server = with_left_out(server, left_out, &campaign);
+        if let Some(sentence) = adapted.and_then(|adapted| adapted.left_out) {
+            campaign.server.get_or_insert_default().dropped.push(sentence);
+        }
+        campaign.is_up = selection.is_up;
         let system = self.entry.iter().map(|entry| ("--system", entry.name().to_owned()));
         let selected = system.chain(selection.flags()).collect();
         let keys = stored_keys(&table, &campaign, binary, relocation);
-        campaign.document = Document { keys, inherited, selected }.into();
+        campaign.document = Document { keys, inherited, selected, command: selection.command.clone() }.into();
 
         let variant =
             variant.about.or_else(|| Some(campaign.about.as_ref()?.default_variant())).unwrap_or_default();

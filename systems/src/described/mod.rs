@@ -10,11 +10,14 @@
 //! | `membership` | removing and adding members |
 //! | `local_host` | this machine as a host |
 //! | [`probe`] | tests whether a node answers and whether it leads |
+//! | `gateway` | the ports of an application, and the proxy between roles |
 //! | `reachable` | the addresses that a live check gets |
 
 pub mod client;
 pub mod command;
 pub mod description;
+#[doc(hidden)]
+pub mod gateway;
 pub mod hosts;
 mod local_host;
 mod membership;

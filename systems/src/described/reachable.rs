@@ -53,7 +53,7 @@ impl DescribedSystem {
 /// The ports of a node's instances, of which the one with clients is the first.
 ///
 /// A name that several roles use means the first one's port, as it does for a client. Each is then also `ROLE.NAME`.
-fn addresses(instances: &[&NodeVariables]) -> BTreeMap<String, String> {
+pub(super) fn addresses(instances: &[&NodeVariables]) -> BTreeMap<String, String> {
     let mut addresses = BTreeMap::new();
     for instance in instances {
         for (name, port) in &instance.ports {

@@ -16,13 +16,14 @@ mod route;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use route::{Access, Endpoint};
+pub(crate) use route::{Access, Endpoint, Entrance, Forwarded};
 
 use elenchus_core::cluster::HeldBack;
 use elenchus_core::fault_spec::ConnectionFault;
 use elenchus_core::outcome::Cause;
 use elenchus_core::process::NodeId;
 use elenchus_core::random::Seed;
+use elenchus_host::local::network::Network;
 use faults::NodeFaults;
 use route::Route;
 use std::cell::RefCell;
@@ -97,29 +98,53 @@ impl ConnectionProxy {
 
     /// The same for probes, which no fault affects.
     pub(crate) fn listen_without_faults(&self, node: &NodeId, address: &str) -> Result<SocketAddr, Cause> {
-        Ok(self.start_route(node, address, Arc::new(NodeFaults::new(self.seed)))?.local)
+        let faults = Arc::new(NodeFaults::new(self.seed));
+        Ok(self.start_route(node, address, Access::to(node, &self.dialer), faults, Entrance::LOOPBACK)?.local)
+    }
+
+    /// Starts forwarding from another network to an address of `target`. It connects from `source`, or else from its own.
+    pub(crate) fn forward(
+        &self,
+        target: &NodeId,
+        address: &str,
+        entrance: Entrance,
+        source: Option<&Network>,
+    ) -> Result<Forwarded, Cause> {
+        let access = source.map_or_else(Access::default, |network| Access::inside(network, target));
+        self.start_route(target, address, access, self.faults_of(target), entrance).map(Forwarded)
     }
 
     fn route(&self, node: &NodeId, address: &str) -> Result<Arc<Route>, Cause> {
+        self.start_route(
+            node,
+            address,
+            Access::to(node, &self.dialer),
+            self.faults_of(node),
+            Entrance::LOOPBACK,
+        )
+    }
+
+    fn faults_of(&self, node: &NodeId) -> Arc<NodeFaults> {
         let new = || Arc::new(NodeFaults::new(self.seed.stream(node.as_str())));
-        let faults = self.nodes.borrow_mut().entry(node.clone()).or_insert_with(new).clone();
-        self.start_route(node, address, faults)
+        self.nodes.borrow_mut().entry(node.clone()).or_insert_with(new).clone()
     }
 
     fn start_route(
         &self,
         node: &NodeId,
         address: &str,
+        access: Access,
         faults: Arc<NodeFaults>,
+        entrance: Entrance,
     ) -> Result<Arc<Route>, Cause> {
         let _inside = self.runtime.enter();
-        let route = Route::start(address, Access::to(node, &self.dialer), faults);
+        let route = Route::start(address, access, faults, entrance);
         route.map_err(|error| format!("the proxy for {node} cannot listen on loopback: {error}").into())
     }
 
     /// See [`Cluster::disrupt_connections`](elenchus_core::cluster::Cluster::disrupt_connections).
     pub async fn disrupt(&self, node: &NodeId, fault: Option<ConnectionFault>) -> HeldBack {
-        // With roles there can be nodes to which no client connects.
+        // With roles there can be instances to which nothing connects.
         let Some(faults) = self.nodes.borrow().get(node).cloned() else { return HeldBack::default() };
         HeldBack { count: faults.replace(fault).await }
     }

@@ -6,8 +6,7 @@
 use super::faults::{Fate, Hold, NodeFaults, Part};
 use std::future::pending;
 use std::io;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -37,8 +36,14 @@ impl From<io::Error> for Stop {
     }
 }
 
-pub(super) async fn relay(mut client: TcpStream, mut node: TcpStream, faults: Arc<NodeFaults>) {
-    match forward(&mut client, &mut node, &faults).await {
+/// Forwards until both sides have closed, and adds the client's requests to `count`.
+pub(super) async fn relay(
+    mut client: TcpStream,
+    mut node: TcpStream,
+    faults: &NodeFaults,
+    count: &AtomicU64,
+) {
+    match forward(&mut client, &mut node, faults, count).await {
         Ok(()) => {}
         Err(Stop::Broken) => reset([client, node]),
         Err(Stop::Fault { request, part, is_silent, hold }) => {
@@ -66,7 +71,12 @@ pub(super) fn reset<const N: usize>(streams: [TcpStream; N]) {
     }
 }
 
-async fn forward(client: &mut TcpStream, node: &mut TcpStream, faults: &NodeFaults) -> Result<(), Stop> {
+async fn forward(
+    client: &mut TcpStream,
+    node: &mut TcpStream,
+    faults: &NodeFaults,
+    count: &AtomicU64,
+) -> Result<(), Stop> {
     client.set_nodelay(true)?;
     node.set_nodelay(true)?;
     let ((mut from_client, mut to_client), (mut from_node, mut to_node)) = (client.split(), node.split());
@@ -80,6 +90,7 @@ async fn forward(client: &mut TcpStream, node: &mut TcpStream, faults: &NodeFaul
                 let _ = to_node.shutdown().await;
                 return Ok(());
             }
+            count.fetch_add(1, Ordering::Relaxed);
             let request = &buffer[..length];
             let stop = |part, is_silent, hold| Stop::Fault { request: request.into(), part, is_silent, hold };
             let sent = match faults.draw() {

@@ -11,10 +11,12 @@ use super::{ConnectionProxy, Dialer};
 use crate::tls::{Stream, encrypt};
 use elenchus_core::outcome::Cause;
 use elenchus_core::process::NodeId;
+use elenchus_host::local::network::Network;
 use native_tls::TlsConnector;
 use std::fmt;
 use std::io;
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
@@ -36,6 +38,16 @@ pub(crate) struct Access(Option<(NodeId, Dialer)>);
 impl Access {
     pub fn to(node: &NodeId, dialer: &Option<Dialer>) -> Access {
         Access(dialer.clone().map(|dialer| (node.node(), dialer)))
+    }
+
+    /// From inside another network.
+    pub(super) fn inside(network: &Network, node: &NodeId) -> Access {
+        let network = network.clone();
+        let dialer: Dialer = Arc::new(move |_, address| {
+            let socket = network.tcp_socket();
+            Box::pin(async move { socket?.connect(address.parse().map_err(io::Error::other)?).await })
+        });
+        Access::to(node, &Some(dialer))
     }
 
     pub async fn connect(&self, address: &str) -> io::Result<TcpStream> {
@@ -121,12 +133,53 @@ pub(super) struct Route {
     /// Connections to the node whose clients are about to connect. They are interchangeable.
     dialled: Mutex<Vec<(Instant, std::net::TcpStream)>>,
     unreachable: Notify,
+    entrance: Entrance,
+    requests: AtomicU64,
+}
+
+/// Where a route listens.
+#[derive(Clone)]
+pub(crate) struct Entrance {
+    /// `None`: the network of the proxy itself.
+    pub network: Option<Network>,
+    pub ip: Ipv4Addr,
+}
+
+impl Entrance {
+    pub(super) const LOOPBACK: Entrance = Entrance { network: None, ip: Ipv4Addr::LOCALHOST };
+
+    fn bind(&self, port: u16) -> io::Result<TcpSocket> {
+        let socket = self.network.as_ref().map_or_else(TcpSocket::new_v4, Network::tcp_socket)?;
+        // Earlier connections still use the port when it is bound again.
+        socket.set_reuseaddr(true)?;
+        socket.bind((self.ip, port).into())?;
+        Ok(socket)
+    }
+}
+
+/// A route that listens in another network.
+pub(crate) struct Forwarded(pub(super) Arc<Route>);
+
+impl Forwarded {
+    pub fn address(&self) -> SocketAddrV4 {
+        SocketAddrV4::new(self.0.entrance.ip, self.0.local.port())
+    }
+
+    /// How many requests it has received.
+    pub fn requests(&self) -> u64 {
+        self.0.requests.load(Ordering::Relaxed)
+    }
 }
 
 impl Route {
     /// Must be called inside the proxy's runtime.
-    pub fn start(target: &str, access: Access, faults: Arc<NodeFaults>) -> io::Result<Arc<Route>> {
-        let listener = bind((Ipv4Addr::LOCALHOST, 0).into())?.listen(BACKLOG)?;
+    pub fn start(
+        target: &str,
+        access: Access,
+        faults: Arc<NodeFaults>,
+        entrance: Entrance,
+    ) -> io::Result<Arc<Route>> {
+        let listener = entrance.bind(0)?.listen(BACKLOG)?;
         let (local, target) = (listener.local_addr()?, target.to_owned());
         let route = Arc::new(Route {
             local,
@@ -135,6 +188,8 @@ impl Route {
             faults,
             dialled: Mutex::default(),
             unreachable: Notify::new(),
+            entrance,
+            requests: AtomicU64::new(0),
         });
         tokio::spawn(route.clone().serve(listener));
         Ok(route)
@@ -174,7 +229,7 @@ impl Route {
             None => self.connect_to_node().await,
         };
         match node {
-            Ok(node) => relay(client, node, self.faults.clone()).await,
+            Ok(node) => relay(client, node, &self.faults, &self.requests).await,
             Err(_) => {
                 self.unreachable.notify_waiters();
                 // The listener closes first, so that the client's next attempt is refused.
@@ -192,7 +247,7 @@ impl Route {
     async fn reopen(&self) -> TcpListener {
         loop {
             // A socket that is bound and does not listen keeps the port, and refuses connections.
-            if let Ok(socket) = bind(self.local) {
+            if let Ok(socket) = self.entrance.bind(self.local.port()) {
                 while self.connect_to_node().await.is_err() {
                     sleep(RETRY_PAUSE).await;
                 }
@@ -203,12 +258,4 @@ impl Route {
             sleep(RETRY_PAUSE).await;
         }
     }
-}
-
-fn bind(address: SocketAddr) -> io::Result<TcpSocket> {
-    let socket = TcpSocket::new_v4()?;
-    // Earlier connections still use the port when it is bound again.
-    socket.set_reuseaddr(true)?;
-    socket.bind(address)?;
-    Ok(socket)
 }

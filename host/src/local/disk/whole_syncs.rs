@@ -4,50 +4,28 @@
 //! reserved name on the disk, which the disk takes as the request to sync everything.
 
 use crate::local::descendants;
-use crate::seccomp::Listener;
 use nix::errno::Errno;
 use std::collections::BTreeSet;
 use std::fs::{self, File};
-use std::io;
 use std::path::{Path, PathBuf};
 
 /// The reserved name. Its lookup fails with `ENOENT` once everything is durable.
 pub(super) const REQUEST: &str = ".elenchus-syncfs";
 
-/// The intercepted calls of one node.
-pub(in crate::local) struct WholeSyncs {
-    listener: Listener,
-    point: PathBuf,
-}
+pub(in crate::local) const CALLS: [libc::c_long; 2] = [libc::SYS_sync, libc::SYS_syncfs];
 
-impl WholeSyncs {
-    /// Intercepts the calls of the processes that this thread starts from now on, for the disk at `point`.
-    pub fn intercept(point: PathBuf) -> io::Result<WholeSyncs> {
-        Ok(WholeSyncs { listener: Listener::install(&[libc::SYS_sync, libc::SYS_syncfs])?, point })
+/// Answers one of these calls of the node whose disk is at `point`.
+///
+/// Any `syncfs` counts, since on a real machine the node's other directories may share the file system of its
+/// data. The kernel does not execute the calls: no fault loses the data of another file system.
+pub(in crate::local) fn answer(call: &libc::seccomp_notif, point: &Path) -> nix::Result<()> {
+    // Their dirty pages are still in the kernel. An error shows again in the request.
+    for path in mapped_files(point) {
+        let _ = File::open(path).and_then(|file| file.sync_all());
     }
-
-    /// Answers them in a thread that ends with this process.
-    ///
-    /// Any `syncfs` counts, since on a real machine the node's other directories may share the file system of its
-    /// data. The kernel does not execute the calls: no fault loses the data of another file system.
-    pub fn serve(self) -> io::Result<()> {
-        let serve = move || self.listener.serve(|call| Some(self.answer(call)));
-        std::thread::Builder::new().name("whole syncs".into()).spawn(serve).map(drop)
-    }
-
-    fn answer(&self, call: &libc::seccomp_notif) -> nix::Result<()> {
-        // Their dirty pages are still in the kernel. An error shows again in the request.
-        for path in mapped_files(&self.point) {
-            let _ = File::open(path).and_then(|file| file.sync_all());
-        }
-        let has_failed = matches!(nix::sys::stat::lstat(&self.point.join(REQUEST)), Err(Errno::EIO));
-        // `sync` cannot fail.
-        if has_failed && libc::c_long::from(call.data.nr) == libc::SYS_syncfs {
-            Err(Errno::EIO)
-        } else {
-            Ok(())
-        }
-    }
+    let has_failed = matches!(nix::sys::stat::lstat(&point.join(REQUEST)), Err(Errno::EIO));
+    // `sync` cannot fail.
+    if has_failed && libc::c_long::from(call.data.nr) == libc::SYS_syncfs { Err(Errno::EIO) } else { Ok(()) }
 }
 
 /// The files on the disk of which the node has shared mappings.

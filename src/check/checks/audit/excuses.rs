@@ -14,6 +14,7 @@ use crate::plan::TrialSpec;
 use elenchus_core::crash_point::{Action, CRASH_POINT, CrashPoint};
 use elenchus_core::fault::{DiskFault, Fault, Limit, Target};
 use elenchus_core::fault_log;
+use elenchus_core::note::NoteKind;
 use elenchus_core::process::NodeId;
 use elenchus_core::time::Time;
 use regex_automata::meta::Regex;
@@ -216,6 +217,10 @@ impl<'t> Excuses<'t> {
             hardship.kind.excuse()
         } else if dependencies::excuses(self.trial.plan, exit, cause) {
             dependencies::EXCUSE
+        } else if let Some(excuse) =
+            self.of_worker(&exit.instance, exit.time, cause.is_accident || exit.status.is_fatal_signal())
+        {
+            excuse
         } else if exit.during_startup && !cause.is_accident {
             "while the cluster was forming"
         } else if self.trial.plan.testbed().can().shared && is_graceful {
@@ -232,12 +237,32 @@ impl<'t> Excuses<'t> {
         Some(excuse)
     }
 
+    /// Many workers exit when they lose their database, sometimes much later, and the command shows whether they recover.
+    /// One that fails before the command has ever passed may only lack a setting, and the trial is `unknown` anyway.
+    fn of_worker(&self, instance: &NodeId, time: Time, is_bug: bool) -> Option<&'static str> {
+        let timeline = &self.trial.events().timeline;
+        let mut crash_loops = self.trial.outline.noted(NoteKind::CrashLoop);
+        if !self.trial.plan.workers().contains(instance)
+            || crash_loops.any(|note| note.field("node") == Some(instance.as_str()))
+        {
+            None
+        } else if timeline.follows_injection(time) {
+            (!is_bug).then_some("of a worker after a fault")
+        } else {
+            (!timeline.has_command_passed).then_some("of an application that is not set up yet")
+        }
+    }
+
     /// The excuse for a failure that a node has survived, or for that of a client.
     pub fn of_report(&self, failure: &Failure<'_>) -> Option<&'static str> {
         let Failure { cause, instance, .. } = failure;
         let timeline = &self.trial.events().timeline;
         if self.is_listed(&cause.quote) {
             return Some(LISTED);
+        }
+        let is_bug = cause.is_accident || failure.child_signal.is_some();
+        if let Some(excuse) = self.of_worker(instance, *failure.when.end(), is_bug) {
+            return Some(excuse);
         }
         if let Some(signal) = failure.child_signal {
             return self.of_child(failure, signal);

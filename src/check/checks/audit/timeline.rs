@@ -2,6 +2,7 @@
 
 use crate::check::log_files::{LogFile, LogFiles, LogKind};
 use crate::check::outline::Outline;
+use elenchus_core::command_run::CommandRun;
 use elenchus_core::note::NoteKind;
 use elenchus_core::time::Time;
 use std::ops::RangeInclusive;
@@ -16,6 +17,9 @@ pub(super) type When = RangeInclusive<Time>;
 pub(super) struct Timeline {
     /// The first fault, exit or final restart. A connection that it broke may be found at any later time.
     first_fault: Option<Time>,
+    first_injection: Option<Time>,
+    /// Whether a run of an application's command has passed.
+    pub has_command_passed: bool,
     /// From the cluster's start to the first fault, the first failed request or the final phase.
     quiet: Option<When>,
     /// The sizes of the local instances' outputs, in the order of their times.
@@ -33,6 +37,11 @@ impl Timeline {
         let quiet_until = Time(disturbed.0.saturating_sub(MARGIN.as_nanos() as u64));
         Timeline {
             first_fault,
+            first_injection: injected,
+            has_command_passed: outline
+                .noted(NoteKind::Run)
+                .filter_map(CommandRun::of)
+                .any(|run| run.failure.is_none()),
             quiet: outline.began.map(|began| began + MARGIN..=quiet_until),
             sizes: logs.sizes.clone(),
         }
@@ -53,6 +62,11 @@ impl Timeline {
 
     pub fn follows_fault(&self, when: &When) -> bool {
         self.first_fault.is_some_and(|fault| fault <= *when.end())
+    }
+
+    /// Unlike [`Timeline::follows_fault`], this does not count exits.
+    pub fn follows_injection(&self, time: Time) -> bool {
+        self.first_injection.is_some_and(|injection| injection <= time)
     }
 
     /// Whether neither we nor our clients can have ended a connection at that time.

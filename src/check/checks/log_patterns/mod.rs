@@ -43,7 +43,7 @@ pub(super) fn verdict(trial: &RecordedTrial<'_>) -> Option<Verdict> {
 /// Whether a node logged each of the trial's `[log-events]`.
 pub(crate) fn events(folder: &Path, plan: &TrialSpec) -> BTreeMap<String, bool> {
     let is_logged = |pattern: &str| {
-        let logs = LogFiles::of(folder, &plan.instances());
+        let logs = LogFiles::of(folder, &plan.instances_and_workers());
         check(folder, &logs, &[pattern.into()], plan.check_timeout.0).validity == Validity::Invalid
     };
     plan.settings.log_events().map(|(name, pattern)| (name.clone(), is_logged(pattern))).collect_map()

@@ -180,7 +180,7 @@ public final class Elenchus {
 
     /**
      * Injects a fault in the words of {@code elenchus fault}, and returns once it is in force. A word may be a
-     * {@link Node}. The fault lasts until it is healed or the cluster is closed, so leave out {@code for=}.
+     * {@link Node}. The fault lasts until it is healed or the cluster is closed.
      */
     Fault fault(Object... words);
 

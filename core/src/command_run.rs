@@ -1,0 +1,101 @@
+//! One run of an application's command, as the history records it: an operation `run`, and a note with its details.
+
+use crate::fault_log::{self, Noted};
+use crate::history::History;
+use crate::note::NoteKind;
+use crate::time::Time;
+use crate::world::Note;
+use std::time::Duration;
+
+/// The function of the operations, whose argument is the number of the run.
+pub const FUNCTION: &str = "run";
+/// The name of the command among the processes of a trial, and of its verdict.
+pub const COMMAND: &str = "command";
+
+/// When in a trial the command runs.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Phase {
+    /// Before any random or scheduled fault.
+    #[default]
+    Before,
+    Faults,
+    Healed,
+}
+
+impl Phase {
+    const ALL: [Phase; 3] = [Phase::Before, Phase::Faults, Phase::Healed];
+
+    fn name(self) -> &'static str {
+        match self {
+            Phase::Before => "before",
+            Phase::Faults => "faults",
+            Phase::Healed => "healed",
+        }
+    }
+}
+
+/// How a run has ended.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct CommandRun {
+    /// From 1.
+    pub number: u64,
+    pub phase: Phase,
+    pub took: Duration,
+    /// How many requests the application sent to the nodes meanwhile.
+    pub requests: u64,
+    /// Why it did not pass, as in "exited with code 1".
+    pub failure: Option<String>,
+    /// Whether it was killed at its time limit.
+    pub has_hung: bool,
+    pub failed_tests: Vec<String>,
+    /// The last lines of its output.
+    pub last_lines: String,
+}
+
+impl CommandRun {
+    pub fn note(&self) -> Note {
+        let mut fields = vec![
+            ("run", self.number.to_string()),
+            ("phase", self.phase.name().to_owned()),
+            ("took-ns", self.took.as_nanos().to_string()),
+            ("requests", self.requests.to_string()),
+        ];
+        fields.extend(self.failure.clone().map(|failure| ("failure", failure)));
+        fields.extend(self.has_hung.then(|| ("hung", "true".into())));
+        fields.extend((!self.failed_tests.is_empty()).then(|| ("tests", self.failed_tests.join("\n"))));
+        fields.push(("last", self.last_lines.clone()));
+        NoteKind::Run.with(fields)
+    }
+
+    /// The runs that have ended, each with the time of its end.
+    pub fn all(history: &History) -> Vec<(CommandRun, Time)> {
+        let notes = fault_log::notes(history).into_iter().filter(|note| note.is(NoteKind::Run));
+        notes.filter_map(|note| Some((CommandRun::of(&note)?, note.time))).collect()
+    }
+
+    pub fn of(note: &Noted) -> Option<CommandRun> {
+        let number = |name: &str| note.field(name)?.parse::<u64>().ok();
+        Some(CommandRun {
+            number: number("run")?,
+            phase: Phase::ALL.into_iter().find(|phase| note.field("phase") == Some(phase.name()))?,
+            took: Duration::from_nanos(number("took-ns")?),
+            requests: number("requests")?,
+            failure: note.field("failure").map(str::to_owned),
+            has_hung: note.field("hung").is_some(),
+            failed_tests: note.field("tests").unwrap_or_default().lines().map(str::to_owned).collect(),
+            last_lines: note.field("last").unwrap_or_default().to_owned(),
+        })
+    }
+
+    /// How it failed, with the first few failed tests; `None` if it passed.
+    pub fn summary(&self) -> Option<String> {
+        const TESTS_MAX: usize = 5;
+        let failure = self.failure.as_ref()?;
+        let named = self.failed_tests[..self.failed_tests.len().min(TESTS_MAX)].join(", ");
+        Some(match self.failed_tests.len() {
+            0 => failure.clone(),
+            1..=TESTS_MAX => format!("{failure} (failed: {named})"),
+            all => format!("{failure} (failed: {named} and {} more)", all - TESTS_MAX),
+        })
+    }
+}

@@ -1,0 +1,67 @@
+//! Intercepts the system calls of a node that its simulated disk and its redirected connections need.
+//!
+//! A process can have only one seccomp listener, so both share it. The node's first process installs the filter just
+//! before it executes its program, and hands the listener to its subreaper, which stays free of the filter.
+
+use super::disk::whole_syncs;
+use crate::descriptors;
+use crate::redirect::Redirects;
+use crate::seccomp::Listener;
+use std::io;
+use std::os::fd::AsFd;
+use std::os::unix::net::UnixStream;
+use std::path::PathBuf;
+
+/// The subreaper's side.
+pub(super) struct Interception {
+    /// Where the node's simulated disk is mounted.
+    disk: Option<PathBuf>,
+    redirects: Redirects,
+    socket: UnixStream,
+}
+
+/// The side of the node's first process.
+pub(super) struct Filter {
+    calls: Vec<libc::c_long>,
+    socket: UnixStream,
+}
+
+/// Both sides, unless there is nothing to intercept.
+pub(super) fn prepare(
+    disk: Option<PathBuf>,
+    redirects: &Redirects,
+) -> io::Result<Option<(Interception, Filter)>> {
+    let mut calls = Vec::from_iter(disk.iter().flat_map(|_| whole_syncs::CALLS));
+    calls.extend((!redirects.is_empty()).then_some(libc::SYS_connect));
+    if calls.is_empty() {
+        return Ok(None);
+    }
+    let (socket, other_end) = UnixStream::pair()?;
+    Ok(Some((
+        Interception { disk, redirects: redirects.clone(), socket },
+        Filter { calls, socket: other_end },
+    )))
+}
+
+impl Filter {
+    /// Applies it to this process. If the kernel refuses that, the node runs without, and its subreaper learns so.
+    pub fn install(&self) -> io::Result<()> {
+        let listener = Listener::install(&self.calls).ok();
+        descriptors::send(&self.socket, listener.as_ref().map(AsFd::as_fd))
+    }
+}
+
+impl Interception {
+    /// Answers the calls in a thread that ends with this process. The node must have been started.
+    pub fn serve(self) -> io::Result<()> {
+        let listener = descriptors::receive(&self.socket)?.ok_or(io::ErrorKind::Unsupported)?;
+        let answer = move |call: &libc::seccomp_notif| match &self.disk {
+            Some(point) if libc::c_long::from(call.data.nr) != libc::SYS_connect => {
+                Some(whole_syncs::answer(call, point))
+            }
+            _ => self.redirects.answer(call),
+        };
+        let serve = move || Listener::from(listener).serve(answer);
+        std::thread::Builder::new().name("interception".into()).spawn(serve).map(drop)
+    }
+}

@@ -1,0 +1,31 @@
+//! The arguments that name an application: its command after `--`, and its workers.
+
+use super::PlanArgs;
+use crate::files::programs::is_program;
+use clap::Args;
+use std::path::Path;
+
+/// The application of `test`, `plan` and `up`.
+#[derive(Clone, Debug, Args)]
+pub(super) struct ApplicationArgs {
+    /// Shell command of a process that runs for the whole trial, such as a worker or an API server; repeatable
+    #[arg(long, value_name = "COMMAND")]
+    pub worker: Vec<String>,
+    /// Command to run against the cluster, such as your tests
+    #[arg(last = true, value_name = "COMMAND")]
+    pub command: Vec<String>,
+}
+
+impl ApplicationArgs {
+    /// Adds the application to the arguments of a trial.
+    pub fn move_into(&mut self, plan: &mut PlanArgs) {
+        // Earlier releases took the word after `--` for the campaign file.
+        if let ([word], None) = (&self.command[..], &plan.file)
+            && (word.ends_with(".toml") || Path::new(word).is_file() && !is_program(Path::new(word)))
+        {
+            plan.file = self.command.pop().map(Into::into);
+        }
+        plan.selection.command = std::mem::take(&mut self.command);
+        plan.selection.workers = std::mem::take(&mut self.worker);
+    }
+}

@@ -1,0 +1,126 @@
+//! The environment variables by which an application finds the cluster.
+
+use super::protocol::TRIAL_VARIABLE;
+use crate::settings::application::{Application, Variable};
+use elenchus_host::redirect::Redirects;
+use elenchus_systems::described::gateway::Gateway;
+use elenchus_systems::exec::Node;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::path::Path;
+
+/// How the processes of an application differ from those that the user starts.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Environment {
+    /// The variables that the known system or the campaign declares.
+    pub declared: BTreeMap<String, String>,
+    /// Those that every cluster has.
+    pub general: BTreeMap<String, String>,
+    /// Those that would lead a driver elsewhere.
+    pub unset: Vec<String>,
+    pub redirects: Redirects,
+}
+
+impl Environment {
+    pub(super) fn of(application: &Application, gateway: &Gateway, trial: &Path) -> Environment {
+        let mut declared = BTreeMap::new();
+        let mut unset = Vec::new();
+        for (name, variable) in &application.env {
+            match variable {
+                Variable::Text(text) => _ = declared.insert(name.clone(), gateway.fill(text)),
+                Variable::IsSet(_) => unset.push(name.clone()),
+            }
+        }
+        let mut general = of_nodes(&gateway.nodes);
+        general.insert(TRIAL_VARIABLE.into(), trial.to_string_lossy().into_owned());
+        if let Ok(program) = std::env::current_exe() {
+            general.insert("ELENCHUS".into(), program.to_string_lossy().into_owned());
+            // `elenchus fault` must work in a test, even if the user has started this program by its path.
+            let mut path =
+                Vec::from_iter(std::env::split_paths(&std::env::var_os("PATH").unwrap_or_default()));
+            path.extend(program.parent().map(Path::to_owned));
+            general.extend(
+                std::env::join_paths(path).ok().and_then(|it| Some(("PATH".into(), it.into_string().ok()?))),
+            );
+        }
+        // Go would take the result of a repeated test from its cache, without running it.
+        let go_flags = std::env::var("GOFLAGS").unwrap_or_default();
+        if application.command.iter().flat_map(|word| word.split_whitespace()).any(runs_go)
+            && !go_flags.contains("-count")
+        {
+            general.insert("GOFLAGS".into(), format!("{go_flags} -count=1").trim_start().to_owned());
+        }
+        Environment { declared, general, unset, redirects: gateway.redirects.clone() }
+    }
+
+    pub fn variables(&self) -> Vec<(String, String)> {
+        self.general.clone().into_iter().chain(self.declared.clone()).collect()
+    }
+
+    /// Says which of the user's own variables are replaced, if any. Their values may be secrets.
+    pub fn overridden(&self) -> Option<String> {
+        let differs = |(name, value): &(&String, &String)| {
+            std::env::var_os(name).is_some_and(|own| own != value.as_str())
+        };
+        let replaced = self.declared.iter().filter(differs).map(|(name, _)| name);
+        let removed = self.unset.iter().filter(|name| std::env::var_os(name).is_some());
+        let names = Vec::from_iter(replaced.chain(removed).map(String::as_str));
+        (!names.is_empty()).then(|| {
+            format!(
+                "note: overriding {} from your environment, so that the trial's own cluster is used",
+                names.join(", ")
+            )
+        })
+    }
+
+    /// Says which of the user's variables stay, although they name a server of the cluster's kind.
+    pub fn other_servers(&self) -> Option<String> {
+        let kinds = Vec::from_iter(self.declared.values().filter_map(|url| server_kind(url)));
+        let is_kept = |name: &String| !self.declared.contains_key(name) && !self.unset.contains(name);
+        let own = std::env::vars_os()
+            .filter_map(|(name, url)| Some((name.into_string().ok()?, url.into_string().ok()?)));
+        let others = own.filter(|(name, url)| {
+            is_kept(name) && server_kind(url).is_some_and(|kind| kinds.contains(&kind))
+        });
+        let names = Vec::from_iter(others.map(|(name, _)| name));
+        (!names.is_empty()).then(|| {
+            format!(
+                "warning: the command gets {} from your environment, which may lead it to another server; to replace \
+                 such a variable, declare it in [application.env]",
+                names.join(", ")
+            )
+        })
+    }
+}
+
+/// The beginning of a URL's scheme, in which `redis` and `rediss`, or `postgres` and `postgresql+psycopg`, agree.
+/// HTTP says nothing about the server.
+fn server_kind(url: &str) -> Option<&str> {
+    url.split_once("://")?.0.get(..4).filter(|kind| *kind != "http")
+}
+
+fn runs_go(word: &str) -> bool {
+    ["go", "gotestsum", "make"].contains(&word.rsplit('/').next().unwrap_or(word))
+}
+
+/// `ELENCHUS_NODES`, `ELENCHUS_ADDRESSES`, and for each node `ELENCHUS_N1` and `ELENCHUS_N1_PORTNAME`.
+fn of_nodes(nodes: &[Node]) -> BTreeMap<String, String> {
+    let variable = |name: &str| {
+        let plain = |c: char| if c.is_ascii_alphanumeric() { c.to_ascii_uppercase() } else { '_' };
+        format!("ELENCHUS_{}", String::from_iter(name.chars().map(plain)))
+    };
+    let mut variables = BTreeMap::new();
+    for node in nodes {
+        for (port, address) in &node.addresses {
+            variables.insert(variable(&format!("{}_{port}", node.name)), address.clone());
+        }
+        let main = node.addresses.get("client").or(node.addresses.values().next());
+        variables.extend(main.map(|address| (variable(&node.name), address.clone())));
+    }
+    let names = Vec::from_iter(nodes.iter().map(|node| node.name.as_str()));
+    let addresses =
+        Vec::from_iter(nodes.iter().filter_map(|node| node.addresses.get("client")).map(String::as_str));
+    variables.insert(variable("nodes"), names.join(","));
+    variables.insert(variable("addresses"), addresses.join(","));
+    variables
+}

@@ -1,0 +1,172 @@
+//! An application as the workload: its command, its workers, and the faults that it requests
+//! (`docs/guides/your-tests.md`).
+//!
+//! | module | what it does |
+//! |---|---|
+//! | `phases` | when the command runs |
+//! | `command` | runs it once, as the client of the trial |
+//! | `output`, `failed_tests` | keep and show what it prints; find the tests that failed |
+//! | `environment` | the variables by which it finds the cluster |
+//! | `workers` | starts its long-running processes |
+//! | `control`, `protocol` | serve `elenchus fault` and `elenchus up`; their messages and socket |
+
+mod command;
+mod control;
+mod environment;
+mod failed_tests;
+mod output;
+mod phases;
+pub(crate) mod protocol;
+mod workers;
+
+pub(super) use phases::drive;
+
+use super::Failed;
+use super::any_workload::AnyWorkload;
+use super::context::Trial;
+use super::event_loop::FaultRequests;
+use super::live::{LiveCluster, LiveWorld};
+use super::startup::start_timeout;
+use command::Command;
+use elenchus_core::client::Connector;
+use elenchus_core::cluster::Cluster;
+use elenchus_core::command_run::COMMAND;
+use elenchus_core::note::NoteKind;
+use elenchus_core::process::NodeId;
+use elenchus_host::local::Exits;
+use elenchus_host::local::outside::Outside;
+use elenchus_host::machines::OutsideMachines;
+use elenchus_systems::described::DescribedSystem;
+use elenchus_systems::described::gateway::Gateway;
+use environment::Environment;
+use futures_util::future::{join, join_all};
+use std::cell::Cell;
+use std::path::PathBuf;
+use std::rc::Rc;
+use std::time::Duration;
+use tokio::sync::mpsc::unbounded_channel;
+use tokio::time::{sleep, timeout};
+
+/// How long the proxy may take to notice that a node listens again.
+const REOPENING_TIME: Duration = Duration::from_millis(60);
+const LEADER_PAUSE: Duration = Duration::from_millis(50);
+
+/// The application of a running trial.
+pub(super) struct Application {
+    /// The trial's directory, as an absolute path.
+    folder: PathBuf,
+    gateway: Gateway,
+    environment: Environment,
+    cluster: Rc<LiveCluster>,
+    workers: Rc<LiveCluster>,
+    command: Command,
+    requests: Rc<FaultRequests>,
+    faults: control::RequestedFaults,
+    start_timeout: Duration,
+    /// Whether `elenchus up` wants the trial to end.
+    is_stopped: Cell<bool>,
+}
+
+impl Application {
+    /// Opens the ports for the trial's application, and starts nothing yet. It must be called inside the runtime.
+    pub fn new(
+        trial: &Trial<'_>,
+        system: &DescribedSystem,
+        cluster: Rc<LiveCluster>,
+        outside: Outside,
+    ) -> Result<Rc<Application>, String> {
+        let plan = &trial.plan;
+        let (spec, proxy) =
+            plan.application.as_ref().zip(trial.proxy.as_ref()).expect("the plan has an application");
+        let folder = std::path::absolute(trial.folder).map_err(|error| error.to_string())?;
+        let gateway =
+            system.open_gateway(&plan.nodes, proxy, &outside.network).map_err(|why| why.to_string())?;
+        let environment = Environment::of(spec, &gateway, &folder);
+
+        let (supervisor, exits) = outside.supervisor.connect().map_err(|error| error.to_string())?;
+        let (exits_of_command, exits_of_workers) = split(exits);
+        let machines = OutsideMachines::new(supervisor.clone(), exits_of_workers);
+        let system = workers::Workers::new(spec, &environment, &folder, outside.network, outside.is_busy);
+        let workers = workers::cluster(plan, system, machines, &folder)?;
+        let command = Command::new(plan, &environment, &folder, supervisor, exits_of_command)?;
+        Ok(Rc::new(Application {
+            folder,
+            gateway,
+            environment,
+            cluster,
+            workers: Rc::new(workers),
+            command,
+            requests: Rc::default(),
+            faults: control::RequestedFaults::default(),
+            start_timeout: start_timeout(plan),
+            is_stopped: Cell::new(false),
+        }))
+    }
+
+    /// The client of the trial, whose operations are the runs of the command.
+    pub fn connector(self: &Rc<Self>) -> Rc<dyn Connector> {
+        Rc::new(command::Launcher(self.clone()))
+    }
+
+    /// Lets the world inject faults into the workers, and record what the application does.
+    pub fn attach(&self, world: &mut LiveWorld<AnyWorkload>) {
+        world.attach_workers(self.workers.clone());
+        self.command.record_with(world.recorder());
+        self.requests.wake_with(world.waker());
+    }
+
+    /// Ends all its processes, before the nodes stop.
+    pub async fn stop(&self) {
+        protocol::remove_socket(&self.folder);
+        self.workers.end_restarts();
+        join(self.command.kill(), self.workers.stop_all()).await;
+    }
+
+    async fn start_workers(&self) -> Result<(), Failed> {
+        workers::check_ports(&self.command.application, &self.workers).await.map_err(Failed::Node)?;
+        workers::start(&self.workers, self.start_timeout).await.map_err(Failed::Node)
+    }
+
+    /// Waits until the nodes and the workers are ready again after their faults. Returns those that are not.
+    async fn await_recovery(&self) -> Vec<String> {
+        let mut not_ready = self.cluster.await_restarts(self.start_timeout).await;
+        sleep(REOPENING_TIME).await;
+        not_ready.extend(self.workers.await_restarts(self.start_timeout).await);
+        not_ready.iter().map(ToString::to_string).collect()
+    }
+
+    /// Records the workers that keep exiting. The command may pass without them.
+    async fn note_crash_loops(&self) {
+        let check = async |worker: &NodeId| {
+            if !workers::stays_up(&self.workers, worker).await {
+                self.command.record(NoteKind::CrashLoop.with(vec![("node", worker.to_string())]));
+            }
+        };
+        join_all(self.workers.instances().iter().map(check)).await;
+    }
+
+    /// Waits for at most this long until the cluster has a leader, if it can have one.
+    async fn await_leader(&self, limit: Duration) {
+        let elected = async {
+            while self.cluster.has_leader_probe() && self.cluster.leaders().await.is_err() {
+                sleep(LEADER_PAUSE).await;
+            }
+        };
+        // Whatever needs the leader then fails, and says why.
+        let _ = timeout(limit, elected).await;
+    }
+}
+
+/// The exits of the command, and those of the workers.
+fn split(mut exits: Exits) -> (Exits, Exits) {
+    let (to_command, of_command) = unbounded_channel();
+    let (to_workers, of_workers) = unbounded_channel();
+    tokio::spawn(async move {
+        while let Some(exit) = exits.recv().await {
+            let receiver = if exit.node.as_str() == COMMAND { &to_command } else { &to_workers };
+            // The receivers are gone only after the end of the trial.
+            let _ = receiver.send(exit);
+        }
+    });
+    (of_command, of_workers)
+}

@@ -1,0 +1,113 @@
+//! The table `[application]`: a command as the workload, its workers, and how they find the cluster.
+
+use super::quantity::Span;
+use elenchus_nemeses::FaultKind;
+use serde::{Deserialize, Deserializer, Serialize};
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+/// The top-level keys that only Elenchus's own workloads use, beside the options of single workloads.
+const WORKLOAD_KEYS: [&str; 17] = [
+    "workload",
+    "concurrency",
+    "rate",
+    "timeout",
+    "session-isolation",
+    "consistency",
+    "fail-fast",
+    "require-recovery",
+    "require-progress",
+    "tolerates",
+    "progress-within",
+    "final-restart",
+    "ok-min",
+    "silence-max",
+    "soft-time-limit",
+    "key-prefix",
+    "leave-running",
+];
+
+pub(crate) fn is_workload_key(name: &str) -> bool {
+    WORKLOAD_KEYS.contains(&name) || super::workloads::option(name).is_some()
+}
+
+/// `[application]`. A plan has the same, with every choice made.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case", deny_unknown_fields, default)]
+pub(crate) struct Application {
+    /// The program and its arguments; empty for a cluster that only stays up.
+    pub command: Vec<String>,
+    /// The working directory of the command and the workers.
+    pub directory: PathBuf,
+    /// How long one run may take.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub timeout: Option<Span>,
+    /// A file or a directory with JUnit XML, in addition to the usual places.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub junit: Option<PathBuf>,
+    pub env: BTreeMap<String, Variable>,
+    pub worker: BTreeMap<String, Worker>,
+    /// The faults that `elenchus fault` can inject only if the trial is prepared for them.
+    #[serde(deserialize_with = "fault_kinds")]
+    pub on_demand: Vec<FaultKind>,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(untagged, expecting = "expected a string in quotes, or false to unset the variable")]
+pub(crate) enum Variable {
+    /// A text with placeholders.
+    Text(String),
+    /// Only `false` is allowed.
+    IsSet(bool),
+}
+
+/// `[application.worker.NAME]`: a process that runs for the whole trial.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Worker {
+    pub command: WorkerCommand,
+    /// By default, it is ready once it stops using the CPU.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ready: Option<WorkerReady>,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(untagged, expecting = "expected a shell command in quotes, or a list of words")]
+pub(crate) enum WorkerCommand {
+    Shell(String),
+    Words(Vec<String>),
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum WorkerReady {
+    /// This address accepts connections.
+    Tcp(std::net::SocketAddrV4),
+    /// Its output has this text.
+    Log(String),
+}
+
+impl WorkerCommand {
+    pub fn words(&self) -> Vec<String> {
+        match self {
+            WorkerCommand::Shell(script) => vec!["sh".into(), "-c".into(), script.clone()],
+            WorkerCommand::Words(words) => words.clone(),
+        }
+    }
+}
+
+/// A list, or a text with commas, as `--set` gives it.
+fn fault_kinds<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<FaultKind>, D::Error> {
+    #[derive(Deserialize)]
+    #[serde(untagged, expecting = "expected the names of faults, such as [\"power\"]")]
+    enum Names {
+        Text(String),
+        List(Vec<String>),
+    }
+    let text = match Names::deserialize(deserializer)? {
+        Names::Text(text) => text,
+        Names::List(names) => names.join(","),
+    };
+    let names = text.split(',').map(str::trim).filter(|name| !name.is_empty());
+    names.map(|name| name.parse().map_err(serde::de::Error::custom)).collect()
+}

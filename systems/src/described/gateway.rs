@@ -1,0 +1,121 @@
+//! Leads the connections of an application, and those between roles, through the proxy of the fault `connections`.
+
+use super::DescribedSystem;
+use super::description::ClusterDescription;
+use super::reachable::addresses;
+use super::template::NodeVariables;
+use crate::exec;
+use crate::proxy::{ConnectionProxy, Entrance, Forwarded};
+use elenchus_core::outcome::Cause;
+use elenchus_core::process::NodeId;
+use elenchus_host::local::network::Network;
+use elenchus_host::redirect::Redirects;
+use std::collections::BTreeMap;
+use std::net::Ipv4Addr;
+
+/// A loopback port on the user's network for every port of every node.
+pub struct Gateway {
+    pub nodes: Vec<exec::Node>,
+    /// Leads a driver that learns the nodes' own addresses to those ports.
+    pub redirects: Redirects,
+    description: ClusterDescription,
+    variables: Vec<NodeVariables>,
+    routes: Vec<Forwarded>,
+}
+
+impl Gateway {
+    /// A text with the placeholders of the first instance that accepts clients.
+    pub fn fill(&self, text: &str) -> String {
+        self.description.fill(text, 0, &self.variables)
+    }
+
+    /// How many requests have passed so far.
+    pub fn requests(&self) -> u64 {
+        self.routes.iter().map(Forwarded::requests).sum()
+    }
+}
+
+impl DescribedSystem {
+    /// Forwards ports of the `user`'s network to these nodes.
+    #[doc(hidden)]
+    pub fn open_gateway(
+        &self,
+        nodes: &[NodeId],
+        proxy: &ConnectionProxy,
+        user: &Network,
+    ) -> Result<Gateway, Cause> {
+        let entrance = Entrance { network: Some(user.clone()), ip: Ipv4Addr::LOCALHOST };
+        let mut variables = self.variables.clone();
+        let mut redirects = Redirects::default();
+        let mut routes = Vec::new();
+        for (instance, variables) in self.nodes.iter().zip(&mut variables) {
+            for port in variables.ports.values_mut() {
+                let address = format!("{}:{port}", variables.ip);
+                let route = proxy.forward(&self.target_of(instance), &address, entrance.clone(), None)?;
+                *port = route.address().port();
+                redirects.add(&address, *port);
+                routes.push(route);
+            }
+            variables.ip = Ipv4Addr::LOCALHOST.to_string();
+        }
+        let reachable = |node: &NodeId| {
+            let is_on_node = |it: &&NodeVariables| self.description.node_of(&NodeId::new(&it.node)) == *node;
+            let instances = Vec::from_iter(variables.iter().filter(is_on_node));
+            exec::Node {
+                name: node.to_string(),
+                ip: Ipv4Addr::LOCALHOST.to_string(),
+                addresses: addresses(&instances),
+            }
+        };
+        let nodes = nodes.iter().map(reachable).collect();
+        Ok(Gateway { nodes, redirects, description: self.description.clone(), variables, routes })
+    }
+
+    /// Where the connections of each instance to other roles go instead. `networks` are those of the nodes.
+    ///
+    /// The proxy listens on the caller's own node, and connects from there. So both sides see the usual source address,
+    /// and partitions and packet faults still apply.
+    #[doc(hidden)]
+    pub fn proxy_roles(
+        &self,
+        proxy: &ConnectionProxy,
+        networks: &BTreeMap<NodeId, Network>,
+    ) -> Result<BTreeMap<NodeId, Redirects>, Cause> {
+        let mut all = BTreeMap::new();
+        for (caller, own) in self.nodes.iter().zip(&self.variables) {
+            let (Some(network), Ok(ip)) = (networks.get(&caller.node()), own.ip.parse()) else { continue };
+            let entrance = Entrance { network: Some(network.clone()), ip };
+            let redirects: &mut Redirects = all.entry(caller.clone()).or_default();
+            for (callee, address) in self.addresses_of_other_roles(caller) {
+                let route =
+                    proxy.forward(&self.target_of(callee), &address, entrance.clone(), Some(network))?;
+                redirects.add_to(&address, route.address());
+            }
+        }
+        Ok(all)
+    }
+
+    /// The addresses at which an instance can reach those of other roles. On its own node, that includes loopback.
+    fn addresses_of_other_roles(&self, caller: &NodeId) -> Vec<(&NodeId, String)> {
+        let mut all = Vec::new();
+        let role = self.description.role_of(caller);
+        for (callee, variables) in self.nodes.iter().zip(&self.variables) {
+            for port in variables.ports.values().filter(|_| self.description.role_of(callee) != role) {
+                all.push((callee, format!("{}:{port}", variables.ip)));
+                if callee.node() == caller.node() {
+                    all.push((callee, format!("{}:{port}", Ipv4Addr::LOCALHOST)));
+                }
+            }
+        }
+        all
+    }
+
+    /// The name under which the proxy knows an instance. Clients know only nodes.
+    fn target_of(&self, instance: &NodeId) -> NodeId {
+        if self.description.has_clients(instance) {
+            self.description.node_of(instance)
+        } else {
+            instance.clone()
+        }
+    }
+}
