@@ -28,6 +28,8 @@
 
 #[doc(hidden)]
 pub mod access;
+#[doc(hidden)]
+pub mod application_call;
 pub mod budget;
 pub mod checker;
 pub mod client;

@@ -54,6 +54,8 @@ kinds! {
     Run = "run-ended",
     /// `elenchus fault` has asked for the `fault` with this id, or for one that was `refused` for this reason.
     Requested = "requested",
+    /// The application has made calls of one name. `application_call` has the fields.
+    Call = "application-call",
     /// The worker `node` has kept exiting after all faults were healed.
     CrashLoop = "crash-loop",
 

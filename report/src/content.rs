@@ -17,6 +17,7 @@ use elenchus_checkers::losses::Losses;
 use elenchus_checkers::revisions::Chart;
 use elenchus_checkers::story::Story;
 use elenchus_checkers::transactions::witness::{self, Witness};
+use elenchus_core::application_call::ApplicationCall;
 use elenchus_core::command_run::CommandRun;
 use elenchus_core::event::Index;
 use elenchus_core::fault_log;
@@ -84,6 +85,8 @@ pub struct Content {
     pub diagram: Option<String>,
     /// The diagram of the messages between Maelstrom nodes (SVG).
     pub messages: Option<String>,
+    /// The distinct calls of that application.
+    pub calls: Vec<ApplicationCall>,
     /// The command line that runs the trial again.
     pub again: Option<String>,
     /// The trial's plan, key by key.
@@ -218,6 +221,7 @@ impl Content {
             texts,
             faults,
             runs: CommandRun::all(history),
+            calls: ApplicationCall::all(history),
             leaders: leaders(&notes),
             events: cluster_events(&notes),
             logs: folder.logs.clone(),

@@ -133,7 +133,9 @@ fn term(note: &Noted) -> Option<&str> {
 pub fn cluster_events(notes: &[Noted]) -> Vec<ClusterEvent> {
     let event = |note: &Noted| ClusterEvent { time: note.time.0, kind: note.f.clone(), text: words(note) };
     // The proofs of the faults say which crash points hit, and runs have their own section.
-    let is_shown = |note: &&Noted| !note.is(NoteKind::CrashPoints) && !note.is(NoteKind::Run);
+    let is_shown = |note: &&Noted| {
+        ![NoteKind::CrashPoints, NoteKind::Run, NoteKind::Call].into_iter().any(|kind| note.is(kind))
+    };
     notes.iter().filter(is_shown).map(event).collect()
 }
 

@@ -13,7 +13,7 @@
 //! | `isolation` | the classes of anomalies, and the isolation levels |
 //! | `diagram` | the causes of a shrunk violation |
 //! | `logs` | stack traces, and what the nodes logged around the anomaly |
-//! | `runs` | the runs of an application's command, between the faults |
+//! | `runs`, `calls` | the runs of an application's command, between the faults; its calls to the cluster |
 //! | `charts` | plots of latency, rates and open operations |
 //! | `timeline` | the interactive timeline |
 //! | `scenarios` | the scenarios that ran, and those that were left out |
@@ -22,6 +22,7 @@
 //! | `parts` | tables, legends and coordinates |
 
 mod anomaly;
+mod calls;
 pub mod charts;
 mod data;
 mod diagram;
@@ -70,6 +71,7 @@ pub fn render(content: &Content, pictures: &[String], failures: &[MissingPicture
                     (anomaly::render(content))
                     (diagram::render(content))
                     (runs::render(content))
+                    (calls::render(content))
                     (logs::traces(content))
                     (logs::render(content))
                     (Visible(isolation::render(content)))
@@ -119,6 +121,9 @@ fn header(content: &Content) -> Markup {
             }
             @if !content.runs.is_empty() {
                 a href="#runs" { "Runs" }
+            }
+            @if !content.calls.is_empty() {
+                a href="#calls" { "Calls" }
             }
             @if content.isolation.is_some() {
                 a href="#isolation" { "Isolation" }

@@ -91,7 +91,7 @@ fn run_cells(first: &CommandRun, last: u64) -> Markup {
     };
     let is_decisive = first.failure.is_some() && first.phase != Phase::Faults;
     html! {
-        th scope="row" { @if last > first.number { "runs " (first.number) " to " (last) } @else { "run " (first.number) } (phase) }
+        th scope="row" class="kind" { @if last > first.number { "runs " (first.number) " to " (last) } @else { "run " (first.number) } (phase) }
         td.wide {
             details open[is_decisive] {
                 summary {

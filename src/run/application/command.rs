@@ -185,14 +185,14 @@ impl Command {
 impl Application {
     /// Runs the command, records how it ended, and heals the faults that it has left.
     async fn run_command(&self, number: u64) -> Outcome<Value> {
-        let requests_before = self.gateway.requests();
+        let requests_before = self.requests_sent();
         let mut run = self.command.run(number).await.unwrap_or_else(|why| CommandRun {
             number,
             phase: self.command.phase.get(),
             failure: Some(format!("could not be run: {why}")),
             ..CommandRun::default()
         });
-        run.requests = self.gateway.requests() - requests_before;
+        run.requests = self.requests_sent() - requests_before;
         self.command.has_passed.set(run.failure.is_none());
         self.command.record(run.note());
         // The history has any error.

@@ -28,6 +28,7 @@ use super::event_loop::FaultRequests;
 use super::live::{LiveCluster, LiveWorld};
 use super::startup::start_timeout;
 use command::Command;
+use elenchus_core::application_call::ApplicationCall;
 use elenchus_core::client::Connector;
 use elenchus_core::cluster::Cluster;
 use elenchus_core::command_run::COMMAND;
@@ -41,6 +42,7 @@ use elenchus_systems::described::gateway::Gateway;
 use environment::Environment;
 use futures_util::future::{join, join_all};
 use std::cell::Cell;
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::rc::Rc;
 use std::time::Duration;
@@ -55,7 +57,9 @@ const LEADER_PAUSE: Duration = Duration::from_millis(50);
 pub(super) struct Application {
     /// The trial's directory, as an absolute path.
     folder: PathBuf,
+    /// That of the command.
     gateway: Gateway,
+    worker_gateways: BTreeMap<NodeId, Gateway>,
     environment: Environment,
     cluster: Rc<LiveCluster>,
     workers: Rc<LiveCluster>,
@@ -79,19 +83,29 @@ impl Application {
         let (spec, proxy) =
             plan.application.as_ref().zip(trial.proxy.as_ref()).expect("the plan has an application");
         let folder = std::path::absolute(trial.folder).map_err(|error| error.to_string())?;
-        let gateway =
-            system.open_gateway(&plan.nodes, proxy, &outside.network).map_err(|why| why.to_string())?;
+        let open_gateway =
+            || system.open_gateway(&plan.nodes, proxy, &outside.network).map_err(|why| why.to_string());
+        let gateway = open_gateway()?;
         let environment = Environment::of(spec, &gateway, &folder);
+        let mut worker_gateways = BTreeMap::new();
+        let mut worker_environments = BTreeMap::new();
+        for worker in plan.workers() {
+            let own = open_gateway()?;
+            worker_environments.insert(worker.clone(), Environment::of(spec, &own, &folder));
+            worker_gateways.insert(worker, own);
+        }
 
         let (supervisor, exits) = outside.supervisor.connect().map_err(|error| error.to_string())?;
         let (exits_of_command, exits_of_workers) = split(exits);
         let machines = OutsideMachines::new(supervisor.clone(), exits_of_workers);
-        let system = workers::Workers::new(spec, &environment, &folder, outside.network, outside.is_busy);
+        let system =
+            workers::Workers::new(spec, worker_environments, &folder, outside.network, outside.is_busy);
         let workers = workers::cluster(plan, system, machines, &folder)?;
         let command = Command::new(plan, &environment, &folder, supervisor, exits_of_command)?;
         Ok(Rc::new(Application {
             folder,
             gateway,
+            worker_gateways,
             environment,
             cluster,
             workers: Rc::new(workers),
@@ -120,6 +134,17 @@ impl Application {
         protocol::remove_socket(&self.folder);
         self.workers.end_restarts();
         join(self.command.kill(), self.workers.stop_all()).await;
+    }
+
+    /// How many requests the command and the workers have sent so far.
+    fn requests_sent(&self) -> u64 {
+        self.worker_gateways.values().chain([&self.gateway]).map(Gateway::requests).sum()
+    }
+
+    fn calls(&self) -> Vec<ApplicationCall> {
+        let of_workers =
+            self.worker_gateways.iter().flat_map(|(worker, gateway)| gateway.calls(worker.as_str()));
+        self.gateway.calls(COMMAND).into_iter().chain(of_workers).collect()
     }
 
     async fn start_workers(&self) -> Result<(), Failed> {

@@ -52,6 +52,7 @@ pub(in crate::run) fn drive(
         Some(()) => driver.test()?,
     };
     driver.runner.heal_all()?;
+    application.calls().iter().try_for_each(|call| driver.runner.note(&call.note()))?;
     drop(driver);
     progress.finish();
     Ok(end)
@@ -149,7 +150,7 @@ impl Driver<'_> {
 
     /// A command that has not reached the cluster may be writing to another database.
     fn is_worth_repeating(&self) -> bool {
-        self.has_passed() && self.application.gateway.requests() > 0
+        self.has_passed() && self.application.requests_sent() > 0
     }
 
     fn has_passed(&self) -> bool {

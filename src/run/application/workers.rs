@@ -38,7 +38,7 @@ const QUOTED_MAX: usize = 600;
 pub(super) struct Workers {
     workers: BTreeMap<String, Worker>,
     directory: PathBuf,
-    environment: Environment,
+    environments: BTreeMap<NodeId, Environment>,
     output: Box<dyn Fn(&NodeId) -> PathBuf>,
     network: Network,
     is_busy: Arc<dyn Fn() -> bool>,
@@ -49,7 +49,7 @@ pub(super) struct Workers {
 impl Workers {
     pub fn new(
         application: &Application,
-        environment: &Environment,
+        environments: BTreeMap<NodeId, Environment>,
         folder: &Path,
         network: Network,
         is_busy: Arc<dyn Fn() -> bool>,
@@ -57,7 +57,7 @@ impl Workers {
         Workers {
             workers: application.worker.clone(),
             directory: application.directory.clone(),
-            environment: environment.clone(),
+            environments,
             output: Box::new(output(folder)),
             network,
             is_busy,
@@ -97,7 +97,12 @@ impl System for Workers {
         let size = (self.output)(worker).metadata().map_or(0, |output| output.len());
         self.output_before.borrow_mut().insert(worker.clone(), size);
         let argv = self.workers[worker.as_str()].command.words();
-        Spawn { argv, env: self.environment.variables(), cwd: Some(self.directory.clone()), user: None }
+        Spawn {
+            argv,
+            env: self.environments[worker].variables(),
+            cwd: Some(self.directory.clone()),
+            user: None,
+        }
     }
 
     fn ready<'a>(&'a self, worker: &'a NodeId) -> LocalFuture<'a, Result<(), Cause>> {
@@ -133,8 +138,10 @@ pub(super) fn cluster(
     own_plan.scenarios = None;
     // An audit would put a file for assertions into the user's directory.
     own_plan.audit = None;
-    let Environment { redirects, unset, .. } = workers.environment.clone();
-    let redirects = own_plan.nodes.iter().map(|worker| (worker.clone(), redirects.clone())).collect();
+    let redirects =
+        workers.environments.iter().map(|(worker, own)| (worker.clone(), own.redirects.clone())).collect();
+    // All lack the same variables.
+    let unset = workers.environments.values().next().map(|first| first.unset.clone()).unwrap_or_default();
     let cluster = LiveCluster::new(&own_plan, Rc::new(workers), Rc::new(machines), folder, output(folder))?;
     Ok(cluster.with_restarts(own_plan.nodes).with_redirects(redirects).without_variables(unset))
 }

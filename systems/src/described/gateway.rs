@@ -5,7 +5,8 @@ use super::description::ClusterDescription;
 use super::reachable::addresses;
 use super::template::NodeVariables;
 use crate::exec;
-use crate::proxy::{ConnectionProxy, Entrance, Forwarded};
+use crate::proxy::{CallLog, ConnectionProxy, Entrance, Forwarded};
+use elenchus_core::application_call::ApplicationCall;
 use elenchus_core::outcome::Cause;
 use elenchus_core::process::NodeId;
 use elenchus_host::local::network::Network;
@@ -13,7 +14,8 @@ use elenchus_host::redirect::Redirects;
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 
-/// A loopback port on the user's network for every port of every node.
+/// A loopback port on the user's network for every port of every node. Each process of an application has its own, which
+/// tells its calls apart.
 pub struct Gateway {
     pub nodes: Vec<exec::Node>,
     /// Leads a driver that learns the nodes' own addresses to those ports.
@@ -21,12 +23,18 @@ pub struct Gateway {
     description: ClusterDescription,
     variables: Vec<NodeVariables>,
     routes: Vec<Forwarded>,
+    calls: CallLog,
 }
 
 impl Gateway {
     /// A text with the placeholders of the first instance that accepts clients.
     pub fn fill(&self, text: &str) -> String {
         self.description.fill(text, 0, &self.variables)
+    }
+
+    /// The distinct calls that have passed so far.
+    pub fn calls(&self, caller: &str) -> Vec<ApplicationCall> {
+        self.calls.calls(caller)
     }
 
     /// How many requests have passed so far.
@@ -44,7 +52,9 @@ impl DescribedSystem {
         proxy: &ConnectionProxy,
         user: &Network,
     ) -> Result<Gateway, Cause> {
-        let entrance = Entrance { network: Some(user.clone()), ip: Ipv4Addr::LOCALHOST };
+        let calls = CallLog::default();
+        let entrance =
+            Entrance { network: Some(user.clone()), ip: Ipv4Addr::LOCALHOST, calls: Some(calls.clone()) };
         let mut variables = self.variables.clone();
         let mut redirects = Redirects::default();
         let mut routes = Vec::new();
@@ -68,7 +78,7 @@ impl DescribedSystem {
             }
         };
         let nodes = nodes.iter().map(reachable).collect();
-        Ok(Gateway { nodes, redirects, description: self.description.clone(), variables, routes })
+        Ok(Gateway { nodes, redirects, description: self.description.clone(), variables, routes, calls })
     }
 
     /// Where the connections of each instance to other roles go instead. `networks` are those of the nodes.
@@ -84,7 +94,7 @@ impl DescribedSystem {
         let mut all = BTreeMap::new();
         for (caller, own) in self.nodes.iter().zip(&self.variables) {
             let (Some(network), Ok(ip)) = (networks.get(&caller.node()), own.ip.parse()) else { continue };
-            let entrance = Entrance { network: Some(network.clone()), ip };
+            let entrance = Entrance { network: Some(network.clone()), ip, calls: None };
             let redirects: &mut Redirects = all.entry(caller.clone()).or_default();
             for (callee, address) in self.addresses_of_other_roles(caller) {
                 let route =

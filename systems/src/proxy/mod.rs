@@ -1,21 +1,25 @@
 //! The TCP proxy between the clients and the nodes, which injects the fault `connections`. With a [`Dialer`], it also
 //! leads to nodes that this machine has no route to.
 //!
-//! It listens on loopback, once for each address of a node, and knows no protocol. It runs in its own
+//! It listens on loopback, once for each address of a node, and changes no bytes. It runs in its own
 //! thread, so that it neither waits for the event loop nor delays it.
 //!
 //! | module | purpose |
 //! |---|---|
 //! | `route` | accepts the connections to one address |
 //! | `relay` | forwards one connection, and disrupts it |
+//! | `calls`, `call_log` | name the calls of an application; count them |
 //! | `faults` | the fault in force on a node, and the requests that it has affected |
 
+mod call_log;
+mod calls;
 mod faults;
 mod relay;
 mod route;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use call_log::CallLog;
 pub(crate) use route::{Access, Endpoint, Entrance, Forwarded};
 
 use elenchus_core::cluster::HeldBack;

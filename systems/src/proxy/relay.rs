@@ -3,10 +3,11 @@
 //! Each side receives a prefix of what the other sent. A stream that lost bytes always ends with a reset:
 //! after an orderly close, a truncated message could pass for a complete one.
 
+use super::calls::Side;
 use super::faults::{Fate, Hold, NodeFaults, Part};
 use std::future::pending;
 use std::io;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -36,14 +37,14 @@ impl From<io::Error> for Stop {
     }
 }
 
-/// Forwards until both sides have closed, and adds the client's requests to `count`.
+/// Forwards until both sides have closed, and shows `watch` what each sends.
 pub(super) async fn relay(
     mut client: TcpStream,
     mut node: TcpStream,
     faults: &NodeFaults,
-    count: &AtomicU64,
+    watch: &(impl Fn(Side, &[u8]) + Sync),
 ) {
-    match forward(&mut client, &mut node, faults, count).await {
+    match forward(&mut client, &mut node, faults, watch).await {
         Ok(()) => {}
         Err(Stop::Broken) => reset([client, node]),
         Err(Stop::Fault { request, part, is_silent, hold }) => {
@@ -75,7 +76,7 @@ async fn forward(
     client: &mut TcpStream,
     node: &mut TcpStream,
     faults: &NodeFaults,
-    count: &AtomicU64,
+    watch: &(impl Fn(Side, &[u8]) + Sync),
 ) -> Result<(), Stop> {
     client.set_nodelay(true)?;
     node.set_nodelay(true)?;
@@ -90,8 +91,8 @@ async fn forward(
                 let _ = to_node.shutdown().await;
                 return Ok(());
             }
-            count.fetch_add(1, Ordering::Relaxed);
             let request = &buffer[..length];
+            watch(Side::Client, request);
             let stop = |part, is_silent, hold| Stop::Fault { request: request.into(), part, is_silent, hold };
             let sent = match faults.draw() {
                 None => to_node.write_all(request).await,
@@ -116,6 +117,7 @@ async fn forward(
             if length == 0 && is_node_reset.load(Ordering::Relaxed) {
                 return Err(Stop::Broken);
             }
+            watch(Side::Server, &buffer[..length]);
             // A client that has left is no error here: its delayed request is still to be delivered.
             if length == 0 || to_client.write_all(&buffer[..length]).await.is_err() {
                 let _ = to_client.shutdown().await;

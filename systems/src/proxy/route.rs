@@ -5,9 +5,10 @@
 //! therefore connect to the node before they connect to the proxy ([`Endpoint::dial`]). For all others, the
 //! proxy stops listening while the node cannot be reached.
 
+use super::calls::Side;
 use super::faults::NodeFaults;
 use super::relay::{relay, reset};
-use super::{ConnectionProxy, Dialer};
+use super::{CallLog, ConnectionProxy, Dialer};
 use crate::tls::{Stream, encrypt};
 use elenchus_core::outcome::Cause;
 use elenchus_core::process::NodeId;
@@ -143,10 +144,12 @@ pub(crate) struct Entrance {
     /// `None`: the network of the proxy itself.
     pub network: Option<Network>,
     pub ip: Ipv4Addr,
+    /// Where the calls of those who connect here are counted, if they are.
+    pub calls: Option<CallLog>,
 }
 
 impl Entrance {
-    pub(super) const LOOPBACK: Entrance = Entrance { network: None, ip: Ipv4Addr::LOCALHOST };
+    pub(super) const LOOPBACK: Entrance = Entrance { network: None, ip: Ipv4Addr::LOCALHOST, calls: None };
 
     fn bind(&self, port: u16) -> io::Result<TcpSocket> {
         let socket = self.network.as_ref().map_or_else(TcpSocket::new_v4, Network::tcp_socket)?;
@@ -229,7 +232,16 @@ impl Route {
             None => self.connect_to_node().await,
         };
         match node {
-            Ok(node) => relay(client, node, &self.faults, &self.requests).await,
+            Ok(node) => {
+                let tap = self.entrance.calls.as_ref().map(CallLog::tap);
+                let watch = |side, bytes: &[u8]| {
+                    if side == Side::Client {
+                        self.requests.fetch_add(1, Ordering::Relaxed);
+                    }
+                    tap.iter().for_each(|tap| tap.watch(side, bytes));
+                };
+                relay(client, node, &self.faults, &watch).await;
+            }
             Err(_) => {
                 self.unreachable.notify_waiters();
                 // The listener closes first, so that the client's next attempt is refused.

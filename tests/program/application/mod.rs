@@ -1,5 +1,6 @@
 //! A command as the workload, its workers, and the commands `up` and `fault`.
 
+mod calls;
 mod faults;
 mod fixtures;
 mod lifetime;

@@ -1,0 +1,61 @@
+//! The distinct calls of an application, as the history records them at the end of its trial.
+
+use crate::fault_log::{self, Noted};
+use crate::history::History;
+use crate::note::NoteKind;
+use crate::world::Note;
+
+/// The protocol of the calls that could not be decoded, as with TLS.
+pub const UNKNOWN_PROTOCOL: &str = "bytes";
+
+/// All calls of one process that have the same name.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ApplicationCall {
+    /// The command, or a worker.
+    pub caller: String,
+    pub protocol: String,
+    /// It contains no values.
+    pub name: String,
+    pub requests: u64,
+    /// The replies that had a value, those that had none, and the errors.
+    pub values: u64,
+    pub empty: u64,
+    pub errors: u64,
+    /// How often the server has sent it unasked.
+    pub pushes: u64,
+}
+
+impl ApplicationCall {
+    pub fn note(&self) -> Note {
+        let texts = [("caller", &self.caller), ("protocol", &self.protocol), ("name", &self.name)];
+        let counts = [
+            ("requests", self.requests),
+            ("values", self.values),
+            ("empty", self.empty),
+            ("errors", self.errors),
+            ("pushes", self.pushes),
+        ];
+        let mut fields = Vec::from(texts.map(|(name, text)| (name, text.clone())));
+        fields.extend(counts.map(|(name, count)| (name, count.to_string())));
+        NoteKind::Call.with(fields)
+    }
+
+    /// They are in the order in which each was first seen.
+    pub fn all(history: &History) -> Vec<ApplicationCall> {
+        fault_log::notes(history).iter().filter(|note| note.is(NoteKind::Call)).filter_map(Self::of).collect()
+    }
+
+    fn of(note: &Noted) -> Option<ApplicationCall> {
+        let count = |name: &str| note.field(name)?.parse().ok();
+        Some(ApplicationCall {
+            caller: note.field("caller")?.to_owned(),
+            protocol: note.field("protocol")?.to_owned(),
+            name: note.field("name")?.to_owned(),
+            requests: count("requests")?,
+            values: count("values")?,
+            empty: count("empty")?,
+            errors: count("errors")?,
+            pushes: count("pushes")?,
+        })
+    }
+}

@@ -1,0 +1,202 @@
+//! Splits the traffic of a connection into calls, and gives each a name that is the same in every run.
+//!
+//! It only watches. Whatever it cannot understand becomes exchanges of bytes, and its memory is bounded.
+//!
+//! | module | purpose |
+//! |---|---|
+//! | `pieces` | cuts a stream into the lines and blocks that a decoder asks for |
+//! | `names` | removes values from names |
+//! | `pending` | matches replies with their requests |
+//! | `amqp`, `http`, `mysql`, `postgres`, `redis` | one protocol each |
+
+mod amqp;
+mod http;
+mod mysql;
+mod names;
+mod pending;
+mod pieces;
+mod postgres;
+mod redis;
+#[cfg(test)]
+mod tests;
+
+use elenchus_core::application_call::UNKNOWN_PROTOCOL;
+use pieces::{Pieces, Want};
+
+/// So many bytes tell the protocols apart.
+const PREFIX_BYTES: usize = 8;
+/// The later exchanges of a connection share one name.
+const NUMBERED_EXCHANGES: usize = 8;
+
+/// Who has sent some bytes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Side {
+    Client,
+    Server,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Kind {
+    Request,
+    Reply(Shape),
+    /// The server has sent it unasked.
+    Push,
+}
+
+/// Losing an empty reply is often harmless, and losing one with a job is not.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Shape {
+    Empty,
+    Value,
+    Error,
+}
+
+impl Shape {
+    pub fn name(self) -> &'static str {
+        match self {
+            Shape::Empty => "empty",
+            Shape::Value => "value",
+            Shape::Error => "error",
+        }
+    }
+}
+
+/// A reply has the name of its request.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Message {
+    pub protocol: &'static str,
+    pub kind: Kind,
+    pub name: String,
+}
+
+/// The rest of the connection cannot be decoded.
+struct Undecodable;
+
+/// The message that a piece has completed, if any.
+type Decoded = Result<Option<(Kind, String)>, Undecodable>;
+
+/// The state of one connection in one protocol.
+trait Decoder: Send {
+    fn protocol(&self) -> &'static str;
+
+    /// The next piece that this side sends. It must not change until that is taken.
+    fn want(&self, side: Side) -> Want;
+
+    /// Takes that piece, or its beginning if it is very long.
+    fn take(&mut self, side: Side, piece: &[u8]) -> Decoded;
+}
+
+/// Watches both directions of one connection.
+#[derive(Default)]
+pub(crate) struct Conversation {
+    state: State,
+}
+
+enum State {
+    /// The first bytes, of which there are too few so far, and who has sent them.
+    New(Vec<u8>, Option<Side>),
+    Decoding {
+        decoder: Box<dyn Decoder>,
+        from_client: Pieces,
+        from_server: Pieces,
+    },
+    Opaque {
+        exchanges: usize,
+        last: Option<Side>,
+    },
+}
+
+impl Default for State {
+    fn default() -> State {
+        State::New(Vec::new(), None)
+    }
+}
+
+impl State {
+    const OPAQUE: State = State::Opaque { exchanges: 0, last: None };
+}
+
+impl Conversation {
+    /// Reports each message whose name these bytes complete.
+    pub fn watch(&mut self, side: Side, bytes: &[u8], report: &mut impl FnMut(Message)) {
+        match &mut self.state {
+            State::New(prefix, first) if first.is_none_or(|first| first == side) => {
+                *first = Some(side);
+                let (used, rest) = bytes.split_at(bytes.len().min(PREFIX_BYTES - prefix.len()));
+                prefix.extend_from_slice(used);
+                if let Ok(prefix) = <[u8; PREFIX_BYTES]>::try_from(&prefix[..]) {
+                    let decoding = |decoder| State::Decoding {
+                        decoder,
+                        from_client: Pieces::default(),
+                        from_server: Pieces::default(),
+                    };
+                    self.state = recognise(side, &prefix).map_or(State::OPAQUE, decoding);
+                    self.watch(side, &prefix, report);
+                    self.watch(side, rest, report);
+                }
+            }
+            State::New(prefix, first) => {
+                let (prefix, first) = (std::mem::take(prefix), first.unwrap_or(side));
+                self.state = State::OPAQUE;
+                self.watch(first, &prefix, report);
+                self.watch(side, bytes, report);
+            }
+            State::Decoding { decoder, from_client, from_server } => {
+                let pieces = if side == Side::Client { from_client } else { from_server };
+                if decode(&mut **decoder, pieces, side, bytes, report).is_err() {
+                    self.state = State::OPAQUE;
+                }
+            }
+            State::Opaque { last, .. } if *last == Some(side) || bytes.is_empty() => {}
+            State::Opaque { exchanges, last } => {
+                *last = Some(side);
+                *exchanges += usize::from(side == Side::Client);
+                report(exchange(side, *exchanges));
+            }
+        }
+    }
+}
+
+fn recognise(side: Side, prefix: &[u8; PREFIX_BYTES]) -> Option<Box<dyn Decoder>> {
+    Some(match side {
+        Side::Server if mysql::is_greeting(prefix) => Box::new(mysql::Mysql::default()),
+        Side::Server => return None,
+        Side::Client if prefix == amqp::HEADER => Box::new(amqp::Amqp::default()),
+        Side::Client if postgres::is_startup(prefix) => Box::new(postgres::Postgres::default()),
+        Side::Client if redis::is_command(prefix) => Box::new(redis::Redis::default()),
+        Side::Client if http::is_request(prefix) => Box::new(http::Http::default()),
+        Side::Client => return None,
+    })
+}
+
+fn decode(
+    decoder: &mut dyn Decoder,
+    pieces: &mut Pieces,
+    side: Side,
+    mut bytes: &[u8],
+    report: &mut impl FnMut(Message),
+) -> Result<(), Undecodable> {
+    while let Some(piece) = pieces.next(decoder.want(side), &mut bytes) {
+        if let Some((kind, name)) = decoder.take(side, piece)? {
+            report(Message { protocol: decoder.protocol(), kind, name });
+        }
+    }
+    Ok(())
+}
+
+/// In an unknown protocol, an exchange is what the client sends and what the server sends next.
+fn exchange(side: Side, number: usize) -> Message {
+    let (kind, name) = match number {
+        0 => (Kind::Push, "greeting".to_owned()),
+        _ => {
+            let kind = if side == Side::Client { Kind::Request } else { Kind::Reply(Shape::Value) };
+            let name = if number <= NUMBERED_EXCHANGES {
+                format!("exchange {number}")
+            } else {
+                "a later exchange".to_owned()
+            };
+            (kind, name)
+        }
+    };
+    Message { protocol: UNKNOWN_PROTOCOL, kind, name }
+}

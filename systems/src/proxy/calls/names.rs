@@ -1,0 +1,148 @@
+//! Names without values: they must be the same in every run, and must not show anyone's data.
+
+use sha1_smol::Sha1;
+
+/// A longer name is cut, and ends with a hash of the whole.
+const NAME_CHARS_MAX: usize = 72;
+/// How much of a key or a path is looked at.
+const WORD_BYTES_MAX: usize = 256;
+const UUID_BYTES: usize = 36;
+
+/// A key, a channel or a path, with `#` for each number and id.
+pub(super) fn word(bytes: &[u8]) -> String {
+    let mut rest = &bytes[..bytes.len().min(WORD_BYTES_MAX)];
+    let mut name = String::new();
+    if !rest.iter().all(|byte| byte.is_ascii_graphic() || *byte == b' ') {
+        return "#".into();
+    }
+    while let Some(first) = rest.first() {
+        let run = rest.iter().take_while(|byte| byte.is_ascii_alphanumeric()).count();
+        let (length, is_id) = if starts_with_uuid(rest) {
+            (UUID_BYTES, true)
+        } else {
+            (run.max(1), run > 0 && is_id(&rest[..run]))
+        };
+        match is_id {
+            true => name.push('#'),
+            false if run == 0 => name.push(char::from(*first)),
+            false => name.extend(rest[..length].iter().copied().map(char::from)),
+        }
+        rest = &rest[length..];
+    }
+    name
+}
+
+fn starts_with_uuid(bytes: &[u8]) -> bool {
+    let fits = |(at, byte): (usize, &u8)| {
+        if [8, 13, 18, 23].contains(&at) { *byte == b'-' } else { byte.is_ascii_hexdigit() }
+    };
+    bytes.get(..UUID_BYTES).is_some_and(|start| start.iter().enumerate().all(fits))
+}
+
+/// Words such as `v3`, `utf8mb4` and `deadbeef` are not ids.
+fn is_id(run: &[u8]) -> bool {
+    let digits = run.iter().filter(|byte| byte.is_ascii_digit()).count();
+    let is_hex = run.iter().all(u8::is_ascii_hexdigit);
+    digits == run.len()
+        || digits >= 3
+        || digits > 0 && is_hex && run.len() >= 8
+        || is_hex && run.len() >= 12
+        || digits > 0 && run.len() >= 16
+}
+
+/// How a dialect of SQL writes texts and comments.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Dialect {
+    Postgres,
+    Mysql,
+}
+
+/// A statement without its comments, and with `?` for each literal and each list of them.
+pub(super) fn statement(sql: &[u8], dialect: Dialect) -> String {
+    let mut name = String::new();
+    let mut rest = sql;
+    while !rest.is_empty() {
+        let (token, length) = token(rest, dialect);
+        match token {
+            Token::Space if name.is_empty() || name.ends_with(' ') => {}
+            Token::Space => name.push(' '),
+            Token::Literal => {
+                let listed = name.trim_end().strip_suffix("?,").map(str::len);
+                name.truncate(listed.unwrap_or(name.len()));
+                name.push('?');
+            }
+            Token::Word => name += &word(&rest[..length]),
+        }
+        rest = &rest[length.min(rest.len())..];
+    }
+    match name.trim_end() {
+        "" | ";" => "an empty statement".into(),
+        name => shortened(name),
+    }
+}
+
+enum Token {
+    Space,
+    Literal,
+    Word,
+}
+
+/// The first token and its length. One that is not closed takes all the rest.
+fn token(sql: &[u8], dialect: Dialect) -> (Token, usize) {
+    let is_mysql = dialect == Dialect::Mysql;
+    let past = |from: usize, end: &[u8]| {
+        let found = sql[from..].windows(end.len()).position(|window| window == end);
+        found.map_or(sql.len(), |at| from + at + end.len())
+    };
+    let word_at = |from: usize| {
+        from + sql[from..].iter().take_while(|byte| byte.is_ascii_alphanumeric() || **byte == b'_').count()
+    };
+    match sql {
+        [b'-', b'-', ..] => (Token::Space, past(2, b"\n")),
+        [b'#', ..] if is_mysql => (Token::Space, past(1, b"\n")),
+        [b'/', b'*', ..] => (Token::Space, past(2, b"*/")),
+        [b'\'', ..] => (Token::Literal, quoted_length(sql, is_mysql)),
+        [b'"', ..] if is_mysql => (Token::Literal, quoted_length(sql, true)),
+        [b'E' | b'e', b'\'', ..] => (Token::Literal, 1 + quoted_length(&sql[1..], true)),
+        [b'$', b'0'..=b'9', ..] => (Token::Literal, word_at(1)),
+        [b'$', ..] if !is_mysql && sql.get(word_at(1)) == Some(&b'$') => {
+            let tag = &sql[..=word_at(1)];
+            (Token::Literal, past(tag.len(), tag))
+        }
+        [b'?', ..] => (Token::Literal, 1),
+        [b'0'..=b'9', ..] if sql.get(word_at(0)) == Some(&b'.') => (Token::Literal, word_at(word_at(0) + 1)),
+        [b'0'..=b'9', ..] => (Token::Literal, word_at(0)),
+        [byte, ..] if byte.is_ascii_graphic() => (Token::Word, word_at(0).max(1)),
+        _ => (Token::Space, 1),
+    }
+}
+
+/// The length of a text in quotes, in which a quote may be doubled.
+fn quoted_length(sql: &[u8], has_escapes: bool) -> usize {
+    let quote = sql[0];
+    let mut at = 1;
+    while let Some(&byte) = sql.get(at) {
+        if byte == b'\\' && has_escapes || byte == quote && sql.get(at + 1) == Some(&quote) {
+            at += 2;
+        } else if byte == quote {
+            return at + 1;
+        } else {
+            at += 1;
+        }
+    }
+    sql.len()
+}
+
+pub(super) fn shortened(name: &str) -> String {
+    const HASH_CHARS: usize = 4;
+    if name.chars().count() <= NAME_CHARS_MAX {
+        return name.to_owned();
+    }
+    let start = String::from_iter(name.chars().take(NAME_CHARS_MAX - HASH_CHARS - 1));
+    format!("{start}~{}", &hash(name.as_bytes())[..HASH_CHARS])
+}
+
+/// SHA-1 in hexadecimal, by which Redis knows its scripts.
+pub(super) fn hash(bytes: &[u8]) -> String {
+    Sha1::from(bytes).digest().to_string()
+}
