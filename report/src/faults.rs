@@ -150,6 +150,10 @@ fn words(note: &Noted) -> String {
             None => "the nodes are ready".into(),
         },
         (NoteKind::FinalRestart, Some(node), ..) => format!("the audit restarts {node}"),
+        (NoteKind::Requested, ..) if note.field("refused").is_some() => {
+            "`elenchus fault` refuses a request".into()
+        }
+        (NoteKind::CrashLoop, Some(node), ..) => format!("{node} keeps exiting after healing"),
         (NoteKind::Requested, ..) => "the next fault is requested with `elenchus fault`".into(),
         (NoteKind::Reread, ..) => "the restarted nodes are read again".into(),
         (NoteKind::Violation, ..) => "the checker reported a violation".into(),

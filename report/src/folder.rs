@@ -157,8 +157,10 @@ fn guarantee(directory: &Path) -> Option<String> {
     let text = fs::read_to_string(directory.join(SETTINGS)).ok()?;
     let settings: serde_json::Value = toml::from_str(&text).ok()?;
     // The server's guarantee says nothing about the user's own tests.
-    let source =
-        settings["about"]["source"].as_str().filter(|_| settings["application"]["command"].is_null())?;
+    if !settings["application"]["command"].is_null() {
+        return None;
+    }
+    let source = settings["about"]["source"].as_str()?;
     let is_web = source.starts_with("https://") || source.starts_with("http://");
     let is_plain = source.chars().all(|c| c.is_ascii_graphic() && !"<>\"".contains(c));
     (is_web && is_plain).then(|| source.to_owned())

@@ -9,6 +9,7 @@ use elenchus_core::fault_spec::{ConnectionFault, FaultSpec};
 use elenchus_core::fault_traits::Trait;
 use elenchus_core::process::NodeId;
 use elenchus_nemeses::{FaultKind, FaultName, TimedFault};
+use std::collections::BTreeSet;
 
 /// The faults that a worker can have.
 const WORKER_FAULTS: [FaultName; 2] = [FaultName::Kill, FaultName::Pause];
@@ -84,18 +85,8 @@ impl TrialSpec {
         let (fault, lasts) = fault_words::read(words, &self.nodes, &roles)?;
         self.check_preparation(&fault.name().parse()?)?;
         let workers = self.workers();
-        schedule::check_targets(&fault, &self.nodes, &self.instances_and_workers(), &[]).map_err(|why| {
-            match workers[..] {
-                [_, ..] if why.starts_with("unknown") => {
-                    format!(
-                        "{why}, or a worker: {}",
-                        Vec::from_iter(workers.iter().map(NodeId::as_str)).join(", ")
-                    )
-                }
-                [] if why.starts_with("unknown") => format!("{why}, leader or all"),
-                _ => why,
-            }
-        })?;
+        self.check_names(&fault)?;
+        schedule::check_targets(&fault, &self.nodes, &self.instances_and_workers(), &[])?;
         check_worker_fault(&fault, &workers)?;
         if let Some(unknown) = fault.roles.iter().find(|role| !roles.contains(&role.as_str())) {
             return Err(format!("the cluster has no role `{unknown}`"));
@@ -107,6 +98,15 @@ impl TrialSpec {
             );
         }
         Ok((fault, lasts))
+    }
+
+    /// Refuses an unknown target, with the further choices that only a request has.
+    fn check_names(&self, fault: &FaultSpec) -> Result<(), String> {
+        let Some(Target::Nodes(named)) = fault.nodes() else { return Ok(()) };
+        let known = BTreeSet::from_iter(self.nodes.iter().cloned().chain(self.instances_and_workers()));
+        let Some(unknown) = named.iter().find(|name| !known.contains(name)) else { return Ok(()) };
+        let choices = Vec::from_iter(known.iter().map(NodeId::as_str)).join(", ");
+        Err(format!("unknown node `{unknown}`: expected one of {choices}, leader or all"))
     }
 
     /// Refuses a kind of fault that needs something which is set up only when a trial starts.

@@ -31,7 +31,7 @@ impl CheckerProgram {
 
     /// The test program whose live check this is, if it is one.
     pub fn test_program(&self) -> Option<&Path> {
-        self.command.first().filter(|_| self.test_program).map(Path::new)
+        if self.test_program { self.command.first().map(Path::new) } else { None }
     }
 }
 

@@ -19,6 +19,7 @@ impl TrialSpec {
             "nodes": self.nodes,
             "nemesis": self.nemesis,
             "cluster": self.cluster,
+            "application": self.application,
             "command-faults": self.command_faults,
             "checkers": self.checkers,
             "node-program": self.node_program,

@@ -206,6 +206,9 @@ impl Recovery {
         }
         if self.expects_only_tried {
             let tried = BTreeSet::from_iter(calls_after(history, phase).map(|call| call.invocation.f));
+            if tried.is_empty() {
+                return (Validity::Unknown, "no operation was generated after healing".into());
+            }
             if !missing.is_empty() && missing.is_disjoint(&tried) {
                 return (
                     Validity::Valid,

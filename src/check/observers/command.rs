@@ -185,11 +185,11 @@ impl Run {
 
     /// The same, with its last words unless it has named its failed tests.
     fn failure_with_output(&self) -> String {
-        match self.details.last_lines.lines().next_back().filter(|_| self.details.failed_tests.is_empty()) {
-            Some(last) => {
+        match self.details.last_lines.lines().next_back() {
+            Some(last) if self.details.failed_tests.is_empty() => {
                 format!("{} (its output ends with `{}`)", self.failure(), one_line(last, QUOTED_MAX))
             }
-            None => self.failure(),
+            _ => self.failure(),
         }
     }
 

@@ -206,8 +206,10 @@ pub(super) fn print_closing(
     if validity == Validity::Valid {
         if_valid.iter().for_each(|line| output!("{line}"));
     } else {
-        // Flags must precede a command.
-        let (flags, command) = trial.again.split_at(trial.again.find(" -- ").unwrap_or(trial.again.len()));
+        // Flags must precede a command. A `--` in quotes belongs to a worker.
+        let mut separators = trial.again.match_indices(" -- ").map(|(at, _)| at);
+        let separator = separators.find(|at| shlex::split(&trial.again[..*at]).is_some());
+        let (flags, command) = trial.again.split_at(separator.unwrap_or(trial.again.len()));
         output!("run it again: {flags}{}{command}", store.as_flag());
     }
     let has_failed_runs = verdicts

@@ -110,7 +110,10 @@ impl DescribedSystem {
         let mut all = Vec::new();
         let role = self.description.role_of(caller);
         for (callee, variables) in self.nodes.iter().zip(&self.variables) {
-            for port in variables.ports.values().filter(|_| self.description.role_of(callee) != role) {
+            if self.description.role_of(callee) == role {
+                continue;
+            }
+            for port in variables.ports.values() {
                 all.push((callee, format!("{}:{port}", variables.ip)));
                 if callee.node() == caller.node() {
                     all.push((callee, format!("{}:{port}", Ipv4Addr::LOCALHOST)));

@@ -86,6 +86,16 @@ fn a_worker_that_never_comes_back_is_a_violation() {
 }
 
 #[test]
+fn a_worker_that_exits_until_its_old_lock_expires_passes() {
+    let Some(project) = Project::new(User::Myself) else { return };
+    // The first start succeeds, the next eight fail, and the tenth succeeds again.
+    let worker =
+        "--worker 'echo >> starts; n=$(wc -l < starts); test $n = 1 -o $n -ge 10 || exit 1; exec sleep 600'";
+    let script = format!("elenchus fault kill worker && elenchus fault heal; {ASK} count");
+    project.test(worker, &script).expect(0, &["expected of a worker after a fault"]);
+}
+
+#[test]
 fn a_command_that_fails_at_a_mistyped_fault_accuses_nobody() {
     let Some(project) = Project::new(User::Myself) else { return };
     let script = format!("{ASK} count; elenchus fault pause n1; elenchus fault disk n1");

@@ -61,7 +61,7 @@ def serve(ip, respond):
 
 
 def work(mode):
-    """A worker that loses its connection either exits, or stalls for ever."""
+    """A worker that loses its connection exits in one of three ways, or stalls for ever."""
     try:
         connection = connect()
         print("working", flush=True)
@@ -72,6 +72,10 @@ def work(mode):
     except OSError:
         if mode == "stalls":
             time.sleep(600)
+        elif mode == "raises":
+            raise
+        elif mode == "blunders":
+            len(None)
         sys.exit("the server is gone")
 
 

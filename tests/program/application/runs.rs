@@ -43,6 +43,31 @@ fn the_database_of_the_environment_is_overridden_and_never_reached() {
 }
 
 #[test]
+fn the_secrets_of_an_application_are_neither_shown_nor_recorded() {
+    let Some(project) = Project::new(User::Myself) else { return };
+    let secrets = ["Variable9secret", "Url9secret"];
+    let variables =
+        format!("APP_PASSWORD = '{}'\nAPP_URL = 'jobs://ada:{}@{{ip}}'\n", secrets[0], secrets[1]);
+    project.write("campaign.toml", &format!("{}{variables}", super::CAMPAIGN));
+    let print = "echo printed $APP_PASSWORD $APP_URL";
+    let ended = project.test(&format!("--worker '{print}; exec sleep 600'"), &format!("{print}; exit 1"));
+    ended.expect(2, &["printed [redacted]"]);
+    let files = [
+        "history.jsonl",
+        "verdicts.json",
+        "settings.toml",
+        "report/index.html",
+        "logs/command/output.log",
+        "logs/worker/output.log",
+    ];
+    let stored =
+        files.map(|name| std::fs::read_to_string(project.store.latest().join(name)).expect("a record"));
+    for (name, text) in files.iter().zip(&stored).chain([(&"the terminal", &ended.said)]) {
+        assert!(!secrets.iter().any(|secret| text.contains(secret)), "{name}: {text}");
+    }
+}
+
+#[test]
 fn a_command_that_has_not_tested_the_cluster_is_unknown() {
     let junit = r#"<testsuite><testcase classname="jobs" name="retries"><failure/></testcase></testsuite>"#;
     let cases = [
@@ -92,6 +117,31 @@ fn a_worker_that_exits_and_is_restarted_passes_although_runs_fail_during_the_fau
 }
 
 #[test]
+fn a_worker_in_a_script_may_die_of_a_connection_error_but_not_of_a_programming_error() {
+    let cases = [(User::Myself, "raises", 0), (User::Nobody, "raises", 0), (User::Myself, "blunders", 1)];
+    side_by_side(cases, |(user, mode, code)| {
+        let Some(project) = Project::new(user) else { return };
+        let flags = format!("{KILL} --test-count 2 --worker 'python3 jobs.py worker {mode} | cat'");
+        let parts: &[&str] = if code == 1 { &["TypeError"] } else { &[] };
+        project.test(&flags, "python3 jobs.py test").expect(code, parts);
+    });
+}
+
+#[test]
+fn a_command_that_hangs_after_healing_is_a_violation_and_one_that_recovers_late_is_unknown() {
+    // The trial notes its final phase in the history.
+    const BEFORE_HEALING: &str = r#"! grep -q '"f":"phase"' "$ELENCHUS_TRIAL_DIR/history.jsonl""#;
+    let cases = [
+        (format!("{ASK} count && {{ {BEFORE_HEALING} || sleep 600; }}"), 1, "hangs after healing"),
+        (format!("{ASK} count && {{ {BEFORE_HEALING} || ! mkdir failed-once; }}"), 2, "but then passed"),
+    ];
+    side_by_side(cases, |(script, code, why)| {
+        let Some(project) = Project::new(User::Myself) else { return };
+        project.test(&format!("{KILL} --set application.timeout=4s"), &script).expect(code, &[why]);
+    });
+}
+
+#[test]
 fn a_worker_that_exits_without_a_fault_is_a_violation() {
     let Some(project) = Project::new(User::Myself) else { return };
     let worker = r#"--set 'application.worker.mailer={ command = "echo up; until rm stop; do sleep 0.1; done 2>&-; exit 3", ready.log = "up" }'"#;
@@ -107,6 +157,14 @@ fn another_server_on_the_port_of_a_worker_is_not_taken_for_it() {
     let worker =
         format!(r#"--set 'application.worker.api={{ command = "sleep 600", ready.tcp = "{address}" }}'"#);
     project.test(&worker, "true").expect(255, &["is in use before the worker `api`"]);
+}
+
+#[test]
+fn the_command_that_repeats_a_trial_keeps_its_worker_whole() {
+    let Some(project) = Project::new(User::Myself) else { return };
+    project
+        .test("--worker 'sleep -- 600'", "false")
+        .expect(2, &["--worker 'sleep -- 600' ", " -- sh -c false"]);
 }
 
 #[test]

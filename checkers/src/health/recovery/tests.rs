@@ -176,6 +176,16 @@ fn every_operation_that_worked_must_be_answered_again() {
 }
 
 #[test]
+fn a_generator_must_get_answers_to_what_it_sends_after_healing() {
+    let put = |from, ended| call(0, "put", from, from + 1, ended).to_vec();
+    let verdict = |after| check(checker(true).with_every_tried_operation(), &[put(100, Kind::Ok), after]);
+    assert_eq!(verdict(answered()).validity, Valid, "it need not send another `put`");
+    assert_eq!(verdict([answered(), put(39_100, Kind::Fail)].concat()).validity, Invalid);
+    let silent = verdict(note(9_000, "phase", &[("phase", "final")]));
+    assert_eq!(silent.validity, Unknown, "{}", silent.why);
+}
+
+#[test]
 fn the_time_for_recovery_begins_when_the_nodes_are_ready() {
     for (answered_at, expected) in [(69_000, Valid), (71_000, Invalid)] {
         let ready = note(40_000, NoteKind::NodesReady.name(), &[]);

@@ -28,6 +28,7 @@ const UPDATES_MAX: usize = 3;
 const SOURCES_MAX: usize = 2;
 /// How many of the last states are shown, in addition to those around the decisive update.
 const STATES_MAX: usize = 6;
+/// The most concurrent operations that are drawn beside the counterexample.
 const CONTEXT_MAX: usize = 6;
 /// The longest text of a state in the sentence, in characters.
 const STATE_IN_SENTENCE_MAX: usize = 200;

@@ -103,9 +103,9 @@ fn search(
         };
         if let Some(spent) = spent {
             // The first pass leaves them to one in which fewer keys share the memory.
-            open.iter()
-                .filter(|_| !effort.is_quick)
-                .for_each(|(at, contest)| give_up(keys[*at], contest, spent));
+            if !effort.is_quick {
+                open.iter().for_each(|(at, contest)| give_up(keys[*at], contest, spent));
+            }
             break;
         }
         let mut place = 0;

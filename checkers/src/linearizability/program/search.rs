@@ -248,7 +248,9 @@ impl Search {
     /// Keeps a node, unless an earlier one has explained as much and used no more. Returns whether it is kept.
     fn add(&mut self, mut node: Node, newly_used: Option<usize>) -> bool {
         let used_before = self.used.len();
-        if let Some(bit) = newly_used.filter(|_| self.words > 0) {
+        if let Some(bit) = newly_used
+            && self.words > 0
+        {
             self.used.extend_from_within(node.used as usize..node.used as usize + self.words);
             self.used[used_before + bit / 64] |= 1 << (bit % 64);
             node.used = used_before as u32;
@@ -284,7 +286,10 @@ impl Search {
         let mut changes = Vec::new();
         for &task in timeline.open(next_return).iter().rev() {
             let next = session.known((node.state, timeline.task(task).operation));
-            if let Some(next) = next.filter(|_| node.applied & timeline.task(task).slot == 0) {
+            let is_applied = node.applied & timeline.task(task).slot != 0;
+            if let Some(next) = next
+                && !is_applied
+            {
                 changes.extend(
                     next.states().iter().filter(|state| **state != node.state).map(|state| (task, *state)),
                 );

@@ -20,6 +20,8 @@ const EPILOGUE_LINES: usize = 25;
 static COMMON: LazyLock<Regex> = LazyLock::new(|| regex(&[COMMON_FRAMES]));
 static HELPER: LazyLock<Regex> = LazyLock::new(|| regex(&[HELPER_FRAMES]));
 static JAVA_MISTAKE: LazyLock<Regex> = LazyLock::new(|| regex(&[JAVA_MISTAKES]));
+static PYTHON_MISTAKE: LazyLock<Regex> =
+    LazyLock::new(|| regex(&[r"^(Type|Attribute|Name|UnboundLocal)Error\b"]));
 static CLEARED: LazyLock<Regex> = LazyLock::new(|| regex(&[CLEARED_SOCKET]));
 static JAVA_EXCEPTION: LazyLock<Regex> = LazyLock::new(|| regex(&[r"^([\w$]+\.)+[A-Z][\w$]*(:|$)"]));
 /// A file's name and a line in it, without the directory of the build.
@@ -97,6 +99,13 @@ impl Cause {
     /// Its message, and those of the exceptions that it wraps.
     pub fn errors(&self) -> impl Iterator<Item = &str> {
         errors(&self.quote, &self.lines)
+    }
+
+    /// Whether it is an uncaught exception of Python or Java that no lost connection justifies.
+    pub fn is_programming_error(&self) -> bool {
+        let is_of_java =
+            self.errors().any(|line| JAVA_MISTAKE.is_match(line)) && !CLEARED.is_match(&self.place);
+        self.class == "exception" && (is_of_java || PYTHON_MISTAKE.is_match(&self.quote))
     }
 
     /// Whether `identity` says no more than that one function has dereferenced nil somewhere.

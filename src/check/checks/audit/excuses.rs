@@ -218,7 +218,7 @@ impl<'t> Excuses<'t> {
         } else if dependencies::excuses(self.trial.plan, exit, cause) {
             dependencies::EXCUSE
         } else if let Some(excuse) =
-            self.of_worker(&exit.instance, exit.time, cause.is_accident || exit.status.is_fatal_signal())
+            self.of_worker(&exit.instance, exit.time, cause, exit.status.is_fatal_signal())
         {
             excuse
         } else if exit.during_startup && !cause.is_accident {
@@ -239,7 +239,14 @@ impl<'t> Excuses<'t> {
 
     /// Many workers exit when they lose their database, sometimes much later, and the command shows whether they recover.
     /// One that fails before the command has ever passed may only lack a setting, and the trial is `unknown` anyway.
-    fn of_worker(&self, instance: &NodeId, time: Time, is_bug: bool) -> Option<&'static str> {
+    fn of_worker(
+        &self,
+        instance: &NodeId,
+        time: Time,
+        cause: &Cause,
+        is_signal: bool,
+    ) -> Option<&'static str> {
+        let is_bug = is_signal || cause.is_accident || cause.is_programming_error();
         let timeline = &self.trial.events().timeline;
         let mut crash_loops = self.trial.outline.noted(NoteKind::CrashLoop);
         if !self.trial.plan.workers().contains(instance)
@@ -260,8 +267,9 @@ impl<'t> Excuses<'t> {
         if self.is_listed(&cause.quote) {
             return Some(LISTED);
         }
-        let is_bug = cause.is_accident || failure.child_signal.is_some();
-        if let Some(excuse) = self.of_worker(instance, *failure.when.end(), is_bug) {
+        if let Some(excuse) =
+            self.of_worker(instance, *failure.when.end(), cause, failure.child_signal.is_some())
+        {
             return Some(excuse);
         }
         if let Some(signal) = failure.child_signal {
