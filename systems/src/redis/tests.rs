@@ -29,7 +29,13 @@ impl Server {
             .stdout(Stdio::null())
             .spawn()
             .unwrap();
-        while TcpStream::connect(address).await.is_err() {
+        // A process that another test is just starting may still hold the listener, which accepts and then resets.
+        let answers = async || {
+            let mut stream = TcpStream::connect(address).await?;
+            stream.write_all(b"PING\r\n").await?;
+            stream.read_u8().await
+        };
+        while answers().await.is_err() {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
         Server { process, address: address.to_string(), _data: data }
