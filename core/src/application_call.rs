@@ -1,15 +1,19 @@
 //! The distinct calls of an application, as the history records them at the end of its trial.
 
+use crate::call_fault::Reply;
 use crate::fault_log::{self, Noted};
 use crate::history::History;
 use crate::note::NoteKind;
 use crate::world::Note;
+use serde::{Deserialize, Serialize};
 
 /// The protocol of the calls that could not be decoded, as with TLS.
 pub const UNKNOWN_PROTOCOL: &str = "bytes";
+/// The name of all calls of a process that has too many different ones.
+pub const OTHER_CALLS: &str = "(all other calls)";
 
 /// All calls of one process that have the same name.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ApplicationCall {
     /// The command, or a worker.
     pub caller: String,
@@ -26,6 +30,16 @@ pub struct ApplicationCall {
 }
 
 impl ApplicationCall {
+    /// How many replies of this kind it has had.
+    pub fn replies(&self, kind: Reply) -> u64 {
+        match kind {
+            Reply::Value => self.values,
+            Reply::Empty => self.empty,
+            Reply::Error => self.errors,
+            Reply::Push => self.pushes,
+        }
+    }
+
     pub fn note(&self) -> Note {
         let texts = [("caller", &self.caller), ("protocol", &self.protocol), ("name", &self.name)];
         let counts = [

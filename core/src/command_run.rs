@@ -5,6 +5,7 @@ use crate::history::History;
 use crate::note::NoteKind;
 use crate::time::Time;
 use crate::world::Note;
+use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
 /// The function of the operations, whose argument is the number of the run.
@@ -20,18 +21,42 @@ pub enum Phase {
     Before,
     Faults,
     Healed,
+    /// After it has failed with the old workers, which were then restarted.
+    NewWorkers,
 }
 
 impl Phase {
-    const ALL: [Phase; 3] = [Phase::Before, Phase::Faults, Phase::Healed];
+    const ALL: [Phase; 4] = [Phase::Before, Phase::Faults, Phase::Healed, Phase::NewWorkers];
 
     fn name(self) -> &'static str {
         match self {
             Phase::Before => "before",
             Phase::Faults => "faults",
             Phase::Healed => "healed",
+            Phase::NewWorkers => "new-workers",
         }
     }
+}
+
+/// What kind of error has failed a test.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum ErrorKind {
+    Assertion,
+    /// A mistake in the program, such as a `TypeError` or a nil dereference.
+    Programming,
+    Connection,
+    Timeout,
+    Other,
+}
+
+/// The first error in the output of a failed run.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RunError {
+    pub kind: ErrorKind,
+    pub message: String,
+    /// The lines around it, with its stack trace.
+    pub trace: Vec<String>,
 }
 
 /// How a run has ended.
@@ -48,6 +73,9 @@ pub struct CommandRun {
     /// Whether it was killed at its time limit.
     pub has_hung: bool,
     pub failed_tests: Vec<String>,
+    pub error: Option<RunError>,
+    /// Whether it has written a JUnit report.
+    pub has_report: bool,
     /// The last lines of its output.
     pub last_lines: String,
 }
@@ -63,6 +91,8 @@ impl CommandRun {
         fields.extend(self.failure.clone().map(|failure| ("failure", failure)));
         fields.extend(self.has_hung.then(|| ("hung", "true".into())));
         fields.extend((!self.failed_tests.is_empty()).then(|| ("tests", self.failed_tests.join("\n"))));
+        fields.extend(self.error.as_ref().map(|error| ("error", serde_json::json!(error).to_string())));
+        fields.extend(self.has_report.then(|| ("report", "true".into())));
         fields.push(("last", self.last_lines.clone()));
         NoteKind::Run.with(fields)
     }
@@ -83,6 +113,8 @@ impl CommandRun {
             failure: note.field("failure").map(str::to_owned),
             has_hung: note.field("hung").is_some(),
             failed_tests: note.field("tests").unwrap_or_default().lines().map(str::to_owned).collect(),
+            error: note.field("error").and_then(|json| serde_json::from_str(json).ok()),
+            has_report: note.field("report").is_some(),
             last_lines: note.field("last").unwrap_or_default().to_owned(),
         })
     }

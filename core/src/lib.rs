@@ -31,6 +31,8 @@ pub mod access;
 #[doc(hidden)]
 pub mod application_call;
 pub mod budget;
+#[doc(hidden)]
+pub mod call_fault;
 pub mod checker;
 pub mod client;
 pub mod cluster;

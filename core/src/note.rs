@@ -56,6 +56,10 @@ kinds! {
     Requested = "requested",
     /// The application has made calls of one name. `application_call` has the fields.
     Call = "application-call",
+    /// A fault has hit one of its calls. `what` says which, as a clause.
+    CallFault = "call-fault",
+    /// What became of those faults, as `json`. `call_fault` has its type.
+    CallFaultLog = "call-fault-log",
     /// The worker `node` has kept exiting after all faults were healed.
     CrashLoop = "crash-loop",
 

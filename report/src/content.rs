@@ -18,6 +18,7 @@ use elenchus_checkers::revisions::Chart;
 use elenchus_checkers::story::Story;
 use elenchus_checkers::transactions::witness::{self, Witness};
 use elenchus_core::application_call::ApplicationCall;
+use elenchus_core::call_fault::{CallFaultLog, Step};
 use elenchus_core::command_run::CommandRun;
 use elenchus_core::event::Index;
 use elenchus_core::fault_log;
@@ -87,6 +88,8 @@ pub struct Content {
     pub messages: Option<String>,
     /// The distinct calls of that application.
     pub calls: Vec<ApplicationCall>,
+    /// Its messages around the faults at its calls.
+    pub exchange: Vec<Step>,
     /// The command line that runs the trial again.
     pub again: Option<String>,
     /// The trial's plan, key by key.
@@ -222,6 +225,7 @@ impl Content {
             faults,
             runs: CommandRun::all(history),
             calls: ApplicationCall::all(history),
+            exchange: CallFaultLog::of(history).unwrap_or_default().exchange,
             leaders: leaders(&notes),
             events: cluster_events(&notes),
             logs: folder.logs.clone(),

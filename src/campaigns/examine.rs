@@ -3,6 +3,7 @@
 use crate::check::checks::audit::{self, down_nodes};
 use crate::check::checks::log_patterns;
 use crate::check::judge::Judge;
+use crate::check::observers::call_faults::{SWEPT, UNEXPLAINED};
 use crate::check::observers::crash_points;
 use crate::check::observers::timing::TIMING;
 use crate::check::signature;
@@ -81,6 +82,7 @@ pub fn examine(
         events: log_patterns::events(folder, plan),
         crash_points: BTreeMap::new(),
         drawn: BTreeMap::new(),
+        sweep: None,
         spent_ms: None,
         has_stall: false,
         has_caveat: false,
@@ -177,6 +179,7 @@ fn summarize(row: &mut Row, verdicts: &Verdicts) {
     };
     let named = |checker: &str| verdicts.verdicts.iter().find(|verdict| verdict.checker == checker);
     let faults = named(faults::NAME);
+    row.sweep = verdicts.verdicts.iter().find_map(|verdict| SWEPT.of(verdict));
     // A checker that was stopped has no figures.
     row.operations = named(availability::NAME).and_then(|it| figure::OPERATIONS.of(it)).unwrap_or(0);
     row.ok = named(stats::NAME).and_then(|it| figure::OK.of(it)).unwrap_or(0);
@@ -207,7 +210,8 @@ fn summarize(row: &mut Row, verdicts: &Verdicts) {
         let class = verdict.class.clone().unwrap_or_else(|| UNNAMED.into());
         row.has_node_down |= verdict.figures.contains_key(down_nodes::FIGURE);
         let first_ns = first_seen(verdict);
-        let whole = Found { checker: verdict.checker.clone(), class, first_ns, why: None, signature: None };
+        let signature = if row.end == Ending::Unknown { UNEXPLAINED.of(verdict) } else { None };
+        let whole = Found { checker: verdict.checker.clone(), class, first_ns, why: None, signature };
         let separate = signature::separate(verdict);
         if separate.is_empty() {
             row.found.push(whole.clone());

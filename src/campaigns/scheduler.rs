@@ -32,6 +32,21 @@ pub trait Trials {
     /// The next trial and its number, given the results so far; `None` when there are no more.
     fn next(&mut self, rows: &Rows) -> Result<Option<(usize, TrialSpec)>, String>;
 
+    /// Whether it repeats doubtful trials itself.
+    fn confirms_results(&self) -> bool {
+        false
+    }
+
+    /// How many of the running trials only wait.
+    fn idle(&self) -> usize {
+        0
+    }
+
+    /// The results to record, now that a trial has ended with this one. It may hold that back, and run the trial again.
+    fn settle(&mut self, row: Row, _earlier: &Rows) -> Vec<Row> {
+        vec![row]
+    }
+
     /// Completes a result before it is recorded.
     fn ended(&mut self, _row: &mut Row, _earlier: &Rows) {}
 }
@@ -180,7 +195,8 @@ impl Scheduler<'_, '_> {
         }
         let job = if !self.unconfirmed.is_empty() {
             (running == 0).then(|| self.unconfirmed.pop_front())??
-        } else if self.pending.is_simulated || running < LIVE_MIN || self.load.has_room() {
+        } else if self.pending.is_simulated || running < LIVE_MIN + self.trials.idle() || self.load.has_room()
+        {
             let next = self.trials.next(&self.pending.results.rows);
             let (trial, plan) = next.map_err(|why| self.close(Stop::Failed(why))).ok()??;
             Job { trial, plan, first: None }
@@ -197,7 +213,8 @@ impl Scheduler<'_, '_> {
         let is_interrupted = self.is_interrupted();
         // Each confirmation leaves the machine half idle, so a failure that is already known is not confirmed.
         let is_same = |known: &Row| known.end != Ending::Valid && known.signature() == row.signature();
-        if !was_alone && stall::may_be_load(&row) && !self.pending.results.rows.values().any(is_same) {
+        let is_doubtful = !was_alone && !self.trials.confirms_results() && stall::may_be_load(&row);
+        if is_doubtful && !self.pending.results.rows.values().any(is_same) {
             self.unconfirmed.push_back(Job { first: Some(row), ..job });
         } else if !is_interrupted || matches!(row.end, Ending::Valid | Ending::Invalid) {
             // Any other interrupted trial runs again when the campaign resumes.
@@ -207,8 +224,9 @@ impl Scheduler<'_, '_> {
             if is_simulated && (self.is_closed || self.running.keys().any(|trial| trial < entry.key())) {
                 break;
             }
-            let row = entry.remove();
-            self.record(row).unwrap_or_else(|why| self.close(Stop::Failed(why)));
+            for row in self.trials.settle(entry.remove(), &self.pending.results.rows) {
+                self.record(row).unwrap_or_else(|why| self.close(Stop::Failed(why)));
+            }
         }
     }
 

@@ -7,6 +7,35 @@ use elenchus_checkers::{progress, recovery};
 use std::fs;
 use std::path::{Path, PathBuf};
 
+/// The directory of a trial's first run, which is kept beside that of its next one.
+pub(super) struct Aside {
+    folder: PathBuf,
+    path: PathBuf,
+    is_moved: bool,
+}
+
+impl Aside {
+    pub fn of(folder: &Path) -> Aside {
+        let path = PathBuf::from(format!("{}.unconfirmed", folder.display()));
+        let is_moved = remove(&path, Part::Whole).is_ok() && fs::rename(folder, &path).is_ok();
+        Aside { folder: folder.into(), path, is_moved }
+    }
+
+    pub fn discard(self) {
+        if self.is_moved {
+            let _ = remove(&self.path, Part::Whole);
+        }
+    }
+
+    /// Puts it in the place of the later run's directory.
+    pub fn restore(self) {
+        let Aside { folder, path, is_moved } = self;
+        if is_moved && (remove(&folder, Part::Whole).is_err() || fs::rename(&path, &folder).is_err()) {
+            message!("elenchus: the first run of {} is in {}", folder.display(), path.display());
+        }
+    }
+}
+
 /// Whether a lack of CPU time could explain the result. It cannot explain a wrong answer.
 pub(super) fn may_be_load(row: &Row) -> bool {
     match row.end {
@@ -26,16 +55,14 @@ pub(super) fn confirm(first: Row, folder: &Path, run: impl FnOnce() -> Row) -> R
         return run();
     }
     // A real stall need not happen twice, so its evidence is kept until it has.
-    let aside = PathBuf::from(format!("{}.unconfirmed", folder.display()));
-    if remove(&aside, Part::Whole).is_ok() && fs::rename(folder, &aside).is_ok() {
+    let aside = Aside::of(folder);
+    if aside.is_moved {
         let second = run();
         if second.end == Ending::Invalid {
-            let _ = remove(&aside, Part::Whole);
+            aside.discard();
             return second;
         }
-        if remove(folder, Part::Whole).is_err() || fs::rename(&aside, folder).is_err() {
-            message!("elenchus: the first run of {} is in {}", folder.display(), aside.display());
-        }
+        aside.restore();
     }
     let why = format!("seen beside other trials, but not confirmed alone: {}", first.why);
     Row { end: Ending::Unknown, why, ..first }

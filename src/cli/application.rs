@@ -5,7 +5,7 @@ use crate::files::programs::is_program;
 use clap::Args;
 use std::path::Path;
 
-/// The application of `test`, `plan` and `up`.
+/// The application of `test`, `hunt`, `plan` and `up`.
 #[derive(Clone, Debug, Args)]
 pub(super) struct ApplicationArgs {
     /// Shell command of a process that runs for the whole trial, such as a worker or an API server; repeatable

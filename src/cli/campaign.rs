@@ -128,7 +128,7 @@ pub fn run(args: &CampaignArgs, registry: &Registry) -> Ended {
     let rows = &pending.results.rows;
     link_first_finding(&args.store.store, &folder, rows);
     progress_note.iter().for_each(|note| message!("{note}"));
-    let exit = conclude(&args.ci, first, rows, stop, interrupted);
+    let exit = conclude(&args.ci, first, rows, (stop, interrupted), None);
     if exit == Exit::Valid {
         let advice = test::untriggered(registry, first, rows.len(), &args.store.as_flag());
         advice.iter().for_each(|line| message!("{line}"));
@@ -148,13 +148,14 @@ pub(super) fn link_first_finding(store: &Path, folder: &Path, rows: &Rows) -> Op
     link.canonicalize().is_ok_and(|linked| linked == target).then_some(link)
 }
 
-/// Writes the JUnit file, reports an early stop, and returns the result of all trials.
+/// Writes the JUnit file, reports an early stop, and returns the result of all trials. `gap` stands for
+/// what had to be tested, and was not.
 pub(super) fn conclude(
     ci: &CiArgs,
     first: &TrialSpec,
     rows: &Rows,
-    stop: Option<Stop>,
-    interrupted: String,
+    (stop, interrupted): (Option<Stop>, String),
+    gap: Option<TestCase>,
 ) -> Exit {
     let error = stop.map(|stop| match stop {
         Stop::Interrupted => interrupted,
@@ -163,8 +164,10 @@ pub(super) fn conclude(
     let mut cases: Vec<TestCase> = rows.values().map(|row| TestCase::of(&first.name, row)).collect();
     // Without this, CI would show an unfinished campaign as passed.
     cases.extend(error.iter().map(|why| TestCase::unfinished(&first.name, first.seed.0, why)));
+    let least = gap.as_ref().map_or(Ending::Valid, |gap| gap.end);
+    cases.extend(gap);
     ci.write_junit(&cases);
-    error.map_or_else(|| results::worst(rows.values()).into(), broken)
+    error.map_or_else(|| results::worst(rows.values()).max(least).into(), broken)
 }
 
 /// The number of jobs, if so many trials like this one can run at once.

@@ -98,6 +98,7 @@ const PAGES: &[Page] = &[
         common: "budget jobs shard system binary workload nemesis seed store junit",
         examples: &[
             ("Hunt for bugs in etcd", "--system etcd --budget 30m"),
+            ("Inject one fault at each call of your tests", "--system redis -- pytest"),
             ("Hunt in your own system, four trials at a time", "campaign.toml --jobs 4"),
         ],
     },

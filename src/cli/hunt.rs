@@ -1,5 +1,6 @@
 //! `elenchus hunt`: trials that draw their own settings until the time is spent, and what they found.
 
+use super::application::ApplicationArgs;
 use super::campaign::{conclude, interrupted, jobs, link_first_finding};
 use super::ci::CiArgs;
 use super::publisher::Publisher;
@@ -7,9 +8,10 @@ use super::{Ended, PlanArgs, StoreArgs, broken, summary, test, usage};
 use crate::campaigns::campaign::{self, Pending};
 use crate::campaigns::examine::Keep;
 use crate::campaigns::hunt;
+use crate::campaigns::hunt::sweep::{Plans, Sweep};
 use crate::campaigns::hunt::{Budget, Calibration, Hunt, Retention, Space};
 use crate::campaigns::identity;
-use crate::campaigns::scheduler::{self, Options};
+use crate::campaigns::scheduler::{self, Options, Trials};
 use crate::plan::TrialSpec;
 use crate::preflight::setup::Reach;
 use crate::registry::Registry;
@@ -23,12 +25,14 @@ use std::io::IsTerminal;
 
 /// A live trial mostly waits. The load decides how many of these really run.
 const JOBS_PER_CORE: usize = 4;
+/// Many trials of an application wait for a deadline of its test.
+const SWEEP_JOBS_PER_CORE: usize = 10;
 
 /// Arguments of `hunt`.
 #[derive(Debug, Args)]
 pub struct HuntArgs {
     #[command(flatten)]
-    plan: PlanArgs,
+    pub(super) plan: PlanArgs,
     #[command(flatten)]
     store: StoreArgs,
     /// How long new trials are started
@@ -36,7 +40,8 @@ pub struct HuntArgs {
     budget: Span,
     /// Maximum parallel trials
     ///
-    /// Fewer are started while the machine is busy. [default: four per core for a local known system, otherwise 1]
+    /// Fewer are started while the machine is busy. [default: four per core for a local known system, or ten with a
+    /// command; otherwise 1]
     #[arg(long, short = 'j', value_name = "N")]
     jobs: Option<usize>,
     /// Run only shard I of N, such as 2/8
@@ -57,6 +62,16 @@ pub struct HuntArgs {
     json: bool,
     #[command(flatten)]
     ci: CiArgs,
+    #[command(flatten)]
+    pub(super) application: ApplicationArgs,
+}
+
+/// What a hunt chooses from.
+enum Quarry<'a> {
+    /// The settings and the faults of a workload.
+    Cluster(Space<'a>),
+    /// The calls of a command and its workers.
+    Application(Plans<'a>),
 }
 
 /// Runs the hunt.
@@ -64,10 +79,18 @@ pub fn run(args: &HuntArgs, registry: &Registry) -> Ended {
     let setup = args.plan.setup(registry, Reach::Hosts).map_err(usage)?;
     check(args, setup.campaign()).map_err(usage)?;
     let base = setup.runnable_plan(super::fresh_seed()).map_err(usage)?.trials.remove(0);
-    let space = Space::new(&setup, (&args.plan.campaign, &args.plan.selection), base).map_err(usage)?;
-    let (base, shard) = (&space.base, args.shard.unwrap_or(Shard::WHOLE));
+    let flags = (&args.plan.campaign, &args.plan.selection);
+    let quarry = match base.application {
+        None => Quarry::Cluster(Space::new(&setup, flags, base).map_err(usage)?),
+        Some(_) => Quarry::Application(Plans::new(&setup, flags, base).map_err(usage)?),
+    };
+    let (base, subject) = match &quarry {
+        Quarry::Cluster(space) => (&space.base, identity::of_hunt(space, &args.store.store)),
+        Quarry::Application(plans) => (&plans.base, identity::of_sweep(&plans.base, &args.store.store)),
+    };
+    let shard = args.shard.unwrap_or(Shard::WHOLE);
     let jobs = jobs(args.jobs.unwrap_or_else(|| default_jobs(base)), base).map_err(usage)?;
-    let subject = identity::of_hunt(&space, &args.store.store).map_err(usage)?;
+    let subject = subject.map_err(usage)?;
     let head = campaign::head(std::slice::from_ref(base), Search::Random, subject.identity.clone());
     let head = Head { trials: 0, budget: Some(args.budget), ..head };
     let folder = campaign::directory(&args.store.store(), (&head, base.seed.0, shard), &subject, args.resume)
@@ -80,7 +103,12 @@ pub fn run(args: &HuntArgs, registry: &Registry) -> Ended {
         let done = pending.results.rows.len();
         let before = if done > 0 { format!(" (trials already done: {done})") } else { String::new() };
         output!("hunting for {}{before}, up to {jobs} at a time; {}", args.budget, folder.display());
-        print_space(&space);
+        test::print_server(base);
+        match &quarry {
+            Quarry::Cluster(space) => print_space(space),
+            Quarry::Application(_) if base.has_faults() => output!("left out: the campaign's own faults"),
+            Quarry::Application(_) => {}
+        }
         setup.version_note().iter().for_each(|note| terminal::wrapped("note: ", note));
     }
 
@@ -91,8 +119,13 @@ pub fn run(args: &HuntArgs, registry: &Registry) -> Ended {
         keep: Keep::Bad,
         stop_at_first: false,
         on_row: &|row, rows| {
-            if rows.len() == 1 && !args.json {
-                print_calibration(rows, &row.workload);
+            match quarry {
+                _ if args.json => {}
+                Quarry::Cluster(_) if rows.len() == 1 => print_calibration(rows, &row.workload),
+                Quarry::Application(_) if rows.len() == results::sweep::RECORDINGS => {
+                    super::sweep::print_recordings(rows)
+                }
+                _ => {}
             }
             print_row(row, rows, args.json);
             publisher.update();
@@ -104,23 +137,21 @@ pub fn run(args: &HuntArgs, registry: &Registry) -> Ended {
             }
         },
     };
-    let mut hunt = Hunt::new(&space, shard, budget, retention);
-    let stop = scheduler::run(registry, &mut pending, &mut hunt, &options).map_err(broken)?;
+    let mut trials: Box<dyn Trials> = match &quarry {
+        Quarry::Cluster(space) => Box::new(Hunt::new(space, shard, budget, retention)),
+        Quarry::Application(plans) => Box::new(Sweep::new(plans, shard, budget, retention, jobs)),
+    };
+    let stop = scheduler::run(registry, &mut pending, &mut *trials, &options).map_err(broken)?;
     let rows = &mut pending.results.rows;
     let progress_note = results::settle_progress(rows);
-    let untested = secrets::hide_in_command(&space.untested(rows).join(", "));
-    if !untested.is_empty() {
-        message!("warning: not tested within the budget: {untested}");
-    }
-    if hunt::gaps::lacks_failover(base, rows) {
-        message!(
-            "warning: no fault replaced the leader, so failovers were not tested; if they take long, raise \
-             --failover-time"
-        );
+    if let Quarry::Cluster(space) = &quarry {
+        warn_of_gaps(space, rows);
     }
     if !args.json {
         output!();
-        print_calibration(rows, &base.workload);
+        if let Quarry::Cluster(_) = quarry {
+            print_calibration(rows, &base.workload);
+        }
         summary::print_hunt(rows, std::slice::from_ref(&folder));
     }
     if let Some(index) = publisher.finish().filter(|_| !args.json) {
@@ -128,6 +159,7 @@ pub fn run(args: &HuntArgs, registry: &Registry) -> Ended {
     }
     if let Some(link) = link_first_finding(&args.store.store, &folder, rows)
         && !args.json
+        && base.application.is_none()
     {
         output!(
             "the first invalid trial is {0}; `{1} shrink {0}` reduces it",
@@ -137,7 +169,22 @@ pub fn run(args: &HuntArgs, registry: &Registry) -> Ended {
     }
     progress_note.iter().for_each(|note| message!("{note}"));
     let interrupted = interrupted(setup.campaign().seed.is_some(), &folder, base.seed.0);
-    Ok(args.ci.exit(conclude(&args.ci, base, rows, stop, interrupted)))
+    let advice = format!("to go on, run the hunt again with --seed {} and a larger --budget", base.seed.0);
+    let gap = super::sweep::gap(base.name.as_str(), rows, shard, &advice);
+    Ok(args.ci.exit(conclude(&args.ci, base, rows, (stop, interrupted), gap)))
+}
+
+fn warn_of_gaps(space: &Space<'_>, rows: &Rows) {
+    let untested = secrets::hide_in_command(&space.untested(rows).join(", "));
+    if !untested.is_empty() {
+        message!("warning: not tested within the budget: {untested}");
+    }
+    if hunt::gaps::lacks_failover(&space.base, rows) {
+        message!(
+            "warning: no fault replaced the leader, so failovers were not tested; if they take long, raise \
+             --failover-time"
+        );
+    }
 }
 
 /// Refuses what a hunt would ignore.
@@ -150,8 +197,6 @@ fn check(args: &HuntArgs, campaign: &Campaign) -> Result<(), &'static str> {
         "--test-count: a hunt runs trials until its --budget is spent"
     } else if campaign.leave_running {
         "--leave-running: a hunt stops each cluster; rerun one of its trials with `test`"
-    } else if campaign.application.as_ref().is_some_and(|application| !application.command.is_empty()) {
-        "a hunt cannot run `application.command`; use `elenchus test` with --nemesis and --test-count"
     } else if args.resume && campaign.seed.is_none() {
         "--resume: give the --seed of the earlier run"
     } else if args.shard.is_some() && campaign.seed.is_none() {
@@ -172,11 +217,11 @@ fn default_jobs(base: &TrialSpec) -> usize {
         );
         return 1;
     }
-    JOBS_PER_CORE * std::thread::available_parallelism().map_or(1, usize::from)
+    let per_core = if base.application.is_some() { SWEEP_JOBS_PER_CORE } else { JOBS_PER_CORE };
+    per_core * std::thread::available_parallelism().map_or(1, usize::from)
 }
 
 fn print_space(space: &Space<'_>) {
-    test::print_server(&space.base);
     let keys: Vec<String> = space.settings.iter().map(|varied| varied.key()).collect();
     let mut kinds = space.faults.clone();
     kinds.dedup();

@@ -2,12 +2,12 @@
 
 use super::Ended;
 use super::ci::CiArgs;
-use super::{summary, usage};
+use super::{summary, sweep, usage};
 use crate::cli::exit::Exit;
 use crate::files::output::Output;
 use crate::store::results::index::{self, INDEX};
 use crate::store::results::junit::TestCase;
-use crate::store::results::{self, Merged, ResultsError, results_in};
+use crate::store::results::{self, Ending, Merged, ResultsError, Shard, results_in};
 use clap::Args;
 use std::path::PathBuf;
 
@@ -68,7 +68,10 @@ pub fn run(args: &MergeArgs) -> Ended {
     args.ci.write_summary(|| index::merged(&head, &rows));
     let mut cases: Vec<TestCase> = rows.values().map(|row| TestCase::of(&head.name, row)).collect();
     progress_note.iter().for_each(|note| message!("{note}"));
-    let worst = Exit::from(results::worst(rows.values()));
+    let gap = sweep::gap(&head.name, &rows, Shard::WHOLE, "give the shards a larger --budget");
+    let least = gap.as_ref().map_or(Ending::Valid, |gap| gap.end);
+    cases.extend(gap);
+    let worst = Exit::from(results::worst(rows.values()).max(least));
     let mut exit = args.ci.exit(worst);
     if rows.len() < head.trials {
         let why = match (head.budget, head.trials - rows.len()) {

@@ -36,6 +36,7 @@ mod shrink;
 mod spelling;
 mod store;
 mod summary;
+mod sweep;
 mod test;
 mod trial;
 mod up;
@@ -319,7 +320,10 @@ pub(crate) fn run(registry: &Registry, embedded: Embedded, arguments: Vec<std::f
         Command::Up(args) => up::run(*args, registry),
         Command::Fault(args) => fault::run(&args),
         Command::Campaign(args) => campaign::run(&args, registry),
-        Command::Hunt(args) => hunt::run(&args, registry),
+        Command::Hunt(mut args) => {
+            args.application.move_into(&mut args.plan);
+            hunt::run(&args, registry)
+        }
         Command::Maelstrom(command) => maelstrom::run(command, &arguments[2..], registry),
         Command::Replay(args) => replay::run(&args, registry),
         Command::Shrink(args) => shrink::run(&args, registry),

@@ -1,5 +1,6 @@
 //! Prints the summary of a campaign or a hunt, also for `merge`.
 
+use super::sweep;
 use crate::plan::SETTINGS;
 use crate::store::results::{self, Ending, Row, Rows, findings};
 use crate::terminal;
@@ -33,30 +34,55 @@ pub(super) fn print(rows: &Rows, was_printed: impl Fn(&Row) -> bool) {
 
 /// Prints one trial of each signature. Their directories may be in any of the `shards`.
 pub(super) fn print_hunt(rows: &Rows, shards: &[PathBuf]) {
-    print_reached(rows);
+    let calls = results::sweep::table(rows);
+    match &calls {
+        Some(calls) => sweep::print_table(calls, rows),
+        None => print_reached(rows),
+    }
     let directory = |row: &Row| shards.iter().map(|shard| shard.join(row.directory())).find(|it| it.is_dir());
-    for row in rows.values().filter(|row| row.end == Ending::Valid && is_notable(row)).take(LISTED_MAX) {
+    // The table has the warnings of a sweep.
+    for row in rows
+        .values()
+        .filter(|row| row.end == Ending::Valid && is_notable(row) && calls.is_none())
+        .take(LISTED_MAX)
+    {
         print_row(row, &row.why);
     }
+    let findings = findings::grouped(rows, Ending::Invalid);
     // The findings come last, so that they stay on the screen.
     for end in [Ending::Unknown, Ending::Broken, Ending::Invalid] {
         for (signature, group) in findings::grouped(rows, end) {
-            let row = group.iter().find(|row| directory(row).is_some()).unwrap_or(&group[0]);
+            if calls.is_some() && end == Ending::Unknown && findings.contains_key(&signature) {
+                // Another trial has confirmed it.
+                continue;
+            }
+            let has_recurred = |row: &Row| row.sweep.as_ref().is_some_and(|swept| swept.has_recurred);
+            let best = group.iter().min_by_key(|row| (directory(row).is_none(), !has_recurred(row)));
+            let row = best.expect("a group has a trial");
             terminal::verdict(
                 end,
                 ["", &signature, " "],
                 &format!("in {} of {} trials", group.len(), rows.len()),
             );
             terminal::wrapped("  ", row.findings()[&signature]);
-            directory(row).inspect(|it| output!("  campaign: {}", it.join(SETTINGS).display()));
+            if calls.is_some() {
+                sweep::print_details(row, &group, directory(row));
+            } else {
+                directory(row).inspect(|it| output!("  campaign: {}", it.join(SETTINGS).display()));
+            }
             output!("  {}\n", row.again);
         }
     }
     let [valid, invalid, unknown, broken] = [Ending::Valid, Ending::Invalid, Ending::Unknown, Ending::Broken]
         .map(|end| rows.values().filter(|row| row.end == end).count());
-    let findings = findings::grouped(rows, Ending::Invalid).len();
+    let findings = findings.len();
+    let not_reached =
+        rows.values().filter(|row| row.end == Ending::Valid && row.has_missed_its_call()).count();
+    let valid = valid - not_reached;
+    let not_reached =
+        if not_reached > 0 { format!(", {not_reached} did not reach their call") } else { String::new() };
     output!(
-        "findings: {findings}; trials: {valid} valid, {invalid} invalid, {unknown} unknown, {broken} broken"
+        "findings: {findings}; trials: {valid} valid, {invalid} invalid, {unknown} unknown, {broken} broken{not_reached}"
     );
 }
 

@@ -35,6 +35,11 @@ impl TrialSpec {
         command.into_iter().chain(self.workers()).collect()
     }
 
+    /// Whether another node can take over from a stopped leader.
+    pub(crate) fn can_fail_over(&self) -> bool {
+        self.nodes.len() > 1 && self.cluster.as_ref().is_some_and(|cluster| cluster.has_leader(None))
+    }
+
     /// The processes whose logs and exits are audited.
     pub(crate) fn instances_and_workers(&self) -> Vec<NodeId> {
         [self.instances(), self.workers()].concat()

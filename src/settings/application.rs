@@ -1,6 +1,7 @@
 //! The table `[application]`: a command as the workload, its workers, and how they find the cluster.
 
 use super::quantity::Span;
+use elenchus_core::call_fault::CallFault;
 use elenchus_nemeses::FaultKind;
 use serde::{Deserialize, Deserializer, Serialize};
 use std::collections::BTreeMap;
@@ -50,6 +51,15 @@ pub(crate) struct Application {
     /// The faults that `elenchus fault` can inject only if the trial is prepared for them.
     #[serde(deserialize_with = "fault_kinds")]
     pub on_demand: Vec<FaultKind>,
+    /// The faults at calls, of which each is armed by the one before. With an empty list, the trial only records calls.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub call_faults: Option<Vec<CallFault>>,
+    /// Whether the command is known to pass a second time against the same cluster.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub repeatable: Option<bool>,
+    /// For how long the command is paused after the last call fault, while the workers go on.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub patience: Option<Span>,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

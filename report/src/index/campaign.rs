@@ -2,6 +2,7 @@
 //!
 //! The page has no script and loads nothing, so it works as a CI artifact.
 
+use super::call_table::{self, CallTable};
 use super::parts::{self, Frame, NAME_CHARS_MAX, Within, count_of};
 use super::{Entry, Link, Status};
 use crate::escape::shorten;
@@ -28,6 +29,8 @@ pub struct Campaign {
     pub trials: Vec<Entry>,
     /// Related pages, such as those of the shards.
     pub links: Vec<Link>,
+    /// Only the hunt of an application has it.
+    pub calls: Option<CallTable>,
 }
 
 /// Trials under a name, such as an anomaly class or a kind of fault.
@@ -124,7 +127,9 @@ pub fn render(campaign: &Campaign) -> String {
         (parts::banner(status, &campaign.why()))
         (parts::tally(&campaign.trials.iter().collect::<Vec<_>>(), "#"))
         @for status in [Status::Invalid, Status::Broken, Status::Unknown] { (section(campaign, status)) }
-        @if !campaign.trials.is_empty() {
+        @if let Some(calls) = &campaign.calls {
+            (call_table::render(calls))
+        } @else if !campaign.trials.is_empty() {
             div.columns {
                 section #faults {
                     h2 { "Faults" }

@@ -19,6 +19,10 @@ const COMMAND_CHARS_MAX: usize = 1_000;
 pub fn render(campaign: &Campaign) -> String {
     let name = text(&shorten(&campaign.name, NAME_CHARS_MAX));
     let mut blocks = vec![format!("## Elenchus: {name} is {}", campaign.status().name()), campaign.why()];
+    if let Some(calls) = &campaign.calls {
+        blocks.push(calls.tally());
+        blocks.extend(calls.notes.iter().map(|note| prose(note)));
+    }
     blocks.extend(table("workload | trials", &campaign.workloads()));
     blocks.extend(table("fault | hit in", &campaign.faults()));
     for status in Status::ENDED {

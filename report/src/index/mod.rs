@@ -12,6 +12,7 @@
 //! | [`live`] | the rates and faults of a running trial |
 //! | `parts` | the frame of a page, and the list of entries |
 
+pub mod call_table;
 pub mod campaign;
 pub mod files;
 pub mod live;

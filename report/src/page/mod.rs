@@ -14,6 +14,7 @@
 //! | `diagram` | the causes of a shrunk violation |
 //! | `logs` | stack traces, and what the nodes logged around the anomaly |
 //! | `runs`, `calls` | the runs of an application's command, between the faults; its calls to the cluster |
+//! | `exchange` | the sequence diagram of a fault at one call |
 //! | `charts` | plots of latency, rates and open operations |
 //! | `timeline` | the interactive timeline |
 //! | `scenarios` | the scenarios that ran, and those that were left out |
@@ -26,6 +27,7 @@ mod calls;
 pub mod charts;
 mod data;
 mod diagram;
+mod exchange;
 mod isolation;
 mod logs;
 pub(crate) mod losses;
@@ -70,9 +72,10 @@ pub fn render(content: &Content, pictures: &[String], failures: &[MissingPicture
                     // This section applies `Visible` itself, because its SQL has line breaks.
                     (anomaly::render(content))
                     (diagram::render(content))
+                    (exchange::render(content))
+                    (logs::traces(content))
                     (runs::render(content))
                     (calls::render(content))
-                    (logs::traces(content))
                     (logs::render(content))
                     (Visible(isolation::render(content)))
                     (Visible(verdict::checkers(content)))
@@ -118,6 +121,9 @@ fn header(content: &Content) -> Markup {
             }
             @if !content.anomalies.is_empty() {
                 a href="#anomalies" { "Anomaly" }
+            }
+            @if !content.exchange.is_empty() {
+                a href="#exchange" { "Exchange" }
             }
             @if !content.runs.is_empty() {
                 a href="#runs" { "Runs" }

@@ -88,6 +88,7 @@ fn run_cells(first: &CommandRun, last: u64) -> Markup {
         Phase::Before => "",
         Phase::Faults => ", with faults",
         Phase::Healed => ", after healing",
+        Phase::NewWorkers => ", with restarted workers",
     };
     let is_decisive = first.failure.is_some() && first.phase != Phase::Faults;
     html! {

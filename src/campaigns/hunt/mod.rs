@@ -8,6 +8,7 @@
 //! | `calibration`, `tempo` | how fast the system is, and the times that follow from that |
 //! | `gaps` | what the campaign keeps a hunt from trying |
 //! | `retention` | keeps the hunt's directory within its size |
+//! | `sweep` | replaces all that but `retention` for an application, whose faults are aimed at its calls |
 
 mod calibration;
 mod draw;
@@ -15,6 +16,7 @@ pub(crate) mod gaps;
 mod picker;
 mod retention;
 mod space;
+pub(crate) mod sweep;
 mod tempo;
 #[cfg(test)]
 mod tests;

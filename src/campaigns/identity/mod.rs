@@ -111,6 +111,15 @@ pub fn of_hunt(space: &Space<'_>, store: &Path) -> Result<Subject, String> {
     Ok(subject)
 }
 
+/// The subject of the hunt of an application.
+pub fn of_sweep(base: &TrialSpec, store: &Path) -> Result<Subject, String> {
+    // Its directory differs between the machines of shards.
+    let mut portable = base.clone();
+    portable.application.iter_mut().for_each(|application| application.directory = PathBuf::new());
+    let subject = of(&[portable], store)?;
+    Ok(Subject { unseen: Some("the files of an application are not known"), ..subject })
+}
+
 fn short(sum: &Sha1) -> String {
     sum.hexdigest()[..16].to_owned()
 }

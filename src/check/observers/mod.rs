@@ -3,12 +3,13 @@
 //!
 //! | module | what it does |
 //! |---|---|
-//! | `command` | the verdict on an application's command |
+//! | `command`, `call_faults` | the verdict on an application's command; the same after a fault at one call |
 //! | `faults` | the verdict on whether the faults hit |
 //! | `scenarios`, `crash_points`, `timing` | its parts: which of those hit, and how fast the system was |
 //! | `conditional_writes` | notices that compare-and-set has stopped working |
 //! | `unsent_operations` | notices an operation whose `result-of` never had a result |
 
+pub(crate) mod call_faults;
 mod command;
 mod conditional_writes;
 pub(crate) mod crash_points;
@@ -21,6 +22,7 @@ use crate::files::{TrialEnd, TrialRecord};
 use crate::plan::TrialSpec;
 use crate::registry::Registry;
 use crate::settings::OnCrash;
+use call_faults::CallFaultVerdict;
 use command::CommandVerdict;
 use conditional_writes::ConditionalWrites;
 use elenchus_checkers::exercised::Exercised;
@@ -93,8 +95,11 @@ pub(crate) fn of(
 
 /// A command has no operations that could be counted or compared.
 fn of_application(plan: &TrialSpec, history: &History) -> Vec<Box<dyn Checker>> {
-    let mut observers: Vec<Box<dyn Checker>> =
-        vec![Box::new(CommandVerdict::of(plan)), Box::new(TrialFaults::of(plan, history))];
+    let command: Box<dyn Checker> = match CallFaultVerdict::of(plan) {
+        Some(after_call_faults) => Box::new(after_call_faults),
+        None => Box::new(CommandVerdict::of(plan)),
+    };
+    let mut observers: Vec<Box<dyn Checker>> = vec![command, Box::new(TrialFaults::of(plan, history))];
     if Crashes::has_any(history) {
         observers.push(Box::new(Crashes::new(plan.on_crash == OnCrash::Fail)));
     }

@@ -61,10 +61,15 @@ pub(in crate::cli) fn print_plan(trial: &TrialSpec, folder: &Path) {
         1 => Some("1 scheduled fault".to_owned()),
         many => Some(format!("{many} scheduled faults")),
     });
+    let call_faults = trial.application.iter().flat_map(|application| &application.call_faults).flatten();
+    faults.extend(
+        call_faults.map(|fault| format!("{} at `{}`", fault.action.name(), terminal::in_line(&fault.call))),
+    );
     let faults = if faults.is_empty() { "no faults".into() } else { faults.join(" + ") };
     let load = match &trial.application {
         None => format!("{} clients, {}", trial.concurrency, length(trial)),
         Some(_) if trial.has_faults() => format!("repeated for {}", length(trial)),
+        Some(application) if application.call_faults.is_some() => "one run and its repetition".to_owned(),
         Some(_) => "one run".to_owned(),
     };
     let summary = format!(

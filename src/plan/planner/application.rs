@@ -6,6 +6,7 @@ use crate::files::programs::locate;
 use crate::plan::{NAME_RULE, Testbed, is_name};
 use crate::settings::Campaign;
 use crate::settings::application::{Application, Variable, WorkerCommand, is_workload_key};
+use elenchus_core::call_fault::{Action, CallFault};
 use elenchus_core::command_run::COMMAND;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -56,7 +57,44 @@ pub(super) fn spec(
             .and_then(|()| check_program(&worker.command.words(), &application.directory))
             .map_err(|why| refuse(format!("worker `{name}`: {why}")))?;
     }
+    check_call_faults(&application, campaign).map_err(refuse)?;
     Ok(Some(application))
+}
+
+fn check_call_faults(application: &Application, campaign: &Campaign) -> Result<(), String> {
+    let Some(faults) = &application.call_faults else {
+        let is_idle = application.repeatable.is_some() || application.patience.is_some();
+        return if is_idle {
+            Err("`repeatable` and `patience` apply only to `call-faults`".into())
+        } else {
+            Ok(())
+        };
+    };
+    if campaign.is_up {
+        return Err("call-faults: they need a command to test; use `elenchus test`".into());
+    }
+    if has_drawn_faults(campaign) || !campaign.schedule.is_empty() || !campaign.scenarios.is_empty() {
+        return Err("call-faults: other faults would hide their effects; remove `nemesis`, `scenarios` and `schedule`".into());
+    }
+    for CallFault { action, caller, reply, nth, .. } in faults {
+        let why = if caller != COMMAND && !application.worker.contains_key(caller) {
+            format!("the caller `{caller}` is neither `{COMMAND}` nor a worker")
+        } else if caller == COMMAND && *action == Action::KillCaller {
+            "only a worker can be killed; name it with `caller`".into()
+        } else if reply.is_some() && action.is_at_request() {
+            format!("`{}` happens at a request; remove `reply`", action.name())
+        } else if *nth == 0 {
+            "`nth` counts from 1".into()
+        } else {
+            continue;
+        };
+        return Err(format!("call-faults: {why}"));
+    }
+    Ok(())
+}
+
+fn has_drawn_faults(campaign: &Campaign) -> bool {
+    campaign.nemesis.as_ref().is_some_and(|faults| *faults != crate::settings::Faults::Named(Vec::new()))
 }
 
 /// Refuses the keys and flags that would have no effect.
@@ -71,9 +109,9 @@ fn refuse_idle_keys(campaign: &Campaign) -> Result<(), Impossible> {
         };
         return Err(refuse(format!("`{key}` applies only to the workloads of Elenchus itself: {advice}")));
     }
-    let draws_faults =
-        campaign.nemesis.as_ref().is_some_and(|faults| *faults != crate::settings::Faults::Named(Vec::new()));
-    if campaign.is_up && (draws_faults || !campaign.schedule.is_empty() || !campaign.checker.is_empty()) {
+    if campaign.is_up
+        && (has_drawn_faults(campaign) || !campaign.schedule.is_empty() || !campaign.checker.is_empty())
+    {
         return Err(refuse(
             "`up` injects and checks nothing by itself: use `elenchus fault`, or `elenchus test -- COMMAND`",
         ));

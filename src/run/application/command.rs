@@ -3,6 +3,7 @@
 use super::Application;
 use super::environment::Environment;
 use super::failed_tests::{self, Reports};
+use super::first_error;
 use super::output::{self, Output};
 use crate::plan::TrialSpec;
 use crate::run::live::RecordNote;
@@ -73,6 +74,10 @@ impl Command {
             is_job: true,
             ..Spawn::default()
         };
+        let fault_time = match application.call_faults {
+            Some(_) => application.patience.map_or(Duration::ZERO, |patience| patience.0),
+            None => plan.time_limit.0,
+        };
         Ok(Command {
             application,
             name,
@@ -80,7 +85,7 @@ impl Command {
             supervisor,
             exits: Mutex::new(exits),
             record: OnceCell::new(),
-            fault_time: plan.time_limit.0,
+            fault_time,
             first_took: OnceCell::new(),
             phase: Cell::default(),
             has_passed: Cell::new(false),
@@ -101,6 +106,14 @@ impl Command {
     pub async fn kill(&self) {
         // Whatever is left ends with the trial.
         let _ = self.supervisor.kill(&self.name).await;
+    }
+
+    /// Stops the current run for this time, if there is one.
+    pub async fn pause_for(&self, time: Duration) {
+        // Without a run there is nothing to pause, and the next one waits instead.
+        let _ = self.supervisor.pause(&self.name).await;
+        tokio::time::sleep(time).await;
+        let _ = self.supervisor.resume(&self.name).await;
     }
 
     fn timeout(&self) -> Duration {
@@ -133,6 +146,7 @@ impl Command {
         let printed = output.end();
         let is_missing = |place: &&PathBuf| !reports.has_new(self.application.directory.join(place));
         let missing_report = self.application.junit.as_ref().filter(is_missing);
+        let has_report = reports.has_any_new();
         let mut failed_tests = reports.failed_tests();
         let failure = match status {
             None => Some(format!("did not end within {}", Span(timeout))),
@@ -150,6 +164,8 @@ impl Command {
             number,
             phase: self.phase.get(),
             took,
+            error: if failure.is_some() { first_error::of(&printed) } else { None },
+            has_report,
             failure,
             has_hung: status.is_none(),
             failed_tests,
@@ -195,6 +211,9 @@ impl Application {
         run.requests = self.requests_sent() - requests_before;
         self.command.has_passed.set(run.failure.is_none());
         self.command.record(run.note());
+        if number == 1 && self.command.application.call_faults.is_some() {
+            self.command.record(self.armed.faults.disarm().note());
+        }
         // The history has any error.
         let _ = self.heal(None).await;
         run.summary().map_or(Outcome::Ok(Value::str("passed")), Outcome::not_done)

@@ -2,6 +2,7 @@
 
 use super::protocol::TRIAL_VARIABLE;
 use crate::settings::application::{Application, Variable};
+use elenchus_core::random::Seed;
 use elenchus_host::redirect::Redirects;
 use elenchus_systems::described::gateway::Gateway;
 use elenchus_systems::exec::Node;
@@ -22,7 +23,7 @@ pub(crate) struct Environment {
 }
 
 impl Environment {
-    pub(super) fn of(application: &Application, gateway: &Gateway, trial: &Path) -> Environment {
+    pub(super) fn of(application: &Application, gateway: &Gateway, trial: &Path, seed: Seed) -> Environment {
         let mut declared = BTreeMap::new();
         let mut unset = Vec::new();
         for (name, variable) in &application.env {
@@ -49,6 +50,10 @@ impl Environment {
             && !go_flags.contains("-count")
         {
             general.insert("GOFLAGS".into(), format!("{go_flags} -count=1").trim_start().to_owned());
+        }
+        // The order of Python's sets can decide whether a bug shows, so it varies between trials and follows their seeds.
+        if application.call_faults.is_some() && std::env::var_os("PYTHONHASHSEED").is_none() {
+            general.insert("PYTHONHASHSEED".into(), (seed.0 as u32).to_string());
         }
         Environment { declared, general, unset, redirects: gateway.redirects.clone() }
     }

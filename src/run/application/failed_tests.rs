@@ -53,6 +53,10 @@ impl Reports {
         files(&[place]).iter().any(|(path, time)| self.before.get(path) != Some(time))
     }
 
+    pub fn has_any_new(&self) -> bool {
+        self.places.iter().any(|place| self.has_new(place.clone()))
+    }
+
     /// The failed tests in the files that the run has written.
     pub fn failed_tests(self) -> Vec<String> {
         let written =

@@ -5,15 +5,18 @@
 //! |---|---|
 //! | `phases` | when the command runs |
 //! | `command` | runs it once, as the client of the trial |
-//! | `output`, `failed_tests` | keep and show what it prints; find the tests that failed |
+//! | `output`, `failed_tests`, `first_error` | keep and show what it prints; find the tests that failed, and why |
+//! | `call_faults` | follows up a fault at one of its calls |
 //! | `environment` | the variables by which it finds the cluster |
 //! | `workers` | starts its long-running processes |
 //! | `control`, `protocol` | serve `elenchus fault` and `elenchus up`; their messages and socket |
 
+mod call_faults;
 mod command;
 mod control;
 mod environment;
 mod failed_tests;
+mod first_error;
 mod output;
 mod phases;
 pub(crate) mod protocol;
@@ -66,6 +69,7 @@ pub(super) struct Application {
     command: Command,
     requests: Rc<FaultRequests>,
     faults: control::RequestedFaults,
+    armed: call_faults::Armed,
     start_timeout: Duration,
     /// Whether `elenchus up` wants the trial to end.
     is_stopped: Cell<bool>,
@@ -83,15 +87,19 @@ impl Application {
         let (spec, proxy) =
             plan.application.as_ref().zip(trial.proxy.as_ref()).expect("the plan has an application");
         let folder = std::path::absolute(trial.folder).map_err(|error| error.to_string())?;
-        let open_gateway =
-            || system.open_gateway(&plan.nodes, proxy, &outside.network).map_err(|why| why.to_string());
-        let gateway = open_gateway()?;
-        let environment = Environment::of(spec, &gateway, &folder);
+        let armed = call_faults::Armed::new(spec);
+        let open_gateway = |caller: &str| {
+            system
+                .open_gateway(&plan.nodes, proxy, &outside.network, caller, &armed.faults)
+                .map_err(|why| why.to_string())
+        };
+        let gateway = open_gateway(COMMAND)?;
+        let environment = Environment::of(spec, &gateway, &folder, plan.seed);
         let mut worker_gateways = BTreeMap::new();
         let mut worker_environments = BTreeMap::new();
         for worker in plan.workers() {
-            let own = open_gateway()?;
-            worker_environments.insert(worker.clone(), Environment::of(spec, &own, &folder));
+            let own = open_gateway(worker.as_str())?;
+            worker_environments.insert(worker.clone(), Environment::of(spec, &own, &folder, plan.seed));
             worker_gateways.insert(worker, own);
         }
 
@@ -112,6 +120,7 @@ impl Application {
             command,
             requests: Rc::default(),
             faults: control::RequestedFaults::default(),
+            armed,
             start_timeout: start_timeout(plan),
             is_stopped: Cell::new(false),
         }))
@@ -149,7 +158,7 @@ impl Application {
 
     async fn start_workers(&self) -> Result<(), Failed> {
         workers::check_ports(&self.command.application, &self.workers).await.map_err(Failed::Node)?;
-        workers::start(&self.workers, self.start_timeout).await.map_err(Failed::Node)
+        workers::start(&self.workers, self.start_timeout, &self.armed).await.map_err(Failed::Node)
     }
 
     /// Waits until the nodes and the workers are ready again after their faults. Returns those that are not.

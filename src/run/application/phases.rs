@@ -1,4 +1,4 @@
-//! When the command runs: without faults, again and again under faults, and after healing.
+//! When the command runs: without faults, again and again under faults, and after healing; or once with faults at its calls.
 
 use super::{Application, control};
 use crate::run::Failed;
@@ -23,6 +23,8 @@ const FOREVER: Duration = Duration::from_secs(365 * 24 * 3_600);
 const RUN_INTERVAL: Duration = Duration::from_millis(100);
 /// The pause before a run that has failed after healing is repeated.
 const SECOND_CHANCE_PAUSE: Duration = Duration::from_secs(5);
+/// The same after a call fault, when the first run follows at once, and a worker may still be backing off.
+const BACKOFF_PAUSE: Duration = Duration::from_secs(30);
 
 /// Carries out a trial that has an application, and writes its history.
 pub(in crate::run) fn drive(
@@ -38,21 +40,26 @@ pub(in crate::run) fn drive(
     let runner = Runner::new(&*trial.workload, world, &mut progress, log, plan.concurrency, limits)
         .with_writes(plan.writes.clone())
         .with_requests(application.requests.clone());
-    let mut driver = Driver { trial, application, runner, runs: 0 };
+    let mut driver = Driver { trial, application, runner, runs: 0, has_noted_calls: false };
 
     let notes = [application.environment.overridden(), application.environment.other_servers()];
     notes.iter().flatten().for_each(|note| message!("{note}"));
     let started = driver.runner.await_task(async move {
+        starting.serve_call_faults();
         starting.start_workers().await?;
         control::serve(starting)
     })?;
     let end = match started.transpose()? {
         None => End::Interrupted,
         Some(()) if plan.only_stays_up() => driver.stay_up()?,
-        Some(()) => driver.test()?,
+        Some(()) => match application.command.application.call_faults.as_deref() {
+            None => driver.test()?,
+            Some([]) => driver.record()?,
+            Some(_) => driver.test_call_faults()?,
+        },
     };
     driver.runner.heal_all()?;
-    application.calls().iter().try_for_each(|call| driver.runner.note(&call.note()))?;
+    driver.note_calls()?;
     drop(driver);
     progress.finish();
     Ok(end)
@@ -63,6 +70,7 @@ struct Driver<'d> {
     application: &'d Rc<Application>,
     runner: Runner<'d, AnyWorkload>,
     runs: i64,
+    has_noted_calls: bool,
 }
 
 impl Driver<'_> {
@@ -91,17 +99,104 @@ impl Driver<'_> {
         {
             return Ok(End::Interrupted);
         }
-        if self.has_passed() && (has_faults || self.application.faults.were_any_healed()) {
-            let application = self.application.clone();
-            if self.runner.await_task(async move { application.note_crash_loops().await })?.is_none() {
-                return Ok(End::Interrupted);
-            }
+        if self.has_passed()
+            && (has_faults || self.application.faults.were_any_healed())
+            && !self.wait(async |application| application.note_crash_loops().await)?
+        {
+            return Ok(End::Interrupted);
         }
+        self.run_checks(auditor)
+    }
+
+    fn run_checks(&mut self, auditor: Option<Auditor<'_>>) -> Result<End, Failed> {
         if live_checks::run(self.trial, &mut self.runner)? == End::Interrupted {
             return Ok(End::Interrupted);
         }
-        let has_passed = self.has_passed();
-        auditor.map_or(Ok(End::Completed), |auditor| auditor.run(&mut self.runner, has_passed, None))
+        // After a call fault, the last run may have failed although the nodes are well.
+        let has_recovered = self.has_passed() || self.application.command.application.call_faults.is_some();
+        auditor.map_or(Ok(End::Completed), |auditor| auditor.run(&mut self.runner, has_recovered, None))
+    }
+
+    fn note_calls(&mut self) -> Result<(), Failed> {
+        if !std::mem::replace(&mut self.has_noted_calls, true) {
+            self.application.calls().iter().try_for_each(|call| self.runner.note(&call.note()))?;
+        }
+        Ok(())
+    }
+
+    /// Lists the calls of the first run, which are those that a call fault can hit. A second run shows whether the command
+    /// can be repeated.
+    fn record(&mut self) -> Result<End, Failed> {
+        if self.run(Phase::Before, Duration::ZERO)? == End::Interrupted {
+            return Ok(End::Interrupted);
+        }
+        self.note_calls()?;
+        let auditor = Auditor::of(self.trial);
+        if self.is_worth_repeating() && self.run(Phase::Before, Duration::ZERO)? == End::Interrupted {
+            return Ok(End::Interrupted);
+        }
+        self.run_checks(auditor)
+    }
+
+    fn test_call_faults(&mut self) -> Result<End, Failed> {
+        // A fault may have hit while a worker started.
+        let is_ready = self.wait(async |application| {
+            if application.armed.has_hit() {
+                application.armed.await_end().await;
+                application.await_recovery().await;
+                application.armed.await_end().await;
+                application.armed.await_release().await;
+            }
+        })?;
+        if !is_ready || self.run(Phase::Faults, Duration::ZERO)? == End::Interrupted {
+            return Ok(End::Interrupted);
+        }
+        let is_healed = self.wait(async |application| {
+            application.armed.end_on_connections();
+            application.armed.await_end().await;
+            application.armed.await_release().await;
+        })?;
+        if !is_healed {
+            return Ok(End::Interrupted);
+        }
+        let auditor = Auditor::of(self.trial);
+        if !self.application.armed.has_hit() {
+            return self.run_checks(auditor);
+        }
+        if self.application.command.application.repeatable != Some(false)
+            && self.seek_stall()? == End::Interrupted
+        {
+            return Ok(End::Interrupted);
+        }
+        if !self.wait(async |application| application.note_crash_loops().await)? {
+            return Ok(End::Interrupted);
+        }
+        self.run_checks(auditor)
+    }
+
+    /// Runs the command after healing. If it fails twice, new workers show whether the old ones were to blame.
+    fn seek_stall(&mut self) -> Result<End, Failed> {
+        for pause in [Duration::ZERO, BACKOFF_PAUSE] {
+            let end = self.run_after_recovery(pause)?;
+            if end == End::Interrupted || self.has_passed() {
+                return Ok(end);
+            }
+        }
+        if self.trial.plan.workers().is_empty() {
+            return Ok(End::Completed);
+        }
+        let is_replaced = self.wait(async |application| {
+            // If the old ones are left, the next run fails too, and nothing is concluded.
+            let _ = application.replace_workers().await;
+            application.await_recovery().await;
+        })?;
+        if is_replaced { self.run(Phase::NewWorkers, Duration::ZERO) } else { Ok(End::Interrupted) }
+    }
+
+    /// Runs a task beside the event loop. Returns false if the trial was interrupted.
+    fn wait(&mut self, task: impl AsyncFnOnce(&Application) + 'static) -> Result<bool, Failed> {
+        let application = self.application.clone();
+        Ok(self.runner.await_task(async move { task(&application).await })?.is_some())
     }
 
     fn test_with_faults(&mut self, auditor: Option<&Auditor<'_>>) -> Result<End, Failed> {

@@ -1,5 +1,6 @@
 //! The long-running processes of an application. They are a second cluster, whose nodes can be killed and paused.
 
+use super::call_faults::Armed;
 use super::environment::Environment;
 use crate::plan::TrialSpec;
 use crate::run::live::{LiveCluster, last_lines};
@@ -160,8 +161,9 @@ pub(super) async fn check_ports(application: &Application, workers: &LiveCluster
     Ok(())
 }
 
-/// Starts the workers one after the other, since several may create the same tables. It is an error if one exits meanwhile.
-pub(super) async fn start(workers: &Rc<LiveCluster>, limit: Duration) -> Result<(), String> {
+/// Starts the workers one after the other, since several may create the same tables. It is an error if one exits meanwhile,
+/// unless a call fault has hit.
+pub(super) async fn start(workers: &Rc<LiveCluster>, limit: Duration, armed: &Armed) -> Result<(), String> {
     workers.supervise();
     for worker in workers.instances() {
         let failed = |what: String| {
@@ -175,10 +177,14 @@ pub(super) async fn start(workers: &Rc<LiveCluster>, limit: Duration) -> Result<
         loop {
             let probed = tokio::select! {
                 biased;
-                status = exit_of(workers, worker) => return Err(failed(format!("{status} before it was ready"))),
-                probed = workers.probe(worker) => probed,
+                status = exit_of(workers, worker) => Err(status),
+                probed = workers.probe(worker) => Ok(probed),
             };
-            match probed {
+            // The command then shows whether the worker recovers.
+            if armed.has_hit() {
+                break;
+            }
+            match probed.map_err(|status| failed(format!("{status} before it was ready")))? {
                 Ok(()) => break,
                 Err(why) if Instant::now() >= deadline => {
                     return Err(failed(format!("is not ready after {limit:?}: {why}")));

@@ -405,6 +405,12 @@ impl<'t, V: Vocabulary + ?Sized> Runner<'t, V> {
         while !self.is_interrupted && matches!(result, Err(TryRecvError::Empty)) {
             let now = self.world.now();
             self.observer.tick(now);
+            if self.requests.is_some() {
+                self.expire(&mut Nothing);
+                self.serve_requests(&mut Nothing);
+                self.log.flush().map_err(EventLoopError::Log)?;
+                self.act();
+            }
             match self.world.wait(Some(now + TICK)) {
                 // The end of the task arrives like this, after the notes of everything that it has seen.
                 Wake::Timeout => result = receiver.try_recv(),

@@ -12,7 +12,9 @@ impl Row {
         let end = format!("{:?}", self.end).to_lowercase();
         match self.found.first() {
             None => end,
-            Some(found) if self.end != Ending::Invalid => format!("{end}: {}", found.checker),
+            Some(found) if self.end != Ending::Invalid && found.signature.is_none() => {
+                format!("{end}: {}", found.checker)
+            }
             Some(found) => self.signature_of(found),
         }
     }
@@ -83,7 +85,7 @@ pub(crate) fn reached(rows: &Rows) -> Vec<String> {
 }
 
 /// A line for each known finding that occurred.
-fn accepted(rows: &Rows) -> Vec<String> {
+pub(crate) fn accepted(rows: &Rows) -> Vec<String> {
     let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
     rows.values()
         .flat_map(|row| &row.accepted)

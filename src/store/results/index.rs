@@ -3,7 +3,7 @@
 //! An index depends only on the files in the campaign's directories, so any command can write it again. Its
 //! links are relative, and lead only to files that exist.
 
-use super::{Ending, Head, Row};
+use super::{Ending, Head, Row, sweep};
 use crate::check::report::index::campaign::{self, Campaign};
 use crate::check::report::index::{Entry, Link, Status};
 use crate::files::output::Output;
@@ -24,8 +24,15 @@ pub fn read(directory: &Path) -> Result<Campaign, String> {
     super::settle_progress(&mut rows);
     let trials =
         rows.values().map(|row| Entry { links: links(directory, Path::new(""), row), ..entry(&head, row) });
-    let planned = head.planned(Shard::of_directory(directory), &rows);
-    Ok(Campaign { trials: trials.collect(), name: head.name, planned, links: Vec::new() })
+    let shard = Shard::of_directory(directory);
+    let planned = head.planned(shard, &rows).max(rows.len() + sweep::untested(&rows, shard));
+    Ok(Campaign {
+        trials: trials.collect(),
+        name: head.name,
+        planned,
+        links: Vec::new(),
+        calls: sweep::table(&rows),
+    })
 }
 
 /// Writes the index of the campaign or shard in this directory, and returns its content.
@@ -39,7 +46,8 @@ pub fn write(directory: &Path) -> Result<Campaign, String> {
 /// The index of merged results, without links.
 pub fn merged(head: &Head, rows: &BTreeMap<usize, Row>) -> Campaign {
     let trials = rows.values().map(|row| entry(head, row)).collect();
-    Campaign { name: head.name.clone(), planned: head.trials, trials, links: Vec::new() }
+    let planned = head.trials.max(rows.len() + sweep::untested(rows, Shard::WHOLE));
+    Campaign { name: head.name.clone(), planned, trials, links: Vec::new(), calls: sweep::table(rows) }
 }
 
 /// Writes the index of merged results to `path`, with links into the directories of the `shards`.

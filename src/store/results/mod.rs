@@ -8,12 +8,14 @@ pub(crate) mod index;
 pub(crate) mod junit;
 mod merge;
 mod shard;
+pub(crate) mod sweep;
 
 pub use crate::terminal::Ending;
 pub(crate) use merge::results_in;
 pub use merge::{Merged, merge};
 pub use shard::Shard;
 
+use crate::check::observers::call_faults::Swept;
 use crate::check::observers::timing::Timing;
 use crate::files::Coverage;
 use crate::settings::Nodes;
@@ -97,6 +99,9 @@ impl Head {
     /// The number of trials of a complete shard. A hunt with these results has another one while it has time.
     pub(crate) fn planned(&self, shard: Shard, rows: &Rows) -> usize {
         match self.budget {
+            Some(_) if rows.values().any(|row| row.sweep.as_ref().is_some_and(|swept| swept.is_last)) => {
+                rows.len()
+            }
             Some(budget) => rows.len() + usize::from(u128::from(spent_ms(rows)) < budget.0.as_millis()),
             None => shard.share(self.trials),
         }
@@ -201,6 +206,9 @@ pub struct Row {
     /// In a hunt, what it drew.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub drawn: Drawn,
+    /// In the hunt of an application, its faults and their outcome.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sweep: Option<Swept>,
     /// In a hunt, how much of the budget was spent when it ended.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub spent_ms: Option<u64>,

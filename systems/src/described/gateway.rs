@@ -5,7 +5,7 @@ use super::description::ClusterDescription;
 use super::reachable::addresses;
 use super::template::NodeVariables;
 use crate::exec;
-use crate::proxy::{CallLog, ConnectionProxy, Entrance, Forwarded};
+use crate::proxy::{CallFaults, CallLog, Caller, ConnectionProxy, Entrance, Forwarded};
 use elenchus_core::application_call::ApplicationCall;
 use elenchus_core::outcome::Cause;
 use elenchus_core::process::NodeId;
@@ -44,21 +44,25 @@ impl Gateway {
 }
 
 impl DescribedSystem {
-    /// Forwards ports of the `user`'s network to these nodes.
+    /// Forwards ports of the `user`'s network to these nodes, for the process `caller`.
     #[doc(hidden)]
     pub fn open_gateway(
         &self,
         nodes: &[NodeId],
         proxy: &ConnectionProxy,
         user: &Network,
+        caller: &str,
+        faults: &CallFaults,
     ) -> Result<Gateway, Cause> {
         let calls = CallLog::default();
-        let entrance =
-            Entrance { network: Some(user.clone()), ip: Ipv4Addr::LOCALHOST, calls: Some(calls.clone()) };
         let mut variables = self.variables.clone();
         let mut redirects = Redirects::default();
         let mut routes = Vec::new();
         for (instance, variables) in self.nodes.iter().zip(&mut variables) {
+            let node = self.description.node_of(instance);
+            let caller = Caller { name: caller.into(), node, log: calls.clone(), faults: faults.clone() };
+            let entrance =
+                Entrance { network: Some(user.clone()), ip: Ipv4Addr::LOCALHOST, caller: Some(caller) };
             for port in variables.ports.values_mut() {
                 let address = format!("{}:{port}", variables.ip);
                 let route = proxy.forward(&self.target_of(instance), &address, entrance.clone(), None)?;
@@ -94,7 +98,7 @@ impl DescribedSystem {
         let mut all = BTreeMap::new();
         for (caller, own) in self.nodes.iter().zip(&self.variables) {
             let (Some(network), Ok(ip)) = (networks.get(&caller.node()), own.ip.parse()) else { continue };
-            let entrance = Entrance { network: Some(network.clone()), ip, calls: None };
+            let entrance = Entrance { network: Some(network.clone()), ip, caller: None };
             let redirects: &mut Redirects = all.entry(caller.clone()).or_default();
             for (callee, address) in self.addresses_of_other_roles(caller) {
                 let route =

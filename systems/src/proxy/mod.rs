@@ -8,19 +8,28 @@
 //! |---|---|
 //! | `route` | accepts the connections to one address |
 //! | `relay` | forwards one connection, and disrupts it |
-//! | `calls`, `call_log` | name the calls of an application; count them |
+//! | `tap` | watches one connection of an application |
+//! | `calls`, `call_log`, `writes` | name its calls; count them; recognise a write that is committed twice |
+//! | `call_faults`, `cut` | wait for the call that has a fault; do that to its connection |
 //! | `faults` | the fault in force on a node, and the requests that it has affected |
 
+mod call_faults;
 mod call_log;
 mod calls;
+mod cut;
 mod faults;
 mod relay;
 mod route;
+mod tap;
 #[cfg(test)]
 mod tests;
+mod writes;
 
+#[doc(hidden)]
+pub use call_faults::{CallFaults, Strike};
 pub(crate) use call_log::CallLog;
 pub(crate) use route::{Access, Endpoint, Entrance, Forwarded};
+pub(crate) use tap::Caller;
 
 use elenchus_core::cluster::HeldBack;
 use elenchus_core::fault_spec::ConnectionFault;

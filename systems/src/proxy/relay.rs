@@ -1,13 +1,18 @@
 //! Forwards one connection between a client and a node, and disrupts it.
 //!
 //! Each side receives a prefix of what the other sent. A stream that lost bytes always ends with a reset:
-//! after an orderly close, a truncated message could pass for a complete one.
+//! after an orderly close, a truncated message could pass for a complete one. Only a call fault, which knows where a
+//! message ends, may close it.
 
+use super::call_faults::Strike;
 use super::calls::Side;
+use super::cut::{self, Cut};
 use super::faults::{Fate, Hold, NodeFaults, Part};
+use super::tap::Tap;
+use elenchus_core::call_fault::Action;
 use std::future::pending;
 use std::io;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -29,6 +34,25 @@ enum Stop {
     Broken,
     /// A fault ends the connection at this request.
     Fault { request: Vec<u8>, part: Part, is_silent: bool, hold: Hold },
+    /// A call fault ends it.
+    Call(Strike),
+}
+
+/// Those who observe a connection.
+pub(super) struct Observers<'o> {
+    /// Counts what the client sends.
+    pub requests: &'o AtomicU64,
+    /// Only the connections of an application have one.
+    pub tap: Option<Tap>,
+}
+
+impl Observers<'_> {
+    fn watch(&self, side: Side, bytes: &[u8]) -> Option<Cut> {
+        if side == Side::Client {
+            self.requests.fetch_add(1, Ordering::Relaxed);
+        }
+        self.tap.as_ref()?.watch(side, bytes)
+    }
 }
 
 impl From<io::Error> for Stop {
@@ -37,16 +61,17 @@ impl From<io::Error> for Stop {
     }
 }
 
-/// Forwards until both sides have closed, and shows `watch` what each sends.
+/// Forwards until both sides have closed.
 pub(super) async fn relay(
     mut client: TcpStream,
     mut node: TcpStream,
     faults: &NodeFaults,
-    watch: &(impl Fn(Side, &[u8]) + Sync),
+    observers: &Observers<'_>,
 ) {
-    match forward(&mut client, &mut node, faults, watch).await {
+    match forward(&mut client, &mut node, faults, observers).await {
         Ok(()) => {}
         Err(Stop::Broken) => reset([client, node]),
+        Err(Stop::Call(strike)) => cut::end(client, node, &strike).await,
         Err(Stop::Fault { request, part, is_silent, hold }) => {
             let lost = async {
                 match part {
@@ -76,7 +101,7 @@ async fn forward(
     client: &mut TcpStream,
     node: &mut TcpStream,
     faults: &NodeFaults,
-    watch: &(impl Fn(Side, &[u8]) + Sync),
+    observers: &Observers<'_>,
 ) -> Result<(), Stop> {
     client.set_nodelay(true)?;
     node.set_nodelay(true)?;
@@ -88,11 +113,16 @@ async fn forward(
         loop {
             let length = from_client.read(&mut buffer).await?;
             if length == 0 {
+                observers.tap.iter().for_each(Tap::close);
                 let _ = to_node.shutdown().await;
                 return Ok(());
             }
             let request = &buffer[..length];
-            watch(Side::Client, request);
+            if let Some(Cut { at, strike }) = observers.watch(Side::Client, request) {
+                // The fault happens even if the node is gone.
+                let _ = to_node.write_all(&request[..at]).await;
+                return Err(Stop::Call(strike));
+            }
             let stop = |part, is_silent, hold| Stop::Fault { request: request.into(), part, is_silent, hold };
             let sent = match faults.draw() {
                 None => to_node.write_all(request).await,
@@ -117,9 +147,17 @@ async fn forward(
             if length == 0 && is_node_reset.load(Ordering::Relaxed) {
                 return Err(Stop::Broken);
             }
-            watch(Side::Server, &buffer[..length]);
+            let mut reply = &buffer[..length];
+            if let Some(Cut { at, strike }) = observers.watch(Side::Server, reply) {
+                let _ = to_client.write_all(&reply[..at]).await;
+                if strike.fault.action != Action::DelayReply {
+                    return Err(Stop::Call(strike));
+                }
+                cut::delay(&strike).await;
+                reply = &reply[at..];
+            }
             // A client that has left is no error here: its delayed request is still to be delivered.
-            if length == 0 || to_client.write_all(&buffer[..length]).await.is_err() {
+            if length == 0 || to_client.write_all(reply).await.is_err() {
                 let _ = to_client.shutdown().await;
                 return Ok(());
             }

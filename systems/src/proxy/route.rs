@@ -5,10 +5,10 @@
 //! therefore connect to the node before they connect to the proxy ([`Endpoint::dial`]). For all others, the
 //! proxy stops listening while the node cannot be reached.
 
-use super::calls::Side;
 use super::faults::NodeFaults;
-use super::relay::{relay, reset};
-use super::{CallLog, ConnectionProxy, Dialer};
+use super::relay::{Observers, relay, reset};
+use super::tap::{Caller, Tap};
+use super::{ConnectionProxy, Dialer};
 use crate::tls::{Stream, encrypt};
 use elenchus_core::outcome::Cause;
 use elenchus_core::process::NodeId;
@@ -144,12 +144,12 @@ pub(crate) struct Entrance {
     /// `None`: the network of the proxy itself.
     pub network: Option<Network>,
     pub ip: Ipv4Addr,
-    /// Where the calls of those who connect here are counted, if they are.
-    pub calls: Option<CallLog>,
+    /// The process of an application that connects here, if one does.
+    pub caller: Option<Caller>,
 }
 
 impl Entrance {
-    pub(super) const LOOPBACK: Entrance = Entrance { network: None, ip: Ipv4Addr::LOCALHOST, calls: None };
+    pub(super) const LOOPBACK: Entrance = Entrance { network: None, ip: Ipv4Addr::LOCALHOST, caller: None };
 
     fn bind(&self, port: u16) -> io::Result<TcpSocket> {
         let socket = self.network.as_ref().map_or_else(TcpSocket::new_v4, Network::tcp_socket)?;
@@ -233,14 +233,8 @@ impl Route {
         };
         match node {
             Ok(node) => {
-                let tap = self.entrance.calls.as_ref().map(CallLog::tap);
-                let watch = |side, bytes: &[u8]| {
-                    if side == Side::Client {
-                        self.requests.fetch_add(1, Ordering::Relaxed);
-                    }
-                    tap.iter().for_each(|tap| tap.watch(side, bytes));
-                };
-                relay(client, node, &self.faults, &watch).await;
+                let tap = self.entrance.caller.as_ref().map(Tap::new);
+                relay(client, node, &self.faults, &Observers { requests: &self.requests, tap }).await;
             }
             Err(_) => {
                 self.unreachable.notify_waiters();

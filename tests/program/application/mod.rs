@@ -5,6 +5,7 @@ mod faults;
 mod fixtures;
 mod lifetime;
 mod runs;
+mod sweeps;
 
 use crate::common::live::{User, command, turn};
 use crate::common::verdicts::Verdicts;

@@ -178,7 +178,7 @@ fn what_a_command_cannot_use_is_refused() {
         ("up --system nope", "`nope`"),
         ("test -- true", "needs a known system"),
         ("up campaign.toml --nemesis kill", "use `elenchus fault`"),
-        ("hunt campaign.toml --set 'application.command=[\"true\"]'", "use `elenchus test`"),
+        ("hunt campaign.toml --nemesis kill -- true", "with `elenchus test`"),
         ("fault kill n1", "no cluster is running"),
     ] {
         project.run(words).expect(254, &[why]);

@@ -22,6 +22,11 @@ static HELPER: LazyLock<Regex> = LazyLock::new(|| regex(&[HELPER_FRAMES]));
 static JAVA_MISTAKE: LazyLock<Regex> = LazyLock::new(|| regex(&[JAVA_MISTAKES]));
 static PYTHON_MISTAKE: LazyLock<Regex> =
     LazyLock::new(|| regex(&[r"^(Type|Attribute|Name|UnboundLocal)Error\b"]));
+/// `fetch` reports a lost connection as a `TypeError`.
+static NODE_JS_MISTAKE: LazyLock<Regex> = LazyLock::new(|| regex(&[r"^(Type|Reference|Range)Error\b"]));
+static NODE_JS_FETCH: LazyLock<Regex> = LazyLock::new(|| regex(&[r"^TypeError: (fetch failed|terminated)"]));
+static NODE_JS_ERROR: LazyLock<Regex> = LazyLock::new(|| regex(&[r"^\w*Error\b"]));
+static NODE_JS_FRAME: LazyLock<Regex> = LazyLock::new(|| regex(&[r"^    at (?:async )?([\w.$<>]+) [(\[]"]));
 static CLEARED: LazyLock<Regex> = LazyLock::new(|| regex(&[CLEARED_SOCKET]));
 static JAVA_EXCEPTION: LazyLock<Regex> = LazyLock::new(|| regex(&[r"^([\w$]+\.)+[A-Z][\w$]*(:|$)"]));
 /// A file's name and a line in it, without the directory of the build.
@@ -101,11 +106,12 @@ impl Cause {
         errors(&self.quote, &self.lines)
     }
 
-    /// Whether it is an uncaught exception of Python or Java that no lost connection justifies.
+    /// Whether it is an uncaught exception of Python, Java or Node.js that no lost connection justifies.
     pub fn is_programming_error(&self) -> bool {
         let is_of_java =
             self.errors().any(|line| JAVA_MISTAKE.is_match(line)) && !CLEARED.is_match(&self.place);
-        self.class == "exception" && (is_of_java || PYTHON_MISTAKE.is_match(&self.quote))
+        let is_named = PYTHON_MISTAKE.is_match(&self.quote) || NODE_JS_MISTAKE.is_match(&self.quote);
+        self.class == "exception" && (is_of_java || is_named && !NODE_JS_FETCH.is_match(&self.quote))
     }
 
     /// Whether `identity` says no more than that one function has dereferenced nil somewhere.
@@ -119,6 +125,27 @@ impl Cause {
         let fatal =
             self.lines.iter().rposition(|line| self.class == "exit" && *line == self.quote && is_fatal(line));
         &self.lines[fatal.map_or(0, |position| position.saturating_sub(LEAD_LINES))..]
+    }
+
+    /// The uncaught exception with which these last lines of a Node.js process end, if they do.
+    pub fn of_node_js(lines: &[String]) -> Option<Cause> {
+        let end =
+            lines.iter().rposition(|line| !line.trim().is_empty() && !line.starts_with("elenchus: "))?;
+        lines[end].strip_prefix("Node.js v")?;
+        let start = lines[..end].iter().rposition(|line| NODE_JS_ERROR.is_match(line))?;
+        let frames = lines[start..end].iter().filter_map(|line| captured(&NODE_JS_FRAME, line));
+        let place = frames.take(1).collect();
+        let quote = lines[start].clone();
+        Some(Cause {
+            class: "exception",
+            identity: format!("{}\n{place}", stable(&without_strings(&quote), &[])),
+            site: String::new(),
+            quote,
+            place,
+            is_accident: false,
+            is_routine: false,
+            lines: lines[start..end].to_vec(),
+        })
     }
 
     /// The cause of an exit after these `lines`, none of which is a known report.
@@ -268,7 +295,7 @@ fn site_of(report: &Report) -> &str {
 }
 
 /// A message without the values that it quotes, unless that is all it has.
-fn without_strings(message: &str) -> String {
+pub(super) fn without_strings(message: &str) -> String {
     static STRING: LazyLock<Regex> = LazyLock::new(|| regex(&[r#""[^"]*"|\B'[^']*'"#]));
     let rest = Vec::from_iter(STRING.split(message).filter_map(|span| message.get(span.range()))).join(" ");
     if rest.contains(char::is_alphabetic) { rest } else { message.into() }

@@ -7,6 +7,7 @@ use crate::check::signature::{self, FORMER, Finding, VAGUE};
 use crate::plan::{Testbed, TrialSpec};
 use crate::settings::OnCrash;
 use elenchus_core::figure;
+use elenchus_core::note::NoteKind;
 use elenchus_core::sorting::OrderBy;
 use elenchus_core::verdict::{Anomaly, Validity, Verdict};
 use std::cmp::Reverse;
@@ -65,8 +66,11 @@ impl Failure<'_> {
         let is_expected = self.excuse.is_some() && self.validity(trial.plan) == Validity::Valid;
         let manner = if is_expected { "" } else { " unexpectedly" };
         let restarted = if exit.was_restarted { " and was restarted" } else { "" };
+        let call_faults = trial.outline.noted(NoteKind::CallFault).filter(|note| note.time <= exit.time);
+        let call_faults = Vec::from_iter(call_faults.filter_map(|note| note.field("what")));
         let faults = match &exit.faults[..] {
             _ if is_expected => String::new(),
+            _ if !call_faults.is_empty() => format!(", after {}", call_faults.join(", and then ")),
             _ if exit.during_shutdown => ", while it was shutting down".into(),
             [] if exit.follows_final_restart => ", when the audit had started it again".into(),
             [] => ", while no fault was active on it".into(),

@@ -362,7 +362,11 @@ impl<'t> Search<'t, '_> {
             failures.push(sighting.failure(self.trial, Some(exit)));
         }
         if failures.is_empty() {
-            let cause = Cause::of_exit(exit.status, lines.clone(), &self.trial.plan.nodes);
+            // The exits of nodes keep the signatures that earlier releases gave them.
+            let is_worker = self.trial.plan.workers().contains(&exit.instance);
+            let uncaught = if is_worker { Cause::of_node_js(lines) } else { None };
+            let cause = uncaught
+                .unwrap_or_else(|| Cause::of_exit(exit.status, lines.clone(), &self.trial.plan.nodes));
             let source = source.clone();
             failures.push(Failure {
                 cause,

@@ -200,6 +200,11 @@ fn summary(sentences: &[String]) -> String {
 }
 
 /// One of our own expressions. They are ASCII only, which compiles and matches much faster.
+/// The words of an error message that are the same in every run.
+pub(crate) fn message_identity(message: &str) -> String {
+    cause::stable(&cause::without_strings(message), &[])
+}
+
 fn regex(patterns: &[&str]) -> regex_automata::meta::Regex {
     let syntax = regex_automata::util::syntax::Config::new().unicode(false).utf8(false);
     regex_automata::meta::Regex::builder()

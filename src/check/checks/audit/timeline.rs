@@ -29,7 +29,8 @@ pub(super) struct Timeline {
 impl Timeline {
     pub fn of(outline: &Outline, logs: &LogFiles) -> Timeline {
         let first = |kind| outline.noted(kind).next().map(|note| note.time);
-        let injected = outline.spans().find_map(|span| Some(span.inject?.1));
+        let first_span = outline.spans().find_map(|span| Some(span.inject?.1));
+        let injected = first_span.into_iter().chain(first(NoteKind::CallFault)).min();
         let first_fault =
             [injected, first(NoteKind::Exit), first(NoteKind::FinalRestart)].into_iter().flatten().min();
         let end = first(NoteKind::Phase).unwrap_or(outline.ended);

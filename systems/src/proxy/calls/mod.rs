@@ -69,6 +69,14 @@ pub(crate) struct Message {
     pub name: String,
 }
 
+/// Where a message has ended.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Position {
+    /// How many of the watched bytes follow it.
+    pub unread: usize,
+    pub is_in_transaction: bool,
+}
+
 /// The rest of the connection cannot be decoded.
 struct Undecodable;
 
@@ -84,6 +92,11 @@ trait Decoder: Send {
 
     /// Takes that piece, or its beginning if it is very long.
     fn take(&mut self, side: Side, piece: &[u8]) -> Decoded;
+
+    /// Whether the server's last reply has left a transaction open.
+    fn is_in_transaction(&self) -> bool {
+        false
+    }
 }
 
 /// Watches both directions of one connection.
@@ -118,7 +131,7 @@ impl State {
 
 impl Conversation {
     /// Reports each message whose name these bytes complete.
-    pub fn watch(&mut self, side: Side, bytes: &[u8], report: &mut impl FnMut(Message)) {
+    pub fn watch(&mut self, side: Side, bytes: &[u8], report: &mut dyn FnMut(Message, Position)) {
         match &mut self.state {
             State::New(prefix, first) if first.is_none_or(|first| first == side) => {
                 *first = Some(side);
@@ -131,14 +144,18 @@ impl Conversation {
                         from_server: Pieces::default(),
                     };
                     self.state = recognise(side, &prefix).map_or(State::OPAQUE, decoding);
-                    self.watch(side, &prefix, report);
+                    self.watch(side, &prefix, &mut |message, position| {
+                        report(message, Position { unread: position.unread + rest.len(), ..position });
+                    });
                     self.watch(side, rest, report);
                 }
             }
             State::New(prefix, first) => {
                 let (prefix, first) = (std::mem::take(prefix), first.unwrap_or(side));
                 self.state = State::OPAQUE;
-                self.watch(first, &prefix, report);
+                self.watch(first, &prefix, &mut |message, position| {
+                    report(message, Position { unread: bytes.len(), ..position });
+                });
                 self.watch(side, bytes, report);
             }
             State::Decoding { decoder, from_client, from_server } => {
@@ -151,10 +168,27 @@ impl Conversation {
             State::Opaque { exchanges, last } => {
                 *last = Some(side);
                 *exchanges += usize::from(side == Side::Client);
-                report(exchange(side, *exchanges));
+                report(exchange(side, *exchanges), Position { unread: 0, is_in_transaction: false });
             }
         }
     }
+}
+
+/// Whether a call with this name changes data in a way that may matter if it happens twice.
+pub(crate) fn is_write(protocol: &str, name: &str) -> bool {
+    let verbs = match protocol {
+        "postgres" | "mysql" => "INSERT UPDATE DELETE MERGE REPLACE CALL",
+        "redis" => {
+            "APPEND DECR DECRBY EVAL FCALL HINCRBY HINCRBYFLOAT INCR INCRBY INCRBYFLOAT LINSERT LMOVE LPOP LPUSH PUBLISH \
+             RPOP RPOPLPUSH RPUSH SETNX SPOP XADD ZINCRBY ZPOPMAX ZPOPMIN"
+        }
+        "http" => "POST PUT PATCH DELETE",
+        "amqp" => "basic.publish",
+        _ => return false,
+    };
+    // A transaction of Redis lists its commands.
+    let mut own = name.split("; ").filter_map(|call| call.split(' ').next());
+    own.any(|own| verbs.split(' ').any(|verb| verb.eq_ignore_ascii_case(own)))
 }
 
 fn recognise(side: Side, prefix: &[u8; PREFIX_BYTES]) -> Option<Box<dyn Decoder>> {
@@ -174,11 +208,12 @@ fn decode(
     pieces: &mut Pieces,
     side: Side,
     mut bytes: &[u8],
-    report: &mut impl FnMut(Message),
+    report: &mut dyn FnMut(Message, Position),
 ) -> Result<(), Undecodable> {
     while let Some(piece) = pieces.next(decoder.want(side), &mut bytes) {
         if let Some((kind, name)) = decoder.take(side, piece)? {
-            report(Message { protocol: decoder.protocol(), kind, name });
+            let position = Position { unread: bytes.len(), is_in_transaction: decoder.is_in_transaction() };
+            report(Message { protocol: decoder.protocol(), kind, name }, position);
         }
     }
     Ok(())

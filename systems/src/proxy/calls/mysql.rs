@@ -13,6 +13,8 @@ const UNREADABLE: u32 = 1 << 5 | 1 << 11 | 1 << 26;
 const OK: u8 = 0;
 const EOF: u8 = 0xfe;
 const ERROR: u8 = 0xff;
+/// A flag in the status of an OK packet.
+const IN_TRANSACTION: u8 = 1;
 /// A classic end packet is shorter than the one that has replaced it.
 const CLASSIC_EOF_BYTES: usize = 5;
 
@@ -50,6 +52,7 @@ pub(super) struct Mysql {
     has_logged_in: bool,
     prepared: Prepared<[u8; 4]>,
     result_set: Option<ResultSet>,
+    is_in_transaction: bool,
     pending: Pending<Awaited>,
 }
 
@@ -85,6 +88,7 @@ impl Mysql {
     }
 
     fn reply(&mut self, header: Header, body: &[u8]) -> Option<(Kind, String)> {
+        let is_result = self.result_set.is_none() && matches!(self.pending.first()?, Awaited::Result);
         let shape = match (self.pending.first()?, self.result_set.take(), body) {
             (_, Some(ResultSet::Columns(lacking)), _) => {
                 self.result_set =
@@ -119,13 +123,33 @@ impl Mysql {
             }
             _ => Shape::Value,
         };
+        if is_result && let Some(status) = status(body) {
+            self.is_in_transaction = status & IN_TRANSACTION != 0;
+        }
         self.pending.reply(shape)
     }
+}
+
+/// The low byte of the status in an OK packet. It follows the number of rows and the last id.
+fn status(body: &[u8]) -> Option<u8> {
+    let after_number = |bytes: &'_ [u8]| match bytes.first()? {
+        0xfc => Some(3),
+        0xfd => Some(4),
+        0xfe => Some(9),
+        _ => Some(1),
+    };
+    let rows = body.strip_prefix(&[OK])?;
+    let id = rows.get(after_number(rows)?..)?;
+    id.get(after_number(id)?).copied()
 }
 
 impl Decoder for Mysql {
     fn protocol(&self) -> &'static str {
         "mysql"
+    }
+
+    fn is_in_transaction(&self) -> bool {
+        self.is_in_transaction
     }
 
     fn want(&self, side: Side) -> Want {

@@ -138,7 +138,14 @@ pub(super) fn shortened(name: &str) -> String {
     if name.chars().count() <= NAME_CHARS_MAX {
         return name.to_owned();
     }
-    let start = String::from_iter(name.chars().take(NAME_CHARS_MAX - HASH_CHARS - 1));
+    // The table of a query says more than its columns.
+    let is_query = name.get(..7).is_some_and(|verb| verb.eq_ignore_ascii_case("select "));
+    let from = name.to_ascii_uppercase().find(" FROM ");
+    let telling = match from {
+        Some(from) if is_query && from > 6 => format!("{} ...{}", &name[..6], &name[from..]),
+        _ => name.to_owned(),
+    };
+    let start = String::from_iter(telling.chars().take(NAME_CHARS_MAX - HASH_CHARS - 1));
     format!("{start}~{}", &hash(name.as_bytes())[..HASH_CHARS])
 }
 

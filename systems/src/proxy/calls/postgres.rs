@@ -19,6 +19,13 @@ pub(super) fn is_startup(prefix: &[u8]) -> bool {
         && big_endian(&prefix[LENGTH_BYTES..]).is_some_and(|code| [VERSION, SPECIAL].contains(&(code >> 16)))
 }
 
+fn has_changed_rows(command_tag: &[u8]) -> bool {
+    let is_write = ["INSERT ", "UPDATE ", "DELETE ", "MERGE "]
+        .iter()
+        .any(|verb| command_tag.starts_with(verb.as_bytes()));
+    is_write && !command_tag.ends_with(b" 0\0")
+}
+
 /// What ends a reply.
 #[derive(PartialEq, Eq)]
 enum End {
@@ -42,6 +49,8 @@ pub(super) struct Postgres {
     /// The name of the extended query so far, and the type of its last message.
     query: Option<(String, u8)>,
     shape: Option<Shape>,
+    /// Whether `ReadyForQuery` has not yet said that the server is idle.
+    is_in_transaction: bool,
     pending: Pending<End>,
 }
 
@@ -92,12 +101,15 @@ impl Postgres {
 
     fn reply(&mut self, tag: u8, body: &[u8]) -> Option<(Kind, String)> {
         const COLUMN_COUNT_BYTES: usize = 2;
+        self.is_in_transaction = tag != b'Z' || body != b"I";
         match tag {
             b'A' => {
                 let channel = body.get(LENGTH_BYTES..)?.split(|byte| *byte == 0).next()?;
                 return Some((Kind::Push, names::shortened(&format!("NOTIFY {}", names::word(channel)))));
             }
             b'E' => self.shape = Some(Shape::Error),
+            // A write without `RETURNING` says how many rows it has changed.
+            b'C' if has_changed_rows(body) => self.shape = Some(Shape::Value),
             // A row of nothing but nulls is how a function says that it has found nothing.
             b'D' if body.iter().skip(COLUMN_COUNT_BYTES).any(|byte| *byte != 0xff) => {
                 self.shape = Some(Shape::Value)
@@ -122,6 +134,10 @@ impl Postgres {
 impl Decoder for Postgres {
     fn protocol(&self) -> &'static str {
         "postgres"
+    }
+
+    fn is_in_transaction(&self) -> bool {
+        self.is_in_transaction
     }
 
     fn want(&self, side: Side) -> Want {

@@ -17,7 +17,7 @@ fn decoded(turns: &Turns, mut size: impl FnMut() -> usize) -> Vec<String> {
         let mut rest = &bytes[..];
         while !rest.is_empty() {
             let (piece, later) = rest.split_at(size().min(rest.len()));
-            conversation.watch(*side, piece, &mut |message| {
+            conversation.watch(*side, piece, &mut |message, _| {
                 lines.push(match message.kind {
                     Kind::Request => message.name,
                     Kind::Reply(shape) => format!("{} -> {}", message.name, shape.name()),

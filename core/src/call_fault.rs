@@ -1,0 +1,213 @@
+//! A fault at one call of an application, and what the proxy saw of it (`docs/reference/call-faults.md`).
+
+use crate::application_call::ApplicationCall;
+use crate::command_run::COMMAND;
+use crate::fault_log;
+use crate::history::History;
+use crate::note::NoteKind;
+use crate::world::Note;
+use serde::{Deserialize, Serialize};
+use std::fmt;
+
+/// What happens at the call.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Action {
+    LoseRequest,
+    LoseReply,
+    Reset,
+    DelayReply,
+    Silence,
+    Restart,
+    Outage,
+    Failover,
+    KillCaller,
+}
+
+impl Action {
+    pub const ALL: [Action; 9] = [
+        Action::LoseRequest,
+        Action::LoseReply,
+        Action::Reset,
+        Action::DelayReply,
+        Action::Silence,
+        Action::Restart,
+        Action::Outage,
+        Action::Failover,
+        Action::KillCaller,
+    ];
+
+    pub fn name(self) -> &'static str {
+        match self {
+            Action::LoseRequest => "lose-request",
+            Action::LoseReply => "lose-reply",
+            Action::Reset => "reset",
+            Action::DelayReply => "delay-reply",
+            Action::Silence => "silence",
+            Action::Restart => "restart",
+            Action::Outage => "outage",
+            Action::Failover => "failover",
+            Action::KillCaller => "kill-caller",
+        }
+    }
+
+    pub fn stops_server(self) -> bool {
+        matches!(self, Action::Restart | Action::Outage | Action::Failover)
+    }
+
+    /// Whether it may last for many seconds.
+    pub fn is_slow(self) -> bool {
+        matches!(self, Action::DelayReply | Action::Silence | Action::Outage | Action::Failover)
+    }
+
+    /// Whether it happens instead of the request, and not instead of the reply.
+    pub fn is_at_request(self) -> bool {
+        self == Action::LoseRequest || self.stops_server()
+    }
+}
+
+/// A kind of message from the server.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Reply {
+    Value,
+    Empty,
+    Error,
+    /// The server has sent it unasked.
+    Push,
+}
+
+impl Reply {
+    pub const ALL: [Reply; 4] = [Reply::Value, Reply::Push, Reply::Empty, Reply::Error];
+
+    pub fn name(self) -> &'static str {
+        match self {
+            Reply::Value => "value",
+            Reply::Empty => "empty",
+            Reply::Error => "error",
+            Reply::Push => "push",
+        }
+    }
+}
+
+/// An item of `application.call-faults`.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct CallFault {
+    pub action: Action,
+    /// The command, or a worker.
+    #[serde(default = "command", skip_serializing_if = "is_command")]
+    pub caller: String,
+    /// The name of the call.
+    pub call: String,
+    /// Only replies of this kind count; by default, all do.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reply: Option<Reply>,
+    /// Which occurrence it hits, counted from the start of the trial, or from the previous fault.
+    #[serde(default = "first", skip_serializing_if = "is_first")]
+    pub nth: u64,
+}
+
+fn command() -> String {
+    COMMAND.into()
+}
+
+fn is_command(caller: &str) -> bool {
+    caller == COMMAND
+}
+
+fn first() -> u64 {
+    1
+}
+
+fn is_first(nth: &u64) -> bool {
+    *nth == 1
+}
+
+impl CallFault {
+    /// `the command`, or the worker's name in a sentence.
+    pub fn subject(&self) -> String {
+        match self.caller.as_str() {
+            COMMAND | "worker" => format!("the {}", self.caller),
+            name => format!("the worker `{name}`"),
+        }
+    }
+}
+
+/// What happens, as a clause in the past tense.
+impl fmt::Display for CallFault {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let subject = self.subject();
+        let occurrence = if self.nth > 1 { format!(" (occurrence {})", self.nth) } else { String::new() };
+        let request = format!("{subject}'s `{}`{occurrence}", self.call);
+        let reply = match self.reply {
+            Some(Reply::Push) => format!("the push `{}`{occurrence} to {subject}", self.call),
+            Some(Reply::Error) => format!("the error in reply to {request}"),
+            _ => format!("the reply to {request}"),
+        };
+        match self.action {
+            Action::LoseRequest => write!(f, "{request} was lost, and its connection closed"),
+            Action::LoseReply => write!(f, "{reply} was lost, and its connection closed"),
+            Action::Reset => write!(f, "{reply} was lost, and its connection reset"),
+            Action::DelayReply => write!(f, "{reply} was delayed"),
+            Action::Silence => write!(f, "the connection went silent before {reply}"),
+            Action::Restart => write!(f, "the server restarted at {request}"),
+            Action::Outage => write!(f, "an outage of the server began at {request}"),
+            Action::Failover => write!(f, "the cluster failed over at {request}"),
+            Action::KillCaller => write!(f, "{reply} was lost, because {subject} was killed"),
+        }
+    }
+}
+
+/// A fault that has reached its call.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct Hit {
+    pub fault: CallFault,
+    /// For how long the command's run went on after it.
+    pub before_end_ms: u64,
+    /// For how long it was in force; `None` if it still was when that run ended.
+    pub lasted_ms: Option<u64>,
+    /// Whether the caller closed a silent or delayed connection.
+    pub has_given_up: bool,
+    /// The call that the caller sent on that connection after it had waited, and before the delayed reply came.
+    pub overtaken_by: Option<String>,
+    /// The write that the server had run before the fault, and then ran again with the same values.
+    pub repeated_write: Option<String>,
+}
+
+/// A message of a caller that has had a fault.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Step {
+    pub caller: String,
+    /// The connections of a trial are numbered from 1.
+    pub connection: u64,
+    pub call: String,
+    /// `None` for a request.
+    pub reply: Option<Reply>,
+    /// The fault that has hit it.
+    pub fault: Option<Action>,
+}
+
+/// What became of a trial's call faults, up to the end of the command's first run.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CallFaultLog {
+    pub hits: Vec<Hit>,
+    /// The last messages before each fault, and the first ones after it.
+    pub exchange: Vec<Step>,
+    /// The calls of all processes after the first fault.
+    pub recovery: Vec<ApplicationCall>,
+}
+
+impl CallFaultLog {
+    pub fn note(&self) -> Note {
+        let json = serde_json::to_string(self).expect("it is plain data");
+        NoteKind::CallFaultLog.with(vec![("json", json)])
+    }
+
+    pub fn of(history: &History) -> Option<CallFaultLog> {
+        let notes = fault_log::notes(history);
+        let note = notes.iter().find(|note| note.is(NoteKind::CallFaultLog))?;
+        serde_json::from_str(note.field("json")?).ok()
+    }
+}

@@ -1,0 +1,162 @@
+//! The faults that a sweep has yet to try, with the likeliest to show a bug first.
+
+use crate::check::observers::call_faults::{Outcome, Swept};
+use crate::store::results::sweep::{self, Cell};
+use crate::store::results::{Ending, Row, Rows, Shard};
+use elenchus_core::application_call::ApplicationCall;
+use elenchus_core::call_fault::{Action, CallFault, Reply};
+use std::collections::BTreeSet;
+
+/// What is added to the rank of a cell, which is then tried later.
+const SETUP_CALL: u32 = 40;
+const EMPTY_REPLY: u32 = 8;
+const OTHER_REPLY: u32 = 20;
+const LATER_OCCURRENCE: u32 = 28;
+/// One such trial has shown that the caller lacks a timeout, and each is slow.
+const SILENCE_WITHOUT_TIMEOUT: u32 = 30;
+
+/// The ranks of a second fault at a call that no recording had. Such code runs only in a recovery, and is tested least.
+const AT_NEW_CALL: [(Action, u32); 3] =
+    [(Action::LoseRequest, 4), (Action::LoseReply, 12), (Action::Restart, 24)];
+/// The same at the first calls after a fault, which reconnect.
+const AT_KNOWN_CALL: [(Action, u32); 2] = [(Action::LoseReply, 90), (Action::Restart, 95)];
+/// A new process takes up the work of the old one. After other faults, most new calls only belong to a shutdown.
+const NOT_AFTER_KILL: u32 = 12;
+/// While single faults are left, only one of so many trials may have two.
+const PAIR_INTERVAL: usize = 3;
+const NEW_CALLS_MAX: usize = 8;
+const KNOWN_CALLS_MAX: usize = 2;
+
+/// The first words of calls that create a schema or configure a session. They are numerous, and resemble each other.
+const SETUP_WORDS: [&str; 8] = ["CREATE", "ALTER", "DROP", "COMMENT", "GRANT", "DO", "CLIENT", "SHOW"];
+
+fn rank_of(action: Action) -> u32 {
+    match action {
+        Action::LoseReply => 0,
+        Action::KillCaller => 5,
+        Action::Restart => 10,
+        Action::LoseRequest => 15,
+        Action::DelayReply => 18,
+        Action::Failover => 22,
+        Action::Reset => 25,
+        Action::Outage => 30,
+        Action::Silence => 35,
+    }
+}
+
+fn is_setup(call: &str) -> bool {
+    let mut words = call.trim_start_matches("COMMIT after ").trim_start_matches("prepare ").split(' ');
+    words.next().is_some_and(|first| SETUP_WORDS.iter().any(|word| word.eq_ignore_ascii_case(first)))
+}
+
+pub(super) struct Candidate {
+    pub faults: Vec<CallFault>,
+    pub is_required: bool,
+    rank: u32,
+}
+
+impl Candidate {
+    fn of(Cell { fault, is_required }: Cell) -> Candidate {
+        let additions = [
+            (is_setup(&fault.call), SETUP_CALL),
+            (matches!(fault.reply, Some(Reply::Empty | Reply::Error)), EMPTY_REPLY),
+            (!is_required && fault.nth == 1, OTHER_REPLY),
+            (fault.nth > 1, LATER_OCCURRENCE),
+        ];
+        let added: u32 = additions.iter().filter(|(applies, _)| *applies).map(|(_, rank)| rank).sum();
+        Candidate { rank: rank_of(fault.action) + added, faults: vec![fault], is_required }
+    }
+}
+
+pub(super) struct Order {
+    left: Vec<Candidate>,
+    taken: usize,
+    /// Each caller and call of the recordings, with each kind of its replies; `None` for its requests.
+    recorded: BTreeSet<(String, String, Option<Reply>)>,
+    /// The second faults so far, each with the action before it. Most first faults lead to the same recovery.
+    paired: BTreeSet<(Action, CallFault)>,
+}
+
+impl Order {
+    /// What is left after these trials, among which are all recordings.
+    pub fn new(rows: &Rows, shard: Shard) -> Order {
+        let cells = sweep::cells(rows);
+        let message = |cell: &Cell| (cell.fault.caller.clone(), cell.fault.call.clone(), cell.fault.reply);
+        let recorded = cells.iter().map(message).collect();
+        let left = cells.into_iter().filter(|cell| shard.has_call(&cell.fault)).map(Candidate::of).collect();
+        let done = Vec::from_iter(rows.values().filter_map(|row| Some(&row.sweep.as_ref()?.faults)));
+        let pair = |faults: &&Vec<CallFault>| Some((faults.first()?.action, faults.get(1)?.clone()));
+        let mut order = Order { left, taken: 0, recorded, paired: done.iter().filter_map(pair).collect() };
+        order.left.retain(|candidate| !done.contains(&&candidate.faults));
+        rows.values().for_each(|row| order.learn(row));
+        order
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.left.is_empty()
+    }
+
+    pub fn has_required(&self) -> bool {
+        self.left.iter().any(|candidate| candidate.is_required)
+    }
+
+    pub fn take(&mut self) -> Option<Candidate> {
+        self.taken += 1;
+        let may_be_pair = self.taken.is_multiple_of(PAIR_INTERVAL) || !self.has_required();
+        let eligible = self.left.iter().enumerate().filter(|(_, it)| may_be_pair || it.faults.len() == 1);
+        let (position, _) = eligible.min_by_key(|(_, candidate)| candidate.rank)?;
+        Some(self.left.remove(position))
+    }
+
+    /// Keeps only those calls of a recovery that are worth a second fault, so that the results stay small.
+    pub fn trim(&self, swept: &mut Swept) {
+        let [first] = &swept.faults[..] else { return swept.calls.clear() };
+        let (new, known): (Vec<_>, Vec<_>) = swept.calls.drain(..).partition(|call| self.is_new(call));
+        let new = new.into_iter().filter(|call| !is_setup(&call.name)).take(NEW_CALLS_MAX);
+        let known = known.into_iter().filter(|call| call.caller == first.caller).take(KNOWN_CALLS_MAX);
+        swept.calls = new.chain(known).collect();
+    }
+
+    /// Adds the second faults that a result suggests, and postpones what it has made unpromising.
+    pub fn learn(&mut self, row: &Row) {
+        let (Some(swept), Ending::Valid) = (&row.sweep, row.end) else { return };
+        let [first] = &swept.faults[..] else { return };
+        match swept.outcome {
+            Outcome::NoTimeout => self.postpone_silence(&first.caller),
+            Outcome::Passed => swept.calls.iter().for_each(|call| self.pair(first, call)),
+            _ => {}
+        }
+    }
+
+    fn postpone_silence(&mut self, caller: &str) {
+        let is_meant = |fault: &CallFault| fault.action == Action::Silence && fault.caller == caller;
+        for candidate in self.left.iter_mut().filter(|candidate| is_meant(&candidate.faults[0])) {
+            candidate.rank = candidate.rank.max(rank_of(Action::Silence) + SILENCE_WITHOUT_TIMEOUT);
+        }
+    }
+
+    fn pair(&mut self, first: &CallFault, call: &ApplicationCall) {
+        let actions: &[(Action, u32)] = if self.is_new(call) { &AT_NEW_CALL } else { &AT_KNOWN_CALL };
+        for &(action, rank) in actions {
+            let rank = if first.action == Action::KillCaller { rank } else { rank + NOT_AFTER_KILL };
+            let has_reply = Reply::ALL.iter().any(|kind| call.replies(*kind) > 0);
+            let is_possible = if action.is_at_request() { call.requests > 0 } else { has_reply };
+            let second = CallFault {
+                action,
+                caller: call.caller.clone(),
+                call: call.name.clone(),
+                reply: None,
+                nth: 1,
+            };
+            if is_possible && self.paired.insert((first.action, second.clone())) {
+                self.left.push(Candidate { faults: vec![first.clone(), second], is_required: false, rank });
+            }
+        }
+    }
+
+    /// Whether no recording had this call, or none had a value in reply to it.
+    fn is_new(&self, call: &ApplicationCall) -> bool {
+        let lacks = |reply| !self.recorded.contains(&(call.caller.clone(), call.name.clone(), reply));
+        call.requests > 0 && lacks(None) || call.values > 0 && lacks(Some(Reply::Value))
+    }
+}

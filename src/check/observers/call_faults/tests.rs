@@ -1,0 +1,136 @@
+use super::*;
+use Validity::{Invalid, Unknown, Valid};
+use elenchus_core::call_fault::Action;
+use elenchus_core::command_run::ErrorKind::{self, Assertion, Connection, Other, Programming, Timeout};
+use elenchus_core::command_run::Phase::{self, Faults, Healed, NewWorkers};
+use elenchus_core::command_run::RunError;
+
+/// A fault that was over at once, and 15 seconds before the command's end.
+fn hit(action: Action) -> Hit {
+    Hit {
+        fault: CallFault { action, caller: "worker".into(), call: "BLPOP jobs".into(), reply: None, nth: 1 },
+        before_end_ms: 15_000,
+        lasted_ms: Some(0),
+        has_given_up: false,
+        overtaken_by: None,
+        repeated_write: None,
+    }
+}
+
+fn run(phase: Phase, error: Option<ErrorKind>) -> CommandRun {
+    CommandRun {
+        phase,
+        requests: 1,
+        failure: error.map(|_| "exited with code 1".into()),
+        error: error.map(|kind| RunError {
+            kind,
+            message: format!("{kind:?} in order 7"),
+            trace: Vec::new(),
+        }),
+        ..CommandRun::default()
+    }
+}
+
+fn checker(hit: &Hit) -> CallFaultVerdict {
+    CallFaultVerdict {
+        faults: vec![hit.fault.clone()],
+        is_repeatable: Some(true),
+        has_workers: true,
+        can_fail_over: false,
+        accepted: Vec::new(),
+    }
+}
+
+fn verdict(checker: &CallFaultVerdict, hit: &Hit, runs: &[CommandRun]) -> Verdict {
+    checker.of_faults(runs, std::slice::from_ref(hit), &mut Swept::default())
+}
+
+#[track_caller]
+fn expect(hit: &Hit, runs: &[CommandRun], validity: Validity, class: Option<&str>) {
+    let verdict = verdict(&checker(hit), hit, runs);
+    assert_eq!((verdict.validity, verdict.class.as_deref()), (validity, class), "{}", verdict.why);
+}
+
+/// The runs of a command that has this error with the fault, and passes after healing.
+fn recovers(error: ErrorKind) -> [CommandRun; 2] {
+    [run(Faults, Some(error)), run(Healed, None)]
+}
+
+#[test]
+fn the_kind_of_error_decides() {
+    let lost = hit(Action::LoseReply);
+    expect(&lost, &[run(Faults, None), run(Healed, None)], Valid, None);
+    expect(&lost, &recovers(Connection), Valid, None);
+    expect(&lost, &recovers(Assertion), Invalid, Some("assertion"));
+    expect(&lost, &recovers(Programming), Invalid, Some("programming-error"));
+    expect(&lost, &recovers(Other), Unknown, None);
+    expect(
+        &lost,
+        &[CommandRun { has_hung: true, ..run(Faults, Some(Other)) }, run(Healed, None)],
+        Invalid,
+        Some("hang"),
+    );
+}
+
+#[test]
+fn a_write_that_ran_twice_counts_only_if_the_test_then_fails() {
+    let twice = Hit { repeated_write: Some("INSERT".into()), ..hit(Action::LoseReply) };
+    expect(&twice, &recovers(Other), Invalid, Some("duplicate-write"));
+    expect(&twice, &recovers(Connection), Valid, None);
+    expect(&twice, &[run(Faults, None), run(Healed, None)], Valid, None);
+}
+
+#[test]
+fn a_deadline_that_a_fault_outlasts_accuses_nobody() {
+    let in_force = |action| Hit { lasted_ms: None, ..hit(action) };
+    expect(&in_force(Action::Silence), &recovers(Assertion), Valid, None);
+    expect(&in_force(Action::Outage), &recovers(Assertion), Unknown, None);
+    expect(&in_force(Action::Outage), &recovers(Timeout), Valid, None);
+    expect(
+        &Hit { before_end_ms: 20, ..in_force(Action::Outage) },
+        &recovers(Assertion),
+        Invalid,
+        Some("assertion"),
+    );
+    expect(&hit(Action::Outage), &recovers(Timeout), Invalid, Some("assertion"));
+}
+
+#[test]
+fn a_stall_is_proved_by_new_workers_and_an_allowed_error_does_not_hide_it() {
+    let restart = hit(Action::Restart);
+    let stalled = |first, last| {
+        [
+            run(Faults, first),
+            run(Healed, Some(Assertion)),
+            run(Healed, Some(Assertion)),
+            run(NewWorkers, last),
+        ]
+    };
+    for first in [None, Some(Connection), Some(Assertion)] {
+        expect(&restart, &stalled(first, None), Invalid, Some("stall"));
+    }
+    expect(&restart, &stalled(None, Some(Assertion)), Invalid, Some("fails-after-healing"));
+    expect(&restart, &stalled(Some(Connection), Some(Assertion)), Unknown, None);
+    expect(&restart, &[run(Faults, None), run(Healed, Some(Assertion)), run(Healed, None)], Valid, None);
+}
+
+#[test]
+fn what_did_not_happen_is_not_valid() {
+    let lost = hit(Action::LoseReply);
+    expect(&lost, &[run(Faults, None)], Unknown, None);
+    expect(&lost, &[run(Faults, None), CommandRun { requests: 0, ..run(Healed, None) }], Unknown, None);
+    let missed = checker(&lost).of_faults(&[run(Faults, None)], &[], &mut Swept::default());
+    assert_eq!(missed.validity, Unknown);
+}
+
+#[test]
+fn an_accepted_error_passes_at_any_call_and_hides_no_other() {
+    let lost = hit(Action::LoseReply);
+    let signature =
+        UNEXPLAINED.of(&verdict(&checker(&lost), &lost, &recovers(Other))).expect("it is unexplained");
+    let accepting = CallFaultVerdict { accepted: vec![signature], ..checker(&lost) };
+    assert_eq!(verdict(&accepting, &hit(Action::Reset), &recovers(Other)).validity, Valid);
+    let mut runs = recovers(Other);
+    runs[0].error.as_mut().expect("it has failed").message = "another".into();
+    assert_eq!(verdict(&accepting, &lost, &runs).validity, Unknown);
+}

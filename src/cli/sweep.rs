@@ -1,0 +1,90 @@
+//! Prints what is particular to the hunt of an application: its calls, and the table of their faults.
+
+use crate::check::report::index::call_table::{CallRow, CallTable, Mark};
+use crate::files::file;
+use crate::store::results::index::INDEX;
+use crate::store::results::junit::TestCase;
+use crate::store::results::{Ending, Row, Rows, Shard, findings, sweep};
+use crate::terminal;
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+
+/// The width of the widest mark.
+const MARK_WIDTH: usize = 4;
+/// How many further calls of a finding are named.
+const CALLS_MAX: usize = 4;
+
+pub(super) fn print_recordings(rows: &Rows) {
+    if let Some(table) = sweep::table(rows) {
+        let cells: usize = table.counts().iter().map(|(_, count)| count).sum();
+        output!("recorded {} distinct calls, which can have {cells} faults", table.calls.len());
+    }
+}
+
+pub(super) fn print_table(table: &CallTable, rows: &Rows) {
+    // A name such as `lose-reply` takes two lines.
+    let names = Vec::from_iter(table.faults.iter().map(|name| name.split_once('-').unwrap_or(("", name))));
+    let widths =
+        Vec::from_iter(names.iter().map(|(first, second)| first.len().max(second.len()).max(MARK_WIDTH)));
+    let print = |cells: Vec<&str>, rest: &str| {
+        let cells = cells.iter().zip(&widths).map(|(cell, width)| format!("{cell:width$} "));
+        output!("{}", (String::from_iter(cells) + " " + rest).trim_end());
+    };
+    print(names.iter().map(|(first, _)| *first).collect(), "");
+    print(names.iter().map(|(_, second)| *second).collect(), "call");
+    let was_tried = |row: &&CallRow| row.marks.iter().any(|mark| *mark > Some(Mark::NotTried));
+    for CallRow { caller, call, marks } in table.calls.iter().filter(was_tried) {
+        let cells = marks.iter().map(|mark| mark.map_or("", Mark::symbol));
+        print(cells.collect(), &terminal::in_line(&format!("{caller}: {call}")));
+    }
+    if let untried @ 1.. = table.calls.iter().filter(|row| !was_tried(row)).count() {
+        output!("calls that have had no fault yet: {untried}");
+    }
+    let count = |(mark, count): (Mark, usize)| format!("{count} {} ({})", mark.name(), mark.symbol());
+    output!();
+    terminal::wrapped("", &Vec::from_iter(table.counts().into_iter().map(count)).join(", "));
+    table.notes.iter().chain(&findings::accepted(rows)).for_each(|note| terminal::wrapped("", note));
+    output!();
+}
+
+/// Prints where else the trials of a `group` have failed, and the report of the one that is `shown`.
+pub(super) fn print_details(shown: &Row, group: &[&Row], directory: Option<PathBuf>) {
+    let place = |row: &Row| {
+        let last = row.sweep.as_ref()?.faults.last()?;
+        Some(format!("{} at `{}`", last.action.name(), last.call))
+    };
+    let mut places = BTreeSet::from_iter(group.iter().filter_map(|row| place(row)));
+    places.retain(|other| Some(other) != place(shown).as_ref());
+    if !places.is_empty() {
+        let more = if places.len() > CALLS_MAX { ", and others" } else { "" };
+        terminal::wrapped(
+            "  also with: ",
+            &(Vec::from_iter(places.into_iter().take(CALLS_MAX)).join(", ") + more),
+        );
+    }
+    if let Some(report) =
+        directory.map(|trial| trial.join(file::REPORT).join(INDEX)).filter(|report| report.is_file())
+    {
+        output!("  report: {}", report.display());
+    }
+}
+
+/// Reports what a sweep had to test and has not, if anything. It keeps the hunt from being valid.
+pub(super) fn gap(campaign: &str, rows: &Rows, shard: Shard, advice: &str) -> Option<TestCase> {
+    let has_workers =
+        sweep::cells(rows).iter().any(|cell| cell.fault.caller != elenchus_core::command_run::COMMAND);
+    let is_exhausted = rows.values().any(|row| row.sweep.as_ref().is_some_and(|swept| swept.is_last));
+    let why = match sweep::untested(rows, shard) {
+        0 if has_workers && !sweep::is_repeatable(rows) => {
+            "the workers were not checked for stalls; make the command pass twice against the same cluster"
+                .into()
+        }
+        0 => return None,
+        left if is_exhausted => {
+            format!("{left} faults never reached their calls, which differ from run to run")
+        }
+        left => format!("{left} faults at calls were not tested; {advice}"),
+    };
+    message!("incomplete: {why}");
+    Some(TestCase { end: Ending::Unknown, ..TestCase::unfinished(campaign, 0, &why) })
+}

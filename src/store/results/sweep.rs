@@ -1,0 +1,213 @@
+//! The calls of an application by the faults that they can have, and what a sweep's trials have shown of each.
+
+use super::{Ending, Row, Rows, Shard};
+use crate::check::checks::audit::message_identity;
+use crate::check::observers::call_faults::{Outcome, Recording, Swept};
+use crate::check::report::index::call_table::{CallRow, CallTable, Mark};
+use elenchus_core::application_call::{ApplicationCall, OTHER_CALLS, UNKNOWN_PROTOCOL};
+use elenchus_core::call_fault::{Action, CallFault, Reply};
+use elenchus_core::command_run::COMMAND;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// How often the command is recorded. Races change its calls.
+pub(crate) const RECORDINGS: usize = 2;
+/// The last occurrence of a call that gets a fault.
+const OCCURRENCES_MAX: u64 = 3;
+
+/// One fault at one occurrence of a recorded call.
+pub(crate) struct Cell {
+    pub fault: CallFault,
+    /// Whether the sweep is incomplete without it. That is so for one cell of each action and each call that every
+    /// recording had.
+    pub is_required: bool,
+}
+
+/// The trials without faults that have passed.
+pub(crate) fn recordings(rows: &Rows) -> Vec<(&Swept, Recording)> {
+    let valid = rows.values().filter(|row| row.end == Ending::Valid).filter_map(|row| row.sweep.as_ref());
+    valid.filter_map(|swept| Some((swept, swept.recording?))).collect()
+}
+
+/// Whether the command has passed twice in every recording.
+pub(crate) fn is_repeatable(rows: &Rows) -> bool {
+    recordings(rows).iter().all(|(_, recording)| recording.is_repeatable)
+}
+
+/// The cells of all shards, in the order of their calls.
+pub(crate) fn cells(rows: &Rows) -> Vec<Cell> {
+    let recordings = recordings(rows);
+    let can_fail_over = recordings.iter().any(|(_, recording)| recording.can_fail_over);
+    let mut known = BTreeSet::new();
+    let mut cells = Vec::new();
+    for call in recordings.iter().flat_map(|(swept, _)| &swept.calls) {
+        if call.name == OTHER_CALLS || !known.insert((&call.caller, &call.name)) {
+            continue;
+        }
+        let is_same = |other: &&ApplicationCall| other.caller == call.caller && other.name == call.name;
+        let seen = Vec::from_iter(recordings.iter().map(|(swept, _)| swept.calls.iter().find(is_same)));
+        let is_possible = |action: &Action| match action {
+            Action::Failover => can_fail_over,
+            Action::KillCaller => call.caller != COMMAND,
+            _ => true,
+        };
+        cells.extend(
+            Action::ALL.into_iter().filter(is_possible).flat_map(|action| cells_of(call, action, &seen)),
+        );
+    }
+    cells
+}
+
+/// `seen` has the call's counts in each recording.
+fn cells_of(call: &ApplicationCall, action: Action, seen: &[Option<&ApplicationCall>]) -> Vec<Cell> {
+    let messages = if action.is_at_request() { vec![None] } else { Reply::ALL.map(Some).to_vec() };
+    let mut cells: Vec<Cell> = Vec::new();
+    for reply in messages {
+        let count = |call: &ApplicationCall| reply.map_or(call.requests, |kind| call.replies(kind));
+        let counts = seen.iter().map(|call| call.map_or(0, count));
+        let always = counts.clone().min().unwrap_or(0);
+        let last = always.clamp(1, OCCURRENCES_MAX).min(counts.max().unwrap_or(0));
+        for nth in 1..=last {
+            cells.push(Cell {
+                fault: CallFault { action, caller: call.caller.clone(), call: call.name.clone(), reply, nth },
+                is_required: always > 0 && cells.iter().all(|cell| !cell.is_required),
+            });
+        }
+    }
+    cells
+}
+
+impl Row {
+    pub(crate) fn has_missed_its_call(&self) -> bool {
+        self.sweep.as_ref().is_some_and(|swept| swept.outcome == Outcome::NotReached)
+    }
+}
+
+impl Shard {
+    /// Shards record their calls separately, so a cell's position would not do.
+    pub(crate) fn has_call(self, fault: &CallFault) -> bool {
+        let name = format!("{} {} {}", fault.action.name(), fault.caller, fault.call);
+        let [high, low, ..] = sha1_smol::Sha1::from(name).digest().bytes();
+        self.has(usize::from(u16::from_be_bytes([high, low])))
+    }
+}
+
+fn mark(row: &Row, swept: &Swept) -> Mark {
+    match row.end {
+        Ending::Invalid => Mark::Failed,
+        _ if swept.outcome == Outcome::NotReached => Mark::NotReached,
+        Ending::Valid if swept.outcome == Outcome::NoTimeout => Mark::NoTimeout,
+        Ending::Valid => Mark::Passed,
+        Ending::Unknown | Ending::Broken => Mark::Undecided,
+    }
+}
+
+fn swept(rows: &Rows) -> impl Iterator<Item = (&Row, &Swept)> {
+    rows.values().filter_map(|row| Some((row, row.sweep.as_ref()?)))
+}
+
+/// The worst result of each caller, call and action.
+fn marks(rows: &Rows) -> BTreeMap<(&str, &str, Action), Mark> {
+    let mut marks = BTreeMap::new();
+    for (row, swept) in swept(rows) {
+        if let [fault] = &swept.faults[..] {
+            let worst = marks.entry((&*fault.caller, &*fault.call, fault.action)).or_insert(Mark::NotTried);
+            *worst = mark(row, swept).max(*worst);
+        }
+    }
+    marks
+}
+
+/// How many required cells of a shard have not been tested; 0 unless these are the rows of a sweep.
+pub(crate) fn untested(rows: &Rows, shard: Shard) -> usize {
+    let marks = marks(rows);
+    let is_tested = |fault: &CallFault| {
+        marks.get(&(&*fault.caller, &*fault.call, fault.action)).is_some_and(|mark| *mark > Mark::NotReached)
+    };
+    cells(rows)
+        .iter()
+        .filter(|cell| cell.is_required && shard.has_call(&cell.fault) && !is_tested(&cell.fault))
+        .count()
+}
+
+/// `None` unless these are the rows of a sweep that has recorded calls.
+pub(crate) fn table(rows: &Rows) -> Option<CallTable> {
+    let (cells, marks) = (cells(rows), marks(rows));
+    let actions = Vec::from_iter(BTreeSet::from_iter(cells.iter().map(|cell| cell.fault.action)));
+    let of_call = |cells: &[Cell]| {
+        let CallFault { caller, call, .. } = &cells[0].fault;
+        let mark = |action: &Action| {
+            let is_possible = cells.iter().any(|cell| cell.fault.action == *action);
+            let untried = is_possible.then_some(Mark::NotTried);
+            marks.get(&(&**caller, &**call, *action)).copied().or(untried)
+        };
+        CallRow { caller: caller.clone(), call: call.clone(), marks: actions.iter().map(mark).collect() }
+    };
+    let calls = cells
+        .chunk_by(|one, next| (&one.fault.caller, &one.fault.call) == (&next.fault.caller, &next.fault.call));
+    let mut calls = Vec::from_iter(calls.map(of_call));
+    calls.sort_by(|one, other| one.caller.cmp(&other.caller));
+    let faults = actions.iter().map(|action| action.name()).collect();
+    (!calls.is_empty()).then(|| CallTable { faults, calls, notes: notes(rows) })
+}
+
+/// What the table does not show.
+fn notes(rows: &Rows) -> Vec<String> {
+    let mut notes = Vec::new();
+    let recorded = Vec::from_iter(recordings(rows).into_iter().flat_map(|(swept, _)| &swept.calls));
+    if recorded.iter().any(|call| call.protocol == UNKNOWN_PROTOCOL) {
+        notes.push(
+            "note: some connections use TLS or an unknown protocol, so their calls are exchanges of bytes"
+                .into(),
+        );
+    }
+    if recorded.iter().any(|call| call.name == OTHER_CALLS) {
+        notes.push(
+            "warning: a process has made too many different calls, and its later ones had no faults".into(),
+        );
+    }
+    if !is_repeatable(rows) {
+        notes.push(
+            "warning: the command does not pass twice against the same cluster, so it was not run again after healing, \
+             and stalled workers cannot be found"
+                .into(),
+        );
+    }
+    let count = |fits: fn(&Swept) -> bool| swept(rows).filter(|(_, swept)| fits(swept)).count();
+    if let pairs @ 1.. = count(|swept| swept.faults.len() > 1 && swept.outcome != Outcome::NotReached) {
+        notes.push(format!("trials with a second fault during the recovery from the first: {pairs}"));
+    }
+    notes.extend(allowed_errors(rows));
+    if let late @ 1.. = count(|swept| swept.outcome == Outcome::Late) {
+        notes.push(format!(
+            "trials in which the test failed, but passed when the workers had more time: {late}"
+        ));
+    }
+    let waiting = swept(rows).filter(|(_, swept)| swept.outcome == Outcome::NoTimeout);
+    let callers = Vec::from_iter(waiting.filter_map(|(_, swept)| Some(swept.faults.last()?.subject())));
+    if !callers.is_empty() {
+        notes.push(format!(
+            "warning: no timeout is configured, or only a long one: {} kept waiting on a silent connection (trials: {})",
+            Vec::from_iter(BTreeSet::from_iter(callers.iter().map(String::as_str))).join(" and "),
+            callers.len()
+        ));
+    }
+    notes
+}
+
+/// A line for each kind of connection error with which the command has failed.
+fn allowed_errors(rows: &Rows) -> Vec<String> {
+    const GROUPS_MAX: usize = 8;
+    let mut groups: BTreeMap<String, (usize, &str)> = BTreeMap::new();
+    for (_, swept) in swept(rows) {
+        if let Outcome::Allowed(message) = &swept.outcome {
+            groups.entry(message_identity(message)).or_insert((0, message)).0 += 1;
+        }
+    }
+    let mut groups = Vec::from_iter(groups.into_values());
+    groups.sort_unstable_by(|one, other| other.cmp(one));
+    let line = |(count, message): &(usize, &str)| format!("allowed error: {count} × `{message}`");
+    let rest = groups.len().saturating_sub(GROUPS_MAX);
+    let more =
+        (rest > 0).then(|| format!("further kinds of allowed error, which results.jsonl lists: {rest}"));
+    groups.iter().take(GROUPS_MAX).map(line).chain(more).collect()
+}
