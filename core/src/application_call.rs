@@ -14,6 +14,7 @@ pub const OTHER_CALLS: &str = "(all other calls)";
 
 /// All calls of one process that have the same name.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
 pub struct ApplicationCall {
     /// The command, or a worker.
     pub caller: String,
@@ -27,6 +28,9 @@ pub struct ApplicationCall {
     pub errors: u64,
     /// How often the server has sent it unasked.
     pub pushes: u64,
+    /// Whether a worker has made it only before the command first ran.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_of_startup: bool,
 }
 
 impl ApplicationCall {
@@ -51,6 +55,7 @@ impl ApplicationCall {
         ];
         let mut fields = Vec::from(texts.map(|(name, text)| (name, text.clone())));
         fields.extend(counts.map(|(name, count)| (name, count.to_string())));
+        fields.extend(self.is_of_startup.then(|| ("startup", "true".into())));
         NoteKind::Call.with(fields)
     }
 
@@ -70,6 +75,7 @@ impl ApplicationCall {
             empty: count("empty")?,
             errors: count("errors")?,
             pushes: count("pushes")?,
+            is_of_startup: note.field("startup").is_some(),
         })
     }
 }

@@ -9,6 +9,7 @@ use crate::run::event_loop::{Alarm, End, Limits, Log, Runner};
 use crate::run::live_checks;
 use crate::run::phases::final_phase;
 use crate::run::progress::Progress;
+use elenchus_core::application_call::ApplicationCall;
 use elenchus_core::command_run::{FUNCTION, Phase};
 use elenchus_core::generator::{Action, Context, Event, Generator, Next, What};
 use elenchus_core::time::Time;
@@ -40,7 +41,7 @@ pub(in crate::run) fn drive(
     let runner = Runner::new(&*trial.workload, world, &mut progress, log, plan.concurrency, limits)
         .with_writes(plan.writes.clone())
         .with_requests(application.requests.clone());
-    let mut driver = Driver { trial, application, runner, runs: 0, has_noted_calls: false };
+    let mut driver = Driver { trial, application, runner, runs: 0, startup_calls: Some(Vec::new()) };
 
     let notes = [application.environment.overridden(), application.environment.other_servers()];
     notes.iter().flatten().for_each(|note| message!("{note}"));
@@ -49,6 +50,7 @@ pub(in crate::run) fn drive(
         starting.start_workers().await?;
         control::serve(starting)
     })?;
+    driver.startup_calls = Some(application.calls());
     let end = match started.transpose()? {
         None => End::Interrupted,
         Some(()) if plan.only_stays_up() => driver.stay_up()?,
@@ -70,7 +72,8 @@ struct Driver<'d> {
     application: &'d Rc<Application>,
     runner: Runner<'d, AnyWorkload>,
     runs: i64,
-    has_noted_calls: bool,
+    /// The calls before the first run; `None` once the calls are in the history.
+    startup_calls: Option<Vec<ApplicationCall>>,
 }
 
 impl Driver<'_> {
@@ -118,8 +121,10 @@ impl Driver<'_> {
     }
 
     fn note_calls(&mut self) -> Result<(), Failed> {
-        if !std::mem::replace(&mut self.has_noted_calls, true) {
-            self.application.calls().iter().try_for_each(|call| self.runner.note(&call.note()))?;
+        let Some(startup_calls) = self.startup_calls.take() else { return Ok(()) };
+        for call in self.application.calls() {
+            let is_of_startup = startup_calls.contains(&call);
+            self.runner.note(&ApplicationCall { is_of_startup, ..call }.note())?;
         }
         Ok(())
     }

@@ -20,6 +20,7 @@ pub(crate) struct Cell {
     /// Whether the sweep is incomplete without it. That is so for one cell of each action and each call that every
     /// recording had.
     pub is_required: bool,
+    pub is_of_startup: bool,
 }
 
 /// The trials without faults that have passed.
@@ -69,6 +70,7 @@ fn cells_of(call: &ApplicationCall, action: Action, seen: &[Option<&ApplicationC
         for nth in 1..=last {
             cells.push(Cell {
                 fault: CallFault { action, caller: call.caller.clone(), call: call.name.clone(), reply, nth },
+                is_of_startup: call.is_of_startup,
                 is_required: always > 0 && cells.iter().all(|cell| !cell.is_required),
             });
         }

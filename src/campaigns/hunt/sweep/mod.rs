@@ -141,8 +141,8 @@ impl<'a> Sweep<'a> {
         let Some(order) = &mut self.order else { return };
         let has_time = self.budget.left() > self.suspects.time_needed();
         let is_waiting = self.running.values().any(|(job, _)| matches!(job.purpose, Purpose::Wait(_)));
-        let is_worth_going_on =
-            self.suspects.is_empty() || self.is_parallel && (order.has_required() || is_waiting);
+        // The machine would be idle for minutes, if it were emptied for a suspect while a command is paused.
+        let is_worth_going_on = self.suspects.is_empty() || is_waiting;
         if has_time
             && is_worth_going_on
             && let Some(candidate) = order.take()

@@ -10,6 +10,8 @@ use std::collections::BTreeSet;
 /// What is added to the rank of a cell, which is then tried later.
 const SETUP_CALL: u32 = 40;
 const EMPTY_REPLY: u32 = 8;
+const QUERY: u32 = 7;
+const KILL_WITHOUT_WORK: u32 = 25;
 const OTHER_REPLY: u32 = 20;
 const LATER_OCCURRENCE: u32 = 28;
 /// One such trial has shown that the caller lacks a timeout, and each is slow.
@@ -27,8 +29,12 @@ const PAIR_INTERVAL: usize = 3;
 const NEW_CALLS_MAX: usize = 8;
 const KNOWN_CALLS_MAX: usize = 2;
 
-/// The first words of calls that create a schema or configure a session. They are numerous, and resemble each other.
-const SETUP_WORDS: [&str; 8] = ["CREATE", "ALTER", "DROP", "COMMENT", "GRANT", "DO", "CLIENT", "SHOW"];
+/// Calls that create a schema, or that ask about it. They are numerous, and resemble each other.
+const SETUP_VERBS: [&str; 9] =
+    ["create", "alter", "drop", "comment", "grant", "do", "show", "deallocate", "savepoint"];
+const SETUP_WORDS: [&str; 6] =
+    ["pg_catalog", "information_schema", " from pg_", "version()", "current_schema", "migration"];
+const WRITING_VERBS: [&str; 4] = ["insert", "update", "delete", "with"];
 
 fn rank_of(action: Action) -> u32 {
     match action {
@@ -44,9 +50,20 @@ fn rank_of(action: Action) -> u32 {
     }
 }
 
+/// The first word of a call in lower case. A `COMMIT` has that of the statement before it.
+fn verb(call: &str) -> String {
+    let statement = call.trim_start_matches("COMMIT after ").trim_start_matches("prepare ");
+    statement.split(' ').next().unwrap_or_default().to_ascii_lowercase()
+}
+
 fn is_setup(call: &str) -> bool {
-    let mut words = call.trim_start_matches("COMMIT after ").trim_start_matches("prepare ").split(' ');
-    words.next().is_some_and(|first| SETUP_WORDS.iter().any(|word| word.eq_ignore_ascii_case(first)))
+    let name = call.to_ascii_lowercase();
+    SETUP_VERBS.contains(&&*verb(call)) || SETUP_WORDS.iter().any(|word| name.contains(word))
+}
+
+/// Whether it is a statement of SQL that changes rows, or the `COMMIT` after one.
+fn changes_rows(call: &str) -> bool {
+    WRITING_VERBS.contains(&&*verb(call)) && !call.starts_with("prepare ") && !call.ends_with("(empty)")
 }
 
 pub(super) struct Candidate {
@@ -56,10 +73,13 @@ pub(super) struct Candidate {
 }
 
 impl Candidate {
-    fn of(Cell { fault, is_required }: Cell) -> Candidate {
+    fn of(Cell { fault, is_required, is_of_startup }: Cell) -> Candidate {
+        let has_no_value = matches!(fault.reply, Some(Reply::Empty | Reply::Error));
         let additions = [
             (is_setup(&fault.call), SETUP_CALL),
-            (matches!(fault.reply, Some(Reply::Empty | Reply::Error)), EMPTY_REPLY),
+            (has_no_value && !changes_rows(&fault.call), EMPTY_REPLY),
+            (verb(&fault.call) == "select", QUERY),
+            (is_of_startup && fault.action == Action::KillCaller, KILL_WITHOUT_WORK),
             (!is_required && fault.nth == 1, OTHER_REPLY),
             (fault.nth > 1, LATER_OCCURRENCE),
         ];
@@ -96,7 +116,7 @@ impl Order {
         self.left.is_empty()
     }
 
-    pub fn has_required(&self) -> bool {
+    fn has_required(&self) -> bool {
         self.left.iter().any(|candidate| candidate.is_required)
     }
 
@@ -138,7 +158,8 @@ impl Order {
     fn pair(&mut self, first: &CallFault, call: &ApplicationCall) {
         let actions: &[(Action, u32)] = if self.is_new(call) { &AT_NEW_CALL } else { &AT_KNOWN_CALL };
         for &(action, rank) in actions {
-            let rank = if first.action == Action::KillCaller { rank } else { rank + NOT_AFTER_KILL };
+            let after_first = if first.action == Action::KillCaller { 0 } else { NOT_AFTER_KILL };
+            let rank = rank + after_first + if verb(&call.name) == "select" { QUERY } else { 0 };
             let has_reply = Reply::ALL.iter().any(|kind| call.replies(*kind) > 0);
             let is_possible = if action.is_at_request() { call.requests > 0 } else { has_reply };
             let second = CallFault {

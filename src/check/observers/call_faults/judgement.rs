@@ -84,9 +84,8 @@ impl<'e> Evidence<'e> {
 
         match run.error.as_ref().map_or(ErrorKind::Other, |error| error.kind) {
             ErrorKind::Programming if !run.has_hung => violation("programming-error", Outcome::Failed),
-            ErrorKind::Connection if !run.has_hung && kept_waiting => allowed(Outcome::NoTimeout),
+            _ if kept_waiting => allowed(Outcome::NoTimeout),
             ErrorKind::Connection if !run.has_hung => allowed(Outcome::Allowed(message)),
-            _ if kept_waiting && self.has_outlasted_run() => allowed(Outcome::NoTimeout),
             ErrorKind::Timeout if !run.has_hung && self.explains_timeout() => {
                 allowed(Outcome::Allowed(message))
             }

@@ -158,8 +158,7 @@ impl CallFaultVerdict {
         let mut accepted = Vec::new();
         let mut unexplained = None;
         for Judgement { validity, class, sentence, run } in &judgements {
-            let message = run.error.as_ref().map_or("", |error| &error.message);
-            let signature = signature::new(COMMAND, class, &message_identity(message));
+            let signature = signature::new(COMMAND, class, &identity(run));
             match validity {
                 Validity::Valid => continue,
                 Validity::Invalid => {
@@ -230,6 +229,16 @@ impl Checker for CallFaultVerdict {
             _ => unknown("no run of the command has ended".into()),
         };
         Ok(verdict.with(SWEPT, swept).with_figure("runs", runs.len()))
+    }
+}
+
+/// What runs that fail of one cause share. A bare comparison says too little without the name of its test.
+fn identity(run: &CommandRun) -> String {
+    const TELLING_WORDS: usize = 4;
+    let message = message_identity(run.error.as_ref().map_or("", |error| &error.message));
+    match run.failed_tests.first() {
+        Some(test) if message.split(' ').count() < TELLING_WORDS => format!("{message}\n{}", message_identity(test)),
+        _ => message,
     }
 }
 
