@@ -5,6 +5,7 @@ use crate::faults::{self, FaultRow};
 use crate::folder::Folder;
 use crate::scale::counted;
 use elenchus_checkers::anomaly_name;
+use elenchus_core::fault_log;
 use elenchus_core::note::NoteKind;
 use elenchus_core::sorting::OrderBy;
 use elenchus_core::verdict::{Anomaly, Exhibit, Validity};
@@ -44,6 +45,7 @@ pub fn of(folder: &Folder, most: usize) -> Vec<(String, String)> {
 
     let mut lines =
         Vec::from_iter(faults::rows(folder).iter().filter(|fault| fault.from <= end).map(of_fault));
+    lines.extend(of_call_faults(folder));
     if let Some(last) = symptoms.last_mut().filter(|_| lines.is_empty()) {
         last.text += "; no fault had been injected";
     }
@@ -51,6 +53,15 @@ pub fn of(folder: &Folder, most: usize) -> Vec<(String, String)> {
     lines.extend(symptoms);
     lines.order_by_key(|line| line.time);
     abridged(&lines, most)
+}
+
+fn of_call_faults(folder: &Folder) -> Vec<Line> {
+    let notes = fault_log::notes(&folder.history).into_iter().filter(|note| note.is(NoteKind::CallFault));
+    notes
+        .filter_map(|note| {
+            Some(Line { time: note.time.0, text: note.field("what")?.into(), is_symptom: false })
+        })
+        .collect()
 }
 
 fn seconds(nanoseconds: u64) -> String {

@@ -13,7 +13,7 @@ use crate::store::search::coverage_log::COVERAGE;
 use elenchus_secrets as secrets;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::time::UNIX_EPOCH;
+use std::time::{SystemTime, UNIX_EPOCH};
 
 /// What differs between the trials of a campaign.
 pub struct Matrix<'a> {
@@ -99,6 +99,7 @@ pub fn directory(
         let done = rows.values().filter(|row| row.end != Ending::Broken).count();
         let is_finished = done >= head.planned(shard, &rows);
         let doubt = if is_finished && !must_resume { doubt(subject, &run, shard) } else { None };
+        let is_outdated = !must_resume && has_newer_application(subject, &run);
         match (found.difference(head), doubt) {
             (Some(what), _) => {
                 reason
@@ -107,6 +108,13 @@ pub fn directory(
             (None, Some(why)) => {
                 reason = Some(format!(
                     "{} is finished, but the system may have changed: {why} (--resume keeps its results)",
+                    run.display()
+                ));
+                break;
+            }
+            (None, None) if is_outdated => {
+                reason = Some(format!(
+                    "the application has changed since {} was written (--resume keeps its results)",
                     run.display()
                 ));
                 break;
@@ -140,6 +148,15 @@ pub fn directory(
     Ok(fresh)
 }
 
+/// A user who has interrupted a hunt at its first finding has often fixed that since.
+fn has_newer_application(subject: &Subject, run: &Path) -> bool {
+    subject.application.as_ref().is_some_and(|directory| has_newer_program(directory, last_result(run)))
+}
+
+fn last_result(run: &Path) -> SystemTime {
+    run.join(RESULTS).metadata().and_then(|results| results.modified()).unwrap_or(UNIX_EPOCH)
+}
+
 /// Why the finished `run` may prove nothing about the system as it is now.
 fn doubt(subject: &Subject, run: &Path, shard: Shard) -> Option<&'static str> {
     let Some(directories) = subject.own_program.as_ref().filter(|_| subject.unseen.is_none()) else {
@@ -149,7 +166,7 @@ fn doubt(subject: &Subject, run: &Path, shard: Shard) -> Option<&'static str> {
         return Some("not all inputs of your own program are known");
     }
     // A scheduler may requeue a shard just as it ends.
-    let ended = run.join(RESULTS).metadata().and_then(|results| results.modified()).unwrap_or(UNIX_EPOCH);
+    let ended = last_result(run);
     let has_changed = directories.iter().any(|directory| has_newer_program(directory, ended));
     has_changed.then_some("a program in the campaign's directory, or a library, is newer")
 }

@@ -47,6 +47,11 @@ pub trait Trials {
         vec![row]
     }
 
+    /// The violations that it still holds back when it is stopped.
+    fn unsettled(&self) -> Vec<&Row> {
+        Vec::new()
+    }
+
     /// Completes a result before it is recorded.
     fn ended(&mut self, _row: &mut Row, _earlier: &Rows) {}
 }

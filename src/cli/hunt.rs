@@ -153,6 +153,7 @@ pub fn run(args: &HuntArgs, registry: &Registry) -> Ended {
             print_calibration(rows, &base.workload);
         }
         summary::print_hunt(rows, std::slice::from_ref(&folder));
+        super::sweep::print_unsettled(&trials.unsettled());
     }
     if let Some(index) = publisher.finish().filter(|_| !args.json) {
         output!("index: {}", index.display());
@@ -170,7 +171,7 @@ pub fn run(args: &HuntArgs, registry: &Registry) -> Ended {
     progress_note.iter().for_each(|note| message!("{note}"));
     let interrupted = interrupted(setup.campaign().seed.is_some(), &folder, base.seed.0);
     let advice = format!("to go on, run the hunt again with --seed {} and a larger --budget", base.seed.0);
-    let gap = super::sweep::gap(base.name.as_str(), rows, shard, &advice);
+    let gap = super::sweep::gap(base.name.as_str(), rows, shard, Some(&advice));
     Ok(args.ci.exit(conclude(&args.ci, base, rows, (stop, interrupted), gap)))
 }
 

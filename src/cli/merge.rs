@@ -68,7 +68,7 @@ pub fn run(args: &MergeArgs) -> Ended {
     args.ci.write_summary(|| index::merged(&head, &rows));
     let mut cases: Vec<TestCase> = rows.values().map(|row| TestCase::of(&head.name, row)).collect();
     progress_note.iter().for_each(|note| message!("{note}"));
-    let gap = sweep::gap(&head.name, &rows, Shard::WHOLE, "give the shards a larger --budget");
+    let gap = sweep::gap(&head.name, &rows, Shard::WHOLE, None);
     let least = gap.as_ref().map_or(Ending::Valid, |gap| gap.end);
     cases.extend(gap);
     let worst = Exit::from(results::worst(rows.values()).max(least));

@@ -50,16 +50,19 @@ pub(super) fn print_table(table: &CallTable, rows: &Rows) {
 /// Prints where else the trials of a `group` have failed, and the report of the one that is `shown`.
 pub(super) fn print_details(shown: &Row, group: &[&Row], directory: Option<PathBuf>) {
     let place = |row: &Row| {
-        let last = row.sweep.as_ref()?.faults.last()?;
-        Some(format!("{} at `{}`", last.action.name(), last.call))
+        let faults = row.sweep.as_ref()?.faults.iter();
+        Some(
+            Vec::from_iter(faults.map(|fault| format!("{} at `{}`", fault.action.name(), fault.call)))
+                .join(" and then "),
+        )
     };
     let mut places = BTreeSet::from_iter(group.iter().filter_map(|row| place(row)));
     places.retain(|other| Some(other) != place(shown).as_ref());
     if !places.is_empty() {
-        let more = if places.len() > CALLS_MAX { ", and others" } else { "" };
+        let more = if places.len() > CALLS_MAX { "; and others" } else { "" };
         terminal::wrapped(
             "  also with: ",
-            &(Vec::from_iter(places.into_iter().take(CALLS_MAX)).join(", ") + more),
+            &(Vec::from_iter(places.into_iter().take(CALLS_MAX)).join("; ") + more),
         );
     }
     if let Some(report) =
@@ -69,21 +72,32 @@ pub(super) fn print_details(shown: &Row, group: &[&Row], directory: Option<PathB
     }
 }
 
-/// Reports what a sweep had to test and has not, if anything. It keeps the hunt from being valid.
-pub(super) fn gap(campaign: &str, rows: &Rows, shard: Shard, advice: &str) -> Option<TestCase> {
+/// Prints one trial of each violation that an interrupted sweep has not confirmed.
+pub(super) fn print_unsettled(suspects: &[&Row]) {
+    let mut shown = BTreeSet::new();
+    for row in suspects.iter().filter(|row| shown.insert(row.signature())) {
+        terminal::wrapped("not yet confirmed: ", &row.why);
+        output!("  {}", row.again);
+    }
+}
+
+/// Reports what a sweep had to test and has not, if anything. It keeps the hunt from being valid. Merged shards
+/// have no `advice` on how to go on.
+pub(super) fn gap(campaign: &str, rows: &Rows, shard: Shard, advice: Option<&str>) -> Option<TestCase> {
     let has_workers =
         sweep::cells(rows).iter().any(|cell| cell.fault.caller != elenchus_core::command_run::COMMAND);
     let is_exhausted = rows.values().any(|row| row.sweep.as_ref().is_some_and(|swept| swept.is_last));
-    let why = match sweep::untested(rows, shard) {
-        0 if has_workers && !sweep::is_repeatable(rows) => {
+    let why = match (sweep::untested(rows, shard), advice) {
+        (0, _) if has_workers && !sweep::is_repeatable(rows) => {
             "the workers were not checked for stalls; make the command pass twice against the same cluster"
                 .into()
         }
-        0 => return None,
-        left if is_exhausted => {
+        (0, _) => return None,
+        (left, None) => format!("{left} faults at calls were not tested"),
+        (left, Some(_)) if is_exhausted => {
             format!("{left} faults never reached their calls, which differ from run to run")
         }
-        left => format!("{left} faults at calls were not tested; {advice}"),
+        (left, Some(advice)) => format!("{left} faults at calls were not tested; {advice}"),
     };
     message!("incomplete: {why}");
     Some(TestCase { end: Ending::Unknown, ..TestCase::unfinished(campaign, 0, &why) })

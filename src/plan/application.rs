@@ -9,6 +9,7 @@ use elenchus_core::fault_spec::{ConnectionFault, FaultSpec};
 use elenchus_core::fault_traits::Trait;
 use elenchus_core::process::NodeId;
 use elenchus_nemeses::{FaultKind, FaultName, TimedFault};
+use elenchus_systems::described::description::ClusterDescription;
 use std::collections::BTreeSet;
 
 /// The faults that a worker can have.
@@ -35,9 +36,16 @@ impl TrialSpec {
         command.into_iter().chain(self.workers()).collect()
     }
 
+    pub(crate) fn has_call_faults(&self) -> bool {
+        self.application
+            .iter()
+            .flat_map(|application| &application.call_faults)
+            .any(|faults| !faults.is_empty())
+    }
+
     /// Whether another node can take over from a stopped leader.
     pub(crate) fn can_fail_over(&self) -> bool {
-        self.nodes.len() > 1 && self.cluster.as_ref().is_some_and(|cluster| cluster.has_leader(None))
+        can_fail_over(self.nodes.len(), self.cluster.as_ref())
     }
 
     /// The processes whose logs and exits are audited.
@@ -140,6 +148,10 @@ impl TrialSpec {
             "`{kind}` needs {lacks} from the beginning: start the cluster with --set application.on-demand={kind}"
         ))
     }
+}
+
+pub(super) fn can_fail_over(nodes: usize, cluster: Option<&ClusterDescription>) -> bool {
+    nodes > 1 && cluster.is_some_and(|cluster| cluster.has_leader(None))
 }
 
 /// Whether the fault names one of these workers.

@@ -58,13 +58,15 @@ fn arrow(y: usize, step: &Step) -> Markup {
         format!("M{from} {y}H{to}M{barbs} {}L{to} {y}L{barbs} {}", y - half, y + half)
     };
     let prefix = match step.reply {
-        None => String::new(),
-        Some(Reply::Push) => "push: ".into(),
-        Some(reply) => format!("{}: ", reply.name()),
+        None => "",
+        Some(Reply::Push) => "push: ",
+        Some(Reply::Value) => "reply to ",
+        Some(Reply::Empty) => "empty reply to ",
+        Some(Reply::Error) => "error for ",
     };
     html! {
         g.reply[step.reply.is_some()].struck[step.fault.is_some()] {
-            text.who x=(CALLER_X - ARROWHEAD) y=(y + half) text-anchor="end" { (Visible(&step.caller)) " " (step.connection) }
+            text.who x=(CALLER_X - ARROWHEAD) y=(y + half) text-anchor="end" { (Visible(&step.caller)) " #" (step.connection) }
             text x=(middle) y=(y - ARROWHEAD) text-anchor="middle" { (prefix) (Visible(&step.call)) }
             path d=(path) {}
             @if let Some(action) = step.fault {

@@ -64,7 +64,12 @@ pub(super) fn markdown(
         Validity::Unknown => Some("an inconclusive trial".into()),
         Validity::Valid => Some("no violation found".into()),
     };
-    let title = scrubber.text(&format!("{}: {}", plan.name, what.unwrap_or_default()));
+    let subject = if plan.application.is_some() {
+        format!("an application on {}", plan.name)
+    } else {
+        plan.name.clone()
+    };
+    let title = scrubber.text(&format!("{subject}: {}", what.unwrap_or_default()));
     page.say(&format!("# {}", title.replace(|c: char| !c.is_alphanumeric() && !"-():/".contains(c), " ")));
     let facts = content.facts.iter().map(|(name, value)| format!("{name}: {value}"));
     page.quote(
@@ -81,7 +86,13 @@ pub(super) fn markdown(
         "the `{}` workload passes its checks; consistency model: {}",
         plan.workload, plan.consistency
     );
-    page.quote("## Expected behaviour", claims.chain([checked]).chain(recovery));
+    let expected = match &plan.application {
+        None => Vec::from_iter(claims.chain([checked]).chain(recovery)),
+        Some(_) => vec![
+            "the application's tests pass or report a connection error, and pass again after healing".into(),
+        ],
+    };
+    page.quote("## Expected behaviour", expected);
 
     let reasons = worst
         .iter()
@@ -136,7 +147,10 @@ pub(super) fn markdown(
             it.proof
         )
     });
-    if faults.is_empty() {
+    let call_faults = plan.application.iter().flat_map(|application| &application.call_faults).flatten();
+    if plan.has_call_faults() {
+        page.quote("The faults at the application's calls:", call_faults.map(ToString::to_string))
+    } else if faults.is_empty() {
         page.say("None until then.")
     } else {
         page.quote(&lead, lines)

@@ -28,6 +28,8 @@ pub struct Subject {
     pub unseen: Option<&'static str>,
     /// Where its code may be, if it is the user's own program. Its inputs can only be guessed.
     pub own_program: Option<Vec<PathBuf>>,
+    /// The directory of the application whose calls are swept.
+    pub application: Option<PathBuf>,
 }
 
 /// The subject of these trials, which must not be empty. The `store` is no part of it.
@@ -79,7 +81,7 @@ pub fn of(trials: &[TrialSpec], store: &Path) -> Result<Subject, String> {
     }
     let unseen = unseen.or(files.unseen);
     identity.extend(files.checksums());
-    Ok(Subject { identity, unseen, own_program: own_program(first) })
+    Ok(Subject { identity, unseen, own_program: own_program(first), application: None })
 }
 
 /// A known system counts as the user's own if a script or a campaign file may start something else.
@@ -117,7 +119,8 @@ pub fn of_sweep(base: &TrialSpec, store: &Path) -> Result<Subject, String> {
     let mut portable = base.clone();
     portable.application.iter_mut().for_each(|application| application.directory = PathBuf::new());
     let subject = of(&[portable], store)?;
-    Ok(Subject { unseen: Some("the files of an application are not known"), ..subject })
+    let application = base.application.as_ref().map(|application| application.directory.clone());
+    Ok(Subject { unseen: Some("the files of an application are not known"), application, ..subject })
 }
 
 fn short(sum: &Sha1) -> String {

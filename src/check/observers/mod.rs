@@ -99,7 +99,14 @@ fn of_application(plan: &TrialSpec, history: &History) -> Vec<Box<dyn Checker>> 
         Some(after_call_faults) => Box::new(after_call_faults),
         None => Box::new(CommandVerdict::of(plan)),
     };
-    let mut observers: Vec<Box<dyn Checker>> = vec![command, Box::new(TrialFaults::of(plan, history))];
+    let mut observers = vec![command];
+    // The verdict on the command says whether a call fault has hit.
+    if !plan.has_call_faults()
+        || !faults::requested(history).is_empty()
+        || faults::first_refusal(history).is_some()
+    {
+        observers.push(Box::new(TrialFaults::of(plan, history)));
+    }
     if Crashes::has_any(history) {
         observers.push(Box::new(Crashes::new(plan.on_crash == OnCrash::Fail)));
     }

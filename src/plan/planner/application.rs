@@ -3,6 +3,7 @@
 use super::placement::Placement;
 use super::{Impossible, faults, impossible};
 use crate::files::programs::locate;
+use crate::plan::application::can_fail_over;
 use crate::plan::{NAME_RULE, Testbed, is_name};
 use crate::settings::Campaign;
 use crate::settings::application::{Application, Variable, WorkerCommand, is_workload_key};
@@ -25,6 +26,11 @@ pub(super) fn spec(
 ) -> Result<Option<Application>, Impossible> {
     let mut application = campaign.application.clone().unwrap_or_default();
     if application.command.is_empty() && !campaign.is_up {
+        if application.call_faults.is_some() {
+            return Err(refuse(
+                "call-faults: they need a command to test: add `-- COMMAND`, or `application.command`",
+            ));
+        }
         return Ok(None);
     }
     if placement.testbed != Testbed::Local {
@@ -57,11 +63,15 @@ pub(super) fn spec(
             .and_then(|()| check_program(&worker.command.words(), &application.directory))
             .map_err(|why| refuse(format!("worker `{name}`: {why}")))?;
     }
-    check_call_faults(&application, campaign).map_err(refuse)?;
+    check_call_faults(&application, campaign, placement).map_err(refuse)?;
     Ok(Some(application))
 }
 
-fn check_call_faults(application: &Application, campaign: &Campaign) -> Result<(), String> {
+fn check_call_faults(
+    application: &Application,
+    campaign: &Campaign,
+    placement: &Placement<'_>,
+) -> Result<(), String> {
     let Some(faults) = &application.call_faults else {
         let is_idle = application.repeatable.is_some() || application.patience.is_some();
         return if is_idle {
@@ -83,6 +93,8 @@ fn check_call_faults(application: &Application, campaign: &Campaign) -> Result<(
             "only a worker can be killed; name it with `caller`".into()
         } else if reply.is_some() && action.is_at_request() {
             format!("`{}` happens at a request; remove `reply`", action.name())
+        } else if *action == Action::Failover && !can_fail_over(placement.nodes.len(), placement.cluster()) {
+            "`failover` needs several nodes, and `cluster.leader`".into()
         } else if *nth == 0 {
             "`nth` counts from 1".into()
         } else {

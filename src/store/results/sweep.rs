@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// How often the command is recorded. Races change its calls.
 pub(crate) const RECORDINGS: usize = 2;
 /// The last occurrence of a call that gets a fault.
-const OCCURRENCES_MAX: u64 = 3;
+const OCCURRENCES_MAX: u64 = 20;
 
 /// One fault at one occurrence of a recorded call.
 pub(crate) struct Cell {
@@ -174,6 +174,7 @@ fn notes(rows: &Rows) -> Vec<String> {
                 .into(),
         );
     }
+    notes.extend(later_occurrences(rows));
     let count = |fits: fn(&Swept) -> bool| swept(rows).filter(|(_, swept)| fits(swept)).count();
     if let pairs @ 1.. = count(|swept| swept.faults.len() > 1 && swept.outcome != Outcome::NotReached) {
         notes.push(format!("trials with a second fault during the recovery from the first: {pairs}"));
@@ -194,6 +195,20 @@ fn notes(rows: &Rows) -> Vec<String> {
         ));
     }
     notes
+}
+
+/// Says what a cell that has passed may still lack.
+fn later_occurrences(rows: &Rows) -> Option<String> {
+    let tried = BTreeSet::from_iter(
+        swept(rows).filter(|(_, swept)| swept.faults.len() == 1).map(|(_, swept)| &swept.faults[0]),
+    );
+    let cells = cells(rows);
+    let left = cells.iter().filter(|cell| !cell.is_required && !tried.contains(&cell.fault)).count();
+    let is_cut = cells.iter().any(|cell| cell.fault.nth == OCCURRENCES_MAX);
+    let beyond =
+        if is_cut { format!(", and all beyond occurrence {OCCURRENCES_MAX}") } else { String::new() };
+    (left > 0 || is_cut)
+        .then(|| format!("faults not tried at later occurrences or rarer replies: {left}{beyond}"))
 }
 
 /// A line for each kind of connection error with which the command has failed.

@@ -140,20 +140,28 @@ impl<'a> Sweep<'a> {
     fn choose(&mut self, rows: &Rows) {
         let Some(order) = &mut self.order else { return };
         let has_time = self.budget.left() > self.suspects.time_needed();
-        let is_waiting = self.running.values().any(|(job, _)| matches!(job.purpose, Purpose::Wait(_)));
-        // The machine would be idle for minutes, if it were emptied for a suspect while a command is paused.
-        let is_worth_going_on = self.suspects.is_empty() || is_waiting;
         if has_time
-            && is_worth_going_on
+            && self.suspects.is_empty()
             && let Some(candidate) = order.take()
         {
             let purpose = Purpose::Try { may_retry: candidate.is_required };
             self.add(Job { faults: candidate.faults, purpose }, rows);
-        } else if self.running.is_empty()
+        } else if self.running.values().all(|(job, began)| self.is_paused(job, *began))
             && let Some(suspect) = self.suspects.take()
         {
             self.again(suspect, Purpose::RepeatAlone);
         }
+    }
+
+    /// Whether a trial that began then only waits for a fault or a deadline.
+    fn is_idle(&self, began: Instant) -> bool {
+        let usual = results::median(self.usual_ms.clone().into()).map(Duration::from_millis);
+        usual.is_some_and(|usual| began.elapsed() > IDLE_FACTOR * usual)
+    }
+
+    /// A paused command disturbs no other trial, and waiting for it would take minutes.
+    fn is_paused(&self, job: &Job, began: Instant) -> bool {
+        matches!(job.purpose, Purpose::Wait(_)) && self.is_idle(began) && began.elapsed() < PATIENCE
     }
 
     fn again(&mut self, suspect: Suspect, purpose: fn(Suspect) -> Purpose) {
@@ -259,10 +267,7 @@ impl Trials for Sweep<'_> {
     }
 
     fn idle(&self) -> usize {
-        let Some(usual_ms) = results::median(self.usual_ms.clone().into()) else { return 0 };
-        let is_idle =
-            |(_, began): &&(Job, Instant)| began.elapsed() > IDLE_FACTOR * Duration::from_millis(usual_ms);
-        self.running.values().filter(is_idle).count()
+        self.running.values().filter(|(_, began)| self.is_idle(*began)).count()
     }
 
     fn settle(&mut self, mut row: Row, earlier: &Rows) -> Vec<Row> {
@@ -275,6 +280,15 @@ impl Trials for Sweep<'_> {
             Purpose::Wait(suspect) => Vec::from_iter(self.after_waiting(row, suspect, earlier)),
             Purpose::RepeatAlone(suspect) => self.suspects.settle(suspect, &row),
         }
+    }
+
+    fn unsettled(&self) -> Vec<&Row> {
+        let jobs = self.due.iter().map(|(_, job)| job).chain(self.running.values().map(|(job, _)| job));
+        let repeated = jobs.filter_map(|job| match &job.purpose {
+            Purpose::Wait(suspect) | Purpose::RepeatAlone(suspect) => Some(&suspect.row),
+            _ => None,
+        });
+        repeated.chain(self.suspects.rows()).collect()
     }
 
     fn ended(&mut self, row: &mut Row, earlier: &Rows) {

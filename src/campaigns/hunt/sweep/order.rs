@@ -13,7 +13,7 @@ const EMPTY_REPLY: u32 = 8;
 const QUERY: u32 = 7;
 const KILL_WITHOUT_WORK: u32 = 25;
 const OTHER_REPLY: u32 = 20;
-const LATER_OCCURRENCE: u32 = 28;
+const LATER_OCCURRENCE: u32 = 26;
 /// One such trial has shown that the caller lacks a timeout, and each is slow.
 const SILENCE_WITHOUT_TIMEOUT: u32 = 30;
 
@@ -81,7 +81,7 @@ impl Candidate {
             (verb(&fault.call) == "select", QUERY),
             (is_of_startup && fault.action == Action::KillCaller, KILL_WITHOUT_WORK),
             (!is_required && fault.nth == 1, OTHER_REPLY),
-            (fault.nth > 1, LATER_OCCURRENCE),
+            (fault.nth > 1, LATER_OCCURRENCE + fault.nth as u32),
         ];
         let added: u32 = additions.iter().filter(|(applies, _)| *applies).map(|(_, rank)| rank).sum();
         Candidate { rank: rank_of(fault.action) + added, faults: vec![fault], is_required }

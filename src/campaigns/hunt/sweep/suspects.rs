@@ -62,6 +62,10 @@ impl Suspects {
         self.waiting.iter().any(|suspect| signatures(&suspect.row) == signatures(row))
     }
 
+    pub fn rows(&self) -> impl Iterator<Item = &Row> {
+        self.waiting.iter().map(|suspect| &suspect.row)
+    }
+
     pub fn add(&mut self, suspect: Suspect) {
         self.waiting.push_back(suspect);
     }

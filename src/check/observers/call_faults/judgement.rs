@@ -29,7 +29,7 @@ pub(super) struct Judgement<'e> {
 /// How a run has failed, as a predicate; `None` if it passed.
 pub(super) fn failure(run: &CommandRun) -> Option<String> {
     let how = run.failure.as_ref()?;
-    let test = run.failed_tests.first().map(|test| format!(" in {test}")).unwrap_or_default();
+    let test = if let [only] = &run.failed_tests[..] { format!(" in {only}") } else { String::new() };
     Some(match &run.error {
         Some(error) if !run.has_hung => format!("failed{test} with `{}`", error.message),
         _ => how.clone(),

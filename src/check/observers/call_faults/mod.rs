@@ -139,7 +139,7 @@ impl CallFaultVerdict {
                 }
                 _ => {
                     swept.outcome = Outcome::NotReached;
-                    unknown(call)
+                    unknown(format!("{call}; the report lists the calls that were made"))
                 }
             };
         }
@@ -237,7 +237,9 @@ fn identity(run: &CommandRun) -> String {
     const TELLING_WORDS: usize = 4;
     let message = message_identity(run.error.as_ref().map_or("", |error| &error.message));
     match run.failed_tests.first() {
-        Some(test) if message.split(' ').count() < TELLING_WORDS => format!("{message}\n{}", message_identity(test)),
+        Some(test) if message.split(' ').count() < TELLING_WORDS => {
+            format!("{message}\n{}", message_identity(test))
+        }
         _ => message,
     }
 }

@@ -39,13 +39,13 @@ fn a_message_of_go_is_an_assertion_only_if_it_compares() {
         ("unexpected EOF", Connection),
         ("insert: got driver: bad connection, want nil", Connection),
         ("pq: the database system is shutting down (57P03)", Connection),
+        (r#"Incr() = "", EOF; want ":1", nil"#, Connection),
+        ("expected no error, got the store is down", Other),
         ("context deadline exceeded", Timeout),
         ("pq: duplicate key value violates unique constraint", Other),
     ] {
         expect(
-            &format!(
-                "--- FAIL: TestA (0.1s)\n    a_test.go:3: retrying: EOF\n    a_test.go:9: {message}\nFAIL"
-            ),
+            &format!("--- FAIL: TestA (0.1s)\n    a_test.go:3: got 0 rows\n    a_test.go:9: {message}\nFAIL"),
             kind,
             message,
         );
@@ -132,4 +132,32 @@ fn any_part_of_any_output_can_be_read() {
         let output = Vec::from_iter((0..5).map(|_| *random.pick(&lines))).join("\n");
         assert_eq!(of(&output).is_some(), !output.trim().is_empty(), "{output}");
     }
+}
+
+#[test]
+fn an_assertion_that_a_connection_error_may_have_caused_is_left_to_the_user() {
+    let (lost, wrong) = ("E   ConnectionError: closed\n", "E   assert 90 == 100\n");
+    expect(&format!("___ a ___\n{lost}___ b ___\n{wrong}"), Other, "assert 90 == 100");
+    expect(
+        &format!("___ ERROR at teardown of a ___\n{lost}___ a ___\n{wrong}"),
+        Assertion,
+        "assert 90 == 100",
+    );
+    expect(
+        &format!("___ a ___\n{wrong}E     Actual message: 'Connection closed by server.'"),
+        Other,
+        "assert 90 == 100",
+    );
+    expect(
+        "___ a ___\nE   AssertionError: twice after a connection reset",
+        Other,
+        "AssertionError: twice after a connection reset",
+    );
+    expect("--- FAIL: A\n    a.go:1: incr: EOF\n    a.go:2: got 0, want 1", Other, "got 0, want 1");
+    let section = |heading: &str, error: &str| {
+        format!("{}\n{heading}: t\nTraceback (most recent call last):\n  File\n{error}\n", "=".repeat(70))
+    };
+    let both = section("ERROR", "ConnectionError") + &section("FAIL", "AssertionError");
+    expect(&format!(".FE\n{both}"), Assertion, "AssertionError");
+    expect(&format!(".EF\n{both}"), Other, "AssertionError");
 }

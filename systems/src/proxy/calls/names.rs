@@ -103,6 +103,8 @@ fn token(sql: &[u8], dialect: Dialect) -> (Token, usize) {
         [b'/', b'*', ..] => (Token::Space, past(2, b"*/")),
         [b'\'', ..] => (Token::Literal, quoted_length(sql, is_mysql)),
         [b'"', ..] if is_mysql => (Token::Literal, quoted_length(sql, true)),
+        // An apostrophe in a quoted name begins no text.
+        [b'"' | b'`', ..] => (Token::Word, quoted_length(sql, false)),
         [b'E' | b'e', b'\'', ..] => (Token::Literal, 1 + quoted_length(&sql[1..], true)),
         [b'$', b'0'..=b'9', ..] => (Token::Literal, word_at(1)),
         [b'$', ..] if !is_mysql && sql.get(word_at(1)) == Some(&b'$') => {
