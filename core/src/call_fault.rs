@@ -189,6 +189,14 @@ pub struct Step {
     pub fault: Option<Action>,
 }
 
+/// The longest time after a fault for which a call had no value in reply, and then had one again.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Lull {
+    pub caller: String,
+    pub call: String,
+    pub ms: u64,
+}
+
 /// What became of a trial's call faults, up to the end of the command's first run.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CallFaultLog {
@@ -197,6 +205,7 @@ pub struct CallFaultLog {
     pub exchange: Vec<Step>,
     /// The calls of all processes after the first fault.
     pub recovery: Vec<ApplicationCall>,
+    pub lulls: Vec<Lull>,
 }
 
 impl CallFaultLog {

@@ -6,17 +6,19 @@
 use super::call_log::{Calls, locked};
 use super::calls::{Kind, Message, Shape};
 use super::writes::Write;
-use elenchus_core::call_fault::{Action, CallFault, CallFaultLog, Hit, Reply, Step};
+use elenchus_core::call_fault::{Action, CallFault, CallFaultLog, Hit, Lull, Reply, Step};
 use elenchus_core::process::NodeId;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::watch;
 
 /// How many messages are recorded before the first fault, and after each.
 const STEPS_BEFORE: usize = 6;
 const STEPS_AFTER: usize = 18;
+const LULL_MIN: Duration = Duration::from_secs(1);
+const TIMED_CALLS_MAX: usize = 1_000;
 
 /// The call faults of one trial.
 #[derive(Clone)]
@@ -34,6 +36,8 @@ struct State {
     exchange: VecDeque<Step>,
     steps_left: usize,
     recovery: BTreeMap<String, Calls>,
+    /// For each caller and call, its last value since the first fault, and the longest time without one.
+    values: BTreeMap<(String, String), (Instant, Duration)>,
 }
 
 /// A fault that has hit. The proxy carries out what happens to its connection, and the trial the rest.
@@ -78,6 +82,7 @@ impl CallFaults {
             exchange: VecDeque::new(),
             steps_left: 0,
             recovery: BTreeMap::new(),
+            values: BTreeMap::new(),
         };
         (CallFaults(Arc::new(Mutex::new(state))), strikes)
     }
@@ -96,6 +101,7 @@ impl CallFaults {
             hits: state.strikes.iter().map(Strike::hit).collect(),
             exchange,
             recovery: state.recovery.iter().flat_map(|(caller, calls)| calls.of(caller)).collect(),
+            lulls: state.lulls(),
         }
     }
 
@@ -120,7 +126,8 @@ impl CallFaults {
         if !state.is_watching {
             return None;
         }
-        if !state.strikes.is_empty() {
+        if let Some(began) = state.strikes.first().map(|first| first.began) {
+            state.time(connection, message, began);
             state.recovery.entry(connection.caller.clone()).or_default().count(message.clone());
         }
         for earlier in state.strikes.iter().filter(|earlier| write.is_some() && earlier.write == write) {
@@ -158,6 +165,28 @@ impl State {
         // The receiver is gone only after the end of the trial.
         let _ = self.announce.send(strike.clone());
         Some(strike)
+    }
+
+    /// `began` is the time of the first fault.
+    fn time(&mut self, connection: &Connection, message: &Message, began: Instant) {
+        if matches!(message.kind, Kind::Reply(Shape::Value) | Kind::Push)
+            && self.values.len() < TIMED_CALLS_MAX
+        {
+            let key = (connection.caller.clone(), message.name.clone());
+            let (last, longest) = self.values.entry(key).or_insert((began, Duration::ZERO));
+            *longest = last.elapsed().max(*longest);
+            *last = Instant::now();
+        }
+    }
+
+    fn lulls(&self) -> Vec<Lull> {
+        let long = self.values.iter().filter(|(_, (_, longest))| *longest >= LULL_MIN);
+        long.map(|((caller, call), (_, longest))| Lull {
+            caller: caller.clone(),
+            call: call.clone(),
+            ms: longest.as_millis() as u64,
+        })
+        .collect()
     }
 
     fn record(&mut self, connection: &Connection, message: &Message, fault: Option<Action>) {

@@ -219,6 +219,11 @@ impl<'a> Sweep<'a> {
             suspect.evidence.discard();
             return Some(row);
         }
+        if suspect.was_probably_late(&row, earlier) {
+            return Some(suspect.doubt(
+                "probably only late, since the workers went on after the test's deadline; raise that",
+            ));
+        }
         if suspect.recurs_in(&row) {
             let clause = format!("; it also failed when the workers were given {} more", Span(PATIENCE));
             suspect.row.found.iter_mut().flat_map(|found| &mut found.why).for_each(|why| *why += &clause);

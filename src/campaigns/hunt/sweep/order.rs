@@ -130,6 +130,7 @@ impl Order {
 
     /// Keeps only those calls of a recovery that are worth a second fault, so that the results stay small.
     pub fn trim(&self, swept: &mut Swept) {
+        swept.lulls.clear();
         let [first] = &swept.faults[..] else { return swept.calls.clear() };
         let (new, known): (Vec<_>, Vec<_>) = swept.calls.drain(..).partition(|call| self.is_new(call));
         let new = new.into_iter().filter(|call| !is_setup(&call.name)).take(NEW_CALLS_MAX);

@@ -1,13 +1,19 @@
 //! Violations that are not findings yet. Each new signature must recur in a trial that runs alone, because trials that run
 //! side by side share a directory and the CPU.
 
+use super::plans::recorded_run;
 use crate::campaigns::stall::Aside;
+use crate::store::results::sweep::recordings;
 use crate::store::results::{Ending, Row, Rows};
+use elenchus_core::call_fault::Lull;
+use elenchus_core::command_run::COMMAND;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 /// After so many suspects with one signature have not recurred, the others are not repeated.
 const ATTEMPTS_MAX: usize = 3;
+/// Work takes several calls. A single one may be shared with a rare heartbeat.
+const LATE_CALLS_MIN: usize = 2;
 
 /// The result of a trial, whose directory is kept while the trial runs again.
 pub(super) struct Suspect {
@@ -27,9 +33,30 @@ impl Suspect {
         self.row
     }
 
+    /// Whether the workers did their usual work after all, while the command was `paused`, but later than it would wait.
+    ///
+    /// A pause does not stop the command's clock, so its test may fail even then. The usual work consists of the calls that
+    /// had several values in a recording. A heartbeat that frequent has no lull.
+    pub fn was_probably_late(&self, paused: &Row, rows: &Rows) -> bool {
+        let Some((own, paused)) = self.row.sweep.as_ref().zip(paused.sweep.as_ref()) else { return false };
+        let waited_ms = own.run_ms.saturating_sub(recorded_run(rows).as_millis() as u64);
+        let recorded = Vec::from_iter(recordings(rows).into_iter().flat_map(|(swept, _)| &swept.calls));
+        let is_work = |lull: &&Lull| {
+            let mut same =
+                recorded.iter().filter(|call| call.caller == lull.caller && call.name == lull.call);
+            lull.caller != COMMAND && same.any(|call| !call.is_of_startup && call.values + call.pushes > 1)
+        };
+        paused.lulls.iter().filter(|lull| lull.ms >= waited_ms).filter(is_work).count() >= LATE_CALLS_MIN
+    }
+
     fn dismiss(self) -> Row {
+        self.doubt("seen once, but not confirmed by a trial that ran alone")
+    }
+
+    /// Its result is unknown, for this reason.
+    pub fn doubt(self, reason: &str) -> Row {
         let mut row = self.confirm();
-        let doubt = |why: &str| format!("seen once, but not confirmed by a trial that ran alone: {why}");
+        let doubt = |why: &str| format!("{reason}: {why}");
         row.why = doubt(&row.why);
         row.found.iter_mut().flat_map(|found| &mut found.why).for_each(|why| *why = doubt(why));
         Row { end: Ending::Unknown, ..row }
@@ -103,5 +130,57 @@ impl Suspects {
         self.waiting = rest;
         let settle = if has_recurred { Suspect::confirm } else { Suspect::dismiss };
         [suspect].into_iter().chain(alike).map(settle).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::check::observers::call_faults::{Recording, Swept};
+    use elenchus_core::application_call::ApplicationCall;
+
+    fn row(end: Ending, found: &[&str], swept: Swept) -> Row {
+        Row { sweep: Some(swept), ..Row::example(end, found) }
+    }
+
+    /// Its test has waited for 15 seconds. It has no directory.
+    fn suspect(found: &str) -> Suspect {
+        let row = row(Ending::Invalid, &[found], Swept { run_ms: 15_000, ..Swept::default() });
+        Suspect { row, evidence: Aside::of(&tempfile::tempdir().unwrap().path().join("trial")) }
+    }
+
+    #[test]
+    fn one_repetition_confirms_all_suspects_with_its_signature_and_no_others() {
+        let mut suspects = Suspects::default();
+        ["command/stall", "command/stall", "command/hang"]
+            .into_iter()
+            .for_each(|found| suspects.add(suspect(found)));
+        let mut ends = |again| {
+            Vec::from_iter(suspects.settle(suspect("command/stall"), &again).iter().map(|row| row.end))
+        };
+        assert_eq!(ends(Row::example(Ending::Invalid, &["command/hang"])), [Ending::Unknown]);
+        assert_eq!(ends(Row::example(Ending::Invalid, &["command/stall"])), [Ending::Invalid; 3]);
+        assert_eq!(suspects.rows().count(), 1);
+    }
+
+    #[test]
+    fn only_the_usual_calls_after_the_deadline_show_that_work_was_late() {
+        let call = |(name, values): (&str, u64)| ApplicationCall {
+            caller: "w".into(),
+            name: name.into(),
+            values,
+            ..ApplicationCall::default()
+        };
+        let calls = [("take", 3), ("finish", 3), ("tidy", 1), ("beat", 1)].map(call).into();
+        let recording = Swept { calls, recording: Some(Recording::default()), ..Swept::default() };
+        let rows = Rows::from([(0, row(Ending::Valid, &[], recording))]);
+        let is_late = |calls: [&str; 2], ms| {
+            let lulls = calls.map(|call| Lull { caller: "w".into(), call: call.into(), ms }).into();
+            suspect("command/assertion")
+                .was_probably_late(&row(Ending::Invalid, &[], Swept { lulls, ..Swept::default() }), &rows)
+        };
+        assert!(is_late(["take", "finish"], 30_000));
+        assert!(!is_late(["take", "finish"], 3_000));
+        assert!(!is_late(["tidy", "beat"], 30_000));
     }
 }

@@ -11,7 +11,7 @@ use crate::check::signature::{self, Finding};
 use crate::plan::TrialSpec;
 use elenchus_core::application_call::ApplicationCall;
 use elenchus_core::budget::Budget;
-use elenchus_core::call_fault::{CallFault, CallFaultLog, Hit};
+use elenchus_core::call_fault::{CallFault, CallFaultLog, Hit, Lull};
 use elenchus_core::checker::Checker;
 use elenchus_core::command_run::{COMMAND, CommandRun};
 use elenchus_core::fault_log;
@@ -37,6 +37,9 @@ pub struct Swept {
     /// Those of a recording's first run, or those after the first fault.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub calls: Vec<ApplicationCall>,
+    /// The results of a sweep do not keep them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub lulls: Vec<Lull>,
     /// How long the command's first run took.
     pub run_ms: u64,
     /// Only in a recording.
@@ -224,6 +227,7 @@ impl Checker for CallFaultVerdict {
             }
             (Some(log), _) if !runs.is_empty() => {
                 swept.calls = log.recovery;
+                swept.lulls = log.lulls;
                 self.of_faults(&runs, &log.hits, &mut swept)
             }
             _ => unknown("no run of the command has ended".into()),
