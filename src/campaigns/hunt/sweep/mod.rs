@@ -219,10 +219,8 @@ impl<'a> Sweep<'a> {
             suspect.evidence.discard();
             return Some(row);
         }
-        if suspect.was_probably_late(&row, earlier) {
-            return Some(suspect.doubt(
-                "probably only late, since the workers went on after the test's deadline; raise that",
-            ));
+        if let Some(reason) = suspect.may_be_late(&row, earlier) {
+            return Some(suspect.doubt(reason));
         }
         if suspect.recurs_in(&row) {
             let clause = format!("; it also failed when the workers were given {} more", Span(PATIENCE));

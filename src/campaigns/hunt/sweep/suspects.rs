@@ -5,7 +5,6 @@ use super::plans::recorded_run;
 use crate::campaigns::stall::Aside;
 use crate::store::results::sweep::recordings;
 use crate::store::results::{Ending, Row, Rows};
-use elenchus_core::call_fault::Lull;
 use elenchus_core::command_run::COMMAND;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -13,7 +12,7 @@ use std::time::Duration;
 /// After so many suspects with one signature have not recurred, the others are not repeated.
 const ATTEMPTS_MAX: usize = 3;
 /// Work takes several calls. A single one may be shared with a rare heartbeat.
-const LATE_CALLS_MIN: usize = 2;
+const WORK_CALLS_MIN: usize = 2;
 
 /// The result of a trial, whose directory is kept while the trial runs again.
 pub(super) struct Suspect {
@@ -33,20 +32,31 @@ impl Suspect {
         self.row
     }
 
-    /// Whether the workers did their usual work after all, while the command was `paused`, but later than it would wait.
+    /// Why its work may have been only late, although the run with a `paused` command has not passed.
     ///
-    /// A pause does not stop the command's clock, so its test may fail even then. The usual work consists of the calls that
-    /// had several values in a recording. A heartbeat that frequent has no lull.
-    pub fn was_probably_late(&self, paused: &Row, rows: &Rows) -> bool {
-        let Some((own, paused)) = self.row.sweep.as_ref().zip(paused.sweep.as_ref()) else { return false };
-        let waited_ms = own.run_ms.saturating_sub(recorded_run(rows).as_millis() as u64);
+    /// A pause does not stop the command's clock, so its test may fail whatever the workers do. Their calls tell more. The
+    /// usual work consists of those that had several values in a recording. A heartbeat that frequent has no lull.
+    pub fn may_be_late(&self, paused: &Row, rows: &Rows) -> Option<&'static str> {
+        let (own, again) = self.row.sweep.as_ref().zip(paused.sweep.as_ref())?;
         let recorded = Vec::from_iter(recordings(rows).into_iter().flat_map(|(swept, _)| &swept.calls));
-        let is_work = |lull: &&Lull| {
-            let mut same =
-                recorded.iter().filter(|call| call.caller == lull.caller && call.name == lull.call);
-            lull.caller != COMMAND && same.any(|call| !call.is_of_startup && call.values + call.pushes > 1)
+        let is_work = |caller: &str, name: &str| {
+            let mut same = recorded.iter().filter(|call| call.caller == caller && call.name == name);
+            caller != COMMAND && same.any(|call| !call.is_of_startup && call.values + call.pushes > 1)
         };
-        paused.lulls.iter().filter(|lull| lull.ms >= waited_ms).filter(is_work).count() >= LATE_CALLS_MIN
+        let waited_ms = own.run_ms.saturating_sub(recorded_run(rows).as_millis() as u64);
+        let late =
+            again.lulls.iter().filter(|lull| lull.ms >= waited_ms && is_work(&lull.caller, &lull.call));
+        let done = again
+            .calls
+            .iter()
+            .filter(|call| call.values + call.pushes > 0 && is_work(&call.caller, &call.name));
+        if late.count() >= WORK_CALLS_MIN {
+            Some("probably only late, since the workers went on after the test's deadline; raise that")
+        } else if !self.recurs_in(paused) && (paused.hit.is_empty() || done.count() >= WORK_CALLS_MIN) {
+            Some("late or lost, which a trial with more time could not tell; raise the test's deadlines")
+        } else {
+            None
+        }
     }
 
     fn dismiss(self) -> Row {
@@ -138,6 +148,7 @@ mod tests {
     use super::*;
     use crate::check::observers::call_faults::{Recording, Swept};
     use elenchus_core::application_call::ApplicationCall;
+    use elenchus_core::call_fault::Lull;
 
     fn row(end: Ending, found: &[&str], swept: Swept) -> Row {
         Row { sweep: Some(swept), ..Row::example(end, found) }
@@ -174,11 +185,18 @@ mod tests {
         let calls = [("take", 3), ("finish", 3), ("tidy", 1), ("beat", 1)].map(call).into();
         let recording = Swept { calls, recording: Some(Recording::default()), ..Swept::default() };
         let rows = Rows::from([(0, row(Ending::Valid, &[], recording))]);
+        let is_doubted = |found, swept| {
+            let paused = Row { hit: vec!["reset".into()], ..row(Ending::Invalid, &[found], swept) };
+            suspect("command/assertion").may_be_late(&paused, &rows).is_some()
+        };
         let is_late = |calls: [&str; 2], ms| {
             let lulls = calls.map(|call| Lull { caller: "w".into(), call: call.into(), ms }).into();
-            suspect("command/assertion")
-                .was_probably_late(&row(Ending::Invalid, &[], Swept { lulls, ..Swept::default() }), &rows)
+            is_doubted("command/assertion", Swept { lulls, ..Swept::default() })
         };
+        let work = || Swept { calls: [("take", 1), ("finish", 1)].map(call).into(), ..Swept::default() };
+        assert!(is_doubted("command/hang", work()), "the pause has failed the test, and the work was done");
+        assert!(!is_doubted("command/hang", Swept::default()));
+        assert!(!is_doubted("command/assertion", work()));
         assert!(is_late(["take", "finish"], 30_000));
         assert!(!is_late(["take", "finish"], 3_000));
         assert!(!is_late(["tidy", "beat"], 30_000));
