@@ -161,7 +161,10 @@ impl CallFaultVerdict {
         let mut accepted = Vec::new();
         let mut unexplained = None;
         for Judgement { validity, class, sentence, run } in &judgements {
-            let signature = signature::new(COMMAND, class, &identity(run));
+            // A bug in the recovery may look like one that a single fault shows, and must not hide behind it.
+            let needs_recovery = *validity == Validity::Invalid && self.faults.len() > 1;
+            let identity = identity(run) + if needs_recovery { "\nin the recovery" } else { "" };
+            let signature = signature::new(COMMAND, class, &identity);
             match validity {
                 Validity::Valid => continue,
                 Validity::Invalid => {
