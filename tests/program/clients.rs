@@ -55,7 +55,9 @@ fn a_bug_in_a_described_http_store_is_found() {
         expect_code(&output, 1);
         let verdicts = Verdicts::of(&buggy.latest());
         let anomalies = &verdicts.expect("linearizability", "invalid")["anomalies"];
-        assert!(anomalies.to_string().contains("was acknowledged"), "{anomalies}");
+        // The newer write may be known only from what another client saw, and then the sentence names just the read.
+        let sentence = anomalies[0]["sentence"].as_str().expect("a sentence");
+        assert!(sentence.contains("was acknowledged") || sentence.contains("explains `read"), "{anomalies}");
     };
     let correct_store_passes = || {
         let campaign = changed(&correct, "http-store", &["store.py"], "\"0.05\"", "\"0\"");
