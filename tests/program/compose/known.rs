@@ -155,7 +155,9 @@ fn trial(campaign: &Campaign, flags: &str, code: i32) -> String {
 fn gate_only_a_known_system_in_an_image_is_valid_under_faults() {
     let (Some(_images), _turn) = (Images::make(), turn()) else { return };
     let faults = schedule(&[(1, 2, "partition = { cut = 'n1|n2,n3' }"), (4, 1, "kill = { nodes = 'n1' }")]);
-    let campaign = Campaign::new(&format!("system = 'etcd'\ntime-limit = '8s'\nrate = 100\n{faults}"));
+    // Random faults beside these could leave the cluster without a quorum for the whole trial.
+    let keys = "system = 'etcd'\nnemesis = 'none'\ntime-limit = '8s'\nrate = 100";
+    let campaign = Campaign::new(&format!("{keys}\n{faults}"));
     trial(&campaign, &format!("campaign.toml --image {}", image("etcd")), 0);
     assert_hits(&campaign.trial(), &["partition", "kill"]);
 }
