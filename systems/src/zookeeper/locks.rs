@@ -98,22 +98,33 @@ async fn open_queue(server: &Server, key: &str, ttl: Duration) -> Result<(Sessio
 }
 
 impl Contender {
-    /// Plain reads suffice: the session has seen its own znode created, and so all earlier ones.
+    /// The place in the queue outlasts a connection, so a read that was lost with one is repeated on the next.
     async fn wait_until_first(&self) -> Result<(), Error> {
-        let connection = &self.session.connection;
         loop {
-            let mut reply = connection.call(Op::Children { path: &self.queue }).await?;
-            let names = (0..reply.int()?).map(|_| reply.text()).collect::<Result<Vec<_>, _>>()?;
-            if !names.contains(&self.name) {
-                return Err(Error::SessionExpired);
-            }
-            let Some(ahead) = names.iter().filter(|name| **name < self.name).max() else { return Ok(()) };
-            match connection.call(Op::Get { path: &format!("{}/{ahead}", self.queue), watch: true }).await {
-                Ok(_) => connection.changed().await,
-                Err(Error::NoNode) => {}
+            match self.watch_predecessor().await {
+                Ok(true) => self.session.connection.changed().await,
+                Ok(false) => return Ok(()),
+                Err(Error::NoNode | Error::ConnectionLoss(_)) => {}
                 Err(error) => return Err(error),
             }
         }
+    }
+
+    /// Returns whether there is one. Plain reads suffice: the session has seen its own znode created, and so all
+    /// earlier ones.
+    async fn watch_predecessor(&self) -> Result<bool, Error> {
+        let connection = &self.session.connection;
+        let mut reply = match connection.call(Op::Children { path: &self.queue }).await {
+            Err(Error::NoNode) => return Err(Error::SessionExpired),
+            other => other?,
+        };
+        let names = (0..reply.int()?).map(|_| reply.text()).collect::<Result<Vec<_>, _>>()?;
+        if !names.contains(&self.name) {
+            return Err(Error::SessionExpired);
+        }
+        let Some(ahead) = names.iter().filter(|name| **name < self.name).max() else { return Ok(false) };
+        connection.call(Op::Get { path: &format!("{}/{ahead}", self.queue), watch: true }).await?;
+        Ok(true)
     }
 
     async fn leave(&self) -> Result<(), Error> {

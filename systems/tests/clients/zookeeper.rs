@@ -100,9 +100,12 @@ enum Trap {
     LoseReply,
     /// Lets another client execute these requests first.
     Overtake(Vec<Request>),
+    /// Loses the reply to each request that names the first znode of a lock's queue, whatever [`MARK`] says.
+    LoseWatch,
 }
 
 const MARK: &str = "marked";
+const FIRST_CONTENDER: &str = "/n0000000000";
 
 /// Relays connections to a server. Returns its port, and how many marked writes it has seen.
 async fn relay(server: u16, trap: Trap) -> (u16, Rc<Cell<u32>>) {
@@ -150,12 +153,13 @@ async fn forward(client: TcpStream, port: u16, trap: Trap, seen: Rc<Cell<u32>>) 
     let (from_server, mut to_server) = TcpStream::connect(("127.0.0.1", port)).await?.into_split();
     let lost = Rc::new(Cell::new(None));
     let replies = spawn_local(forward_replies(from_server, to_client, lost.clone()));
+    let mark = if let Trap::LoseWatch = trap { FIRST_CONTENDER } else { MARK };
     while let Ok(request) = read_message(&mut from_client).await {
-        if request.windows(MARK.len()).any(|bytes| bytes == MARK.as_bytes()) {
+        if request.windows(mark.len()).any(|bytes| bytes == mark.as_bytes()) {
             seen.set(seen.get() + 1);
             match &trap {
                 Trap::LoseRequest => break,
-                Trap::LoseReply => lost.set(Some(xid(&request))),
+                Trap::LoseReply | Trap::LoseWatch => lost.set(Some(xid(&request))),
                 Trap::Overtake(requests) => {
                     let mut other = connect(port, "").await;
                     for request in requests {
@@ -232,6 +236,29 @@ fn a_login_protects_its_znodes_and_a_lease_is_never_shortened() {
         }
         let lock = Request::Lock { key: "l".into(), ttl: 2 * LONG, wait: LONG };
         assert_not_done(&client.call(&lock).await, "maxSessionTimeout");
+    });
+}
+
+#[test]
+fn a_waiter_keeps_its_place_when_the_reply_to_its_watch_is_lost() {
+    let lock = Request::Lock { key: "l".into(), ttl: LONG, wait: LONG };
+    with_server(async |server| {
+        let mut holder = connect(server, "").await;
+        assert!(holder.call(&lock).await.is_ok());
+        let (port, watches) = relay(server, Trap::LoseWatch).await;
+        let mut waiter = connect(port, "").await;
+        let release = async {
+            while watches.get() < 2 {
+                tokio::time::sleep(Duration::from_millis(10)).await;
+            }
+            assert!(holder.call(&Request::Unlock { key: "l".into() }).await.is_ok());
+            std::future::pending().await
+        };
+        let granted = tokio::select! {
+            granted = waiter.call(&lock) => granted,
+            never = release => never,
+        };
+        assert!(granted.is_ok() && watches.get() >= 2, "{granted:?}");
     });
 }
 
