@@ -54,10 +54,13 @@ fn a_bug_in_a_described_http_store_is_found() {
         let Some(output) = run(&buggy, &example("http-store/campaign.toml"), &more) else { return };
         expect_code(&output, 1);
         let verdicts = Verdicts::of(&buggy.latest());
-        let anomalies = &verdicts.expect("linearizability", "invalid")["anomalies"];
-        // The newer write may be known only from what another client saw, and then the sentence names just the read.
-        let sentence = anomalies[0]["sentence"].as_str().expect("a sentence");
-        assert!(sentence.contains("was acknowledged") || sentence.contains("explains `read"), "{anomalies}");
+        let anomalies = verdicts.expect("linearizability", "invalid")["anomalies"].as_array();
+        // Only reads come from the cache, so a counterexample without one would blame the innocent.
+        for anomaly in anomalies.expect("a counterexample") {
+            let operations = anomaly["operations"].as_array().expect("a list");
+            let mut texts = operations.iter().filter_map(|operation| operation["text"].as_str());
+            assert!(texts.any(|text| text.starts_with("read ")), "{anomaly}");
+        }
     };
     let correct_store_passes = || {
         let campaign = changed(&correct, "http-store", &["store.py"], "\"0.05\"", "\"0\"");
