@@ -180,16 +180,18 @@ pub(super) async fn start(workers: &Rc<LiveCluster>, limit: Duration, armed: &Ar
                 status = exit_of(workers, worker) => Err(status),
                 probed = workers.probe(worker) => Ok(probed),
             };
-            // The command then shows whether the worker recovers.
-            if armed.has_hit() {
-                break;
-            }
-            match probed.map_err(|status| failed(format!("{status} before it was ready")))? {
-                Ok(()) => break,
-                Err(why) if Instant::now() >= deadline => {
+            let is_overdue = Instant::now() >= deadline;
+            match probed {
+                Ok(Ok(())) => break,
+                // The command then shows whether the worker recovers.
+                _ if is_overdue && armed.has_hit() => break,
+                Err(status) if !armed.has_hit() => {
+                    return Err(failed(format!("{status} before it was ready")));
+                }
+                Ok(Err(why)) if is_overdue => {
                     return Err(failed(format!("is not ready after {limit:?}: {why}")));
                 }
-                Err(_) => sleep(POLL).await,
+                _ => sleep(POLL).await,
             }
         }
     }
