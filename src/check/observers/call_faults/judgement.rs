@@ -7,6 +7,8 @@ use elenchus_core::verdict::Validity;
 
 /// A test that fails later than this into a fault may only have reached its deadline.
 const PROMPT_MS: u64 = 1_500;
+/// The class of a step that was not carried out. It cannot be accepted.
+pub(super) const UNFINISHED: &str = "unfinished";
 
 pub(super) struct Evidence<'e> {
     /// At least one.
@@ -84,7 +86,13 @@ impl<'e> Evidence<'e> {
 
         match run.error.as_ref().map_or(ErrorKind::Other, |error| error.kind) {
             ErrorKind::Programming if !run.has_hung => violation("programming-error", Outcome::Failed),
-            _ if kept_waiting => allowed(Outcome::NoTimeout),
+            ErrorKind::Connection | ErrorKind::Timeout if kept_waiting => allowed(Outcome::NoTimeout),
+            _ if kept_waiting && run.has_hung => allowed(Outcome::NoTimeout),
+            // The work may only be overdue, or another worker may have done it a second time.
+            _ if kept_waiting => doubt(
+                format!("{failed}, after the caller had kept waiting for its reply"),
+                Outcome::NoTimeout,
+            ),
             ErrorKind::Connection if !run.has_hung => allowed(Outcome::Allowed(message)),
             ErrorKind::Timeout if !run.has_hung && self.explains_timeout() => {
                 allowed(Outcome::Allowed(message))
@@ -132,13 +140,13 @@ impl<'e> Evidence<'e> {
         let healed = in_phase(Phase::Healed);
         let run = healed.first().copied().unwrap_or(&self.runs[0]);
         let judged = |validity, class, sentence| Some(Judgement { validity, class, sentence, run });
-        let unfinished = || judged(Validity::Unknown, "unfinished", "a run after healing did not end".into());
+        let unfinished = || judged(Validity::Unknown, UNFINISHED, "a run after healing did not end".into());
         let failure = match healed[..] {
             [] => return unfinished(),
             [.., last] if last.failure.is_none() && last.requests == 0 => {
                 let sentence =
                     "after healing, the command sent nothing; turn off the cache of its test runner";
-                return judged(Validity::Unknown, "unfinished", sentence.into());
+                return judged(Validity::Unknown, UNFINISHED, sentence.into());
             }
             [.., last] if last.failure.is_none() => {
                 return judged(Validity::Valid, "", "it passed after healing".into());

@@ -19,7 +19,7 @@ use elenchus_core::figure::{self, Figure, Trace};
 use elenchus_core::history::{History, Malformed};
 use elenchus_core::note::NoteKind;
 use elenchus_core::verdict::{Validity, Verdict};
-use judgement::{Evidence, Judgement};
+use judgement::{Evidence, Judgement, UNFINISHED};
 use serde::{Deserialize, Serialize};
 
 /// What a sweep needs to know about one of its trials.
@@ -171,6 +171,7 @@ impl CallFaultVerdict {
                     let sentence = format!("{story}; {sentence}");
                     findings.push(Finding { signature: signature.clone(), class: (*class).into(), sentence });
                 }
+                Validity::Unknown if *class == UNFINISHED => doubts.push(sentence.clone()),
                 Validity::Unknown if self.accepted.contains(&signature) => {
                     accepted.push(signature);
                     continue;

@@ -83,7 +83,9 @@ fn a_write_that_ran_twice_counts_only_if_the_test_then_fails() {
 #[test]
 fn a_deadline_that_a_fault_outlasts_accuses_nobody() {
     let in_force = |action| Hit { lasted_ms: None, ..hit(action) };
-    expect(&in_force(Action::Silence), &recovers(Assertion), Valid, None);
+    expect(&in_force(Action::Silence), &recovers(Timeout), Valid, None);
+    expect(&in_force(Action::Silence), &recovers(Assertion), Unknown, None);
+    expect(&hit(Action::Silence), &recovers(Assertion), Unknown, None);
     expect(&in_force(Action::Outage), &recovers(Assertion), Unknown, None);
     expect(&in_force(Action::Outage), &recovers(Timeout), Valid, None);
     expect(
@@ -132,5 +134,14 @@ fn an_accepted_error_passes_at_any_call_and_hides_no_other() {
     assert_eq!(verdict(&accepting, &hit(Action::Reset), &recovers(Other)).validity, Valid);
     let mut runs = recovers(Other);
     runs[0].error.as_mut().expect("it has failed").message = "another".into();
+    assert_eq!(verdict(&accepting, &lost, &runs).validity, Unknown);
+}
+
+#[test]
+fn a_skipped_run_cannot_be_accepted() {
+    let lost = hit(Action::LoseReply);
+    let runs = [run(Faults, None)];
+    let signature = signature::new(COMMAND, UNFINISHED, &identity(&runs[0]));
+    let accepting = CallFaultVerdict { accepted: vec![signature], ..checker(&lost) };
     assert_eq!(verdict(&accepting, &lost, &runs).validity, Unknown);
 }
