@@ -246,7 +246,7 @@ fn print_calibration(rows: &Rows, workload: &str) {
 fn print_row(row: &Row, rows: &Rows, json: bool) {
     if json {
         output!("{}", serde_json::to_string(row).expect("a row is plain data"));
-    } else if row.end != Ending::Valid {
+    } else if row.end != Ending::Valid && !row.is_void() {
         let groups = findings::grouped(rows, row.end);
         let is_new =
             |signature: &String| groups.get(signature).into_iter().flatten().all(|it| it.trial == row.trial);

@@ -76,9 +76,8 @@ pub(super) fn print_hunt(rows: &Rows, shards: &[PathBuf]) {
     let [valid, invalid, unknown, broken] = [Ending::Valid, Ending::Invalid, Ending::Unknown, Ending::Broken]
         .map(|end| rows.values().filter(|row| row.end == end).count());
     let findings = findings.len();
-    let not_reached =
-        rows.values().filter(|row| row.end == Ending::Valid && row.has_missed_its_call()).count();
-    let valid = valid - not_reached;
+    let not_reached = rows.values().filter(|row| row.is_void()).count();
+    let unknown = unknown - not_reached;
     let not_reached =
         if not_reached > 0 { format!(", {not_reached} did not reach their call") } else { String::new() };
     output!(

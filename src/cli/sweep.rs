@@ -49,15 +49,8 @@ pub(super) fn print_table(table: &CallTable, rows: &Rows) {
 
 /// Prints where else the trials of a `group` have failed, and the report of the one that is `shown`.
 pub(super) fn print_details(shown: &Row, group: &[&Row], directory: Option<PathBuf>) {
-    let place = |row: &Row| {
-        let faults = row.sweep.as_ref()?.faults.iter();
-        Some(
-            Vec::from_iter(faults.map(|fault| format!("{} at `{}`", fault.action.name(), fault.call)))
-                .join(" and then "),
-        )
-    };
-    let mut places = BTreeSet::from_iter(group.iter().filter_map(|row| place(row)));
-    places.retain(|other| Some(other) != place(shown).as_ref());
+    let mut places = BTreeSet::from_iter(group.iter().filter_map(|row| row.call_faults()));
+    places.retain(|other| Some(other) != shown.call_faults().as_ref());
     if !places.is_empty() {
         let more = if places.len() > CALLS_MAX { "; and others" } else { "" };
         terminal::wrapped(
@@ -84,15 +77,9 @@ pub(super) fn print_unsettled(suspects: &[&Row]) {
 /// Reports what a sweep had to test and has not, if anything. It keeps the hunt from being valid. Merged shards
 /// have no `advice` on how to go on.
 pub(super) fn gap(campaign: &str, rows: &Rows, shard: Shard, advice: Option<&str>) -> Option<TestCase> {
-    let has_workers =
-        sweep::cells(rows).iter().any(|cell| cell.fault.caller != elenchus_core::command_run::COMMAND);
     let is_exhausted = rows.values().any(|row| row.sweep.as_ref().is_some_and(|swept| swept.is_last));
     let why = match (sweep::untested(rows, shard), advice) {
-        (0, _) if has_workers && !sweep::is_repeatable(rows) => {
-            "the workers were not checked for stalls; make the command pass twice against the same cluster"
-                .into()
-        }
-        (0, _) => return None,
+        (0, _) => sweep::other_gap(rows)?.into(),
         (left, None) => format!("{left} faults at calls were not tested"),
         (left, Some(_)) if is_exhausted => {
             format!("{left} faults never reached their calls, which differ from run to run")

@@ -133,7 +133,9 @@ pub fn run(args: &TestArgs, registry: &Registry) -> Exit {
         cases.push(TestCase {
             name: format!("{}.{}", trial.name, trial.workload),
             seed: trial.seed.0,
+            faults: None,
             end: exit.into(),
+            is_skipped: false,
             why: why(&folder, exit, error),
             remark: remarks(&folder),
             signatures: verdicts().map(|all| signature::of_trial(&all.verdicts)).unwrap_or_default(),

@@ -48,7 +48,7 @@ impl Row {
 /// The trials with this result, by signature.
 pub(crate) fn grouped(rows: &Rows, end: Ending) -> BTreeMap<String, Vec<&Row>> {
     let mut groups: BTreeMap<String, Vec<&Row>> = BTreeMap::new();
-    for row in rows.values().filter(|row| row.end == end) {
+    for row in rows.values().filter(|row| row.end == end && !row.is_void()) {
         row.findings().into_keys().for_each(|signature| groups.entry(signature).or_default().push(row));
     }
     groups

@@ -3,7 +3,7 @@
 //! An index depends only on the files in the campaign's directories, so any command can write it again. Its
 //! links are relative, and lead only to files that exist.
 
-use super::{Ending, Head, Row, sweep};
+use super::{Ending, Head, Row, Rows, sweep};
 use crate::check::report::index::campaign::{self, Campaign};
 use crate::check::report::index::{Entry, Link, Status};
 use crate::files::output::Output;
@@ -22,17 +22,24 @@ pub const INDEX: &str = "index.html";
 pub fn read(directory: &Path) -> Result<Campaign, String> {
     let (head, mut rows) = super::read(directory).map_err(|error| error.to_string())?;
     super::settle_progress(&mut rows);
-    let trials =
-        rows.values().map(|row| Entry { links: links(directory, Path::new(""), row), ..entry(&head, row) });
     let shard = Shard::of_directory(directory);
-    let planned = head.planned(shard, &rows).max(rows.len() + sweep::untested(&rows, shard));
-    Ok(Campaign {
-        trials: trials.collect(),
-        name: head.name,
-        planned,
-        links: Vec::new(),
-        calls: sweep::table(&rows),
-    })
+    let mut index = unlinked(&head, &rows, shard, head.planned(shard, &rows));
+    for (trial, row) in index.trials.iter_mut().zip(listed(&rows)) {
+        trial.links = links(directory, Path::new(""), row);
+    }
+    Ok(index)
+}
+
+/// The trials of an index. Those that missed their call are only in the table of calls.
+fn listed(rows: &Rows) -> impl Iterator<Item = &Row> {
+    rows.values().filter(|row| !row.is_void())
+}
+
+fn unlinked(head: &Head, rows: &Rows, shard: Shard, planned: usize) -> Campaign {
+    let trials = Vec::from_iter(listed(rows).map(|row| entry(head, row)));
+    let missing = planned.saturating_sub(rows.len()).max(sweep::untested(rows, shard));
+    let planned = trials.len() + missing.max(sweep::other_gap(rows).map_or(0, |_| 1));
+    Campaign { name: head.name.clone(), planned, trials, links: Vec::new(), calls: sweep::table(rows) }
 }
 
 /// Writes the index of the campaign or shard in this directory, and returns its content.
@@ -45,9 +52,7 @@ pub fn write(directory: &Path) -> Result<Campaign, String> {
 
 /// The index of merged results, without links.
 pub fn merged(head: &Head, rows: &BTreeMap<usize, Row>) -> Campaign {
-    let trials = rows.values().map(|row| entry(head, row)).collect();
-    let planned = head.trials.max(rows.len() + sweep::untested(rows, Shard::WHOLE));
-    Campaign { name: head.name.clone(), planned, trials, links: Vec::new(), calls: sweep::table(rows) }
+    unlinked(head, rows, Shard::WHOLE, head.trials)
 }
 
 /// Writes the index of merged results to `path`, with links into the directories of the `shards`.
@@ -72,7 +77,7 @@ pub fn write_merged(
             let name = shard.file_name().unwrap_or_default().to_string_lossy();
             index.links.push(Link::new(name, href(&way.join(INDEX))));
         }
-        for (trial, row) in index.trials.iter_mut().zip(rows.values()) {
+        for (trial, row) in index.trials.iter_mut().zip(listed(rows)) {
             if trial.links.is_empty() && row.end != Ending::Valid {
                 trial.links = links(shard, &way, row);
             }
@@ -122,7 +127,7 @@ fn entry(head: &Head, row: &Row) -> Entry {
         path: row.directory(),
         checkers: row.found.iter().map(|found| found.checker.clone()).collect(),
         classes: classes.cloned().collect(),
-        why: row.why.clone(),
+        why: if row.why.is_empty() { row.call_faults().unwrap_or_default() } else { row.why.clone() },
         hit: row.hit.clone(),
         again: row.again.clone(),
         ..Entry::default()

@@ -9,8 +9,12 @@ pub struct TestCase {
     pub name: String,
     /// The trial's seed.
     pub seed: u64,
+    /// In a sweep, its faults, which say more than its seed.
+    pub faults: Option<String>,
     /// The result.
     pub end: Ending,
+    /// Whether it has tested nothing, through no fault of the system's.
+    pub is_skipped: bool,
     /// The reasons of the verdicts.
     pub why: String,
     /// The signatures of its violations.
@@ -27,7 +31,9 @@ impl TestCase {
         TestCase {
             name: format!("{campaign}.{}.{}", row.workload, row.nemesis),
             seed: row.seed,
+            faults: row.call_faults(),
             end: row.end,
+            is_skipped: row.is_void(),
             why: format!("{}; run it again: {}", row.why, row.again),
             remark: row.why.clone(),
             signatures: row.findings().into_keys().collect(),
@@ -41,7 +47,9 @@ impl TestCase {
         TestCase {
             name,
             seed,
+            faults: None,
             end: Ending::Broken,
+            is_skipped: false,
             why,
             signatures: Vec::new(),
             remark: String::new(),
@@ -53,7 +61,8 @@ impl TestCase {
 /// The trials as one test suite. A violation is a failure. A trial that failed or was not decided is an
 /// error, since it showed nothing.
 pub fn render(cases: &[TestCase]) -> String {
-    let count = |wanted: &dyn Fn(Ending) -> bool| cases.iter().filter(|case| wanted(case.end)).count();
+    let ends = || cases.iter().filter(|case| !case.is_skipped).map(|case| case.end);
+    let count = |wanted: &dyn Fn(Ending) -> bool| ends().filter(|end| wanted(*end)).count();
     let failures = count(&|end| end == Ending::Invalid);
     let errors = count(&|end| !matches!(end, Ending::Valid | Ending::Invalid));
     let mut xml = String::from("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n");
@@ -64,12 +73,14 @@ pub fn render(cases: &[TestCase]) -> String {
     );
     for case in cases {
         let (name, why) = (escaped(&case.name), escaped(&case.why));
+        let faults = case.faults.as_ref().map(|faults| format!("{}, ", escaped(faults))).unwrap_or_default();
         let _ = write!(
             xml,
-            "  <testcase classname=\"{name}\" name=\"seed {}\" time=\"{:.3}\"",
+            "  <testcase classname=\"{name}\" name=\"{faults}seed {}\" time=\"{:.3}\"",
             case.seed, case.seconds
         );
         let _ = match case.end {
+            _ if case.is_skipped => writeln!(xml, "><skipped message=\"{why}\"/></testcase>"),
             Ending::Valid if case.remark.is_empty() => writeln!(xml, "/>"),
             Ending::Valid => {
                 let remark = escaped(&case.remark);
@@ -112,7 +123,9 @@ mod tests {
         let case = |end| TestCase {
             name: "a<b".into(),
             seed: 7,
+            faults: None,
             end,
+            is_skipped: false,
             why: "\"x\" & y".into(),
             remark: String::new(),
             seconds: 1.5,
@@ -120,6 +133,12 @@ mod tests {
         };
         let crashed = TestCase { remark: "n2 ended".into(), ..case(Ending::Valid) };
         assert!(render(&[crashed]).contains("><system-out>n2 ended</system-out></testcase>"));
+        let missed =
+            TestCase { is_skipped: true, faults: Some("reset at `a`".into()), ..case(Ending::Unknown) };
+        let xml = render(&[missed]);
+        for part in ["errors=\"0\"", "name=\"reset at `a`, seed 7\"", "<skipped "] {
+            assert!(xml.contains(part), "{xml}");
+        }
         let xml = render(&[case(Ending::Valid), case(Ending::Invalid), case(Ending::Unknown)]);
         assert!(xml.contains("tests=\"3\" failures=\"1\" errors=\"1\""), "{xml}");
         let why = "&quot;x&quot; &amp; y";

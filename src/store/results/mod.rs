@@ -478,7 +478,7 @@ pub fn median(mut values: Vec<u64>) -> Option<u64> {
 
 /// The worst result of all trials; without any trial it is `unknown`.
 pub fn worst<'r>(rows: impl Iterator<Item = &'r Row>) -> Ending {
-    rows.map(|row| row.end).max().unwrap_or(Ending::Unknown)
+    rows.filter(|row| !row.is_void()).map(|row| row.end).max().unwrap_or(Ending::Unknown)
 }
 
 /// Makes all rows unknown if none has checked the progress that was required. The stored rows stay as they are, since

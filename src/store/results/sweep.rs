@@ -34,6 +34,11 @@ pub(crate) fn is_repeatable(rows: &Rows) -> bool {
     recordings(rows).iter().all(|(_, recording)| recording.is_repeatable)
 }
 
+/// Whether a process has made more different calls than have names.
+fn has_unnamed_calls(rows: &Rows) -> bool {
+    recordings(rows).iter().flat_map(|(swept, _)| &swept.calls).any(|call| call.name == OTHER_CALLS)
+}
+
 /// The cells of all shards, in the order of their calls.
 pub(crate) fn cells(rows: &Rows) -> Vec<Cell> {
     let recordings = recordings(rows);
@@ -79,8 +84,19 @@ fn cells_of(call: &ApplicationCall, action: Action, seen: &[Option<&ApplicationC
 }
 
 impl Row {
-    pub(crate) fn has_missed_its_call(&self) -> bool {
-        self.sweep.as_ref().is_some_and(|swept| swept.outcome == Outcome::NotReached)
+    /// Its faults in a few words, if it is a trial of a sweep that has any.
+    pub(crate) fn call_faults(&self) -> Option<String> {
+        let faults = self.sweep.iter().flat_map(|swept| &swept.faults);
+        let named =
+            Vec::from_iter(faults.map(|fault| format!("{} at `{}`", fault.action.name(), fault.call)));
+        (!named.is_empty()).then(|| named.join(" and then "))
+    }
+
+    /// Whether it is unknown only because it did not reach its call. Races decide whether some calls happen, so it
+    /// counts neither for a sweep nor against it. [`untested`] counts the calls that matter.
+    pub(crate) fn is_void(&self) -> bool {
+        let has_missed = self.sweep.as_ref().is_some_and(|swept| swept.outcome == Outcome::NotReached);
+        has_missed && self.end == Ending::Unknown && self.found.iter().all(|found| found.checker == COMMAND)
     }
 }
 
@@ -131,9 +147,22 @@ pub(crate) fn untested(rows: &Rows, shard: Shard) -> usize {
         .count()
 }
 
+/// What else keeps a sweep from being valid, apart from its [`untested`] cells, and what to do about it.
+pub(crate) fn other_gap(rows: &Rows) -> Option<&'static str> {
+    let has_workers = cells(rows).iter().any(|cell| cell.fault.caller != COMMAND);
+    if has_workers && !is_repeatable(rows) {
+        Some("the workers were not checked for stalls; make the command pass twice against the same cluster")
+    } else if has_unnamed_calls(rows) {
+        Some("a process has made too many different calls; hunt a few of your tests at a time")
+    } else {
+        None
+    }
+}
+
 /// `None` unless these are the rows of a sweep that has recorded calls.
 pub(crate) fn table(rows: &Rows) -> Option<CallTable> {
-    let (cells, marks) = (cells(rows), marks(rows));
+    let cells = cells(rows);
+    let marks = marks(rows);
     let actions = Vec::from_iter(BTreeSet::from_iter(cells.iter().map(|cell| cell.fault.action)));
     let of_call = |cells: &[Cell]| {
         let CallFault { caller, call, .. } = &cells[0].fault;
@@ -162,7 +191,7 @@ fn notes(rows: &Rows) -> Vec<String> {
                 .into(),
         );
     }
-    if recorded.iter().any(|call| call.name == OTHER_CALLS) {
+    if has_unnamed_calls(rows) {
         notes.push(
             "warning: a process has made too many different calls, and its later ones had no faults".into(),
         );
@@ -227,4 +256,20 @@ fn allowed_errors(rows: &Rows) -> Vec<String> {
     let more =
         (rest > 0).then(|| format!("further kinds of allowed error, which results.jsonl lists: {rest}"));
     groups.iter().take(GROUPS_MAX).map(line).chain(more).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_missed_call_excuses_no_other_check() {
+        let missed = |found| {
+            let swept = Swept { outcome: Outcome::NotReached, ..Swept::default() };
+            Row { sweep: Some(swept), ..Row::example(Ending::Unknown, found) }
+        };
+        let beside_valid = |row| super::super::worst([Row::example(Ending::Valid, &[]), row].iter());
+        assert_eq!(beside_valid(missed(&["command/unnamed"])), Ending::Valid);
+        assert_eq!(beside_valid(missed(&["command/unnamed", "logs/unnamed"])), Ending::Unknown);
+    }
 }

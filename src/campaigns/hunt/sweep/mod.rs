@@ -139,8 +139,7 @@ impl<'a> Sweep<'a> {
     /// Adds the next trial with faults, if it can start now.
     fn choose(&mut self, rows: &Rows) {
         let Some(order) = &mut self.order else { return };
-        let has_time = self.budget.left() > self.suspects.time_needed();
-        if has_time
+        if !self.budget.left().is_zero()
             && self.suspects.is_empty()
             && let Some(candidate) = order.take()
         {
@@ -309,13 +308,11 @@ impl Trials for Sweep<'_> {
             self.order.as_ref().map_or(row.end != Ending::Valid, |order| order.is_empty() && is_idle);
         row.sweep.get_or_insert_default().is_last = is_last;
         row.spent_ms = u64::try_from(self.budget.spent().as_millis()).ok();
-        if row.has_missed_its_call() && row.end == Ending::Unknown {
-            // Races decide whether some calls happen. `sweep::untested` counts those that matter.
-            (row.end, row.has_caveat) = (Ending::Valid, true);
-            row.found.clear();
+        if row.is_void() {
             let _ = remove(&self.retention.folder.join(row.directory()), Part::Whole);
+        } else {
+            self.retention.admit(row, earlier);
         }
-        self.retention.admit(row, earlier);
     }
 }
 

@@ -140,11 +140,13 @@ impl Order {
 
     /// Adds the second faults that a result suggests, and postpones what it has made unpromising.
     pub fn learn(&mut self, row: &Row) {
-        let (Some(swept), Ending::Valid) = (&row.sweep, row.end) else { return };
+        let Some(swept) = &row.sweep else { return };
         let [first] = &swept.faults[..] else { return };
         match swept.outcome {
             Outcome::NoTimeout => self.postpone_silence(&first.caller),
-            Outcome::Passed => swept.calls.iter().for_each(|call| self.pair(first, call)),
+            Outcome::Passed if row.end == Ending::Valid => {
+                swept.calls.iter().for_each(|call| self.pair(first, call))
+            }
             _ => {}
         }
     }

@@ -3,11 +3,12 @@
 
 use super::plans::recorded_run;
 use crate::campaigns::stall::Aside;
+use crate::check::observers::call_faults::Swept;
 use crate::store::results::sweep::recordings;
 use crate::store::results::{Ending, Row, Rows};
+use elenchus_core::application_call::ApplicationCall;
 use elenchus_core::command_run::COMMAND;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::time::Duration;
 
 /// After so many suspects with one signature have not recurred, the others are not repeated.
 const ATTEMPTS_MAX: usize = 3;
@@ -34,25 +35,19 @@ impl Suspect {
 
     /// Why its work may have been only late, although the run with a `paused` command has not passed.
     ///
-    /// A pause does not stop the command's clock, so its test may fail whatever the workers do. Their calls tell more. The
-    /// usual work consists of those that had several values in a recording. A heartbeat that frequent has no lull.
+    /// A pause does not stop the command's clock, so its test may fail whatever the workers do. Their calls tell more.
     pub fn may_be_late(&self, paused: &Row, rows: &Rows) -> Option<&'static str> {
         let (own, again) = self.row.sweep.as_ref().zip(paused.sweep.as_ref())?;
-        let recorded = Vec::from_iter(recordings(rows).into_iter().flat_map(|(swept, _)| &swept.calls));
-        let is_work = |caller: &str, name: &str| {
-            let mut same = recorded.iter().filter(|call| call.caller == caller && call.name == name);
-            caller != COMMAND && same.any(|call| !call.is_of_startup && call.values + call.pushes > 1)
-        };
+        let done = Vec::from_iter(again.calls.iter().filter(|call| is_work(call, rows)));
         let waited_ms = own.run_ms.saturating_sub(recorded_run(rows).as_millis() as u64);
-        let late =
-            again.lulls.iter().filter(|lull| lull.ms >= waited_ms && is_work(&lull.caller, &lull.call));
-        let done = again
-            .calls
-            .iter()
-            .filter(|call| call.values + call.pushes > 0 && is_work(&call.caller, &call.name));
+        let is_late = |call: &ApplicationCall| {
+            let mut long = again.lulls.iter().filter(|lull| lull.ms >= waited_ms);
+            long.any(|lull| lull.caller == call.caller && lull.call == call.name)
+        };
+        let late = done.iter().filter(|call| is_late(call));
         if late.count() >= WORK_CALLS_MIN {
             Some("probably only late, since the workers went on after the test's deadline; raise that")
-        } else if !self.recurs_in(paused) && (paused.hit.is_empty() || done.count() >= WORK_CALLS_MIN) {
+        } else if !self.recurs_in(paused) && (paused.hit.is_empty() || done.len() >= WORK_CALLS_MIN) {
             Some("late or lost, which a trial with more time could not tell; raise the test's deadlines")
         } else {
             None
@@ -71,6 +66,22 @@ impl Suspect {
         row.found.iter_mut().flat_map(|found| &mut found.why).for_each(|why| *why = doubt(why));
         Row { end: Ending::Unknown, ..row }
     }
+}
+
+/// Whether a call after a fault has done some of the test's work, and is not just a heartbeat.
+///
+/// A heartbeat that has several values within a recording is too frequent to have a lull. The calls of a single job have
+/// one value in each recording, and only one after the fault, where a heartbeat would have recurred.
+fn is_work(call: &ApplicationCall, rows: &Rows) -> bool {
+    let values = |call: &ApplicationCall| call.values + call.pushes;
+    let is_same = |other: &&ApplicationCall| {
+        other.caller == call.caller && other.name == call.name && !other.is_of_startup
+    };
+    let values_in = |swept: &Swept| swept.calls.iter().find(is_same).map_or(0, values);
+    let recorded = Vec::from_iter(recordings(rows).into_iter().map(|(swept, _)| values_in(swept)));
+    let is_of_many_jobs = values(call) > 0 && recorded.iter().any(|count| *count > 1);
+    let is_of_one_job = values(call) == 1 && recorded.iter().all(|count| *count == 1);
+    call.caller != COMMAND && (is_of_many_jobs || is_of_one_job)
 }
 
 fn signatures(row: &Row) -> BTreeSet<String> {
@@ -117,16 +128,6 @@ impl Suspects {
         self.waiting.remove(position)
     }
 
-    /// How long it will take to confirm one of each signature.
-    pub fn time_needed(&self) -> Duration {
-        let mut shortest: BTreeMap<BTreeSet<String>, u64> = BTreeMap::new();
-        for Suspect { row, .. } in &self.waiting {
-            let ms = shortest.entry(signatures(row)).or_insert(row.ms);
-            *ms = row.ms.min(*ms);
-        }
-        Duration::from_millis(shortest.values().sum())
-    }
-
     /// The results that are settled, now that a suspect has run `again` alone.
     pub fn settle(&mut self, mut suspect: Suspect, again: &Row) -> Vec<Row> {
         let own = signatures(&suspect.row);
@@ -146,8 +147,7 @@ impl Suspects {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::check::observers::call_faults::{Recording, Swept};
-    use elenchus_core::application_call::ApplicationCall;
+    use crate::check::observers::call_faults::Recording;
     use elenchus_core::call_fault::Lull;
 
     fn row(end: Ending, found: &[&str], swept: Swept) -> Row {
@@ -189,16 +189,19 @@ mod tests {
             let paused = Row { hit: vec!["reset".into()], ..row(Ending::Invalid, &[found], swept) };
             suspect("command/assertion").may_be_late(&paused, &rows).is_some()
         };
-        let is_late = |calls: [&str; 2], ms| {
-            let lulls = calls.map(|call| Lull { caller: "w".into(), call: call.into(), ms }).into();
-            is_doubted("command/assertion", Swept { lulls, ..Swept::default() })
+        let is_late = |names: [&str; 2], values, ms| {
+            let lulls = names.map(|call| Lull { caller: "w".into(), call: call.into(), ms }).into();
+            let calls = names.map(|name| call((name, values))).into();
+            is_doubted("command/assertion", Swept { lulls, calls, ..Swept::default() })
         };
         let work = || Swept { calls: [("take", 1), ("finish", 1)].map(call).into(), ..Swept::default() };
         assert!(is_doubted("command/hang", work()), "the pause has failed the test, and the work was done");
         assert!(!is_doubted("command/hang", Swept::default()));
         assert!(!is_doubted("command/assertion", work()));
-        assert!(is_late(["take", "finish"], 30_000));
-        assert!(!is_late(["take", "finish"], 3_000));
-        assert!(!is_late(["tidy", "beat"], 30_000));
+        assert!(is_late(["take", "finish"], 2, 30_000));
+        assert!(!is_late(["take", "finish"], 2, 3_000));
+        assert!(is_late(["tidy", "beat"], 1, 30_000), "these are the calls of a single job");
+        assert!(!is_late(["tidy", "beat"], 6, 30_000), "these are heartbeats");
+        assert!(!is_late(["repair", "give up"], 1, 30_000), "no recording had these");
     }
 }

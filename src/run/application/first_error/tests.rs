@@ -136,7 +136,8 @@ fn any_part_of_any_output_can_be_read() {
 
 #[test]
 fn an_assertion_that_a_connection_error_may_have_caused_is_left_to_the_user() {
-    let (lost, wrong) = ("E   ConnectionError: closed\n", "E   assert 90 == 100\n");
+    let lost = "E   ConnectionError: closed\n";
+    let wrong = "E   assert 90 == 100\n";
     expect(&format!("___ a ___\n{lost}___ b ___\n{wrong}"), Other, "assert 90 == 100");
     expect(
         &format!("___ ERROR at teardown of a ___\n{lost}___ a ___\n{wrong}"),
