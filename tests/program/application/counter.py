@@ -35,8 +35,30 @@ def call(method, path):
     return connection.getresponse().read()
 
 
+def count_orders(path, mode):
+    """In the mode `waits`, it asks until the server is back."""
+    while True:
+        try:
+            return int(call("GET", path))
+        except ConnectionError:
+            if mode != "waits":
+                raise
+            time.sleep(0.1)
+
+
+def is_ordered(path):
+    """The bug is that an error counts as a no."""
+    try:
+        return call("GET", path) != b"0"
+    except ConnectionError:
+        return False
+
+
 def test(mode):
-    """In the mode `retries`, it sends an order twice. In `shares`, it is correct but cannot run beside a copy."""
+    """In the mode `retries`, it sends an order twice. In `checks`, it first asks whether the order has arrived.
+
+    In `shares`, it is correct but cannot run beside a copy.
+    """
     path = f"/orders/{uuid.uuid4().hex}"
     if mode == "shares":
         Path("order").write_text(path)
@@ -45,10 +67,11 @@ def test(mode):
     try:
         call("POST", path)
     except ConnectionError:
-        if mode != "retries":
+        if mode not in ("retries", "checks"):
             raise
-        call("POST", path)
-    count = int(call("GET", path))
+        if mode == "retries" or not is_ordered(path):
+            call("POST", path)
+    count = count_orders(path, mode)
     assert count == 1, f"{count} orders"
 
 

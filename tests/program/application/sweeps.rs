@@ -1,15 +1,32 @@
 //! A fault at one call, and the hunt that injects one at each.
 
 use super::{CAMPAIGN, Ended, Project};
+use crate::common::is_here;
 use crate::common::live::User;
+use crate::common::parallel::side_by_side;
 
 /// A project whose server counts orders.
 fn counter() -> Option<Project> {
-    let project = Project::new(User::Myself)?;
+    counter_of(User::Myself)
+}
+
+fn counter_of(user: User) -> Option<Project> {
+    let project = Project::new(user)?;
     project.write("counter.py", include_str!("counter.py"));
     project.write("campaign.toml", &CAMPAIGN.replace("jobs.py", "counter.py"));
     Some(project)
 }
+
+/// A project whose server hands a job out again if it is not finished after so many seconds. Its test waits for three.
+fn leases(seconds: &str) -> Option<Project> {
+    let project = Project::new(User::Myself)?;
+    project.write("leases.py", include_str!("leases.py"));
+    let arguments = format!(r#"leases.py", "server", "{{ip}}", "{seconds}""#);
+    project.write("campaign.toml", &CAMPAIGN.replace(r#"jobs.py", "server", "{ip}""#, &arguments));
+    Some(project)
+}
+
+const WORKER_AND_TEST: &str = "--worker 'python3 leases.py worker' -- python3 leases.py test";
 
 impl Project {
     /// Runs a trial with these items of `application.call-faults`. `rest` has further flags, and the command.
@@ -31,6 +48,89 @@ fn a_lost_reply_is_a_violation_only_if_the_write_is_then_repeated() {
     let page = std::fs::read_to_string(project.store.latest().join("report/index.html")).expect("a report");
     assert!(page.contains("Sequence diagram") && page.contains("assert count == 1"));
     project.with_call_faults(LOST_REPLY, "-- python3 counter.py test fails").expect(0, &["which is allowed"]);
+}
+
+#[test]
+fn a_bug_in_the_recovery_needs_a_second_fault() {
+    let Some(project) = counter() else { return };
+    let command = "-- python3 counter.py test checks";
+    project.with_call_faults(LOST_REPLY, command).expect(0, &[]);
+    let both = format!(r#"{LOST_REPLY}, {{ action = "lose-request", call = "GET /orders/#" }}"#);
+    project.with_call_faults(&both, command).expect(1, &["; then ", "2 orders"]);
+}
+
+fn a_server_that_forgets_is_found_by(action: &str) {
+    let fault = format!(r#"{{ action = "{action}", call = "GET /orders/#" }}"#);
+    side_by_side([("waits", 1, "0 orders"), ("fails", 0, "which is allowed")], |(mode, code, said)| {
+        let Some(project) = counter() else { return };
+        project.with_call_faults(&fault, &format!("-- python3 counter.py test {mode}")).expect(code, &[said]);
+    });
+}
+
+#[test]
+fn a_restart_at_a_call_shows_a_server_that_forgets() {
+    a_server_that_forgets_is_found_by("restart");
+}
+
+#[test]
+#[ignore = "slow: .ci/full runs it"]
+fn full_only_an_outage_at_a_call_shows_a_server_that_forgets() {
+    a_server_that_forgets_is_found_by("outage");
+}
+
+#[test]
+#[ignore = "slow: .ci/full runs it"]
+fn full_only_a_failover_at_a_call_replaces_the_leader() {
+    if !is_here("etcd") {
+        return;
+    }
+    let Some(project) = Project::new(User::Myself) else { return };
+    let ask = "import json, os, urllib.request\n\
+               url = os.environ['ETCD_ENDPOINTS'].split(',')[0] + '/v3/maintenance/status'\n\
+               leader = lambda: json.load(urllib.request.urlopen(url, b'{}'))['leader']\n\
+               print(leader(), file=open('leaders', 'a'))\n\
+               leader()";
+    project.write("ask.py", ask);
+    let fault = r#"{ action = "failover", call = "POST /v3/maintenance/status", nth = 2 }"#;
+    let flags = format!("--system etcd --nodes 3 --set 'application.call-faults=[{fault}]'");
+    project.run(&format!("test {flags} -- python3 ask.py")).expect(0, &[]);
+    let leaders = std::fs::read_to_string(project.directory().join("leaders")).expect("the command has run");
+    assert_ne!(leaders.lines().next(), leaders.lines().last());
+}
+
+#[test]
+fn a_killed_worker_loses_its_job_unless_its_lease_ends_in_time() {
+    let kill = r#"{ action = "kill-caller", caller = "worker", call = "POST /take", reply = "value" }"#;
+    let patient = "--set 'application.patience=\"8s\"'";
+    let cases = [("5", "", 1), ("5", patient, 0), ("inf", patient, 1)];
+    side_by_side(cases, |(lease, flags, code)| {
+        let Some(project) = leases(lease) else { return };
+        project.with_call_faults(kill, &format!("{flags} {WORKER_AND_TEST}")).expect(code, &["killed"]);
+    });
+}
+
+#[test]
+#[ignore = "slow: .ci/full runs it"]
+fn full_only_a_hunt_tells_a_late_job_from_a_lost_one() {
+    side_by_side([("8", "findings: 0;"), ("inf", "the job was not done")], |(lease, said)| {
+        let Some(project) = leases(lease) else { return };
+        // It looks at its deadline first, so it also fails when it was paused.
+        let test = include_str!("leases.py").replace(
+            "        if call(f\"/status/",
+            "        assert time.monotonic() < deadline, \"the job was not done\"\n        if call(f\"/status/",
+        );
+        project.write("leases.py", &test);
+        let hunt = project.run(&format!("hunt campaign.toml --budget 30s --jobs 8 {WORKER_AND_TEST}"));
+        hunt.expect(if lease == "inf" { 1 } else { 2 }, &[said]);
+    });
+}
+
+#[test]
+#[ignore = "slow: the gate runs it"]
+fn gate_only_a_complete_hunt_of_a_correct_application_is_valid_without_privileges() {
+    let Some(project) = counter_of(User::Nobody) else { return };
+    let hunt = project.run("hunt campaign.toml --jobs 4 -- python3 counter.py test fails");
+    hunt.expect(0, &["14 passed", "findings: 0;"]);
 }
 
 #[test]

@@ -1,0 +1,79 @@
+"""A job queue behind HTTP, with leases. Usage: leases.py server IP LEASE_SECONDS | worker | test"""
+
+import contextlib
+import http.client
+import http.server
+import os
+import sys
+import time
+import uuid
+
+PORT = 7000
+DEADLINE_SECONDS = 3
+# The time from which each unfinished job may be taken.
+due = {}
+done = set()
+
+
+def take(lease):
+    for job in due:
+        if due[job] <= time.monotonic():
+            due[job] = time.monotonic() + lease
+            return job
+    return ""
+
+
+def answer(verb, job=""):
+    if verb == "take":
+        return take(float(sys.argv[3]))
+    if verb == "put" and job not in done:
+        due.setdefault(job, 0)
+    elif verb == "finish":
+        due.pop(job, None)
+        done.add(job)
+    return "done" if job in done else "open"
+
+
+class Handler(http.server.BaseHTTPRequestHandler):
+    def do_POST(self):
+        body = answer(*self.path.split("/")[1:]).encode()
+        self.send_response(200 if body else 204)
+        self.send_header("Content-Length", str(len(body)))
+        self.end_headers()
+        self.wfile.write(body)
+
+    def log_message(self, *_):
+        pass
+
+
+def call(path):
+    connection = http.client.HTTPConnection(os.environ["JOBS_URL"], timeout=1)
+    connection.request("POST", path)
+    return connection.getresponse().read().decode()
+
+
+def work():
+    while True:
+        with contextlib.suppress(OSError):
+            if job := call("/take"):
+                call(f"/finish/{job}")
+        time.sleep(0.2)
+
+
+def test():
+    job = uuid.uuid4().hex
+    call(f"/put/{job}")
+    deadline = time.monotonic() + DEADLINE_SECONDS
+    while True:
+        time.sleep(0.2)
+        if call(f"/status/{job}") == "done":
+            return
+        assert time.monotonic() < deadline, "the job was not done"
+
+
+if sys.argv[1] == "server":
+    http.server.HTTPServer((sys.argv[2], PORT), Handler).serve_forever()
+elif sys.argv[1] == "worker":
+    work()
+else:
+    test()
