@@ -16,6 +16,7 @@
 //! | [`kubernetes`] | the pods of a Kubernetes namespace |
 //! | [`sidecar`] | the process that injects faults into any container or pod, and its client |
 //! | [`redirect`] | leads a client program's connections to other addresses |
+//! | [`sharing`] | finds out whether two trials would use the same files |
 //! | [`process_group`] | runs a program outside a trial, and ends all its processes |
 //! | `keeper` | does the same for a program that uses the terminal |
 //! | [`signals`] | Ctrl-C, SIGTERM and SIGHUP |
@@ -44,6 +45,7 @@ pub mod process_group;
 pub mod redirect;
 #[cfg(target_os = "linux")]
 mod seccomp;
+pub mod sharing;
 pub mod shell;
 pub mod sidecar;
 pub mod signals;

@@ -13,6 +13,53 @@ const ARCHITECTURE: Option<u32> = if cfg!(target_arch = "x86_64") {
     None
 };
 
+/// A system call to intercept.
+#[derive(Clone, Copy)]
+pub(crate) struct Call {
+    pub number: libc::c_long,
+    /// The position of an argument, and the bits of which it must have one.
+    flags: Option<(usize, u32)>,
+}
+
+impl Call {
+    pub const fn any(number: libc::c_long) -> Call {
+        Call { number, flags: None }
+    }
+
+    pub const fn with_flags(number: libc::c_long, argument: usize, bits: u32) -> Call {
+        Call { number, flags: Some((argument, bits)) }
+    }
+}
+
+/// The BPF program that hands these calls to a listener.
+fn filter(calls: &[Call]) -> nix::Result<Vec<libc::sock_filter>> {
+    let instruction = |code: u32, k, jt, jf| libc::sock_filter { code: code as u16, jt, jf, k };
+    let load = |offset: usize| instruction(libc::BPF_LD | libc::BPF_W | libc::BPF_ABS, offset as u32, 0, 0);
+    let skip_if = |value, count| instruction(libc::BPF_JMP | libc::BPF_JEQ, value, count, 0);
+    let skip_unless = |value, count| instruction(libc::BPF_JMP | libc::BPF_JEQ, value, 0, count);
+    let finish = |action| instruction(libc::BPF_RET, action, 0, 0);
+    let mut filter = vec![
+        load(std::mem::offset_of!(libc::seccomp_data, arch)),
+        skip_if(ARCHITECTURE.ok_or(Errno::ENOSYS)?, 1),
+        finish(libc::SECCOMP_RET_ALLOW),
+        load(std::mem::offset_of!(libc::seccomp_data, nr)),
+    ];
+    for call in calls {
+        let mut steps = Vec::new();
+        if let Some((argument, bits)) = call.flags {
+            // Both architectures have the lower half first.
+            steps.push(load(std::mem::offset_of!(libc::seccomp_data, args) + argument * size_of::<u64>()));
+            steps.push(instruction(libc::BPF_JMP | libc::BPF_JSET, bits, 1, 0));
+            steps.push(finish(libc::SECCOMP_RET_ALLOW));
+        }
+        steps.push(finish(libc::SECCOMP_RET_USER_NOTIF));
+        filter.push(skip_unless(call.number as u32, steps.len() as u8));
+        filter.extend(steps);
+    }
+    filter.push(finish(libc::SECCOMP_RET_ALLOW));
+    Ok(filter)
+}
+
 /// Receives the intercepted calls.
 pub(crate) struct Listener(OwnedFd);
 
@@ -31,20 +78,12 @@ impl AsFd for Listener {
 impl Listener {
     /// Intercepts these calls of this thread and its later descendants, for good.
     pub fn install(calls: &[libc::c_long]) -> nix::Result<Listener> {
-        let instruction = |code: u32, k, jt, jf| libc::sock_filter { code: code as u16, jt, jf, k };
-        let load =
-            |offset: usize| instruction(libc::BPF_LD | libc::BPF_W | libc::BPF_ABS, offset as u32, 0, 0);
-        let skip_if = |value, count| instruction(libc::BPF_JMP | libc::BPF_JEQ, value, count, 0);
-        let skip_unless = |value, count| instruction(libc::BPF_JMP | libc::BPF_JEQ, value, 0, count);
-        let finish = |action| instruction(libc::BPF_RET, action, 0, 0);
-        let count = calls.len() as u8;
-        let mut filter = vec![
-            load(std::mem::offset_of!(libc::seccomp_data, arch)),
-            skip_unless(ARCHITECTURE.ok_or(Errno::ENOSYS)?, count + 1),
-            load(std::mem::offset_of!(libc::seccomp_data, nr)),
-        ];
-        filter.extend(calls.iter().zip((1..=count).rev()).map(|(call, left)| skip_if(*call as u32, left)));
-        filter.extend([finish(libc::SECCOMP_RET_ALLOW), finish(libc::SECCOMP_RET_USER_NOTIF)]);
+        Listener::install_for(&Vec::from_iter(calls.iter().copied().map(Call::any)))
+    }
+
+    /// The same for calls that may have conditions.
+    pub fn install_for(calls: &[Call]) -> nix::Result<Listener> {
+        let mut filter = filter(calls)?;
         let program = libc::sock_fprog { len: filter.len() as u16, filter: filter.as_mut_ptr() };
         let install = |flags: libc::c_ulong| {
             let flags = flags | libc::SECCOMP_FILTER_FLAG_NEW_LISTENER;
@@ -68,6 +107,22 @@ impl Listener {
             // The caller may have been killed meanwhile.
             let Ok(call) = self.receive() else { continue };
             self.respond(&call, answer(&call));
+        }
+    }
+
+    /// Shows each call to `observe`, and lets the kernel execute it, until the other end of `pipe` is closed.
+    pub fn observe_until(&self, pipe: BorrowedFd<'_>, observe: impl Fn(&libc::seccomp_notif)) {
+        loop {
+            let mut polled =
+                [self.0.as_fd(), pipe].map(|descriptor| PollFd::new(descriptor, PollFlags::POLLIN));
+            while poll(&mut polled, PollTimeout::NONE) == Err(Errno::EINTR) {}
+            if !polled[0].revents().is_some_and(|events| events.contains(PollFlags::POLLIN)) {
+                return;
+            }
+            if let Ok(call) = self.receive() {
+                observe(&call);
+                self.respond(&call, None);
+            }
         }
     }
 
