@@ -45,6 +45,8 @@ pub struct Content {
     pub why: String,
     /// The web page that documents the system's guarantee.
     pub guarantee: Option<String>,
+    /// What experiments have shown about the violation.
+    pub cause: Option<crate::cause::Cause>,
     /// The verdict of each checker.
     pub verdicts: Vec<Verdict>,
     /// Limits of this report that the reader must know.
@@ -210,6 +212,7 @@ impl Content {
             validity: folder.validity,
             why: why(folder.validity, &folder.verdicts, folder.plan.entry("bugs")),
             guarantee: folder.guarantee.clone(),
+            cause: folder.cause.clone(),
             verdicts: folder.verdicts.clone(),
             remarks: remarks(folder, &operations, drawn.len(), timed),
             anomalies: anomalies.into_iter().map(shown).collect(),

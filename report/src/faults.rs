@@ -67,7 +67,7 @@ impl FaultRow {
 }
 
 /// The faults of a trial.
-pub(crate) fn rows(folder: &Folder) -> Vec<FaultRow> {
+pub fn rows(folder: &Folder) -> Vec<FaultRow> {
     let history = &folder.history;
     let end = history.latest_time();
     let row = |span: &Span| FaultRow::of(span, span.spec(history).as_ref(), end);

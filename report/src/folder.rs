@@ -4,6 +4,7 @@
 //! history that another program recorded has none, and if one is corrupt, the report says so. Unknown keys
 //! are shown unchanged, so that older and newer directories can be read.
 
+use crate::cause::Cause;
 use crate::escape::shorten;
 use crate::secrets;
 use crate::{FileError, ReportError};
@@ -46,6 +47,8 @@ pub struct Folder {
     pub logs: Vec<String>,
     /// The web page that documents the system's guarantee.
     pub guarantee: Option<String>,
+    /// What experiments have shown about the violation.
+    pub cause: Option<Cause>,
     /// Problems with the files.
     pub remarks: Vec<String>,
 }
@@ -136,6 +139,7 @@ impl Folder {
             diagram: fs::read_to_string(path.join(file::DIAGRAM)).ok(),
             messages: fs::read_to_string(path.join(MESSAGES_DIAGRAM)).ok(),
             guarantee: guarantee(path),
+            cause: Cause::of_trial(path),
             remarks,
         })
     }

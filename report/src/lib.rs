@@ -17,6 +17,7 @@
 //! | [`index`] | renders the pages that list many trials |
 //! | [`fault_colours`], [`escape`], [`scale`] | colours, escaped text, axes and numbers |
 
+pub mod cause;
 pub mod content;
 mod error;
 pub mod escape;

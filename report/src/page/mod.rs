@@ -7,6 +7,7 @@
 //!
 //! | module | part of the page |
 //! |---|---|
+//! | `cause` | the reasons to doubt a violation, and what experiments have shown of its cause |
 //! | `verdict` | the verdict, its reason, and the verdict of each checker |
 //! | `anomaly` | the anomalies, as sentences, diagrams and tables |
 //! | `witness` | the dependencies and the graph of an anomaly of transactions |
@@ -24,6 +25,7 @@
 
 mod anomaly;
 mod calls;
+mod cause;
 pub mod charts;
 mod data;
 mod diagram;
@@ -67,6 +69,7 @@ pub fn render(content: &Content, pictures: &[String], failures: &[MissingPicture
                 (Visible(header(content)))
                 main #main {
                     div #errors role="alert" {}
+                    (Visible(cause::render(content)))
                     (Visible(verdict::render(content, failures)))
                     (Visible(losses::render(content)))
                     // This section applies `Visible` itself, because its SQL has line breaks.

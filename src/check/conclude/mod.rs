@@ -16,6 +16,7 @@ use elenchus_core::figure;
 use elenchus_core::history::History;
 use elenchus_core::verdict::{Validity, Verdict};
 use elenchus_nemeses::FaultName;
+use elenchus_report::cause::CLIENT_DOUBT;
 use serde_json::{Map, Value};
 
 /// The verdicts of a trial, from those on its history and those of its checker programs.
@@ -170,6 +171,14 @@ pub(super) fn mark_unfinished(verdicts: &mut [Verdict]) {
             let gap = "the time limit was reached before everything was examined (raise --check-timeout)";
             *violation = violation.clone().with(figure::NOT_SEARCHED, vec![gap.into()]);
         }
+    }
+}
+
+/// Begins the reason of the verdict at each position with the doubt about its client.
+pub(super) fn doubt_client(verdicts: &mut [Verdict], doubts: Vec<(usize, String)>) {
+    for (position, doubt) in doubts {
+        let why = format!("{doubt}; {}", verdicts[position].why);
+        verdicts[position] = Verdict { why, ..verdicts[position].clone() }.with(CLIENT_DOUBT, doubt);
     }
 }
 

@@ -11,6 +11,7 @@
 //! | `limits` | both | sets the resource limits of the child, and measures its memory |
 
 pub(crate) mod child;
+mod client_doubt;
 mod early;
 mod exhibits;
 mod limits;

@@ -4,7 +4,7 @@
 use super::early::EarlyCheck;
 use super::partial_results::{self, ReportedFile};
 use super::worker::{allow, budget, send};
-use super::{exhibits, limits};
+use super::{client_doubt, exhibits, limits};
 use crate::check::job::{Job, Judged, Message, Read};
 use crate::check::outline::Outline;
 use crate::check::trace::Traces;
@@ -134,6 +134,11 @@ fn verdicts(
     let mut verdicts = [judged, observed].concat();
     if budget.is_over() {
         conclude::mark_unfinished(&mut verdicts);
+    }
+    // The other testbeds have no client but our own.
+    if plan.cluster.is_some() {
+        let doubts = client_doubt::of(&checkers, &verdicts, history, &budget);
+        conclude::doubt_client(&mut verdicts, doubts);
     }
     let slot_nodes = plan.slot_nodes();
     let is_routed = plan.cluster.as_ref().is_some_and(|cluster| !cluster.client.sql_usage().route.is_node());
