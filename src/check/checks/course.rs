@@ -1,10 +1,12 @@
 //! The verdicts on whether a trial ran and checked everything that its campaign asked for.
 
+use super::{Checked, find};
 use crate::check::trial::RecordedTrial;
 use crate::files::file;
 use crate::plan::TrialSpec;
-use elenchus_checkers::consensus;
+use elenchus_checkers::{consensus, faults};
 use elenchus_core::figure;
+use elenchus_core::note::NoteKind;
 use elenchus_core::verdict::{Validity, Verdict};
 
 /// Several checks are left out without an outline, so the trial must not pass. Usually the child process has reached
@@ -33,6 +35,19 @@ pub(super) fn consensus(trial: &RecordedTrial<'_>) -> Option<Verdict> {
 /// A trial that ended early cannot pass, since the rest was not examined.
 pub(super) fn early_end(trial: &RecordedTrial<'_>) -> Option<Verdict> {
     Some(Verdict::new("trial", Validity::Unknown, trial.early_end()?))
+}
+
+/// The faults that were due after the violation that ended a trial need neither more time nor any other advice.
+pub(super) fn preempted_faults(trial: &RecordedTrial<'_>, earlier: &[Verdict]) -> Vec<Checked> {
+    let has_violation =
+        trial.outline.as_ref().is_some_and(|it| it.noted(NoteKind::Violation).next().is_some());
+    let Some((position, verdict)) = find(earlier, faults::NAME) else { return Vec::new() };
+    let only_lacks_hits = verdict.validity == Validity::Unknown && figure::UNHEALED.of(verdict).is_none();
+    if !(trial.plan.fail_fast && has_violation && only_lacks_hits) {
+        return Vec::new();
+    }
+    let why = "the trial ended at its first violation, before all its faults had hit".into();
+    vec![Checked::Replaces(position, Verdict { why, ..verdict.clone() })]
 }
 
 /// Says so if the cluster could have earlier data. That is harmless, because a trial's keys have their own prefix.

@@ -31,6 +31,7 @@ pub(super) const ALL: &[Check] = &[
     |trial, earlier| new(course::missing_outline(trial, earlier)),
     |trial, _| new(course::consensus(trial)),
     |trial, _| new(course::early_end(trial)),
+    course::preempted_faults,
     |trial, _| new(course::unwiped(trial)),
     |trial, _| new(course::not_run(trial.plan)),
     |trial, _| new(sql_sessions::verdict(trial)),

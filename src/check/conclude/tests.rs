@@ -65,6 +65,19 @@ fn trouble_of_the_testbed_excuses_no_wrong_answer() {
 }
 
 #[test]
+fn a_trial_that_ended_at_its_violation_is_not_advised_to_run_longer() {
+    let mut plan = plan();
+    plan.fail_fast = true;
+    let reason = |notes: &[NoteKind]| {
+        let verdicts = concluded(&plan, notes, vec![Verdict::new("faults", Unknown, "raise it")], Vec::new());
+        assert_eq!(verdicts[0].validity, Unknown);
+        verdicts[0].why.clone()
+    };
+    assert_eq!(reason(&[]), "raise it");
+    assert!(reason(&[NoteKind::Violation]).starts_with("the trial ended at its first violation"));
+}
+
+#[test]
 fn a_fault_that_was_not_healed_excuses_only_the_final_phase() {
     assert_eq!(excused(&[], faults().with_figure(UNHEALED_FIGURE, 1)), ["durability", "recovery"]);
 }

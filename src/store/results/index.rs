@@ -117,7 +117,8 @@ fn entry(head: &Head, row: &Row) -> Entry {
             &found.class
         })
     });
-    let kinds = row.nemesis.split('+').filter(|kind| !["none", "swarm"].contains(kind));
+    // Scenarios hit under the names of their steps.
+    let kinds = row.nemesis.split('+').filter(|kind| !["none", "swarm", "scenarios"].contains(kind));
     Entry {
         name: head.name.clone(),
         status: row.end.into(),
