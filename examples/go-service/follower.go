@@ -16,7 +16,7 @@ var peers = http.Client{Timeout: time.Second}
 // follow copies the leader's log for as long as the process runs.
 func follow(s *store, leader string) {
 	interval := 20 * time.Millisecond
-	if defect == "lag" {
+	if has("lag") {
 		interval = 4 * time.Second
 	}
 	for range time.Tick(interval) {
@@ -46,10 +46,10 @@ func fetch(leader string, from int) (entries []entry, err error) {
 
 // compact stands for background work that seldom runs.
 func compact(entries []entry) {
-	switch defect {
-	case "panic":
+	switch {
+	case has("panic"):
 		log.Printf("compacted up to %d", entries[len(entries)].Index)
-	case "exit":
+	case has("exit"):
 		log.Fatalf("no snapshot covers entry %d", entries[0].Index)
 	}
 }

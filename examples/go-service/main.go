@@ -1,7 +1,7 @@
 // Command go-service is a replicated key-value store with a fixed leader.
 // Followers copy the leader's log, and forward all requests but peeks to it.
 //
-// The variable DEFECT switches on one bug, which needs the audit or a certain fault.
+// The variable DEFECT lists the bugs to switch on, with commas. Each needs the audit or a certain fault.
 package main
 
 import (
@@ -13,11 +13,17 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
+	"slices"
+	"strings"
 	"syscall"
 	"time"
 )
 
-var defect = os.Getenv("DEFECT")
+var defects = strings.Split(os.Getenv("DEFECT"), ",")
+
+func has(defect string) bool {
+	return slices.Contains(defects, defect)
+}
 
 // A real service would have a binary for each release.
 var release = flag.Int("release", 1, "the release to behave as")
@@ -58,10 +64,10 @@ func shutDownOnSignal(server *http.Server, s *store) {
 	signalled, cancel := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 	defer cancel()
 	<-signalled.Done()
-	switch defect {
-	case "early-close":
+	if has("early-close") {
 		s.file.Close()
-	case "stuck-shutdown":
+	}
+	if has("stuck-shutdown") {
 		select {}
 	}
 	time.Sleep(drainTime)

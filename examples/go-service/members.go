@@ -32,7 +32,7 @@ func (s *store) serveMembers(w http.ResponseWriter, _ *http.Request) {
 		case !isChange:
 		case e.Value == "add":
 			members = append(members, fmt.Sprintf("%s since entry %d", address, e.Index))
-		case s.leads || defect != "ghost-member":
+		case s.leads || !has("ghost-member"):
 			members = slices.DeleteFunc(members, func(member string) bool { return strings.HasPrefix(member, address) })
 		}
 	}

@@ -25,7 +25,7 @@ func routes(s *store, leader string) http.Handler {
 	} else {
 		mux.Handle("/keys/", httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: leader}))
 	}
-	if defect == "race" {
+	if has("race") {
 		return withUnlockedCounter(mux)
 	}
 	return mux

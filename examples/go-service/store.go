@@ -32,7 +32,7 @@ func openStore(path string, leads bool) (*store, error) {
 	assert.Sometimes(len(entries) > 0, "a node replays its log", nil)
 	s := &store{leads: leads, entries: entries, values: map[string]string{}}
 	for _, e := range entries {
-		if defect == "old-entries" && e.Release < *release {
+		if has("old-entries") && e.Release < *release {
 			continue
 		}
 		s.values[e.Key] = e.Value
@@ -46,7 +46,7 @@ func (s *store) defragmentRegularly() {
 	for range time.Tick(time.Second) {
 		s.mu.Lock()
 		values := maps.Clone(s.values)
-		if defect == "unlocked-swap" {
+		if has("unlocked-swap") {
 			s.mu.Unlock()
 			s.lockAndSwap(values)
 		} else {
@@ -86,7 +86,7 @@ func (s *store) set(key, value string, test func(string) bool) bool {
 func (s *store) replicate(e entry) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	strikes := func(name string) bool { return defect == name && e.Index%defectPeriod == 0 }
+	strikes := func(name string) bool { return has(name) && e.Index%defectPeriod == 0 }
 	stored := e
 	switch {
 	case strikes("diverge"):

@@ -70,7 +70,7 @@ func rewriteLog(path string, entries []entry) (*os.File, error) {
 	if err := errors.Join(err, file.Sync()); err != nil {
 		return nil, err
 	}
-	if err := os.Rename(file.Name(), path); err != nil || defect == "no-directory-sync" {
+	if err := os.Rename(file.Name(), path); err != nil || has("no-directory-sync") {
 		return file, err
 	}
 	directory, err := os.Open(filepath.Dir(path))
