@@ -35,6 +35,7 @@ const ALLOWED: [(&str, &str); 7] = [
         "a campaign or a plan must run again, with the secrets that are written in it",
         "src/plan/stored.rs src/cli/test/mod.rs src/reproduce/replay.rs src/reproduce/shrink/output.rs \
          src/reproduce/shrink/live/campaign.rs src/reproduce/shrink/live/mod.rs src/reproduce/shrink/live/runs.rs \
+         src/reproduce/shrink/live/experiment.rs \
          src/reproduce/sql/database.rs src/run/commands/journal.rs src/run/compose/program.rs src/settings/catalogue.rs \
          src/programs/cache.rs",
     ),

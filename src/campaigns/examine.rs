@@ -15,6 +15,7 @@ use crate::registry::Registry;
 use crate::reproduce::shrink::seen_at;
 use crate::reproduce::sql;
 use crate::run::launch::carry_out_traced;
+use crate::run::sharing::Watch;
 use crate::store::listing::kinds_that_hit;
 use crate::store::remove::{Kept, Part, remove};
 use crate::store::results::{Ending, Found, Row, UNNAMED};
@@ -49,8 +50,20 @@ pub fn examine(
     judge: &mut Judge,
     keep: Keep,
 ) -> Row {
+    examine_watched(registry, (trial, plan), folder, judge, keep, &mut Watch::default())
+}
+
+/// The same, while `watch` observes what it shares with other trials.
+pub(super) fn examine_watched(
+    registry: &Registry,
+    (trial, plan): (usize, &TrialSpec),
+    folder: &Path,
+    judge: &mut Judge,
+    keep: Keep,
+    watch: &mut Watch,
+) -> Row {
     let began = Instant::now();
-    let outcome = verdicts(registry, plan, folder, judge, keep);
+    let outcome = verdicts(registry, plan, folder, judge, keep, watch);
     if let Some(verdicts) = outcome.as_ref().ok().filter(|_| keep != Keep::Nothing) {
         sql::after_trial(plan, folder, verdicts);
     }
@@ -118,6 +131,7 @@ fn verdicts(
     folder: &Path,
     judge: &mut Judge,
     keep: Keep,
+    watch: &mut Watch,
 ) -> Result<Verdicts, String> {
     let at = |error: std::io::Error| format!("{}: {error}", folder.display());
     make_room(folder)?;
@@ -128,7 +142,7 @@ fn verdicts(
     // A checker program may read the traces.
     let is_traced = keep == Keep::All || !plan.checkers.is_empty();
     judge.begin(&folder, plan);
-    let broken = carry_out_traced(registry, plan, &folder, is_traced).err();
+    let broken = watch.carry_out(registry, plan, &folder, is_traced).err();
     if let Some(why) = broken.as_ref().filter(|_| !folder.join(file::HISTORY).is_file()) {
         return Err(why.clone());
     }

@@ -7,12 +7,17 @@ use std::time::{Duration, Instant};
 const WINDOW: Duration = Duration::from_secs(2);
 /// The share of CPU time that must be idle, in percent.
 const IDLE_MIN: u64 = 25;
+/// Experiments come in groups, so several may start after a window with this share.
+const IDLE_FOR_SEVERAL: u64 = 60;
+const SEVERAL: usize = 3;
 const MEMORY_MIN_KIB: u64 = 1 << 20;
 
 /// A measurement that has begun.
 pub(super) struct Load {
     began: Instant,
     ticks: Option<Ticks>,
+    /// How many more experiments may start in this window.
+    starts_left: usize,
 }
 
 /// The time of all CPUs since boot.
@@ -24,16 +29,30 @@ struct Ticks {
 
 impl Load {
     pub fn new() -> Load {
-        Load { began: Instant::now(), ticks: ticks(&read_proc("stat").unwrap_or_default()) }
+        Load { began: Instant::now(), ticks: ticks(&read_proc("stat").unwrap_or_default()), starts_left: 0 }
     }
 
     /// True at most once per [`WINDOW`], and never if the load cannot be read.
     pub fn has_room(&mut self) -> bool {
-        if self.began.elapsed() < WINDOW {
-            return false;
+        self.began.elapsed() >= WINDOW && self.measure() > 0
+    }
+
+    /// True until [`Load::note_start`] has used up what the last window allows.
+    pub fn has_room_for_experiment(&mut self) -> bool {
+        if self.began.elapsed() >= WINDOW {
+            self.starts_left = self.measure();
         }
+        self.starts_left > 0
+    }
+
+    pub fn note_start(&mut self) {
+        self.starts_left = self.starts_left.saturating_sub(1);
+    }
+
+    /// Begins the next window, and returns for how many starts the last one had room.
+    fn measure(&mut self) -> usize {
         let before = std::mem::replace(self, Load::new()).ticks;
-        has_room(before, self.ticks, &read_proc("meminfo").unwrap_or_default()) == Some(true)
+        room(before, self.ticks, &read_proc("meminfo").unwrap_or_default()).unwrap_or(0)
     }
 }
 
@@ -43,10 +62,15 @@ fn ticks(stat: &str) -> Option<Ticks> {
     Some(Ticks { idle: fields.get(3)? + fields.get(4)?, all: fields.iter().sum() })
 }
 
-fn has_room(before: Option<Ticks>, after: Option<Ticks>, meminfo: &str) -> Option<bool> {
+fn room(before: Option<Ticks>, after: Option<Ticks>, meminfo: &str) -> Option<usize> {
     let available: u64 = meminfo.split_once("MemAvailable:")?.1.split_whitespace().next()?.parse().ok()?;
     let (idle, all) = (after?.idle.checked_sub(before?.idle)?, after?.all.checked_sub(before?.all)?);
-    Some((100 * idle).checked_div(all)? >= IDLE_MIN && available >= MEMORY_MIN_KIB)
+    let by_cpu = match (100 * idle).checked_div(all)? {
+        ..IDLE_MIN => 0,
+        IDLE_MIN..IDLE_FOR_SEVERAL => 1,
+        _ => SEVERAL,
+    };
+    Some(by_cpu.min((available / MEMORY_MIN_KIB) as usize))
 }
 
 #[cfg(test)]
@@ -56,11 +80,12 @@ mod tests {
     #[test]
     fn a_trial_needs_idle_cpus_and_free_memory() {
         let room = |stat, kib: u64| {
-            has_room(ticks("cpu  0 0 0 900 0 0 0 0 0 0"), ticks(stat), &format!("MemAvailable:  {kib} kB\n"))
+            room(ticks("cpu  0 0 0 900 0 0 0 0 0 0"), ticks(stat), &format!("MemAvailable:  {kib} kB\n"))
         };
-        assert_eq!(room("cpu  100 0 100 1100 0 0 0 0 0 0", 4 << 20), Some(true));
-        assert_eq!(room("cpu  100 0 100 1100 0 0 0 0 0 0", 4 << 10), Some(false));
-        assert_eq!(room("cpu  100 0 100 950 0 0 0 150 0 0", 4 << 20), Some(false));
+        assert_eq!(room("cpu  100 0 100 1100 0 0 0 0 0 0", 4 << 20), Some(1));
+        assert_eq!(room("cpu  10 0 10 1100 0 0 0 0 0 0", 4 << 20), Some(SEVERAL));
+        assert_eq!(room("cpu  100 0 100 1100 0 0 0 0 0 0", 4 << 10), Some(0));
+        assert_eq!(room("cpu  100 0 100 950 0 0 0 150 0 0", 4 << 20), Some(0));
         assert_eq!(room("", 4 << 20), None);
     }
 }

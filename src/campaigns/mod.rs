@@ -9,6 +9,7 @@
 //! | `hunt` | draws the settings of each trial, until its time is spent |
 //! | `identity` | checksums of what a campaign tests |
 //! | `scheduler` | runs the trials on several threads, and records their results |
+//! | `experiments` | does the same for the runs of `shrink` |
 //! | `load`, `stall` | whether another live trial may start; confirms what their load may have caused |
 //! | `bundle` | packs a finding into an archive for the vendor |
 //! | `gallery` | searches for each known bug of a protocol |
@@ -18,6 +19,7 @@ pub(crate) mod bundle;
 pub(crate) mod campaign;
 pub(crate) mod examine;
 pub(crate) mod expected;
+pub(crate) mod experiments;
 pub(crate) mod gallery;
 pub(crate) mod hunt;
 pub(crate) mod identity;

@@ -11,6 +11,8 @@ use super::stall;
 use crate::check::judge::Judge;
 use crate::plan::TrialSpec;
 use crate::registry::Registry;
+use crate::reproduce::shrink::live::{Experiment, Finished};
+use crate::run::sharing::{Parallelism, Watch};
 use crate::store::results::{Ending, Row, Rows, trial_directory};
 use crate::store::search::coverage_log::COVERAGE;
 use crate::terminal;
@@ -23,9 +25,11 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use std::time::Duration;
 
 /// How often the load and the progress are looked at.
-const TICK: Duration = Duration::from_millis(500);
+pub(super) const TICK: Duration = Duration::from_millis(500);
 /// So many live trials run whatever the load, if there are as many jobs.
-const LIVE_MIN: usize = 2;
+pub(super) const LIVE_MIN: usize = 2;
+/// While a finding is investigated, one in so many jobs or starts is for the next trial.
+const TRIAL_SHARE: usize = 4;
 
 /// Where the trials come from.
 pub trait Trials {
@@ -54,12 +58,29 @@ pub trait Trials {
 
     /// Completes a result before it is recorded.
     fn ended(&mut self, _row: &mut Row, _earlier: &Rows) {}
+
+    /// Tells it how many trials may run at once from now on.
+    fn adapt(&mut self, _parallelism: Parallelism) {}
+
+    /// Whether it needs jobs for experiments with a finding, now or soon.
+    fn is_investigating(&mut self, _rows: &Rows) -> bool {
+        false
+    }
+
+    /// The experiment to start now, if any.
+    fn experiment(&mut self) -> Option<Experiment> {
+        None
+    }
+
+    fn experiment_ended(&mut self, _finished: Finished) {}
+
+    /// Called once nothing runs any more.
+    fn finish(&mut self) {}
 }
 
 /// How the trials are run.
 pub struct Options<'a> {
-    /// The most trials at once.
-    pub jobs: usize,
+    pub parallelism: Parallelism,
     pub keep: Keep,
     /// Whether the first trial that is not valid is the last.
     pub stop_at_first: bool,
@@ -85,7 +106,17 @@ struct Job {
     first: Option<Row>,
 }
 
-type Ended = (Job, std::thread::Result<Row>);
+enum Task {
+    Trial(Box<Job>),
+    Experiment(Experiment),
+}
+
+enum Done {
+    Trial(Box<Job>, Box<Row>),
+    Experiment(Box<Finished>),
+}
+
+type Ended = (std::thread::Result<Done>, Watch);
 
 /// Runs the trials that are left. For live trials it must be called before any thread is started.
 pub fn run(
@@ -100,11 +131,12 @@ pub fn run(
         .then(|| EndSignals::take(true))
         .transpose()
         .map_err(|error| format!("cannot block signals: {error}"))?;
-    terminal::set_shared(options.jobs > 1);
+    terminal::set_shared(options.parallelism.jobs_max() > 1);
+    trials.adapt(options.parallelism);
     let ((jobs, queue), (done, ended)) = (channel(), channel());
     let (queue, folder, keep) = (Mutex::new(queue), pending.folder, options.keep);
     std::thread::scope(|scope| {
-        for _ in 0..options.jobs {
+        for _ in 0..options.parallelism.jobs_max() {
             scope.spawn(|| work(registry, folder, keep, &queue, &done));
         }
         let scheduler = Scheduler {
@@ -112,7 +144,10 @@ pub fn run(
             options,
             pending,
             trials,
+            parallelism: options.parallelism,
             load: Load::new(),
+            experiments: 0,
+            experiments_in_a_row: 0,
             running: BTreeMap::new(),
             unconfirmed: VecDeque::new(),
             is_confirming: false,
@@ -129,19 +164,31 @@ fn work(
     registry: &Registry,
     campaign: &Path,
     keep: Keep,
-    queue: &Mutex<Receiver<Job>>,
+    queue: &Mutex<Receiver<(Task, Watch)>>,
     done: &Sender<Ended>,
 ) {
     let mut judge = Judge::default();
-    while let Some(mut job) = queue.lock().ok().and_then(|queue| queue.recv().ok()) {
-        let folder = campaign.join(trial_directory(job.trial, &job.plan.workload, job.plan.seed.0));
-        let mut run = || examine::examine(registry, job.trial, &job.plan, &folder, &mut judge, keep);
+    while let Some((task, mut watch)) = queue.lock().ok().and_then(|queue| queue.recv().ok()) {
+        let run = || match task {
+            Task::Experiment(experiment) => {
+                Done::Experiment(experiment.run(registry, &mut judge, &mut watch).into())
+            }
+            Task::Trial(mut job) => {
+                let first = job.first.take();
+                let folder = campaign.join(trial_directory(job.trial, &job.plan.workload, job.plan.seed.0));
+                let trial = (job.trial, &job.plan);
+                let mut run =
+                    || examine::examine_watched(registry, trial, &folder, &mut judge, keep, &mut watch);
+                let row = match first {
+                    Some(first) => stall::confirm(first, &folder, run),
+                    None => run(),
+                };
+                Done::Trial(job, row.into())
+            }
+        };
         // The scheduler would wait for ever for a thread that has panicked.
-        let row = catch_unwind(AssertUnwindSafe(|| match job.first.take() {
-            Some(first) => stall::confirm(first, &folder, run),
-            None => run(),
-        }));
-        let _ = done.send((job, row));
+        let ended = catch_unwind(AssertUnwindSafe(run));
+        let _ = done.send((ended, watch));
     }
 }
 
@@ -151,7 +198,11 @@ struct Scheduler<'s, 'p> {
     options: &'s Options<'s>,
     pending: &'s mut Pending<'p>,
     trials: &'s mut dyn Trials,
+    parallelism: Parallelism,
     load: Load,
+    /// How many experiments run, and how many were started since the last trial.
+    experiments: usize,
+    experiments_in_a_row: usize,
     /// The running trials, each with whether it has been alone so far.
     running: BTreeMap<usize, bool>,
     /// The trials that wait for the others to end, to run again alone.
@@ -165,53 +216,107 @@ struct Scheduler<'s, 'p> {
 }
 
 impl Scheduler<'_, '_> {
-    fn run(mut self, jobs: Sender<Job>, ended: &Receiver<Ended>) -> Option<Stop> {
+    fn run(mut self, tasks: Sender<(Task, Watch)>, ended: &Receiver<Ended>) -> Option<Stop> {
         loop {
-            while let Some(job) = self.next() {
-                self.running.values_mut().for_each(|is_alone| *is_alone = false);
-                self.running.insert(job.trial, self.running.is_empty());
-                self.is_confirming = job.first.is_some();
-                (self.options.on_tick)(&self.pending.results.rows, self.running.len());
-                jobs.send(job).expect("the queue outlives the scheduler");
+            while let Some(task) = self.next() {
+                self.begin(&task);
+                (self.options.on_tick)(&self.pending.results.rows, self.busy());
+                tasks.send((task, self.parallelism.watch())).expect("the queue outlives the scheduler");
             }
-            if self.running.is_empty() {
+            if self.busy() == 0 {
                 (self.options.on_tick)(&self.pending.results.rows, 0);
                 terminal::set_status_prefix(String::new());
                 terminal::clear_status();
+                self.trials.finish();
                 return self.stop;
             }
-            if let Ok((job, row)) = ended.recv_timeout(TICK) {
-                self.end(job, row.unwrap_or_else(|panic| resume_unwind(panic)));
+            if let Ok((done, watch)) = ended.recv_timeout(TICK) {
+                let is_tainted = self.parallelism.learn(&watch);
+                self.trials.adapt(self.parallelism);
+                match done.unwrap_or_else(|panic| resume_unwind(panic)) {
+                    Done::Trial(job, row) => self.end(*job, *row, is_tainted),
+                    Done::Experiment(finished) => self.end_experiment(*finished, is_tainted),
+                }
             }
             // macOS may show a pending signal only to the main thread.
             self.is_interrupted();
             // A single live trial writes the status line itself.
-            if self.options.jobs > 1 {
-                (self.options.on_tick)(&self.pending.results.rows, self.running.len());
+            if self.parallelism.jobs_max() > 1 {
+                (self.options.on_tick)(&self.pending.results.rows, self.busy());
             }
         }
     }
 
-    /// The trial to start now, if any.
-    fn next(&mut self) -> Option<Job> {
-        let running = self.running.len();
-        if self.is_closed || self.is_confirming || running >= self.options.jobs {
-            return None;
-        }
-        let job = if !self.unconfirmed.is_empty() {
-            (running == 0).then(|| self.unconfirmed.pop_front())??
-        } else if self.pending.is_simulated || running < LIVE_MIN + self.trials.idle() || self.load.has_room()
-        {
-            let next = self.trials.next(&self.pending.results.rows);
-            let (trial, plan) = next.map_err(|why| self.close(Stop::Failed(why))).ok()??;
-            Job { trial, plan, first: None }
-        } else {
-            return None;
-        };
-        (!self.is_interrupted()).then_some(job)
+    /// How many jobs have a task.
+    fn busy(&self) -> usize {
+        self.running.len() + self.experiments
     }
 
-    fn end(&mut self, job: Job, row: Row) {
+    fn begin(&mut self, task: &Task) {
+        self.load.note_start();
+        self.running.values_mut().for_each(|is_alone| *is_alone = false);
+        match task {
+            Task::Trial(job) => {
+                self.running.insert(job.trial, self.busy() == 0);
+                self.is_confirming = job.first.is_some();
+                self.experiments_in_a_row = 0;
+            }
+            Task::Experiment(_) => {
+                self.experiments += 1;
+                self.experiments_in_a_row += 1;
+            }
+        }
+    }
+
+    /// What to start now, if anything.
+    fn next(&mut self) -> Option<Task> {
+        let busy = self.busy();
+        if self.is_closed || self.is_confirming || busy >= self.parallelism.jobs() || self.is_interrupted() {
+            return None;
+        }
+        if !self.unconfirmed.is_empty() {
+            return if busy == 0 {
+                self.unconfirmed.pop_front().map(|job| Task::Trial(job.into()))
+            } else {
+                None
+            };
+        }
+        let is_light = self.pending.is_simulated || busy < LIVE_MIN + self.trials.idle();
+        if !self.trials.is_investigating(&self.pending.results.rows) {
+            return if is_light || self.load.has_room() { self.next_trial() } else { None };
+        }
+        if !is_light && !self.load.has_room_for_experiment() {
+            return None;
+        }
+        let jobs = self.parallelism.jobs();
+        let is_trial_due =
+            self.running.is_empty() && (jobs > 1 || self.experiments_in_a_row + 1 >= TRIAL_SHARE);
+        if is_trial_due && let Some(trial) = self.next_trial() {
+            return Some(trial);
+        }
+        if let Some(experiment) = self.trials.experiment() {
+            return Some(Task::Experiment(experiment));
+        }
+        // The next experiments depend on those that run, and must not have to wait for long trials then.
+        if self.running.len() < jobs.div_ceil(TRIAL_SHARE) { self.next_trial() } else { None }
+    }
+
+    fn next_trial(&mut self) -> Option<Task> {
+        let next = self.trials.next(&self.pending.results.rows);
+        let (trial, plan) = next.map_err(|why| self.close(Stop::Failed(why))).ok()??;
+        (!self.is_interrupted()).then(|| Task::Trial(Job { trial, plan, first: None }.into()))
+    }
+
+    fn end_experiment(&mut self, mut finished: Finished, is_tainted: bool) {
+        self.experiments -= 1;
+        if is_tainted || self.is_interrupted() {
+            finished.discard();
+        }
+        self.trials.experiment_ended(finished);
+    }
+
+    /// A trial `is_tainted` if it may have shared a file with another one.
+    fn end(&mut self, job: Job, row: Row, is_tainted: bool) {
         let is_simulated = self.pending.is_simulated;
         let was_alone = self.running.remove(&job.trial) == Some(true) || is_simulated;
         self.is_confirming = false;
@@ -219,7 +324,8 @@ impl Scheduler<'_, '_> {
         // Each confirmation leaves the machine half idle, so a failure that is already known is not confirmed.
         let is_same = |known: &Row| known.end != Ending::Valid && known.signature() == row.signature();
         let is_doubtful = !was_alone && !self.trials.confirms_results() && stall::may_be_load(&row);
-        if is_doubtful && !self.pending.results.rows.values().any(is_same) {
+        let is_new_doubt = is_doubtful && !self.pending.results.rows.values().any(is_same);
+        if is_new_doubt || is_tainted && row.end != Ending::Valid {
             self.unconfirmed.push_back(Job { first: Some(row), ..job });
         } else if !is_interrupted || matches!(row.end, Ending::Valid | Ending::Invalid) {
             // Any other interrupted trial runs again when the campaign resumes.

@@ -18,6 +18,7 @@
 //! | [`trace`], `growing_traces` | check consensus traces |
 //! | `batch` | checks the histories and trial directories of one `elenchus check` |
 //! | `recorded` | reads a history without a plan, and chooses its model |
+//! | `symptom`, `log_kinds` | which violations can have one cause; the kinds of line that nodes have logged |
 //! | `agreement` | compares the results with the expected ones |
 //! | `dot_file` | writes dependency cycles for `--dot` |
 //! | [`extra_models`] | lets tests add models |
@@ -36,6 +37,7 @@ mod growing_traces;
 pub(crate) mod job;
 pub(crate) mod judge;
 mod log_files;
+pub(crate) mod log_kinds;
 mod nodes;
 pub(crate) mod observers;
 mod outline;
@@ -44,6 +46,7 @@ pub(crate) mod recorded;
 mod remarks;
 pub mod report;
 pub(crate) mod signature;
+pub(crate) mod symptom;
 pub mod trace;
 mod trial;
 pub mod verdicts;

@@ -13,6 +13,7 @@ use crate::files::link_latest;
 use crate::plan::TrialSpec;
 use crate::preflight::setup::Reach;
 use crate::registry::Registry;
+use crate::run::sharing::{self, Parallelism};
 use crate::settings::Faults;
 use crate::store::results::Shard;
 use crate::store::results::junit::TestCase;
@@ -110,7 +111,7 @@ pub fn run(args: &CampaignArgs, registry: &Registry) -> Ended {
 
     publisher.update();
     let options = Options {
-        jobs,
+        parallelism: Parallelism::given(jobs),
         keep: args.keep,
         stop_at_first: args.stop_at_first,
         on_row: &|row, _| {
@@ -172,14 +173,16 @@ pub(super) fn conclude(
 
 /// The number of jobs, if so many trials like this one can run at once.
 pub(super) fn jobs(jobs: usize, trial: &TrialSpec) -> Result<usize, String> {
-    let parallel = match jobs {
-        1 => Ok(()),
-        0 | 4097.. => return Err("--jobs must be at least 1 and at most 4096".into()),
-        _ if trial.port_base.is_some() => Err("the trials share the ports from `port-base`"),
-        _ if trial.leave_running => Err("with `leave-running` the trials wait for Ctrl-C"),
-        _ => trial.testbed().can().parallel,
-    };
-    parallel.map(|()| jobs).map_err(|why| format!("--jobs: {why}, so they run one at a time"))
+    match (jobs, sharing::obstacle(trial)) {
+        (0 | 4097.., _) => Err("--jobs must be at least 1 and at most 4096".into()),
+        (2.., Some(why)) => Err(format!("--jobs: {why}, so they run one at a time")),
+        _ => Ok(jobs),
+    }
+}
+
+/// The same if the user gave `--jobs`, and otherwise the default of hunts.
+pub(super) fn parallelism(given: Option<usize>, trial: &TrialSpec) -> Result<Parallelism, String> {
+    given.map_or_else(|| Ok(Parallelism::of(trial)), |given| jobs(given, trial).map(Parallelism::given))
 }
 
 /// The message of an interrupted campaign.

@@ -99,7 +99,7 @@ const PAGES: &[Page] = &[
         examples: &[
             ("Hunt for bugs in etcd", "--system etcd --budget 30m"),
             ("Inject one fault at each call of your tests", "--system redis -- pytest"),
-            ("Hunt in your own system, four trials at a time", "campaign.toml --jobs 4"),
+            ("Hunt in your own system", "campaign.toml"),
         ],
     },
     Page {
@@ -112,6 +112,12 @@ const PAGES: &[Page] = &[
             ("Run a SQL trial's script on another server", "repro.sql --at 127.0.0.1:5432"),
             ("Check that a seed gives the same trial twice", "--seed 7"),
         ],
+    },
+    Page {
+        path: "retest",
+        groups: TRIAL_GROUPS,
+        common: "binary set store junit",
+        examples: &[("Check a fix in CI", "shrunk.toml --junit junit.xml")],
     },
     Page {
         path: "plan",
@@ -172,15 +178,16 @@ const TASKS: Groups = &[
     ("Set up", "init list doctor client plan completions"),
     ("Run trials", "test campaign hunt maelstrom merge"),
     ("Try a cluster by hand", "up fault"),
-    ("Investigate a finding", "report serve shrink replay"),
+    ("Investigate a finding", "report serve shrink retest replay"),
     ("Check recordings", "check check-trace"),
     ("Study the bundled protocols", "gallery diagram"),
     ("Clean up", "heal store"),
 ];
 
 /// The commands that the program's own `-h` leaves out.
-const RARE_COMMANDS: [&str; 11] = [
+const RARE_COMMANDS: [&str; 12] = [
     "fault",
+    "retest",
     "replay",
     "plan",
     "report",

@@ -1,7 +1,7 @@
 //! `elenchus hunt`: trials that draw their own settings until the time is spent, and what they found.
 
 use super::application::ApplicationArgs;
-use super::campaign::{conclude, interrupted, jobs, link_first_finding};
+use super::campaign::{conclude, interrupted, link_first_finding, parallelism};
 use super::ci::CiArgs;
 use super::publisher::Publisher;
 use super::{Ended, PlanArgs, StoreArgs, broken, summary, test, usage};
@@ -12,7 +12,6 @@ use crate::campaigns::hunt::sweep::{Plans, Sweep};
 use crate::campaigns::hunt::{Budget, Calibration, Hunt, Retention, Space};
 use crate::campaigns::identity;
 use crate::campaigns::scheduler::{self, Options, Trials};
-use crate::plan::TrialSpec;
 use crate::preflight::setup::Reach;
 use crate::registry::Registry;
 use crate::settings::quantity::{Bytes, Span};
@@ -22,11 +21,6 @@ use crate::terminal;
 use clap::Args;
 use elenchus_secrets as secrets;
 use std::io::IsTerminal;
-
-/// A live trial mostly waits. The load decides how many of these really run.
-const JOBS_PER_CORE: usize = 4;
-/// Many trials of an application wait for a deadline of its test.
-const SWEEP_JOBS_PER_CORE: usize = 10;
 
 /// Arguments of `hunt`.
 #[derive(Debug, Args)]
@@ -40,8 +34,8 @@ pub struct HuntArgs {
     budget: Span,
     /// Maximum parallel trials
     ///
-    /// Fewer are started while the machine is busy. [default: four per core for a local known system, or ten with a
-    /// command; otherwise 1]
+    /// Fewer are started while the machine is busy. [default: four per core for local nodes that share no files, or ten
+    /// for a known system with a command; otherwise 1]
     #[arg(long, short = 'j', value_name = "N")]
     jobs: Option<usize>,
     /// Run only shard I of N, such as 2/8
@@ -89,7 +83,8 @@ pub fn run(args: &HuntArgs, registry: &Registry) -> Ended {
         Quarry::Application(plans) => (&plans.base, identity::of_sweep(&plans.base, &args.store.store)),
     };
     let shard = args.shard.unwrap_or(Shard::WHOLE);
-    let jobs = jobs(args.jobs.unwrap_or_else(|| default_jobs(base)), base).map_err(usage)?;
+    let parallelism = parallelism(args.jobs, base).map_err(usage)?;
+    let jobs = parallelism.jobs_max();
     let subject = subject.map_err(usage)?;
     let head = campaign::head(std::slice::from_ref(base), Search::Random, subject.identity.clone());
     let head = Head { trials: 0, budget: Some(args.budget), ..head };
@@ -115,7 +110,7 @@ pub fn run(args: &HuntArgs, registry: &Registry) -> Ended {
     let publisher = Publisher::new(&folder, &args.ci);
     publisher.update();
     let options = Options {
-        jobs,
+        parallelism,
         keep: Keep::Bad,
         stop_at_first: false,
         on_row: &|row, rows| {
@@ -138,7 +133,9 @@ pub fn run(args: &HuntArgs, registry: &Registry) -> Ended {
         },
     };
     let mut trials: Box<dyn Trials> = match &quarry {
-        Quarry::Cluster(space) => Box::new(Hunt::new(space, shard, budget, retention)),
+        Quarry::Cluster(space) => {
+            Box::new(Hunt::new((registry, space), shard, budget, retention, &pending.results.rows))
+        }
         Quarry::Application(plans) => Box::new(Sweep::new(plans, shard, budget, retention, jobs)),
     };
     let stop = scheduler::run(registry, &mut pending, &mut *trials, &options).map_err(broken)?;
@@ -205,21 +202,6 @@ fn check(args: &HuntArgs, campaign: &Campaign) -> Result<(), &'static str> {
     } else {
         return Ok(());
     })
-}
-
-fn default_jobs(base: &TrialSpec) -> usize {
-    if jobs(2, base).is_err() {
-        return 1;
-    }
-    // Two clusters that share files would each seem to lose data.
-    if !base.testbed().can().protocols && base.server.as_ref().is_none_or(|server| server.system.is_none()) {
-        message!(
-            "note: if the nodes write only to their own directories, --jobs runs several trials at once"
-        );
-        return 1;
-    }
-    let per_core = if base.application.is_some() { SWEEP_JOBS_PER_CORE } else { JOBS_PER_CORE };
-    per_core * std::thread::available_parallelism().map_or(1, usize::from)
 }
 
 fn print_space(space: &Space<'_>) {

@@ -4,6 +4,7 @@
 mod agent;
 mod application;
 mod campaign;
+mod cause;
 mod check;
 mod check_trace;
 mod ci;
@@ -31,6 +32,7 @@ mod plan;
 mod publisher;
 mod replay;
 mod report;
+mod retest;
 mod serve;
 mod shrink;
 mod spelling;
@@ -98,8 +100,8 @@ enum Command {
     Campaign(Box<campaign::CampaignArgs>),
     /// Search for bugs with settings that vary from trial to trial
     ///
-    /// Each trial draws its workload, load, faults and server settings, but never the guarantee. Findings are
-    /// grouped by signature. A flag fixes its setting, and --nemesis lists the faults to draw from. With the same
+    /// Each trial draws its workload, load, faults and server settings, but never the guarantee. Experiments
+    /// then find the cause of each finding. A flag fixes its setting, and --nemesis lists the faults to draw from. With the same
     /// --seed, an interrupted hunt resumes.
     Hunt(Box<hunt::HuntArgs>),
     /// Test Maelstrom nodes, with Maelstrom's command line
@@ -123,6 +125,11 @@ enum Command {
     /// faults, and becomes a campaign file with a schedule and a measured reproduction rate. That runs the
     /// commands in the trial's plan, so shrink only live trials that you trust.
     Shrink(shrink::ShrinkArgs),
+    /// Find out whether a finding is fixed
+    ///
+    /// Runs the shrunk.toml of a hunt or of `shrink` against the current build, as often as its measured reproduction
+    /// rate requires. It stops at the first violation.
+    Retest(Box<retest::RetestArgs>),
     /// Combine the results of a campaign's shards
     Merge(merge::MergeArgs),
     /// Search for each known bug of a bundled protocol
@@ -204,6 +211,7 @@ impl Command {
                 | Maelstrom(_)
                 | Replay(_)
                 | Shrink(_)
+                | Retest(_)
                 | Gallery(_)
                 | Check(_)
                 | CheckTrace(_)
@@ -327,6 +335,7 @@ pub(crate) fn run(registry: &Registry, embedded: Embedded, arguments: Vec<std::f
         Command::Maelstrom(command) => maelstrom::run(command, &arguments[2..], registry),
         Command::Replay(args) => replay::run(&args, registry),
         Command::Shrink(args) => shrink::run(&args, registry),
+        Command::Retest(args) => retest::run(&args, registry),
         Command::Merge(args) => merge::run(&args),
         Command::Gallery(args) => gallery::run(&args, registry),
         Command::Diagram(args) => diagram::run(&args, registry),

@@ -1,7 +1,8 @@
 //! Prints the summary of a campaign or a hunt, also for `merge`.
 
-use super::sweep;
+use super::{cause, sweep};
 use crate::plan::SETTINGS;
+use crate::store::results::causes::{self, Finding};
 use crate::store::results::{self, Ending, Row, Rows, findings};
 use crate::terminal;
 use elenchus_core::sorting::OrderBy;
@@ -32,7 +33,7 @@ pub(super) fn print(rows: &Rows, was_printed: impl Fn(&Row) -> bool) {
     }
 }
 
-/// Prints one trial of each signature. Their directories may be in any of the `shards`.
+/// Prints one trial of each finding. Their directories may be in any of the `shards`.
 pub(super) fn print_hunt(rows: &Rows, shards: &[PathBuf]) {
     let calls = results::sweep::table(rows);
     match &calls {
@@ -48,34 +49,21 @@ pub(super) fn print_hunt(rows: &Rows, shards: &[PathBuf]) {
     {
         print_row(row, &row.why);
     }
-    let findings = findings::grouped(rows, Ending::Invalid);
+    let explanations = causes::read(rows, shards);
+    let confirmed = findings::grouped(rows, Ending::Invalid);
     // The findings come last, so that they stay on the screen.
     for end in [Ending::Unknown, Ending::Broken, Ending::Invalid] {
-        for (signature, group) in findings::grouped(rows, end) {
-            if calls.is_some() && end == Ending::Unknown && findings.contains_key(&signature) {
-                // Another trial has confirmed it.
-                continue;
+        for finding in causes::grouped(rows, end, &explanations) {
+            let is_confirmed_by_another =
+                end == Ending::Unknown && confirmed.contains_key(&finding.signatures[0]);
+            if calls.is_none() || !is_confirmed_by_another {
+                print_finding(&finding, rows.len(), directory);
             }
-            let has_recurred = |row: &Row| row.sweep.as_ref().is_some_and(|swept| swept.has_recurred);
-            let best = group.iter().min_by_key(|row| (directory(row).is_none(), !has_recurred(row)));
-            let row = best.expect("a group has a trial");
-            terminal::verdict(
-                end,
-                ["", &signature, " "],
-                &format!("in {} of {} trials", group.len(), rows.len()),
-            );
-            terminal::wrapped("  ", row.findings()[&signature]);
-            if calls.is_some() {
-                sweep::print_details(row, &group, directory(row));
-            } else {
-                directory(row).inspect(|it| output!("  campaign: {}", it.join(SETTINGS).display()));
-            }
-            output!("  {}\n", row.again);
         }
     }
     let [valid, invalid, unknown, broken] = [Ending::Valid, Ending::Invalid, Ending::Unknown, Ending::Broken]
         .map(|end| rows.values().filter(|row| row.end == end).count());
-    let findings = findings.len();
+    let findings = causes::grouped(rows, Ending::Invalid, &explanations).len();
     let not_reached = rows.values().filter(|row| row.is_void()).count();
     let unknown = unknown - not_reached;
     let not_reached =
@@ -83,6 +71,40 @@ pub(super) fn print_hunt(rows: &Rows, shards: &[PathBuf]) {
     output!(
         "findings: {findings}; trials: {valid} valid, {invalid} invalid, {unknown} unknown, {broken} broken{not_reached}"
     );
+}
+
+/// Prints a finding by one of its trials. `directory` is that of a trial, if it was kept.
+fn print_finding(finding: &Finding<'_>, all_trials: usize, directory: impl Fn(&Row) -> Option<PathBuf>) {
+    let Finding { signatures, trials, explanation } = finding;
+    let has_recurred = |row: &Row| row.sweep.as_ref().is_some_and(|swept| swept.has_recurred);
+    let is_explained = |row: &Row| explanation.is_some_and(|explanation| explanation.trial == row.trial);
+    let best =
+        trials.iter().min_by_key(|row| (!is_explained(row), directory(row).is_none(), !has_recurred(row)));
+    let row = best.expect("a finding has a trial");
+    terminal::verdict(
+        row.end,
+        ["", &signatures[0], " "],
+        &format!("in {} of {all_trials} trials", trials.len()),
+    );
+    explanation.inspect(|explanation| cause::print(&explanation.cause, "  "));
+    let reasons = row.findings();
+    terminal::wrapped(
+        "  ",
+        signatures.iter().find_map(|signature| reasons.get(signature)).unwrap_or(&&*row.why),
+    );
+    if signatures.len() > 1 {
+        terminal::wrapped("  also seen as: ", &signatures[1..].join(", "));
+    }
+    let directory = directory(row);
+    if row.sweep.is_some() {
+        sweep::print_details(row, trials, directory);
+    } else if let Some(trial) = directory {
+        output!("  campaign: {}", trial.join(SETTINGS).display());
+        if row.end == Ending::Invalid {
+            cause::print_commands(row.again.split(' ').next().unwrap_or_default(), &trial, *explanation);
+        }
+    }
+    output!("  {}\n", row.again);
 }
 
 /// Prints which faults and scenarios hit, and which log events occurred.

@@ -7,6 +7,7 @@
 //! |---|---|
 //! | `finding` | says what a machine lacks |
 //! | `launch` | runs a trial in this process or a new one, on its testbed |
+//! | `sharing` | decides how many trials may run at once, by what they are seen to share |
 //! | [`testbed`] | where the nodes run: memory, this machine, SSH hosts, containers, an external cluster, the simulator |
 //! | `phases`, [`script_generator`] | what clients and nemesis do, drawn or written out |
 //! | `application` | the same for a command as the workload, with its workers and the faults that it requests |
@@ -57,6 +58,7 @@ mod probe;
 pub mod progress;
 mod redact;
 pub mod script_generator;
+pub(crate) mod sharing;
 pub mod shutdown;
 pub mod sim;
 pub mod site;

@@ -30,6 +30,9 @@ pub struct About {
     affects: Option<Vec<Versions>>,
     /// The settings that bear on safety, and that the campaign changes from the server's defaults.
     pub overrides: Vec<String>,
+    /// In how many of its `runs` a reduced campaign has shown its violation.
+    pub(crate) reproduced: Option<u16>,
+    pub(crate) runs: Option<u16>,
     /// Merging has taken it out, unless it is in the wrong place.
     #[serde(deserialize_with = "misplaced")]
     since: (),

@@ -32,6 +32,12 @@ impl Setting {
         }
     }
 
+    /// The words that it adds to the campaign's command, if it does that.
+    pub(crate) fn added_words(&self) -> Option<&[Value]> {
+        let (first, added) = self.value.as_array()?.split_first()?;
+        (first == INHERITED).then_some(added)
+    }
+
     /// Writes it into a campaign.
     pub(super) fn apply(&self, campaign: &mut Table) {
         let mut value = layers::from_json(&self.value);

@@ -48,7 +48,7 @@ fn inline_table(members: &Map<String, Value>) -> String {
 }
 
 /// The dotted key with these parts.
-pub(super) fn dotted(path: &[String]) -> String {
+pub(crate) fn dotted(path: &[String]) -> String {
     Vec::from_iter(path.iter().map(|name| key(name))).join(".")
 }
 

@@ -26,7 +26,7 @@ fn a_finding_has_a_campaign_file_that_runs_it_again() {
     let file = said.lines().rev().find_map(|line| line.strip_prefix("  campaign: ")).expect("a file");
     expect(&store, &format!("test {file} --time-limit 1s"), 1, "");
     Verdicts::of(&store.0.join("store/latest")).expect_anomaly("isolation", "G2-item");
-    expect(&store, &format!("shrink {file} --jobs 2"), 254, "--jobs");
+    expect(&store, &format!("shrink {file} --budget 1ms"), 2, "isolation/G2-item: nothing was run");
 }
 
 #[test]

@@ -12,6 +12,7 @@ mod builds;
 mod bundle;
 mod campaign;
 mod campaign_keys;
+mod causes;
 mod check;
 #[cfg(target_os = "linux")]
 mod ci;

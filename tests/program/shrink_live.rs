@@ -9,7 +9,8 @@ use std::fs;
 use std::process::Stdio;
 use std::time::{Duration, Instant};
 
-const MEMORY: &str = "system = 'memory'\nrate = 200\ntime-limit = '200ms'";
+/// It has no setting that shrinking could drop.
+const MEMORY: &str = "system = 'memory'\nrate = 200\ntime-limit = '200ms'\nconcurrency = 5";
 const SHRINK: &str = "shrink store/latest --run-checkers";
 
 /// Writes `c.toml` with a checker that reports the class in the file `class` if the shell condition holds.
@@ -46,7 +47,6 @@ fn the_rate_comes_from_runs_after_the_search_and_the_result_runs_where_it_lies()
     expect(&store, "campaign c.toml --count 1 --seed 1 --name x --workload set", 1, "");
 
     expect(&store, "shrink store/latest", 254, "--run-checkers");
-    expect(&store, &format!("{SHRINK} --jobs 2"), 254, "--jobs");
     expect(
         &store,
         &format!("{SHRINK} --repeat 3"),
@@ -132,6 +132,7 @@ fn an_external_cluster_is_used_only_when_asked() {
     campaign(&store, &cluster, "true");
     expect(&store, "test c.toml", 1, "");
     expect(&store, SHRINK, 254, "--external");
+    expect(&store, &format!("{SHRINK} --external --jobs 2"), 254, "one at a time");
     assert!(!store.0.join("store/latest/shrunk").exists());
     expect(&store, &format!("{SHRINK} --external --runs 1 --repeat 1"), 0, "reproduced in 1 of 1 run");
 }

@@ -33,10 +33,26 @@ const CALIBRATION_SECONDS: [u64; 2] = [20, 150];
 /// A trial and what was drawn for it.
 type Trial = (TrialSpec, Drawn);
 
+/// How the hunt so far restricts a trial.
+#[derive(Default)]
+pub(super) struct Steering {
+    /// The kinds of fault that it does not draw.
+    pub avoided: Vec<String>,
+    /// Whether it goes on after a violation.
+    pub runs_to_end: bool,
+    /// Whether it has a single kind of fault, and ends soon after that has hit, because all other jobs wait for it.
+    pub is_brief: bool,
+}
+
 /// The first trial of a hunt: the campaign's own settings at the highest rate, with failovers if its faults allow.
-pub(super) fn calibration(space: &Space<'_>, seed: Seed, budget: Duration) -> Result<Trial, String> {
+pub(super) fn calibration(
+    space: &Space<'_>,
+    seed: Seed,
+    budget: Duration,
+    steering: &Steering,
+) -> Result<Trial, String> {
     let rows = Rows::new();
-    let mut draft = Draft::new(space, seed, Picker::new(seed, &rows, &[]))?;
+    let mut draft = Draft::new(space, seed, steering, Picker::new(seed, &rows, &[]))?;
     for varied in space.settings.iter().filter(|varied| varied.key() != STRICT_DISK) {
         let usual = match &*varied.key() {
             "rate" => json!(varied.values.iter().filter_map(Value::as_f64).reduce(f64::max)),
@@ -51,7 +67,7 @@ pub(super) fn calibration(space: &Space<'_>, seed: Seed, budget: Duration) -> Re
     let weights = space.scenarios.iter().map(|name| u64::from(CALIBRATING.contains(&&**name)));
     draft.pick(SCENARIOS, weights.collect(), KINDS_MAX, Draft::add_scenario);
     if draft.choice.scenarios.is_empty() {
-        return trial(space, seed, &rows, &[]);
+        return trial(space, seed, &rows, &[], steering);
     }
     let [shortest, longest] = CALIBRATION_SECONDS;
     let limit = Duration::from_secs((budget.as_secs() / 4).clamp(shortest, longest));
@@ -60,17 +76,24 @@ pub(super) fn calibration(space: &Space<'_>, seed: Seed, budget: Duration) -> Re
 }
 
 /// Any later trial, given the finished and the running ones.
-pub(super) fn trial(space: &Space<'_>, seed: Seed, rows: &Rows, running: &[&Drawn]) -> Result<Trial, String> {
+pub(super) fn trial(
+    space: &Space<'_>,
+    seed: Seed,
+    rows: &Rows,
+    running: &[&Drawn],
+    steering: &Steering,
+) -> Result<Trial, String> {
     let mut picker = Picker::new(seed, rows, running);
     if let Some(workloads) = space.settings.iter().find(|varied| varied.key() == WORKLOAD) {
         picker.choose_workload(&workloads.values);
     }
     let aim = Aim::draw(space, &mut picker, rows.len() + running.len());
     let is_covering = aim.is_covering(space, &picker);
-    let mut draft = Draft::new(space, seed, picker)?;
+    let mut draft = Draft::new(space, seed, steering, picker)?;
     draft.pick_settings(aim, is_covering, rows);
     match aim {
         Aim::NoFaults => {}
+        Aim::Faults(_) if steering.is_brief => draft.pick_faults(1),
         Aim::Faults(count) => draft.pick_faults(count),
         Aim::Scenario(position) => {
             for _ in 0..ATTEMPTS {
@@ -78,7 +101,7 @@ pub(super) fn trial(space: &Space<'_>, seed: Seed, rows: &Rows, running: &[&Draw
                     draft.picker.record(SCENARIOS, position);
                     break;
                 }
-                draft = Draft::new(space, seed, draft.picker)?;
+                draft = Draft::new(space, seed, steering, draft.picker)?;
                 draft.pick_settings(aim, false, rows);
             }
             draft.pick_further_scenarios();
@@ -132,6 +155,7 @@ impl Aim {
 struct Draft<'d> {
     space: &'d Space<'d>,
     seed: Seed,
+    steering: &'d Steering,
     picker: Picker<'d>,
     choice: Choice<'d>,
     plan: TrialSpec,
@@ -140,12 +164,18 @@ struct Draft<'d> {
 }
 
 impl<'d> Draft<'d> {
-    fn new(space: &'d Space<'d>, seed: Seed, picker: Picker<'d>) -> Result<Draft<'d>, String> {
+    fn new(
+        space: &'d Space<'d>,
+        seed: Seed,
+        steering: &'d Steering,
+        picker: Picker<'d>,
+    ) -> Result<Draft<'d>, String> {
         let choice = Choice::default();
         let plan = space.plan(&choice, seed)?;
         Ok(Draft {
             space,
             seed,
+            steering,
             picker,
             choice,
             plan,
@@ -265,6 +295,7 @@ impl<'d> Draft<'d> {
     fn add_fault(&mut self, position: usize) -> bool {
         let kind = &self.space.faults[position];
         !self.choice.faults.contains(kind)
+            && !self.is_avoided(kind.as_str())
             && self.adopt(self.changed(|choice| choice.faults.push(kind.clone())))
     }
 
@@ -277,7 +308,12 @@ impl<'d> Draft<'d> {
             choice.faults = vec![FaultKind::Scenarios];
             choice.scenarios.push(name.clone());
         });
-        self.adopt(changed.filter(|(_, plan)| self.has_room_for(name, plan)))
+        let is_avoided = |plan: &TrialSpec| plan.scenario_faults().any(|fault| self.is_avoided(fault.name()));
+        self.adopt(changed.filter(|(_, plan)| self.has_room_for(name, plan) && !is_avoided(plan)))
+    }
+
+    fn is_avoided(&self, kind: &str) -> bool {
+        self.steering.avoided.iter().any(|avoided| avoided == kind)
     }
 
     /// Whether a scenario may be added, which would give this plan.
@@ -317,7 +353,8 @@ impl<'d> Draft<'d> {
         }
         let length = self.tempo.length(&self.plan, &self.measured);
         let scenarios = tempo::scenarios_length(&self.plan, &self.measured);
-        self.set_length(length, 2 * (length + scenarios));
+        let soft = if self.steering.is_brief { length.min(CALIBRATION_MIN) } else { length };
+        self.set_length(soft, 2 * (length + scenarios));
     }
 
     /// The trial ends after `soft` if all has hit, and otherwise after `hard`.
@@ -336,7 +373,8 @@ impl<'d> Draft<'d> {
         choice.fails_fast = plan.testbed().can().fail_fast.is_ok()
             && !plan.testbed().can().virtual_time
             && !plan.workload_properties().has_many_anomalies
-            && plan.accept.is_empty();
+            && plan.accept.is_empty()
+            && !self.steering.runs_to_end;
         let mut plan = space.plan(&choice, seed)?;
         // A node may refuse to start with damaged files.
         let mut beyond =

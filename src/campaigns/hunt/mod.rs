@@ -6,6 +6,7 @@
 //! | `draw` | chooses among them, step by step |
 //! | `picker` | favours what has not hit yet, or has reached rare events |
 //! | `calibration`, `tempo` | how fast the system is, and the times that follow from that |
+//! | `investigations` | looks for the cause of each new finding |
 //! | `gaps` | what the campaign keeps a hunt from trying |
 //! | `retention` | keeps the hunt's directory within its size |
 //! | `sweep` | replaces all that but `retention` for an application, whose faults are aimed at its calls |
@@ -13,6 +14,7 @@
 mod calibration;
 mod draw;
 pub(crate) mod gaps;
+mod investigations;
 mod picker;
 mod retention;
 mod space;
@@ -27,13 +29,20 @@ pub(crate) use space::Space;
 
 use super::scheduler::Trials;
 use crate::plan::TrialSpec;
+use crate::registry::Registry;
+use crate::reproduce::shrink::live::{Experiment, Finished};
+use crate::run::sharing::{self, Parallelism};
 use crate::store::results::{self, Drawn, Ending, Row, Rows, Shard};
+use draw::Steering;
 use elenchus_core::random::Seed;
+use investigations::Investigations;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 /// A hunt gives up if so many trials have ended and none could run.
 const BROKEN_MAX: usize = 3;
+/// One in so many trials may still have a fault whose bug is understood, because it may trigger others too.
+const UNSTEERED_INTERVAL: usize = 4;
 
 /// The time of a hunt, over all its runs.
 #[derive(Clone, Copy)]
@@ -66,11 +75,40 @@ pub(crate) struct Hunt<'a> {
     retention: Retention<'a>,
     /// What the trials without a result have drawn.
     running: BTreeMap<usize, Drawn>,
+    investigations: Investigations<'a>,
+    parallelism: Parallelism,
 }
 
 impl<'a> Hunt<'a> {
-    pub fn new(space: &'a Space<'a>, shard: Shard, budget: Budget, retention: Retention<'a>) -> Hunt<'a> {
-        Hunt { space, shard, budget, retention, running: BTreeMap::new() }
+    /// `rows` are the results of earlier runs.
+    pub fn new(
+        (registry, space): (&'a Registry, &'a Space<'a>),
+        shard: Shard,
+        budget: Budget,
+        retention: Retention<'a>,
+        rows: &Rows,
+    ) -> Hunt<'a> {
+        let investigations = Investigations::new(registry, retention.folder, &space.base, rows);
+        let parallelism = Parallelism::given(1);
+        Hunt { space, shard, budget, retention, running: BTreeMap::new(), investigations, parallelism }
+    }
+
+    /// Keeps the findings that are understood from hiding others.
+    fn steering(&self, rows: &Rows) -> Steering {
+        let needs =
+            Vec::from_iter(self.investigations.explanations.iter().filter_map(|it| it.cause.needs.as_ref()));
+        let mut avoided = Vec::new();
+        if !(rows.len() + self.running.len()).is_multiple_of(UNSTEERED_INTERVAL) {
+            avoided.extend(needs.iter().filter_map(|kinds| kinds.first().cloned()));
+        }
+        if self.parallelism.is_unproven() {
+            avoided.extend(sharing::unwatchable_faults());
+        }
+        if self.space.faults.iter().all(|kind| avoided.contains(&kind.to_string())) {
+            avoided.clear();
+        }
+        let is_brief = self.parallelism.is_unproven() && rows.is_empty();
+        Steering { avoided, runs_to_end: needs.iter().any(|kinds| kinds.is_empty()), is_brief }
     }
 }
 
@@ -88,9 +126,10 @@ impl Trials for Hunt<'_> {
         let trial = (self.shard.index - 1..).step_by(self.shard.of).find(is_free).expect("there is no last");
         let seed = Seed(self.space.base.seed.nth(trial as u64).0 >> 12);
         let running = Vec::from_iter(self.running.values());
+        let steering = self.steering(rows);
         let (plan, drawn) = match rows.is_empty() && running.is_empty() {
-            true => draw::calibration(self.space, seed, self.budget.whole)?,
-            false => draw::trial(self.space, seed, rows, &running)?,
+            true => draw::calibration(self.space, seed, self.budget.whole, &steering)?,
+            false => draw::trial(self.space, seed, rows, &running, &steering)?,
         };
         self.running.insert(trial, drawn);
         Ok(Some((trial, plan)))
@@ -99,6 +138,26 @@ impl Trials for Hunt<'_> {
     fn ended(&mut self, row: &mut Row, earlier: &Rows) {
         row.drawn = self.running.remove(&row.trial).unwrap_or_default();
         row.spent_ms = u64::try_from(self.budget.spent().as_millis()).ok();
-        self.retention.admit(row, earlier);
+        self.retention.admit(row, earlier, &self.investigations.explanations);
+    }
+
+    fn adapt(&mut self, parallelism: Parallelism) {
+        self.parallelism = parallelism;
+    }
+
+    fn is_investigating(&mut self, rows: &Rows) -> bool {
+        self.investigations.update(rows, self.budget, self.parallelism.jobs())
+    }
+
+    fn experiment(&mut self) -> Option<Experiment> {
+        self.investigations.experiment(self.parallelism.jobs())
+    }
+
+    fn experiment_ended(&mut self, finished: Finished) {
+        self.investigations.record(finished);
+    }
+
+    fn finish(&mut self) {
+        self.investigations.finish();
     }
 }

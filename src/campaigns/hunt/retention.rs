@@ -5,6 +5,7 @@ use crate::files::{file, read_json};
 use crate::plan::TrialSpec;
 use crate::store::prune::disk_usage;
 use crate::store::remove::{Part, remove};
+use crate::store::results::causes::Explanation;
 use crate::store::results::{Ending, Row, Rows, trial_directory};
 use elenchus_core::verdict::Validity;
 use std::path::Path;
@@ -32,13 +33,19 @@ impl Retention<'_> {
     }
 
     /// Removes the directory of a trial that has just ended, unless it is needed or there is room for it.
-    pub(super) fn admit(&self, row: &Row, earlier: &Rows) {
+    pub(super) fn admit(&self, row: &Row, earlier: &Rows, explanations: &[Explanation]) {
         if row.end == Ending::Valid {
             return;
         }
         let path = |row: &Row| self.folder.join(row.directory());
         let kept = Vec::from_iter(earlier.values().filter(|it| it.end != Ending::Valid && path(it).is_dir()));
-        let examples = |signature| kept.iter().filter(|it| it.findings().contains_key(&signature)).count();
+        // Another bug may have the signature of one that is understood.
+        let is_explained =
+            |row: &Row, signature: &str| explanations.iter().any(|it| it.explains(row, signature));
+        let examples = |signature: String| {
+            let same = kept.iter().filter(|it| it.findings().contains_key(&signature));
+            same.filter(|it| is_explained(it, &signature) == is_explained(row, &signature)).count()
+        };
         let examples = row.findings().into_keys().map(examples).min().unwrap_or(0);
         let is_first_finding = row.end == Ending::Invalid && examples == 0;
         let bytes = || kept.iter().chain([&row]).map(|it| disk_usage(&path(it))).sum::<u64>();

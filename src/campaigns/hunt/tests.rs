@@ -19,7 +19,9 @@ fn with_space<T>(text: &str, flags: &str, test: impl FnOnce(&Space<'_>) -> T) ->
 
 fn drawn(text: &str, flags: &str, count: u64, rows: &Rows) -> Vec<TrialSpec> {
     let all = |space: &Space<'_>| {
-        (0..count).map(|seed| draw::trial(space, Seed(seed), rows, &[]).unwrap().0).collect()
+        (0..count)
+            .map(|seed| draw::trial(space, Seed(seed), rows, &[], &Steering::default()).unwrap().0)
+            .collect()
     };
     with_space(text, flags, all).unwrap()
 }
@@ -28,7 +30,7 @@ fn drawn(text: &str, flags: &str, count: u64, rows: &Rows) -> Vec<TrialSpec> {
 fn hunted(text: &str, flags: &str, count: usize) -> Vec<TrialSpec> {
     let mut rows = Rows::new();
     let mut next = |space: &Space<'_>, trial: usize| {
-        let (plan, drawn) = draw::trial(space, Seed(trial as u64), &rows, &[]).unwrap();
+        let (plan, drawn) = draw::trial(space, Seed(trial as u64), &rows, &[], &Steering::default()).unwrap();
         rows.insert(trial, Row { drawn, hit: names(&plan), ..Row::example(Ending::Valid, &[]) });
         plan
     };
@@ -202,7 +204,7 @@ fn a_few_trials_of_each_signature_are_kept_and_the_first_of_a_finding_always() {
             fs::write(path(&row).join("plan.json"), r#"{"workload": "set", "seed": 1, "again": ""}"#)
                 .unwrap();
             fs::write(path(&row).join(if trial == 6 { "notes.txt" } else { "setup.log" }), "").unwrap();
-            Retention { folder: folder.path(), bytes_max }.admit(&row, &rows);
+            Retention { folder: folder.path(), bytes_max }.admit(&row, &rows, &[]);
             rows.insert(trial, row);
         }
         rows.retain(|_, row| path(row).exists());
@@ -245,10 +247,11 @@ fn known_findings_and_unknown_trials_lower_a_weight() {
 #[test]
 fn a_hunt_measures_first_and_then_covers_its_faults_and_scenarios() {
     let text = "nemesis = 'partition,kill,pause,clock'";
-    let (first, _) =
-        with_space(text, "", |space| draw::calibration(space, Seed(1), Duration::from_secs(100)))
-            .unwrap()
-            .unwrap();
+    let (first, _) = with_space(text, "", |space| {
+        draw::calibration(space, Seed(1), Duration::from_secs(100), &Steering::default())
+    })
+    .unwrap()
+    .unwrap();
     assert_eq!(names(&first), ["dead-leader", "isolate-leaders"]);
     assert_eq!(first.time_limit.0.as_secs(), 25);
     let trials = hunted(text, "", 16);
@@ -351,4 +354,18 @@ fn the_strict_disk_is_drawn_for_the_disk_faults_of_a_system_that_syncs() {
     for keys in ["nemesis = 'pause,disk'", "nemesis = 'pause,power'\nstrict-disk = false"] {
         assert_eq!(kinds(keys, ""), [(false, false), (true, false)], "{keys}");
     }
+}
+
+#[test]
+fn an_avoided_fault_is_drawn_neither_alone_nor_in_a_scenario() {
+    let steering = Steering { avoided: vec!["kill".into()], runs_to_end: true, is_brief: false };
+    with_space("nemesis = ['kill', 'partition']", "", |space| {
+        let plan = |seed| draw::trial(space, Seed(seed), &Rows::new(), &[], &steering).unwrap().0;
+        let plans = Vec::from_iter((0..20).map(plan));
+        assert!(
+            plans.iter().all(|plan| !plan.has_fault(elenchus_nemeses::FaultName::Kill) && !plan.fail_fast)
+        );
+        assert!(plans.iter().all(TrialSpec::has_faults));
+    })
+    .unwrap();
 }

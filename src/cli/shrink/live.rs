@@ -1,17 +1,21 @@
 //! `elenchus shrink` for a live trial.
 
 use super::ShrinkArgs;
-use crate::cli::broken;
+use crate::campaigns::experiments;
+use crate::campaigns::scheduler::Stop;
+use crate::check::report::cause::Cause;
+use crate::cli::campaign::parallelism;
 use crate::cli::exit::Exit;
+use crate::cli::{broken, cause};
 use crate::files::file;
 use crate::plan::TrialSpec;
 use crate::registry::Registry;
-use crate::reproduce::shrink::live::{self, Budget, Original, Runs, Shrunk, Stop, Tally, Template};
+use crate::reproduce::shrink::live::{self, Budget, Goal, Investigation, Original, Shrunk};
 use crate::store::heal;
+use crate::store::results::index::INDEX;
 use crate::terminal;
 use clap::Args;
 use elenchus_host::shell::quoted;
-use std::path::PathBuf;
 use std::time::Duration;
 
 /// The flags that only apply to live trials.
@@ -43,49 +47,42 @@ impl LiveArgs {
     }
 }
 
-/// An error means that nothing was started.
-/// Shrinks the live trial of this plan.
+/// Shrinks the live trial of this plan. An error means that nothing was started.
 pub(super) fn run(args: &ShrinkArgs, plan: TrialSpec, registry: &Registry) -> Result<Exit, String> {
-    let original = permitted(args, Original::read(plan, &args.folder, args.keep.as_deref())?)?;
-    heal::before_resuming(&args.folder)?;
     let out = args.out.clone().unwrap_or_else(|| args.folder.join(file::SHRUNK));
-    let created = std::fs::create_dir_all(&out).and_then(|()| out.canonicalize());
-    let out: PathBuf = created
-        .map_err(|e| format!("cannot create {}: {e}; choose another location with --out", out.display()))?;
-    live::claim_output(&out)?;
+    let original = match (&args.keep, Cause::read(&out)) {
+        // It goes on where a hunt has stopped.
+        (None, Some(cause)) => Original::of_finding(plan, &args.folder, &cause.signature)?,
+        (keep, _) => Original::read(plan, &args.folder, keep.as_deref())?,
+    };
+    let original = permitted(args, original)?;
+    let parallelism = parallelism(args.jobs, &original.plan)?;
+    heal::before_resuming(&args.folder)?;
+    let out = live::claim_output(&out)?;
     if let Err(e) = heal::link_shrink_runs(&args.folder, &out) {
         let (trial, out) = (args.folder.display(), out.display());
         message!(
             "elenchus: cannot write to {trial}: {e}; if shrinking is killed, run `elenchus heal --store {out}`"
         );
     }
-    let template = Template::new(registry, (&original.plan, &args.folder), &out)?;
-    if !template.differences.is_empty() {
-        message!(
-            "elenchus: note: the runs differ from the trial's plan in {}",
-            template.differences.join(", ")
-        );
-    }
     let time = args.budget.map_or(Duration::from_secs(600), |budget| budget.0);
-    let budget = Budget { time, runs: args.runs, repeat: args.live.repeat.unwrap_or(5) };
-    let repeat = budget.repeat as usize;
-    let mut runs =
-        Runs::open((registry, &original, template), &out, budget, |line| terminal::wrapped("", line))?;
-    terminal::wrapped("", &format!("{original}: {}", original.whole));
-    if let earlier @ 1.. = runs.all().runs {
-        let noun = if earlier == 1 { "run" } else { "runs" };
-        output!("resuming after {earlier} {noun}; to start again, choose another directory with --out");
-    }
-    let shrunk = match live::shrink(&original, &mut runs, &out) {
+    let repeat = args.live.repeat.map_or(Budget::REPEAT, |repeat| repeat as usize);
+    let budget = Budget { time, runs: args.runs, repeat };
+    let mut investigation =
+        Investigation::open(registry, (original, &args.folder), out, Goal::Shortest, budget)?;
+    print_start(&investigation);
+    let stop =
+        experiments::run(registry, &mut investigation, parallelism, |line| terminal::wrapped("", line))?;
+    let shrunk = match live::conclude(&investigation) {
         Ok(shrunk) => shrunk,
         Err(why) => return Ok(broken(&why)),
     };
-    print(registry, &original, &shrunk, &runs.all());
-    Ok(match &runs.stop {
+    print(registry, &investigation, &shrunk);
+    Ok(match stop {
         Some(Stop::Interrupted) => broken("interrupted: the same command resumes"),
         Some(Stop::Failed(why)) => broken(why),
         None => {
-            if !shrunk.is_complete || shrunk.measured.runs < repeat {
+            if !shrunk.cause.is_finished {
                 message!(
                     "elenchus: the budget ran out; run the command again to continue, or with a larger --budget"
                 );
@@ -98,12 +95,7 @@ pub(super) fn run(args: &ShrinkArgs, plan: TrialSpec, registry: &Registry) -> Re
 /// The trial without what the flags do not permit, or an error if it cannot do without.
 fn permitted(args: &ShrinkArgs, mut original: Original) -> Result<Original, String> {
     let plan = &mut original.plan;
-    if args.jobs.is_some_and(|jobs| jobs > 1) {
-        return Err("--jobs: only simulated trials can run in parallel".into());
-    }
-    let has_units = plan.cluster.as_ref().is_some_and(|cluster| cluster.has_units());
-    if (plan.testbed().can().shared || has_units) && !args.live.external {
-        let cluster = if has_units { "systemd units" } else { "an external cluster" };
+    if let (Some(cluster), false) = (live::shared_cluster(plan), args.live.external) {
         return Err(format!(
             "this trial ran on {cluster}, and shrinking would repeat its writes and faults there many times; \
              allow that with --external"
@@ -132,14 +124,33 @@ fn permitted(args: &ShrinkArgs, mut original: Original) -> Result<Original, Stri
     Ok(original)
 }
 
-fn print(registry: &Registry, original: &Original, shrunk: &Shrunk, all: &Tally) {
+fn print_start(investigation: &Investigation) {
+    if let differences @ [_, ..] = investigation.differences() {
+        message!("elenchus: note: the runs differ from the trial's plan in {}", differences.join(", "));
+    }
+    terminal::wrapped("", &format!("{}: {}", investigation.original, investigation.original.whole));
+    if let earlier @ 1.. = investigation.all().runs {
+        let noun = if earlier == 1 { "run" } else { "runs" };
+        output!("resuming after {earlier} {noun}; to start again, choose another directory with --out");
+    }
+}
+
+fn print(registry: &Registry, investigation: &Investigation, shrunk: &Shrunk) {
+    let original = &investigation.original;
     output!();
-    let Some(file) = &shrunk.file else {
+    let Some(campaign) = &shrunk.file else {
+        let all = investigation.all();
         let summary = if all.runs == 0 { "nothing was run".into() } else { all.to_string() };
-        let unfinished = if shrunk.is_complete { "" } else { "; the search is not finished" };
+        let unfinished = if shrunk.cause.is_finished { "" } else { "; the search is not finished" };
         return terminal::wrapped("", &format!("{original}: {summary}{unfinished}"));
     };
-    shrunk.measured.report.iter().for_each(|report| output!("{}", report.display()));
-    output!("run it: {} test {}", registry.program_name(), quoted(&file.to_string_lossy()));
+    cause::print(&shrunk.cause, "");
+    output!();
+    let campaign = quoted(&campaign.to_string_lossy());
+    if let Some(example) = &shrunk.measured.example {
+        output!("{}", example.join(file::REPORT).join(INDEX).display());
+        output!("is it fixed? {} retest {campaign}", registry.program_name());
+    }
+    output!("run it: {} test {campaign}", registry.program_name());
     terminal::wrapped("", &format!("{original} with {}: {}", shrunk.candidate, shrunk.measured));
 }

@@ -28,7 +28,7 @@ pub struct ShrinkArgs {
     /// Maximum number of trials
     #[arg(long, value_name = "N", default_value_t = 1_000_000)]
     runs: u64,
-    /// Parallel simulated trials [default: the number of cores]
+    /// Maximum parallel trials [default: as in a hunt, or the number of cores for a simulated trial]
     #[arg(long, short = 'j', value_name = "N")]
     jobs: Option<usize>,
     /// Violation to preserve, by signature or checker

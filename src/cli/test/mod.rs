@@ -30,7 +30,7 @@ use elenchus_core::figure::Caveat;
 use elenchus_core::verdict::{Validity, Verdict};
 pub(super) use show::{is_routine, print_left_out, print_plan, print_server, print_verdicts, untriggered};
 use std::path::{Path, PathBuf};
-use std::time::SystemTime;
+use std::time::{Instant, SystemTime};
 
 /// The most seeds that `--bug` tries by itself. The help of `--bug` has this number too.
 const BUG_ATTEMPTS: usize = 5;
@@ -122,7 +122,7 @@ pub fn run(args: &TestArgs, registry: &Registry) -> Exit {
         };
         let if_valid = if done + 1 == total { &advice[..] } else { &[] };
         let style = if args.json { Style::Json } else { Style::Text { is_terse, if_valid } };
-        let began = std::time::Instant::now();
+        let began = Instant::now();
         let (exit, error) = one(registry, trial, &folder, &args.store, style);
         let verdicts = || files::read_json::<Verdicts>(&folder.join(file::VERDICTS));
         let lacks_progress =
@@ -130,17 +130,7 @@ pub fn run(args: &TestArgs, registry: &Registry) -> Exit {
         lacking_progress += usize::from(lacks_progress);
         // Another trial may check progress, or has done so.
         let exit = if lacks_progress && lacking_progress < total { Exit::Valid } else { exit };
-        cases.push(TestCase {
-            name: format!("{}.{}", trial.name, trial.workload),
-            seed: trial.seed.0,
-            faults: None,
-            end: exit.into(),
-            is_skipped: false,
-            why: why(&folder, exit, error),
-            remark: remarks(&folder),
-            signatures: verdicts().map(|all| signature::of_trial(&all.verdicts)).unwrap_or_default(),
-            seconds: began.elapsed().as_secs_f64(),
-        });
+        cases.push(case(trial, &folder, (exit, error), began));
         ran.push(folder);
         worst = worst.max(exit);
         if exit != Exit::Valid {
@@ -162,8 +152,29 @@ pub fn run(args: &TestArgs, registry: &Registry) -> Exit {
     args.ci.exit(worst)
 }
 
+/// The result of a trial that began then, for `--junit`.
+pub(super) fn case(
+    trial: &TrialSpec,
+    folder: &Path,
+    (exit, error): (Exit, Option<String>),
+    began: Instant,
+) -> TestCase {
+    let verdicts = files::read_json::<Verdicts>(&folder.join(file::VERDICTS));
+    TestCase {
+        name: format!("{}.{}", trial.name, trial.workload),
+        seed: trial.seed.0,
+        faults: None,
+        end: exit.into(),
+        is_skipped: false,
+        why: why(folder, exit, error),
+        remark: remarks(folder),
+        signatures: verdicts.map(|all| signature::of_trial(&all.verdicts)).unwrap_or_default(),
+        seconds: began.elapsed().as_secs_f64(),
+    }
+}
+
 /// The trials that ran, for `--summary`. Their results are those of the exit code and the JUnit file.
-fn summary(store: &Store, folders: &[PathBuf], cases: &[TestCase]) -> index::campaign::Campaign {
+pub(super) fn summary(store: &Store, folders: &[PathBuf], cases: &[TestCase]) -> index::campaign::Campaign {
     let root = store.root().canonicalize().unwrap_or_default();
     let entry = |(folder, case): (&PathBuf, &TestCase)| index::Entry {
         status: case.end.into(),

@@ -21,6 +21,16 @@ struct Report {
 /// Starts the process of a trial and waits until it ends. Signals that end the program are forwarded to it,
 /// the closing of the terminal only with `with_hangup`. `flags` are further flags of `elenchus trial`.
 pub(crate) fn start(folder: &Path, flags: &[&str], with_hangup: bool) -> Result<(), String> {
+    start_in(folder, flags, with_hangup, None)
+}
+
+/// The same, with another `TMPDIR`.
+pub(crate) fn start_in(
+    folder: &Path,
+    flags: &[&str],
+    with_hangup: bool,
+    temporary: Option<&Path>,
+) -> Result<(), String> {
     let failed = |error: io::Error| format!("cannot start the trial process: {error}");
     let signals = EndSignals::take(with_hangup).map_err(failed)?;
     let mut command = Command::new(program().map_err(failed)?);
@@ -28,6 +38,7 @@ pub(crate) fn start(folder: &Path, flags: &[&str], with_hangup: bool) -> Result<
     command.arg(format!("--status={}", terminal::status_prefix()));
     command.args(previous_isolation().map(|means| format!("--previous-isolation={means}")));
     command.args(terminal::is_shared().then_some("--shared"));
+    command.envs(temporary.map(|directory| ("TMPDIR", directory)));
     terminal::clear_status();
     let mut child = command.stdin(Stdio::null()).stdout(Stdio::piped()).spawn().map_err(failed)?;
     log::debug!("started process {} for {}", child.id(), folder.display());

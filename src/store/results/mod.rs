@@ -3,6 +3,7 @@
 //! The first line of `results.jsonl` identifies the campaign; every trial adds a line when it has ended.
 //! This lets an interrupted campaign resume, and independent shards be merged.
 
+pub(crate) mod causes;
 pub(crate) mod findings;
 pub(crate) mod index;
 pub(crate) mod junit;

@@ -18,8 +18,9 @@ use std::path::{Component, Path, PathBuf};
 /// What a campaign's directory has besides its trials.
 const CAMPAIGN_FILES: [&str; 6] = ["", RESULTS, COVERAGE, INDEX, "merged", "merged/index.html"];
 /// What shrinking adds to a live trial, besides its runs.
-const SHRUNK_FILES: [&str; 6] = [
+const SHRUNK_FILES: [&str; 7] = [
     "shrunk",
+    "shrunk/cause.json",
     "shrunk/runs",
     "shrunk/runs.jsonl",
     "shrunk/shrunk.toml",

@@ -311,7 +311,7 @@ impl Trials for Sweep<'_> {
         if row.is_void() {
             let _ = remove(&self.retention.folder.join(row.directory()), Part::Whole);
         } else {
-            self.retention.admit(row, earlier);
+            self.retention.admit(row, earlier, &[]);
         }
     }
 }

@@ -33,7 +33,7 @@ mod timeline;
 mod wrappers;
 
 pub(crate) use assertions::EVENTS;
-pub(crate) use steps::{REPLICAS, RESTART};
+pub(crate) use steps::{DATA_CHECK, MEMBERS, REPLICAS, RESTART};
 
 use super::{Checked, new};
 use crate::check::log_files::LogFiles;

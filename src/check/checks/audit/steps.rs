@@ -11,8 +11,8 @@ use std::collections::BTreeSet;
 
 pub(crate) const REPLICAS: &str = "replicas";
 pub(crate) const RESTART: &str = "restart";
-pub(super) const MEMBERS: &str = "members";
-pub(super) const DATA_CHECK: &str = "data-check";
+pub(crate) const MEMBERS: &str = "members";
+pub(crate) const DATA_CHECK: &str = "data-check";
 
 pub(super) fn verdicts(trial: &Trial<'_>, record: &AuditRecord, earlier: &[Verdict]) -> Vec<Verdict> {
     let plan = trial.plan;

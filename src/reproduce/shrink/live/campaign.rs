@@ -1,6 +1,7 @@
 //! The campaign file of a candidate: the trial's settings, with other faults and another time limit.
 
 use super::candidate::Candidate;
+use super::reductions::Reduction;
 use super::{old_stores, original};
 use crate::files;
 use crate::plan::{CampaignPlan, SETTINGS, TrialSpec};
@@ -18,31 +19,34 @@ use std::time::Duration;
 
 /// The keys of a plan that are not those of the original, on purpose.
 const REPLACED: &str = "name again build seed server time-limit leave-running nemesis nemesis-named \
-    nemesis-options nemesis-interval drawn schedule scenarios command-faults audit failover-time soft-time-limit";
+    nemesis-options nemesis-interval drawn schedule scenarios command-faults audit failover-time soft-time-limit \
+    fail-fast";
 
 /// The settings that a candidate replaces, and those that have already had their effect on the plan's `cluster`.
 const REMOVED: &str = "seed test-count time-limit leave-running nemesis nemesis-interval schedule scenario \
     scenarios about session-isolation sudo username ssh-private-key strict-host-key-checking failover-time \
-    soft-time-limit";
+    soft-time-limit fail-fast";
 const SETTINGS_BYTES_MAX: u64 = 64 << 20;
 
 /// The campaign of a trial, without its faults and its time limit.
-pub(crate) struct Template<'a> {
-    plan: &'a TrialSpec,
+pub(crate) struct Template {
+    plan: TrialSpec,
     keys: Vec<(String, Value)>,
     /// The keys of the plan that the campaign cannot repeat, as for a trial of an earlier version.
     pub differences: Vec<String>,
+    reductions: Vec<Reduction>,
 }
 
-impl<'a> Template<'a> {
+impl Template {
     /// The campaign of the trial in `directory`. A table model is written into `out`, which is an absolute path.
     pub fn new(
         registry: &Registry,
-        (plan, directory): (&'a TrialSpec, &Path),
+        (plan, directory): (&TrialSpec, &Path),
         out: &Path,
-    ) -> Result<Template<'a>, String> {
+    ) -> Result<Template, String> {
         let resolved = resolved_keys(plan, out)?;
-        let with = |keys| Template { plan, keys, differences: Vec::new() };
+        let with =
+            |keys| Template { plan: plan.clone(), keys, differences: Vec::new(), reductions: Vec::new() };
         let edited = edited_settings(plan, directory, &resolved).map(|keys| with(keys).compared(registry));
         // The plan is what ran and what the user has permitted, so it decides if the two disagree.
         if let Some(Ok(edited)) = edited
@@ -51,24 +55,34 @@ impl<'a> Template<'a> {
             return Ok(edited);
         }
         let mut reversed = with(old_stores::required_keys(registry, plan, resolved));
-        reversed.keys.extend(old_stores::optional_keys(&comparable(plan), &reversed.planned(registry)?));
+        reversed.keys.extend(old_stores::optional_keys(&comparable(plan), &reversed.planned(registry, &[])?));
         reversed.keys.extend(audit_keys(plan));
         reversed.compared(registry)
     }
 
-    /// Finds its differences.
-    fn compared(mut self, registry: &Registry) -> Result<Template<'a>, String> {
-        let (wanted, planned) = (comparable(self.plan), self.planned(registry)?);
+    /// Finds its differences, and the settings that it can do without.
+    fn compared(mut self, registry: &Registry) -> Result<Template, String> {
+        let (wanted, planned) = (comparable(&self.plan), self.planned(registry, &[])?);
         let differs =
             |key: &&String| !REPLACED.split(' ').any(|it| it == *key) && wanted[*key] != planned[*key];
         let keys: BTreeSet<&String> =
             [&wanted, &planned].into_iter().flat_map(|it| it.as_object()).flat_map(Map::keys).collect();
         self.differences = keys.into_iter().filter(differs).cloned().collect();
+        self.reductions = Reduction::all(&self.plan, &self.keys);
+        let is_possible = |name: &String| self.planned(registry, std::slice::from_ref(name)).is_ok();
+        let possible = Vec::from_iter(self.reductions().into_iter().filter(is_possible));
+        self.reductions.retain(|reduction| possible.contains(&reduction.name));
         Ok(self)
     }
 
-    fn planned(&self, registry: &Registry) -> Result<Value, String> {
-        let campaign = Campaign::parse(&self.text(&Candidate::new(1_000, []))).map_err(|e| e.to_string());
+    /// The names of the settings that a candidate can drop.
+    pub(super) fn reductions(&self) -> Vec<String> {
+        self.reductions.iter().map(|reduction| reduction.name.clone()).collect()
+    }
+
+    fn planned(&self, registry: &Registry, dropped: &[String]) -> Result<Value, String> {
+        let campaign = Campaign::parse(&self.text(&Candidate::new(1_000, []).without(dropped)))
+            .map_err(|e| e.to_string());
         let plan =
             campaign.and_then(|it| CampaignPlan::of(registry, &it, 0, None).map_err(|e| e.to_string()));
         plan.map(|plan| comparable(&plan.trials[0]))
@@ -88,8 +102,10 @@ impl<'a> Template<'a> {
         let nemesis = if nemesis == json!({ "faults": "none" }) { json!("none") } else { nemesis };
         let own =
             [("time-limit".to_owned(), json!(span(candidate.limit_ms))), ("nemesis".to_owned(), nemesis)];
-        let (tables, keys): (Vec<_>, Vec<_>) = self
-            .keys
+        let mut reduced = self.keys.clone();
+        let dropped = self.reductions.iter().filter(|reduction| candidate.dropped.contains(&reduction.name));
+        dropped.for_each(|reduction| reduction.apply(&mut reduced));
+        let (tables, keys): (Vec<_>, Vec<_>) = reduced
             .iter()
             .chain(&own)
             .map(|(key, value)| (key, value))
@@ -279,7 +295,7 @@ mod tests {
     }
 
     #[track_caller]
-    fn repeats(registry: &Registry, plan: &TrialSpec, template: &Template<'_>) {
+    fn repeats(registry: &Registry, plan: &TrialSpec, template: &Template) {
         assert!(template.differences.is_empty(), "{}: {:?}", plan.again, template.differences);
         let faults = plan.drawn_faults(false).into_iter().chain(plan.schedule.clone());
         let mut candidate = Candidate::new(plan.time_limit.0.as_millis() as u64, faults);

@@ -1,6 +1,7 @@
 //! A fault schedule with its time limit, and smaller versions of it.
 
 use elenchus_nemeses::TimedFault;
+use std::collections::BTreeSet;
 use std::fmt;
 
 /// Starting the cluster takes about this long, so shorter trials save little and reproduce less often.
@@ -14,6 +15,8 @@ pub(crate) struct Candidate {
     pub limit_ms: u64,
     /// Those nearest to the anomaly come first. All end within the limit.
     pub faults: Vec<TimedFault>,
+    /// The names of the trial's settings that it does without.
+    pub dropped: Vec<String>,
 }
 
 impl Candidate {
@@ -25,24 +28,50 @@ impl Candidate {
             fault.lasts_ms = rounded(fault.lasts_ms).max(STEP_MS).min(limit_ms.checked_sub(fault.at_ms)?);
             (fault.lasts_ms > 0).then_some(fault)
         };
-        Candidate { limit_ms, faults: faults.into_iter().filter_map(fit).collect() }
+        Candidate { limit_ms, faults: faults.into_iter().filter_map(fit).collect(), dropped: Vec::new() }
+    }
+
+    /// The same settings with another length and other faults.
+    fn changed(&self, limit_ms: u64, faults: impl IntoIterator<Item = TimedFault>) -> Candidate {
+        Candidate::new(limit_ms, faults).without(&self.dropped)
+    }
+
+    /// The same trial without these settings.
+    pub fn without(&self, dropped: &[String]) -> Candidate {
+        Candidate { dropped: dropped.to_vec(), ..self.clone() }
+    }
+
+    /// The kinds of its faults, each once.
+    pub fn kinds(&self) -> Vec<String> {
+        let mut known = BTreeSet::new();
+        let names = self.faults.iter().map(|timed| timed.fault.name());
+        names.filter(|name| known.insert(*name)).map(str::to_owned).collect()
+    }
+
+    /// The trials that show whether its faults are needed: of two faults, each lacks one, and otherwise it has none.
+    pub fn controls(&self) -> Vec<Candidate> {
+        match &self.faults[..] {
+            [] => Vec::new(),
+            [one, other] => [other, one].map(|kept| self.with(std::slice::from_ref(kept))).into(),
+            _ => vec![self.with(&[])],
+        }
     }
 
     /// The same trial with other faults.
     pub fn with(&self, faults: &[TimedFault]) -> Candidate {
-        Candidate::new(self.limit_ms, faults.iter().cloned())
+        self.changed(self.limit_ms, faults.iter().cloned())
     }
 
     /// The same trial, which ends earlier.
     pub fn until(&self, limit_ms: u64) -> Candidate {
-        Candidate::new(limit_ms.max(LIMIT_MS_MIN).min(self.limit_ms), self.faults.iter().cloned())
+        self.changed(limit_ms.max(LIMIT_MS_MIN).min(self.limit_ms), self.faults.iter().cloned())
     }
 
     /// The same trial with all times doubled.
     pub fn slowed(&self) -> Candidate {
         let faults =
             self.faults.iter().map(|it| TimedFault::new(it.at_ms * 2, it.lasts_ms * 2, it.fault.clone()));
-        Candidate::new(self.limit_ms * 2, faults)
+        self.changed(self.limit_ms * 2, faults)
     }
 
     /// The periods without a fault: start and end.
@@ -71,7 +100,7 @@ impl Candidate {
         };
         let faults =
             self.faults.iter().map(|it| TimedFault::new(moved(it.at_ms), it.lasts_ms, it.fault.clone()));
-        Candidate::new(self.limit_ms, faults).until(moved(self.limit_ms))
+        self.changed(self.limit_ms, faults).until(moved(self.limit_ms))
     }
 }
 
@@ -85,7 +114,8 @@ impl fmt::Display for Candidate {
             [one, other] => write!(f, "2 faults ({}, {})", named(one), named(other)),
             many => write!(f, "{} faults", many.len()),
         }?;
-        write!(f, " in {}", seconds(self.limit_ms))
+        write!(f, " in {}", seconds(self.limit_ms))?;
+        if self.dropped.is_empty() { Ok(()) } else { write!(f, ", without {}", self.dropped.join(", ")) }
     }
 }
 

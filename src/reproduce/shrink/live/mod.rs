@@ -1,4 +1,4 @@
-//! Reduces a live trial to a campaign file with a few scheduled faults.
+//! Reduces a live trial to a campaign file with a few scheduled faults, and says what causes its violation.
 //!
 //! A live trial cannot be repeated exactly. Each candidate is therefore a campaign file that runs several
 //! times, as `elenchus test` would run it. The runs that select a candidate overestimate how often it
@@ -10,26 +10,38 @@
 //! | `candidate` | a schedule with a time limit, and smaller versions of it |
 //! | `search` | decides which candidates are tried, and how often |
 //! | `campaign`, `old_stores` | turn the trial's settings, or else its plan, and a candidate into a campaign file |
-//! | `runs` | runs campaign files within the budget, and records the outcomes for resuming |
+//! | `reductions` | the settings that a candidate can do without |
+//! | `investigation`, `experiment` | chooses the next run within the budget; carries it out |
+//! | `runs` | records the outcomes for resuming |
+//! | `conclusion` | names the cause, its symptoms, and the log lines that go with it |
 
 mod campaign;
 mod candidate;
+mod conclusion;
+mod experiment;
+mod investigation;
 mod old_stores;
 mod original;
+mod reductions;
 mod runs;
 mod search;
 
-pub(crate) use campaign::Template;
+pub(crate) use experiment::{Experiment, Finished};
+pub(crate) use investigation::{Budget, Investigation};
 pub(crate) use original::Original;
-pub(crate) use runs::{Budget, Runs, Stop, Tally, claim_output};
+pub(crate) use runs::{Tally, claim_output};
+pub(crate) use search::Goal;
 
-use crate::files;
+use crate::check::report;
+use crate::check::report::cause::{CAUSE, Cause};
+use crate::files::{self, file};
+use crate::plan::TrialSpec;
 use crate::settings::toml_text;
 use candidate::Candidate;
 use std::path::{Path, PathBuf};
 
 /// The result, in the output directory.
-const RESULT: &str = "shrunk.toml";
+pub(crate) const RESULT: &str = "shrunk.toml";
 
 /// The result of shrinking.
 pub(crate) struct Shrunk {
@@ -38,8 +50,15 @@ pub(crate) struct Shrunk {
     pub file: Option<PathBuf>,
     /// Its runs after the search.
     pub measured: Tally,
-    /// Whether the budget was enough for the whole search.
-    pub is_complete: bool,
+    pub cause: Cause,
+}
+
+/// What a trial runs on, if that belongs to the user, so that experiments need permission.
+pub(crate) fn shared_cluster(plan: &TrialSpec) -> Option<&'static str> {
+    if plan.cluster.as_ref().is_some_and(|cluster| cluster.has_units()) {
+        return Some("systemd units");
+    }
+    plan.testbed().can().shared.then_some("an external cluster")
 }
 
 /// Moves a result that differs from the new `text` aside, since the user may have tuned it.
@@ -53,21 +72,38 @@ fn keep_earlier(path: &Path, text: &str) -> std::io::Result<()> {
     Ok(())
 }
 
-/// Searches for a small candidate, measures it, and writes its file into `out`.
-pub(crate) fn shrink(original: &Original, runs: &mut Runs<'_>, out: &Path) -> Result<Shrunk, String> {
-    let found = search::search(original, &mut |candidate, nth, result| runs.search(candidate, nth, result));
-    let measured = runs.measure(&found.best);
-    let path = out.join(RESULT);
-    let file = (found.has_reproduced || measured.reproduced > 0).then(|| path.clone());
-    if file.is_some() {
-        let version = original.plan.server.as_ref().and_then(|server| server.version.as_ref());
-        let mut header =
-            vec![format!("{original}: {measured}."), format!("Run it with: elenchus test {RESULT}")];
-        header.extend(version.map(|version| format!("Server of the original trial: {version}")));
-        let text = toml_text::comments(&header) + "\n" + &runs.template.text(&found.best);
-        keep_earlier(&path, &text)
-            .and_then(|()| files::write_verbatim(&path, text.as_bytes()))
-            .map_err(|e| format!("cannot write {}: {e}", path.display()))?;
+/// Writes the best candidate so far and the cause into the investigation's directory, and the cause into the reports.
+pub(crate) fn conclude(investigation: &Investigation) -> Result<Shrunk, String> {
+    let found = investigation.found();
+    let measured = investigation.measured(&found.best);
+    let cause = conclusion::of(investigation, &found);
+    let out = &investigation.out;
+    let unwritable = |name: &str, error| format!("cannot write {}: {error}", out.join(name).display());
+    let file = (found.has_reproduced || measured.reproduced > 0).then(|| out.join(RESULT));
+    if let Some(path) = &file {
+        let text = result(investigation, &found.best, &measured);
+        let written = keep_earlier(path, &text).and_then(|()| files::write_verbatim(path, text.as_bytes()));
+        written.map_err(|error| unwritable(RESULT, error))?;
     }
-    Ok(Shrunk { candidate: found.best, file, measured, is_complete: found.is_complete })
+    files::write_json(&out.join(CAUSE), &cause).map_err(|error| unwritable(CAUSE, error))?;
+    let trial = if out.ends_with(file::SHRUNK) { out.parent() } else { None };
+    for directory in trial.into_iter().chain(measured.example.as_deref()).filter(|it| files::is_trial(it)) {
+        // The earlier report stays, which only lacks the cause.
+        let _ = report::build(directory);
+    }
+    Ok(Shrunk { candidate: found.best, file, measured, cause })
+}
+
+/// The campaign file of the best candidate.
+fn result(investigation: &Investigation, best: &Candidate, measured: &Tally) -> String {
+    let original = &investigation.original;
+    let version = original.plan.server.as_ref().and_then(|server| server.version.as_ref());
+    let mut header = vec![format!("{original}: {measured}."), format!("Run it with: elenchus test {RESULT}")];
+    let mut rate = String::new();
+    if measured.reproduced > 0 {
+        header.push(format!("Find out whether it is fixed with: elenchus retest {RESULT}"));
+        rate = format!("\n[about]\nreproduced = {}\nruns = {}\n", measured.reproduced, measured.runs);
+    }
+    header.extend(version.map(|version| format!("Server of the original trial: {version}")));
+    toml_text::comments(&header) + "\n" + &investigation.template.text(best) + &rate
 }

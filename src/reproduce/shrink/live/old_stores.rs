@@ -10,7 +10,7 @@ use serde_json::{Map, Value, json};
 
 /// Campaign keys that are written only if their default gives another plan, with their places in a plan. The
 /// planner refuses many of them where they have no effect.
-const OPTIONAL: [(&str, &str); 22] = [
+const OPTIONAL: [(&str, &str); 21] = [
     ("protocol-options", "/protocol-options"),
     ("bug", "/bugs"),
     ("trace", "/trace"),
@@ -29,7 +29,6 @@ const OPTIONAL: [(&str, &str); 22] = [
     ("silence-max", "/silence-max"),
     ("check-timeout", "/check-timeout"),
     ("check-memory", "/check-memory"),
-    ("fail-fast", "/fail-fast"),
     ("strict-disk", "/strict-disk"),
     ("rto-min", "/rto-min"),
     ("compress-traces", "/compress-traces"),

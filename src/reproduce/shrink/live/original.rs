@@ -3,7 +3,9 @@
 use super::candidate::Candidate;
 use crate::check::checks::audit;
 use crate::check::judge;
+use crate::check::report::cause::client_doubts;
 use crate::check::signature;
+use crate::check::symptom::{self, WrongData};
 use crate::check::verdicts::Verdicts;
 use crate::files::{self, file};
 use crate::plan::TrialSpec;
@@ -31,6 +33,12 @@ pub(crate) struct Original {
     keeps_class: bool,
     /// The signature that a run must have, if the class has many causes.
     signature: Option<String>,
+    /// The signature that it had in the trial.
+    pub leading_signature: String,
+    /// Where its data is wrong, if the other forms of that count too.
+    wrong_data: Option<WrongData>,
+    /// Why the client may be at fault.
+    pub(super) doubts: Vec<String>,
     /// The faults that it injected, at their real times.
     pub whole: Candidate,
     /// When the violation was first visible; the time limit if only the final checks show it.
@@ -74,20 +82,56 @@ impl Original {
             };
             (fault.at_ms > seen_ms, times.iter().map(distance).min().unwrap_or(distance(&seen_ms)))
         });
-        // This checker's classes describe one violation: a lost write is a stale read, or a value that reappears.
-        let keeps_class = keep
-            .map_or(violation.checker != elenchus_checkers::linearizability::NAME, |keep| keep.contains('/'));
+        let keeps_class = keep.is_none_or(|keep| keep.contains('/'));
         // The signatures of a checker program are only its classes, of which any will then do.
         let class_signature = format!("{}/{}", violation.checker, violation.class);
         let signature = signature.filter(|signature| keeps_class || *signature != class_signature);
-        Ok(Original {
+        let unnamed = violation.class.is_empty().then(|| violation.checker.clone());
+        let leading_signature = signature.clone().or(unnamed).unwrap_or(class_signature);
+        let original = Original {
+            leading_signature,
+            wrong_data: None,
+            doubts: client_doubts(&Vec::from_iter(verdict.cloned())),
             whole: Candidate::new(limit_ms, faults),
             plan,
             violation,
             keeps_class,
             signature,
             seen_ms,
-        })
+        };
+        Ok(if keep.is_none() { original.in_any_form() } else { original })
+    }
+
+    /// The same for the violation that a hunt knows by this signature.
+    pub fn of_finding(plan: TrialSpec, directory: &Path, signature: &str) -> Result<Original, String> {
+        let original = Original::read(plan, directory, Some(signature))?;
+        Ok(Original { leading_signature: signature.into(), ..original }.in_any_form())
+    }
+
+    /// One loss can show as a stale read, a lost write or diverged replicas.
+    fn in_any_form(self) -> Original {
+        match symptom::wrong_data(&self.leading_signature) {
+            None => self,
+            wrong_data => Original { wrong_data, keeps_class: false, signature: None, ..self },
+        }
+    }
+
+    /// For each of these violations that is a form of its own, whether its data is wrong in the other place.
+    pub(super) fn siblings(&self, signatures: &[String]) -> impl Iterator<Item = bool> {
+        let is_elsewhere = |signature: &String| Some(self.wrong_data? != symptom::wrong_data(signature)?);
+        signatures.iter().filter_map(is_elsewhere)
+    }
+
+    /// Whether a run can end at its first wrong answer, because that is a reproduction.
+    pub(super) fn can_end_early(&self) -> bool {
+        let is_allowed = self.plan.testbed().can().fail_fast.is_ok() && self.plan.accept.is_empty();
+        is_allowed && self.wrong_data == Some(WrongData::AtClients)
+    }
+
+    /// The kinds of fault that were injected before the violation.
+    pub(super) fn active_kinds(&self) -> Vec<String> {
+        let earlier = self.whole.faults.iter().filter(|fault| fault.at_ms <= self.seen_ms);
+        self.whole.with(&Vec::from_iter(earlier.cloned())).kinds()
     }
 
     /// Whether this verdict has the same signature, or else a violation of the same checker and, if that matters, class.

@@ -1,14 +1,25 @@
 //! Decides which candidates are tried, and how often.
 //!
-//! The search depends only on the outcomes of its runs, so it resumes by being given them again.
+//! The search depends only on the outcomes of its runs, so it resumes by being given them again. It is repeated after each
+//! run, and lists all that it can use next, so that they can run side by side. Where a candidate has had too few runs, the
+//! search assumes that the others will end alike, and goes on to list those of its later steps.
 
 use super::candidate::Candidate;
 use super::original::Original;
-use crate::reproduce::shrink::ddmin;
+use elenchus_nemeses::TimedFault;
+use std::cmp::Ordering;
 
-/// Runs a candidate for the nth time, and returns whether it reproduced the violation; `None` ends the search.
-/// The last argument is the longest candidate that may have to be measured afterwards.
-pub(super) type Run<'a> = dyn FnMut(&Candidate, usize, &Candidate) -> Option<bool> + 'a;
+/// For each run of a candidate so far, whether it has reproduced the violation.
+pub(super) type Outcomes<'a> = dyn Fn(&Candidate) -> Vec<bool> + 'a;
+
+/// How far the search goes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Goal {
+    /// The faults and the settings that the violation needs.
+    Cause,
+    /// Also the shortest times.
+    Shortest,
+}
 
 /// A candidate is accepted if it has this many reproductions before this many misses.
 type Rule = (usize, usize);
@@ -25,33 +36,63 @@ const IDLE_MS: u64 = 3_000;
 /// Faults and the periods between them are not shortened below this.
 const SHORTEST_MS: u64 = 1_000;
 
+/// How many faults are tried alone, and how many at most are left out one by one.
+const SINGLES_MAX: usize = 3;
+const PARTS_MAX: usize = 6;
+
 /// The state of the search, and its result.
 pub(super) struct Found {
     /// The last accepted candidate, or else the original.
     pub best: Candidate,
+    /// The settings without which the violation did not occur.
+    pub needed: Vec<String>,
     pub has_reproduced: bool,
     pub is_complete: bool,
+    /// The runs that it waits for, the most useful first. Each has its position among those of its candidate.
+    pub wanted: Vec<(Candidate, usize)>,
 }
 
-/// Searches until nothing smaller is accepted, or `run` ends it.
-pub(super) fn search(original: &Original, run: &mut Run<'_>) -> Found {
-    reduce(&original.whole, original.seen_ms, run)
+/// Searches until nothing smaller is accepted, or an outcome is missing. A candidate can drop the `settings`.
+pub(super) fn search(original: &Original, settings: &[String], goal: Goal, outcomes: &Outcomes<'_>) -> Found {
+    reduce((&original.whole, original.seen_ms), settings, goal, outcomes)
 }
 
-fn reduce(whole: &Candidate, seen_ms: u64, run: &mut Run<'_>) -> Found {
-    let mut search =
-        Search { found: Found { best: whole.clone(), has_reproduced: false, is_complete: false }, run };
-    let is_complete = search.all_passes(whole, seen_ms).is_some();
+fn reduce(
+    (whole, seen_ms): (&Candidate, u64),
+    settings: &[String],
+    goal: Goal,
+    outcomes: &Outcomes<'_>,
+) -> Found {
+    let found = Found {
+        best: whole.clone(),
+        needed: Vec::new(),
+        has_reproduced: false,
+        is_complete: false,
+        wanted: Vec::new(),
+    };
+    let mut search = Search { found, outcomes };
+    let has_ended = search.all_passes(whole, seen_ms, settings, goal).is_some();
+    let is_complete = has_ended && search.found.wanted.is_empty();
     Found { is_complete, ..search.found }
 }
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Decision {
+    /// It is accepted, or most of its runs so far have reproduced the violation.
+    Yes,
+    No,
+    ProbablyNo,
+    Open,
+}
+
+/// Each of its steps returns `None` if it has to wait for runs.
 struct Search<'r, 'a> {
     found: Found,
-    run: &'r mut Run<'a>,
+    outcomes: &'r Outcomes<'a>,
 }
 
 impl Search<'_, '_> {
-    fn all_passes(&mut self, whole: &Candidate, seen_ms: u64) -> Option<()> {
+    fn all_passes(&mut self, whole: &Candidate, seen_ms: u64, settings: &[String], goal: Goal) -> Option<()> {
         // Most violations are reliable once their faults are there, so the first pass trusts single runs. If its
         // result was luck, the second pass is stricter. It reuses the runs of the first.
         for rule in [ONCE, MOSTLY] {
@@ -59,8 +100,12 @@ impl Search<'_, '_> {
                 break;
             }
             if self.is_reliable(whole.limit_ms)? {
-                self.shorten_idle_periods()?;
-                return self.shorten_faults();
+                self.drop_settings(settings)?;
+                if goal == Goal::Shortest {
+                    self.shorten_idle_periods()?;
+                    self.shorten_faults()?;
+                }
+                break;
             }
         }
         Some(())
@@ -78,28 +123,46 @@ impl Search<'_, '_> {
 
     /// Returns whether any candidate was accepted.
     fn find_faults(&mut self, whole: &Candidate, seen_ms: u64, rule: Rule) -> Option<bool> {
-        for (start, idle_ms) in starts(whole, seen_ms) {
-            if self.accepts(start.compacted(idle_ms), rule)? {
-                return self.remove_faults(&start, idle_ms, rule).map(|()| true);
+        for starts in [pure_starts(whole, seen_ms), mixed_starts(whole, seen_ms)] {
+            let candidates = Vec::from_iter(starts.iter().map(|(start, idle_ms)| start.compacted(*idle_ms)));
+            if let Some((start, idle_ms)) = starts.get(self.accepts_first(&candidates, rule)?) {
+                return self.remove_faults(start.clone(), *idle_ms, rule).map(|()| true);
             }
         }
         Some(false)
     }
 
-    /// Removes the faults farthest from the anomaly first.
-    fn remove_faults(&mut self, start: &Candidate, idle_ms: u64, rule: Rule) -> Option<()> {
-        let mut is_running = Some(());
-        ddmin::sweep(start.faults.clone(), |fewer| {
-            let candidate = start.with(fewer).compacted(idle_ms);
-            if fewer.is_empty() && candidate.limit_ms <= NO_FAULTS_MS {
-                // The first candidate was at least as long.
-                return Some(false);
+    fn remove_faults(&mut self, mut start: Candidate, idle_ms: u64, rule: Rule) -> Option<()> {
+        loop {
+            let mut smaller = Vec::from_iter(subsets(&start.faults).iter().map(|fewer| start.with(fewer)));
+            // The first candidate had no faults, and was at least as long.
+            smaller.retain(|it| !it.faults.is_empty() || it.compacted(idle_ms).limit_ms > NO_FAULTS_MS);
+            let candidates = Vec::from_iter(smaller.iter().map(|it| it.compacted(idle_ms)));
+            let Some(accepted) = smaller.get(self.accepts_first(&candidates, rule)?) else { return Some(()) };
+            start = accepted.clone();
+        }
+    }
+
+    /// Tries to do without each setting, and then without all that were not needed.
+    fn drop_settings(&mut self, settings: &[String]) -> Option<()> {
+        let best = self.found.best.clone();
+        let earlier = self.found.wanted.len();
+        let alone = Vec::from_iter(settings.chunks(1).map(|one| self.decide(&best.without(one), ONCE)));
+        self.found.wanted[earlier..].sort_by_key(|(_, nth)| *nth);
+        let mut unneeded = Vec::new();
+        for (name, decision) in settings.iter().zip(alone) {
+            match decision {
+                Decision::Open => return None,
+                Decision::Yes => unneeded.push(name.clone()),
+                Decision::No => self.found.needed.push(name.clone()),
+                Decision::ProbablyNo => {}
             }
-            let accepted = self.accepts(candidate, rule);
-            is_running = accepted.map(drop);
-            accepted
-        });
-        is_running
+        }
+        // The last ones lower the load, which is the likeliest to lower the rate too.
+        while !unneeded.is_empty() && !self.accepts(best.without(&unneeded), ALWAYS)? {
+            unneeded.pop();
+        }
+        Some(())
     }
 
     fn shorten_idle_periods(&mut self) -> Option<()> {
@@ -128,36 +191,97 @@ impl Search<'_, '_> {
         Some(())
     }
 
-    /// Runs a candidate until the rule decides, and makes it the best one if it is accepted.
-    fn accepts(&mut self, candidate: Candidate, (hits_min, misses_max): Rule) -> Option<bool> {
-        let (found, mut hits, mut misses) = (&mut self.found, 0, 0);
-        while hits < hits_min && misses < misses_max {
-            let is_best_longer = found.has_reproduced && found.best.limit_ms > candidate.limit_ms;
-            let is_hit =
-                (self.run)(&candidate, hits + misses, if is_best_longer { &found.best } else { &candidate })?;
+    fn accepts(&mut self, candidate: Candidate, rule: Rule) -> Option<bool> {
+        self.accepts_first(&[candidate], rule).map(|position| position == 0)
+    }
+
+    /// Makes the first candidate that the rule accepts the best one. Returns its position, or else their number. While
+    /// it waits for earlier ones, a later one is the best so far.
+    fn accepts_first(&mut self, candidates: &[Candidate], rule: Rule) -> Option<usize> {
+        let earlier = self.found.wanted.len();
+        let mut is_open = false;
+        let position = candidates.iter().position(|candidate| {
+            let decision = self.decide(candidate, rule);
+            is_open |= decision == Decision::Open;
+            decision == Decision::Yes
+        });
+        // Each candidate has its first run before any has its second.
+        self.found.wanted[earlier..].sort_by_key(|(_, nth)| *nth);
+        if let Some(position) = position {
+            self.found.best = candidates[position].clone();
+            self.found.has_reproduced = true;
+        }
+        if is_open { position } else { position.or(Some(candidates.len())) }
+    }
+
+    /// Whether the rule accepts a candidate. If it cannot tell yet, the runs that may decide are wanted.
+    fn decide(&mut self, candidate: &Candidate, (hits_min, misses_max): Rule) -> Decision {
+        let mut hits = 0;
+        let mut misses = 0;
+        for is_hit in (self.outcomes)(candidate) {
             *(if is_hit { &mut hits } else { &mut misses }) += 1;
+            if hits == hits_min || misses == misses_max {
+                return if is_hit { Decision::Yes } else { Decision::No };
+            }
         }
-        if hits == hits_min {
-            (found.best, found.has_reproduced) = (candidate, true);
+        let runs = (hits + misses..).take((hits_min - hits).max(misses_max - misses));
+        self.found.wanted.extend(runs.map(|nth| (candidate.clone(), nth)));
+        match hits.cmp(&misses) {
+            Ordering::Greater => Decision::Yes,
+            Ordering::Equal => Decision::Open,
+            Ordering::Less => Decision::ProbablyNo,
         }
-        Some(hits == hits_min)
     }
 }
 
-/// The candidates to start from, smallest first, each with the length that its idle periods are cut to: no
-/// faults, the 1, 2, 4… nearest to the anomaly, the trial up to the anomaly, and the whole trial.
-fn starts(whole: &Candidate, seen_ms: u64) -> Vec<(Candidate, u64)> {
-    let mut starts = vec![(whole.with(&[]), NO_FAULTS_MS)];
-    if !whole.faults.is_empty() {
-        let earlier = whole.faults.iter().filter(|fault| fault.at_ms <= seen_ms).count().max(1);
-        let counts = (0..).map(|power| 1 << power).take_while(|count| *count < earlier).chain([earlier]);
-        starts.extend(counts.map(|count| (whole.with(&whole.faults[..count]), IDLE_MS)));
-    }
+/// A candidate to start from, with the length that its idle periods are cut to.
+type Start = (Candidate, u64);
+
+/// The faults before the anomaly, nearest first; at least one, if there is any.
+fn earlier(whole: &Candidate, seen_ms: u64) -> &[TimedFault] {
+    let count = whole.faults.iter().filter(|fault| fault.at_ms <= seen_ms).count();
+    &whole.faults[..count.max(1).min(whole.faults.len())]
+}
+
+/// No faults; the fault of each kind that is nearest to the anomaly; and all faults of each kind.
+fn pure_starts(whole: &Candidate, seen_ms: u64) -> Vec<Start> {
+    let earlier = earlier(whole, seen_ms);
+    let of_kind =
+        |kind: &String| Vec::from_iter(earlier.iter().filter(|it| it.fault.name() == kind).cloned());
+    let kinds = Vec::from_iter(whole.with(earlier).kinds().iter().map(of_kind));
+    let nearest = kinds.iter().map(|faults| &faults[..1]);
+    let all = kinds.iter().filter(|faults| faults.len() > 1).map(Vec::as_slice);
+    let with_faults = nearest.chain(all).map(|faults| (whole.with(faults), IDLE_MS));
+    [(whole.with(&[]), NO_FAULTS_MS)].into_iter().chain(with_faults).collect()
+}
+
+/// The 2, 4, 8… faults that are nearest to the anomaly; the trial up to the anomaly; and the whole trial.
+fn mixed_starts(whole: &Candidate, seen_ms: u64) -> Vec<Start> {
+    let earlier = earlier(whole, seen_ms);
+    let counts =
+        (1..).map(|power| 1 << power).take_while(|count| *count < earlier.len()).chain([earlier.len()]);
+    let mut starts = Vec::from_iter(
+        counts.filter(|count| *count > 1).map(|count| (whole.with(&earlier[..count]), IDLE_MS)),
+    );
     starts.extend([
         (whole.until((seen_ms + IDLE_MS).next_multiple_of(1_000)), u64::MAX),
         (whole.clone(), u64::MAX),
     ]);
     starts
+}
+
+/// Fewer faults, the fewest first: the nearest ones alone, each half, and all but one part, beginning with the farthest.
+fn subsets(faults: &[TimedFault]) -> Vec<Vec<TimedFault>> {
+    let count = faults.len();
+    if count == 0 {
+        return Vec::new();
+    }
+    let singles = faults.chunks(1).take(SINGLES_MAX);
+    let halves = faults.chunks(count.div_ceil(2));
+    let part = count.div_ceil(PARTS_MAX);
+    let without = |from: usize| [&faults[..from], &faults[(from + part).min(count)..]].concat();
+    let all = singles.chain(halves).map(<[_]>::to_vec).chain((0..count).step_by(part).rev().map(without));
+    all.filter(|fewer| fewer.len() < count).collect()
 }
 
 #[cfg(test)]
@@ -174,8 +298,55 @@ mod tests {
         candidate.faults.iter().find(|it| it.fault.name() == name).map_or(0, |it| it.lasts_ms)
     }
 
+    type Shows<'s> = &'s mut dyn FnMut(&Candidate, usize) -> bool;
+
+    /// Searches with so many runs at once, until it is complete or has had `rounds_max` rounds. Returns how many it had.
+    fn searched(settings: &[String], (jobs, rounds_max): (usize, usize), shows: Shows<'_>) -> (Found, usize) {
+        let mut runs: Vec<(Candidate, bool)> = Vec::new();
+        for round in 0.. {
+            let outcomes = |candidate: &Candidate| {
+                runs.iter().filter(|run| run.0 == *candidate).map(|run| run.1).collect()
+            };
+            let found = reduce((&whole(), 41_000), settings, Goal::Shortest, &outcomes);
+            if found.is_complete || round == rounds_max {
+                return (found, round);
+            }
+            for (candidate, nth) in found.wanted.into_iter().take(jobs) {
+                if runs.iter().filter(|run| run.0 == candidate).count() == nth {
+                    let is_hit = shows(&candidate, nth);
+                    runs.push((candidate, is_hit));
+                }
+            }
+        }
+        unreachable!()
+    }
+
+    /// The result, which must not depend on the number of jobs.
     fn reduced(mut shows: impl FnMut(&Candidate, usize) -> bool) -> Found {
-        reduce(&whole(), 41_000, &mut |candidate, nth, _| Some(shows(candidate, nth)))
+        let (alone, _) = searched(&[], (1, 1_000), &mut shows);
+        let (parallel, _) = searched(&[], (8, 1_000), &mut shows);
+        assert_eq!(alone.best, parallel.best);
+        alone
+    }
+
+    #[test]
+    fn each_kind_is_tried_alone_and_more_jobs_need_fewer_rounds() {
+        let mut shows = |it: &Candidate, _| lasts(it, "e") > 0;
+        let (found, rounds) = searched(&[], (8, 1_000), &mut shows);
+        assert_eq!(found.best.kinds(), ["e"]);
+        assert!(rounds * 3 < searched(&[], (1, 1_000), &mut shows).1, "{rounds}");
+    }
+
+    #[test]
+    fn only_the_needed_settings_stay() {
+        let settings = ["option", "disk", "clients"].map(str::to_owned);
+        let has = |it: &Candidate, name: &str| it.dropped.iter().all(|dropped| dropped != name);
+        // With fewer clients, it occurs only in every other run.
+        let mut shows =
+            |it: &Candidate, nth: usize| has(it, "option") && (has(it, "clients") || nth.is_multiple_of(2));
+        let (found, _) = searched(&settings, (4, 1_000), &mut shows);
+        assert_eq!(found.needed, ["option"]);
+        assert_eq!(found.best.dropped, ["disk"]);
     }
 
     #[test]
@@ -187,7 +358,7 @@ mod tests {
 
     #[test]
     fn no_faults_are_tried_first() {
-        let found = reduced(|it, _| {
+        let (found, _) = searched(&[], (1, 1_000), &mut |it, _| {
             assert!(it.faults.is_empty());
             true
         });
@@ -221,14 +392,14 @@ mod tests {
     }
 
     #[test]
-    fn the_search_stops_when_it_is_told_to() {
-        for limit in 0..20 {
-            let mut runs = 0;
-            let found = reduce(&whole(), 41_000, &mut |it, _, _| {
-                runs += 1;
-                (runs <= limit).then(|| lasts(it, "a") > 0 && lasts(it, "d") > 0)
-            });
-            assert!(runs == limit + 1 && !found.is_complete && lasts(&found.best, "d") > 0, "{limit}");
+    fn an_unfinished_search_has_a_result_that_shows_the_violation() {
+        for rounds in 0..20 {
+            let (found, _) =
+                searched(&[], (1, rounds), &mut |it, _| lasts(it, "a") > 0 && lasts(it, "d") > 0);
+            assert!(
+                !found.is_complete && lasts(&found.best, "a") > 0 && lasts(&found.best, "d") > 0,
+                "{rounds}"
+            );
         }
     }
 }

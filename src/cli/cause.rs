@@ -1,0 +1,41 @@
+//! Prints the cause of a finding, and the commands that follow it up.
+
+use crate::check::report::cause::Cause;
+use crate::files::file;
+use crate::reproduce::shrink::live::RESULT;
+use crate::store::results::causes::Explanation;
+use crate::store::results::index::INDEX;
+use crate::terminal;
+use elenchus_host::shell::quoted;
+use std::path::Path;
+
+/// Each line begins with `indent`.
+pub(super) fn print(cause: &Cause, indent: &str) {
+    let doubts = cause.doubts.iter().map(|doubt| ("is it real? ", doubt.clone()));
+    let text = [std::slice::from_ref(&cause.headline), &cause.sentences].concat().join(" ");
+    for (label, text) in doubts.chain([("cause: ", text)]) {
+        terminal::wrapped(&format!("{indent}{label}"), &text);
+    }
+}
+
+/// Prints where to read about the finding of a `trial`, and the commands of this `program` for it.
+pub(super) fn print_commands(program: &str, trial: &Path, explanation: Option<&Explanation>) {
+    let word = |path: &Path| quoted(&path.to_string_lossy());
+    let example = explanation.and_then(|it| Some(it.out.join(it.cause.example.as_ref()?)));
+    let shown = example.as_deref().unwrap_or(trial);
+    let report = shown.join(file::REPORT).join(INDEX);
+    if report.is_file() {
+        output!("  report: {}", report.display());
+    }
+    match explanation {
+        Some(Explanation { cause, out, .. }) if cause.is_finished && cause.reduced.reproduced > 0 => {
+            output!("  is it fixed? {program} retest {}", word(&out.join(RESULT)));
+        }
+        Some(Explanation { cause, .. }) if cause.is_finished => {}
+        Some(Explanation { out, .. }) if !out.ends_with(file::SHRUNK) => {
+            output!("  find its cause: {program} shrink {} --out {}", word(trial), word(out));
+        }
+        _ => output!("  find its cause: {program} shrink {}", word(trial)),
+    }
+    output!("  bundle it: {program} report --bundle {}", word(shown));
+}

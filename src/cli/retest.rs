@@ -1,0 +1,143 @@
+//! `elenchus retest`: runs a reduced campaign often enough to say whether its bug is fixed.
+
+use super::ci::CiArgs;
+use super::exit::Exit;
+use super::test::{self, Style};
+use super::{Ended, PlanArgs, StoreArgs, fresh_seed, usage};
+use crate::check::report::cause::Rate;
+use crate::files::{file, utc};
+use crate::preflight::setup::{Reach, Setup};
+use crate::registry::Registry;
+use crate::reproduce::shrink::live::RESULT;
+use crate::store::results::index::INDEX;
+use crate::store::results::junit::TestCase;
+use crate::terminal;
+use clap::Args;
+use std::path::PathBuf;
+use std::time::{Instant, SystemTime};
+
+/// It runs until a bug that is still there would have passed all trials at most so often…
+const CHANCE_MAX: f64 = 0.01;
+/// …and gives up after so many trials without a verdict.
+const UNDECIDED_MAX: usize = 3;
+
+/// Arguments of `retest`.
+#[derive(Debug, Args)]
+pub struct RetestArgs {
+    #[command(flatten)]
+    pub(super) plan: PlanArgs,
+    #[command(flatten)]
+    store: StoreArgs,
+    #[command(flatten)]
+    ci: CiArgs,
+}
+
+/// Runs trials until one fails, or enough have passed.
+pub fn run(args: &RetestArgs, registry: &Registry) -> Ended {
+    let setup = args.plan.setup(registry, Reach::Hosts).map_err(usage)?;
+    let rate = measured_rate(args, &setup).map_err(usage)?;
+    let needed = (1..).find(|passes| chance(rate, *passes) <= CHANCE_MAX).expect("the chance falls to zero");
+    output!("it occurred in {} of {} runs, so {needed} trials must pass", rate.reproduced, rate.runs);
+    elenchus_host::signals::ignore_hangup();
+    let mut cases: Vec<TestCase> = Vec::new();
+    let mut directories = Vec::new();
+    let mut undecided = 0;
+    let exit = loop {
+        let (exit, case, directory) = trial(args, &setup, registry).map_err(usage)?;
+        let why = if exit == Exit::Valid { "no violation found" } else { &case.why };
+        let word = format!("{:?}", case.end);
+        terminal::verdict(case.end, ["", &word, " "], &format!("seed {}: {why}", case.seed));
+        undecided += usize::from(exit == Exit::Unknown);
+        let is_skipped = exit == Exit::Unknown && undecided < UNDECIDED_MAX;
+        if !is_skipped {
+            cases.push(case);
+            directories.push(directory);
+        }
+        if exit != Exit::Valid && !is_skipped || cases.len() == needed {
+            break exit;
+        }
+    };
+    print_conclusion(exit, chance(rate, needed), &directories);
+    args.ci.write_junit(&cases);
+    args.ci.write_summary(|| test::summary(&args.store.store(), &directories, &cases));
+    Ok(args.ci.exit(exit))
+}
+
+fn measured_rate(args: &RetestArgs, setup: &Setup<'_>) -> Result<Rate, String> {
+    let campaign = setup.campaign();
+    if campaign.test_count.is_some() || campaign.seed.is_some() || campaign.leave_running {
+        return Err("`retest` chooses its own trials; remove `test-count`, `seed` and `leave-running`".into());
+    }
+    let file = args.plan.file.as_ref().map_or("this campaign".into(), |file| file.display().to_string());
+    match campaign.about.as_ref().and_then(|about| about.reproduced.zip(about.runs)) {
+        Some((reproduced, runs)) if (1..=runs).contains(&reproduced) => {
+            Ok(Rate { reproduced: reproduced.into(), runs: runs.into() })
+        }
+        Some(_) => Err(format!("{file}: `about.reproduced` must be from 1 to `about.runs`")),
+        None => Err(format!(
+            "{file} does not say how often its violation occurs; give the {RESULT} that a hunt or `shrink` has written"
+        )),
+    }
+}
+
+/// The probability of so many passes in a row if nothing has changed. The rate is only an estimate, so this averages over
+/// all rates that fit its runs (Laplace's rule of succession).
+fn chance(Rate { reproduced, runs }: Rate, passes: usize) -> f64 {
+    (0..passes)
+        .map(|earlier| (runs - reproduced + 1 + earlier) as f64 / (runs + 2 + earlier) as f64)
+        .product()
+}
+
+fn trial(
+    args: &RetestArgs,
+    setup: &Setup<'_>,
+    registry: &Registry,
+) -> Result<(Exit, TestCase, PathBuf), String> {
+    let plan = setup.runnable_plan(fresh_seed())?;
+    let trial = &plan.trials[0];
+    let directory = test::prepare(
+        &args.store.store(),
+        &plan,
+        trial,
+        setup.source.text(),
+        &utc::basic(SystemTime::now()),
+    )?;
+    let began = Instant::now();
+    let (exit, error) = test::one(registry, trial, &directory, &args.store, Style::Quiet);
+    Ok((exit, test::case(trial, &directory, (exit, error), began), directory))
+}
+
+fn print_conclusion(exit: Exit, chance: f64, directories: &[PathBuf]) {
+    let (word, meaning) = match exit {
+        Exit::Valid => {
+            let passes = directories.len();
+            let percent = chance * 100.0;
+            (
+                "Valid",
+                format!(
+                    "{passes} trials in a row passed, which has a chance of {percent:.1}% with the bug still there."
+                ),
+            )
+        }
+        Exit::Invalid => ("Invalid", "the campaign still finds a violation.".into()),
+        _ => ("Unknown", "too few trials had a verdict; see above.".into()),
+    };
+    let report = directories.last().map(|last| last.join(file::REPORT).join(INDEX));
+    output!();
+    if let Some(report) = report.filter(|report| report.is_file()) {
+        output!("{}", report.display());
+    }
+    terminal::verdict(exit, ["", word, ": "], &meaning);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_rarer_bug_needs_more_passes() {
+        let needed =
+            |reproduced, runs| (1..).find(|passes| chance(Rate { reproduced, runs }, *passes) <= CHANCE_MAX);
+        assert_eq!([needed(5, 5), needed(2, 3), needed(1, 5)], [Some(4), Some(11), Some(50)]);
+    }
+}

@@ -1,0 +1,260 @@
+//! Puts the outcomes of an investigation into words. It names a fault as the cause only if a control lacks the violation.
+
+use super::candidate::Candidate;
+use super::experiment::Purpose;
+use super::investigation::Investigation;
+use super::reductions::STRICT_DISK_NAME;
+use super::runs::{Outcome, Record, Tally};
+use super::search::Found;
+use crate::check::log_kinds::{self, Kind, Line};
+use crate::check::report::cause::{Cause, RUNS, Rate, VERSION, client_doubts};
+use crate::check::report::folder::Folder;
+use crate::check::report::{escape, faults, timeline};
+use crate::check::symptom;
+use elenchus_core::crash_point::CRASH_POINT;
+use elenchus_core::fault_log;
+use elenchus_core::note::NoteKind;
+use elenchus_core::threads::THREADS;
+use elenchus_core::time::Time;
+use elenchus_nemeses::{FaultKind, Selection};
+use std::collections::BTreeSet;
+use std::path::Path;
+
+/// A fault is the cause if chance alone would put all reproductions among its runs at most so often (Fisher's exact test).
+const CHANCE_MAX: f64 = 0.1;
+const TIMELINE_LINES_MAX: usize = 12;
+const LOG_LINES_MAX: usize = 3;
+const LOG_CHARS_MAX: usize = 160;
+/// So many failing runs, and so many passing ones, must have logs to compare.
+const COMPARED_MIN: usize = 2;
+/// A fault also causes harmless lines, so those with one of these words go first.
+const ALARMING_WORDS: &str =
+    "panic fatal error warn fail skip discard drop ignor truncat corrupt invalid missing";
+
+/// What an investigation has shown so far.
+pub(super) fn of(investigation: &Investigation, found: &Found) -> Cause {
+    let original = &investigation.original;
+    let measured = investigation.measured(&found.best);
+    let controls =
+        Vec::from_iter(found.best.controls().iter().map(|control| investigation.measured(control)));
+    let mut counts = [&measured].into_iter().chain(controls.iter().filter(|_| measured.reproduced > 0));
+    let mut cause = Cause {
+        version: VERSION,
+        signature: original.leading_signature.clone(),
+        symptoms: symptoms(investigation, &found.best),
+        is_finished: found.is_complete && counts.all(|tally| tally.runs >= investigation.budget.repeat),
+        reduced: measured.rate(),
+        controls: controls.iter().map(Tally::rate).collect(),
+        needed_settings: found.needed.clone(),
+        ..Cause::default()
+    };
+    cause.needs = needs(&found.best, cause.reduced, &cause.controls);
+    cause.headline = headline(&cause, &original.active_kinds());
+    cause.doubts = [original.doubts.clone(), doubts(&cause)].concat();
+    if measured.runs > 0 {
+        cause.sentences.push(counts_of(&found.best, &cause));
+    }
+    cause.sentences.extend(settings(&cause, &found.best, &original.active_kinds()));
+    if let Some(example) = &measured.example {
+        add_example(&mut cause, investigation, &found.best, example);
+    }
+    cause
+}
+
+/// The kinds of fault that the violation needs, if the runs establish that.
+fn needs(best: &Candidate, reduced: Rate, controls: &[Rate]) -> Option<Vec<String>> {
+    let is_decisive = |control: &Rate| control.reproduced == 0 && chance(reduced, control.runs) <= CHANCE_MAX;
+    let occurs_without_faults = match controls {
+        [] => reduced.reproduced > 0,
+        [control] => control.reproduced > 0,
+        _ => false,
+    };
+    if occurs_without_faults {
+        return Some(Vec::new());
+    }
+    (reduced.reproduced > 0 && controls.iter().all(is_decisive)).then(|| best.kinds())
+}
+
+/// The probability that so many runs of a control would have none of the reproductions, if the fault made no difference.
+fn chance(reduced: Rate, control_runs: usize) -> f64 {
+    let share = |taken: usize| (reduced.runs - taken) as f64 / (reduced.runs + control_runs - taken) as f64;
+    (0..reduced.reproduced).map(share).product()
+}
+
+/// The investigated signature, and those that the reduced campaign has too and its controls lack.
+fn symptoms(investigation: &Investigation, best: &Candidate) -> Vec<String> {
+    let own = &investigation.original.leading_signature;
+    let measured = |candidate: &Candidate| investigation.recorded(&Purpose::of_measurement(candidate));
+    let controls = Vec::from_iter(best.controls().iter().flat_map(measured));
+    let occurs_alone = |other: &String| {
+        controls.iter().any(|run| !investigation.is_reproduction(run) && run.signatures.contains(other))
+    };
+    let mut symptoms = vec![own.clone()];
+    for run in measured(best).filter(|run| investigation.is_reproduction(run)) {
+        for other in &run.signatures {
+            if symptom::may_accompany(own, other, run.is_node_down)
+                && !occurs_alone(other)
+                && !symptoms.contains(other)
+            {
+                symptoms.push(other.clone());
+            }
+        }
+    }
+    symptoms
+}
+
+fn headline(cause: &Cause, active: &[String]) -> String {
+    let clause = symptom::clause(&cause.symptoms);
+    match cause.needs.as_deref() {
+        Some([]) => format!("{clause}, which needs no fault."),
+        Some([kind]) => format!("{clause} after the fault `{kind}`."),
+        Some(kinds) => format!("{clause} after the faults {}.", list(&quoted(kinds))),
+        None if active.is_empty() => format!("{clause}. The trial had no fault."),
+        None => format!("{clause}. The cause is not established; the trial had {}.", list(&quoted(active))),
+    }
+}
+
+fn counts_of(best: &Candidate, cause: &Cause) -> String {
+    let count = |rate: &Rate| format!("{} of {}", rate.reproduced, rate.runs);
+    let reduced = count(&cause.reduced);
+    let faults = match &best.faults[..] {
+        [] => return format!("It occurred in {reduced} runs without any fault."),
+        [one] => format!("one `{}`", one.fault.name()),
+        many => format!("{} faults", many.len()),
+    };
+    let controls = match (&best.faults[..], &cause.controls[..]) {
+        (_, [first, ..]) if first.runs == 0 => String::new(),
+        ([_], [control]) => format!("; without it, in {}", count(control)),
+        (_, [control]) => format!("; without them, in {}", count(control)),
+        (faults, controls) => {
+            let each = faults.iter().zip(controls);
+            each.map(|(timed, control)| format!("; without `{}`, in {}", timed.fault.name(), count(control)))
+                .collect()
+        }
+    };
+    format!("With {faults}, it occurred in {reduced} runs{controls}.")
+}
+
+/// What else it needs, and what the trial had besides.
+fn settings(cause: &Cause, best: &Candidate, active: &[String]) -> Vec<String> {
+    let Some(needs) = &cause.needs else { return Vec::new() };
+    let other_kinds = Vec::from_iter(active.iter().filter(|kind| !needs.contains(kind)).cloned());
+    let unneeded = [quoted(&other_kinds), best.dropped.clone()].concat();
+    let lists = [("It needs", &cause.needed_settings), ("It also occurs without", &unneeded)];
+    let sentences = lists.into_iter().filter(|(_, names)| !names.is_empty());
+    sentences.map(|(start, names)| format!("{start} {}.", list(names))).collect()
+}
+
+/// What it needs that a system may not have promised to tolerate.
+fn doubts(cause: &Cause) -> Vec<String> {
+    let is_beyond = |name: &&String| {
+        let mut kinds = FaultKind::builtin().filter(|kind| kind.as_str() == *name);
+        kinds.any(|kind| kind.definition().selection == Selection::BeyondAssumptions)
+    };
+    let faults = cause.needs.iter().flatten().filter(is_beyond).map(|kind| format!("the fault `{kind}`"));
+    let disk = cause.needed_settings.iter().filter(|name| *name == STRICT_DISK_NAME).cloned();
+    let doubt = |what| {
+        format!("it needs {what}, which many systems do not promise to tolerate; check whether yours does")
+    };
+    faults.chain(disk).map(doubt).collect()
+}
+
+/// Adds what one run of the reduced campaign shows.
+fn add_example(cause: &mut Cause, investigation: &Investigation, best: &Candidate, example: &Path) {
+    let Ok(folder) = Folder::read(example) else { return };
+    cause.example = example.file_name().map(|name| format!("{RUNS}/{}", name.display()));
+    cause.timeline = timeline::of(&folder, TIMELINE_LINES_MAX);
+    if investigation.original.doubts.is_empty() {
+        cause.doubts.splice(..0, client_doubts(&folder.verdicts));
+    }
+    let aimed = faults::rows(&folder).into_iter().filter(|row| [CRASH_POINT, THREADS].contains(&&*row.fault));
+    let place = |row: faults::FaultRow| {
+        format!("In one run, `{}` did this: {}.", row.fault, escape::shorten(&row.proof, 2 * LOG_CHARS_MAX))
+    };
+    cause.sentences.extend(aimed.take(2).map(place));
+
+    let lines = telling_lines(investigation, best, example);
+    let logged = lines.iter().filter_map(|line| Some((line.time?, line.instance.to_string())));
+    if let Some((time, node)) = logged.chain(first_sign(&folder, &cause.signature)).min() {
+        cause
+            .sentences
+            .push(format!("The first sign in one run is on {node}, at {:.1} s.", time.as_secs_f64()));
+    }
+    let quote =
+        |line: &Line| format!("`{}` on {}", escape::shorten(&line.text, LOG_CHARS_MAX), line.instance);
+    if !lines.is_empty() {
+        cause
+            .sentences
+            .push(format!("Only the failing runs log {}.", list(&Vec::from_iter(lines.iter().map(quote)))));
+    }
+}
+
+/// When and where the history shows the violation: a wrong answer, or an exit.
+fn first_sign(folder: &Folder, signature: &str) -> Option<(Time, String)> {
+    let verdict = folder.verdicts.iter().find(|verdict| verdict.checker == symptom::checker(signature))?;
+    let blamed = verdict.anomalies.iter().flat_map(|anomaly| &anomaly.operations).filter(|it| it.guilty);
+    let answers = blamed.filter_map(|it| Some((it.ended?, verdict.node_of(it)?.to_owned())));
+    let notes = fault_log::notes(&folder.history);
+    let failures = notes.iter().filter(|note| note.is(NoteKind::Exit) || note.is(NoteKind::ShutdownHang));
+    answers
+        .min()
+        .or_else(|| failures.filter_map(|note| Some((note.time, note.field("node")?.to_owned()))).next())
+}
+
+/// The first lines of those kinds that every reproduction of the reduced campaign has logged, and no passing run.
+fn telling_lines(investigation: &Investigation, best: &Candidate, example: &Path) -> Vec<Line> {
+    let kinds = |run: &Record| run.log_kinds.clone().map(BTreeSet::<Kind>::from_iter);
+    let measured = investigation.recorded(&Purpose::of_measurement(best));
+    let failing = Vec::from_iter(measured.filter(|run| investigation.is_reproduction(run)).filter_map(kinds));
+    let has_passed =
+        |run: &&Record| run.outcome == Outcome::NotReproduced && !investigation.is_reproduction(run);
+    let passing = Vec::from_iter(investigation.records().filter(has_passed).filter_map(kinds));
+    if failing.len() < COMPARED_MIN || passing.len() < COMPARED_MIN {
+        return Vec::new();
+    }
+    let mut lines = log_kinds::of(example, &investigation.original.plan.instances()).unwrap_or_default();
+    lines.retain(|kind, _| {
+        failing.iter().all(|run| run.contains(kind)) && !passing.iter().any(|run| run.contains(kind))
+    });
+    let is_harmless =
+        |line: &Line| !ALARMING_WORDS.split(' ').any(|word| line.text.to_lowercase().contains(word));
+    let mut lines = Vec::from_iter(lines.into_values());
+    if !lines.iter().all(is_harmless) {
+        lines.retain(|line| !is_harmless(line));
+    }
+    lines.sort_by_key(|line| (line.time.is_none(), line.time, line.offset));
+    lines.truncate(LOG_LINES_MAX);
+    lines
+}
+
+fn quoted(names: &[String]) -> Vec<String> {
+    names.iter().map(|name| format!("`{name}`")).collect()
+}
+
+fn list(items: &[String]) -> String {
+    match items {
+        [others @ .., last] if !others.is_empty() => format!("{} and {last}", others.join(", ")),
+        _ => items.concat(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::candidate::tests::candidate;
+    use super::*;
+
+    #[test]
+    fn a_fault_is_the_cause_only_if_enough_runs_without_it_have_passed() {
+        let rate = |reproduced, runs| Rate { reproduced, runs };
+        let one = candidate(9, &[("a", 3, 3)]);
+        assert_eq!(needs(&one, rate(3, 5), &[rate(0, 5)]), Some(vec!["a".into()]));
+        assert_eq!(needs(&one, rate(2, 5), &[rate(0, 5)]), None);
+        assert_eq!(needs(&one, rate(5, 5), &[rate(0, 0)]), None);
+        assert_eq!(needs(&one, rate(5, 5), &[rate(1, 5)]), Some(Vec::new()));
+
+        let two = candidate(9, &[("a", 3, 3), ("b", 4, 1)]);
+        assert_eq!(needs(&two, rate(5, 5), &[rate(0, 5), rate(0, 5)]), Some(vec!["a".into(), "b".into()]));
+        assert_eq!(needs(&two, rate(5, 5), &[rate(0, 5), rate(1, 5)]), None);
+        assert_eq!(needs(&candidate(9, &[]), rate(0, 5), &[]), None);
+    }
+}

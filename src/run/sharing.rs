@@ -1,0 +1,186 @@
+//! How many live trials may run at once. Two clusters that share a file would each seem to lose data, so those of a
+//! user's own system run side by side only while they are seen to share nothing.
+
+use super::launch::{carry_out_traced, process};
+use crate::plan::{Testbed, TrialSpec};
+use crate::registry::Registry;
+use elenchus_core::fault_traits::Trait;
+use elenchus_host::sharing::{self, Sharing};
+use elenchus_nemeses::FaultKind;
+use std::fs::Permissions;
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
+
+/// A live trial mostly waits. The load decides how many of these really run.
+const JOBS_PER_CORE: usize = 4;
+/// Many trials of an application wait for a deadline of its test.
+const APPLICATION_JOBS_PER_CORE: usize = 10;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Independence {
+    /// The user or the catalogue vouches for it.
+    Given,
+    Unproven,
+    Observed,
+    Refuted,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Parallelism {
+    jobs: usize,
+    independence: Independence,
+}
+
+impl Parallelism {
+    pub fn given(jobs: usize) -> Parallelism {
+        Parallelism { jobs, independence: Independence::Given }
+    }
+
+    /// The default for trials like this one. It says why if they could run side by side, and will not.
+    pub fn of(plan: &TrialSpec) -> Parallelism {
+        if obstacle(plan).is_some() || plan.testbed() == Testbed::Memory {
+            return Parallelism::given(1);
+        }
+        let per_core = if plan.application.is_some() { APPLICATION_JOBS_PER_CORE } else { JOBS_PER_CORE };
+        let jobs = per_core * std::thread::available_parallelism().map_or(1, usize::from);
+        if plan.testbed().can().protocols
+            || plan.server.as_ref().is_some_and(|server| server.system.is_some())
+        {
+            return Parallelism::given(jobs);
+        }
+        let doubt = if plan.testbed() != Testbed::Local || plan.application.is_some() {
+            "what their processes write cannot be observed"
+        } else if plan.checkers.iter().any(|checker| !checker.live) {
+            "what their checker programs write is not observed"
+        } else {
+            return Parallelism { jobs, independence: Independence::Unproven };
+        };
+        message!("note: trials run one at a time, because {doubt}; if they share nothing, use --jobs");
+        Parallelism::given(1)
+    }
+
+    /// The most trials that may ever run at once.
+    pub fn jobs_max(self) -> usize {
+        self.jobs
+    }
+
+    /// The most that may run now.
+    pub fn jobs(self) -> usize {
+        if self.is_unproven() || self.is_refuted() { 1 } else { self.jobs }
+    }
+
+    pub fn is_unproven(self) -> bool {
+        self.independence == Independence::Unproven
+    }
+
+    /// The watch for the next trial.
+    pub fn watch(self) -> Watch {
+        Watch {
+            is_wanted: matches!(self.independence, Independence::Unproven | Independence::Observed),
+            is_beside_others: self.jobs() > 1,
+            seen: Sharing::Unobserved,
+        }
+    }
+
+    /// Takes note of what a trial has shared. Returns whether another trial may have caused its result.
+    pub fn learn(&mut self, watch: &Watch) -> bool {
+        match &watch.seen {
+            Sharing::Nothing if self.is_unproven() => self.independence = Independence::Observed,
+            Sharing::Something(what) if !self.is_refuted() => {
+                self.independence = Independence::Refuted;
+                let what = crate::terminal::in_line(what);
+                message!(
+                    "note: trials run one at a time, because {what}; if they can share that, use --jobs"
+                );
+            }
+            _ => {}
+        }
+        self.is_refuted() && watch.is_beside_others
+    }
+
+    fn is_refuted(self) -> bool {
+        self.independence == Independence::Refuted
+    }
+}
+
+/// Why trials like this one can never run side by side.
+pub(crate) fn obstacle(plan: &TrialSpec) -> Option<&'static str> {
+    if plan.port_base.is_some() {
+        Some("the trials share the ports from `port-base`")
+    } else if plan.leave_running {
+        Some("with `leave-running` the trials wait for Ctrl-C")
+    } else {
+        plan.testbed().can().parallel.err()
+    }
+}
+
+/// The faults with which a trial cannot be watched, because they intercept system calls themselves.
+pub(crate) fn unwatchable_faults() -> Vec<String> {
+    Trait::NeedsDisk.faults().chain([FaultKind::Connections.as_str()]).map(str::to_owned).collect()
+}
+
+/// Observes one trial, if that is wanted and possible.
+#[derive(Debug, Default)]
+pub(crate) struct Watch {
+    is_wanted: bool,
+    is_beside_others: bool,
+    seen: Sharing,
+}
+
+impl Watch {
+    /// As [`carry_out_traced`]. A trial that may get neighbours has its own `TMPDIR`.
+    pub fn carry_out(
+        &mut self,
+        registry: &Registry,
+        plan: &TrialSpec,
+        directory: &Path,
+        is_traced: bool,
+    ) -> Result<(), String> {
+        if !self.is_wanted {
+            return carry_out_traced(registry, plan, directory, is_traced);
+        }
+        // A directory in the trial's own would have too long a path for a Unix socket.
+        let temporary = temporary_directory().map_err(|error| format!("cannot create a TMPDIR: {error}"))?;
+        let run = || process::start_in(directory, &[], false, Some(temporary.path()));
+        let ended = if plan.needs_disks() || plan.disrupts_connections() {
+            run()
+        } else {
+            let own = [directory, temporary.path()].map(|path| path.canonicalize().unwrap_or(path.into()));
+            let (ended, seen) = sharing::watch(&own, run);
+            // A trial that has failed may not have come to its writes.
+            if ended.is_ok() || seen != Sharing::Nothing {
+                self.seen = seen;
+            }
+            ended
+        };
+        ended.inspect_err(|_| super::redact::trial(plan, directory))
+    }
+}
+
+/// Nodes may run as other users.
+fn temporary_directory() -> std::io::Result<tempfile::TempDir> {
+    let directory = tempfile::Builder::new().prefix("elenchus-").tempdir()?;
+    std::fs::set_permissions(directory.path(), Permissions::from_mode(0o1777))?;
+    Ok(directory)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn trials_run_side_by_side_from_the_first_clean_one_until_any_shares_something() {
+        let mut parallelism = Parallelism { jobs: 8, independence: Independence::Unproven };
+        let having = |seen, watch| Watch { seen, ..watch };
+        assert!(!parallelism.learn(&parallelism.watch()));
+        assert_eq!(parallelism.jobs(), 1);
+        assert!(!parallelism.learn(&having(Sharing::Nothing, parallelism.watch())));
+        assert_eq!(parallelism.jobs(), 8);
+
+        let neighbour = having(Sharing::Nothing, parallelism.watch());
+        assert!(parallelism.learn(&having(Sharing::Something("a".into()), parallelism.watch())));
+        assert!(parallelism.learn(&neighbour), "it ran beside the one that shared");
+        assert_eq!(parallelism.jobs(), 1);
+        assert!(!parallelism.learn(&parallelism.watch()));
+    }
+}
