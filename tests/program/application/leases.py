@@ -16,8 +16,8 @@ done = set()
 
 
 def take(lease):
-    for job in due:
-        if due[job] <= time.monotonic():
+    for job, moment in due.items():
+        if moment <= time.monotonic():
             due[job] = time.monotonic() + lease
             return job
     return ""

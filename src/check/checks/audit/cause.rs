@@ -22,9 +22,11 @@ static HELPER: LazyLock<Regex> = LazyLock::new(|| regex(&[HELPER_FRAMES]));
 static JAVA_MISTAKE: LazyLock<Regex> = LazyLock::new(|| regex(&[JAVA_MISTAKES]));
 static PYTHON_MISTAKE: LazyLock<Regex> =
     LazyLock::new(|| regex(&[r"^(Type|Attribute|Name|UnboundLocal)Error\b"]));
-/// `fetch` reports a lost connection as a `TypeError`.
 static NODE_JS_MISTAKE: LazyLock<Regex> = LazyLock::new(|| regex(&[r"^(Type|Reference|Range)Error\b"]));
-static NODE_JS_FETCH: LazyLock<Regex> = LazyLock::new(|| regex(&[r"^TypeError: (fetch failed|terminated)"]));
+static LOGGED_NODE_JS_MISTAKE: LazyLock<Regex> =
+    LazyLock::new(|| regex(&[r"(^|\s)(Type|Reference|Range)Error: "]));
+/// `fetch` reports a lost connection as a `TypeError`.
+static NODE_JS_FETCH: LazyLock<Regex> = LazyLock::new(|| regex(&[r"\bTypeError: (fetch failed|terminated)"]));
 static NODE_JS_ERROR: LazyLock<Regex> = LazyLock::new(|| regex(&[r"^\w*Error\b"]));
 static NODE_JS_FRAME: LazyLock<Regex> = LazyLock::new(|| regex(&[r"^    at (?:async )?([\w.$<>]+) [(\[]"]));
 static CLEARED: LazyLock<Regex> = LazyLock::new(|| regex(&[CLEARED_SOCKET]));
@@ -111,7 +113,17 @@ impl Cause {
         let is_of_java =
             self.errors().any(|line| JAVA_MISTAKE.is_match(line)) && !CLEARED.is_match(&self.place);
         let is_named = PYTHON_MISTAKE.is_match(&self.quote) || NODE_JS_MISTAKE.is_match(&self.quote);
-        self.class == "exception" && (is_of_java || is_named && !NODE_JS_FETCH.is_match(&self.quote))
+        let is_uncaught = self.class == "exception" && (is_of_java || is_named);
+        (is_uncaught || self.ends_with_node_js_mistake()) && !NODE_JS_FETCH.is_match(&self.quote)
+    }
+
+    /// Whether it is an exit right after such an error was printed with its stack, as by `main().catch(…)`.
+    fn ends_with_node_js_mistake(&self) -> bool {
+        let is_own = |line: &&String| !line.trim().is_empty() && !line.starts_with("elenchus: ");
+        let last = Vec::from_iter(self.lines.iter().rev().filter(is_own));
+        let frames = last.iter().take_while(|line| line.starts_with("    at ")).count();
+        let is_quoted = last.get(frames).is_some_and(|line| **line == self.quote);
+        self.class == "exit" && frames > 0 && is_quoted && LOGGED_NODE_JS_MISTAKE.is_match(&self.quote)
     }
 
     /// Whether `identity` says no more than that one function has dereferenced nil somewhere.
@@ -315,4 +327,25 @@ pub(super) fn stable(message: &str, nodes: &[NodeId]) -> String {
     let words = message.split(|c: char| !c.is_alphanumeric() && !"_-./".contains(c));
     let words = words.map(|word| word.trim_matches(['.', '-'])).filter(|word| !is_variable(word));
     Vec::from_iter(words.take(WORDS_MAX)).join(" ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_node_js_process_may_catch_the_mistake_that_it_dies_of() {
+        let is_mistake = |output: &str| {
+            let lines = output.lines().map(str::to_owned).collect();
+            Cause::of_exit(Status::Code(1), lines, &[]).is_programming_error()
+        };
+        let stack = "\n    at done (/w.js:10:7)\n    at async main (/w.js:12:71)";
+        assert!(is_mistake(&format!("TypeError: x is not a function{stack}")));
+        assert!(is_mistake(&format!("worker failed: ReferenceError: x is not defined{stack}")));
+        assert!(!is_mistake(&format!("worker failed: TypeError: fetch failed{stack}")));
+        assert!(!is_mistake(&format!(
+            "TypeError: x is not a function{stack}\nError: Connection is closed.{stack}"
+        )));
+        assert!(!is_mistake("TypeError: x is not a function"));
+    }
 }

@@ -142,7 +142,10 @@ impl CallFaultVerdict {
                 }
                 _ => {
                     swept.outcome = Outcome::NotReached;
-                    unknown(format!("{call}; the report lists the calls that were made"))
+                    let may_lack_caller = self.has_workers && missed.caller == COMMAND;
+                    let advice =
+                        if may_lack_caller { ", and `caller` names the worker that makes one" } else { "" };
+                    unknown(format!("{call}; the report lists the calls that were made{advice}"))
                 }
             };
         }
