@@ -165,9 +165,10 @@ impl fmt::Display for Original {
     }
 }
 
-/// A time of the history as in a schedule. The history's clock already runs while the cluster starts.
+/// A time of the history as in a schedule. The history's clock already runs while the cluster starts and its client is
+/// probed, which can leave notes.
 fn offset_ms(history: &History, time: Time) -> u64 {
-    let start = history.events().next().map_or(Time::ZERO, |event| event.time);
+    let start = history.invocations().next().map_or(Time::ZERO, |call| history.time(call));
     time.since(start).as_millis() as u64
 }
 
@@ -239,6 +240,24 @@ mod tests {
         let campaign = Campaign::parse(&format!("[[schedule]]\nat = '1s'\nfault = {{ {text} }}")).unwrap();
         let (nodes, instances) = (NodeId::numbered(5), [NodeId::new("n2/pd")]);
         campaign.schedule[0].to_timed_fault(&nodes, &instances, Duration::from_secs(9)).unwrap().fault
+    }
+
+    #[test]
+    fn a_schedule_begins_with_the_first_operation_and_not_with_an_earlier_note() {
+        use elenchus_core::event::{Event, Kind};
+        use elenchus_core::process::Process;
+        let event = |ms: u64, process, kind| Event {
+            time: Duration::from_millis(ms).into(),
+            process,
+            kind,
+            f: "read".into(),
+            key: None,
+            value: elenchus_core::value::Value::Nil,
+            error: None,
+            extra: Vec::new(),
+        };
+        let events = [event(100, Process::NEMESIS, Kind::Info), event(3_000, Process(0), Kind::Invoke)];
+        assert_eq!(offset_ms(&History::seal(events).unwrap(), Duration::from_secs(4).into()), 1_000);
     }
 
     #[test]
