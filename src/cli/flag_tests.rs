@@ -26,7 +26,7 @@ const VALUES: [&str; 14] = [
 ];
 
 /// The commands that pass all of them to the planner, and those that refuse some.
-const PLANNING: [&str; 7] = ["test", "up", "campaign", "hunt", "retest", "plan", "doctor"];
+const PLANNING: [&str; 6] = ["test", "up", "campaign", "hunt", "plan", "doctor"];
 const REFUSING: [&str; 2] = ["replay", "diagram"];
 
 fn parse<A: Args>(words: &[&str]) -> Option<A> {

@@ -9,11 +9,13 @@ use crate::files::{file, utc};
 use crate::preflight::setup::{Reach, Setup};
 use crate::registry::Registry;
 use crate::reproduce::shrink::live::RESULT;
+use crate::settings::Campaign;
+use crate::settings::selection::Selection;
 use crate::store::results::index::INDEX;
 use crate::store::results::junit::TestCase;
 use crate::terminal;
 use clap::Args;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::{Instant, SystemTime};
 
 /// It runs until a bug that is still there would have passed all trials at most so often…
@@ -24,8 +26,11 @@ const UNDECIDED_MAX: usize = 3;
 /// Arguments of `retest`.
 #[derive(Debug, Args)]
 pub struct RetestArgs {
+    /// The shrunk.toml of a finding, or the directory of its trial
+    #[arg(value_name = "PATH")]
+    path: PathBuf,
     #[command(flatten)]
-    pub(super) plan: PlanArgs,
+    selection: Selection,
     #[command(flatten)]
     store: StoreArgs,
     #[command(flatten)]
@@ -34,8 +39,20 @@ pub struct RetestArgs {
 
 /// Runs trials until one fails, or enough have passed.
 pub fn run(args: &RetestArgs, registry: &Registry) -> Ended {
-    let setup = args.plan.setup(registry, Reach::Hosts).map_err(usage)?;
-    let rate = measured_rate(args, &setup).map_err(usage)?;
+    if let Some(set) = args.selection.set.iter().find(|set| set.path[0] != "cluster") {
+        return Err(usage(format!(
+            "--set {}: the measured rate holds only for the campaign as it is",
+            set.path[0]
+        )));
+    }
+    let file = campaign_file(&args.path);
+    let plan = PlanArgs {
+        file: Some(file.clone()),
+        campaign: Campaign::default(),
+        selection: args.selection.clone(),
+    };
+    let setup = plan.setup(registry, Reach::Hosts).map_err(usage)?;
+    let rate = measured_rate(&file, &setup).map_err(usage)?;
     let needed = (1..).find(|passes| chance(rate, *passes) <= CHANCE_MAX).expect("the chance falls to zero");
     output!("it occurred in {} of {} runs, so {needed} trials must pass", rate.reproduced, rate.runs);
     elenchus_host::signals::ignore_hangup();
@@ -44,7 +61,11 @@ pub fn run(args: &RetestArgs, registry: &Registry) -> Ended {
     let mut undecided = 0;
     let exit = loop {
         let (exit, case, directory) = trial(args, &setup, registry).map_err(usage)?;
-        let why = if exit == Exit::Valid { "no violation found" } else { &case.why };
+        let why = match exit {
+            Exit::Valid if case.remark.is_empty() => "no violation found",
+            Exit::Valid => &case.remark,
+            _ => &case.why,
+        };
         let word = format!("{:?}", case.end);
         terminal::verdict(case.end, ["", &word, " "], &format!("seed {}: {why}", case.seed));
         undecided += usize::from(exit == Exit::Unknown);
@@ -63,12 +84,21 @@ pub fn run(args: &RetestArgs, registry: &Registry) -> Ended {
     Ok(args.ci.exit(exit))
 }
 
-fn measured_rate(args: &RetestArgs, setup: &Setup<'_>) -> Result<Rate, String> {
+/// A trial, or the output directory of `shrink`, stands for its reduced campaign.
+fn campaign_file(path: &Path) -> PathBuf {
+    match path.join(RESULT) {
+        result if result.is_file() => result,
+        _ if path.is_dir() => path.join(file::SHRUNK).join(RESULT),
+        _ => path.into(),
+    }
+}
+
+fn measured_rate(file: &Path, setup: &Setup<'_>) -> Result<Rate, String> {
     let campaign = setup.campaign();
     if campaign.test_count.is_some() || campaign.seed.is_some() || campaign.leave_running {
         return Err("`retest` chooses its own trials; remove `test-count`, `seed` and `leave-running`".into());
     }
-    let file = args.plan.file.as_ref().map_or("this campaign".into(), |file| file.display().to_string());
+    let file = file.display();
     match campaign.about.as_ref().and_then(|about| about.reproduced.zip(about.runs)) {
         Some((reproduced, runs)) if (1..=runs).contains(&reproduced) => {
             Ok(Rate { reproduced: reproduced.into(), runs: runs.into() })

@@ -135,7 +135,7 @@ fn retest_needs_a_measured_rate_and_counts_only_trials_that_pass() {
     write("[about]\nreproduced = 6\nruns = 5");
     expect(&store, "retest c.toml", 254, &["about.reproduced"]);
     write(rate);
-    expect(&store, "retest c.toml --seed 1", 254, &["seed"]);
+    expect(&store, "retest c.toml --set time-limit=1ms", 254, &["the campaign as it is"]);
     expect(&store, "retest c.toml", 0, &["4 trials in a row passed", "0.5%"]);
     write(&format!("{rate}\n[[checker]]\nname = 'mine'\ncommand = ['false']"));
     expect(&store, "retest c.toml", 2, &["too few trials had a verdict"]);
