@@ -89,6 +89,7 @@ pub(super) fn examine_watched(
         reached: Coverage::default(),
         parent: None,
         hit: Vec::new(),
+        also_injected: Vec::new(),
         faults: None,
         timing: None,
         scenarios: BTreeMap::new(),
@@ -202,6 +203,10 @@ fn summarize(row: &mut Row, verdicts: &Verdicts) {
     row.crash_points =
         faults.and_then(|it| figure::Figure::new(crash_points::FIGURE).of(it)).unwrap_or_default();
     row.timing = faults.and_then(|it| TIMING.of(it));
+    if row.end == Ending::Invalid && row.timing.is_some() {
+        row.also_injected = faults.map(injected_kinds).unwrap_or_default();
+        row.also_injected.retain(|kind| !row.hit.contains(kind));
+    }
     row.faults = faults.filter(|_| row.timing.is_some()).and_then(|it| figure::Figure::new("hit").of(it));
     let violations = verdicts.verdicts.iter().filter(|verdict| verdict.validity == Validity::Invalid);
     let runs = faults.and_then(|it| figure::SCENARIOS.of(it)).unwrap_or_default();
@@ -238,6 +243,12 @@ fn summarize(row: &mut Row, verdicts: &Verdicts) {
         }));
         row.first_ns = [row.first_ns, first_ns].into_iter().flatten().min();
     }
+}
+
+fn injected_kinds(faults: &Verdict) -> Vec<String> {
+    let by_kind = figure::BY_KIND.of(faults).unwrap_or_default();
+    let kinds = by_kind.as_object().into_iter().flatten();
+    kinds.filter(|(_, kind)| kind["injected"].as_u64() > Some(0)).map(|(name, _)| name.clone()).collect()
 }
 
 /// Whether each scenario hit. The run that led to the first violation counts, even if that ended it early.

@@ -95,6 +95,12 @@ fn print_finding(finding: &Finding<'_>, all_trials: usize, directory: impl Fn(&R
     if signatures.len() > 1 {
         terminal::wrapped("  also seen as: ", &signatures[1..].join(", "));
     }
+    if let count @ 1.. = finding.trials_with_other_faults() {
+        let note = format!(
+            "{count} of these trials had other faults, and may show a second bug; hunt again after the fix"
+        );
+        terminal::wrapped("  note: ", &note);
+    }
     let directory = directory(row);
     if row.sweep.is_some() {
         sweep::print_details(row, trials, directory);

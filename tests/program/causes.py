@@ -7,12 +7,14 @@ import http.server
 import json
 import os
 import sys
+import threading
 from pathlib import Path
 
 MODE = os.environ.get("MODE")
-SLOW_INTERVAL = 10
+SLOW_INTERVAL = 3
 address = sys.argv[1]
 log = Path(sys.argv[2])
+lock = threading.Lock()
 
 
 def load():
@@ -24,19 +26,21 @@ class Handler(http.server.BaseHTTPRequestHandler):
     writes = 0
 
     def do_GET(self):
-        value = load().get(self.path)
+        with lock:
+            value = load().get(self.path)
         self.answer(404 if value is None else 200, value)
 
     def do_POST(self):
         request = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
-        held = load().get(self.path)
-        if request.get("from", held) != held:
-            self.answer(409, held)
-            return
-        with log.open("a") as file:
-            file.write(json.dumps([self.path, request["to"]]) + "\n")
-        Handler.writes += 1
-        self.answer(503 if MODE == "slow" and Handler.writes % SLOW_INTERVAL == 0 else 200, None)
+        with lock:
+            held = load().get(self.path)
+            if request.get("from", held) != held:
+                self.answer(409, held)
+                return
+            with log.open("a") as file:
+                file.write(json.dumps([self.path, request["to"]]) + "\n")
+            Handler.writes += 1
+            self.answer(503 if MODE == "slow" and Handler.writes % SLOW_INTERVAL == 0 else 200, None)
 
     def answer(self, status, value):
         body = json.dumps({"value": value}).encode()
@@ -54,4 +58,4 @@ if MODE == "forgets" and log.exists():
     log.unlink()
 log.touch()
 print("listening", flush=True)
-http.server.HTTPServer((address, 7000), Handler).serve_forever()
+http.server.ThreadingHTTPServer((address, 7000), Handler).serve_forever()

@@ -5,13 +5,14 @@ use crate::check::checks::audit::MEMBERS;
 use crate::check::report::cause::Cause;
 use crate::check::symptom::{WrongData, checker, wrong_data};
 use crate::files::file;
+use elenchus_core::fault_traits::Trait;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-/// These faults only interrupt a node or its links, which most others do too. A bug that one of them triggers is
-/// usually triggered by the others as well.
-const INTERRUPTIONS: [&str; 7] =
-    ["partition", "packets", "connections", "pause", "kill", "stop", "resources"];
+/// These faults only silence a node or its links, so a bug that one of them triggers is usually triggered by the others.
+const SILENCES: [&str; 5] = ["partition", "packets", "connections", "pause", "resources"];
+/// These only restart a node, which several others do too.
+const RESTARTS: [&str; 2] = ["kill", "stop"];
 
 /// The cause of one violation of a trial.
 #[derive(Clone, Debug)]
@@ -64,7 +65,7 @@ impl Explanation {
             None | Some([]) => has_checker,
             Some(needs) => {
                 row.trial == self.trial && has_checker
-                    || has_triggers(&row.hit, needs) && self.shows_in(signature)
+                    || has_triggers(&row.fault_kinds(), needs) && self.shows_in(signature)
             }
         }
     }
@@ -91,9 +92,18 @@ impl Explanation {
 
 /// Whether a trial with these kinds of fault had what a violation `needs`.
 fn has_triggers(kinds: &[String], needs: &[String]) -> bool {
-    needs
-        .iter()
-        .all(|needed| kinds.contains(needed) || INTERRUPTIONS.contains(&&**needed) && !kinds.is_empty())
+    let stands_for = |kind: &str, needed: &str| {
+        kind == needed
+            || SILENCES.contains(&needed) && SILENCES.contains(&kind)
+            || RESTARTS.contains(&needed) && Trait::Restarts.is_of(kind)
+    };
+    needs.iter().all(|needed| kinds.iter().any(|kind| stands_for(kind, needed)))
+}
+
+impl Row {
+    fn fault_kinds(&self) -> Vec<String> {
+        [&self.hit[..], &self.also_injected].concat()
+    }
 }
 
 /// The trials with this result, by finding. Only invalid ones have causes.
@@ -138,6 +148,16 @@ fn root(row: &Row, signature: &str, explanations: &[Explanation]) -> String {
 }
 
 impl Finding<'_> {
+    /// How many of its trials lacked the very fault that its cause names, and only had a similar one.
+    pub fn trials_with_other_faults(&self) -> usize {
+        let needs =
+            self.explanation.and_then(|explanation| explanation.cause.needs.as_deref()).unwrap_or_default();
+        self.trials
+            .iter()
+            .filter(|row| needs.iter().any(|needed| !row.fault_kinds().contains(needed)))
+            .count()
+    }
+
     fn without_repetitions(mut self) -> Self {
         let mut known = BTreeSet::new();
         self.signatures.retain(|signature| known.insert(signature.clone()));
@@ -222,9 +242,9 @@ mod tests {
     }
 
     #[test]
-    fn any_interruption_of_the_leader_is_the_same_trigger() {
-        let trials: [(&str, &[&str]); 2] = [(STALE, &["partition"]), (STALE, &["pause"])];
+    fn any_silence_is_the_same_trigger_and_a_restart_is_another() {
+        let trials: [(&str, &[&str]); 3] = [(STALE, &["partition"]), (STALE, &["pause"]), (STALE, &["kill"])];
         let explanations = [explanation(0, &[STALE], &["partition"]), explanation(1, &[STALE], &["pause"])];
-        assert_eq!(groups(&trials, &explanations), [[0, 1]]);
+        assert_eq!(groups(&trials, &explanations), [vec![0, 1], vec![2]]);
     }
 }

@@ -189,6 +189,9 @@ pub struct Row {
     /// The kinds of fault that hit.
     #[serde(default)]
     pub hit: Vec<String>,
+    /// In an invalid live trial, the other kinds that were injected. One may have caused the violation that cut it off.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub also_injected: Vec<String>,
     /// In a live trial, the number of faults that hit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub faults: Option<u64>,

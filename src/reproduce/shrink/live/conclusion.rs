@@ -3,7 +3,7 @@
 use super::candidate::Candidate;
 use super::experiment::Purpose;
 use super::investigation::Investigation;
-use super::reductions::STRICT_DISK_NAME;
+use super::reductions::{FINAL_RESTART_NAME, STRICT_DISK_NAME};
 use super::runs::{Outcome, Record, Tally};
 use super::search::Found;
 use crate::check::log_kinds::{self, Kind, Line};
@@ -49,7 +49,10 @@ pub(super) fn of(investigation: &Investigation, found: &Found) -> Cause {
         ..Cause::default()
     };
     cause.needs = needs(&found.best, cause.reduced, &cause.controls);
-    cause.headline = headline(&cause, &original.active_kinds());
+    let is_final_restart = |name: &String| name == FINAL_RESTART_NAME;
+    let has_restart = investigation.template.reductions().iter().any(is_final_restart)
+        && !found.best.dropped.iter().any(is_final_restart);
+    cause.headline = headline(&cause, &original.active_kinds(), has_restart);
     cause.doubts = [original.doubts.clone(), doubts(&cause)].concat();
     if measured.runs > 0 {
         cause.sentences.push(counts_of(&found.best, &cause));
@@ -103,10 +106,17 @@ fn symptoms(investigation: &Investigation, best: &Candidate) -> Vec<String> {
     symptoms
 }
 
-fn headline(cause: &Cause, active: &[String]) -> String {
+/// `has_restart` says whether the reduced campaign still ends with the audit's restart of every node.
+fn headline(cause: &Cause, active: &[String], has_restart: bool) -> String {
     let clause = symptom::clause(&cause.symptoms);
     match cause.needs.as_deref() {
-        Some([]) => format!("{clause}, which needs no fault."),
+        Some([]) if cause.needed_settings.iter().any(|name| name == FINAL_RESTART_NAME) => {
+            format!("{clause} after a restart. It needs no fault besides {FINAL_RESTART_NAME}.")
+        }
+        Some([]) if has_restart => {
+            format!("{clause}. It needs no fault, except perhaps {FINAL_RESTART_NAME}.")
+        }
+        Some([]) => format!("{clause}. It needs no fault."),
         Some([kind]) => format!("{clause} after the fault `{kind}`."),
         Some(kinds) => format!("{clause} after the faults {}.", list(&quoted(kinds))),
         None if active.is_empty() => format!("{clause}. The trial had no fault."),
@@ -126,11 +136,19 @@ fn counts_of(best: &Candidate, cause: &Cause) -> String {
         (_, [first, ..]) if first.runs == 0 => String::new(),
         ([_], [control]) => format!("; without it, in {}", count(control)),
         (_, [control]) => format!("; without them, in {}", count(control)),
-        (faults, controls) => {
-            let each = faults.iter().zip(controls);
-            each.map(|(timed, control)| format!("; without `{}`, in {}", timed.fault.name(), count(control)))
-                .collect()
+        ([one, other], [without_one, without_other]) => {
+            let order = if one.at_ms <= other.at_ms { ["earlier", "later"] } else { ["later", "earlier"] };
+            format!(
+                "; without the {} (`{}`), in {}; without the {} (`{}`), in {}",
+                order[0],
+                one.fault.name(),
+                count(without_one),
+                order[1],
+                other.fault.name(),
+                count(without_other)
+            )
         }
+        _ => String::new(),
     };
     format!("With {faults}, it occurred in {reduced} runs{controls}.")
 }
@@ -140,9 +158,12 @@ fn settings(cause: &Cause, best: &Candidate, active: &[String]) -> Vec<String> {
     let Some(needs) = &cause.needs else { return Vec::new() };
     let other_kinds = Vec::from_iter(active.iter().filter(|kind| !needs.contains(kind)).cloned());
     let unneeded = [quoted(&other_kinds), best.dropped.clone()].concat();
-    let lists = [("It needs", &cause.needed_settings), ("It also occurs without", &unneeded)];
-    let sentences = lists.into_iter().filter(|(_, names)| !names.is_empty());
-    sentences.map(|(start, names)| format!("{start} {}.", list(names))).collect()
+    // The headline has named the restart then.
+    let is_news = |name: &&String| !needs.is_empty() || *name != FINAL_RESTART_NAME;
+    let needed = Vec::from_iter(cause.needed_settings.iter().filter(is_news).cloned());
+    let lists = [("It needs", needed, "and"), ("It does not need", unneeded, "or")];
+    let sentences = lists.into_iter().filter(|(_, names, _)| !names.is_empty());
+    sentences.map(|(start, names, conjunction)| format!("{start} {}.", joined(&names, conjunction))).collect()
 }
 
 /// What it needs that a system may not have promised to tolerate.
@@ -232,8 +253,12 @@ fn quoted(names: &[String]) -> Vec<String> {
 }
 
 fn list(items: &[String]) -> String {
+    joined(items, "and")
+}
+
+fn joined(items: &[String], conjunction: &str) -> String {
     match items {
-        [others @ .., last] if !others.is_empty() => format!("{} and {last}", others.join(", ")),
+        [others @ .., last] if !others.is_empty() => format!("{} {conjunction} {last}", others.join(", ")),
         _ => items.concat(),
     }
 }
@@ -242,6 +267,16 @@ fn list(items: &[String]) -> String {
 mod tests {
     use super::super::candidate::tests::candidate;
     use super::*;
+
+    #[test]
+    fn the_final_restart_is_named_until_it_is_ruled_out() {
+        let without_faults =
+            Cause { needs: Some(Vec::new()), symptoms: vec!["durability".into()], ..Cause::default() };
+        assert_eq!(headline(&without_faults, &[], false), "Acknowledged writes are lost. It needs no fault.");
+        assert!(headline(&without_faults, &[], true).contains("except perhaps"));
+        let restarted = Cause { needed_settings: vec![FINAL_RESTART_NAME.into()], ..without_faults };
+        assert!(headline(&restarted, &[], true).starts_with("Acknowledged writes are lost after a restart."));
+    }
 
     #[test]
     fn a_fault_is_the_cause_only_if_enough_runs_without_it_have_passed() {

@@ -6,6 +6,7 @@ use elenchus_host::local::disk::undone::STRICT_DISK;
 use serde_json::{Value, json};
 
 pub(super) const STRICT_DISK_NAME: &str = "the strict disk";
+pub(super) const FINAL_RESTART_NAME: &str = "the audit's final restart";
 
 /// A plainer value for one key of a campaign.
 #[derive(Clone, Debug)]
@@ -28,7 +29,7 @@ impl Reduction {
             add(STRICT_DISK_NAME.into(), STRICT_DISK, Value::Null);
         }
         if plan.audit.as_ref().is_some_and(|audit| !audit.restart.is_empty()) {
-            add("the audit's final restart".into(), "final-restart", json!(["none"]));
+            add(FINAL_RESTART_NAME.into(), "final-restart", json!(["none"]));
         }
         if value("value-size").is_some() {
             add("large values".into(), "value-size", Value::Null);
