@@ -1,4 +1,4 @@
-"""A job queue behind HTTP, with leases. Usage: leases.py server IP LEASE_SECONDS | worker | test"""
+"""A job queue behind HTTP, with leases. Usage: leases.py server IP LEASE_SECONDS | worker | test | hasty-test"""
 
 import contextlib
 import http.client
@@ -9,7 +9,8 @@ import time
 import uuid
 
 PORT = 7000
-DEADLINE_SECONDS = 3
+POLLS = 15
+POLL_SECONDS = 0.2
 # The time from which each unfinished job may be taken.
 due = {}
 done = set()
@@ -60,15 +61,18 @@ def work():
         time.sleep(0.2)
 
 
-def test():
+def test(is_hasty):
+    """It counts its polls, which a pause does not use up. A hasty one also has a deadline, and looks at that first."""
     job = uuid.uuid4().hex
     call(f"/put/{job}")
-    deadline = time.monotonic() + DEADLINE_SECONDS
-    while True:
-        time.sleep(0.2)
+    deadline = time.monotonic() + POLLS * POLL_SECONDS
+    for _ in range(POLLS):
+        time.sleep(POLL_SECONDS)
+        if is_hasty and time.monotonic() > deadline:
+            break
         if call(f"/status/{job}") == "done":
             return
-        assert time.monotonic() < deadline, "the job was not done"
+    raise AssertionError("the job was not done")
 
 
 if sys.argv[1] == "server":
@@ -76,4 +80,4 @@ if sys.argv[1] == "server":
 elif sys.argv[1] == "worker":
     work()
 else:
-    test()
+    test(sys.argv[1] == "hasty-test")

@@ -26,7 +26,7 @@ fn leases(seconds: &str) -> Option<Project> {
     Some(project)
 }
 
-const WORKER_AND_TEST: &str = "--worker 'python3 leases.py worker' -- python3 leases.py test";
+const WORKER: &str = "--worker 'python3 leases.py worker'";
 
 impl Project {
     /// Runs a trial with these items of `application.call-faults`. `rest` has further flags, and the command.
@@ -101,11 +101,13 @@ fn full_only_a_failover_at_a_call_replaces_the_leader() {
 #[test]
 fn a_killed_worker_loses_its_job_unless_its_lease_ends_in_time() {
     let kill = r#"{ action = "kill-caller", caller = "worker", call = "POST /take", reply = "value" }"#;
-    let patient = "--set 'application.patience=\"8s\"'";
-    let cases = [("5", "", 1), ("5", patient, 0), ("inf", patient, 1)];
+    let patient = "--set 'application.patience=\"14s\"'";
+    let cases = [("10", "", 1), ("10", patient, 0), ("inf", patient, 1)];
     side_by_side(cases, |(lease, flags, code)| {
         let Some(project) = leases(lease) else { return };
-        project.with_call_faults(kill, &format!("{flags} {WORKER_AND_TEST}")).expect(code, &["killed"]);
+        project
+            .with_call_faults(kill, &format!("{flags} {WORKER} -- python3 leases.py test"))
+            .expect(code, &["killed"]);
     });
 }
 
@@ -114,13 +116,9 @@ fn a_killed_worker_loses_its_job_unless_its_lease_ends_in_time() {
 fn full_only_a_hunt_tells_a_late_job_from_a_lost_one() {
     side_by_side([("8", "findings: 0;"), ("inf", "the job was not done")], |(lease, said)| {
         let Some(project) = leases(lease) else { return };
-        // It looks at its deadline first, so it also fails when it was paused.
-        let test = include_str!("leases.py").replace(
-            "        if call(f\"/status/",
-            "        assert time.monotonic() < deadline, \"the job was not done\"\n        if call(f\"/status/",
-        );
-        project.write("leases.py", &test);
-        let hunt = project.run(&format!("hunt campaign.toml --budget 30s --jobs 8 {WORKER_AND_TEST}"));
+        let hunt = project.run(&format!(
+            "hunt campaign.toml --budget 30s --jobs 8 {WORKER} -- python3 leases.py hasty-test"
+        ));
         hunt.expect(if lease == "inf" { 1 } else { 2 }, &[said]);
     });
 }
