@@ -118,11 +118,15 @@ impl Suspects {
         self.waiting.push_back(suspect);
     }
 
-    /// One with a single fault is easier to understand. One whose fault has no duration depends less on timing.
+    /// One with a single fault is easier to understand. One whose fault has no duration depends less on timing, and
+    /// so does one at a worker's call: a server that stops at the command's call finds the workers in any state.
     pub fn take(&mut self) -> Option<Suspect> {
         let cost = |row: &Row| {
             let faults = row.sweep.as_ref().map_or(&[][..], |swept| &swept.faults);
-            (faults.len(), faults.iter().any(|fault| fault.action.is_slow()), row.trial)
+            let is_slow = faults.iter().any(|fault| fault.action.is_slow());
+            let is_unaimed =
+                faults.iter().any(|fault| fault.action.stops_server() && fault.caller == COMMAND);
+            (faults.len(), is_slow, is_unaimed, row.trial)
         };
         let (position, _) = self.waiting.iter().enumerate().min_by_key(|(_, suspect)| cost(&suspect.row))?;
         self.waiting.remove(position)
