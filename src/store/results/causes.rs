@@ -148,10 +148,11 @@ fn root(row: &Row, signature: &str, explanations: &[Explanation]) -> String {
 }
 
 impl Finding<'_> {
-    /// How many of its trials lacked the very fault that its cause names, and only had a similar one.
+    /// How many of its trials lacked the very fault that its cause names, and only had a similar one. That casts no doubt
+    /// on a crash, whose signature identifies it.
     pub fn trials_with_other_faults(&self) -> usize {
-        let needs =
-            self.explanation.and_then(|explanation| explanation.cause.needs.as_deref()).unwrap_or_default();
+        let loss = self.explanation.filter(|explanation| wrong_data(&explanation.cause.signature).is_some());
+        let needs = loss.and_then(|explanation| explanation.cause.needs.as_deref()).unwrap_or_default();
         self.trials
             .iter()
             .filter(|row| needs.iter().any(|needed| !row.fault_kinds().contains(needed)))
