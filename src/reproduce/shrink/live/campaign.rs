@@ -62,7 +62,8 @@ impl Template {
 
     /// Finds its differences, and the settings that it can do without.
     fn compared(mut self, registry: &Registry) -> Result<Template, String> {
-        let (wanted, planned) = (comparable(&self.plan), self.planned(registry, &[])?);
+        let wanted = comparable(&self.plan);
+        let planned = self.planned(registry, &[])?;
         let differs =
             |key: &&String| !REPLACED.split(' ').any(|it| it == *key) && wanted[*key] != planned[*key];
         let keys: BTreeSet<&String> =

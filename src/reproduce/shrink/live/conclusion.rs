@@ -37,12 +37,14 @@ pub(super) fn of(investigation: &Investigation, found: &Found) -> Cause {
     let measured = investigation.measured(&found.best);
     let controls =
         Vec::from_iter(found.best.controls().iter().map(|control| investigation.measured(control)));
-    let mut counts = [&measured].into_iter().chain(controls.iter().filter(|_| measured.reproduced > 0));
+    let has_all_runs = |tally: &Tally| tally.runs >= investigation.budget.repeat;
+    // A result that has never reproduced needs no control.
+    let are_controls_done = measured.reproduced == 0 || controls.iter().all(has_all_runs);
     let mut cause = Cause {
         version: VERSION,
         signature: original.leading_signature.clone(),
         symptoms: symptoms(investigation, &found.best),
-        is_finished: found.is_complete && counts.all(|tally| tally.runs >= investigation.budget.repeat),
+        is_finished: found.is_complete && has_all_runs(&measured) && are_controls_done,
         reduced: measured.rate(),
         controls: controls.iter().map(Tally::rate).collect(),
         needed_settings: found.needed.clone(),
@@ -201,8 +203,7 @@ fn add_example(cause: &mut Cause, investigation: &Investigation, best: &Candidat
             .sentences
             .push(format!("The first sign in one run is on {node}, at {:.1} s.", time.as_secs_f64()));
     }
-    let quote =
-        |line: &Line| format!("`{}` on {}", escape::shorten(&line.text, LOG_CHARS_MAX), line.instance);
+    let quote = |line: &Line| format!("`{}` on {}", excerpt(&line.text), line.instance);
     if !lines.is_empty() {
         cause
             .sentences
@@ -248,6 +249,11 @@ fn telling_lines(investigation: &Investigation, best: &Candidate, example: &Path
     lines
 }
 
+/// A node may log a secret that the campaign does not have.
+fn excerpt(line: &str) -> String {
+    escape::shorten(&elenchus_secrets::hide_in_command(line), LOG_CHARS_MAX)
+}
+
 fn quoted(names: &[String]) -> Vec<String> {
     names.iter().map(|name| format!("`{name}`")).collect()
 }
@@ -267,6 +273,12 @@ fn joined(items: &[String], conjunction: &str) -> String {
 mod tests {
     use super::super::candidate::tests::candidate;
     use super::*;
+
+    #[test]
+    fn a_quoted_line_has_no_password_that_only_the_node_knew() {
+        let quoted = excerpt("cannot run backup --password tr0ub4dor --port 5432");
+        assert!(!quoted.contains("tr0ub4dor") && quoted.contains("--port 5432"), "{quoted}");
+    }
 
     #[test]
     fn the_final_restart_is_named_until_it_is_ruled_out() {
