@@ -171,6 +171,12 @@ pub trait Cluster {
         cannot("shut nodes down")
     }
 
+    /// Whether the node's last shutdown hung, although nothing excuses that.
+    #[doc(hidden)]
+    fn has_hung(&self, _node: &NodeId) -> bool {
+        false
+    }
+
     /// Waits for a while until a node that was started is ready. Returns whether it is.
     #[doc(hidden)]
     fn await_ready<'a>(&'a self, _node: &'a NodeId) -> LocalFuture<'a, bool> {

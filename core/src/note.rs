@@ -84,7 +84,7 @@ kinds! {
     // Details of faults.
     /// The `event` `begin` or `end` of the scenario `name`.
     Scenario = "scenario",
-    /// The crash points that `node` has `learnt`, one per line, and the one that it `reached`.
+    /// The crash points that `node` has `learnt`, one per line, and the one that it `reached`, with the `action` there.
     CrashPoints = "crash-points",
     /// What the strict disk of `node` has `lost`, and whether `ext4` could lose that too.
     StrictDisk = "strict-disk",

@@ -6,11 +6,10 @@ use crate::kind::{Definition, Injection, Place, Selection};
 use crate::node_state::Condition;
 use crate::target::{self, Reach};
 use crate::{Colours, FaultName, disk, wording};
-use elenchus_core::crash_point::{Action, CRASH_POINT, CrashPoint};
+use elenchus_core::crash_point::{Action, CRASH_POINT, CrashPoint, PointName};
 use elenchus_core::fault_spec::{FaultAction, FaultSpec};
 use elenchus_core::process::NodeId;
 use serde::Deserialize;
-use serde::de::value::{Error, StrDeserializer};
 
 pub(crate) const KIND: Definition = Definition {
     name: CRASH_POINT,
@@ -18,7 +17,7 @@ pub(crate) const KIND: Definition = Definition {
     colours: Some(Colours { light: 0x9d174d, dark: 0xf9a8d4 }),
     describe: |fault| fault.mode().map(describe),
     selection: Selection::Named,
-    keys: &["targets", "roles", "modes", "files", "max-duration"],
+    keys: &["targets", "roles", "modes", "files", "prefer", "max-duration"],
     modes: &["kill", "power", "reorder", "stall", "fail"],
     check,
     draw,
@@ -54,8 +53,23 @@ fn check(fault: &FaultSpec) -> Result<(), String> {
         CrashPoint { action: Action::Fail, after: Some(_), .. } => {
             Err("a call can only fail `before` its operation".into())
         }
-        _ => Ok(()),
+        CrashPoint { prefer, .. } => check_names(&prefer).map_err(|why| format!("mode: prefer: {why}")),
     }
+}
+
+/// Refuses what cannot be the name of a point.
+pub fn check_names(points: &[String]) -> Result<(), String> {
+    match points.iter().find(|name| PointName::parse(name).is_none()) {
+        Some(name) => Err(format!(
+            "`{name}` is not a crash point: expected `before` or `after`, an operation and a path, as in \"after rename snap/*.db\""
+        )),
+        None => Ok(()),
+    }
+}
+
+/// Whether it waits for certain points. Many are passed only while a node recovers from the fault before.
+pub(crate) fn is_aimed(fault: &FaultSpec) -> bool {
+    fault.mode().is_some_and(|point: CrashPoint| !point.prefer.is_empty())
 }
 
 fn draw(drawer: &mut Drawer<'_>, nodes: &[NodeId], reach: Reach) -> FaultSpec {
@@ -63,13 +77,8 @@ fn draw(drawer: &mut Drawer<'_>, nodes: &[NodeId], reach: Reach) -> FaultSpec {
     let may_fail =
         !drawer.settings.modes.is_empty() || drawer.options.faults.contains(&FaultName::Disk.into());
     let mode = std::iter::repeat_with(|| drawer.mode()).find(|mode| may_fail || *mode != "fail");
-    let action = Action::deserialize(StrDeserializer::<Error>::new(mode.unwrap_or_default()));
-    let point = CrashPoint {
-        action: action.expect("each mode is an action"),
-        before: None,
-        after: None,
-        within_ms: 0,
-    };
+    let action = mode.and_then(Action::named).expect("each mode is an action");
+    let point = CrashPoint { prefer: drawer.settings.prefer.clone(), ..CrashPoint::anywhere(action) };
     FaultSpec::other(CRASH_POINT, target::draw(&mut drawer.rng, nodes, reach), point)
 }
 

@@ -27,7 +27,8 @@ pub mod byzantine;
 pub mod clock;
 mod command;
 pub mod connections;
-mod crash_point;
+#[doc(hidden)]
+pub mod crash_point;
 pub mod damage;
 mod delete_pod;
 pub mod disk;

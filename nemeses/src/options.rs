@@ -47,6 +47,9 @@ pub struct FaultSettings {
     /// A part of the names of the functions at which threads are held.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub functions: Option<String>,
+    /// The crash points that are tried before any other.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub prefer: Vec<String>,
 }
 
 static UNRESTRICTED: LazyLock<FaultSettings> = LazyLock::new(FaultSettings::default);

@@ -123,6 +123,8 @@ const JOINING_MAX: Duration = Duration::from_secs(5);
 /// With a soft limit, the cluster gets its rest after so many faults even if a kind has not hit. That kind may need a
 /// working cluster.
 const UNPACED_MAX: u32 = 6;
+/// While crash points wait for the steps of a recovery, the cluster gets its rest only once in so many faults.
+const AIMED_IN_A_ROW: u32 = 3;
 
 impl Schedule {
     /// A schedule of faults drawn from these options.
@@ -315,6 +317,11 @@ impl FaultSchedule {
         let (Some(pace), Some(start)) = (&self.pace, self.start) else { return };
         let has_hit =
             |planned: &Planned| planned.written || pace.hit.contains(planned.scheduled.fault.name());
+        let is_aimed =
+            self.waiting.iter().any(|planned| crate::crash_point::is_aimed(&planned.scheduled.fault));
+        if is_aimed && !self.next_id.is_multiple_of(AIMED_IN_A_ROW) {
+            return;
+        }
         let has_waited_enough = self.soft_limit.is_some() && self.next_id >= UNPACED_MAX;
         if !healed.written && (has_waited_enough || self.waiting.iter().all(has_hit)) {
             let elapsed = now.since(start);

@@ -88,6 +88,11 @@ async fn heal(operator: &Operator<'_>) -> Result<(), Cause> {
     at_once(operator.targets, |node| restart(operator, node)).await?;
     let (_, rest) = first_and_rest(operator);
     for (previous, node) in operator.targets.iter().zip(rest) {
+        // Each further node would take the whole grace period to show the same.
+        if operator.cluster.has_hung(previous) {
+            operator.report(previous, false, "hung, so the rolling restart ends here");
+            break;
+        }
         if !operator.cluster.await_ready(previous).await {
             operator.report(previous, false, "not ready, so the rolling restart ends here");
             break;

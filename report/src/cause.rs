@@ -25,6 +25,9 @@ pub struct Cause {
     pub version: u32,
     /// The violation that was investigated.
     pub signature: String,
+    /// The family of its crash, if that can have several signatures.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub family: Option<String>,
     /// That signature, and those which the experiments have shown to belong to it.
     pub symptoms: Vec<String>,
     /// Whether all experiments have run.

@@ -95,6 +95,7 @@ pub(super) fn examine_watched(
         scenarios: BTreeMap::new(),
         events: log_patterns::events(folder, plan),
         crash_points: BTreeMap::new(),
+        crash_point_actions: BTreeMap::new(),
         drawn: BTreeMap::new(),
         sweep: None,
         spent_ms: None,
@@ -202,6 +203,7 @@ fn summarize(row: &mut Row, verdicts: &Verdicts) {
     row.hit = kinds_that_hit(faults.and_then(|it| figure::BY_KIND.of(it)).as_ref());
     row.crash_points =
         faults.and_then(|it| figure::Figure::new(crash_points::FIGURE).of(it)).unwrap_or_default();
+    row.crash_point_actions = faults.and_then(|it| crash_points::ACTIONS.of(it)).unwrap_or_default();
     row.timing = faults.and_then(|it| TIMING.of(it));
     if row.end == Ending::Invalid && row.timing.is_some() {
         row.also_injected = faults.map(injected_kinds).unwrap_or_default();
@@ -230,7 +232,9 @@ fn summarize(row: &mut Row, verdicts: &Verdicts) {
         row.has_node_down |= verdict.figures.contains_key(down_nodes::FIGURE);
         let first_ns = first_seen(verdict);
         let signature = if row.end == Ending::Unknown { UNEXPLAINED.of(verdict) } else { None };
-        let whole = Found { checker: verdict.checker.clone(), class, first_ns, why: None, signature };
+        let whole =
+            Found { checker: verdict.checker.clone(), class, first_ns, why: None, signature, family: None };
+        let families = signature::FAMILIES.of(verdict).unwrap_or_default();
         let separate = signature::separate(verdict);
         if separate.is_empty() {
             row.found.push(whole.clone());
@@ -238,6 +242,7 @@ fn summarize(row: &mut Row, verdicts: &Verdicts) {
         row.found.extend(separate.into_iter().map(|(signature, anomaly)| Found {
             class: anomaly.class.clone(),
             why: Some(anomaly.sentence.clone()),
+            family: families.get(&signature).cloned(),
             signature: Some(signature).filter(|it| *it != format!("{}/{}", verdict.checker, anomaly.class)),
             ..whole.clone()
         }));

@@ -62,9 +62,9 @@ pub trait Trials {
     /// Tells it how many trials may run at once from now on.
     fn adapt(&mut self, _parallelism: Parallelism) {}
 
-    /// Whether it needs jobs for experiments with a finding, now or soon.
-    fn is_investigating(&mut self, _rows: &Rows) -> bool {
-        false
+    /// Its claim to jobs for experiments with a finding; `None` if it needs none, now or soon.
+    fn investigating(&mut self, _rows: &Rows) -> Option<Priority> {
+        None
     }
 
     /// The experiment to start now, if any.
@@ -76,6 +76,14 @@ pub trait Trials {
 
     /// Called once nothing runs any more.
     fn finish(&mut self) {}
+}
+
+/// Who gets most of the jobs while a finding is investigated.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Priority {
+    Experiments,
+    /// One experiment starts after each trial, and is usually much shorter.
+    Trials,
 }
 
 /// How the trials are run.
@@ -282,12 +290,22 @@ impl Scheduler<'_, '_> {
             };
         }
         let is_light = self.pending.is_simulated || busy < LIVE_MIN + self.trials.idle();
-        if !self.trials.is_investigating(&self.pending.results.rows) {
-            return if is_light || self.load.has_room() { self.next_trial() } else { None };
+        match self.trials.investigating(&self.pending.results.rows) {
+            None if is_light || self.load.has_room() => self.next_trial(),
+            None => None,
+            Some(_) if !is_light && !self.load.has_room_for_experiment() => None,
+            Some(Priority::Experiments) => self.experiment_first(),
+            Some(Priority::Trials) => self.trial_first(),
         }
-        if !is_light && !self.load.has_room_for_experiment() {
-            return None;
-        }
+    }
+
+    fn trial_first(&mut self) -> Option<Task> {
+        let experiment = if self.experiments_in_a_row == 0 { self.trials.experiment() } else { None };
+        let task = experiment.map(Task::Experiment).or_else(|| self.next_trial());
+        task.or_else(|| self.trials.experiment().map(Task::Experiment))
+    }
+
+    fn experiment_first(&mut self) -> Option<Task> {
         let jobs = self.parallelism.jobs();
         let is_trial_due =
             self.running.is_empty() && (jobs > 1 || self.experiments_in_a_row + 1 >= TRIAL_SHARE);

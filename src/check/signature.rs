@@ -144,6 +144,10 @@ pub(super) const VAGUE: figure::Figure<Vec<String>> = figure::Figure::new("vague
 /// The signatures that an earlier release printed for the same failures, by today's signature.
 pub(super) const FORMER: figure::Figure<BTreeMap<String, String>> = figure::Figure::new("former_signatures");
 
+/// What the signatures of one crash have in common, for those that can have several.
+pub(crate) const FAMILIES: figure::Figure<BTreeMap<String, String>> =
+    figure::Figure::new("signature_families");
+
 /// The violations of a verdict whose anomalies have separate causes, each with its signature.
 pub(crate) fn separate(verdict: &Verdict) -> Vec<(String, &Anomaly)> {
     let is_separate = SIGNATURES.of(verdict).is_some()

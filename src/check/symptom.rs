@@ -59,7 +59,12 @@ pub(crate) fn clause(signatures: &[String]) -> String {
         DATA_CHECK => "A node's files are damaged",
         recovery::NAME | RESTART => "The cluster does not recover",
         progress::NAME => "The cluster stalls",
-        other => return format!("The check `{other}` fails"),
+        other => {
+            return match first.split_once('/') {
+                Some((_, class)) => format!("The check `{other}` reports `{class}`"),
+                None => format!("The check `{other}` fails"),
+            };
+        }
     };
     clause.into()
 }

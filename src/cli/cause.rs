@@ -27,8 +27,10 @@ pub(super) fn print_commands(program: &str, trial: &Path, explanation: Option<&E
     if report.is_file() {
         output!("  report: {}", report.display());
     }
+    let has_rate =
+        |cause: &Cause| (cause.is_finished || cause.needs.is_some()) && cause.reduced.reproduced > 0;
     match explanation {
-        Some(Explanation { cause, out, .. }) if cause.is_finished && cause.reduced.reproduced > 0 => {
+        Some(Explanation { cause, out, .. }) if has_rate(cause) => {
             output!("  is it fixed? {program} retest {}", word(&out.join(RESULT)));
         }
         Some(Explanation { cause, .. }) if cause.is_finished => {}

@@ -101,6 +101,14 @@ fn print_finding(finding: &Finding<'_>, all_trials: usize, directory: impl Fn(&R
         );
         terminal::wrapped("  note: ", &note);
     }
+    if row.end == Ending::Invalid
+        && let Some(other) = finding.companion()
+    {
+        terminal::wrapped(
+            "  note: ",
+            &format!("it occurred only together with {other}, so the two may be one bug"),
+        );
+    }
     let directory = directory(row);
     if row.sweep.is_some() {
         sweep::print_details(row, trials, directory);

@@ -82,6 +82,7 @@ impl<'de> Visitor<'de> for TableOf<'_> {
                 "roles" => table.settings.roles = table.words(key, map)?,
                 "modes" => table.settings.modes = table.words(key, map)?,
                 "functions" => table.settings.functions = Some(table.value(key, map)?),
+                "prefer" => table.settings.prefer = table.words(key, map)?,
                 "files" => table.settings.files = Some(table.value(key, map)?),
                 "max-duration" => {
                     table.settings.max_duration = Some(table.value::<Within<1, DAY>, _>(key, map)?.0)

@@ -2,7 +2,7 @@
 
 use crate::common::live::{nothing_left, turn};
 use crate::common::parallel::side_by_side;
-use crate::common::verdicts::Verdicts;
+use crate::common::verdicts::{Verdicts, expect_why};
 use crate::common::{Store, is_here, json, skip};
 use std::fs;
 
@@ -120,6 +120,50 @@ fn gate_only_a_hunt_names_the_cause_of_a_loss_and_retest_confirms_its_fix() {
     expect(&store, "retest regression.toml", 1, &["still finds a violation"]);
     expect(&store, "retest regression.toml --set cluster.env.MODE=fixed", 0, &["trials in a row passed"]);
     nothing_left(&store);
+}
+
+/// The campaign with kills at crash points. The store does not sync, so it promises no more.
+fn with_crash_points(keys: &str) -> Option<Store> {
+    let faults = format!("nemesis.crash-point = {{ modes = ['kill']{keys} }}\nnemesis-interval = '1s'");
+    let campaign = CAMPAIGN.replace("nemesis = \"none\"", &faults).replace("rate = 50", "rate = 200");
+    elenchus_host::local::disk::probe().map_err(|why| skip("fuse", &why.to_string())).ok()?;
+    project(&campaign)
+}
+
+#[test]
+fn a_preferred_crash_point_is_tried_and_a_mistyped_one_is_refused() {
+    side_by_side(
+        [("unlinks", "before rename log", 1), ("compacts", "after rename log", 0)],
+        |(mode, point, code)| {
+            let Some(store) = with_crash_points(&format!(", prefer = ['{point}', 'after sync nope']")) else {
+                return;
+            };
+            let flags = format!("--set cluster.env.MODE={mode} --time-limit 8s");
+            expect(&store, &format!("test c.toml {flags}"), code, &[]);
+            let verdicts = Verdicts::of(&store.0.join("store/latest"));
+            let faults = verdicts.expect("faults", "valid");
+            assert_eq!(faults["figures"]["crash_point_actions"][point][0], "kill", "{faults}");
+            expect_why(faults, "no node passed the preferred point `after sync nope`");
+        },
+    );
+    let Some(store) = with_crash_points(", prefer = ['rename log']") else { return };
+    expect(&store, "plan c.toml", 254, &["line 7", "`rename log` is not a crash point"]);
+}
+
+#[test]
+#[ignore = "slow: the full suite runs it"]
+fn full_only_a_hunt_sweeps_the_crash_points_and_names_the_one_that_loses_data() {
+    let Some(store) = with_crash_points("") else { return };
+    let hunt = "hunt c.toml --workload register --time-limit 10s --budget 2m --jobs 4 --set cluster.env.MODE";
+    let said = expect(&store, &format!("{hunt}=compacts"), 0, &["crash points covered: ", ", 0 by a power"]);
+    // Only a new log that an earlier crash has left behind is truncated, so those two points take luck.
+    let missed = said.lines().filter_map(|line| line.strip_prefix("crash points that no fault reached: "));
+    assert!(missed.flat_map(|points| points.split(", ")).all(|point| point.contains("truncate")), "{said}");
+    expect(&store, &format!("{hunt}=unlinks"), 1, &["findings: 1;"]);
+    // The hunt may have found it too late for all experiments.
+    expect(&store, "shrink store/latest", 0, &["after the fault `crash-point`", "The crash point: "]);
+    let reduced = fs::read_to_string(store.0.join("store/latest/shrunk/shrunk.toml")).expect("a result");
+    assert!(reduced.contains(r#"after = "unlink""#) || reduced.contains(r#"before = "rename""#), "{reduced}");
 }
 
 #[test]

@@ -34,6 +34,12 @@ impl Case<'_> {
     /// have these words.
     #[track_caller]
     fn expect(&self, flags: &str, code: i32, checker: &str, words: &[&str]) {
+        self.checked_trial(flags, code, checker, words);
+    }
+
+    /// The same, which returns the trial's directory.
+    #[track_caller]
+    fn checked_trial(&self, flags: &str, code: i32, checker: &str, words: &[&str]) -> std::path::PathBuf {
         let _turn = turn();
         // The cases of a test run at once, beside the same program.
         static NEXT: AtomicU32 = AtomicU32::new(0);
@@ -43,10 +49,12 @@ impl Case<'_> {
         let command = format!("test {name}.toml --store {name} --nemesis none --time-limit {limit}s {flags}");
         let (ended, said) = self.store.run(command.trim());
         assert_eq!(ended, Some(code), "{said}");
-        let verdicts = Verdicts::of(&self.store.0.join(name).join("latest"));
+        let trial = self.store.0.join(name).join("latest");
+        let verdicts = Verdicts::of(&trial);
         let validity = ["valid", "invalid", "unknown"][code as usize];
         let verdict = verdicts.expect(checker, validity).to_string();
         assert!(words.iter().all(|word| verdict.contains(word)), "{verdict}");
+        trial
     }
 }
 
@@ -65,7 +73,12 @@ fn gate_only_a_shutdown_must_neither_crash_nor_hang() {
             .expect("--variant early-close", 1, "crashes", &["while it was shutting down"])
     };
     let stuck = "--variant stuck-shutdown";
-    let hangs = || case(&store, "stop.nodes = 'n2'", 1).expect(stuck, 1, "shutdown", &[r#""class":"hang""#]);
+    let hangs = || {
+        let rolling = case(&store, "stop = { nodes = ['n2', 'n3'], mode = 'rolling' }", 1);
+        let trial = rolling.checked_trial(stuck, 1, "shutdown", &[r#""class":"hang""#]);
+        let (healed, _) = &crate::common::proofs(&trial, "stop")[1];
+        assert!(healed.ends_with("n2: hung, so the rolling restart ends here"), "{healed}");
+    };
     let is_excused = || {
         case(&store, "stop.nodes = ['n2', 'n3']", 2).expect(stuck, 0, "shutdown", &["no violation because"])
     };

@@ -152,11 +152,13 @@ async fn kill(
         }
         std::future::pending().await
     };
-    tokio::select! {
+    let killed = tokio::select! {
         biased;
-        killed = supervisor.kill(node) => killed.map_err(cause),
+        killed = supervisor.kill(node) => killed.map_err(cause)?,
         never = end_syncs => never,
-    }
+    };
+    disk.inspect(|disk| disk.points().set_node_down(true));
+    Ok(killed)
 }
 
 #[expect(clippy::disallowed_methods, reason = "the node's data directory, which the trial created")]
@@ -174,6 +176,7 @@ impl Machines for LocalMachines {
             drop(self.crash_points.crashing.write().await);
             let disk = self.disks.disk(node).ok();
             let point = disk.as_ref().map(|disk| disk.point().to_owned());
+            disk.iter().for_each(|disk| disk.points().set_node_down(false));
             let started = self.supervisor.start_tree(node, spawn, point).await.map_err(cause)?;
             if let Some(disk) = disk
                 && started.misses_syncs

@@ -223,6 +223,10 @@ impl Execution {
         self.last_answer(node, seen).is_some_and(|at| at < self.last_injection + LATE_ANSWER)
     }
 
+    pub(super) fn follower(&self) -> NodeId {
+        self.targets.node(&NodeId::new(super::targets::FOLLOWER))
+    }
+
     /// Whether all its steps have hit, once it has ended.
     pub(super) fn has_hit(&self) -> bool {
         self.missed.is_none() && self.hits == self.injected.len()

@@ -53,6 +53,8 @@ pub(crate) struct Player {
     running: Option<(usize, Execution)>,
     /// For each scenario of the plan, how often it may still miss; 0 once it has hit.
     tries_left: Vec<u32>,
+    /// For each scenario, the `follower` with which it has last missed.
+    missed_with: Vec<Option<NodeId>>,
     /// Whether the soft limit has passed, so that no scenario is repeated once it has hit.
     pub is_overtime: bool,
     /// Whether no scenario is left for the overtime, and the cluster has recovered from the last.
@@ -68,6 +70,7 @@ impl Player {
     pub fn new(plan: ScenarioPlan, nodes: &[NodeId], from: Duration, seed: Seed) -> Player {
         Player {
             tries_left: vec![MISSES_MAX; plan.scenarios.len()],
+            missed_with: vec![None; plan.scenarios.len()],
             is_overtime: false,
             is_finished: false,
             plan,
@@ -92,6 +95,9 @@ impl Player {
             let note = running.end_note();
             let tries_left = &mut self.tries_left[*at];
             *tries_left = if running.has_hit() { 0 } else { tries_left.saturating_sub(1) };
+            if !running.has_hit() {
+                self.missed_with[*at] = Some(running.follower());
+            }
             self.running = None;
             self.rest(now.since(start));
             return Cue::Note(note);
@@ -116,6 +122,10 @@ impl Player {
         };
         let mut nodes = self.nodes.clone();
         self.rng.shuffle(&mut nodes);
+        // Without a leader probe, it may have been a leader that nothing replaces.
+        nodes.sort_by_key(|node| {
+            self.seen.leader.is_none() && self.missed_with[chosen].as_ref() == Some(node)
+        });
         let targets = Targets::new(nodes, self.seen.leader.as_ref().map(|(leader, _)| leader.clone()));
         let (scenario, seed) = (self.plan.scenarios[chosen].clone(), Seed(self.rng.next_u64()));
         let execution = Execution::new(scenario, targets, self.failover(), seed);

@@ -227,3 +227,26 @@ fn with_a_soft_limit_faults_wait_for_a_node_that_is_still_joining() {
         "5000 kill n3"
     );
 }
+
+#[test]
+fn without_a_leader_probe_a_scenario_that_has_missed_gets_another_follower() {
+    use super::player::{Cue, Player};
+    let mut plan = ScenarioPlan::new(Span(Duration::from_secs(1)));
+    plan.scenarios.push(Scenario::new("test", vec![inject("pause", "follower", Some("1s"))], 1));
+    let mut player = Player::new(plan, &NodeId::numbered(2), Duration::ZERO, Seed(1));
+    let mut followers = Vec::new();
+    for second in 0..100 {
+        let now = Time::from(Duration::from_secs(second));
+        let id = FaultId(second as u32);
+        let running = match player.step(now, (Time::ZERO, Duration::from_secs(900).into()), id) {
+            Cue::Inject(fault) => {
+                followers.extend(targets::named(&fault).cloned());
+                player.running().unwrap()
+            }
+            _ => continue,
+        };
+        running.injected(id, now, Some(&"denied".into()));
+        running.ended(id, true, false);
+    }
+    assert!(followers.len() > 6 && followers.windows(2).all(|pair| pair[0] != pair[1]), "{followers:?}");
+}

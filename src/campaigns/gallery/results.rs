@@ -195,6 +195,7 @@ mod tests {
             .map(|(checker, ns)| Found {
                 why: None,
                 signature: None,
+                family: None,
                 checker: (*checker).into(),
                 class: format!("{checker}-class"),
                 first_ns: Some(*ns),

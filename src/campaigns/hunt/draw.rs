@@ -3,6 +3,7 @@
 //! A trial has few kinds of fault, so that it has many of each (Groce et al., "Swarm Testing", ISSTA 2012).
 
 use super::calibration::Calibration;
+use super::crash_sweep::Offer;
 use super::picker::{Picker, WORKLOAD};
 use super::space::{Choice, Space};
 use super::tempo::{self, Tempo};
@@ -10,6 +11,7 @@ use crate::plan::TrialSpec;
 use crate::settings::Varied;
 use crate::settings::quantity::Span;
 use crate::store::results::{Drawn, Rows};
+use elenchus_core::crash_point::CRASH_POINT;
 use elenchus_core::random::Seed;
 use elenchus_host::local::disk::undone::STRICT_DISK;
 use elenchus_nemeses::{FaultKind, FaultName, Selection, target::Reach};
@@ -83,10 +85,7 @@ pub(super) fn trial(
     running: &[&Drawn],
     steering: &Steering,
 ) -> Result<Trial, String> {
-    let mut picker = Picker::new(seed, rows, running);
-    if let Some(workloads) = space.settings.iter().find(|varied| varied.key() == WORKLOAD) {
-        picker.choose_workload(&workloads.values);
-    }
+    let mut picker = picker_with_workload(space, seed, rows, running);
     let aim = Aim::draw(space, &mut picker, rows.len() + running.len());
     let is_covering = aim.is_covering(space, &picker);
     let mut draft = Draft::new(space, seed, steering, picker)?;
@@ -109,6 +108,54 @@ pub(super) fn trial(
     }
     draft.fit_times();
     draft.finish()
+}
+
+/// A trial of the sweep of crash points; `None` if the hunt cannot draw that fault.
+pub(super) fn sweeping(
+    space: &Space<'_>,
+    seed: Seed,
+    rows: &Rows,
+    running: &[&Drawn],
+    (steering, offer): (&Steering, &Offer),
+) -> Result<Option<Trial>, String> {
+    let Some(position) = space.faults.iter().position(|kind| kind.as_str() == CRASH_POINT) else {
+        return Ok(None);
+    };
+    let mut draft = Draft::new(space, seed, steering, picker_with_workload(space, seed, rows, running))?;
+    draft.model.clone_from(&offer.model);
+    draft.pick_settings(Aim::Faults(1), true, rows);
+    let aimed = draft.changed(|choice| {
+        choice.faults.push(space.faults[position].clone());
+        choice.crash_points = Some(offer.clone());
+    });
+    if !draft.adopt(aimed) {
+        return Ok(None);
+    }
+    draft.picker.record(FAULTS, position);
+    // A node passes some points only when it restarts, catches up or takes over.
+    let imitated = offer.model.get(FAULTS).cloned().unwrap_or_default();
+    let weights = (0..space.faults.len()).map(|position| u64::from(imitated.contains(&position)));
+    // Any other would leave time for only a few points.
+    let add_quick =
+        |draft: &mut Draft<'_>, at: usize| space.may_hurry(&space.faults[at]) && draft.add_fault(at);
+    if !draft.pick(FAULTS, weights.collect(), 1, add_quick) || draft.picker.rng.chance(1, 2) {
+        draft.pick(FAULTS, draft.picker.covering_weights(FAULTS, &space.faults), 1, add_quick);
+    }
+    draft.fit_times();
+    draft.finish().map(Some)
+}
+
+fn picker_with_workload<'r>(
+    space: &Space<'_>,
+    seed: Seed,
+    rows: &'r Rows,
+    running: &'r [&'r Drawn],
+) -> Picker<'r> {
+    let mut picker = Picker::new(seed, rows, running);
+    if let Some(workloads) = space.settings.iter().find(|varied| varied.key() == WORKLOAD) {
+        picker.choose_workload(&workloads.values);
+    }
+    picker
 }
 
 /// What a trial is for. Other faults keep the steps of a scenario from hitting, so it has one or the other, or neither.
@@ -161,6 +208,8 @@ struct Draft<'d> {
     plan: TrialSpec,
     tempo: Tempo,
     measured: Calibration,
+    /// What an earlier trial has drawn, whose server settings it repeats.
+    model: Drawn,
 }
 
 impl<'d> Draft<'d> {
@@ -181,6 +230,7 @@ impl<'d> Draft<'d> {
             plan,
             tempo: Tempo::Steady,
             measured: Calibration::default(),
+            model: Drawn::new(),
         })
     }
 
@@ -191,7 +241,9 @@ impl<'d> Draft<'d> {
         let is_fast = self.tempo == Tempo::Fast;
         let workload = self.picker.workload.first().copied();
         for varied in self.space.settings.iter().filter(|varied| varied.key() != STRICT_DISK) {
+            let imitated = self.imitated(varied);
             self.pick_setting(varied, |value| match &*varied.key() {
+                _ if imitated.is_some() => imitated == Some(value),
                 WORKLOAD => workload.is_none_or(|at| varied.values[at] == *value),
                 // A stale node can only answer requests that have waited, but clients that give up reach the new leader.
                 "timeout" if matches!(aim, Aim::Scenario(_)) => true,
@@ -200,6 +252,14 @@ impl<'d> Draft<'d> {
             });
         }
         self.calibrate(rows);
+    }
+
+    /// The value that it takes over from its model.
+    fn imitated(&self, varied: &'d Varied) -> Option<&'d Value> {
+        if !varied.is_server_setting() {
+            return None;
+        }
+        varied.values.get(*self.model.get(&varied.key())?.first()?)
     }
 
     fn changed(&self, change: impl FnOnce(&mut Choice<'d>)) -> Option<(Choice<'d>, TrialSpec)> {

@@ -1,6 +1,7 @@
 //! Spends a part of a hunt on finding the cause of each new violation, while the search goes on.
 
 use super::Budget;
+use crate::campaigns::scheduler::Priority;
 use crate::check::report::cause::Cause;
 use crate::check::{symptom, verdicts};
 use crate::plan::TrialSpec;
@@ -14,11 +15,13 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 /// One finding gets at most half of the budget, but a short hunt would be of no use with less than this…
-const TIME_MIN: Duration = Duration::from_secs(240);
+const TIME_MIN: Duration = Duration::from_secs(300);
 /// …and only `shrink` goes on beyond this.
 const TIME_MAX: Duration = Duration::from_secs(900);
 /// A hunt with less time than this left begins none.
 const LEFT_MIN: Duration = Duration::from_secs(30);
+/// From this budget on there is no hurry, and many findings must not end the search for others.
+const LONG_HUNT: Duration = Duration::from_secs(600);
 const RUNS_MAX: u64 = 120;
 const AT_ONCE_MAX: usize = 3;
 const INVESTIGATIONS_MAX: usize = 8;
@@ -58,8 +61,8 @@ impl<'a> Investigations<'a> {
         }
     }
 
-    /// Concludes those that are over, and begins those that are due. Returns whether any is open.
-    pub fn update(&mut self, rows: &Rows, budget: Budget, jobs: usize) -> bool {
+    /// Concludes those that are over, and begins those that are due. Returns `None` if none is open.
+    pub fn update(&mut self, rows: &Rows, budget: Budget, jobs: usize) -> Option<Priority> {
         for (trial, investigation) in Vec::from_iter(self.open.extract_if(.., |(_, it)| it.is_over(jobs))) {
             self.conclude(trial, &investigation);
         }
@@ -70,12 +73,14 @@ impl<'a> Investigations<'a> {
                 None => self.settled_at = Some(state),
             }
         }
-        !self.open.is_empty()
+        (!self.open.is_empty()).then_some(priority(budget))
     }
 
     fn has_room(&self, budget: Budget) -> bool {
+        // Several that share a few jobs would all run out of time.
+        let at_once = if priority(budget) == Priority::Experiments { AT_ONCE_MAX } else { 1 };
         self.is_allowed
-            && self.open.len() < AT_ONCE_MAX
+            && self.open.len() < at_once
             && self.begun.len() < INVESTIGATIONS_MAX
             && budget.left() >= LEFT_MIN
     }
@@ -90,7 +95,9 @@ impl<'a> Investigations<'a> {
         let is_due = |(row, signature): &(&Row, String)| {
             let may_explain = |(_, open): &(usize, Investigation)| {
                 let own = &open.original.leading_signature;
-                own == signature || symptom::may_accompany(own, signature, true)
+                let is_kin = open.original.family.is_some()
+                    && row.family_of(signature) == open.original.family.as_deref();
+                own == signature || is_kin || symptom::may_accompany(own, signature, true)
             };
             !self.begun.contains(&(row.trial, signature.clone()))
                 && !self.open.iter().any(may_explain)
@@ -163,4 +170,8 @@ impl<'a> Investigations<'a> {
         }
         self.settled_at = None;
     }
+}
+
+fn priority(budget: Budget) -> Priority {
+    if budget.whole < LONG_HUNT { Priority::Experiments } else { Priority::Trials }
 }

@@ -6,12 +6,14 @@
 //! | `draw` | chooses among them, step by step |
 //! | `picker` | favours what has not hit yet, or has reached rare events |
 //! | `calibration`, `tempo` | how fast the system is, and the times that follow from that |
+//! | `crash_sweep` | which crash points have yet to be tried |
 //! | `investigations` | looks for the cause of each new finding |
 //! | `gaps` | what the campaign keeps a hunt from trying |
 //! | `retention` | keeps the hunt's directory within its size |
 //! | `sweep` | replaces all that but `retention` for an application, whose faults are aimed at its calls |
 
 mod calibration;
+mod crash_sweep;
 mod draw;
 pub(crate) mod gaps;
 mod investigations;
@@ -27,12 +29,13 @@ pub(crate) use calibration::Calibration;
 pub(crate) use retention::Retention;
 pub(crate) use space::Space;
 
-use super::scheduler::Trials;
+use super::scheduler::{Priority, Trials};
 use crate::plan::TrialSpec;
 use crate::registry::Registry;
 use crate::reproduce::shrink::live::{Experiment, Finished};
 use crate::run::sharing::{self, Parallelism};
 use crate::store::results::{self, Drawn, Ending, Row, Rows, Shard};
+use crash_sweep::CrashSweep;
 use draw::Steering;
 use elenchus_core::random::Seed;
 use investigations::Investigations;
@@ -76,6 +79,7 @@ pub(crate) struct Hunt<'a> {
     /// What the trials without a result have drawn.
     running: BTreeMap<usize, Drawn>,
     investigations: Investigations<'a>,
+    crash_sweep: CrashSweep,
     parallelism: Parallelism,
 }
 
@@ -90,7 +94,17 @@ impl<'a> Hunt<'a> {
     ) -> Hunt<'a> {
         let investigations = Investigations::new(registry, retention.folder, &space.base, rows);
         let parallelism = Parallelism::given(1);
-        Hunt { space, shard, budget, retention, running: BTreeMap::new(), investigations, parallelism }
+        let crash_sweep = space.crash_point_settings().map(|it| CrashSweep::new(&it)).unwrap_or_default();
+        Hunt {
+            space,
+            shard,
+            budget,
+            retention,
+            running: BTreeMap::new(),
+            investigations,
+            crash_sweep,
+            parallelism,
+        }
     }
 
     /// Keeps the findings that are understood from hiding others.
@@ -127,9 +141,21 @@ impl Trials for Hunt<'_> {
         let seed = Seed(self.space.base.seed.nth(trial as u64).0 >> 12);
         let running = Vec::from_iter(self.running.values());
         let steering = self.steering(rows);
-        let (plan, drawn) = match rows.is_empty() && running.is_empty() {
-            true => draw::calibration(self.space, seed, self.budget.whole, &steering)?,
-            false => draw::trial(self.space, seed, rows, &running, &steering)?,
+        let earlier = rows.len() + running.len();
+        let offer = self.crash_sweep.due(rows).filter(|offer| earlier.is_multiple_of(offer.interval()));
+        let sweeping = match offer {
+            Some(offer) => {
+                draw::sweeping(self.space, seed, rows, &running, (&steering, &offer))?.zip(Some(offer))
+            }
+            None => None,
+        };
+        let (plan, drawn) = match sweeping {
+            Some((drawn, offer)) => {
+                self.crash_sweep.begin(trial, offer);
+                drawn
+            }
+            None if earlier == 0 => draw::calibration(self.space, seed, self.budget.whole, &steering)?,
+            None => draw::trial(self.space, seed, rows, &running, &steering)?,
         };
         self.running.insert(trial, drawn);
         Ok(Some((trial, plan)))
@@ -137,6 +163,7 @@ impl Trials for Hunt<'_> {
 
     fn ended(&mut self, row: &mut Row, earlier: &Rows) {
         row.drawn = self.running.remove(&row.trial).unwrap_or_default();
+        self.crash_sweep.end(row.trial);
         row.spent_ms = u64::try_from(self.budget.spent().as_millis()).ok();
         self.retention.admit(row, earlier, &self.investigations.explanations);
     }
@@ -145,7 +172,7 @@ impl Trials for Hunt<'_> {
         self.parallelism = parallelism;
     }
 
-    fn is_investigating(&mut self, rows: &Rows) -> bool {
+    fn investigating(&mut self, rows: &Rows) -> Option<Priority> {
         self.investigations.update(rows, self.budget, self.parallelism.jobs())
     }
 

@@ -2,15 +2,17 @@
 //!
 //! A draw is a set of flags, so the planner decides what is possible, and each trial has a command that runs it again.
 
+use super::crash_sweep::Offer;
 use crate::plan::TrialSpec;
 use crate::preflight::setup::Setup;
 use crate::settings::quantity::Concurrency;
 use crate::settings::selection::Selection;
 use crate::settings::{Campaign, Faults, Setting, Varied, scenario, toml_text, workloads};
 use crate::store::results::{Ending, Rows};
+use elenchus_core::crash_point::{CRASH_POINT, PointName};
 use elenchus_core::random::Seed;
 use elenchus_host::local::disk::undone::STRICT_DISK;
-use elenchus_nemeses::{FaultKind, FaultName};
+use elenchus_nemeses::{FaultKind, FaultName, FaultSettings};
 use serde_json::{Map, Value, json};
 use std::collections::BTreeSet;
 
@@ -44,6 +46,7 @@ pub(super) struct Choice<'s> {
     pub values: Vec<(&'s Varied, &'s Value)>,
     pub faults: Vec<FaultKind>,
     pub scenarios: Vec<String>,
+    pub crash_points: Option<Offer>,
     pub requires_recovery: bool,
     pub fails_fast: bool,
     /// The keys that follow from the calibration.
@@ -242,7 +245,7 @@ impl<'a> Space<'a> {
         [selected, further].concat()
     }
 
-    /// The faults, scenarios and values of `[vary]` that no trial with a verdict had.
+    /// The faults, scenarios, preferred crash points and values of `[vary]` that no trial with a verdict had.
     pub fn untested(&self, rows: &Rows) -> Vec<String> {
         let decided = || rows.values().filter(|row| matches!(row.end, Ending::Valid | Ending::Invalid));
         let mut untested =
@@ -255,14 +258,27 @@ impl<'a> Space<'a> {
             let others = varied.values.iter().filter(|value| !value.is_null() && !drawn.contains(value));
             untested.extend(others.map(|value| format!("{key}={value}")));
         }
+        let hit = Vec::from_iter(decided().flat_map(|row| row.crash_point_actions.keys()));
+        let mut preferred = self.crash_point_settings().unwrap_or_default().prefer;
+        preferred.retain(|name| hit.iter().all(|point| PointName::parse(point) != PointName::parse(name)));
+        untested.extend(preferred);
         untested.dedup();
         untested
+    }
+
+    /// What the campaign allows crash points to do, if the hunt has that fault.
+    pub(super) fn crash_point_settings(&self) -> Option<FaultSettings> {
+        let kind = self.faults.iter().find(|kind| kind.as_str() == CRASH_POINT)?;
+        let plan =
+            self.plan(&Choice { faults: vec![kind.clone()], ..Choice::default() }, self.base.seed).ok()?;
+        Some(plan.nemesis_options?.of(kind).clone())
     }
 
     fn has_limits(&self, kind: &FaultKind) -> bool {
         let Some(table) = self.setup.campaign().nemesis_options.get(kind) else { return false };
         let mut limits = table.settings.clone();
         limits.functions = None;
+        limits.prefer.clear();
         limits != Default::default()
     }
 
@@ -307,6 +323,8 @@ impl<'a> Space<'a> {
                 false => drop(keys.insert(varied.key(), value.clone())),
             }
         }
+        let has_table = self.setup.campaign().nemesis_options.keys().any(|kind| kind.as_str() == CRASH_POINT);
+        selection.set.extend(choice.crash_points.iter().flat_map(|offer| offer.settings(has_table)));
         keys.extend(choice.fitted.iter().map(|(key, value)| ((*key).to_owned(), value.clone())));
         let mut flags =
             Campaign::parse(&toml_text::table("", &keys)).map_err(|it| it.message().to_owned())?;

@@ -369,3 +369,28 @@ fn an_avoided_fault_is_drawn_neither_alone_nor_in_a_scenario() {
     })
     .unwrap();
 }
+
+#[test]
+fn the_sweep_of_crash_points_stays_within_the_modes_and_targets_of_the_campaign() {
+    let limits = "crash-point = { modes = ['kill', 'stall'], targets = ['one'] }";
+    let point = "after rename db";
+    let rows = Rows::from([(0, Row { crash_points: [(point.into(), false)].into(), ..measured(100) })]);
+    for tables in
+        [format!("nemesis.{limits}"), format!("fault.{limits}\nvary.nemesis = ['kill', 'crash-point']")]
+    {
+        let swept = |space: &Space<'_>| {
+            // Which faults are possible depends on this machine.
+            let offer = CrashSweep::new(&space.crash_point_settings()?).due(&rows).unwrap();
+            let (plan, _) =
+                draw::sweeping(space, Seed(1), &rows, &[], (&Steering::default(), &offer)).unwrap().unwrap();
+            Some(json!(plan.nemesis_options)["crash-point"].clone())
+        };
+        let Ok(Some(options)) =
+            with_space(&format!("{}{tables}", CLUSTER.replace("['db']", "['db', '{data}']")), "", swept)
+        else {
+            assert!(elenchus_host::local::disk::probe().is_err(), "{tables}");
+            continue;
+        };
+        assert_eq!(options, json!({ "modes": ["kill"], "targets": ["one"], "prefer": [point] }));
+    }
+}

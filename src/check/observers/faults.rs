@@ -159,10 +159,13 @@ fn with_missed_requests(verdict: Verdict, history: &History) -> Verdict {
 }
 
 fn with_crash_points(verdict: Verdict, history: &History) -> Verdict {
-    let points = crash_points::of(history);
+    let (points, actions) = crash_points::of(history);
     let Some(coverage) = crash_points::coverage(points.iter()) else { return verdict };
-    let why = format!("{}; {coverage}", verdict.why);
-    Verdict { why, ..verdict }.with_figure(crash_points::FIGURE, json!(points))
+    let clauses =
+        [verdict.why.clone(), coverage].into_iter().chain(crash_points::never_passed(history, &points));
+    let why = Vec::from_iter(clauses).join("; ");
+    let verdict = Verdict { why, ..verdict }.with_figure(crash_points::FIGURE, json!(points));
+    if actions.is_empty() { verdict } else { verdict.with(crash_points::ACTIONS, actions) }
 }
 
 /// What the trial did that the system is not made to survive.

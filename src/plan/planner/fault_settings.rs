@@ -75,6 +75,7 @@ fn settings(
     if let Some(pattern) = &settings.files {
         check_files(campaign, kind, pattern).map_err(|why| ("files", why))?;
     }
+    elenchus_nemeses::crash_point::check_names(&settings.prefer).map_err(|why| ("prefer", why))?;
     let roles = campaign.cluster.as_ref().map(|cluster| plan::roles(cluster, nodes)).unwrap_or_default();
     let is_spared = |name: &String| campaign.cluster.iter().any(|it| it.role[name].faults == Some(false));
     if settings.roles.is_empty()

@@ -82,6 +82,8 @@ pub struct LiveCluster {
     old_binary: Option<String>,
     /// Who awaits the exit of each instance that was asked to shut down.
     stopping: RefCell<BTreeMap<NodeId, oneshot::Sender<local::Status>>>,
+    /// The instances whose last shutdown hung without an excuse.
+    hung: RefCell<BTreeSet<NodeId>>,
     /// The `interval` of each instance's leader probe, if it has one.
     pub(super) probe_intervals: BTreeMap<NodeId, Duration>,
     commands: OnceCell<CommandFaults>,
@@ -103,6 +105,7 @@ pub struct LiveCluster {
     affected: RefCell<BTreeMap<NodeId, ProcessCounts>>,
     /// Where a kind of fault has hit each instance, until a proof has named it.
     reached: RefCell<BTreeMap<(String, NodeId), String>>,
+    tried_points: crash_points::TriedPoints,
     /// The disk fault that each instance has.
     disk_faults: RefCell<BTreeMap<NodeId, Option<DiskFault>>>,
     output: Box<dyn Fn(&NodeId) -> PathBuf>,
@@ -149,6 +152,7 @@ impl LiveCluster {
                 .filter(|_| plan.has_upgrade())
                 .and_then(|cluster| cluster.upgrade.clone()),
             stopping: RefCell::default(),
+            hung: RefCell::default(),
             probe_intervals: leaders::intervals(plan),
             ready_lines: ready::ReadyLine::of_instances(plan),
             commands: OnceCell::new(),
@@ -163,6 +167,7 @@ impl LiveCluster {
             dead: RefCell::default(),
             affected: RefCell::default(),
             reached: RefCell::default(),
+            tried_points: Default::default(),
             disk_faults: RefCell::default(),
             output: Box::new(output),
             seen: Leaders::default(),
@@ -583,6 +588,7 @@ impl Cluster for LiveCluster {
         self.outages.set(Outage::Impaired(node.clone(), kind.into()), fault.is_some());
         Box::pin(async move {
             let point = fault.as_ref().and_then(|fault| fault.mode::<CrashPoint>());
+            let fault = fault.map(|fault| self.tried_points.aim_at_others(fault));
             let effect = self.machines.act(node, NodeAction::Other(kind.into(), fault)).await?;
             if let NodeEffect::CrashPoints { reached, learnt } = &effect {
                 self.record_points(node, reached.as_ref(), learnt);
@@ -604,6 +610,10 @@ impl Cluster for LiveCluster {
 
     fn shut_down<'a>(&'a self, node: &'a NodeId) -> LocalFuture<'a, Result<String, Cause>> {
         Box::pin(self.stop_gracefully(node))
+    }
+
+    fn has_hung(&self, node: &NodeId) -> bool {
+        self.hung.borrow().contains(node)
     }
 
     fn await_ready<'a>(&'a self, node: &'a NodeId) -> LocalFuture<'a, bool> {

@@ -57,7 +57,9 @@ impl Explanation {
         let symptoms = &self.cause.symptoms;
         let is_listed = symptoms.iter().any(|symptom| symptom == signature);
         if wrong_data(signature).is_none() || wrong_data(&self.cause.signature).is_none() {
-            return is_listed;
+            let is_kin =
+                self.cause.family.is_some() && row.family_of(signature) == self.cause.family.as_deref();
+            return is_listed || is_kin;
         }
         // Two bugs can lose data with the same signature, and one can lose it with many.
         let has_checker = symptoms.iter().any(|symptom| checker(symptom) == checker(signature));
@@ -159,6 +161,16 @@ impl Finding<'_> {
             .count()
     }
 
+    /// Unless its cause is known: a violation of another finding that all its trials have too.
+    pub fn companion(&self) -> Option<String> {
+        if self.explanation.is_some_and(|explanation| explanation.cause.needs.is_some()) {
+            return None;
+        }
+        let is_in_all = |other: &String| self.trials.iter().all(|row| row.findings().contains_key(other));
+        let mut others = self.trials.first()?.findings().into_keys();
+        others.find(|other| !self.signatures.contains(other) && is_in_all(other))
+    }
+
     fn without_repetitions(mut self) -> Self {
         let mut known = BTreeSet::new();
         self.signatures.retain(|signature| known.insert(signature.clone()));
@@ -230,6 +242,24 @@ mod tests {
     }
 
     #[test]
+    fn the_signatures_of_one_crash_are_one_finding() {
+        let crash = |trial: usize, signature: &str, family: &str| {
+            let mut row = Row { trial, ..Row::example(Ending::Invalid, &["crashes/exit"]) };
+            row.found[0].signature = Some(signature.into());
+            row.found[0].family = Some(family.into());
+            (trial, row)
+        };
+        let rows =
+            Rows::from([crash(0, "write", "closed"), crash(1, "sync", "closed"), crash(2, "open", "full")]);
+        let mut explained = explanation(0, &["write"], &["stop"]);
+        explained.cause.family = Some("closed".into());
+        let explanations = [explained];
+        let findings = grouped(&rows, Ending::Invalid, &explanations);
+        let signatures = Vec::from_iter(findings.iter().map(|finding| finding.signatures.join(" ")));
+        assert_eq!(signatures, ["open", "write sync"]);
+    }
+
+    #[test]
     fn members_that_differ_belong_to_diverged_replicas_unless_they_have_their_own_cause() {
         const MEMBERS: &str = "members/diverged";
         let rows =
@@ -240,6 +270,11 @@ mod tests {
         let explanations = [explanation(0, &[DIVERGED], &[]), explanation(0, &[MEMBERS], &["membership"])];
         assert_eq!(grouped(&rows, Ending::Invalid, &explanations[..1]).len(), 1);
         assert_eq!(grouped(&rows, Ending::Invalid, &explanations).len(), 2);
+        let companions = |explanations| {
+            Vec::from_iter(grouped(&rows, Ending::Invalid, explanations).iter().map(Finding::companion))
+        };
+        assert_eq!(companions(&explanations), [None, None]);
+        assert_eq!(companions(&[]), [Some(DIVERGED.into()), Some(MEMBERS.into())]);
     }
 
     #[test]

@@ -2,7 +2,6 @@
 
 use super::Found;
 use super::{Ending, Row, Rows, UNNAMED};
-use crate::check::observers::crash_points;
 use elenchus_checkers::recovery;
 use std::collections::BTreeMap;
 
@@ -33,6 +32,11 @@ impl Row {
             None if found.class == UNNAMED => found.checker.clone(),
             None => format!("{}/{}", found.checker, found.class),
         }
+    }
+
+    /// The family of the crash that has this signature here.
+    pub(crate) fn family_of(&self, signature: &str) -> Option<&str> {
+        self.found.iter().find(|found| found.signature.as_deref() == Some(signature))?.family.as_deref()
     }
 
     /// The signature and the reason of each separate violation. Most trials have one.
@@ -73,9 +77,8 @@ pub(crate) fn reached(rows: &Rows) -> Vec<String> {
     };
     let scenarios = ["trials that each scenario hit", "scenarios that ran but never hit"];
     let events = ["trials that reached each log event", "log events never reached"];
-    let points = crash_points::coverage(rows.values().flat_map(|row| &row.crash_points));
     [
-        Vec::from_iter(points),
+        super::crash_points::summary(rows),
         lines(|row| &row.scenarios, scenarios),
         lines(|row| &row.events, events),
         accepted(rows),

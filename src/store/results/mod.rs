@@ -4,6 +4,7 @@
 //! This lets an interrupted campaign resume, and independent shards be merged.
 
 pub(crate) mod causes;
+pub(crate) mod crash_points;
 pub(crate) mod findings;
 pub(crate) mod index;
 pub(crate) mod junit;
@@ -207,6 +208,9 @@ pub struct Row {
     /// The crash points that its nodes passed, and whether a fault hit at each.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub crash_points: BTreeMap<String, bool>,
+    /// What the faults did at those points.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub crash_point_actions: crate::check::observers::crash_points::Actions,
     /// In a hunt, what it drew.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub drawn: Drawn,
@@ -251,6 +255,7 @@ impl Row {
             first_ns: None,
             why: None,
             signature: None,
+            family: None,
         });
         let text = r#"{"trial": 0, "workload": "set", "nemesis": "none", "seed": 1, "end": "valid",
             "operations": 1, "ok": 1, "ms": 1, "again": ""}"#;
@@ -285,6 +290,9 @@ pub struct Found {
     /// Its signature, unless that is its checker and its class.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub signature: Option<String>,
+    /// What it has in common with the other signatures of the same crash.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub family: Option<String>,
 }
 
 /// Results that cannot be read, or that belong to another campaign.

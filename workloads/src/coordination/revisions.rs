@@ -21,30 +21,30 @@ pub(super) struct Traffic {
     /// Steady writes would always leave fresh data from which a restarted node can derive its revision. So before
     /// half of the faults there is one last write, and a compaction of everything.
     lull: std::ops::Range<Time>,
-    has_last_write: bool,
 }
 
 impl Traffic {
     pub fn new(seen: Observed, seed: Seed) -> Traffic {
         let (streams, rng) = (Streams::new(seed), seed.stream("revisions").rng());
-        Traffic { seen, streams, rng, lull: Time::ZERO..Time::ZERO, has_last_write: false }
+        Traffic { seen, streams, rng, lull: Time::ZERO..Time::ZERO }
     }
 
     fn request(&mut self, cx: &Context) -> Op {
         let patterns = self.seen.patterns;
-        if let Some(fault) =
-            cx.cues.next_fault.filter(|at| self.lull.end <= cx.now && cx.now + LULL_MAX < *at)
-        {
+        if let Some(fault) = cx.cues.next_fault.filter(|at| self.lull.end <= cx.now && cx.now < *at) {
             let end = fault + LULL_AFTER;
             let is_wanted = patterns.compaction && self.rng.chance(1, 2);
-            let start = if is_wanted { fault - self.rng.duration(Duration::ZERO, LULL_MAX) } else { end };
-            (self.lull, self.has_last_write) = (start..end, false);
+            // Faults that follow each other quickly get shorter lulls.
+            let longest = LULL_MAX.min(fault.since(cx.now));
+            let start = if is_wanted { fault - self.rng.duration(Duration::ZERO, longest) } else { end };
+            self.lull = start..end;
         }
         let may_compact = patterns.compaction && self.seen.head > self.seen.compacted;
         if self.lull.contains(&cx.now) {
-            return match std::mem::replace(&mut self.has_last_write, true) {
+            // A delete can fail or find no key, so it is repeated until one is the last write.
+            return match self.seen.deleted == self.seen.head {
                 false => self.delete(),
-                true if may_compact && self.seen.deleted == self.seen.head => Op::Compact(self.seen.head),
+                true if may_compact => Op::Compact(self.seen.head),
                 true => self.read(),
             };
         }

@@ -4,7 +4,7 @@
 //! The disk counts how often the node passes each. While a fault is armed, one call is chosen and held.
 
 use super::pattern::FilePattern;
-use elenchus_core::crash_point::{Action, CrashPoint, FileOperation};
+use elenchus_core::crash_point::{Action, CrashPoint, FileOperation, PointName};
 use elenchus_core::random::Seed;
 use std::collections::BTreeMap;
 use std::io;
@@ -17,6 +17,7 @@ use tokio::sync::oneshot;
 const POINTS_MAX: usize = 1_000;
 /// A point is rare if the most common one is passed this many times as often.
 const RARE: u64 = 8;
+const FAULTS_BEFORE_RARE_SUBSTITUTE: u64 = 3;
 
 /// Whether the operation is about to happen, or has just happened.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,6 +39,10 @@ struct State {
     /// The points that were learnt since the last fault ended.
     new: Vec<String>,
     passes_max: u64,
+    /// How many faults were armed, and whether any has hit.
+    faults: u64,
+    has_hit: bool,
+    is_node_down: bool,
     armed: Option<Armed>,
     /// How often held calls were released, and whether their node was being killed then.
     releases: u64,
@@ -72,7 +77,9 @@ impl Points {
         seed: Seed,
     ) -> oneshot::Receiver<String> {
         let (reached, receiver) = oneshot::channel();
-        self.state().armed = Some(Armed { fault, files, seed, since: Instant::now(), reached });
+        let mut state = self.state();
+        state.faults += 1;
+        state.armed = Some(Armed { fault, files, seed, since: Instant::now(), reached });
         receiver
     }
 
@@ -88,6 +95,12 @@ impl Points {
         let mut state = self.state();
         (state.releases, state.is_killed) = (state.releases + 1, is_killed);
         self.released.notify_all();
+    }
+
+    /// While a node is down, only the campaign's own commands change its files, such as one that prepares a new member.
+    /// Those have no points: the server is not to blame for what they leave half done.
+    pub fn set_node_down(&self, is_down: bool) {
+        self.state().is_node_down = is_down;
     }
 
     /// Forgets the points so far: those of the installation never occur again.
@@ -114,6 +127,9 @@ impl Points {
 impl State {
     /// Counts the call, and returns what happens to it if it is chosen.
     fn pass(&mut self, side: Side, operation: FileOperation, path: &Path) -> Option<Action> {
+        if self.is_node_down {
+            return None;
+        }
         let word = if side == Side::Before { "before" } else { "after" };
         let mut point = format!("{word} {operation} {}", without_numbers(&path.to_string_lossy()));
         if self.known.len() >= POINTS_MAX && !self.known.contains_key(&point) {
@@ -124,11 +140,16 @@ impl State {
         counts.passes += 1;
         self.passes_max = self.passes_max.max(counts.passes);
         let is_rare = counts.passes * RARE <= self.passes_max;
+        // A node takes another than the preferred points only for its first hit, without which nothing is tested. A rare one
+        // is the last resort, because a preferred one may follow it at once.
+        let may_substitute = !self.has_hit && (!is_rare || self.faults >= FAULTS_BEFORE_RARE_SUBSTITUTE);
         let armed = self.armed.take_if(|armed| {
             armed.matches(side, operation, path)
+                && (armed.fault.prefer.is_empty() || armed.prefers(&point) || may_substitute)
                 && armed.since.elapsed() >= armed.patience(&point, is_rare, counts.is_tried)
         })?;
         counts.is_tried = true;
+        self.has_hit = true;
         armed.reached.send(point).ok().map(|()| armed.fault.action)
     }
 }
@@ -144,15 +165,24 @@ impl Armed {
         is_selected && self.files.as_ref().is_none_or(|files| files.matches(path))
     }
 
+    fn prefers(&self, point: &str) -> bool {
+        let name = PointName::parse(point);
+        self.fault.prefer.iter().any(|preferred| PointName::parse(preferred) == name)
+    }
+
     /// How long this point is passed over in the hope of a better one.
     fn patience(&self, point: &str, is_rare: bool, is_tried: bool) -> Duration {
         let mut rng = self.seed.stream(point).rng();
         // Rare points come in sequences, such as the steps of a snapshot. If all were taken at once, the later
         // ones would never get their turn.
         let odds = 2 << self.seed.rng().below(4);
+        let is_preferred = self.prefers(point);
         let percent = match (is_tried, is_rare) {
+            // Nodes that are armed together should not all take the same one.
+            (_, true) if is_preferred && rng.chance(1, self.fault.prefer.len().min(2) as u64) => 0,
+            _ if is_preferred => rng.between(40, 60),
             (true, _) => rng.between(90, 100),
-            (false, true) if rng.chance(1, odds) => 0,
+            (false, true) if self.fault.prefer.is_empty() && rng.chance(1, odds) => 0,
             (false, _) => rng.between(60, 90),
         };
         Duration::from_millis(self.fault.within_ms.saturating_mul(percent) / 100)
@@ -181,7 +211,7 @@ mod tests {
     use super::*;
     use FileOperation::{Create, Rename, Sync, Write};
 
-    const ANY: CrashPoint = CrashPoint { action: Action::Fail, before: None, after: None, within_ms: 0 };
+    const ANY: CrashPoint = CrashPoint::anywhere(Action::Fail);
 
     #[test]
     fn files_that_differ_in_numbers_share_their_points() {
@@ -218,6 +248,32 @@ mod tests {
         }
         tried.sort();
         assert_eq!(tried, ["before create f", "before rename f", "before sync f"]);
+    }
+
+    #[test]
+    fn a_preferred_point_goes_before_earlier_rare_ones() {
+        for seed in 0..20 {
+            let points = Points::default();
+            let prefer = vec!["kv: before rename f".into()];
+            let mut reached =
+                points.arm(CrashPoint { within_ms: 3_600_000, prefer, ..ANY }, None, Seed(seed));
+            for operation in [Write; 20].into_iter().chain([Create, Sync, Rename]) {
+                let _ = points.pass(Side::Before, operation, "f".as_ref());
+            }
+            assert_eq!(reached.try_recv().unwrap(), "before rename f");
+        }
+    }
+
+    #[test]
+    fn the_calls_of_a_command_are_no_points_while_the_node_is_down() {
+        let points = Points::default();
+        let mut reached = points.arm(ANY, None, Seed(0));
+        points.set_node_down(true);
+        assert!(points.pass(Side::Before, Create, "myid".as_ref()).is_ok());
+        points.set_node_down(false);
+        assert!(points.pass(Side::Before, Write, "log".as_ref()).is_err());
+        assert_eq!(reached.try_recv().unwrap(), "before write log");
+        assert_eq!(points.disarm(), ["before write log"]);
     }
 
     #[test]

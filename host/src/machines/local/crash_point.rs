@@ -64,18 +64,19 @@ impl CrashPoints {
         disk.points().release(false);
         if let Some(fault) = fault {
             let mode: CrashPoint = fault.mode().ok_or("the crash point has no valid mode")?;
+            let action = mode.action;
             let point =
                 disk.points().arm(mode, fault.files.as_deref().map(FilePattern::new).transpose()?, seed);
             let (supervisor, target, crashing) = (supervisor.clone(), node.clone(), self.crashing.clone());
             let watcher = tokio::spawn(async move {
                 let Ok(point) = point.await else { return Ok(None) };
-                if !matches!(mode.action, Action::Stall | Action::Fail) {
+                if !matches!(action, Action::Stall | Action::Fail) {
                     let _no_start = crashing.read().await;
-                    crash((&supervisor, &target, disk), mode.action, seed).await?;
+                    crash((&supervisor, &target, disk), action, seed).await?;
                 }
                 Ok(Some(point))
             });
-            self.armed.borrow_mut().insert(node.clone(), (mode.action, watcher));
+            self.armed.borrow_mut().insert(node.clone(), (action, watcher));
         }
         Ok(NodeEffect::CrashPoints { reached, learnt })
     }

@@ -6,6 +6,7 @@ use super::scan::Report;
 use super::{captured, erlang, regex};
 use elenchus_core::process::NodeId;
 use regex_automata::meta::Regex;
+use std::collections::BTreeSet;
 use std::sync::LazyLock;
 
 /// A helper and its caller. With more frames, one bug would have a signature for each path to it.
@@ -33,6 +34,7 @@ static CLEARED: LazyLock<Regex> = LazyLock::new(|| regex(&[CLEARED_SOCKET]));
 static JAVA_EXCEPTION: LazyLock<Regex> = LazyLock::new(|| regex(&[r"^([\w$]+\.)+[A-Z][\w$]*(:|$)"]));
 /// A file's name and a line in it, without the directory of the build.
 static LOCATION: LazyLock<Regex> = LazyLock::new(|| regex(&[r#"([\w.-]+\.[a-zA-Z]+(?::|", line )\d+)"#]));
+static RACING_WRITE: LazyLock<Regex> = LazyLock::new(|| regex(&[r"^\s*(Previous w|W)rite (at|of) "]));
 static PYTHON_LIBRARY: LazyLock<Regex> = LazyLock::new(|| regex(&[r"python\d[\d.]*/|-packages/|<frozen "]));
 static CONSEQUENCE: LazyLock<Regex> = LazyLock::new(|| regex(&[CONSEQUENCES]));
 /// Rust's own messages, which only their line numbers tell apart.
@@ -129,6 +131,33 @@ impl Cause {
     /// Whether `identity` says no more than that one function has dereferenced nil somewhere.
     pub fn is_vague(&self) -> bool {
         self.identity.contains("nil pointer dereference") && self.identity.lines().count() <= 2
+    }
+
+    /// The part of its identity that stays the same if one bug shows in several ways.
+    pub fn outline(&self) -> Option<String> {
+        if self.class == "data-race" { self.racing_writes() } else { self.outer_errors() }
+    }
+
+    /// The lines of the program that write in a data race. Each of their readers gives another report.
+    fn racing_writes(&self) -> Option<String> {
+        let accesses = self.lines.split(|line| line.is_empty()).take(2);
+        let writes = accesses.filter(|access| access.iter().any(|line| RACING_WRITE.is_match(line)));
+        let location = |access: &[String]| {
+            let frame =
+                access.iter().position(|line| self.place.split(" and ").any(|own| line.contains(own)))?;
+            access[frame..].iter().take(2).find_map(|line| captured(&LOCATION, line)).map(str::to_owned)
+        };
+        let locations: BTreeSet<String> = writes.map(location).collect::<Option<_>>()?;
+        (!self.place.is_empty() && !locations.is_empty()).then(|| Vec::from_iter(locations).join("\n"))
+    }
+
+    /// If its message is a chain of wrapped errors: the place, the outermost error and the root cause. One bug can strike
+    /// in any of the calls between them, as in `cannot append: sync wal: file already closed`.
+    fn outer_errors(&self) -> Option<String> {
+        let words = |error: &str| stable(&without_strings(error), &[]);
+        let errors = self.quote.split(": ").map(words).filter(|error| error.contains(' '));
+        let [outermost, .., root] = &Vec::from_iter(errors)[..] else { return None };
+        Some([self.place.as_str(), &self.site, outermost, root].join("\n"))
     }
 
     /// Its lines for a report. Those of a plain exit begin long before the one that matters.
@@ -332,6 +361,33 @@ pub(super) fn stable(message: &str, nodes: &[NodeId]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn wrapped_errors_with_the_same_ends_have_one_outline() {
+        let outline = |line: &str| Cause::of_exit(Status::Code(2), vec![line.into()], &[]).outline();
+        let write = outline("panic: cannot append: write /d/1/wal: file already closed");
+        assert!(write.is_some());
+        assert_eq!(write, outline("panic: cannot append: sync /d/2/wal: file already closed"));
+        assert_ne!(write, outline("panic: cannot append: write /d/1/wal: bad file descriptor"));
+        assert_ne!(write, outline("panic: cannot compact: write /d/1/wal: file already closed"));
+        assert_eq!(outline("panic: file already closed"), None);
+    }
+
+    #[test]
+    fn races_with_the_same_write_have_one_outline() {
+        let outline = |reader: &str, write_line: u32| {
+            let report = format!(
+                "WARNING: DATA RACE\nRead at 0xc0 by goroutine 7:\n  main.{reader}()\n      /s/{reader}.go:5 +0x1\n\n\
+                 Previous write at 0xc0 by goroutine 8:\n  runtime.mapassign()\n      /go/map.go:9 +0x0\n  main.count()\n      \
+                 /s/count.go:{write_line} +0x2"
+            );
+            let exit = Cause::of_exit(Status::Code(66), report.lines().map(str::to_owned).collect(), &[]);
+            Cause { class: "data-race", place: format!("main.count and main.{reader}"), ..exit }.outline()
+        };
+        assert_eq!(outline("show", 74).as_deref(), Some("count.go:74"));
+        assert_eq!(outline("show", 74), outline("reset", 74));
+        assert_ne!(outline("show", 74), outline("show", 80));
+    }
 
     #[test]
     fn a_node_js_process_may_catch_the_mistake_that_it_dies_of() {

@@ -3,7 +3,7 @@
 use super::failures::{Failure, Failures};
 use super::formats::SEARCHED;
 use super::{Trial, dependencies, skipped, summary};
-use crate::check::signature::{self, FORMER, Finding, VAGUE};
+use crate::check::signature::{self, FAMILIES, FORMER, Finding, VAGUE};
 use crate::plan::{Testbed, TrialSpec};
 use crate::settings::OnCrash;
 use elenchus_core::figure;
@@ -178,6 +178,11 @@ pub(super) fn verdict(trial: &Trial<'_>, failures: &Failures<'_>) -> Option<Verd
         .with(super::EXPECTED, !is_unexcused);
     let invalid = Vec::from_iter(with(Validity::Invalid));
     verdict = with_accepted_forms(verdict, &invalid, trial.plan);
+    let family = |group: &&Group<'_>| Some((group.signature.clone(), group.failures[0].family()?));
+    let families = BTreeMap::from_iter(invalid.iter().filter_map(family));
+    if !families.is_empty() {
+        verdict = verdict.with(FAMILIES, families);
+    }
     if let [only] = invalid[..]
         && let Some(exit) = only.failures[0].exit
     {

@@ -51,6 +51,11 @@ impl Failure<'_> {
         let class = format!("{}{}", if self.is_client { "client-" } else { "" }, self.cause.class);
         signature::at_site(signature::new(CHECKER, &class, &self.cause.identity), &self.cause.site)
     }
+
+    /// What it shares with other failures of the same bug, if they can have other signatures.
+    pub fn family(&self) -> Option<String> {
+        Some(signature::new(CHECKER, self.cause.class, &self.cause.outline()?))
+    }
 }
 
 pub(super) struct Failures<'t> {

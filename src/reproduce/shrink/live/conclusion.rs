@@ -16,7 +16,7 @@ use elenchus_core::fault_log;
 use elenchus_core::note::NoteKind;
 use elenchus_core::threads::THREADS;
 use elenchus_core::time::Time;
-use elenchus_nemeses::{FaultKind, Selection};
+use elenchus_nemeses::{FaultKind, Selection, describe};
 use std::collections::BTreeSet;
 use std::path::Path;
 
@@ -43,6 +43,7 @@ pub(super) fn of(investigation: &Investigation, found: &Found) -> Cause {
     let mut cause = Cause {
         version: VERSION,
         signature: original.leading_signature.clone(),
+        family: original.family.clone(),
         symptoms: symptoms(investigation, &found.best),
         is_finished: found.is_complete && has_all_runs(&measured) && are_controls_done,
         reduced: measured.rate(),
@@ -190,11 +191,13 @@ fn add_example(cause: &mut Cause, investigation: &Investigation, best: &Candidat
     if investigation.original.doubts.is_empty() {
         cause.doubts.splice(..0, client_doubts(&folder.verdicts));
     }
-    let aimed = faults::rows(&folder).into_iter().filter(|row| [CRASH_POINT, THREADS].contains(&&*row.fault));
+    let aimed = faults::rows(&folder).into_iter().filter(|row| row.fault == THREADS);
     let place = |row: faults::FaultRow| {
         format!("In one run, `{}` did this: {}.", row.fault, escape::shorten(&row.proof, 2 * LOG_CHARS_MAX))
     };
     cause.sentences.extend(aimed.take(2).map(place));
+    let points = best.faults.iter().filter(|timed| timed.fault.name() == CRASH_POINT).take(2);
+    cause.sentences.extend(points.map(|timed| format!("The crash point: {}.", describe(&timed.fault))));
 
     let lines = telling_lines(investigation, best, example);
     let logged = lines.iter().filter_map(|line| Some((line.time?, line.instance.to_string())));

@@ -22,6 +22,7 @@ mod experiment;
 mod investigation;
 mod old_stores;
 mod original;
+mod reached_points;
 mod reductions;
 mod runs;
 mod search;

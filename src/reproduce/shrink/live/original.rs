@@ -1,6 +1,7 @@
 //! What a live trial's directory says about its violation and its faults.
 
 use super::candidate::Candidate;
+use super::reached_points;
 use crate::check::checks::audit;
 use crate::check::judge;
 use crate::check::report::cause::client_doubts;
@@ -33,6 +34,8 @@ pub(crate) struct Original {
     keeps_class: bool,
     /// The signature that a run must have, if the class has many causes.
     signature: Option<String>,
+    /// The family of its crash, whose other signatures count too.
+    pub family: Option<String>,
     /// The signature that it had in the trial.
     pub leading_signature: String,
     /// Where its data is wrong, if the other forms of that count too.
@@ -88,7 +91,9 @@ impl Original {
         let signature = signature.filter(|signature| keeps_class || *signature != class_signature);
         let unnamed = violation.class.is_empty().then(|| violation.checker.clone());
         let leading_signature = signature.clone().or(unnamed).unwrap_or(class_signature);
+        let families = verdict.and_then(|verdict| signature::FAMILIES.of(verdict)).unwrap_or_default();
         let original = Original {
+            family: families.get(&leading_signature).cloned(),
             leading_signature,
             wrong_data: None,
             doubts: client_doubts(&Vec::from_iter(verdict.cloned())),
@@ -137,7 +142,12 @@ impl Original {
     /// Whether this verdict has the same signature, or else a violation of the same checker and, if that matters, class.
     pub(super) fn is_reproduced_by(&self, verdict: &Verdict) -> bool {
         if let Some(signature) = &self.signature {
-            return signature::of(verdict).iter().any(|found| signature::is_named(found, signature));
+            let families = signature::FAMILIES.of(verdict).unwrap_or_default();
+            let is_kin =
+                |found: &String| self.family.is_some() && families.get(found) == self.family.as_ref();
+            return signature::of(verdict)
+                .iter()
+                .any(|found| signature::is_named(found, signature) || is_kin(found));
         }
         // A node that has exited is not the cluster that hung.
         if verdict.figures.contains_key(audit::down_nodes::FIGURE) {
@@ -177,18 +187,25 @@ fn injected(plan: &TrialSpec, history: &History) -> Vec<TimedFault> {
     let notes = fault_log::notes(history);
     let timed = |span: &fault_log::Span| {
         span.proof_injected.as_ref()?;
-        let ((index, at), (_, from), mut fault) = (span.inject?, span.from()?, span.spec(history)?);
+        let (index, at) = span.inject?;
+        let (_, from) = span.from()?;
+        let fault = span.spec(history)?;
         // The user who names a node in a schedule means that node.
-        if !plan.schedule.iter().any(|written| written.fault == fault) {
+        let is_written = plan.schedule.iter().any(|written| written.fault == fault);
+        let mut faults = reached_points::pinned(fault, &reached_points::of(span, &notes));
+        if !is_written {
             let elected = notes.iter().filter(|note| note.is(NoteKind::Leader) && note.index < index);
             let elected = elected.filter_map(|note| note.field("node")).map(NodeId::new);
             let latest: BTreeMap<_, _> = elected.map(|it| (it.role().map(str::to_owned), it)).collect();
-            latest.values().for_each(|leader| aim_at_leader(&mut fault, leader, &plan.nodes));
+            for fault in &mut faults {
+                latest.values().for_each(|leader| aim_at_leader(fault, leader, &plan.nodes));
+            }
         }
         let until = span.heal.map_or(history.latest_time(), |(_, time)| time);
-        Some(TimedFault::new(offset_ms(history, at), until.since(from).as_millis() as u64, fault))
+        let lasts_ms = until.since(from).as_millis() as u64;
+        Some(faults.into_iter().map(move |fault| TimedFault::new(offset_ms(history, at), lasts_ms, fault)))
     };
-    fault_log::spans(history).iter().filter_map(timed).collect()
+    fault_log::spans(history).iter().filter_map(timed).flatten().collect()
 }
 
 /// Makes a fault that names the leader follow the leadership, since another run elects another node.

@@ -61,6 +61,11 @@ impl Processes {
         }
     }
 
+    /// What the crash point that is set for the instance does.
+    pub fn armed_action(&self, instance: &NodeId) -> Option<Action> {
+        Some(self.points.borrow().get(instance)?.as_ref()?.action)
+    }
+
     /// Notes the instance's next crash point, and what the last one did if it `was_reached`.
     pub fn replace_point(&self, instance: &NodeId, next: Option<CrashPoint>, was_reached: bool) {
         let last = self.points.borrow_mut().insert(instance.clone(), next).flatten();

@@ -43,6 +43,7 @@ impl LiveCluster {
     /// Returns what happened; an error if that has not tested the shutdown. The caller kills what is left.
     pub(super) async fn stop_gracefully(&self, instance: &NodeId) -> Result<String, Cause> {
         let _no_restart = self.restarts.begin(instance, Change::Kill).await;
+        self.hung.borrow_mut().remove(instance);
         // A freeze could not be healed while the node stops.
         self.machines.act(instance, NodeAction::Thaw).await?;
         let was_ready = timeout(PROBE_LIMIT, self.is_ready(instance)).await == Ok(true);
@@ -136,6 +137,9 @@ impl LiveCluster {
     }
 
     fn record_kill(&self, instance: &NodeId, waited: Duration, excuse: Option<String>) {
+        if excuse.is_none() {
+            self.hung.borrow_mut().insert(instance.clone());
+        }
         let mut fields = vec![("node", instance.to_string()), ("waited-ms", waited.as_millis().to_string())];
         fields.extend(excuse.map(|excuse| ("excuse", excuse)));
         self.notes.add(NoteKind::ShutdownHang.with(fields));
