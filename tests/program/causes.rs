@@ -157,6 +157,8 @@ fn full_only_a_hunt_sweeps_the_crash_points_and_names_the_one_that_loses_data() 
     let hunt = "hunt c.toml --workload register --time-limit 10s --budget 2m --jobs 4 --set cluster.env.MODE";
     let said = expect(&store, &format!("{hunt}=compacts"), 0, &["crash points covered: ", ", 0 by a power"]);
     // Only a new log that an earlier crash has left behind is truncated, so those two points take luck.
+    let covered = said.split_once("crash points covered: ").and_then(|(_, rest)| rest.split(' ').next());
+    assert!(covered.and_then(|count| count.parse::<u32>().ok()) >= Some(8), "{said}");
     let missed = said.lines().filter_map(|line| line.strip_prefix("crash points that no fault reached: "));
     assert!(missed.flat_map(|points| points.split(", ")).all(|point| point.contains("truncate")), "{said}");
     expect(&store, &format!("{hunt}=unlinks"), 1, &["findings: 1;"]);

@@ -33,7 +33,7 @@ const CALIBRATION_MIN: Duration = Duration::from_secs(5);
 const CALIBRATION_SECONDS: [u64; 2] = [20, 150];
 
 /// A trial and what was drawn for it.
-type Trial = (TrialSpec, Drawn);
+pub(super) type Trial = (TrialSpec, Drawn);
 
 /// How the hunt so far restricts a trial.
 #[derive(Default)]

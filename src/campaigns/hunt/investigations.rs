@@ -95,8 +95,7 @@ impl<'a> Investigations<'a> {
         let is_due = |(row, signature): &(&Row, String)| {
             let may_explain = |(_, open): &(usize, Investigation)| {
                 let own = &open.original.leading_signature;
-                let is_kin = open.original.family.is_some()
-                    && row.family_of(signature) == open.original.family.as_deref();
+                let is_kin = row.is_of_family(signature, open.original.family.as_deref());
                 own == signature || is_kin || symptom::may_accompany(own, signature, true)
             };
             !self.begun.contains(&(row.trial, signature.clone()))

@@ -107,6 +107,25 @@ impl<'a> Hunt<'a> {
         }
     }
 
+    /// The trial of this number: one of the sweep if that is due, and otherwise an ordinary one.
+    fn draw(&mut self, trial: usize, rows: &Rows) -> Result<draw::Trial, String> {
+        let seed = Seed(self.space.base.seed.nth(trial as u64).0 >> 12);
+        let running = Vec::from_iter(self.running.values());
+        let steering = self.steering(rows);
+        let earlier = rows.len() + running.len();
+        if earlier == 0 {
+            return draw::calibration(self.space, seed, self.budget.whole, &steering);
+        }
+        if let Some(offer) = self.crash_sweep.due(rows)
+            && earlier.is_multiple_of(offer.interval())
+            && let Some(sweeping) = draw::sweeping(self.space, seed, rows, &running, (&steering, &offer))?
+        {
+            self.crash_sweep.begin(trial, offer);
+            return Ok(sweeping);
+        }
+        draw::trial(self.space, seed, rows, &running, &steering)
+    }
+
     /// Keeps the findings that are understood from hiding others.
     fn steering(&self, rows: &Rows) -> Steering {
         let needs =
@@ -138,25 +157,7 @@ impl Trials for Hunt<'_> {
         }
         let is_free = |trial: &usize| !rows.contains_key(trial) && !self.running.contains_key(trial);
         let trial = (self.shard.index - 1..).step_by(self.shard.of).find(is_free).expect("there is no last");
-        let seed = Seed(self.space.base.seed.nth(trial as u64).0 >> 12);
-        let running = Vec::from_iter(self.running.values());
-        let steering = self.steering(rows);
-        let earlier = rows.len() + running.len();
-        let offer = self.crash_sweep.due(rows).filter(|offer| earlier.is_multiple_of(offer.interval()));
-        let sweeping = match offer {
-            Some(offer) => {
-                draw::sweeping(self.space, seed, rows, &running, (&steering, &offer))?.zip(Some(offer))
-            }
-            None => None,
-        };
-        let (plan, drawn) = match sweeping {
-            Some((drawn, offer)) => {
-                self.crash_sweep.begin(trial, offer);
-                drawn
-            }
-            None if earlier == 0 => draw::calibration(self.space, seed, self.budget.whole, &steering)?,
-            None => draw::trial(self.space, seed, rows, &running, &steering)?,
-        };
+        let (plan, drawn) = self.draw(trial, rows)?;
         self.running.insert(trial, drawn);
         Ok(Some((trial, plan)))
     }

@@ -57,9 +57,7 @@ impl Explanation {
         let symptoms = &self.cause.symptoms;
         let is_listed = symptoms.iter().any(|symptom| symptom == signature);
         if wrong_data(signature).is_none() || wrong_data(&self.cause.signature).is_none() {
-            let is_kin =
-                self.cause.family.is_some() && row.family_of(signature) == self.cause.family.as_deref();
-            return is_listed || is_kin;
+            return is_listed || row.is_of_family(signature, self.cause.family.as_deref());
         }
         // Two bugs can lose data with the same signature, and one can lose it with many.
         let has_checker = symptoms.iter().any(|symptom| checker(symptom) == checker(signature));
