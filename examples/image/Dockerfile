@@ -1,4 +1,4 @@
-# Elenchus, and the servers that it is to test. The build context needs only the binary; build.sh sets that up.
+# Elenchus, and the servers that it is to test. The build context needs only the binary and entrypoint.sh.
 ARG BASE=debian:12-slim
 FROM $BASE
 
@@ -11,8 +11,10 @@ RUN if [ -n "$PACKAGES" ]; then \
     fi
 
 COPY elenchus /usr/local/bin/
+COPY entrypoint.sh /usr/local/bin/elenchus-entrypoint
 # Fails the build if the binary needs a newer C library than the base image has.
 RUN elenchus --version
 
 # There is no USER: a sidecar needs root, and a fleet's pods choose their own user.
-CMD ["elenchus", "--help"]
+ENTRYPOINT ["elenchus-entrypoint"]
+CMD ["--help"]

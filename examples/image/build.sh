@@ -47,6 +47,8 @@ trap 'rm -rf "$work"' EXIT
 mkdir "$work/context"
 install -m 755 "$elenchus" "$work/context/elenchus"
 cp "$(dirname "$0")/Dockerfile" "$work/context/"
+# `elenchus init` does not keep the mode of a file.
+install -m 755 "$(dirname "$0")/entrypoint.sh" "$work/context/"
 if [ -n "$is_local" ]; then
     base=localhost/elenchus-base:${work##*/}
     import_base "$@"
