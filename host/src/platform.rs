@@ -9,3 +9,8 @@ pub fn is_linux() -> bool {
 pub fn read_proc(name: &str) -> Option<String> {
     is_linux().then(|| std::fs::read_to_string(format!("/proc/{name}")).ok())?
 }
+
+/// Whether this process runs in a container of Docker or Podman, where flags of `docker run` decide what it may do.
+pub fn is_in_container() -> bool {
+    ["/.dockerenv", "/run/.containerenv"].iter().any(|marker| std::path::Path::new(marker).exists())
+}

@@ -34,14 +34,16 @@ pub(crate) const KIND: Definition = Definition {
             Ok("a FUSE file system over the node's data directory; needs `/dev/fuse` on the host")
         }
         Place::Units => Err("the nodes are systemd units, whose data directories are unknown"),
-        Place::Compose => Err("the engine manages the files and volumes of containers"),
+        Place::Compose => {
+            Ok("a FUSE file system over the node's data volume, served by a sidecar; needs `/dev/fuse`")
+        }
         Place::Kubernetes => Err("Kubernetes manages the files and volumes of pods"),
         _ => Err(place.refusal()),
     },
     without_namespaces: Err(
         "it needs namespaces to clean up its mounts after the trial; remove `--isolation proxy`",
     ),
-    remedy: "root, and a kernel with FUSE (`modprobe fuse`; in a container: --device /dev/fuse)",
+    remedy: "root, and a kernel with FUSE (`modprobe fuse`; in a container: --cap-add SYS_ADMIN --device /dev/fuse)",
     ..Definition::USUAL
 };
 

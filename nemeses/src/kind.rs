@@ -122,7 +122,7 @@ pub enum Place {
     Hosts,
     /// Systemd units on SSH hosts.
     Units,
-    /// The containers of a compose file.
+    /// The containers of a compose file, or of images.
     Compose,
     /// The pods of a Kubernetes namespace.
     Kubernetes,

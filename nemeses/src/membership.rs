@@ -55,7 +55,7 @@ pub(crate) const KIND: Definition = Definition {
         Place::Local { .. } => Ok("the commands in `cluster.membership`"),
         Place::Hosts => Ok("the commands in `cluster.membership`, run on the node's host"),
         Place::Units => Err("the nodes are systemd units, whose data Elenchus cannot wipe"),
-        Place::Compose => Err("Elenchus cannot wipe the data of a container"),
+        Place::Compose => Ok("the commands in `cluster.membership`, run in a container beside the node"),
         Place::Kubernetes => Err("Elenchus never deletes the data of a pod"),
         _ => Err(place.refusal()),
     },

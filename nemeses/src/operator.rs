@@ -92,16 +92,14 @@ pub(crate) async fn at_once<'n, F: Future<Output = Result<(), Cause>>>(
     join_all(nodes.iter().map(step)).await.into_iter().collect()
 }
 
-/// The support of a fault for which Elenchus must start the campaign's own commands.
+/// The support of a fault for which Elenchus must start the node's process or container.
 pub(crate) fn support(place: Place, how: &'static str) -> Result<&'static str, &'static str> {
     match place {
-        Place::Local { .. } | Place::Hosts => Ok(how),
+        Place::Local { .. } | Place::Hosts | Place::Compose => Ok(how),
         Place::Simulation | Place::Bundled | Place::Undescribed => {
             Err("it needs a campaign with a `[cluster]` table")
         }
-        Place::Units | Place::Compose | Place::Kubernetes => {
-            Err("Elenchus does not start the server's process itself")
-        }
+        Place::Units | Place::Kubernetes => Err("Elenchus does not start the server's process itself"),
         Place::Maelstrom | Place::External => Err(place.refusal()),
     }
 }

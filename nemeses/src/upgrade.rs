@@ -2,7 +2,7 @@
 //! upgrades the others and finalizes, or takes the first ones back.
 
 use crate::draw::Drawer;
-use crate::kind::{Definition, Selection, optional_mode};
+use crate::kind::{Definition, Place, Selection, optional_mode};
 
 use crate::node_state::NodeFault;
 use crate::operator::{self, Operator, Procedure, at_once};
@@ -42,7 +42,10 @@ pub(crate) const KIND: Definition = Definition {
         heal: |operator| Box::pin(heal(operator)),
         needs_calm: false,
     }),
-    support: |place| operator::support(place, "a graceful restart with the command of `cluster.upgrade`"),
+    support: |place| match place {
+        Place::Compose => Ok("a graceful stop, and a new container with the same volumes and addresses"),
+        _ => operator::support(place, "a graceful restart with the command of `cluster.upgrade`"),
+    },
     ..Definition::USUAL
 };
 

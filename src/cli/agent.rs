@@ -72,6 +72,8 @@ pub enum AgentCommand {
     },
     /// Inject network and clock faults into the container whose namespaces this process shares
     Sidecar,
+    /// Serve the data directories of the containers of a trial
+    Disks,
     /// Keep the ephemeral container of a pod's sidecar alive
     Pod {
         /// Be that sidecar instead, until there is no message for this long
@@ -140,6 +142,18 @@ pub enum Clock {
     Host,
 }
 
+/// Becomes the server of a container, if these are the arguments of its launcher. It returns only after an error.
+///
+/// The variables and limits are the server's, so this comes before anything that would read or change them.
+pub fn launch(arguments: &[OsString]) -> Option<Exit> {
+    let (words, entry_point) = arguments.get(1..)?.split_at_checked(sidecar::disks::LAUNCH.len())?;
+    if words != sidecar::disks::LAUNCH {
+        return None;
+    }
+    let Err(error) = sidecar::disks::launch(entry_point);
+    Some(broken(error))
+}
+
 /// Runs a command of the agent.
 pub fn run(command: AgentCommand) -> Ended {
     match command {
@@ -172,6 +186,7 @@ pub fn run(command: AgentCommand) -> Ended {
         AgentCommand::Relay => agent::relay::serve().map_err(broken)?,
         AgentCommand::Survey => agent::survey::serve().map_err(broken)?,
         AgentCommand::Sidecar => sidecar::serve().map_err(broken)?,
+        AgentCommand::Disks => sidecar::disks::serve().map_err(broken)?,
         AgentCommand::Pod { lease: None } => sidecar::pod::keep().map_err(broken)?,
         AgentCommand::Pod { lease: Some(lease) } => sidecar::pod::serve(lease.0).map_err(broken)?,
         AgentCommand::Processes { container } => sidecar::target::serve(&container).map_err(broken)?,

@@ -58,7 +58,7 @@ pub fn run(args: &DoctorArgs, registry: &Registry) -> Ended {
             findings.push(required);
         }
     }
-    findings.extend(planned.iter().flat_map(|plan| setup.programs_in_images(plan)));
+    findings.extend(planned.iter().flat_map(|plan| setup.examine_containers(plan)));
     findings.extend(planned.iter().flat_map(self_test));
     findings.extend(planned.iter().flat_map(needs::checkers));
     findings.extend(planned.iter().flat_map(hosts::examine));

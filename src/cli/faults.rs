@@ -1,7 +1,7 @@
 //! The fault reference in Markdown: what each fault does, where it is available, and which nodes it targets.
 //! `docs/reference/faults.md` is this text.
 
-use crate::plan::support::COLUMNS;
+use crate::plan::support::{COLUMNS, FEATURES};
 use elenchus_nemeses::{FaultKind, FaultName, KindOptions, Selection, mix};
 use std::fmt::Write;
 use textwrap::{Options, WordSplitter};
@@ -14,6 +14,12 @@ pub fn markdown() -> String {
     for fault in FaultKind::builtin() {
         let cells = COLUMNS.iter().map(|column| if column.method(&fault).is_ok() { "yes" } else { "no" });
         let _ = writeln!(page, "| `{fault}` | {} |", cells.collect::<Vec<_>>().join(" | "));
+    }
+    page.push_str(OTHER_FEATURES);
+    let _ = writeln!(page, "| feature | {testbeds} |\n|{}", "---|".repeat(COLUMNS.len() + 1));
+    for feature in FEATURES {
+        let cells = COLUMNS.iter().map(|column| if (feature.is_on)(column.testbed) { "yes" } else { "no" });
+        let _ = writeln!(page, "| {} | {} |", feature.name, cells.collect::<Vec<_>>().join(" | "));
     }
     page.push_str(DETAILS);
     for (selection, faults) in grouped(FaultKind::builtin().map(|fault| (selection(&fault), fault))) {
@@ -97,6 +103,12 @@ If you name a fault that is unavailable, Elenchus rejects it and says why when i
 (on SSH hosts, before the first operation). `all` simply leaves it out. `elenchus doctor` reports
 anything that your machine lacks, such as a kernel feature or access to `/dev/fuse`.
 `elenchus list --faults` gives the method for each *yes*, and the reason for each *no*.
+
+";
+
+const OTHER_FEATURES: &str = "
+In containers, `power`, `disk` and `membership` [depend on the engine and the volumes](containers.md#the-data-volume),
+so `all` leaves them out there. These other features also depend on the testbed:
 
 ";
 

@@ -272,6 +272,10 @@ pub fn main(registry: &Registry, arguments: Vec<std::ffi::OsString>) -> Exit {
 }
 
 pub(crate) fn run(registry: &Registry, embedded: Embedded, arguments: Vec<std::ffi::OsString>) -> Exit {
+    #[cfg(target_os = "linux")]
+    if let Some(exit) = agent::launch(&arguments) {
+        return exit;
+    }
     if let Err(why) = logging::start() {
         return usage(why);
     }

@@ -8,7 +8,7 @@ use elenchus_core::host::IsolationRequest;
 use elenchus_core::process::NodeId;
 use elenchus_nemeses::plan::{self, Role};
 use elenchus_nemeses::scenario::{Scenario, ScenarioPlan};
-use elenchus_nemeses::{FaultKind, FaultSchedule, ScheduleOptions, Selection, TimedFault};
+use elenchus_nemeses::{FaultKind, FaultName, FaultSchedule, ScheduleOptions, Selection, TimedFault};
 use elenchus_systems::described::description::ClusterDescription;
 use std::time::Duration;
 
@@ -50,6 +50,11 @@ impl TrialSpec {
     /// Whether any of its faults needs simulated disks.
     pub(crate) fn needs_disks(&self) -> bool {
         self.has_trait(Trait::NeedsDisk)
+    }
+
+    /// Whether its faults change the files of the nodes' data directories.
+    pub(crate) fn changes_files(&self) -> bool {
+        self.needs_disks() || self.has_fault(FaultName::Damage) || self.has_fault(FaultName::Membership)
     }
 
     pub(crate) fn has_trait(&self, wanted: Trait) -> bool {

@@ -1,7 +1,7 @@
 //! The time limits of the faults that go from node to node: `stop`, `upgrade` and `membership`.
 
 use super::TrialSpec;
-use elenchus_nemeses::{Definition, upgrade};
+use elenchus_nemeses::{Definition, FaultKind, upgrade};
 use elenchus_systems::described::description::ClusterDescription;
 use std::time::Duration;
 
@@ -21,6 +21,11 @@ impl TrialSpec {
     pub(crate) fn has_upgrade(&self) -> bool {
         self.cluster.as_ref().is_some_and(|cluster| cluster.upgrade.is_some())
             && self.has_fault(upgrade::kind())
+    }
+
+    /// Whether its faults stop nodes gracefully.
+    pub(crate) fn stops_nodes(&self) -> bool {
+        self.has_upgrade() || self.has_fault("stop".parse::<FaultKind>().expect("it is built in"))
     }
 
     /// How much longer than others such a fault may take, if the plan has one.

@@ -31,9 +31,38 @@ pub(crate) const COLUMNS: &[Column] = &[
     Column { title: "local, root", testbed: Testbed::Local, is_root: true },
     Column { title: "local, no root", testbed: Testbed::Local, is_root: false },
     Column { title: "SSH hosts", testbed: Testbed::Hosts, is_root: true },
+    Column { title: "image", testbed: Testbed::Images, is_root: false },
     Column { title: "compose", testbed: Testbed::Compose, is_root: false },
     Column { title: "Kubernetes", testbed: Testbed::Kubernetes, is_root: false },
     Column { title: "external", testbed: Testbed::External, is_root: false },
+];
+
+/// Something besides a fault that not every testbed has.
+pub(crate) struct Feature {
+    /// Its name in the manual.
+    pub name: &'static str,
+    pub is_on: fn(Testbed) -> bool,
+}
+
+/// The further rows of the table.
+pub(crate) const FEATURES: &[Feature] = &[
+    Feature {
+        name: "`strict-disk`",
+        is_on: |testbed| !testbed.can().virtual_time && testbed.method(&FaultName::Disk.into()).is_ok(),
+    },
+    Feature {
+        name: "`final-restart`",
+        is_on: |testbed| !testbed.can().virtual_time && !testbed.can().shared,
+    },
+    Feature { name: "`digest` and `members`", is_on: |testbed| !testbed.can().protocols },
+    Feature { name: "`data-check`", is_on: Testbed::manages_servers },
+    Feature { name: "`after-restart`", is_on: Testbed::manages_servers },
+    Feature {
+        name: "`log-pattern`",
+        is_on: |testbed| testbed.can().logs.is_ok() && testbed != Testbed::External,
+    },
+    Feature { name: "the nodes' assertions", is_on: Testbed::manages_servers },
+    Feature { name: "`--jobs`", is_on: |testbed| testbed.can().parallel.is_ok() },
 ];
 
 impl Column {

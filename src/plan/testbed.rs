@@ -134,6 +134,16 @@ impl Testbed {
         }
     }
 
+    /// Whether the nodes are containers of a Docker engine.
+    pub(crate) fn is_in_docker(self) -> bool {
+        matches!(self, Testbed::Compose | Testbed::Images)
+    }
+
+    /// Whether Elenchus starts and stops a campaign's servers, and can run its commands while they are down.
+    pub(crate) fn manages_servers(self) -> bool {
+        matches!(self, Testbed::Local | Testbed::Hosts) || self.is_in_docker()
+    }
+
     pub(crate) fn can(self) -> Abilities {
         match self {
             Testbed::Memory => Abilities {
@@ -170,15 +180,13 @@ impl Testbed {
                 ),
                 ..USUAL
             },
-            Testbed::Compose => Abilities {
-                parallel: Err("the trials of a compose file can share ports, names and volumes"),
+            Testbed::Compose | Testbed::Images => Abilities {
                 isolation: Err("containers are already isolated from each other"),
                 client_check: Err(
                     "containers run only during a trial; try the client with `elenchus test --nemesis none`",
                 ),
                 ..USUAL
             },
-            Testbed::Images => Abilities { parallel: Ok(()), ..Testbed::Compose.can() },
             Testbed::Kubernetes => Abilities {
                 starts_nodes: false,
                 shared: true,
@@ -218,7 +226,7 @@ impl Testbed {
         };
         Err(NeedsLinux {
             why: format!("{what} needs Linux"),
-            remedy: format!("{alternative}, or run Elenchus in a Linux VM"),
+            remedy: format!("{alternative}, or run Elenchus in a container or a Linux VM"),
         })
     }
 

@@ -17,7 +17,7 @@ pub(crate) fn check(plans: &[TrialSpec]) -> Result<(), Cause> {
         return Ok(());
     };
     let model = block_on(async {
-        let engine = Engine::connect(Engine::default_host()).await?;
+        let engine = Engine::selected().await?;
         engine.check_local().await?;
         let mut model = Program::find(compose, &project::fresh_name()).await?.model().await?;
         model.check(description)?;

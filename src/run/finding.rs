@@ -55,5 +55,8 @@ pub(crate) const SEE_THE_ERROR: &str = "see the error";
 
 /// What allows user namespaces.
 pub(crate) const USER_NAMESPACES_REMEDY: &str = "sysctl user.max_user_namespaces=15000, \
-    kernel.unprivileged_userns_clone=1, kernel.apparmor_restrict_unprivileged_userns=0; in a container, a seccomp \
-    profile that allows them";
+    kernel.unprivileged_userns_clone=1, kernel.apparmor_restrict_unprivileged_userns=0";
+
+/// What allows namespaces in a container.
+pub(crate) const CONTAINER_REMEDY: &str = "add `--security-opt seccomp=unconfined` to `docker run`, or as root \
+    `--cap-add NET_ADMIN --cap-add SYS_ADMIN`; if the host has AppArmor, also add `--security-opt apparmor=unconfined`";

@@ -38,12 +38,21 @@ impl Parallelism {
 
     /// The default for trials like this one. It says why if they could run side by side, and will not.
     pub fn of(plan: &TrialSpec) -> Parallelism {
+        if let Some(why) = shared_by_compose_file(plan) {
+            message!("note: trials run one at a time, because {why}");
+            return Parallelism::given(1);
+        }
         if obstacle(plan).is_some() || plan.testbed() == Testbed::Memory {
             return Parallelism::given(1);
         }
         let per_core = if plan.application.is_some() { APPLICATION_JOBS_PER_CORE } else { JOBS_PER_CORE };
         let jobs = per_core * std::thread::available_parallelism().map_or(1, usize::from);
+        // Containers have their own files, and so share at most what programs on this machine write.
+        let has_programs_here =
+            plan.cluster.as_ref().is_some_and(|cluster| cluster.client.program().is_some())
+                || plan.checkers.iter().any(|checker| !checker.live);
         if plan.testbed().can().protocols
+            || plan.testbed().is_in_docker() && !has_programs_here
             || plan.server.as_ref().is_some_and(|server| server.system.is_some())
         {
             return Parallelism::given(jobs);
@@ -104,14 +113,24 @@ impl Parallelism {
 }
 
 /// Why trials like this one can never run side by side.
-pub(crate) fn obstacle(plan: &TrialSpec) -> Option<&'static str> {
+pub(crate) fn obstacle(plan: &TrialSpec) -> Option<String> {
     if plan.port_base.is_some() {
-        Some("the trials share the ports from `port-base`")
+        Some("the trials share the ports from `port-base`".into())
     } else if plan.leave_running {
-        Some("with `leave-running` the trials wait for Ctrl-C")
+        Some("with `leave-running` the trials wait for Ctrl-C".into())
     } else {
-        plan.testbed().can().parallel.err()
+        plan.testbed().can().parallel.err().map(Into::into).or_else(|| shared_by_compose_file(plan))
     }
+}
+
+/// What the projects of a compose file would have in common, if anything.
+fn shared_by_compose_file(plan: &TrialSpec) -> Option<String> {
+    let Ok(model) = super::compose::known_model(plan.cluster.as_ref()?.compose.as_ref()?) else {
+        return Some("the trials of a compose file can share ports, names and volumes".into());
+    };
+    let shared = [model.fixed(), model.lasting()].concat();
+    (!shared.is_empty())
+        .then(|| format!("the trials would share the compose file's {}", shared.join(" and ")))
 }
 
 /// The faults with which a trial cannot be watched, because they intercept system calls themselves.

@@ -75,6 +75,7 @@ fields! {
     CLIENT_ADDRESS: String = "cluster.client.address";
     UPGRADE: Table = "cluster.upgrade";
     UPGRADE_BINARY: String = "cluster.upgrade.binary";
+    UPGRADE_IMAGE: String = "cluster.upgrade.image";
     UPGRADE_VERSION: Value = "cluster.upgrade.version";
     UPGRADE_REPLACE: Value = "cluster.upgrade.replace";
     COMPOSE: Table = "cluster.compose";

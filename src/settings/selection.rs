@@ -1,9 +1,11 @@
 //! The flags that choose a campaign's variant and say where its cluster runs.
 
 use super::Setting;
+use super::containers::images;
 use super::containers::images::RoleImage;
 use super::layers::{self, Table, string};
 use super::{fields, running};
+use elenchus_systems::described::description::check_image_name;
 use elenchus_systems::described::hosts::HostAddress;
 
 /// Flags that change the campaign's tables, and so apply before it is read.
@@ -15,8 +17,8 @@ pub(crate) struct Selection {
     /// Server executable to use instead of the installed one, or the directory of a release
     #[arg(long, value_name = "PATH")]
     pub binary: Option<String>,
-    /// Upgrade the nodes to this server executable in each trial
-    #[arg(long, value_name = "PATH", value_parser = absolute, conflicts_with = "at")]
+    /// Upgrade the nodes to this server executable in each trial, or their containers to this image
+    #[arg(long, value_name = "PATH|IMAGE", value_parser = path_or_image, conflicts_with = "at")]
     pub upgrade_to: Option<String>,
     /// Set any key of the campaign, as in cluster.start-timeout=60s; repeatable
     ///
@@ -101,6 +103,12 @@ fn address(text: &str) -> Result<String, &'static str> {
         }
         _ => Err("expected HOST:PORT, without a scheme or a login; see --tls and --password-env"),
     }
+}
+
+/// Only the campaign shows whether a name that is no file stands for an image.
+fn path_or_image(text: &str) -> std::io::Result<String> {
+    let may_be_image = check_image_name(text).is_ok() && !std::path::Path::new(text).is_file();
+    if may_be_image { Ok(text.into()) } else { absolute(text) }
 }
 
 fn absolute(text: &str) -> std::io::Result<String> {
@@ -199,8 +207,14 @@ impl Selection {
         for setting in self.set.iter().filter(|setting| Setting::is_of_servers(&setting.path)) {
             setting.apply(campaign);
         }
-        if let Some(binary) = &self.upgrade_to {
-            fields::UPGRADE_BINARY.set(campaign, binary);
+        let has_containers = images::has_images(campaign) || fields::COMPOSE.is_set(campaign);
+        match &self.upgrade_to {
+            Some(image) if has_containers => {
+                fields::UPGRADE_BINARY.remove(campaign);
+                fields::UPGRADE_IMAGE.set(campaign, image);
+            }
+            Some(binary) => fields::UPGRADE_BINARY.set(campaign, absolute(binary).as_ref().unwrap_or(binary)),
+            None => {}
         }
         if !self.hosts.is_empty() {
             fields::HOSTS.set(campaign, self.hosts.clone());

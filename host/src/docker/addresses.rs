@@ -5,12 +5,13 @@
 //! addresses only in a network with a declared subnet. So between creating and starting the containers, each network
 //! of the project is created again, with the subnet that the engine has chosen.
 
-use super::engine::NEEDS_LOCAL_ENGINE;
-use super::{Member, Project, entries, items, text};
+use super::{Container, Member, Project, entries, items, text};
+use crate::platform::is_in_container;
 use elenchus_core::outcome::Cause;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, UdpSocket};
+use std::ops::Range;
 
 /// How often a network is created again if another program takes its subnet meanwhile.
 const ATTEMPTS: usize = 5;
@@ -19,16 +20,14 @@ const KEEPS_MAC: u32 = 54;
 
 /// A container, and its settings on one network.
 type Endpoint<'m> = (&'m Member, Value);
+/// The networks of each container by its name, with its address on each. Clients use the first.
+type Addresses = BTreeMap<String, Vec<(String, Ipv4Addr)>>;
 
 impl Project {
-    /// Fixes the addresses of containers that have not started. Returns the one at which each is reached, by name.
+    /// Fixes the addresses of containers that have not started.
     ///
     /// Networks that the project does not own stay as they are. A node that has no other gets one for its clients.
-    pub async fn fix_addresses(
-        &self,
-        members: &[Member],
-        nodes: &[String],
-    ) -> Result<BTreeMap<String, Ipv4Addr>, Cause> {
+    pub async fn fix_addresses(&self, members: &[Member], nodes: &[String]) -> Result<Addresses, Cause> {
         let mut networks: Vec<Value> = items(&self.list("/networks").await?).cloned().collect();
         networks.retain(|network| network["Driver"] == "bridge" && subnet(network).is_some());
         networks.sort_by_key(|network| (network["Internal"] == true, text(&network["Name"]).to_owned()));
@@ -69,7 +68,15 @@ impl Project {
         if addresses.len() < count {
             return Err(format!("the network {name} has no IPv4 addresses for {count} containers").into());
         }
+        addresses.first().map_or(Ok(()), |address| self.check_network(&network, *address))?;
         Ok((name, addresses))
+    }
+
+    /// An address for the short-lived container with this number. The engine would choose that of a node which is down.
+    pub(super) async fn spare_address(&self, network: &str, number: usize) -> Result<Ipv4Addr, Cause> {
+        let about = self.engine.get(&format!("/networks/{network}")).await?;
+        let spare = subnet(&about).and_then(|(_, first, last)| (first..last).nth_back(number));
+        Ok(spare.ok_or_else(|| format!("the network {network} has no spare address"))?)
     }
 
     async fn create_network(&self, network: &Value) -> Result<Value, Cause> {
@@ -95,7 +102,7 @@ impl Project {
         &self,
         network: &Value,
         endpoints: Vec<Endpoint<'_>>,
-        addresses: &mut BTreeMap<String, Ipv4Addr>,
+        addresses: &mut Addresses,
     ) -> Result<(), Cause> {
         let name = text(&network["Name"]);
         let (pool, first, last) =
@@ -121,28 +128,73 @@ impl Project {
             let has_mac = !text(&endpoint["MacAddress"]).is_empty();
             let engine = if has_mac { self.engine.preferring(KEEPS_MAC) } else { self.engine.clone() };
             engine.post(&format!("/networks/{name}/connect"), &request).await?;
-            if addresses.contains_key(member) {
-                continue;
+            let known = addresses.entry(member.clone()).or_default();
+            if known.is_empty() {
+                self.check_network(network, address)?;
             }
-            // This sends nothing: it only asks the kernel for the route.
-            let socket = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0))?;
-            let source =
-                socket.connect((address, 9)).and_then(|()| socket.local_addr()).map(|source| source.ip());
-            if !matches!(source, Ok(IpAddr::V4(source)) if (first..last).contains(&source)) {
-                return Err(format!("this machine is not on the network {name}; {NEEDS_LOCAL_ENGINE}").into());
-            }
-            addresses.insert(member.clone(), address);
+            known.push((name.to_owned(), address));
         }
         Ok(())
     }
+
+    /// Podman creates the bridge of a network only when a container starts, so [`Container::check_route`] decides there.
+    fn check_network(&self, network: &Value, address: Ipv4Addr) -> Result<(), Cause> {
+        match subnet(network) {
+            Some((_, first, last)) if !self.engine.is_podman => check_route(address, first..last),
+            _ => Ok(()),
+        }
+    }
+}
+
+impl Container {
+    /// Checks that this machine is on a network of the container, if that runs.
+    pub(super) async fn check_route(&self) -> Result<(), Cause> {
+        let about = self.inspect().await?;
+        let mut result = Ok(());
+        for (_, endpoint) in entries(&about["NetworkSettings"]["Networks"]) {
+            let Ok(address) = text(&endpoint["IPAddress"]).parse() else { continue };
+            let Some((first, last)) = bounds(address, endpoint["IPPrefixLen"].as_u64().unwrap_or_default())
+            else {
+                continue;
+            };
+            result = check_route(address, first..last);
+            if result.is_ok() {
+                break;
+            }
+        }
+        result
+    }
+}
+
+/// Checks that this machine reaches an address from within its subnet. Otherwise it may belong to another host.
+fn check_route(address: Ipv4Addr, subnet: Range<Ipv4Addr>) -> Result<(), Cause> {
+    // This sends nothing: it only asks the kernel for the route.
+    let socket = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0))?;
+    let source = socket.connect((address, 9)).and_then(|()| socket.local_addr());
+    if matches!(source.map(|source| source.ip()), Ok(IpAddr::V4(source)) if subnet.contains(&source)) {
+        return Ok(());
+    }
+    let remedy = match is_in_container() {
+        true => "add `--network host` to `docker run`",
+        false => "run Elenchus in the network namespace of the engine",
+    };
+    Err(format!(
+        "this machine is not on the network of the container at {address}, to which clients connect: {remedy}"
+    )
+    .into())
+}
+
+/// The first and the last address of the subnet that has this one.
+fn bounds(address: Ipv4Addr, prefix: u64) -> Option<(Ipv4Addr, Ipv4Addr)> {
+    let hosts = u32::MAX.checked_shr(prefix.try_into().ok()?)?;
+    Some((Ipv4Addr::from_bits(address.to_bits() & !hosts), Ipv4Addr::from_bits(address.to_bits() | hosts)))
 }
 
 /// The IPv4 pool of a network, with its first and its last address.
 fn subnet(network: &Value) -> Option<(&Value, Ipv4Addr, Ipv4Addr)> {
     items(&network["IPAM"]["Config"]).find_map(|pool| {
         let (address, prefix) = text(&pool["Subnet"]).split_once('/')?;
-        let (address, hosts) =
-            (address.parse::<Ipv4Addr>().ok()?.to_bits(), u32::MAX.checked_shr(prefix.parse().ok()?)?);
-        Some((pool, Ipv4Addr::from_bits(address & !hosts), Ipv4Addr::from_bits(address | hosts)))
+        let (first, last) = bounds(address.parse().ok()?, prefix.parse().ok()?)?;
+        Some((pool, first, last))
     })
 }

@@ -1,24 +1,26 @@
 //! One container of an engine.
 
-use super::engine::{LIMIT, Refusal};
+use super::engine::{LIMIT, Refusal, encoded};
 use super::{Engine, entries, stream, text};
-use crate::local::{Exit, Status};
 use crate::logs::KEPT_MAX;
 use elenchus_core::outcome::Cause;
-use elenchus_core::process::NodeId;
 use hyper::Method;
 use serde_json::Value;
 use std::fs::File;
-use std::io::Write;
+use std::io::{Read, Write};
 use std::net::IpAddr;
 use std::path::Path;
+use std::time::Duration;
+
+/// The pause between two questions whether a container that was killed has ended.
+const END_POLL: Duration = Duration::from_millis(10);
 
 /// A container, which runs commands as a [`Host`](elenchus_core::host::Host).
 #[derive(Clone, Debug)]
 pub struct Container {
     /// The engine that has it.
     pub engine: Engine,
-    /// Its full ID.
+    /// Its full ID, or its name if it may be replaced by another container.
     pub id: String,
 }
 
@@ -33,9 +35,20 @@ pub(super) enum State {
 }
 
 impl Container {
-    /// The start of its ID, as `docker ps` shows it.
+    /// The start of its ID, as `docker ps` shows it, or its name.
     pub(super) fn short_id(&self) -> &str {
-        self.id.get(..12).unwrap_or(&self.id)
+        if is_engine_id(&self.id) { &self.id[..12] } else { &self.id }
+    }
+
+    /// The same container, and any that later takes its name.
+    pub async fn by_name(&self) -> Result<Container, Refusal> {
+        let name = text(&self.inspect().await?["Name"]).trim_start_matches('/').to_owned();
+        Ok(Container { engine: self.engine.clone(), id: name })
+    }
+
+    /// Whether an event of the engine is about it.
+    pub(super) fn is_subject_of(&self, event: &Value) -> bool {
+        event["Actor"]["ID"] == self.id || event["Actor"]["Attributes"]["name"] == self.id
     }
 
     pub(super) async fn get(&self, path: &str) -> Result<Value, Refusal> {
@@ -73,9 +86,71 @@ impl Container {
     pub(super) async fn kill(&self) -> Result<bool, Refusal> {
         match self.post("kill", &Value::Null).await {
             Ok(_) => self.post("wait", &Value::Null).await.map(|_| true),
-            Err(refusal) if refusal.status == 409 => Ok(false),
+            Err(refusal) if self.was_not_running(&refusal).await => Ok(false),
             Err(refusal) => Err(refusal),
         }
+    }
+
+    /// Whether a request was refused because the container is down or paused. Podman has no status code for that.
+    pub(super) async fn was_not_running(&self, refusal: &Refusal) -> bool {
+        refusal.status == 409
+            || self.engine.is_podman && self.state().await.is_ok_and(|state| state == State::Down)
+    }
+
+    /// Waits until the engine has noticed its end. It must have been killed.
+    pub(super) async fn await_end(&self) -> Result<(), Refusal> {
+        let ended = async {
+            loop {
+                match self.state().await? {
+                    State::Down | State::Restarting => return Ok(()),
+                    // With cgroup v1, a frozen process ends only when it is resumed.
+                    State::Paused => drop(self.post("unpause", &Value::Null).await),
+                    State::Running => {}
+                }
+                tokio::time::sleep(END_POLL).await;
+            }
+        };
+        self.engine.limited("a kill", ended).await?
+    }
+
+    /// The path in the API of one of its files.
+    pub(super) fn archive(&self, path: &str) -> String {
+        format!("/containers/{}/archive?path={}", self.id, encoded(path))
+    }
+
+    /// The content of one of its files, if it has that.
+    pub(super) async fn read(&self, path: &str) -> Result<Option<Vec<u8>>, Cause> {
+        let mut body = match self.engine.send(Method::GET, &self.archive(path), Vec::new(), &[]).await {
+            Err(refusal) if refusal.status == 404 => return Ok(None),
+            response => response?.into_body(),
+        };
+        let mut archive = Vec::new();
+        while let Some(bytes) = self.engine.limited(path, stream::next_bytes(&mut body)).await?? {
+            archive.extend_from_slice(&bytes);
+            if archive.len() as u64 > KEPT_MAX {
+                return Err(too_large().into());
+            }
+        }
+        let mut content = Vec::new();
+        if let Some(file) = tar::Archive::new(&archive[..]).entries()?.next() {
+            file?.read_to_end(&mut content)?;
+        }
+        Ok(Some(content))
+    }
+
+    /// Creates a directory in one of its volumes that every user may write to.
+    pub async fn add_open_directory(&self, volume: &str, name: &str) -> Result<(), Cause> {
+        let mut header = tar::Header::new_gnu();
+        header.set_entry_type(tar::EntryType::Directory);
+        header.set_size(0);
+        header.set_mode(0o777);
+        let mut archive = tar::Builder::new(Vec::new());
+        archive.append_data(&mut header, name, std::io::empty())?;
+        Ok(self
+            .engine
+            .send(Method::PUT, &self.archive(volume), archive.into_inner()?, &[])
+            .await
+            .map(drop)?)
     }
 
     /// Writes its output since its first start; `tail` is a number of lines, or `all`.
@@ -85,7 +160,6 @@ impl Container {
         let body = self.engine.send(Method::GET, &path, Vec::new(), &[]).await?.into_body();
         let mut left = KEPT_MAX;
         let copied = stream::read_frames(body, has_terminal, |_, bytes| {
-            let too_large = || format!("larger than the limit of {} MiB", KEPT_MAX >> 20);
             left = left.checked_sub(bytes.len() as u64).ok_or_else(too_large)?;
             Ok(to.write_all(bytes)?)
         });
@@ -97,10 +171,13 @@ impl Container {
         path.parent().map_or(Ok(()), std::fs::create_dir_all)?;
         self.copy_output(tail, File::create(path)?).await
     }
+}
 
-    /// Its unexpected exit under this name. The note of an exit quotes the last lines of `output`, if there are any.
-    pub(super) async fn crash(&self, name: &NodeId, code: i32, output: &Path) -> Exit {
-        let _ = self.save_output("20", output).await;
-        Exit { node: name.clone(), pid: 0, status: Status::Exited(code), expected: false }
-    }
+/// Whether the engine has chosen this name, for a container or an anonymous volume.
+pub(super) fn is_engine_id(name: &str) -> bool {
+    name.len() == 64 && name.chars().all(|c| c.is_ascii_hexdigit())
+}
+
+fn too_large() -> String {
+    format!("larger than the limit of {} MiB", KEPT_MAX >> 20)
 }

@@ -1,13 +1,14 @@
 //! The programs and accounts of an image. The image needs no shell: the engine reads the files of a container that
 //! never starts.
 
-use super::engine::encoded;
-use super::{Container, Project, items, stream, text};
+use super::image::short_name;
+use super::{Container, Project, items, text};
 use elenchus_core::host::Ran;
 use elenchus_core::outcome::Cause;
 use hyper::Method;
 use serde_json::{Value, json};
-use std::io::Read;
+use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
@@ -22,9 +23,11 @@ pub struct Image {
     pub name: String,
     /// Its ID.
     pub id: String,
-    config: Value,
+    pub(super) config: Value,
     project: Project,
     files: Container,
+    /// The path of each program that a command has named. Podman takes a while for each directory.
+    paths: RefCell<BTreeMap<String, String>>,
 }
 
 /// The user of a container.
@@ -52,6 +55,7 @@ impl Project {
             config: about["Config"].take(),
             project: self.clone(),
             files,
+            paths: RefCell::default(),
         }))
     }
 }
@@ -67,7 +71,7 @@ impl Image {
             false => directories.map(|it| it.join(program).to_string_lossy().into_owned()).collect(),
         };
         for path in candidates.into_iter().filter(|path| path.starts_with('/')) {
-            match self.files.engine.send(Method::HEAD, &self.archive(&path), Vec::new(), &[]).await {
+            match self.files.engine.send(Method::HEAD, &self.files.archive(&path), Vec::new(), &[]).await {
                 Ok(_) => return Ok(Some(path)),
                 Err(refusal) if refusal.status == 0 => return Err(refusal.into()),
                 Err(_) => {}
@@ -92,27 +96,25 @@ impl Image {
 
     /// The user of a program that asks for `wanted`, and so must not run as root.
     pub(super) async fn account(&self, wanted: Option<&str>) -> Result<Account, Cause> {
-        Ok(account(&self.read("/etc/passwd").await?, text(&self.config["User"]), wanted))
+        let passwd = self.files.read("/etc/passwd").await?.unwrap_or_default();
+        Ok(account(&String::from_utf8_lossy(&passwd), text(&self.config["User"]), wanted))
     }
 
-    fn archive(&self, path: &str) -> String {
-        format!("/containers/{}/archive?path={}", self.files.id, encoded(path))
+    /// The same command, with the path at which the image has its program.
+    pub(super) async fn located(&self, mut argv: Vec<String>) -> Result<Vec<String>, Cause> {
+        let Some(program) = argv.first_mut() else { return Ok(argv) };
+        if !self.paths.borrow().contains_key(program) {
+            let path = self.locate_anywhere(program).await?.unwrap_or_else(|| program.clone());
+            self.paths.borrow_mut().insert(program.clone(), path);
+        }
+        *program = self.paths.borrow()[program].clone();
+        Ok(argv)
     }
 
-    /// The text of a file; empty if there is none.
-    async fn read(&self, path: &str) -> Result<String, Cause> {
-        let mut body = match self.files.engine.send(Method::GET, &self.archive(path), Vec::new(), &[]).await {
-            Err(refusal) if refusal.status == 404 => return Ok(String::new()),
-            response => response?.into_body(),
-        };
-        let (mut archive, mut text) = (Vec::new(), Vec::new());
-        while let Some(bytes) = self.files.engine.limited(path, stream::next_bytes(&mut body)).await?? {
-            archive.extend_from_slice(&bytes);
-        }
-        if let Some(file) = tar::Archive::new(&archive[..]).entries()?.next() {
-            file?.read_to_end(&mut text)?;
-        }
-        Ok(String::from_utf8_lossy(&text).into_owned())
+    /// Its name, and the start of its ID.
+    pub fn describe(&self) -> String {
+        let id = self.id.trim_start_matches("sha256:");
+        format!("{} ({})", short_name(&self.name), id.get(..12).unwrap_or(id))
     }
 }
 

@@ -1,6 +1,7 @@
 //! A client of the Docker Engine API, with one connection for each request.
 
-use super::{items, text};
+use super::{items, selected_host, text};
+use crate::platform::is_in_container;
 use elenchus_core::outcome::Cause;
 use http_body_util::{BodyExt, Full};
 use hyper::body::{Bytes, Incoming};
@@ -23,7 +24,8 @@ pub(super) const LIMIT: Duration = Duration::from_secs(if cfg!(test) { 3 } else 
 const CONNECT_LIMIT: Duration = Duration::from_secs(10);
 
 /// What to do if containers cannot be reached.
-pub(super) const NEEDS_LOCAL_ENGINE: &str = "clients connect to the containers' own addresses, so run Elenchus on a Linux machine with a rootful engine";
+const NEEDS_LOCAL_ENGINE: &str = "clients connect to the containers' own addresses, so use a rootful engine on this \
+    machine, or run Elenchus in a container of that engine, with its socket and `--network host`";
 
 /// An engine that has answered.
 #[derive(Clone, Debug)]
@@ -32,6 +34,8 @@ pub struct Engine {
     pub host: String,
     /// Its release.
     pub release: String,
+    /// Whether it is Podman, which offers Docker's API.
+    pub is_podman: bool,
     /// The start of each path, with the negotiated version.
     pub prefix: String,
     /// The newest minor version that it has.
@@ -54,15 +58,15 @@ impl From<Refusal> for Cause {
 }
 
 impl Engine {
-    /// `DOCKER_HOST`, or the usual socket.
-    pub fn default_host() -> String {
-        let host = std::env::var("DOCKER_HOST").ok().filter(|host| !host.is_empty());
-        host.unwrap_or_else(|| "unix:///var/run/docker.sock".into())
+    /// Connects to the engine that the `docker` command would use.
+    pub async fn selected() -> Result<Engine, Cause> {
+        Engine::connect(selected_host()?).await
     }
 
     /// Asks the engine at this address for its versions, and chooses one.
     pub async fn connect(host: String) -> Result<Engine, Cause> {
-        let unversioned = Engine { host, release: String::new(), prefix: String::new(), newest: 0 };
+        let unversioned =
+            Engine { host, release: String::new(), is_podman: false, prefix: String::new(), newest: 0 };
         let about = tokio::time::timeout(CONNECT_LIMIT, unversioned.get("/version")).await;
         let about =
             about.map_err(|_| unversioned.failed(format!("no answer within {CONNECT_LIMIT:?}")))??;
@@ -71,7 +75,13 @@ impl Engine {
             || unversioned.failed(format!("it lacks API 1.{}: install Docker 19.03 or later", VERSIONS.0));
         let prefix = format!("/v1.{}", version.ok_or_else(too_old)?);
         let newest = minor(text(&about["ApiVersion"])).unwrap_or_default();
-        Ok(Engine { release: text(&about["Version"]).into(), prefix, newest, ..unversioned })
+        let is_podman = items(&about["Components"]).any(|part| part["Name"] == "Podman Engine");
+        Ok(Engine { release: text(&about["Version"]).into(), is_podman, prefix, newest, ..unversioned })
+    }
+
+    /// Its name and release, as in `Podman 4.3.1`.
+    pub fn product(&self) -> String {
+        format!("{} {}", if self.is_podman { "Podman" } else { "Docker" }, self.release)
     }
 
     /// The same engine, asked for its newest version if that is at least this one.
@@ -180,9 +190,17 @@ impl Engine {
 
     fn unreachable(&self, error: &io::Error) -> Refusal {
         let remedy = match error.kind() {
+            ErrorKind::PermissionDenied if is_in_container() => {
+                "add `--group-add` with the group of that socket to `docker run`"
+            }
+            ErrorKind::NotFound if is_in_container() => {
+                "start Docker, or add `-v /var/run/docker.sock:/var/run/docker.sock` to `docker run`"
+            }
             ErrorKind::PermissionDenied => "run as root, or as a member of the group `docker`",
-            ErrorKind::Unsupported => "set DOCKER_HOST to unix://PATH, or to tcp://HOST:PORT without TLS",
-            _ => "start Docker, or set DOCKER_HOST to its socket",
+            ErrorKind::Unsupported => {
+                "choose another Docker context, or set DOCKER_HOST to unix://PATH, or to tcp://HOST:PORT without TLS"
+            }
+            _ => "start Docker, or set DOCKER_HOST to its socket or to that of Podman",
         };
         self.failed(format!("{error}; {remedy}"))
     }

@@ -18,11 +18,10 @@ impl Container {
         let env: Vec<String> = env.iter().map(|(name, value)| format!("{name}={value}")).collect();
         let request = json!({ "Cmd": command, "Env": env, "AttachStdout": true, "AttachStderr": true });
         let no_pause = self.delay_pauses().await;
-        let created = self.post("exec", &request).await;
-        let created =
-            created.map_err(
-                |refusal| if refusal.status == 409 { NOT_RUNNING.into() } else { Cause::from(refusal) },
-            )?;
+        let created = match self.post("exec", &request).await {
+            Err(refusal) if self.was_not_running(&refusal).await => return Err(NOT_RUNNING.into()),
+            created => created?,
+        };
         let path = format!("/exec/{}", text(&created["Id"]));
         let output = self.start_exec(path.clone(), no_pause).await?;
         let (mut stdout, mut stderr) = stream::read_output(output).await?;

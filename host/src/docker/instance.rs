@@ -3,11 +3,10 @@
 //! Its working directory is a volume. Until its first start, commands run in other containers with that volume.
 
 use super::contents::Account;
-use super::{Container, Image, NOT_RUNNING, Project};
+use super::{Command, Container, Image, NOT_RUNNING, Project};
 use elenchus_core::LocalFuture;
 use elenchus_core::host::{Host, Ran};
 use elenchus_core::outcome::Cause;
-use elenchus_core::system::Spawn;
 use hyper::Method;
 use serde_json::json;
 use std::io;
@@ -33,6 +32,8 @@ pub struct Instance {
 impl Instance {
     /// The working directory.
     pub const DIRECTORY: &str = "/elenchus";
+    /// The keys of the container's `Config` that do not come from its image.
+    pub const OWN_SETTINGS: [&str; 4] = ["Entrypoint", "User", "WorkingDir", "Healthcheck"];
 
     /// The instance of this name. It runs as `user` if its image has that account.
     pub async fn new(
@@ -59,24 +60,20 @@ impl Instance {
     pub async fn create(
         &self,
         image: &Image,
-        Spawn { mut argv, env, .. }: Spawn,
+        command: &Command,
         (network, address): (&str, Ipv4Addr),
     ) -> Result<Container, Cause> {
-        if let Some(program) = argv.first_mut()
-            && let Some(path) = image.locate_anywhere(program).await?
-        {
-            *program = path;
-        }
+        self.project.create_volume(&self.container.id).await?;
         let volume = json!({
             "Type": "volume",
             "Source": self.container.id,
             "Target": Self::DIRECTORY,
-            "VolumeOptions": { "Labels": self.project.labels(), "NoCopy": true },
+            "VolumeOptions": { "NoCopy": true },
         });
         let request = json!({
             "Image": image.name,
-            "Entrypoint": argv,
-            "Env": Vec::from_iter(env.iter().map(|(name, value)| format!("{name}={value}"))),
+            "Entrypoint": image.located(command.argv.clone()).await?,
+            "Env": Vec::from_iter(command.assignments()),
             "User": self.account.name,
             "WorkingDir": Self::DIRECTORY,
             "Hostname": self.hostname,
@@ -85,7 +82,8 @@ impl Instance {
             "HostConfig": { "NetworkMode": network, "Mounts": [volume], "LogConfig": { "Type": "json-file" } },
             "NetworkingConfig": { "EndpointsConfig": { network: { "IPAMConfig": { "IPv4Address": address } } } },
         });
-        self.project.create(&self.container.id, request).await
+        self.project.create(&self.container.id, request).await?;
+        Ok(self.container.clone())
     }
 
     /// Copies files into the container, for its user.

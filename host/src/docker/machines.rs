@@ -1,117 +1,129 @@
-//! Injects faults into the containers that are nodes, and notices those that exit.
+//! The containers of a project as the machines of a trial.
 //!
 //! Every start must pass through [`Faults::start`], so Elenchus takes over the restart policies.
 
-use super::container::State;
+use super::beside::Beside;
+use super::cluster::{Cluster, await_events};
+use super::disks::{DiskSidecar, NodeData};
 use super::image::SidecarImage;
-use super::limits::Restriction;
+use super::logs::Logs;
+use super::node::{Node, Replacement};
+use super::recipe::Replacer;
 use super::services::{ServiceContainer, Services};
 use super::sidecar::Sidecar;
-use super::{Container, POLL, Project, stream, text};
-use crate::local::{Exit, Exits, Spawn};
-use crate::machines::{Machines, NodeAction, NodeEffect};
-use crate::sidecar::Block;
-use crate::sidecar::faults::{self, Faults};
+use super::{Command, NodeContainer, Project, text};
+use crate::local::{Exits, Spawn};
+use crate::machines::{Containers, Machines, NodeAction, NodeEffect};
+use crate::sidecar::disks::Request;
+use crate::sidecar::faults::Faults;
+use crate::sidecar::{self, Block};
 use elenchus_core::LocalFuture;
-use elenchus_core::cluster::{HeldBack, ProcessCounts};
-use elenchus_core::fault::{FaultId, Limit, Link};
+use elenchus_core::cluster::{HeldBack, Release};
+use elenchus_core::fault::{FaultId, Link};
+use elenchus_core::host::Host;
 use elenchus_core::outcome::Cause;
 use elenchus_core::process::NodeId;
 use hyper::Method;
 use hyper::body::Incoming;
-use serde_json::{Value, json};
-use std::cell::{Cell, RefCell};
+use serde_json::json;
+use std::cell::Cell;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
-use tokio::sync::{Mutex, MutexGuard, mpsc};
-use tokio::time::sleep;
-
-/// The exit code of a container that has got SIGKILL.
-const KILLED: i32 = 137;
-
-/// The container of a node.
-pub struct NodeContainer {
-    /// The name of the node, with its role if it has one.
-    pub instance: NodeId,
-    /// It has been created, but not started.
-    pub container: Container,
-    /// The file for its output.
-    pub output: PathBuf,
-}
+use std::time::Duration;
+use tokio::sync::mpsc;
 
 /// The nodes of a project.
-pub struct DockerMachines(Rc<Cluster>);
-
-struct Cluster {
-    nodes: Vec<Node>,
-    services: Services,
-    faults: Faults<Sidecar>,
+pub struct DockerMachines {
+    cluster: Rc<Cluster>,
     /// The engine's events, until they are read.
-    events: RefCell<Option<Incoming>>,
-    has_lost_events: Cell<bool>,
-}
-
-struct Node {
-    faults: Rc<faults::Node<Sidecar>>,
-    container: Container,
-    output: PathBuf,
-    /// The limit in force. The lock is held while the container is started, stopped or changed.
-    limit: Mutex<Option<Restriction>>,
-    /// How many exits that a fault has caused are yet to be reported by the engine.
-    kills: Cell<u32>,
-    /// How often it has run out of memory since the last limit was imposed.
-    out_of_memory: Cell<u64>,
+    events: Cell<Option<Incoming>>,
 }
 
 impl DockerMachines {
-    /// Subscribes to the exits of containers that have not started yet, and creates their sidecars, if there is a
-    /// program for them.
+    /// Subscribes to the exits of containers that have not started yet, and prepares their faults. `program` is this
+    /// program, and `has_sidecars` says whether each node needs it beside its container.
     pub async fn new(
         project: &Project,
         containers: Vec<NodeContainer>,
         services: Vec<ServiceContainer>,
-        sidecar_program: Option<&Path>,
+        program: &Path,
+        has_sidecars: bool,
     ) -> Result<Self, Cause> {
-        let image = match sidecar_program {
-            Some(program) => Some(SidecarImage::ensure(&project.engine, program).await?),
-            None => None,
-        };
-        let (mut nodes, mut faults) = (Vec::new(), Faults::new());
-        for NodeContainer { instance, container, output } in containers {
-            let sidecar = match &image {
-                Some(image) => Some(Sidecar::create(project, image, &container).await?),
-                None => None,
-            };
-            let (faults, (limit, kills, out_of_memory)) = (faults.add(instance, sidecar), Default::default());
-            nodes.push(Node { faults, container, output, limit, kills, out_of_memory });
+        let data: Vec<NodeData<'_>> = containers
+            .iter()
+            .filter_map(|it| Some((&it.instance, &it.container, it.data.as_ref()?)))
+            .collect();
+        let mut image = None;
+        if has_sidecars || !data.is_empty() {
+            image = Some(SidecarImage::ensure(&project.engine, program).await?);
         }
-        let path =
-            format!("/events?{}", project.query(json!({ "type": ["container"], "event": ["die", "oom"] })));
+        let mut cluster = Cluster {
+            project: project.clone(),
+            nodes: Vec::new(),
+            services: Services::new(services),
+            faults: Faults::new(),
+            disks: match &image {
+                Some(image) if !data.is_empty() => Some(DiskSidecar::start(project, image, &data).await?),
+                _ => None,
+            },
+            has_lost_events: Cell::new(false),
+        };
+        for container in containers {
+            add_node(&mut cluster, container, if has_sidecars { image.as_ref() } else { None }).await?;
+        }
+        // Podman sends the event `die`, but selects it by the name `died`.
+        let exits = project.query(json!({ "type": ["container"], "event": ["die", "died", "oom"] }));
+        let path = format!("/events?{exits}");
         let events = project.engine.send(Method::GET, &path, Vec::new(), &[]).await?.into_body();
-        let (events, has_lost_events) = (RefCell::new(Some(events)), Cell::new(false));
-        let services = Services::new(services);
-        Ok(DockerMachines(Rc::new(Cluster { nodes, services, faults, events, has_lost_events })))
+        Ok(DockerMachines { cluster: Rc::new(cluster), events: Cell::new(Some(events)) })
     }
 
     /// Starts the sidecars of the running nodes, and switches restart policies off. Returns the instances that had one.
     pub async fn take_over(&self) -> Result<Vec<NodeId>, Cause> {
-        let ids: Vec<&str> = self.0.nodes.iter().map(|node| node.container.id.as_str()).collect();
-        self.0.services.take_over(&ids).await?;
+        let ids: Vec<&str> = self.cluster.nodes.iter().map(|node| node.container.id.as_str()).collect();
+        self.cluster.services.take_over(&ids).await?;
         let mut restarted = Vec::new();
-        for node in &self.0.nodes {
+        for node in &self.cluster.nodes {
             let about = node.container.inspect().await?;
             if !matches!(text(&about["HostConfig"]["RestartPolicy"]["Name"]), "" | "no") {
                 node.container.post("update", &json!({ "RestartPolicy": { "Name": "no" } })).await?;
                 restarted.push(node.faults.instance.clone());
             }
+            node.container.check_route().await?;
             node.faults.addresses.replace(node.container.addresses().await?);
         }
-        self.0.faults.update_all(|_| true).await.map(|()| restarted)
+        self.cluster.faults.update_all(|_| true).await.map(|()| restarted)
     }
 
-    /// Whether an exit may have gone unnoticed.
-    pub fn has_lost_events(&self) -> bool {
-        self.0.has_lost_events.get()
+    /// The host for commands that must not end with the node, or that run while it is down.
+    pub fn host_beside(&self, node: &NodeId) -> Rc<dyn Host> {
+        Rc::new(Beside { cluster: self.cluster.clone(), node: node.clone() })
+    }
+
+    /// Why the trial cannot be trusted, if the engine or a sidecar has failed.
+    pub async fn failure(&self) -> Option<&'static str> {
+        if self.cluster.has_lost_events.get() || !self.has_heard_of_all_kills().await {
+            return Some("the Docker engine did not report all events, so a crash may have gone unnoticed");
+        }
+        let has_lost_disks = self.cluster.disks.as_ref()?.has_failed().await;
+        has_lost_disks.then_some("the disk sidecar ended during the trial, so the nodes lost their disks")
+    }
+
+    /// An engine that does not report these exits would not report a crash either. Podman can be set up like that.
+    async fn has_heard_of_all_kills(&self) -> bool {
+        let is_listening = self.events.take().is_none();
+        !is_listening || await_events(|| self.cluster.nodes.iter().all(|node| node.kills.get() == 0)).await
+    }
+
+    /// Saves the output and the assertions of the nodes. Returns a line for each failure.
+    pub async fn save_logs(&self) -> Vec<String> {
+        let mut failures = Vec::new();
+        for node in &self.cluster.nodes {
+            if let Err(why) = node.logs.finish(&node.container).await {
+                failures.push(format!("{}: {why}", node.faults.instance));
+            }
+        }
+        failures
     }
 
     /// Runs a change to its end even if the caller stops waiting: the engine would carry it out anyway.
@@ -119,8 +131,8 @@ impl DockerMachines {
         &self,
         change: impl AsyncFnOnce(&Cluster) -> Result<T, Cause> + 'static,
     ) -> LocalFuture<'a, Result<T, Cause>> {
-        let cluster = self.0.clone();
-        Box::pin(crate::sidecar::detached(async move { change(&cluster).await }))
+        let cluster = self.cluster.clone();
+        Box::pin(sidecar::detached(async move { change(&cluster).await }))
     }
 
     fn block<'a>(&self, id: FaultId, links: &[Link], block: Block) -> LocalFuture<'a, Result<(), Cause>> {
@@ -133,9 +145,10 @@ impl DockerMachines {
 }
 
 impl Machines for DockerMachines {
-    fn start<'a>(&'a self, node: &'a NodeId, _: &'a Spawn) -> LocalFuture<'a, Result<(), Cause>> {
+    fn start<'a>(&'a self, node: &'a NodeId, spawn: &'a Spawn) -> LocalFuture<'a, Result<(), Cause>> {
         let node = node.clone();
-        self.detached(async move |cluster| cluster.start(cluster.node(&node)?).await)
+        let command = Command { argv: spawn.argv.clone(), env: spawn.env.clone() };
+        self.detached(async move |cluster| cluster.start(cluster.node(&node)?, command).await)
     }
 
     fn act<'a>(&'a self, node: &'a NodeId, action: NodeAction) -> LocalFuture<'a, Result<NodeEffect, Cause>> {
@@ -168,8 +181,29 @@ impl Machines for DockerMachines {
         })
     }
 
+    /// The only directory of a container that may be emptied is the one that its [`NodeContainer`] has named.
+    fn wipe<'a>(&'a self, node: &'a NodeId, _: Vec<PathBuf>) -> LocalFuture<'a, Result<(), Cause>> {
+        let node = node.clone();
+        self.detached(async move |cluster| {
+            let instance = cluster.node(&node)?.faults.instance.clone();
+            cluster.ask_disks(Request::Wipe(instance)).await.map(drop)
+        })
+    }
+
+    fn settle(&self) -> LocalFuture<'_, Result<(), Cause>> {
+        self.detached(async |cluster| match &cluster.disks {
+            Some(disks) => disks.ask(Request::Settle).await.map(drop),
+            None => Ok(()),
+        })
+    }
+
+    fn containers(&self) -> Option<&dyn Containers> {
+        Some(self)
+    }
+
     fn exits(&self) -> Option<Exits> {
-        let (events, cluster) = (self.0.events.take()?, self.0.clone());
+        let events = self.events.take()?;
+        let cluster = self.cluster.clone();
         let (sender, exits) = mpsc::unbounded_channel();
         tokio::task::spawn_local(async move {
             cluster.watch(events, &sender).await;
@@ -179,158 +213,90 @@ impl Machines for DockerMachines {
     }
 }
 
-impl Cluster {
-    /// The container of an instance, or of its node.
-    fn node(&self, name: &NodeId) -> Result<&Node, Cause> {
-        let node = self.nodes.iter().find(|node| node.faults.instance == *name);
-        let node = node.or_else(|| self.nodes.iter().find(|node| node.faults.is_named(name)));
-        node.ok_or_else(|| format!("the trial has no node {name}").into())
+impl Containers for DockerMachines {
+    fn stop_signal<'a>(&'a self, node: &'a NodeId) -> LocalFuture<'a, Result<String, Cause>> {
+        Box::pin(async move { self.cluster.node(node)?.stop_signal().await })
     }
 
-    async fn start(&self, node: &Node) -> Result<(), Cause> {
-        let _no_other_change = node.limit.lock().await;
-        loop {
-            match node.container.state().await? {
-                State::Paused => return Ok(()),
-                State::Running if node.faults.has_sidecar_running().await => {
-                    return self.services.start_companions(&node.container).await;
-                }
-                // Its own policy has restarted it, before that was switched off.
-                State::Running => break,
-                State::Down if self.faults.may_start(&node.faults) => break,
-                State::Down | State::Restarting => sleep(POLL).await,
-            }
+    fn install(&self, node: &NodeId, release: Release) {
+        if let Ok(Node { replacement: Some(replacement), .. }) = self.cluster.node(node) {
+            replacement.next_release.set(release);
         }
-        self.services.kill_companions(&node.container).await?;
-        let mut is_frozen = false;
-        let start = async {
-            node.container.post("start", &Value::Null).await?;
-            // Pausing fails if the node has exited already.
-            is_frozen = node.faults.needs_sidecar() && node.container.pause().await.is_ok();
-            Ok(node.container.addresses().await?)
-        };
-        let started = self.faults.start(&node.faults, start).await;
-        if is_frozen && node.container.state().await? == State::Paused {
-            node.container.post("unpause", &Value::Null).await?;
-        }
-        started?;
-        self.services.start_companions(&node.container).await
     }
 
-    async fn act(&self, node: &Node, action: NodeAction) -> Result<NodeEffect, Cause> {
-        let mut limit = node.limit.lock().await;
-        let processes = |were_there: bool| {
-            let name = were_there.then(|| (format!("container {}", node.container.short_id()), 1));
-            NodeEffect::Processes(Some(ProcessCounts::from_iter(name)))
-        };
-        Ok(match action {
-            NodeAction::Kill => {
-                self.faults.save_counters(&node.faults).await;
-                if let Some(restriction) = &mut *limit {
-                    let _ = restriction.count(&node.container).await;
-                }
-                self.services.excuse_companions(&node.container);
-                let has_killed = node.faults.end(node.kill()).await?;
-                self.services.kill_companions(&node.container).await?;
-                processes(has_killed)
-            }
-            NodeAction::Pause => {
-                let state = node.container.state().await?;
-                if state == State::Running {
-                    node.container.pause().await?;
-                }
-                processes(matches!(state, State::Running | State::Paused))
-            }
-            NodeAction::Resume => {
-                if node.container.state().await? == State::Paused {
-                    node.container.post("unpause", &Value::Null).await?;
-                }
-                NodeEffect::Done
-            }
-            NodeAction::Limit(wanted) => NodeEffect::Affected(node.restrict(&mut limit, wanted).await?),
-            other => self.faults.act(&node.faults, other).await?,
+    fn image<'a>(&'a self, node: &'a NodeId) -> LocalFuture<'a, Result<String, Cause>> {
+        Box::pin(async move {
+            let node = self.cluster.node(node)?;
+            let replacer = &node.replacement.as_ref().ok_or("its image cannot change")?.replacer;
+            let about = node.container.inspect().await?;
+            let images = [Release::Old, Release::New].map(|release| replacer.image(release));
+            let image = images.into_iter().find(|image| about["Image"] == image.id);
+            Ok(image.ok_or("the name of its image has been given to another one")?.describe())
         })
     }
 
-    async fn lock_all(&self) -> Vec<MutexGuard<'_, Option<Restriction>>> {
-        let mut locks = Vec::new();
-        for node in &self.nodes {
-            locks.push(node.limit.lock().await);
-        }
-        locks
+    fn fetch_output<'a>(&'a self, node: &'a NodeId) -> LocalFuture<'a, Result<(), Cause>> {
+        Box::pin(async move {
+            let node = self.cluster.node(node)?;
+            node.logs.fetch_output(&node.container, "all").await.map(drop)
+        })
     }
 
-    /// Reports the exits of containers until the engine ends its stream of events.
-    async fn watch(&self, mut events: Incoming, exits: &mpsc::UnboundedSender<Exit>) {
-        let mut received = Vec::new();
-        while let Ok(Some(bytes)) = stream::next_bytes(&mut events).await {
-            received.extend_from_slice(&bytes);
-            while let Some(end) = received.iter().position(|byte| *byte == b'\n') {
-                let event: Value = serde_json::from_slice(&received[..end]).unwrap_or_default();
-                received.drain(..=end);
-                let actor = &event["Actor"];
-                let code = text(&actor["Attributes"]["exitCode"]).parse().unwrap_or(-1);
-                let Some(node) = self.nodes.iter().find(|node| actor["ID"] == node.container.id) else {
-                    if event["Action"] == "die"
-                        && let Some(crash) = self.services.crash(&event, code).await
-                    {
-                        let _ = exits.send(crash);
-                    }
-                    continue;
-                };
-                if event["Action"] == "oom" {
-                    node.out_of_memory.set(node.out_of_memory.get() + 1);
-                    continue;
-                }
-                if code == KILLED && node.kills.get() > 0 {
-                    node.kills.set(node.kills.get() - 1);
-                    continue;
-                }
-                let _ = exits.send(node.container.crash(&node.faults.instance, code, &node.output).await);
-            }
-        }
+    fn run_beside<'a>(
+        &'a self,
+        node: &'a NodeId,
+        command: Command,
+        limit: Duration,
+    ) -> LocalFuture<'a, Result<(i64, String), Cause>> {
+        Box::pin(async move {
+            let beside = Beside { cluster: self.cluster.clone(), node: node.clone() };
+            let (code, ran) = beside.run_for_code(command, limit).await?;
+            Ok((code, String::from_utf8_lossy(&[ran.stdout, ran.stderr].concat()).into_owned()))
+        })
     }
 }
 
-impl Node {
-    /// Kills the container. `false`: it was down.
-    async fn kill(&self) -> Result<bool, Cause> {
-        self.kills.set(self.kills.get() + 1);
-        let killed = self.container.kill().await;
-        // It may have exited by itself just before.
-        let has_killed =
-            matches!(killed, Ok(true)) && self.container.inspect().await?["State"]["ExitCode"] == KILLED;
-        if !has_killed {
-            self.kills.set(self.kills.get().saturating_sub(1));
+/// Gives a container its launcher if it has a simulated disk, and a sidecar if there is an image for that.
+async fn add_node(
+    cluster: &mut Cluster,
+    NodeContainer { instance, container, addresses, output, assertions, data, recipe }: NodeContainer,
+    sidecar_image: Option<&SidecarImage>,
+) -> Result<(), Cause> {
+    let has_disk = data.is_some_and(|folder| folder.ails);
+    let launcher = match &cluster.disks {
+        Some(disks) if has_disk => Some(disks.launcher(&instance)),
+        _ => None,
+    };
+    let mut replacement = None;
+    if let Some(recipe) = recipe {
+        let replacer =
+            Replacer::new(&cluster.project, &container, recipe, addresses.clone(), launcher).await?;
+        if has_disk {
+            replacer.replace(&container, &replacer.first_version()).await?;
         }
-        killed?;
-        Ok(has_killed)
+        replacement = Some(Replacement::new(replacer));
+    } else if has_disk {
+        return Err(format!("{instance} cannot get a simulated disk, because its container must stay").into());
     }
-
-    /// Replaces its limit. Returns how often the previous one was reached.
-    async fn restrict(&self, current: &mut Option<Restriction>, wanted: Option<Limit>) -> Result<u64, Cause> {
-        let mut reached = 0;
-        if let Some(restriction) = current {
-            restriction.count(&self.container).await?;
-            restriction.lift(&self.container).await?;
-            reached =
-                restriction.reached + if restriction.is_of_memory() { self.out_of_memory.get() } else { 0 };
-            *current = None;
-        }
-        let Some(limit) = wanted else { return Ok(reached) };
-        self.out_of_memory.set(0);
-        let restriction = current.insert(Restriction::new(&self.container, limit).await?);
-        match restriction.impose(&self.container).await {
-            // cgroup v2 kills processes until the rest fits. Version 1 refuses such a limit, so the same is done here.
-            Err(refusal)
-                if restriction.is_of_memory() && refusal.message.contains("unable to set memory limit") =>
-            {
-                self.container.kill().await?;
-                restriction.reached += 1;
-                restriction.impose(&self.container).await?;
-            }
-            imposed => imposed?,
-        }
-        Ok(reached)
+    let number = cluster.nodes.len();
+    let sidecar = sidecar_image.map(|image| Sidecar::new(&cluster.project, image, number, &container));
+    if let Some(sidecar) = &sidecar {
+        sidecar.create().await?;
     }
+    cluster.nodes.push(Node {
+        faults: cluster.faults.add(instance, sidecar.clone()),
+        number,
+        container,
+        addresses,
+        sidecar,
+        logs: Logs::new(output, assertions),
+        has_disk,
+        replacement,
+        limit: Default::default(),
+        kills: Cell::new(0),
+        exits: Cell::new(0),
+        exits_after_shutdown: Cell::new(0),
+        out_of_memory: Cell::new(0),
+    });
+    Ok(())
 }

@@ -2,26 +2,34 @@
 //!
 //! | module | purpose |
 //! |---|---|
-//! | `engine`, `stream` | a client of the Engine API; the framing of a container's output |
+//! | `context`, `engine`, `stream` | which engine is meant; a client of its API; the framing of a container's output |
 //! | `project`, `container` | what a trial has created, and its removal; one container |
 //! | `addresses` | gives each container an address that it keeps when it restarts |
-//! | `machines`, `limits` | injects faults |
+//! | `machines`, `cluster`, `node`, `limits` | injects faults |
+//! | `recipe`, `logs` | replaces the container of a node; keeps its output and assertions |
 //! | `services` | the containers that are not nodes |
-//! | `sidecar`, `image` | the container of a [sidecar](crate::sidecar); its image |
+//! | `sidecar`, `disks`, `image` | the container of a [sidecar](crate::sidecar); that of the disk sidecar; their image |
 //! | `contents`, `instance` | the programs and accounts of an image; a container in which Elenchus starts a program |
-//! | `exec` | runs commands inside a container |
+//! | `exec`, `beside` | runs commands inside a container; in a new one with its volumes |
 
 mod addresses;
+mod beside;
+mod cluster;
 mod container;
 mod contents;
+mod context;
+mod disks;
 mod engine;
 mod exec;
 mod image;
 mod instance;
 mod limits;
+mod logs;
 mod machines;
+mod node;
 mod pause;
 mod project;
+mod recipe;
 mod services;
 mod sidecar;
 mod stream;
@@ -30,11 +38,15 @@ mod tests;
 
 pub use container::Container;
 pub use contents::Image;
+pub use context::selected_host;
 pub use engine::{Engine, Refusal};
 pub use exec::NOT_RUNNING;
 pub use instance::Instance;
-pub use machines::{DockerMachines, NodeContainer};
+pub use logs::Assertions;
+pub use machines::DockerMachines;
+pub use node::NodeContainer;
 pub use project::{LABEL, Member, Project};
+pub use recipe::{Command, Recipe};
 pub use services::ServiceContainer;
 
 use serde_json::Value;

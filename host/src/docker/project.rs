@@ -2,6 +2,7 @@
 
 use super::container::State;
 use super::engine::filters;
+use super::image::short_name;
 use super::{Container, Engine, POLL, items, stream, text};
 use elenchus_core::host::Ran;
 use elenchus_core::outcome::Cause;
@@ -13,6 +14,8 @@ use std::time::Duration;
 /// The label of a project. It is the one that Compose puts on what it creates, so Compose can fill a project. A volume or
 /// network that existed before lacks it.
 pub const LABEL: &str = "com.docker.compose.project";
+/// The label of a container that uses the namespaces or the volumes of another. It has to be removed first.
+const HELPER_LABEL: &str = "elenchus.helper";
 /// How often removal is attempted. A request of a killed Compose may still create something.
 const ROUNDS: usize = 30;
 
@@ -60,27 +63,48 @@ impl Project {
 
     /// Creates a container of the project, without starting it. The engine chooses a name if this one is empty.
     pub(super) async fn create(&self, name: &str, mut request: Value) -> Result<Container, Cause> {
-        request["Labels"] = self.labels();
+        request["Labels"][LABEL] = self.name.as_str().into();
         Ok(self.container(&self.engine.post(&format!("/containers/create?name={name}"), &request).await?))
+    }
+
+    /// The same for a container that depends on others.
+    pub(super) async fn create_helper(&self, name: &str, mut request: Value) -> Result<Container, Cause> {
+        request["Labels"][HELPER_LABEL] = "true".into();
+        self.create(name, request).await
+    }
+
+    /// Creates a volume of the project. Podman would not label one that it creates for a container.
+    pub(super) async fn create_volume(&self, name: &str) -> Result<(), Cause> {
+        self.engine.post("/volumes/create", &json!({ "Name": name, "Labels": self.labels() })).await?;
+        Ok(())
     }
 
     /// Runs a container without a network until it exits, and removes it.
     pub(super) async fn run_once(&self, mut request: Value, limit: Duration) -> Result<Ran, Cause> {
         request["HostConfig"]["NetworkMode"] = "none".into();
+        Ok(self.run_for_code(request, limit).await?.1)
+    }
+
+    /// The same on the network that the request names. It returns the exit code too.
+    pub(super) async fn run_for_code(
+        &self,
+        mut request: Value,
+        limit: Duration,
+    ) -> Result<(i64, Ran), Cause> {
         request["HostConfig"]["LogConfig"] = json!({ "Type": "json-file" });
         request["Healthcheck"] = json!({ "Test": ["NONE"] });
-        let container = self.create("", request).await?;
+        let container = self.create_helper("", request).await?;
         let run = async {
             container.post("start", &Value::Null).await?;
             // A request to wait would be subject to the time limit of all requests.
             while container.state().await? != State::Down {
                 tokio::time::sleep(POLL).await;
             }
-            let code = container.inspect().await?["State"]["ExitCode"].take();
+            let code = container.inspect().await?["State"]["ExitCode"].as_i64().unwrap_or(-1);
             let path = format!("/containers/{}/logs?stdout=1&stderr=1", container.id);
             let logs = self.engine.send(Method::GET, &path, Vec::new(), &[]).await?;
             let (stdout, stderr) = stream::read_output(logs.into_body()).await?;
-            Ok(Ran { is_success: code == 0, ending: format!("exit status: {code}"), stdout, stderr })
+            Ok((code, Ran { is_success: code == 0, ending: format!("exit status: {code}"), stdout, stderr }))
         };
         let ran = tokio::time::timeout(limit, run).await;
         self.engine.delete(&format!("/containers/{}?force=1&v=1", container.id)).await?;
@@ -107,19 +131,26 @@ impl Project {
     }
 
     /// The paths that delete its objects, in groups that depend only on later ones.
-    async fn objects(&self) -> Result<[Vec<String>; 4], Cause> {
+    async fn objects(&self) -> Result<[Vec<String>; 5], Cause> {
         let paths = |list: &Value, key: &str, path: fn(&str) -> String| -> Vec<String> {
             items(list).map(|object| path(text(&object[key]))).collect()
         };
         let built = filters(&json!({ "reference": [format!("{}*", self.name)] }));
         let images = self.engine.get(&format!("/images/json?{built}")).await?;
         let tags = items(&images).flat_map(|image| items(&image["RepoTags"])).map(text);
+        let containers = self.list("/containers/json").await?;
+        let (helpers, others): (Vec<Value>, Vec<Value>) =
+            items(&containers).cloned().partition(|it| it["Labels"][HELPER_LABEL].is_string());
+        // `v` removes anonymous volumes only. Podman would otherwise wait for a graceful stop.
+        let removal = |id: &str| format!("/containers/{id}?force=1&v=1&timeout=0");
         Ok([
-            // `v` removes anonymous volumes only.
-            paths(&self.list("/containers/json").await?, "Id", |id| format!("/containers/{id}?force=1&v=1")),
+            paths(&helpers.into(), "Id", removal),
+            paths(&others.into(), "Id", removal),
             paths(&self.list("/networks").await?, "Id", |id| format!("/networks/{id}")),
             paths(&self.list("/volumes").await?["Volumes"], "Name", |name| format!("/volumes/{name}")),
-            tags.filter(|tag| tag.starts_with(&self.name)).map(|tag| format!("/images/{tag}")).collect(),
+            tags.filter(|tag| short_name(tag).starts_with(&self.name))
+                .map(|tag| format!("/images/{tag}"))
+                .collect(),
         ])
     }
 }

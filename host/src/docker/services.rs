@@ -3,8 +3,9 @@
 //! A companion shares a namespace of a node. The node gets new ones at each start, and the companion would stay in the
 //! dead ones.
 
+use super::logs::LAST_LINES;
 use super::{Container, text};
-use crate::local::Exit;
+use crate::local::{Exit, Status};
 use elenchus_core::outcome::Cause;
 use elenchus_core::process::NodeId;
 use serde_json::Value;
@@ -139,6 +140,7 @@ impl Services {
         {
             return None;
         }
-        Some(service.container.crash(&service.name, code, &service.output).await)
+        let _ = service.container.save_output(LAST_LINES, &service.output).await;
+        Some(Exit { node: service.name.clone(), pid: 0, status: Status::Exited(code), expected: false })
     }
 }

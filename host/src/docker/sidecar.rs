@@ -10,18 +10,34 @@ use hyper::upgrade::Upgraded;
 use hyper_util::rt::TokioIo;
 use serde_json::{Value, json};
 
+/// The input and the output of a container.
+pub(super) type Attached = TokioIo<Upgraded>;
+
+#[derive(Clone)]
 pub(super) struct Sidecar {
+    project: Project,
+    image: SidecarImage,
+    /// It has the container's name in place of its ID.
     container: Container,
     node: Container,
 }
 
 impl Sidecar {
+    /// The sidecar of the node with this number. Its container does not exist yet.
+    pub fn new(project: &Project, image: &SidecarImage, number: usize, node: &Container) -> Sidecar {
+        let container =
+            Container { engine: project.engine.clone(), id: format!("{}-sidecar-{number}", project.name) };
+        Sidecar { project: project.clone(), image: image.clone(), container, node: node.clone() }
+    }
+
     /// Creates its container, without starting it.
-    pub async fn create(project: &Project, image: &SidecarImage, node: &Container) -> Result<Sidecar, Cause> {
-        let settings = &node.inspect().await?["HostConfig"];
+    pub async fn create(&self) -> Result<(), Cause> {
+        let about = self.node.inspect().await?;
+        let settings = &about["HostConfig"];
         // The caller has checked this too, but a mistake here would put rules into the host's firewall.
         let network = text(&settings["NetworkMode"]);
-        if network == "host" || network.starts_with("container:") || !text(&settings["PidMode"]).is_empty() {
+        let has_own_processes = matches!(text(&settings["PidMode"]), "" | "private");
+        if network == "host" || network.starts_with("container:") || !has_own_processes {
             return Err("a node must have its own network and PID namespaces".into());
         }
         // Docker's AppArmor profile lets a process trace only those that have the same one.
@@ -29,40 +45,55 @@ impl Sidecar {
         let is_unconfined =
             settings["Privileged"] == true || items(&settings["SecurityOpt"]).any(has_own_profile);
         let security: &[&str] = if is_unconfined { &["apparmor=unconfined"] } else { &[] };
-        let shared = format!("container:{}", node.id);
-        let request = json!({
-            "Image": image.name,
-            "Cmd": [SidecarImage::PROGRAM, "agent", "sidecar"],
-            "Env": [format!("LD_LIBRARY_PATH={}", image.search_path)],
-            "OpenStdin": true,
-            "StdinOnce": true,
-            "HostConfig": {
-                "NetworkMode": shared,
-                "PidMode": shared,
-                "CapAdd": ["NET_ADMIN", "NET_RAW", "SYS_PTRACE"],
-                "SecurityOpt": security,
-                "LogConfig": { "Type": "none" },
-            },
+        let shared = format!("container:{}", text(&about["Id"]));
+        let host_settings = json!({
+            "NetworkMode": shared,
+            "PidMode": shared,
+            "CapAdd": ["NET_ADMIN", "NET_RAW", "SYS_PTRACE"],
+            "SecurityOpt": security,
         });
-        let container =
-            project.create(&format!("{}-sidecar-{}", project.name, node.short_id()), request).await?;
-        Ok(Sidecar { container, node: node.clone() })
+        let request = request(&self.image, &["agent", "sidecar"], host_settings);
+        self.project.create_helper(&self.container.id, request).await.map(drop)
+    }
+
+    /// Removes its container, before that of its node is replaced.
+    pub async fn remove(&self) -> Result<(), Cause> {
+        Ok(self.container.engine.delete(&format!("/containers/{}?force=1", self.container.id)).await?)
     }
 }
 
-impl Transport for Sidecar {
-    type Stream = TokioIo<Upgraded>;
+/// The request for a container that runs this program with these arguments, and is controlled through its input.
+pub(super) fn request(image: &SidecarImage, arguments: &[&str], mut host_settings: Value) -> Value {
+    host_settings["LogConfig"] = json!({ "Type": "none" });
+    json!({
+        "Image": image.name,
+        "Cmd": image.command(arguments),
+        "OpenStdin": true,
+        "StdinOnce": true,
+        // It has nothing to save, and Podman waits for the stop signal to take effect even in a forced removal.
+        "StopSignal": "SIGKILL",
+        "HostConfig": host_settings,
+    })
+}
 
-    async fn start(&self) -> Result<Self::Stream, Cause> {
+/// Starts such a container.
+pub(super) async fn start_attached(container: &Container) -> Result<Attached, Cause> {
+    let path = format!("/containers/{}/attach?stream=1&stdin=1&stdout=1&stderr=1", container.id);
+    let headers = [("connection", "Upgrade"), ("upgrade", "tcp")];
+    let response = container.engine.send(Method::POST, &path, Vec::new(), &headers).await?;
+    let upgraded = container.engine.limited(&path, hyper::upgrade::on(response)).await?;
+    let connection = upgraded.map_err(|error| error.to_string())?;
+    container.post("start", &Value::Null).await?;
+    Ok(TokioIo::new(connection))
+}
+
+impl Transport for Sidecar {
+    type Stream = Attached;
+
+    async fn start(&self) -> Result<Attached, Cause> {
         // The engine may not have noticed yet that the previous process has ended.
         self.container.kill().await?;
-        let path = format!("/containers/{}/attach?stream=1&stdin=1&stdout=1&stderr=1", self.container.id);
-        let headers = [("connection", "Upgrade"), ("upgrade", "tcp")];
-        let response = self.container.engine.send(Method::POST, &path, Vec::new(), &headers).await?;
-        let upgraded = self.container.engine.limited(&path, hyper::upgrade::on(response)).await?;
-        let connection = upgraded.map_err(|error| error.to_string())?;
-        self.container.post("start", &Value::Null).await?;
-        Ok(TokioIo::new(connection))
+        start_attached(&self.container).await
     }
 
     async fn is_node_down(&self) -> Result<bool, Cause> {

@@ -58,7 +58,8 @@ impl Cluster {
                 },
             };
             let mut stream = stream?;
-            let reply = exchange(&mut stream, request, |received, line, _| line.append(received)).await?;
+            let reply: crate::sidecar::Reply =
+                exchange(&mut stream, request, |received, line, _| line.append(received)).await?;
             // The reply to a kill precedes it, and so comes before the kubelet's report.
             if is_kill && reply.as_ref().is_ok_and(|effect| !effect.processes.is_empty()) {
                 member.ended_by_fault.borrow_mut().insert(id.clone());

@@ -4,7 +4,7 @@
 //! `/proc` of a container cannot be mounted again it shows the pids of an outer pid namespace; `NSpid` in
 //! `status` (proc_pid_status(5)) then contains the pids of this namespace.
 
-use super::processes::{Identity, Process};
+use super::processes::{FIRST_PID, Identity, Process};
 use elenchus_core::sorting::OrderBy;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
@@ -37,6 +37,16 @@ pub(super) fn find_all() -> Vec<Descendant> {
         .collect();
     find_all.order_by_key(|descendant| (descendant.seen.start, descendant.seen.pid));
     find_all
+}
+
+/// The first process of this PID namespace and its descendants, as if it were the only child of this process.
+pub(super) fn find_in_container() -> Vec<Descendant> {
+    let mut family = descendants_of(FIRST_PID, &Process::all());
+    family.extend(Process::find(FIRST_PID));
+    family.retain(is_running);
+    family.order_by_key(|process| (process.identity.start, process.identity.pid));
+    let descendant = |seen: Identity| Descendant { pid: seen.pid, is_child: seen.pid == FIRST_PID, seen };
+    family.iter().map(|process| descendant(process.identity)).collect()
 }
 
 /// The processes in `all` that descend from this pid.

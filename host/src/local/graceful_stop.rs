@@ -7,7 +7,7 @@
 //! Processes that start later are part of the shutdown and get no signal, unless a script starts its server again.
 
 use super::descendants::{self, Descendant};
-use super::processes::{self, Identity, Process};
+use super::processes::{self, FIRST_PID, Identity, Process};
 use super::protocol::{Status, StopRequest};
 use elenchus_core::cluster::ProcessCounts;
 use nix::sys::signal::Signal;
@@ -47,7 +47,9 @@ struct Member {
 }
 
 /// A graceful stop in progress.
-pub(super) struct GracefulStop {
+pub(crate) struct GracefulStop {
+    /// Finds the node's processes.
+    find: fn() -> Vec<Descendant>,
     signal: Signal,
     has_command: bool,
     /// From then on, the signal also goes to the processes that were left to their pipe.
@@ -64,10 +66,24 @@ pub(super) struct GracefulStop {
 impl GracefulStop {
     /// Looks at the node's processes, before any of them reacts. `main` is the pid of its main process.
     pub fn new(request: &StopRequest, main: i32) -> Result<GracefulStop, String> {
+        GracefulStop::among(descendants::find_all, request, main)
+    }
+
+    /// The same for the container whose PID namespace this process shares.
+    pub fn of_container(request: &StopRequest) -> Result<GracefulStop, String> {
+        GracefulStop::among(descendants::find_in_container, request, FIRST_PID)
+    }
+
+    fn among(
+        find: fn() -> Vec<Descendant>,
+        request: &StopRequest,
+        main: i32,
+    ) -> Result<GracefulStop, String> {
         let name = &request.signal;
         let signal: Signal = name.parse().map_err(|_| format!("unknown signal `{name}`"))?;
-        let members = Member::all(signal);
+        let members = Member::all(find(), signal);
         let mut stop = GracefulStop {
+            find,
             signal,
             has_command: request.has_command,
             half_time: Instant::now() + request.grace / 2,
@@ -83,7 +99,7 @@ impl GracefulStop {
 
     /// Sends the signals that are due.
     pub fn advance(&mut self) {
-        let running = descendants::find_all();
+        let running = (self.find)();
         let is_late = Instant::now() >= self.half_time;
         let main = self.members.iter().find(|it| Some(it.process.seen) == self.main);
         let main = main.filter(|main| running.iter().any(|it| it.seen == main.process.seen));
@@ -101,6 +117,13 @@ impl GracefulStop {
         }
         due.into_iter().for_each(|process| self.signal_once(process));
         self.end_restart_loops(&running);
+    }
+
+    /// Whether the main process is a server that leaves the signal to its default action. The kernel drops such a
+    /// signal to the first process of a container.
+    pub fn main_has_no_handler(&self) -> bool {
+        let is_unprepared = |main: Identity| self.servers.contains(&main) && !handles(main.pid, self.signal);
+        !self.has_command && self.main.is_some_and(is_unprepared)
     }
 
     /// Notes the end of a child of the subreaper.
@@ -126,7 +149,7 @@ impl GracefulStop {
     /// The servers that have not ended yet.
     pub fn running_servers(&self) -> ProcessCounts {
         let mut counts = ProcessCounts::new();
-        let running = descendants::find_all().into_iter().filter(|it| self.servers.contains(&it.seen));
+        let running = (self.find)().into_iter().filter(|it| self.servers.contains(&it.seen));
         for server in running.filter_map(|it| self.member(it.seen)) {
             *counts.entry(server.name.clone()).or_default() += 1;
         }
@@ -214,9 +237,8 @@ impl GracefulStop {
 }
 
 impl Member {
-    fn all(signal: Signal) -> Vec<Member> {
-        let found = descendants::find_all().into_iter();
-        let mut members = Vec::from_iter(found.filter_map(|process| Member::of(process, signal)));
+    fn all(found: Vec<Descendant>, signal: Signal) -> Vec<Member> {
+        let mut members = Vec::from_iter(found.into_iter().filter_map(|process| Member::of(process, signal)));
         // A script that waits for no server has no work after it, and nothing else would end it.
         for index in 0..members.len() {
             let pid = members[index].process.seen.pid;

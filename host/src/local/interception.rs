@@ -3,6 +3,7 @@
 //! A process can have only one seccomp listener, so both share it. The node's first process installs the filter just
 //! before it executes its program, and hands the listener to its subreaper, which stays free of the filter.
 
+use super::descendants;
 use super::disk::whole_syncs;
 use crate::descriptors;
 use crate::redirect::Redirects;
@@ -57,7 +58,8 @@ impl Interception {
         let listener = descriptors::receive(&self.socket)?.ok_or(io::ErrorKind::Unsupported)?;
         let answer = move |call: &libc::seccomp_notif| match &self.disk {
             Some(point) if libc::c_long::from(call.data.nr) != libc::SYS_connect => {
-                Some(whole_syncs::answer(call, point))
+                let pids = descendants::find_all().into_iter().map(|process| process.seen.pid);
+                Some(whole_syncs::answer(call, point, &whole_syncs::mapped_files(pids, point)))
             }
             _ => self.redirects.answer(call),
         };

@@ -41,7 +41,7 @@ pub(crate) mod filter;
 #[cfg(target_os = "linux")]
 mod firewall;
 #[cfg(target_os = "linux")]
-mod graceful_stop;
+pub(crate) mod graceful_stop;
 pub mod handle;
 #[cfg(target_os = "linux")]
 mod interception;

@@ -12,6 +12,9 @@ use std::fs;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+/// The pid of the first process of a PID namespace, such as that of a container.
+pub(crate) const FIRST_PID: i32 = 1;
+
 /// Identifies a process within one boot, even if its pid is reused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Identity {

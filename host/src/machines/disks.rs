@@ -3,11 +3,16 @@
 //!
 //! With a simulated disk every file operation of a node goes through this process, so it is used only if a fault needs it.
 
+use super::crash_point::CrashPoints;
+use super::killer::{self, Killer};
+use super::{NodeAction, NodeEffect};
 use crate::local::disk::damage;
 use crate::local::disk::pattern::FilePattern;
+use crate::local::disk::undone::STRICT_DISK;
 use crate::local::disk::{Disk, Lost, Strictness};
-use elenchus_core::cluster::HeldBack;
-use elenchus_core::fault::{DiskFault, FileDamage, Loss};
+use elenchus_core::cluster::ProcessCounts;
+use elenchus_core::crash_point::CRASH_POINT;
+use elenchus_core::fault::FileDamage;
 use elenchus_core::outcome::Cause;
 use elenchus_core::process::NodeId;
 use elenchus_core::random::Seed;
@@ -23,6 +28,7 @@ use std::sync::Arc;
 #[derive(Default)]
 pub struct Disks {
     nodes: RefCell<BTreeMap<NodeId, Rc<Storage>>>,
+    crash_points: CrashPoints,
 }
 
 /// A data directory on which faults are injected.
@@ -79,7 +85,7 @@ impl Disks {
     }
 
     /// Marks all data that the nodes have written during startup as durable, and copies the files that may be set back.
-    pub(super) async fn settle(&self) -> Result<(), Cause> {
+    pub(crate) async fn settle(&self) -> Result<(), Cause> {
         let all: Vec<Rc<Storage>> = self.nodes.borrow().values().cloned().collect();
         for storage in all {
             storage.settle().await?;
@@ -88,28 +94,76 @@ impl Disks {
     }
 
     /// The seed of the next fault on a node's files.
-    pub(super) fn next_seed(&self, node: &NodeId) -> Seed {
+    fn next_seed(&self, node: &NodeId) -> Seed {
         self.storage(node).map_or(Seed(0), |it| it.seed.nth(it.seeds.replace(it.seeds.get() + 1)))
     }
 
-    /// Cuts the power of the disk. The node's processes have ended before.
-    pub(super) async fn power_off(&self, node: &NodeId, loss: Loss) -> Result<Lost, Cause> {
-        let disk = self.disk(node)?;
-        blocking(move || disk.power_off(loss)).await
+    /// Waits until no crash is under way, and returns the disk of a node that is about to start, if it has one.
+    pub(crate) async fn prepare_start(&self, node: &NodeId) -> Option<Arc<Disk>> {
+        drop(self.crash_points.crashing.write().await);
+        let disk = self.disk(node).ok()?;
+        disk.points().set_node_down(false);
+        Some(disk)
     }
 
-    /// Injects a disk fault, or heals it.
-    pub(super) fn ail(&self, node: &NodeId, ailment: Option<DiskFault>) -> Result<HeldBack, Cause> {
-        Ok(HeldBack { count: self.disk(node)?.set_fault(ailment) })
+    /// Kills the node's processes, even if they wait for its disk. Returns which they were.
+    pub(crate) async fn kill(
+        &self,
+        killer: &impl Killer,
+        node: &NodeId,
+        has_power: bool,
+    ) -> Result<ProcessCounts, Cause> {
+        killer::kill(killer, node, self.disk(node).ok().as_deref(), has_power).await
+    }
+
+    /// As [`CrashPoints::end_stall`].
+    pub(crate) async fn end_stall<T>(&self, node: &NodeId) -> T {
+        self.crash_points.end_stall(node, self.disk(node).ok()).await
+    }
+
+    /// Carries out an action on the node's files. Any other action is an error.
+    pub(crate) async fn act(
+        &self,
+        killer: &impl Killer,
+        node: &NodeId,
+        action: NodeAction,
+    ) -> Result<NodeEffect, Cause> {
+        Ok(match action {
+            NodeAction::DiskFault(fault) => NodeEffect::Affected(self.disk(node)?.set_fault(fault)),
+            NodeAction::PowerOff(loss) => {
+                // The processes first: they may have acknowledged what they synced until their end.
+                let processes = Some(self.kill(killer, node, false).await?);
+                let disk = self.disk(node)?;
+                let Lost { bytes, files } = blocking(move || disk.power_off(loss)).await?;
+                NodeEffect::Lost { bytes, files, processes }
+            }
+            NodeAction::Damage(damage) => NodeEffect::Damaged(self.damage(node, damage, None).await?),
+            NodeAction::DamageFiles(damage, pattern) => {
+                NodeEffect::Damaged(self.damage(node, damage, Some(&pattern)).await?)
+            }
+            NodeAction::Other(name, fault) if name == CRASH_POINT => {
+                let target = (killer, node, self.disk(node)?);
+                self.crash_points.set(target, fault.as_ref(), self.next_seed(node)).await?
+            }
+            NodeAction::Other(name, _) if name == STRICT_DISK => {
+                NodeEffect::Undone(self.disk(node)?.take_undone())
+            }
+            other => return Err(other.impossible()),
+        })
+    }
+
+    /// Empties these directories of a node that does not run.
+    #[expect(clippy::disallowed_methods, reason = "the node's data directory, which the trial created")]
+    pub(crate) fn wipe(&self, node: &NodeId, folders: &[PathBuf]) -> Result<(), Cause> {
+        for folder in folders {
+            crate::directory::empty(folder).map_err(|error| format!("{}: {error}", folder.display()))?;
+        }
+        self.sync_names(node);
+        Ok(())
     }
 
     /// Damages files of a node that does not run; with a pattern, only files that match it.
-    pub(super) async fn damage(
-        &self,
-        node: &NodeId,
-        harm: FileDamage,
-        pattern: Option<&str>,
-    ) -> Result<String, Cause> {
+    async fn damage(&self, node: &NodeId, harm: FileDamage, pattern: Option<&str>) -> Result<String, Cause> {
         let pattern = pattern.map(FilePattern::new).transpose()?;
         let storage = self.storage(node).ok_or("file damage is not enabled for this trial")?;
         let (folder, copies) = (storage.folder.clone(), storage.copies.clone());
@@ -121,7 +175,7 @@ impl Disks {
     }
 
     /// Keeps a power loss from undoing what Elenchus itself has done to a node's files.
-    pub(super) fn sync_names(&self, node: &NodeId) {
+    fn sync_names(&self, node: &NodeId) {
         if let Ok(disk) = self.disk(node) {
             disk.sync_names();
         }
@@ -132,7 +186,7 @@ impl Disks {
     }
 
     /// The simulated disk of a node.
-    pub(super) fn disk(&self, node: &NodeId) -> Result<Arc<Disk>, Cause> {
+    fn disk(&self, node: &NodeId) -> Result<Arc<Disk>, Cause> {
         let disk = self.storage(node).and_then(|storage| storage.disk.clone());
         disk.ok_or_else(|| "disk faults are not enabled for this trial".into())
     }

@@ -1,20 +1,15 @@
 //! The nodes of a trial on this machine: processes under the supervisor, on links that can be cut.
 
-mod crash_point;
-
 use super::disks::Disks;
 use super::{Machines, NodeAction, NodeEffect};
-use crate::local::disk::undone::STRICT_DISK;
 use crate::local::handle::SupervisorSocket;
 use crate::local::processes::Identity;
 use crate::local::resources::{self, Restriction};
 use crate::local::threads::{self, Threads};
 use crate::local::vdso::{self, Clocks};
 use crate::local::{Exits, HostError, Links, Packets, Spawn, Supervisor, disk, packets, processes};
-use crash_point::CrashPoints;
 use elenchus_core::LocalFuture;
-use elenchus_core::cluster::{HeldBack, Lost, ProcessCounts};
-use elenchus_core::crash_point::CRASH_POINT;
+use elenchus_core::cluster::HeldBack;
 use elenchus_core::fault::{FaultId, Limit, Link};
 use elenchus_core::fault_traits::Trait;
 use elenchus_core::outcome::Cause;
@@ -23,11 +18,7 @@ use elenchus_core::threads::THREADS;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::io;
-use std::path::{Path, PathBuf};
-use std::time::Duration;
-
-/// How often the slow syncs of a node are ended while it is being killed.
-const END_SYNCS_INTERVAL: Duration = Duration::from_millis(10);
+use std::path::PathBuf;
 
 /// This machine's processes.
 pub struct LocalMachines {
@@ -41,7 +32,6 @@ pub struct LocalMachines {
     clocks: Clocks,
     restrictions: RefCell<BTreeMap<NodeId, Restriction>>,
     disks: Disks,
-    crash_points: CrashPoints,
     threads: Threads,
 }
 
@@ -65,7 +55,6 @@ impl LocalMachines {
             clocks: Clocks::default(),
             restrictions: RefCell::default(),
             disks: Disks::default(),
-            crash_points: CrashPoints::default(),
             threads: Threads::default(),
         })
     }
@@ -91,10 +80,6 @@ impl LocalMachines {
     /// The data directories on which faults are injected.
     pub fn disks(&self) -> &Disks {
         &self.disks
-    }
-
-    async fn kill(&self, node: &NodeId, has_power: bool) -> Result<ProcessCounts, Cause> {
-        kill(&self.supervisor, node, self.disks.disk(node).ok().as_deref(), has_power).await
     }
 
     /// The running processes of the node.
@@ -130,42 +115,6 @@ impl LocalMachines {
     }
 }
 
-/// Kills the node's processes; returns which.
-///
-/// A process cannot end while it waits for a slow sync, so the sync is completed, or fails with the power. That
-/// happens only after the signal, because the process must not see the error.
-async fn kill(
-    supervisor: &Supervisor,
-    node: &NodeId,
-    disk: Option<&disk::Disk>,
-    has_power: bool,
-) -> Result<ProcessCounts, Cause> {
-    let end_syncs = async {
-        if let Some(disk) = disk
-            && supervisor.signal(node).await.is_ok()
-        {
-            // A sync that was requested just before the signal may reach the disk later.
-            loop {
-                disk.end_syncs(has_power);
-                tokio::time::sleep(END_SYNCS_INTERVAL).await;
-            }
-        }
-        std::future::pending().await
-    };
-    let killed = tokio::select! {
-        biased;
-        killed = supervisor.kill(node) => killed.map_err(cause)?,
-        never = end_syncs => never,
-    };
-    disk.inspect(|disk| disk.points().set_node_down(true));
-    Ok(killed)
-}
-
-#[expect(clippy::disallowed_methods, reason = "the node's data directory, which the trial created")]
-fn empty(folder: &Path) -> Result<(), Cause> {
-    crate::directory::empty(folder).map_err(|error| format!("{}: {error}", folder.display()).into())
-}
-
 fn cause(error: impl std::fmt::Display) -> Cause {
     Cause::from(error.to_string())
 }
@@ -173,10 +122,8 @@ fn cause(error: impl std::fmt::Display) -> Cause {
 impl Machines for LocalMachines {
     fn start<'a>(&'a self, node: &'a NodeId, spawn: &'a Spawn) -> LocalFuture<'a, Result<(), Cause>> {
         Box::pin(async move {
-            drop(self.crash_points.crashing.write().await);
-            let disk = self.disks.disk(node).ok();
+            let disk = self.disks.prepare_start(node).await;
             let point = disk.as_ref().map(|disk| disk.point().to_owned());
-            disk.iter().for_each(|disk| disk.points().set_node_down(false));
             let started = self.supervisor.start_tree(node, spawn, point).await.map_err(cause)?;
             if let Some(disk) = disk
                 && started.misses_syncs
@@ -199,7 +146,9 @@ impl Machines for LocalMachines {
     fn act<'a>(&'a self, node: &'a NodeId, action: NodeAction) -> LocalFuture<'a, Result<NodeEffect, Cause>> {
         Box::pin(async move {
             Ok(match action {
-                NodeAction::Kill => NodeEffect::Processes(Some(self.kill(node, true).await?)),
+                NodeAction::Kill => {
+                    NodeEffect::Processes(Some(self.disks.kill(&self.supervisor, node, true).await?))
+                }
                 NodeAction::Thaw => {
                     self.threads.thaw(node);
                     NodeEffect::Done
@@ -215,7 +164,7 @@ impl Machines for LocalMachines {
                 }
                 NodeAction::Pause => tokio::select! {
                     paused = self.supervisor.pause(node) => NodeEffect::Processes(Some(paused.map_err(cause)?)),
-                    never = self.crash_points.end_stall(node, self.disks.disk(node).ok()) => never,
+                    never = self.disks.end_stall(node) => never,
                 },
                 NodeAction::Resume => {
                     self.supervisor.resume(node).await.map_err(cause)?;
@@ -232,28 +181,8 @@ impl Machines for LocalMachines {
                 NodeAction::PacketFault(fault) => {
                     NodeEffect::Affected(self.packets.disturb(node, fault).map_err(cause)?.count)
                 }
-                NodeAction::DiskFault(fault) => NodeEffect::Affected(self.disks.ail(node, fault)?.count),
-                NodeAction::PowerOff(loss) => {
-                    // The processes first: they may have acknowledged what they synced until their end.
-                    let processes = Some(self.kill(node, false).await?);
-                    let Lost { bytes, files } = self.disks.power_off(node, loss).await?;
-                    NodeEffect::Lost { bytes, files, processes }
-                }
-                NodeAction::Damage(damage) => {
-                    NodeEffect::Damaged(self.disks.damage(node, damage, None).await?)
-                }
-                NodeAction::DamageFiles(damage, pattern) => {
-                    NodeEffect::Damaged(self.disks.damage(node, damage, Some(&pattern)).await?)
-                }
                 NodeAction::Limit(limit) => {
                     NodeEffect::Affected(self.limited(node, limit).map_err(cause)?.count)
-                }
-                NodeAction::Other(name, fault) if name == CRASH_POINT => {
-                    let target = (&self.supervisor, node, self.disks.disk(node)?);
-                    self.crash_points.set(target, fault.as_ref(), self.disks.next_seed(node)).await?
-                }
-                NodeAction::Other(name, _) if name == STRICT_DISK => {
-                    NodeEffect::Undone(self.disks.disk(node)?.take_undone())
                 }
                 NodeAction::Other(name, fault) if name == THREADS => {
                     let holds = fault.map(|fault| fault.mode().unwrap_or_default());
@@ -261,7 +190,7 @@ impl Machines for LocalMachines {
                     NodeEffect::Described(count, text)
                 }
                 // Each later fault has an arm above this one, guarded by its name.
-                NodeAction::Other(..) => return Err(action.impossible()),
+                on_disk => self.disks.act(&self.supervisor, node, on_disk).await?,
             })
         })
     }
@@ -279,11 +208,7 @@ impl Machines for LocalMachines {
     }
 
     fn wipe<'a>(&'a self, node: &'a NodeId, folders: Vec<PathBuf>) -> LocalFuture<'a, Result<(), Cause>> {
-        Box::pin(async move {
-            folders.iter().try_for_each(|folder| empty(folder))?;
-            self.disks.sync_names(node);
-            Ok(())
-        })
+        Box::pin(async move { self.disks.wipe(node, &folders) })
     }
 
     fn settle(&self) -> LocalFuture<'_, Result<(), Cause>> {

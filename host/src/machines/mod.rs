@@ -2,19 +2,23 @@
 //!
 //! The caller adds what depends on the system: leaders, clocks and membership.
 
+mod crash_point;
 mod disks;
+mod killer;
 mod local;
 mod outside;
 
 pub use crate::local::disk::pattern::check_pattern;
 pub use disks::{DataFolder, DataFolderError, Disks};
+#[cfg(target_os = "linux")]
+pub(crate) use killer::Killer;
 pub use local::LocalMachines;
 pub use outside::OutsideMachines;
 
 use crate::local::disk::undone::Undone;
 use crate::local::{Exits, Spawn, StopRequest};
 use elenchus_core::LocalFuture;
-use elenchus_core::cluster::{FaultPhase, HeldBack, Lost, ProcessCounts};
+use elenchus_core::cluster::{FaultPhase, HeldBack, Lost, ProcessCounts, Release};
 use elenchus_core::fault::{
     ClockFault, DiskFault, FaultId, FileDamage, Limit, Link, Loss, PacketFault, Proof,
 };
@@ -76,6 +80,35 @@ pub trait Machines {
     fn settle(&self) -> LocalFuture<'_, Result<(), Cause>> {
         Box::pin(async { Ok(()) })
     }
+
+    /// What only containers have, if the nodes are those of an engine.
+    fn containers(&self) -> Option<&dyn Containers> {
+        None
+    }
+}
+
+/// What a process finds on its machine, and a container in its engine.
+pub trait Containers {
+    /// The name of the signal with which the engine would stop the node.
+    fn stop_signal<'a>(&'a self, node: &'a NodeId) -> LocalFuture<'a, Result<String, Cause>>;
+
+    /// Chooses the image for the node's next start.
+    fn install(&self, node: &NodeId, release: Release);
+
+    /// The name and the ID of the image that the node's container has now.
+    fn image<'a>(&'a self, node: &'a NodeId) -> LocalFuture<'a, Result<String, Cause>>;
+
+    /// Writes the node's output so far into its file on this machine.
+    fn fetch_output<'a>(&'a self, node: &'a NodeId) -> LocalFuture<'a, Result<(), Cause>>;
+
+    /// Runs a command in a new container with the image and the volumes of a node that is down. Returns its exit code
+    /// and its output.
+    fn run_beside<'a>(
+        &'a self,
+        node: &'a NodeId,
+        command: crate::docker::Command,
+        limit: std::time::Duration,
+    ) -> LocalFuture<'a, Result<(i64, String), Cause>>;
 }
 
 /// An action on one node. Controllers send it to agents as it is.

@@ -3,12 +3,14 @@
 use super::{Effect, Reply, Request};
 use elenchus_core::outcome::Cause;
 use elenchus_core::process::NodeId;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 use serde_json::json;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
 /// The time limit of a reply, including the start of the sidecar.
-const LIMIT: Duration = Duration::from_secs(120);
+pub(crate) const LIMIT: Duration = Duration::from_secs(120);
 /// How often a sidecar is started again while its node is said to run, and after which pause.
 const RETRIES: (usize, Duration) = (4, Duration::from_millis(500));
 
@@ -69,11 +71,11 @@ impl<T: Transport> Client<T> {
 }
 
 /// Sends a request, and reads its reply. `split` is as [`Transport::split`].
-pub(crate) async fn exchange(
+pub(crate) async fn exchange<T: DeserializeOwned>(
     stream: &mut (impl AsyncRead + AsyncWrite + Unpin),
-    request: Request,
+    request: impl Serialize,
     split: fn(&mut Vec<u8>, &mut Vec<u8>, &mut Vec<u8>),
-) -> Result<Reply, Cause> {
+) -> Result<Result<T, String>, Cause> {
     stream.write_all(format!("{}\n", json!(request)).as_bytes()).await?;
     let (mut received, mut line, mut errors) = (Vec::new(), Vec::new(), Vec::new());
     while !line.ends_with(b"\n") {

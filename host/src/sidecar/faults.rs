@@ -1,4 +1,4 @@
-//! The network and clock faults in force in a cluster of containers, which their sidecars enforce.
+//! The network, clock and thread faults in force in a cluster of containers, which their sidecars enforce.
 //!
 //! A container gets a new network namespace at each start, and runs before its sidecar has restored the rules there.
 //! Meanwhile its peers hold both directions of each cut link, and none of them starts at the same time. For that to
@@ -6,11 +6,13 @@
 
 use super::client::{Client, Transport};
 use super::{Block, Effect, Request};
+use crate::local::StopRequest;
 use crate::machines::{NodeAction, NodeEffect};
 use elenchus_core::cluster::HeldBack;
 use elenchus_core::fault::{FaultId, Link, PacketFault};
 use elenchus_core::outcome::Cause;
 use elenchus_core::process::NodeId;
+use elenchus_core::threads::{self, Holds, THREADS};
 use futures_util::future::join_all;
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
@@ -42,6 +44,10 @@ pub(crate) struct Node<T: Transport> {
     affected_packets: Cell<u64>,
     /// Whether its clock was changed and not corrected since, so that it will be changed again after a start.
     has_clock_fault: Cell<bool>,
+    /// Its fault `threads`, which each of its processes gets.
+    holds: RefCell<Option<Holds>>,
+    /// How often that fault has held threads of earlier processes, and where.
+    held: RefCell<(u64, String)>,
 }
 
 impl<T: Transport> Faults<T> {
@@ -63,6 +69,8 @@ impl<T: Transport> Faults<T> {
             packets: Cell::default(),
             affected_packets: Cell::default(),
             has_clock_fault: Cell::default(),
+            holds: RefCell::default(),
+            held: RefCell::default(),
         });
         self.nodes.push(node.clone());
         node
@@ -84,9 +92,15 @@ impl<T: Transport> Faults<T> {
         let started = async {
             self.update_all(is_cut_off).await?;
             node.end(async { Ok(()) }).await?;
-            self.move_to(node, start.await?).await
+            self.move_to(node, start.await?).await?;
+            // A freeze happens once.
+            let holds = node.holds.borrow().clone().filter(|holds| holds.action == threads::Action::Hold);
+            if holds.is_some() {
+                node.hold_threads(holds).await?;
+            }
+            Ok(())
         };
-        let started = started.await;
+        let started: Result<(), Cause> = started.await;
         node.is_starting.set(false);
         started.and(self.update_all(is_cut_off).await)
     }
@@ -120,6 +134,17 @@ impl<T: Transport> Faults<T> {
             NodeAction::ReadClock => {
                 NodeEffect::ClockOffset(node.ask(|| Request::ReadClock).await?.and_then(|it| it.clock_offset))
             }
+            NodeAction::Other(name, fault) if name == THREADS => {
+                let holds: Option<Holds> = fault.map(|fault| fault.mode().unwrap_or_default());
+                node.holds.replace(holds.clone());
+                node.hold_threads(holds).await?;
+                let (count, text) = node.held.take();
+                NodeEffect::Described(count, text)
+            }
+            NodeAction::Thaw => {
+                node.ask(|| Request::Thaw).await?;
+                NodeEffect::Done
+            }
             other => return Err(other.impossible()),
         })
     }
@@ -128,6 +153,9 @@ impl<T: Transport> Faults<T> {
     pub async fn save_counters(&self, node: &Node<T>) {
         if node.has_sidecar_running().await {
             let _ = self.update(node, None).await;
+            if node.holds.borrow().is_some() {
+                let _ = node.hold_threads(None).await;
+            }
         }
     }
 
@@ -241,6 +269,21 @@ impl<T: Transport> Node<T> {
         let Some(sidecar) = &self.sidecar else { return end.await };
         let mut sidecar = sidecar.lock().await;
         end.await.inspect(|_| sidecar.stream = None)
+    }
+
+    /// Begins to stop its servers. `None`: it is down.
+    pub async fn shut_down(&self, request: &StopRequest) -> Result<Option<Effect>, Cause> {
+        self.ask(|| Request::ShutDown(request.clone())).await
+    }
+
+    /// Replaces the fault `threads` of its current processes, and adds up what the previous one has done.
+    async fn hold_threads(&self, holds: Option<Holds>) -> Result<(), Cause> {
+        let effect = self.ask(|| Request::Threads(holds.clone())).await?;
+        let (count, text) = effect.unwrap_or_default().held;
+        let (earlier_count, earlier_text) = self.held.take();
+        let text = if count > 0 || earlier_text.is_empty() { text } else { earlier_text };
+        self.held.replace((earlier_count + count, text));
+        Ok(())
     }
 
     async fn ask(&self, request: impl Fn() -> Request) -> Result<Option<Effect>, Cause> {

@@ -7,12 +7,14 @@
 //! | module | purpose |
 //! |---|---|
 //! | `server` | the sidecar itself |
+//! | [`disks`] | a further sidecar, one for all nodes, which has their data directories |
 //! | `pod`, `target` | its two parts in a Kubernetes pod: for the network, and for the processes of one container |
 //! | `tunnel` | carries requests and the clients' connections to a pod or an SSH host, over one stream |
 //! | `relay` | connects clients through such tunnels |
 //! | `client`, `faults` | on the controller: talks to one sidecar; keeps what all of them must enforce |
 
 pub(crate) mod client;
+pub mod disks;
 pub(crate) mod faults;
 #[cfg(target_os = "linux")]
 pub mod pod;
@@ -26,9 +28,11 @@ pub(crate) mod tunnel;
 #[cfg(target_os = "linux")]
 pub use server::serve;
 
+use crate::local::StopRequest;
 use elenchus_core::cluster::ProcessCounts;
 use elenchus_core::fault::{ClockFault, PacketFault};
 use elenchus_core::outcome::Cause;
+use elenchus_core::threads::Holds;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr};
@@ -83,6 +87,12 @@ pub(crate) enum Request {
     Resume,
     /// Replaces the commands that run in the container when the input ends.
     Undo(Vec<Command>),
+    /// Counts the container's servers, and begins to stop them after the reply, unless that has begun.
+    ShutDown(StopRequest),
+    /// Ends the fault `threads`, and begins the next one if there is one.
+    Threads(Option<Holds>),
+    /// Ends a freeze of that fault early.
+    Thaw,
 }
 
 /// A command that a sidecar runs in its container.
@@ -127,6 +137,10 @@ pub(crate) struct Effect {
     affected: u64,
     /// As [`NodeEffect::ClockOffset`](crate::machines::NodeEffect::ClockOffset).
     pub clock_offset: Option<i64>,
-    /// The processes that were killed or paused.
+    /// The processes that were killed or paused, or that are shutting down.
     pub processes: ProcessCounts,
+    /// Whether the stop signal cannot reach the first process, which it would end anywhere else.
+    pub needs_kill: bool,
+    /// How often the fault `threads` that ends with this request has held a thread, and where.
+    held: (u64, String),
 }

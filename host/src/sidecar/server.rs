@@ -4,9 +4,11 @@ use super::target::{self, Stopped};
 use super::{Block, Command, Effect, Reply, Request};
 use crate::local::connections::Connections;
 use crate::local::filter::{self, Filter};
+use crate::local::graceful_stop::GracefulStop;
 use crate::local::netlink::socket::Socket;
 use crate::local::netlink::{Table, routes};
-use crate::local::processes::{Identity, Process};
+use crate::local::processes::{FIRST_PID, Identity, Process};
+use crate::local::threads::Threads;
 use crate::local::vdso::Clocks;
 use crate::local::{Packets, packets};
 use elenchus_core::fault::PacketFault;
@@ -45,13 +47,26 @@ pub(super) struct Sidecar {
     has_clock_fault: bool,
     stopped: Option<Stopped>,
     undo: Vec<Command>,
+    threads: Threads,
+    shutdown: Option<GracefulStop>,
 }
 
 impl Sidecar {
     pub fn new(target: Option<String>) -> io::Result<Sidecar> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build()?;
-        let (filters, blocked, packets, clocks, has_clock_fault, stopped, undo) = Default::default();
-        Ok(Sidecar { runtime, target, filters, blocked, packets, clocks, has_clock_fault, stopped, undo })
+        Ok(Sidecar {
+            runtime,
+            target,
+            filters: BTreeMap::new(),
+            blocked: BTreeMap::new(),
+            packets: None,
+            clocks: Clocks::default(),
+            has_clock_fault: false,
+            stopped: None,
+            undo: Vec::new(),
+            threads: Threads::default(),
+            shutdown: None,
+        })
     }
 
     /// Answers requests until their stream ends.
@@ -64,6 +79,8 @@ impl Sidecar {
             if let Some(stopped) = self.stopped.take_if(|_| is_kill) {
                 stopped.kill();
             }
+            // This process ends with the container, so the reply has to be out first.
+            self.shutdown.iter_mut().for_each(GracefulStop::advance);
         }
         Ok(())
     }
@@ -71,6 +88,7 @@ impl Sidecar {
     /// Ends all faults. Nobody is left to hear of an error.
     pub fn heal(mut self) {
         self.stopped = None;
+        let _ = self.execute(Request::Threads(None));
         if self.has_clock_fault {
             let _ = self.execute(Request::SetClock(None));
         }
@@ -88,7 +106,7 @@ impl Sidecar {
     fn leader(&self) -> Result<Identity, &'static str> {
         let leader = match &self.target {
             Some(container) => target::processes(container).first().copied(),
-            None => Process::find(1).map(|init| init.identity),
+            None => Process::find(FIRST_PID).map(|init| init.identity),
         };
         leader.ok_or("the container has no process")
     }
@@ -121,6 +139,18 @@ impl Sidecar {
             }
             Request::Resume => self.stopped = None,
             Request::Undo(commands) => self.undo = commands,
+            Request::ShutDown(request) => {
+                let shutdown =
+                    self.shutdown.take().map_or_else(|| GracefulStop::of_container(&request), Ok)?;
+                effect.processes = shutdown.running_servers();
+                effect.needs_kill = shutdown.main_has_no_handler();
+                self.shutdown = Some(shutdown);
+            }
+            Request::Threads(holds) => {
+                self.threads.follow(&me(), self.leader().ok());
+                effect.held = self.runtime.block_on(self.threads.set(&me(), holds))?;
+            }
+            Request::Thaw => self.threads.thaw(&me()),
         }
         Ok(effect)
     }

@@ -104,9 +104,9 @@ fn check_table(placement: &Placement<'_>) -> Result<(), String> {
             .check(&[], |text| cluster.role_template(role, text))
             .map_err(|why| format!("{key}: {why}"))?;
     }
-    if table.data_check.is_some() && !matches!(placement.testbed, Testbed::Local | Testbed::Hosts) {
+    if table.data_check.is_some() && !placement.testbed.manages_servers() {
         return Err(
-            "data-check: it runs beside a stopped node, which needs local nodes or SSH hosts: remove it"
+            "data-check: it runs beside a stopped node, which needs local nodes, SSH hosts or Docker: remove it"
                 .into(),
         );
     }

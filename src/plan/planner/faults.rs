@@ -12,6 +12,7 @@ use crate::settings::schedule::Written;
 use crate::settings::{Campaign, Faults, check_defined};
 use elenchus_core::fault::{Cut, Target};
 use elenchus_core::fault_spec::FaultSpec;
+use elenchus_core::fault_traits::Trait;
 use elenchus_core::host::IsolationRequest;
 use elenchus_core::process::NodeId;
 use elenchus_host::local::disk::Strictness;
@@ -44,7 +45,8 @@ pub(super) fn kinds(
     let check_kind = |fault: &FaultKind| check_kind(campaign, system, protocol, fault);
     let possible = |selections: &[Selection]| -> Vec<FaultKind> {
         let kinds = FaultKind::builtin().filter(|kind| selections.contains(&kind.definition().selection));
-        kinds.filter(|fault| fault.nodes_min() <= nodes && check_kind(fault).is_ok()).collect()
+        let kinds = kinds.filter(|fault| fault.nodes_min() <= nodes && check_kind(fault).is_ok());
+        kinds.filter(|fault| !must_be_named(campaign, fault)).collect()
     };
     let (mut kinds, named) = match &campaign.nemesis {
         None if campaign.has_scenarios() => (Vec::new(), &[FaultKind::Scenarios][..]),
@@ -70,6 +72,12 @@ pub(super) fn kinds(
     }
     kinds.extend_from_slice(named);
     Ok((kinds, is_by_control || matches!(campaign.nemesis, Some(Faults::Named(_)))))
+}
+
+/// Only the engine and the compose file show whether the data of a container can be changed, and the planner asks neither.
+fn must_be_named(campaign: &Campaign, fault: &FaultKind) -> bool {
+    let changes_files = Trait::NeedsDisk.is_of(fault.as_str()) || *fault == FaultName::Membership;
+    changes_files && campaign.testbed().is_in_docker()
 }
 
 /// The faults of the schedule, if all are possible.
@@ -229,9 +237,7 @@ pub(super) fn check_kind(
     }
     let possible = match &campaign.cluster {
         Some(description) if testbed == Testbed::External => control::check_kind(description, fault),
-        _ if !testbed.can().starts_nodes || matches!(testbed, Testbed::Compose | Testbed::Images) => {
-            testbed.available(fault).map(drop)
-        }
+        _ if !testbed.can().starts_nodes => testbed.available(fault).map(drop),
         Some(description) if description.has_units() => {
             (definition.support)(Place::Units).map(drop).map_err(str::to_owned)
         }
@@ -247,7 +253,9 @@ pub(super) fn check_kind(
         None if *fault == FaultName::Byzantine && !protocol.is_byzantine => {
             Err(byzantine::NO_LIARS.to_owned())
         }
-        _ if isolation(campaign) == IsolationRequest::Proxy => testbed.available_by_proxy(fault),
+        _ if isolation(campaign) == IsolationRequest::Proxy && !testbed.is_in_docker() => {
+            testbed.available_by_proxy(fault)
+        }
         _ => testbed.available(fault).map(drop),
     };
     let place = if name == DESCRIBED { "this cluster".into() } else { format!("the system `{name}` here") };

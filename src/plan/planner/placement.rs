@@ -125,11 +125,11 @@ fn refuse_idle_keys(campaign: &Campaign) -> Result<(), Impossible> {
     }
     cluster::refuse_ssh_flags(campaign)?;
     let mut sections = campaign.cluster.iter().flat_map(|cluster| cluster.sections());
-    let runs_hooks = matches!(campaign.testbed(), Testbed::Local | Testbed::Hosts);
+    let runs_hooks = campaign.testbed().manages_servers();
     if !runs_hooks && sections.any(|(_, section)| !section.after_restart.is_empty()) {
         return Err(impossible(
             "cluster",
-            "after-restart: only local nodes and those on SSH hosts support it",
+            "after-restart: only local nodes and those on SSH hosts or in Docker support it",
         ));
     }
     let is_sql = campaign.cluster.as_ref().is_some_and(|cluster| cluster.client.database().is_some());

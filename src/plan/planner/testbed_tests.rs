@@ -1,5 +1,6 @@
 //! No testbed drops a key silently. `testbeds.txt` says what becomes of each key on each of them.
 
+use crate::plan::support;
 use crate::plan::{CampaignPlan, Testbed};
 use crate::registry::Registry;
 use crate::settings::Campaign;
@@ -7,6 +8,7 @@ use crate::settings::KEYS;
 use crate::settings::selection::Selection;
 use crate::settings::source::Source;
 use clap::Parser;
+use elenchus_nemeses::FaultKind;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::sync::LazyLock;
@@ -205,4 +207,60 @@ fn the_table_has_every_key() {
     // Elenchus sets `cluster.campaign` itself.
     keys.retain(|key| !is_sampled(key) && key != "cluster.campaign");
     assert!(keys.is_empty(), "add a row to testbeds.txt for each of {keys:?}");
+}
+
+/// The settings without which a testbed that has this fault would refuse it.
+fn needs_of(fault: &str, testbed: Testbed) -> Vec<&'static str> {
+    let needs = match (fault, testbed) {
+        ("byzantine", _) => "protocol = 'pbft'",
+        (_, Testbed::Simulation | Testbed::Bundled) => return Vec::new(),
+        ("upgrade", _) if testbed.is_in_docker() => "cluster.upgrade.image = 'newer'",
+        ("upgrade", _) => "cluster.upgrade = { replace = [['db', 'newer']], version = 'true' }",
+        ("membership", _) => "cluster.membership = { remove = 'true', add = 'true' }",
+        (_, Testbed::External) => EXTERNAL_CONTROL,
+        _ => return Vec::new(),
+    };
+    needs.split("; ").collect()
+}
+
+const EXTERNAL_CONTROL: &str = "cluster.addresses.n2 = '127.0.0.1:2'; cluster.addresses.n3 = '127.0.0.1:3'; \
+    cluster.control = { kill = 'true', start = 'true', pause = 'true', resume = 'true', cut = 'true {to}', \
+    reconnect = 'true {to}', set-clock = 'true {offset}', reset-clock = 'true', read-clock = 'true', \
+    proof = { kill = 'true', pause = 'true', cut = 'true {to}' } }";
+
+#[test]
+fn the_manual_has_exactly_the_faults_that_are_not_refused() {
+    let mut wrong = String::new();
+    for row in support::COLUMNS {
+        let column = &columns(row.testbed)[0];
+        for fault in FaultKind::builtin().filter(|fault| *fault != FaultKind::Scenarios) {
+            let named = format!("nemesis = '{fault}'");
+            let agrees = match row.method(&fault) {
+                Ok(_) if row.testbed.probe(&fault).is_err() => Ok(()),
+                Ok(_) => {
+                    plan(column, &[&[&*named][..], &needs_of(fault.as_str(), row.testbed)].concat()).map(drop)
+                }
+                Err(_) => plan(column, &[&named]).map_or(Ok(()), |_| Err("it is not refused".into())),
+            };
+            wrong.extend(agrees.err().map(|why| format!("{fault} on {}: {why}\n", row.title)));
+        }
+    }
+    assert!(wrong.is_empty(), "{wrong}");
+}
+
+#[test]
+fn the_manual_has_exactly_the_features_that_are_not_refused() {
+    for feature in support::FEATURES {
+        // The other rows are about flags, or about what a server does by itself.
+        let key = feature.name.split('`').nth(1).unwrap_or_default();
+        let is_sample = |settings: &Vec<&str>| key_of(settings[0]).rsplit('.').next() == Some(key);
+        let Some((_, settings)) = rows().find(|(_, settings)| is_sample(settings)) else {
+            assert!(["", "--jobs"].contains(&key), "testbeds.txt has no row for {key}");
+            continue;
+        };
+        for row in support::COLUMNS {
+            let is_used = outcome(&columns(row.testbed)[0], &settings) == "used";
+            assert_eq!(is_used, (feature.is_on)(row.testbed), "{key} on {}", row.title);
+        }
+    }
 }

@@ -22,17 +22,19 @@ fn exits(campaign: &Campaign) -> Option<String> {
 }
 
 fn graceful_restarts(campaign: &Campaign) -> Option<String> {
-    if matches!(campaign.testbed(), Testbed::Local | Testbed::Hosts) {
-        return None;
-    }
     let cluster = campaign.cluster.as_ref()?;
+    if campaign.testbed().manages_servers() {
+        let has_pairs = cluster.upgrade.as_ref().is_some_and(|upgrade| !upgrade.replace.is_empty());
+        let is_unused = has_pairs && campaign.testbed() == Testbed::Compose;
+        return given([("cluster.upgrade.replace", is_unused)], "the compose file says how containers run");
+    }
     let has_signal = cluster.sections().iter().any(|(_, section)| section.stop_signal.is_some());
     let keys = [
         ("cluster.stop-signal", has_signal),
         ("cluster.stop-timeout", cluster.stop_timeout.is_some()),
         ("cluster.upgrade", cluster.upgrade.is_some()),
     ];
-    given(keys, "graceful restarts need local nodes or SSH hosts")
+    given(keys, "graceful restarts need local nodes, SSH hosts or Docker")
 }
 
 fn hosts(campaign: &Campaign) -> Option<String> {

@@ -23,12 +23,13 @@ pub fn examine(plan: &TrialSpec) -> Vec<Finding> {
     let mut about_faults = Vec::new();
     let examined = compose::block_on(async {
         let engine = async {
-            let engine = Engine::connect(Engine::default_host()).await?;
+            let engine = Engine::selected().await?;
             engine.check_local().await.map(|()| engine)
         };
         let engine = engine.await;
-        let about =
-            |it: Engine| format!("{} at {}, API {}", it.release, it.host, it.prefix.trim_start_matches("/v"));
+        let about = |it: Engine| {
+            format!("{} at {}, API {}", it.product(), it.host, it.prefix.trim_start_matches("/v"))
+        };
         add("Docker engine", engine.clone().map(about));
         let program = Program::find(settings, &project::fresh_name()).await?;
         let mut model = program.model().await?;

@@ -2,11 +2,13 @@
 
 use super::Finding;
 use super::machine::NAMESPACES;
-use crate::run::finding::SEE_THE_ERROR;
+use crate::run::finding::{CONTAINER_REMEDY, SEE_THE_ERROR};
 use elenchus_host::agent::Availability;
 use elenchus_host::local::isolation::Refusal;
 use elenchus_host::local::resources::freezer;
 use elenchus_host::local::{connections, disk, packets, probe, resources, vdso};
+use elenchus_host::platform::is_in_container;
+use nix::errno::Errno;
 use std::path::Path;
 use std::time::Instant;
 
@@ -52,9 +54,10 @@ fn namespaces() -> impl Iterator<Item = Finding> {
 fn remedy(refusal: &Refusal, kind: &str) -> &'static str {
     let is_user = kind.contains("user");
     match refusal.step.as_str() {
+        _ if is_in_container() && refusal.errno == Errno::EPERM as i32 => CONTAINER_REMEDY,
         step if step.contains("nftables") => "a kernel with nf_tables",
         step if step.starts_with("clone") && is_user => crate::run::finding::USER_NAMESPACES_REMEDY,
-        step if step.starts_with("clone") => "root, or CAP_SYS_ADMIN in a container",
+        step if step.starts_with("clone") => "root",
         _ if is_user => {
             "sysctl kernel.apparmor_restrict_unprivileged_userns=0: with AppArmor, as on Ubuntu 24.04, a user \
              namespace can be created but has no capabilities"
@@ -77,7 +80,7 @@ const PROBES: &[Probe] = &[
         what: "ptrace",
         ask: || probe::ptrace().map(|()| "this user's processes can be traced".to_owned()).into(),
         lost: "clock faults on any system except the bundled cluster",
-        remedy: "sysctl kernel.yama.ptrace_scope=1 or less; in a container, CAP_SYS_PTRACE",
+        remedy: "sysctl kernel.yama.ptrace_scope=1 or less; in a container, --cap-add SYS_PTRACE",
     },
     Probe {
         what: "clocks of programs",
@@ -99,7 +102,7 @@ const PROBES: &[Probe] = &[
         what: "FUSE",
         ask: || disk::probe().into(),
         lost: "the `power` and `disk` faults",
-        remedy: "a kernel with FUSE, and permission to open /dev/fuse (in a container: --device /dev/fuse)",
+        remedy: "a kernel with FUSE, and permission to open /dev/fuse (in a container: --cap-add SYS_ADMIN --device /dev/fuse)",
     },
     Probe {
         what: "packets",

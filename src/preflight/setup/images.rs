@@ -8,6 +8,7 @@ use crate::run::finding::SEE_THE_ERROR;
 use crate::settings::containers::Containers;
 use elenchus_core::outcome::Cause;
 use elenchus_host::docker::{Engine, Image, Project};
+use elenchus_nemeses::FaultName;
 use elenchus_systems::described::command::UserCommand;
 use elenchus_systems::described::description::{ClusterDescription, RoleNodes, check_image_name};
 use std::collections::{BTreeMap, BTreeSet};
@@ -24,7 +25,7 @@ pub(super) struct Images {
 }
 
 /// A program, the images of which one must have it, and the command fault that runs it, if one does.
-type Need<'i> = (String, Vec<&'i String>, Option<&'i String>);
+type Need<'i> = (String, Vec<&'i String>, Option<&'i str>);
 
 impl Images {
     /// The images of a cluster; an error if the engine lacks one.
@@ -40,7 +41,7 @@ impl Images {
             Vec::from_iter(roles.into_iter().map(|(name, role)| (Some(name.clone()), Some(role))));
         roles.extend(cluster.role.is_empty().then_some((None, None)));
         block_on(async {
-            let engine = Engine::connect(Engine::default_host()).await?;
+            let engine = Engine::selected().await?;
             engine.check_local().await?;
             let model = match &cluster.compose {
                 Some(compose) => Some(Program::find(compose, &project::fresh_name()).await?.model().await?),
@@ -140,7 +141,25 @@ impl Images {
                 ),
             }
         };
-        needs.into_iter().map(finding).collect()
+        needs.into_iter().map(finding).chain(self.campaign_file(trial)).collect()
+    }
+
+    /// An argument of a node's command that names a file beside the campaign, which is not in its container. The program
+    /// itself is also looked for by its name.
+    fn campaign_file(&self, trial: &TrialSpec) -> Option<Finding> {
+        let sections = trial.cluster.as_ref()?.sections();
+        let mut arguments = sections.iter().flat_map(|(_, section)| section.command.iter().skip(1));
+        let (_, file) = arguments.find_map(|argument| argument.split_once("{campaign}/"))?;
+        let path = std::path::Path::new(&trial.cluster.as_ref()?.campaign).join(file);
+        let is_in_image =
+            self.open(&self.by_role[0].1, async |image| image.locate(&path.to_string_lossy()).await);
+        (path.exists() && is_in_image == Ok(None)).then(|| {
+            Finding::missing(
+                format!("file {file}"),
+                format!("the command names {{campaign}}/{file}, but the campaign's directory is not in the containers"),
+                format!("add `upload = {{ \"{file}\" = \"{file}\" }}` to [cluster], and write {{dir}}/{file}"),
+            )
+        })
     }
 
     fn needs<'i>(&'i self, trial: &'i TrialSpec, containers: &Containers) -> BTreeSet<Need<'i>> {
@@ -168,7 +187,14 @@ impl Images {
         for (name, fault) in &trial.command_faults {
             let mut programs = containers.fault_programs.get(name).cloned().unwrap_or_default();
             programs.extend(matches!(fault.inject, UserCommand::Shell(_)).then(shell).into_iter().flatten());
-            needs.extend(programs.into_iter().map(|program| (program, all.clone(), Some(name))));
+            needs.extend(programs.into_iter().map(|program| (program, all.clone(), Some(name.as_str()))));
+        }
+        if trial.has_fault(FaultName::Membership) {
+            let name = FaultName::Membership.as_str();
+            let programs = containers.fault_programs.get(name).cloned().unwrap_or_default();
+            needs.extend(
+                shell().into_iter().chain(programs).map(|program| (program, all.clone(), Some(name))),
+            );
         }
         needs
     }

@@ -36,6 +36,7 @@ pub(crate) struct Setup<'a> {
     registry: &'a Registry,
     file: Option<&'a Path>,
     flags: &'a Campaign,
+    reach: Reach,
     pub source: Source,
     merged: Merged,
     /// Where the servers run, if the campaign has `[about]` and starts them.
@@ -69,6 +70,7 @@ impl<'a> Setup<'a> {
             registry,
             file,
             flags,
+            reach,
             source,
             merged,
             site,
@@ -106,7 +108,7 @@ impl<'a> Setup<'a> {
             return Err("--binary: the cluster is already running".into());
         }
         if setup.merged.is_adapted || setup.campaign().testbed() == Testbed::Images {
-            let is_in_docker = matches!(setup.campaign().testbed(), Testbed::Images | Testbed::Compose);
+            let is_in_docker = setup.campaign().testbed().is_in_docker();
             if let Some(Err(why)) =
                 (is_in_docker && reach == Reach::Hosts).then(|| setup.search_images(&about, selection))
             {
@@ -315,7 +317,7 @@ impl<'a> Setup<'a> {
         &self.merged.vary
     }
 
-    /// A trial of the same campaign with other flags. No file is read again, and only images are searched.
+    /// A trial of the same campaign with other flags. No file is read again, and only an engine is asked.
     pub fn replan(&self, flags: &Campaign, selection: &Selection) -> Result<TrialSpec, String> {
         let mut campaign =
             self.source.merge(selection, flags, self.binary()).map_err(|e| e.to_string())?.campaign;
@@ -385,15 +387,24 @@ impl<'a> Setup<'a> {
         failed.map_or(Ok(()), |failed| Err(format!("{} failed: {}", failed.what, failed.why)))
     }
 
-    /// Whether the images have the programs that a trial runs in them.
-    pub fn programs_in_images(&self, trial: &TrialSpec) -> Vec<Finding> {
-        let images = self.images.iter().filter(|_| self.problem.is_none());
-        images.flat_map(|images| images.examine(trial, &self.merged.containers)).collect()
+    /// Whether the images have the programs that a trial runs in them, and the engine allows its faults.
+    pub fn examine_containers(&self, trial: &TrialSpec) -> Vec<Finding> {
+        if self.problem.is_some() || self.reach == Reach::ThisMachine {
+            return Vec::new();
+        }
+        let programs = self.images.iter().flat_map(|images| images.examine(trial, &self.merged.containers));
+        let refusal = super::container_faults::check(trial).err();
+        programs
+            .chain(refusal.map(|why| Finding::missing("the faults", why.to_string(), SEE_THE_ERROR)))
+            .collect()
     }
 
     fn check_images(&self, trial: &TrialSpec) -> Result<(), String> {
-        let missing = self.programs_in_images(trial).into_iter().find(|finding| !finding.ok);
-        missing.map_or(Ok(()), |Finding { why, remedy, .. }| Err(format!("{why}; {remedy}")))
+        match self.examine_containers(trial).into_iter().find(|finding| !finding.ok) {
+            None => Ok(()),
+            Some(Finding { why, remedy, .. }) if remedy == SEE_THE_ERROR => Err(why),
+            Some(Finding { why, remedy, .. }) => Err(format!("{why}; {remedy}")),
+        }
     }
 
     fn find_programs(&self, trial: &TrialSpec) -> Result<(), String> {

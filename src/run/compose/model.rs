@@ -2,14 +2,18 @@
 
 use super::yaml;
 use elenchus_core::outcome::Cause;
+use elenchus_core::process::NodeId;
 use elenchus_host::docker::{Engine, entries, items, text};
 use elenchus_systems::described::description::ClusterDescription;
 use serde_json::Value;
+use std::collections::BTreeMap;
 
 /// The output of `compose config`. It may contain secrets.
 pub(crate) struct Model {
     pub(super) root: Value,
     pub(super) project: String,
+    /// The paths of the volumes that each image declares, once the engine was asked.
+    pub(super) image_volumes: BTreeMap<String, Vec<String>>,
 }
 
 /// A service of the file.
@@ -25,7 +29,7 @@ impl Model {
         let root = yaml::parse(config).map_err(|error| {
             format!("`compose config` did not print valid YAML ({error}); run it to see what it prints")
         })?;
-        Ok(Model { root, project: project.into() })
+        Ok(Model { root, project: project.into(), image_volumes: BTreeMap::new() })
     }
 
     /// The same without the services whose profiles are not in this comma-separated list. Compose v2 has left them out
@@ -99,7 +103,7 @@ impl Model {
 
     /// Checks that the engine has what the file expects of it, and adds the options of the volumes that exist.
     pub async fn complete(&mut self, engine: &Engine) -> Result<(), Cause> {
-        self.check_images(engine).await?;
+        self.image_volumes = self.check_images(engine).await?;
         for kind in ["networks", "volumes"] {
             let named: Vec<(String, String)> =
                 self.named(kind).map(|(key, name)| (key.into(), name.into())).collect();
@@ -121,12 +125,18 @@ impl Model {
         Ok(())
     }
 
-    /// Checks that the engine has every image that Compose does not build. A trial never pulls one.
-    async fn check_images(&self, engine: &Engine) -> Result<(), Cause> {
-        for service in self.services().filter(|service| !service.is_built()) {
+    /// Checks that the engine has every image that Compose does not build. A trial never pulls one. Returns
+    /// the paths of their volumes.
+    async fn check_images(&self, engine: &Engine) -> Result<BTreeMap<String, Vec<String>>, Cause> {
+        let mut volumes = BTreeMap::new();
+        for service in self.services().filter(|service| !service.key("image").is_empty()) {
             let image = service.key("image");
             match engine.get(&format!("/images/{image}/json")).await {
-                Ok(_) => {}
+                Ok(about) => {
+                    let paths = entries(&about["Config"]["Volumes"]).map(|(path, _)| path.clone());
+                    volumes.insert(image.to_owned(), paths.collect());
+                }
+                Err(_) if service.is_built() => {}
                 Err(refusal) if refusal.status == 404 => {
                     let remedy = "build it, or run `docker compose pull`";
                     let name = service.name;
@@ -137,7 +147,14 @@ impl Model {
                 Err(refusal) => return Err(format!("the image `{image}`: {}", refusal.message).into()),
             }
         }
-        Ok(())
+        Ok(volumes)
+    }
+
+    /// The service of a node.
+    pub fn service_of(&self, node: &NodeId) -> Result<Service<'_>, Cause> {
+        let name = node.node().to_string();
+        let service = self.services().find(|service| service.nodes().contains(&name));
+        Ok(service.ok_or_else(|| format!("the compose file has no service for {node}"))?)
     }
 
     /// What two trials of the file cannot have at the same time.

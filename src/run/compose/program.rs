@@ -4,7 +4,7 @@ use super::model::Service;
 use super::{Model, project};
 use crate::files::programs::locate;
 use elenchus_core::outcome::Cause;
-use elenchus_host::docker::{Engine, Project};
+use elenchus_host::docker::{Project, selected_host};
 use elenchus_host::signals::end_with_caller;
 use elenchus_systems::described::description::Compose;
 use serde_json::{Map, Value, json};
@@ -86,23 +86,29 @@ impl<'c> Program<'c> {
         given.or_else(from_file).unwrap_or_default()
     }
 
-    /// Creates the containers without starting them. `own_file` is a path for the trial's changes to the services.
-    pub async fn create(&mut self, model: &Model, project: &Project, own_file: &Path) -> Result<(), Cause> {
+    /// Creates the containers without starting them. `own_file` is a path for the trial's changes to the services,
+    /// which include the keys that `added` returns.
+    pub async fn create(
+        &mut self,
+        model: &Model,
+        project: &Project,
+        own_file: &Path,
+        added: impl Fn(Service<'_>) -> Value,
+    ) -> Result<(), Cause> {
         let own_file = self.own_file.insert(std::path::absolute(own_file)?).clone();
         let write = |services: &Map<String, Value>| {
             let written = std::fs::write(&own_file, json!({ "services": services }).to_string());
             written.map_err(|error| format!("{}: {error}", own_file.display()))
         };
-        // Only some versions have the flag `--pull`.
-        let never_pull = |service: Service<'_>| {
-            let keys = if service.key("pull_policy") == "build" {
-                json!({})
-            } else {
-                json!({ "pull_policy": "never" })
-            };
+        let changes = |service: Service<'_>| {
+            let mut keys = added(service);
+            // Only some versions have the flag `--pull`.
+            if service.key("pull_policy") != "build" {
+                keys["pull_policy"] = "never".into();
+            }
             (service.name.to_owned(), keys)
         };
-        let mut services = model.services().map(never_pull).collect();
+        let mut services = model.services().map(changes).collect();
         write(&services)?;
         self.run(&["up", "--no-start"]).await?;
 
@@ -136,11 +142,8 @@ impl<'c> Program<'c> {
         for file in self.compose.files().chain(&self.own_file) {
             command.arg("-f").arg(file);
         }
-        // Compose must use the same engine, whatever context the user has selected.
-        command
-            .envs(&self.compose.env)
-            .env("DOCKER_HOST", Engine::default_host())
-            .env_remove("DOCKER_CONTEXT");
+        // Compose must use the same engine, even if the campaign sets one of these variables.
+        command.envs(&self.compose.env).env("DOCKER_HOST", selected_host()?).env_remove("DOCKER_CONTEXT");
         command.args(arguments).stdin(Stdio::null()).kill_on_drop(true);
         // Otherwise it could create containers after `elenchus heal` has removed the others.
         end_with_caller(command.as_std_mut());

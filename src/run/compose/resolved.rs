@@ -20,7 +20,7 @@ pub(crate) struct Resolved {
 
 pub(crate) fn resolved(compose: &Compose) -> Result<Resolved, Cause> {
     block_on(async {
-        let engine = Engine::connect(Engine::default_host()).await?;
+        let engine = Engine::selected().await?;
         let config = Program::find(compose, PROJECT).await?.config().await?;
         let model = Model::parse(&config, PROJECT)?;
         let images = ids(&engine, model.services().map(|service| service.key("image").to_owned())).await;
@@ -32,7 +32,7 @@ pub(crate) fn resolved(compose: &Compose) -> Result<Resolved, Cause> {
 /// The ID of each image that a description names and the engine has.
 pub(crate) fn image_ids(description: &ClusterDescription) -> Result<BTreeMap<String, String>, Cause> {
     let names = description.sections().into_iter().filter_map(|(_, section)| section.image);
-    block_on(async { Ok(ids(&Engine::connect(Engine::default_host()).await?, names).await) })
+    block_on(async { Ok(ids(&Engine::selected().await?, names).await) })
 }
 
 async fn ids(engine: &Engine, names: impl Iterator<Item = String>) -> BTreeMap<String, String> {

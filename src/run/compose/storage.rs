@@ -24,12 +24,14 @@ const NOT_DATA: [&str; 8] = ["tmp", "temp", "socket", "log", "run", "pid", "cach
 
 /// A mount that a container can write to.
 pub(super) struct Mount<'m> {
-    target: &'m str,
+    pub target: &'m str,
+    /// The key of its volume in the file, or its path on this machine; empty for an anonymous volume.
+    pub source: &'m str,
     /// The name of its volume, unless that belongs to the project.
     pub volume: Option<&'m str>,
     /// The directory behind it, on this machine or a file server.
     pub directory: Option<&'m str>,
-    is_in_memory: bool,
+    pub is_in_memory: bool,
 }
 
 /// The directory behind a volume with these options of its driver, if that is not the engine's own.
@@ -45,6 +47,8 @@ fn is_in_memory(options: &Value) -> bool {
 pub(super) fn kills(plan: &TrialSpec) -> bool {
     let mut planned = plan.schedule.iter().map(|timed| &timed.fault).chain(plan.scenario_faults());
     plan.has_fault(FaultName::Kill)
+        || plan.stops_nodes()
+        || plan.changes_files()
         || plan.nemesis.contains(&FaultName::Resources.into())
         || planned.any(|it| matches!(it.mode(), Some(Limit::Memory { .. })))
 }
@@ -52,7 +56,7 @@ pub(super) fn kills(plan: &TrialSpec) -> bool {
 impl Model {
     /// The writable mounts of a service, in every notation.
     pub(super) fn mounts<'m>(&'m self, service: Service<'m>) -> Vec<Mount<'m>> {
-        let tmpfs = |target| Mount { target, volume: None, directory: None, is_in_memory: true };
+        let tmpfs = |target| Mount { target, source: "", volume: None, directory: None, is_in_memory: true };
         let listed = &service.keys["tmpfs"];
         let listed = items(listed).chain([listed]).filter_map(|mount| mount.as_str()?.split(':').next());
         let others = items(&service.keys["volumes"]).filter_map(|mount| {
@@ -60,6 +64,7 @@ impl Model {
                 match mount.as_str().map(|short| short.split(':').collect::<Vec<_>>()).as_deref() {
                     Some([_, _, modes]) if modes.split(',').any(|mode| mode == "ro") => return None,
                     Some([source, target, ..]) => (*source, *target),
+                    Some([target]) => ("", *target),
                     Some(_) => return None,
                     None if mount["read_only"] == "true" => return None,
                     None => (text(&mount["source"]), text(&mount["target"])),
@@ -72,6 +77,7 @@ impl Model {
             let options = &self.root["volumes"][source]["driver_opts"];
             Some(Mount {
                 target,
+                source,
                 volume: self.named("volumes").find(|(key, _)| *key == source).map(|(_, name)| name),
                 directory: source.starts_with('/').then_some(source).filter(is_directory).or(device(options)),
                 is_in_memory: is_in_memory(options),
@@ -116,7 +122,7 @@ impl Model {
                 if kills && (has_data(target) || !is_temporary) {
                     return Err(format!(
                         "the node {} has {target} on tmpfs, which is emptied when its container restarts, so a correct \
-                         system would lose data: use a volume, or leave out `kill` and `resources`. If nothing there \
+                         system would lose data: use a volume, or leave out `kill`, `resources` and the other faults that restart nodes. If nothing there \
                          must survive, set `disposable = [\"{target}\"]` in [cluster.compose]",
                         service.name
                     )

@@ -12,7 +12,7 @@ use crate::files::{TrialEnd, TrialRecord, file};
 use crate::plan::TrialSpec;
 use crate::registry::{Registry, fresh_prefix};
 use crate::run::TestbedChoice;
-use crate::run::finding::USER_NAMESPACES_REMEDY;
+use crate::run::finding::{CONTAINER_REMEDY, USER_NAMESPACES_REMEDY};
 use elenchus_core::host::IsolationRequest;
 use elenchus_host::local::{self, Status, TestbedRequest};
 use std::path::{Path, PathBuf};
@@ -129,6 +129,9 @@ fn with_remedy(error: &local::HostError, trial: &TrialSpec) -> String {
     }
     // The nodes of a `[cluster]` find each other by address, so no proxy can come between them.
     let proxy = if trial.cluster.is_none() { "use `--isolation proxy`, " } else { "" };
+    if elenchus_host::platform::is_in_container() {
+        return format!("{error}; {proxy}{CONTAINER_REMEDY}");
+    }
     format!(
         "{error}; {proxy}run as root, or allow user namespaces ({USER_NAMESPACES_REMEDY}); see `elenchus doctor`"
     )

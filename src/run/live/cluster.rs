@@ -49,6 +49,8 @@ use tokio::time::{Instant, timeout_at};
 
 /// How long adding a member may take until it is ready. It is below the limit of a fault, so that the error has the reason.
 const JOIN_LIMIT: Duration = FAULT_TIMEOUT.saturating_sub(Duration::from_secs(1));
+/// The same in containers, whose faults have more time, because the command and the node each start a container.
+const CONTAINER_JOIN_LIMIT: Duration = JOIN_LIMIT.saturating_mul(3);
 /// How long a removal waits for a member that is still joining.
 const JOINING_WAIT: Duration = Duration::from_secs(3);
 /// The pause between two questions whether it answers.
@@ -652,13 +654,14 @@ impl Cluster for LiveCluster {
     fn join<'a>(&'a self, node: &'a NodeId) -> LocalFuture<'a, Result<(), Cause>> {
         Box::pin(async move {
             let membership = self.system.membership().ok_or("this system does not support adding members")?;
-            let deadline = Instant::now() + JOIN_LIMIT;
+            let limit = if self.machines.containers().is_some() { CONTAINER_JOIN_LIMIT } else { JOIN_LIMIT };
+            let deadline = Instant::now() + limit;
             self.joining.borrow_mut().insert(node.clone());
             membership.add(node).await?;
             self.start(node).await?;
             let ready = self.await_member(node, deadline).await;
             ready.map_err(|why| {
-                format!("it was started as a new member, but is not ready after {JOIN_LIMIT:?}: {why}").into()
+                format!("it was started as a new member, but is not ready after {limit:?}: {why}").into()
             })
         })
     }

@@ -6,21 +6,32 @@ use elenchus_core::system::System;
 use elenchus_host::local::IsolationMode;
 use elenchus_host::machines::{DataFolder, Disks};
 use elenchus_nemeses::FaultName;
+use std::path::PathBuf;
 
 /// The data directories of a planned trial; none if no fault needs them.
 pub(in crate::run) fn data_folders(
     plan: &TrialSpec,
     system: &dyn System,
 ) -> Result<Vec<(NodeId, DataFolder)>, String> {
-    let ails = plan.needs_disks();
-    let is_damaged = plan.has_fault(FaultName::Damage);
-    let folder = |(nth, node): (u64, &NodeId)| {
-        let path = system.data(node);
-        let path = path.ok_or_else(|| format!("the data directory of {node} is unknown"))?;
-        let seed = plan.seed.stream("harm").nth(nth);
-        Ok((node.clone(), DataFolder { path, ails, strictness: plan.strict_disk, is_damaged, seed }))
+    if !plan.needs_disks() && !plan.has_fault(FaultName::Damage) {
+        return Ok(Vec::new());
+    }
+    let folder = |(nth, node): (usize, &NodeId)| {
+        let path = system.data(node).ok_or_else(|| format!("the data directory of {node} is unknown"))?;
+        Ok((node.clone(), data_folder(plan, nth, path)))
     };
-    (0..).zip(&plan.instances()).filter(|_| ails || is_damaged).map(folder).collect()
+    plan.instances().iter().enumerate().map(folder).collect()
+}
+
+/// The data directory of the instance at this position.
+pub(in crate::run) fn data_folder(plan: &TrialSpec, nth: usize, path: PathBuf) -> DataFolder {
+    DataFolder {
+        path,
+        ails: plan.needs_disks(),
+        strictness: plan.strict_disk,
+        is_damaged: plan.has_fault(FaultName::Damage),
+        seed: plan.seed.stream("harm").nth(nth as u64),
+    }
 }
 
 /// Prepares those directories on this machine.

@@ -17,7 +17,7 @@ pub use cluster::LiveCluster;
 pub(super) use cluster::exits::REMOTE_SIZE_LIMIT;
 pub(crate) use cluster::shutdown::DURING_SHUTDOWN;
 pub(crate) use cluster::strict_disk::UNSEEN_CALLS;
-pub(super) use disks::{data_folders, local_disks};
+pub(super) use disks::{data_folder, data_folders, local_disks};
 #[doc(hidden)]
 pub use elenchus_host::machines::{
     DataFolder, Disks, LocalMachines, Machines, NodeAction, NodeCondition, NodeEffect,

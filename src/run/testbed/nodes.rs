@@ -101,7 +101,7 @@ impl Nodes {
         if let Some(described) = self.described.as_deref().filter(|_| completed) {
             let checked = world.block_on_interruptible(async |interrupted| {
                 tokio::select! {
-                    checked = audit::check_data(described, plan, folder) => checked,
+                    checked = audit::check_data(described, &*self.machines, plan, folder) => checked,
                     () = interrupted => Ok(()),
                 }
             });

@@ -30,8 +30,10 @@ fn with_binary(text: &str, binary: &str) -> String {
     }
 }
 
+/// A new image may have its program elsewhere, and its own name tells the two versions apart.
 fn default_version(campaign: &mut Table) {
     if fields::UPGRADE.is_set(campaign)
+        && !fields::UPGRADE_IMAGE.is_set(campaign)
         && !fields::UPGRADE_VERSION.is_set(campaign)
         && let Some(command) = fields::VERSION_COMMAND.value(campaign).cloned()
     {

@@ -8,12 +8,22 @@ use super::DescribedSystem;
 use super::description::Membership;
 use super::probe;
 use elenchus_core::LocalFuture;
+use elenchus_core::host::Host;
 use elenchus_core::outcome::Cause;
 use elenchus_core::process::NodeId;
 use elenchus_core::system;
 use std::path::PathBuf;
+use std::rc::Rc;
 
 impl DescribedSystem {
+    /// The same system, whose membership commands run on these hosts. A container cannot run any while it is down.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_membership_hosts(self, host_of: impl Fn(&NodeId) -> Rc<dyn Host>) -> DescribedSystem {
+        let membership_hosts = self.nodes.iter().map(|node| (node.clone(), host_of(node))).collect();
+        DescribedSystem { membership_hosts, ..self }
+    }
+
     /// The commands that remove and add members. The plan has checked that they are described.
     fn described(&self) -> Result<&Membership, Cause> {
         let described = self.description.membership.as_ref();
@@ -32,7 +42,8 @@ impl DescribedSystem {
         let me = self.index(node);
         let step = self.fill_with_members(me, step);
         let placement = &self.placements[me];
-        probe::shell(&step, &*placement.host, &placement.folder, None, probe::INSTALL_MAX).await?;
+        let host = self.membership_hosts.get(&placement.node).unwrap_or(&placement.host);
+        probe::shell(&step, &**host, &placement.folder, None, probe::INSTALL_MAX).await?;
         Ok(())
     }
 }

@@ -42,7 +42,7 @@ use elenchus_core::system::{Assumptions, LEADER_TIMEOUT, Leadership, Membership,
 pub use local_host::LocalHost;
 use std::any::Any;
 use std::cell::RefCell;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::time::Duration;
@@ -60,6 +60,8 @@ pub struct DescribedSystem {
     questions: client::Questions,
     /// How probes reach the nodes, if not directly.
     dialer: Option<Dialer>,
+    /// Where the membership commands of an instance run, if not on its own machine.
+    membership_hosts: BTreeMap<NodeId, Rc<dyn Host>>,
     /// Nodes that were added to the running cluster.
     joined: RefCell<BTreeSet<NodeId>>,
     /// Nodes that are not members now.
@@ -124,6 +126,7 @@ impl DescribedSystem {
             questions: client::Questions::new(connector.clone()),
             connector,
             dialer: None,
+            membership_hosts: BTreeMap::new(),
             joined: RefCell::default(),
             removed: RefCell::default(),
             upgraded: RefCell::default(),

@@ -67,7 +67,7 @@ mod unsupported;
 #[cfg(target_os = "linux")]
 mod unsynced;
 #[cfg(target_os = "linux")]
-pub(super) mod whole_syncs;
+pub(crate) mod whole_syncs;
 
 pub use elenchus_core::cluster::Lost;
 #[cfg(target_os = "linux")]

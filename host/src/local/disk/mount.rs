@@ -3,6 +3,7 @@
 //! `fusermount` is not used: it needs a set-uid program and mounts only in the mount namespace of its caller,
 //! while these mounts belong to the namespace of the trial, with which they end.
 
+use crate::platform::is_in_container;
 use nix::errno::Errno;
 use nix::fcntl::{self, OFlag};
 use nix::mount::{MntFlags, MsFlags, mount, umount2};
@@ -123,6 +124,7 @@ pub fn probe() -> Result<String, ProbeError> {
 /// Like [`probe`], for a process that creates no namespaces.
 pub fn probe_current_process() -> Result<String, ProbeError> {
     open().map_err(|error| match error.raw_os_error() {
+        Some(libc::ENOENT | libc::EPERM) if is_in_container() => ProbeError::NotInContainer,
         Some(libc::ENOENT) => ProbeError::NoDevice,
         Some(libc::EACCES | libc::EPERM) => ProbeError::DeviceForbidden(error),
         _ => ProbeError::Device(error),
@@ -137,6 +139,9 @@ pub enum ProbeError {
     /// The FUSE device does not exist.
     #[error("{DEVICE} does not exist: the kernel lacks FUSE, or its module is not loaded (`modprobe fuse`)")]
     NoDevice,
+    /// This container has not been given it.
+    #[error("this container has no access to {DEVICE}: add `--device {DEVICE}` to `docker run`")]
+    NotInContainer,
     /// This user may not open it.
     #[error(
         "no permission to open {DEVICE} ({0}): run as root, or ask an administrator to run `chmod 666 \
@@ -157,6 +162,10 @@ pub enum ProbeError {
 fn refusal(errno: Errno) -> String {
     match errno {
         Errno::ENODEV => "the kernel does not support FUSE".into(),
+        errno if is_in_container() => format!(
+            "this container may not mount FUSE file systems ({errno}): add `--cap-add SYS_ADMIN` to `docker run`, and \
+             `--security-opt apparmor=unconfined` if the host has AppArmor"
+        ),
         errno => format!("the kernel does not permit FUSE mounts ({errno})"),
     }
 }
@@ -209,7 +218,8 @@ fn mount_alone(in_user_namespace: bool) -> nix::Result<()> {
     )?;
     let options = CStr::from_bytes_with_nul(options).map_err(|_| Errno::EOVERFLOW)?;
     let flags = MsFlags::MS_NOSUID | MsFlags::MS_NODEV;
-    mount(Some(c"elenchus"), c"/tmp", Some(c"fuse.elenchus"), flags, Some(options))
+    // Any directory will do, and even the image of a sidecar has this one.
+    mount(Some(c"elenchus"), c"/dev", Some(c"fuse.elenchus"), flags, Some(options))
 }
 
 /// The longest text that is written without an allocation.

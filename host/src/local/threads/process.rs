@@ -1,6 +1,6 @@
 //! Chooses the process to trace, and says whether breakpoints could harm it.
 
-use crate::local::processes::{self, Identity, Process};
+use crate::local::processes::{self, FIRST_PID, Identity, Process};
 use elenchus_core::random::Rng;
 use nix::sys::signal::Signal;
 use nix::time::{ClockId, clock_getcpuclockid};
@@ -31,8 +31,10 @@ pub(super) fn choose(ancestor: Identity, rng: &mut Rng) -> Option<i32> {
     chosen
 }
 
+/// A container has no process above its first, so that one counts too.
 fn below(ancestor: Identity) -> Vec<i32> {
-    let all = processes::descendants(ancestor.pid, &BTreeSet::new());
+    let mut all = processes::descendants(ancestor.pid, &BTreeSet::new());
+    all.extend((ancestor.pid == FIRST_PID).then_some(ancestor));
     if ancestor.is_alive() { all.iter().map(|process| process.pid).collect() } else { Vec::new() }
 }
 

@@ -57,8 +57,9 @@ impl TraceError {
     pub fn refused(pid: i32, errno: Errno) -> TraceError {
         let yama = fs::read_to_string("/proc/sys/kernel/yama/ptrace_scope").unwrap_or_default();
         let hint = match (tracer(pid, pid), yama.trim()) {
-            (Some(tracer), _) => format!("already traced by process {tracer}"),
-            (None, scope @ ("1" | "2" | "3")) => format!("kernel.yama.ptrace_scope is {scope}"),
+            (Some(tracer), _) if !is_traced_by_us(pid, pid) => format!("already traced by process {tracer}"),
+            _ if crate::platform::is_in_container() => "add `--cap-add SYS_PTRACE` to `docker run`".into(),
+            (_, scope @ ("1" | "2" | "3")) => format!("kernel.yama.ptrace_scope is {scope}"),
             _ => {
                 "it runs as another user or with more privileges, or a seccomp filter forbids tracing".into()
             }

@@ -4,7 +4,6 @@ use super::{Trial, skipped, summary};
 use crate::check::log_files::{LogFile, LogKind};
 use crate::check::signature::{self, Finding};
 use crate::files::logs::Lines;
-use crate::plan::Testbed;
 use elenchus_core::figure::{self, Figure, Trace};
 use elenchus_core::verdict::{Validity, Verdict};
 use elenchus_report::escape::shorten;
@@ -73,10 +72,10 @@ pub(super) fn verdict(trial: &Trial<'_>) -> Option<Verdict> {
     let logs = Vec::from_iter(trial.logs.files.iter().filter(|log| log.kind == LogKind::Assertions));
     if logs.is_empty() {
         let why = match trial.plan.testbed() {
-            Testbed::Local | Testbed::Hosts => {
+            testbed if testbed.manages_servers() => {
                 "no Antithesis SDK wrote any output; if the server has one, build it with the SDK enabled"
             }
-            _ => "the output of the Antithesis SDKs is collected only from local nodes and SSH hosts",
+            _ => "the output of the Antithesis SDKs is collected only from local nodes, SSH hosts and Docker",
         };
         return (is_strict && trial.plan.cluster.is_some())
             .then(|| skipped(CHECKER, format!("not checked: {why}")));

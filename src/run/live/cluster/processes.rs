@@ -17,7 +17,7 @@ pub(super) struct Processes {
     first_starts: RefCell<BTreeMap<NodeId, SystemTime>>,
     /// The crash point that is set for each instance.
     points: RefCell<BTreeMap<NodeId, Option<CrashPoint>>>,
-    /// Whether each start can have its own environment, unlike that of a container.
+    /// Whether each start gets its own file for assertions. The machines of containers collect those themselves.
     collects_assertions: bool,
     assertion_files: RefCell<BTreeMap<NodeId, Vec<PathBuf>>>,
 }

@@ -48,11 +48,14 @@ impl LiveCluster {
         }
     }
 
-    /// The same for an instance on an SSH host, before it starts again.
+    /// The same for an instance on an SSH host or in a container, before it starts again.
     pub(super) async fn outdate_remote_output(&self, instance: &NodeId) {
-        if let Some(line) = self.ready_lines.get(instance)
-            && self.remote.is_some()
-        {
+        let Some(line) = self.ready_lines.get(instance) else { return };
+        if let Some(containers) = self.machines.containers() {
+            // If the engine fails, so does the start.
+            let _ = containers.fetch_output(instance).await;
+            self.outdate_output(instance);
+        } else if self.remote.is_some() {
             line.since.set(self.output_size(instance).await.unwrap_or(0));
         }
     }
@@ -95,6 +98,11 @@ impl LiveCluster {
     /// False if the instance has such a line, and its current process has not printed it.
     async fn has_printed_ready_line(&self, instance: &NodeId) -> bool {
         let Some(line) = self.ready_lines.get(instance) else { return true };
+        if let Some(containers) = self.machines.containers()
+            && containers.fetch_output(instance).await.is_err()
+        {
+            return false;
+        }
         let output = self.log(instance);
         let Some(system) = &self.remote else { return line.is_in(&output).unwrap_or(true) };
         let (host, directory) = system.machine(instance);

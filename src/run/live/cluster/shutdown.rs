@@ -57,7 +57,11 @@ impl LiveCluster {
         let description = self.described()?.description();
         let settings = description.settings_of(instance);
         let grace = grace_period(description).max(GRACE_MIN);
-        let signal = settings.stop_signal.unwrap_or_else(|| "SIGTERM".into());
+        let signal = match (settings.stop_signal, self.machines.containers()) {
+            (Some(signal), _) => signal,
+            (None, Some(containers)) => containers.stop_signal(instance).await?,
+            (None, None) => "SIGTERM".into(),
+        };
         let request = StopRequest { signal, has_command: settings.stop.is_some(), grace };
         let running_servers = async || {
             let effect = self.machines.act(instance, NodeAction::ShutDown(request.clone())).await?;

@@ -23,9 +23,22 @@ impl LiveCluster {
 
     /// The version command may only ask the file, which a start script need not use.
     async fn runs_replaced_binary(&self, instance: &NodeId) -> Result<bool, Cause> {
-        let has_new_binary = self.upgrade.as_ref().is_some_and(|table| table.binary.is_some());
+        let has_new_binary =
+            self.upgrade.as_ref().is_some_and(|table| table.binary.is_some() && table.image.is_none());
         let Some(old) = self.old_binary.as_ref().filter(|_| has_new_binary) else { return Ok(false) };
         Ok(self.machines.act(instance, NodeAction::CountRunning(old.into())).await?.affected()?.count > 0)
+    }
+
+    /// What the campaign's command prints, or else the image of the instance's container.
+    async fn reported_version(&self, instance: &NodeId) -> Result<String, Cause> {
+        let Some(command) = self.upgrade.as_ref().and_then(|table| table.version.as_ref()) else {
+            return self.machines.containers().ok_or("no version command")?.image(instance).await;
+        };
+        let failed = |why: Cause| format!("`cluster.upgrade.version` failed on {instance}: {why}");
+        let output = self.run_for(instance, command, COMMAND_LIMIT).await.map_err(failed)?;
+        let line = output.lines().find(|line| line.contains(|c: char| c.is_ascii_digit()));
+        let line = line.ok_or_else(|| failed("its standard output has no digit".into()))?;
+        Ok(one_line(line, VERSION_CHARS_MAX))
     }
 
     /// Records the version of each instance that the trial upgrades, except on these nodes.
@@ -43,17 +56,12 @@ impl Upgrades for LiveCluster {
 
     fn install(&self, instance: &NodeId, release: Release) {
         self.described.iter().for_each(|system| system.set_release(instance, release));
+        self.machines.containers().inspect(|containers| containers.install(instance, release));
     }
 
     fn version<'a>(&'a self, instance: &'a NodeId) -> LocalFuture<'a, Result<String, Cause>> {
         Box::pin(async move {
-            let failed = |why: Cause| format!("`cluster.upgrade.version` failed on {instance}: {why}");
-            let command =
-                self.upgrade.as_ref().and_then(|table| table.version.as_ref()).ok_or("no version command")?;
-            let output = self.run_for(instance, command, COMMAND_LIMIT).await.map_err(failed)?;
-            let line = output.lines().find(|line| line.contains(|c: char| c.is_ascii_digit()));
-            let line = line.ok_or_else(|| failed("its standard output has no digit".into()))?;
-            let reported = one_line(line, VERSION_CHARS_MAX);
+            let reported = self.reported_version(instance).await?;
             let (release, version) = match self.installed(instance) {
                 Some(Release::New) if self.runs_replaced_binary(instance).await? => {
                     ("stale", "the old binary".into())

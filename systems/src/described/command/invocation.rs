@@ -32,6 +32,12 @@ impl Invocation {
         Invocation { argv: [prefix, &self.argv].concat(), ..self }
     }
 
+    /// The program and its arguments, for a caller that limits its time itself.
+    #[doc(hidden)]
+    pub fn words(&self) -> &[String] {
+        &self.argv
+    }
+
     /// Its arguments, after those that limit its time, and its environment, with the values of secrets.
     #[doc(hidden)]
     pub fn resolved(&self, limit: Duration) -> Result<(Vec<String>, Environment), Cause> {

@@ -33,6 +33,9 @@ pub struct Compose {
     /// The paths of the nodes' `tmpfs` mounts whose contents may be lost in a kill.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub disposable: Vec<String>,
+    /// The paths at which the nodes mount their data volumes, if a node has several volumes.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub data: Vec<String>,
     /// Values for the variables of the file.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub env: BTreeMap<String, String>,
@@ -83,7 +86,8 @@ impl ClusterDescription {
             ("addresses", !self.addresses.is_empty()),
             ("hosts", self.hosts.is_some()),
             ("unit", self.unit.is_some()),
-            ("membership", self.membership.is_some()),
+            ("membership", self.membership.is_some() && self.compose.is_none()),
+            ("membership.command", self.membership.as_ref().is_some_and(|it| it.command.is_some())),
             ("wipe", self.wipe != Wipe::default()),
         ];
         if let Some((key, _)) = others.into_iter().find(|(_, is_set)| *is_set) {

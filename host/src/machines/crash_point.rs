@@ -1,7 +1,6 @@
 //! Arms the crash points of nodes, and ends a node when it reaches one.
 
-use super::{END_SYNCS_INTERVAL, cause, kill};
-use crate::local::Supervisor;
+use super::killer::{END_SYNCS_INTERVAL, Killer, kill};
 use crate::local::disk::Disk;
 use crate::local::disk::pattern::FilePattern;
 use crate::machines::NodeEffect;
@@ -48,17 +47,17 @@ impl CrashPoints {
     /// Ends the node's fault, if it has one, and arms the next, if one is given.
     pub async fn set(
         &self,
-        (supervisor, node, disk): (&Supervisor, &NodeId, Arc<Disk>),
+        (killer, node, disk): (&impl Killer, &NodeId, Arc<Disk>),
         fault: Option<&FaultSpec>,
         seed: Seed,
     ) -> Result<NodeEffect, Cause> {
         let (learnt, mut reached) = (disk.points().disarm(), None);
         let armed = self.armed.borrow_mut().remove(node);
         if let Some((action, watcher)) = armed {
-            reached = watcher.await.map_err(cause)??;
+            reached = watcher.await.map_err(|error| error.to_string())??;
             // Many servers refuse writes after an I/O error until they are restarted.
             if action == Action::Fail && reached.is_some() {
-                kill(supervisor, node, Some(&disk), true).await?;
+                kill(killer, node, Some(&disk), true).await?;
             }
         }
         disk.points().release(false);
@@ -67,12 +66,12 @@ impl CrashPoints {
             let action = mode.action;
             let point =
                 disk.points().arm(mode, fault.files.as_deref().map(FilePattern::new).transpose()?, seed);
-            let (supervisor, target, crashing) = (supervisor.clone(), node.clone(), self.crashing.clone());
+            let (killer, target, crashing) = (killer.clone(), node.clone(), self.crashing.clone());
             let watcher = tokio::spawn(async move {
                 let Ok(point) = point.await else { return Ok(None) };
                 if !matches!(action, Action::Stall | Action::Fail) {
                     let _no_start = crashing.read().await;
-                    crash((&supervisor, &target, disk), action, seed).await?;
+                    crash((&killer, &target, disk), action, seed).await?;
                 }
                 Ok(Some(point))
             });
@@ -83,12 +82,12 @@ impl CrashPoints {
 }
 
 async fn crash(
-    (supervisor, node, disk): (&Supervisor, &NodeId, Arc<Disk>),
+    (killer, node, disk): (&impl Killer, &NodeId, Arc<Disk>),
     action: Action,
     seed: Seed,
 ) -> Result<(), Cause> {
     tokio::time::sleep(seed.stream("hold").rng().duration(Duration::ZERO, HOLD_MAX)).await;
-    kill(supervisor, node, Some(&disk), action == Action::Kill).await?;
+    kill(killer, node, Some(&disk), action == Action::Kill).await?;
     let lose = move || {
         if action == Action::Reorder {
             disk.write_back_some(seed.stream("pages"))?;

@@ -1,0 +1,100 @@
+//! Asks whether an engine and a compose file can give a trial's faults what they need. The planner asks neither.
+
+use crate::plan::TrialSpec;
+use crate::run::compose::{block_on, known_model, project};
+use crate::run::launch;
+use elenchus_core::outcome::Cause;
+use elenchus_host::docker::{Engine, Project, Refusal};
+use elenchus_nemeses::FaultName;
+use elenchus_systems::described::description::ClusterDescription;
+use std::collections::BTreeSet;
+use std::sync::{Mutex, PoisonError};
+
+/// An error names the cause and the alternative. It is none if the engine is out of reach, which others report.
+pub(crate) fn check(plan: &TrialSpec) -> Result<(), Cause> {
+    let Some(description) = plan.cluster.as_ref().filter(|_| plan.testbed().is_in_docker()) else {
+        return Ok(());
+    };
+    if plan.has_fault(FaultName::Resources) {
+        once("limits".into(), check_limits)?;
+    }
+    if !plan.changes_files() && !plan.has_upgrade() {
+        return Ok(());
+    }
+    let mut old_images = BTreeSet::new();
+    let upgraded = plan.instances().into_iter().filter(|instance| description.upgrades(instance));
+    match description.compose.as_ref().map(known_model) {
+        None => old_images.extend(upgraded.filter_map(|instance| description.settings_of(&instance).image)),
+        Some(Ok(model)) => {
+            model.check_data(plan)?;
+            let services = upgraded.filter_map(|instance| model.service_of(&instance).ok());
+            old_images.extend(services.map(|service| service.key("image").to_owned()));
+        }
+        Some(Err(_)) => return Ok(()),
+    }
+    if plan.has_upgrade() {
+        old_images.iter().try_for_each(|old| check_new_image(description, old))?;
+    }
+    if plan.needs_disks() {
+        once("disks".into(), probe_disks)?;
+    }
+    Ok(())
+}
+
+/// Asks the engine, unless it has answered this question before. A hunt asks for every trial that it considers.
+fn once(question: String, ask: impl AsyncFnOnce(Engine) -> Result<(), Cause>) -> Result<(), Cause> {
+    static ANSWERS: Mutex<Vec<(String, Result<(), Cause>)>> = Mutex::new(Vec::new());
+    let mut answers = ANSWERS.lock().unwrap_or_else(PoisonError::into_inner);
+    if let Some((_, answer)) = answers.iter().find(|(asked, _)| *asked == question) {
+        return answer.clone();
+    }
+    let answer = block_on(async {
+        let Ok(engine) = Engine::selected().await else { return Ok(()) };
+        ask(engine).await
+    });
+    answers.push((question, answer.clone()));
+    answer
+}
+
+fn check_new_image(description: &ClusterDescription, old: &str) -> Result<(), Cause> {
+    let Some(new) = description.upgrade.as_ref().and_then(|upgrade| upgrade.image.as_ref()) else {
+        return Ok(());
+    };
+    once(format!("upgrade {old} {new}"), async |engine| {
+        let id = async |name: &str| Ok(engine.get(&format!("/images/{name}/json")).await?["Id"].take());
+        let new_id = id(new).await.map_err(|refusal: Refusal| match refusal.status {
+            404 => project::missing_image(new),
+            _ => refusal.message,
+        })?;
+        // Compose may yet build the old one.
+        if id(old).await.is_ok_and(|old_id| old_id == new_id) {
+            return Err(
+                format!("{old} and {new} are the same image, so an upgrade would change nothing").into()
+            );
+        }
+        Ok(())
+    })
+}
+
+async fn check_limits(engine: Engine) -> Result<(), Cause> {
+    if engine.is_podman {
+        let why = "`resources` changes the limits of a running container, which Elenchus cannot do on Podman";
+        return Err(format!("{why}: name the other faults with --nemesis, or use Docker").into());
+    }
+    Ok(())
+}
+
+/// Starts a disk sidecar, in a project that exists only meanwhile.
+async fn probe_disks(engine: Engine) -> Result<(), Cause> {
+    let project = Project { engine, name: project::fresh_name() };
+    let probed = project.probe_disks(&launch::program()?).await;
+    project.remove().await?;
+    probed.map_err(|why| {
+        format!(
+            "`power`, `disk` and `crash-point` need a sidecar with /dev/fuse, CAP_SYS_ADMIN and the host's PID \
+             namespace, which {} does not allow here ({why}); run `modprobe fuse` on its host, or use `kill` instead",
+            project.engine.product()
+        )
+        .into()
+    })
+}

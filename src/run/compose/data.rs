@@ -1,0 +1,187 @@
+//! Finds the data volume of a node, and refuses the faults and checks that its service cannot have.
+
+use super::storage::Mount;
+use super::{Model, Service};
+use crate::plan::TrialSpec;
+use elenchus_core::outcome::Cause;
+use elenchus_host::docker::{items, text};
+use std::collections::BTreeSet;
+use std::path::Path;
+
+impl Model {
+    /// Checks that the nodes can have the trial's disk faults, upgrade and data check.
+    pub fn check_data(&self, plan: &TrialSpec) -> Result<(), Cause> {
+        let Some(description) = &plan.cluster else { return Ok(()) };
+        let listed = description.compose.as_ref().map_or(&[][..], |compose| &compose.data);
+        let mut upgraded_images = BTreeSet::new();
+        for instance in plan.instances().iter().filter(|instance| description.gets_faults(instance)) {
+            let service = self.service_of(instance)?;
+            if plan.changes_files() {
+                self.data_directory(service, listed)?;
+            }
+            if plan.needs_disks() || plan.has_upgrade() {
+                self.check_replaceable(service)?;
+            }
+            if plan.has_upgrade() {
+                self.check_has_volume(service, "an upgrade")?;
+                upgraded_images.insert(service.key("image"));
+            }
+        }
+        if upgraded_images.len() > 1 {
+            let images = Vec::from_iter(upgraded_images).join(", ");
+            let remedy = "give the other services a role with `faults = false`";
+            return Err(format!("the upgrade would replace several images ({images}): {remedy}").into());
+        }
+        if plan.audit.is_some() && plan.audit_table().is_some_and(|table| table.data_check.is_some()) {
+            for instance in plan.audited_instances() {
+                self.check_has_volume(self.service_of(&instance)?, "`data-check`")?;
+            }
+        }
+        Ok(())
+    }
+
+    /// The path of the volume whose files the faults of a node may change. `listed` is `cluster.compose.data`.
+    pub fn data_directory(&self, service: Service<'_>, listed: &[String]) -> Result<String, Cause> {
+        let mut volumes = self.volumes(service);
+        let is_listed =
+            |mount: &Mount<'_>| listed.iter().any(|path| Path::new(path) == Path::new(mount.target));
+        volumes.retain(|mount| listed.is_empty() || is_listed(mount));
+        let why = match &volumes[..] {
+            [] if listed.is_empty() => "it has none: mount one at its data directory".into(),
+            [] => {
+                "`data` in [cluster.compose] lists none of its volumes: add the path at which it mounts one"
+                    .into()
+            }
+            [only] => match self.other_owner(service, only) {
+                None => return Ok(only.target.into()),
+                Some(owner) => format!(
+                    "{} is {owner}: give it its own with `overrides` in [cluster.compose]",
+                    only.target
+                ),
+            },
+            several => {
+                let paths = Vec::from_iter(several.iter().map(|mount| mount.target)).join(", ");
+                format!("it has several ({paths}): list the one with its data as `data` in [cluster.compose]")
+            }
+        };
+        Err(format!("disk and membership faults need the data volume of {}, but {why}", service.name).into())
+    }
+
+    /// The volumes and directories that a service can write to, including those that only its image declares.
+    fn volumes<'m>(&'m self, service: Service<'m>) -> Vec<Mount<'m>> {
+        let mut mounts = self.mounts(service);
+        for target in self.image_volumes.get(service.key("image")).into_iter().flatten() {
+            if mounts.iter().all(|mount| Path::new(mount.target) != Path::new(target)) {
+                mounts.push(Mount { target, source: "", volume: None, directory: None, is_in_memory: false });
+            }
+        }
+        let is_file = |mount: &Mount<'_>| mount.source.starts_with('/') && mount.directory.is_none();
+        mounts.retain(|mount| !mount.is_in_memory && !is_file(mount));
+        mounts
+    }
+
+    /// Who else has the files of this mount, if anybody does.
+    fn other_owner(&self, service: Service<'_>, mount: &Mount<'_>) -> Option<String> {
+        if let Some(name) = mount.volume.or(mount.directory) {
+            return Some(format!("{name}, which outlives the trial"));
+        }
+        if mount.source.is_empty() {
+            return None;
+        }
+        if service.nodes().len() > 1 {
+            return Some("shared by its replicas".into());
+        }
+        let has_ended_before = |other: &Service<'_>| {
+            service.keys["depends_on"][other.name]["condition"] == "service_completed_successfully"
+        };
+        let mut others =
+            self.services().filter(|other| other.name != service.name && !has_ended_before(other));
+        let other = others.find(|other| self.mounts(*other).iter().any(|it| it.source == mount.source))?;
+        Some(format!("shared with {}", other.name))
+    }
+
+    fn check_has_volume(&self, service: Service<'_>, what: &str) -> Result<(), Cause> {
+        if self.volumes(service).is_empty() {
+            let name = service.name;
+            let remedy = "mount one at its data directory";
+            return Err(format!(
+                "{what} needs a new container with the data of {name}, which has no volume: {remedy}"
+            )
+            .into());
+        }
+        Ok(())
+    }
+
+    /// Other containers refer to a node's by its ID, which a replacement changes.
+    fn check_replaceable(&self, service: Service<'_>) -> Result<(), Cause> {
+        let names_it = |reference: &str| {
+            reference.trim_start_matches("service:").split(':').next() == Some(service.name)
+        };
+        let depends_on_it = |other: &Service<'_>| {
+            let modes = ["network_mode", "pid", "ipc"].map(|key| other.key(key));
+            modes.into_iter().chain(items(&other.keys["volumes_from"]).map(text)).any(names_it)
+        };
+        let Some(other) = self.services().find(depends_on_it) else { return Ok(()) };
+        Err(format!(
+            "upgrades and disk faults replace the container of {}, whose namespaces or volumes {} shares: leave those \
+             faults out, or test the image with --image",
+            service.name, other.name
+        )
+        .into())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The service `db` with these volumes, beside another with these keys.
+    fn model(volumes: &str, other: &str) -> Model {
+        let services = format!("  db:\n    image: x\n    volumes: [{volumes}]\n  other:\n    {other}\n");
+        Model::parse(
+            &format!("services:\n{services}volumes:\n  own: {{}}\n  theirs:\n    external: true\n"),
+            "p",
+        )
+        .unwrap()
+    }
+
+    fn directory(model: &Model, listed: &[&str]) -> String {
+        let listed = Vec::from_iter(listed.iter().map(|path| (*path).to_owned()));
+        model.data_directory(model.services().next().unwrap(), &listed).unwrap_or_else(|why| why.to_string())
+    }
+
+    #[test]
+    fn the_data_directory_is_the_only_volume_or_the_listed_one() {
+        let mut declared = model("'/etc/passwd:/conf'", "image: y");
+        assert!(directory(&declared, &[]).contains("it has none"));
+        declared.image_volumes.insert("x".into(), vec!["/var/db".into()]);
+        assert_eq!(directory(&declared, &[]), "/var/db");
+
+        let two = model("'own:/data', '/logs', 'theirs:/conf:ro'", "image: y");
+        assert!(directory(&two, &[]).contains("several (/data, /logs)"));
+        assert_eq!(directory(&two, &["/data/", "/elsewhere"]), "/data");
+        assert!(directory(&two, &["/elsewhere"]).contains("lists none"));
+    }
+
+    #[test]
+    fn faults_never_change_files_that_others_have() {
+        for (volumes, other, words) in [
+            ("'theirs:/data'", "image: y", "theirs, which outlives the trial"),
+            ("'/no/home:/data'", "image: y", "/no/home, which outlives the trial"),
+            ("'own:/data'", "volumes: ['own:/backup']", "shared with other"),
+        ] {
+            let said = directory(&model(volumes, other), &["/data"]);
+            assert!(said.contains(words), "{said}");
+        }
+    }
+
+    #[test]
+    fn a_container_that_another_has_joined_is_not_replaced() {
+        let is_replaceable = |other| {
+            let model = model("", other);
+            model.check_replaceable(model.services().next().unwrap()).is_ok()
+        };
+        assert!(is_replaceable("network_mode: service:db2"));
+        assert!(!is_replaceable("network_mode: service:db") && !is_replaceable("volumes_from: ['db:ro']"));
+    }
+}
