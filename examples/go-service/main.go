@@ -14,6 +14,7 @@ import (
 	"os/signal"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"syscall"
 	"time"
@@ -25,8 +26,11 @@ func has(defect string) bool {
 	return slices.Contains(defects, defect)
 }
 
-// A real service would have a binary for each release.
-var release = flag.Int("release", 1, "the release to behave as")
+// Each image has a binary of its own release: go build -ldflags "-X main.builtAs=2". Local nodes use the flag.
+var builtAs = "1"
+
+var builtRelease, _ = strconv.Atoi(builtAs)
+var release = flag.Int("release", builtRelease, "the release to behave as")
 
 // How long a node still serves after SIGTERM, so that load balancers can notice.
 const drainTime = 200 * time.Millisecond

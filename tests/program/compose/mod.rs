@@ -2,6 +2,7 @@
 //!
 //! `tests/docker.sh run COMMAND…` gives these tests a private engine.
 
+mod data;
 mod known;
 mod own_image;
 mod services;
@@ -184,8 +185,8 @@ fn assert_hits(trial: &Path, kinds: &[&str]) {
 #[test]
 fn what_containers_cannot_do_is_refused_before_anything_starts() {
     let cases = [
-        ("nemesis = 'power'", "", "", "the engine manages the files"),
-        ("nemesis = 'membership'", "", "", "cannot wipe"),
+        ("nemesis = 'membership'", "", "", "`cluster.membership` is missing"),
+        ("nemesis = 'upgrade'", "upgrade.rollback = true", "", "pass their new image to --upgrade-to"),
         ("nodes = 5", "", "", "`nodes` in [cluster.compose]"),
         ("[nemesis.own]\ninject = 'true'\nrestart = true", "", "", "must be running"),
         ("", "command = ['etcd']", "", "the compose file says"),
