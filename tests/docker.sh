@@ -1,10 +1,12 @@
 #!/bin/bash
 # A real container engine for tests, in private namespaces with no route to the outside.
 #
-#   docker.sh run [--podman] COMMAND…     start an engine, run a command beside it, and delete the engine
-#   dir=$(docker.sh up [--podman])        start an engine for several commands
+#   docker.sh run [ENGINE] COMMAND…       start an engine, run a command beside it, and delete the engine
+#   dir=$(docker.sh up [ENGINE])          start an engine for several commands
 #   docker.sh exec DIR COMMAND…           run a command beside it
 #   docker.sh down DIR                    stop everything and delete DIR
+#
+# ENGINE is --podman, or --rootless for Podman as the user nobody. The default is Docker.
 #
 # The command finds the engine at /var/run/docker.sock. A client outside, which cannot reach the containers, finds it
 # with DOCKER_HOST=unix://DIR/docker.sock. No image can be pulled, so make one from local files, as
@@ -12,6 +14,7 @@
 #
 # Needs root, and these programs in PATH:
 #   Debian:      docker.io iproute2 iptables tini; for Podman, also podman netavark aardvark-dns
+#                and without root, uidmap slirp4netns
 #   conda-forge: docker-compose, for compose files
 # Inside, /run, /var/lib, /dev/shm and /etc/docker are private, so keep the programs elsewhere.
 set -euo pipefail
@@ -65,6 +68,27 @@ start_docker() {
 
 start_podman() { CONTAINERS_CONF=$dir/containers.conf start podman system service --time 0 unix:///run/docker.sock; }
 
+start_rootless() {
+    local home=/var/lib/nobody runtime=/run/nobody
+    install -d -o nobody -m 700 "$home" "$runtime"
+    grep -v network_config_dir containers.conf >"$home/containers.conf"
+    echo nobody:100000:65536 >"$home/ids"
+    mount --bind "$home/ids" /etc/subuid
+    mount --bind "$home/ids" /etc/subgid
+    # udev would have given the device this mode.
+    mount -t tmpfs tmpfs /dev/net
+    mknod -m 666 /dev/net/tun c 10 200
+    # Without root, /proc can be mounted only if some mount of it has nothing covered.
+    mkdir -m 700 /run/whole-proc
+    mount -t proc proc /run/whole-proc
+    # Otherwise Podman hides all of /var/lib from itself.
+    mkdir /var/lib/cni
+    ln -s "$runtime/podman.sock" /run/docker.sock
+    HOME=$home XDG_RUNTIME_DIR=$runtime CONTAINERS_CONF=$home/containers.conf \
+        start setpriv --reuid nobody --regid nogroup --clear-groups \
+        env -C / podman system service --time 0 "unix://$runtime/podman.sock"
+}
+
 boot() {
     isolate
     mount -t tmpfs tmpfs /dev/shm
@@ -77,6 +101,7 @@ start_engine() {
     case $engine in
         docker) require docker dockerd containerd runc iptables ;;
         podman) require docker podman runc iptables ;;
+        rootless) require docker podman runc iptables newuidmap slirp4netns ;;
     esac
     dir=$(realpath "$(mktemp -u -t elenchus-test-engine-XXXXXX)")
     launch
@@ -88,8 +113,8 @@ start_engine() {
 verb=${1:-}
 shift || true
 engine=docker
-if [ "${1:-}" = --podman ]; then
-    engine=podman
+if [ "${1:-}" = --podman ] || [ "${1:-}" = --rootless ]; then
+    engine=${1#--}
     shift
 fi
 case $verb:$# in
@@ -98,5 +123,5 @@ case $verb:$# in
     run:0 | exec:[01]) die "the command is missing" ;;
     run:*) start_engine; inside "$@" ;;
     exec:*) dir=$(realpath "$1"); inside "${@:2}" ;;
-    *) die "usage: run [--podman] COMMAND… | up [--podman] | exec DIR COMMAND… | down DIR" ;;
+    *) die "usage: run [ENGINE] COMMAND… | up [ENGINE] | exec DIR COMMAND… | down DIR" ;;
 esac

@@ -232,6 +232,9 @@ pub trait Upgrades {
     /// The version with which the instance starts; `None` if the upgrade does not change it.
     fn installed(&self, instance: &NodeId) -> Option<Release>;
 
+    /// Says that the instance is about to be stopped for this version. Kubernetes does both in one step.
+    fn announce(&self, _instance: &NodeId, _release: Release) {}
+
     /// Chooses the version for the next start of an instance that is down.
     fn install(&self, instance: &NodeId, release: Release);
 

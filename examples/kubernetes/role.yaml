@@ -10,3 +10,5 @@ rules:
   # Only for `delete-pod` and `skip-back-off`.
   - { apiGroups: [""], resources: [pods], verbs: [delete] }
   - { apiGroups: [apps], resources: [statefulsets], verbs: [list] }
+  # Only for `upgrade`.
+  - { apiGroups: [""], resources: [pods], verbs: [patch] }

@@ -5,7 +5,7 @@
 use crate::Colours;
 use crate::draw::Drawer;
 use crate::kill;
-use crate::kind::{Definition, Selection, optional_mode};
+use crate::kind::{Definition, Place, Selection, optional_mode};
 use crate::node_state::NodeFault;
 use crate::operator::{self, Operator, Procedure, at_once};
 use crate::target::{self, Reach};
@@ -35,8 +35,11 @@ pub(crate) const KIND: Definition = Definition {
         heal: |operator| Box::pin(heal(operator)),
         needs_calm: true,
     }),
-    support: |place| {
-        operator::support(place, "`cluster.stop` or a signal, and SIGKILL after the grace period")
+    support: |place| match place {
+        Place::Kubernetes => {
+            Ok("a signal, and SIGKILL after the grace period; the kubelet restarts the container")
+        }
+        _ => operator::support(place, "`cluster.stop` or a signal, and SIGKILL after the grace period"),
     },
     ..Definition::USUAL
 };

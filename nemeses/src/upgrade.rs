@@ -44,6 +44,7 @@ pub(crate) const KIND: Definition = Definition {
     }),
     support: |place| match place {
         Place::Compose => Ok("a graceful stop, and a new container with the same volumes and addresses"),
+        Place::Kubernetes => Ok("a new image for the pod's container, which the kubelet restarts"),
         _ => operator::support(place, "a graceful restart with the command of `cluster.upgrade`"),
     },
     ..Definition::USUAL
@@ -131,6 +132,7 @@ async fn switch(operator: &Operator<'_>, instances: &[NodeId], release: Release)
     let batch_size = if mode(operator.fault) == Mode::AtOnce { usize::MAX } else { 1 };
     for batch in instances.chunks(batch_size) {
         at_once(batch, async |instance| {
+            upgrades.announce(instance, release);
             let (_, ending) = operator.take_down(instance, NodeFault::Shutdown).await?;
             upgrades.install(instance, release);
             operator.report(instance, true, &ending);

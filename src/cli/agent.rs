@@ -147,10 +147,13 @@ pub enum Clock {
 /// The variables and limits are the server's, so this comes before anything that would read or change them.
 pub fn launch(arguments: &[OsString]) -> Option<Exit> {
     let (words, entry_point) = arguments.get(1..)?.split_at_checked(sidecar::disks::LAUNCH.len())?;
-    if words != sidecar::disks::LAUNCH {
+    let Err(error) = if words == sidecar::disks::LAUNCH {
+        sidecar::disks::launch(entry_point)
+    } else if words == sidecar::LAUNCH_REDIRECTED {
+        sidecar::launch_redirected(entry_point)
+    } else {
         return None;
-    }
-    let Err(error) = sidecar::disks::launch(entry_point);
+    };
     Some(broken(error))
 }
 

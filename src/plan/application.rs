@@ -25,6 +25,11 @@ impl TrialSpec {
             .collect()
     }
 
+    /// Those of them that are containers of the compose file.
+    pub(crate) fn worker_services(&self) -> Vec<NodeId> {
+        self.application.iter().flat_map(|it| it.services()).map(|name| NodeId::new(name)).collect()
+    }
+
     /// Whether this is the trial of `elenchus up`, which has no command of its own.
     pub(crate) fn only_stays_up(&self) -> bool {
         self.application.as_ref().is_some_and(|application| application.command.is_empty())
@@ -78,7 +83,7 @@ impl TrialSpec {
     pub(super) fn thin_connection_faults(&self, faults: &mut [TimedFault]) {
         const DIVISORS: [u8; 3] = [4, 4, 1];
         let has_roles = self.cluster.as_ref().is_some_and(|cluster| cluster.role.len() > 1);
-        if self.testbed() != Testbed::Local || self.application.is_none() && !has_roles {
+        if self.application.is_none() && !(has_roles && self.testbed() == Testbed::Local) {
             return;
         }
         let modes = faults.iter_mut().filter_map(|timed| timed.fault.mode_mut::<ConnectionFault>());

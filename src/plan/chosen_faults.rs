@@ -45,7 +45,8 @@ impl<'p> ChosenFaults<'p> {
         let Some(settings) = members.cluster.and_then(|cluster| cluster.kubernetes.as_ref()) else {
             return false;
         };
-        self.has(&delete_pod()) || settings.skip_back_off && self.has(&FaultName::Kill.into())
+        let ends_servers = self.has(&FaultName::Kill.into()) || self.has(&super::operations::stop());
+        self.has(&delete_pod()) || settings.skip_back_off && ends_servers
     }
 }
 

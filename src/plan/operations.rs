@@ -12,6 +12,11 @@ pub(crate) const READY_LIMIT: Duration = Duration::from_secs(20);
 /// How long a command of `[cluster.upgrade]` may take.
 pub(crate) const COMMAND_LIMIT: Duration = Duration::from_secs(20);
 
+/// The kind of the fault `stop`.
+pub(crate) fn stop() -> FaultKind {
+    "stop".parse().expect("it is built in")
+}
+
 pub(crate) fn grace_period(cluster: &ClusterDescription) -> Duration {
     cluster.stop_timeout.map_or(GRACE_PERIOD, |timeout| timeout.0)
 }
@@ -23,9 +28,17 @@ impl TrialSpec {
             && self.has_fault(upgrade::kind())
     }
 
+    /// The image to which it upgrades its containers, if it does.
+    pub(crate) fn new_image(&self) -> Option<&str> {
+        if !self.has_upgrade() {
+            return None;
+        }
+        self.cluster.as_ref()?.upgrade.as_ref()?.image.as_deref()
+    }
+
     /// Whether its faults stop nodes gracefully.
     pub(crate) fn stops_nodes(&self) -> bool {
-        self.has_upgrade() || self.has_fault("stop".parse::<FaultKind>().expect("it is built in"))
+        self.has_upgrade() || self.has_fault(stop())
     }
 
     /// How much longer than others such a fault may take, if the plan has one.

@@ -62,6 +62,7 @@ pub(crate) const FEATURES: &[Feature] = &[
         is_on: |testbed| testbed.can().logs.is_ok() && testbed != Testbed::External,
     },
     Feature { name: "the nodes' assertions", is_on: Testbed::manages_servers },
+    Feature { name: "`application.command`, and `up`", is_on: Testbed::runs_applications },
     Feature { name: "`--jobs`", is_on: |testbed| testbed.can().parallel.is_ok() },
 ];
 

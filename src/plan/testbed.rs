@@ -118,6 +118,11 @@ pub(crate) struct NeedsLinux {
 }
 
 impl Testbed {
+    /// Whether a command can be the workload, which needs nodes that belong to the trial and that this machine reaches.
+    pub(crate) fn runs_applications(self) -> bool {
+        self == Testbed::Local || self.is_in_docker()
+    }
+
     /// The testbed of the system of this name, or of a described cluster.
     pub(crate) fn of(system: Option<&str>, cluster: Option<&ClusterDescription>) -> Testbed {
         match (cluster, system) {

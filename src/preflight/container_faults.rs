@@ -18,6 +18,12 @@ pub(crate) fn check(plan: &TrialSpec) -> Result<(), Cause> {
     if plan.has_fault(FaultName::Resources) {
         once("limits".into(), check_limits)?;
     }
+    if plan.has_fault(FaultName::Pause) || plan.has_fault(FaultName::Resources) {
+        once("cgroups".into(), check_cgroups)?;
+    }
+    if !plan.worker_services().is_empty() {
+        once("workers".into(), check_workers)?;
+    }
     if !plan.changes_files() && !plan.has_upgrade() {
         return Ok(());
     }
@@ -74,6 +80,24 @@ fn check_new_image(description: &ClusterDescription, old: &str) -> Result<(), Ca
         }
         Ok(())
     })
+}
+
+async fn check_cgroups(engine: Engine) -> Result<(), Cause> {
+    if engine.has_cgroups().await? {
+        return Ok(());
+    }
+    let why =
+        "`pause` and `resources` need cgroups, which a rootless engine has only on a machine with cgroup v2";
+    Err(format!("{why}: name the other faults with --nemesis, or use a rootful engine").into())
+}
+
+async fn check_workers(engine: Engine) -> Result<(), Cause> {
+    if !engine.is_rootless {
+        return Ok(());
+    }
+    let why = "the calls of the application's services must pass through this machine, which a rootless engine prevents";
+    Err(format!("{why}: give those services a profile and start them with --worker, or use a rootful engine")
+        .into())
 }
 
 async fn check_limits(engine: Engine) -> Result<(), Cause> {

@@ -44,8 +44,7 @@ pub(crate) fn examine(plans: &[TrialSpec]) -> Vec<Finding> {
     };
     let examined = block_on(async {
         let pods = list(settings).await?;
-        let deletes = plans.iter().any(TrialSpec::replaces_pods);
-        let missing = missing_permissions(&kubectl, deletes).await?;
+        let missing = missing_permissions(&kubectl, plans).await?;
         let allowed = match missing.is_empty() {
             true => Ok("the context's user has all that the faults need".into()),
             false => Err(format!("the context's user may not {}", missing.join(", ")).into()),
@@ -76,7 +75,7 @@ pub(crate) fn examine(plans: &[TrialSpec]) -> Vec<Finding> {
     examined.unwrap_or_else(|why| vec![finding("pods", Err(why), SEE_THE_ERROR)])
 }
 
-async fn missing_permissions(kubectl: &Kubectl, deletes: bool) -> Result<Vec<String>, Cause> {
+async fn missing_permissions(kubectl: &Kubectl, plans: &[TrialSpec]) -> Result<Vec<String>, Cause> {
     let always =
         [("get", ""), ("watch", ""), ("create", "exec"), ("get", "log"), ("update", "ephemeralcontainers")];
     let ask = async |(verb, subresource): (&str, &str)| {
@@ -84,7 +83,9 @@ async fn missing_permissions(kubectl: &Kubectl, deletes: bool) -> Result<Vec<Str
         let is_allowed = kubectl.may(verb, subresource).await?;
         Ok::<_, Cause>((!is_allowed).then(|| format!("{verb} {}", resource.trim_end_matches('/'))))
     };
-    let asked = always.into_iter().chain(deletes.then_some(("delete", "")));
+    let to_delete = plans.iter().any(TrialSpec::replaces_pods).then_some(("delete", ""));
+    let to_upgrade = plans.iter().any(TrialSpec::has_upgrade).then_some(("patch", ""));
+    let asked = always.into_iter().chain(to_delete).chain(to_upgrade);
     Ok(try_join_all(asked.map(ask)).await?.into_iter().flatten().collect())
 }
 

@@ -112,6 +112,8 @@ impl<'t> Trial<'t> {
                 system = system.with_proxy(proxy).map_err(|why| Failed::Setup(why.to_string()))?;
             }
             self.sql = system.sql();
+        } else if let Some(proxy) = &self.proxy {
+            system = system.with_relay_of(proxy);
         }
         if self.plan.has_live_checks() {
             let reachable = system.reachable(&self.plan.nodes, self.proxy.as_deref());

@@ -32,6 +32,14 @@ pub(crate) fn is_workload_key(name: &str) -> bool {
     WORKLOAD_KEYS.contains(&name) || super::workloads::option(name).is_some()
 }
 
+/// The part of an application that a compose file has.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct ComposedApplication {
+    pub workers: Vec<String>,
+    /// The variables in which they have the URL of a node, each with the first service that does.
+    pub urls: BTreeMap<String, String>,
+}
+
 /// `[application]`. A plan has the same, with every choice made.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields, default)]
@@ -69,13 +77,18 @@ pub(crate) enum Variable {
     Text(String),
     /// Only `false` is allowed.
     IsSet(bool),
+    /// The URL that this service of the compose file has in the variable, with the address of its node. It may have a
+    /// password, so it is read only when the trial runs.
+    OfService { service: String },
 }
 
 /// `[application.worker.NAME]`: a process that runs for the whole trial.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Worker {
-    pub command: WorkerCommand,
+    /// `None`: it is the service of the compose file that has its name.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub command: Option<WorkerCommand>,
     /// By default, it is ready once it stops using the CPU.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ready: Option<WorkerReady>,
@@ -95,6 +108,13 @@ pub(crate) enum WorkerReady {
     Tcp(std::net::SocketAddrV4),
     /// Its output has this text.
     Log(String),
+}
+
+impl Application {
+    /// The names of the workers that are containers of the compose file.
+    pub fn services(&self) -> impl Iterator<Item = &String> {
+        self.worker.iter().filter(|(_, worker)| worker.command.is_none()).map(|(name, _)| name)
+    }
 }
 
 impl WorkerCommand {

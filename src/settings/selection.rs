@@ -3,6 +3,7 @@
 use super::Setting;
 use super::containers::images;
 use super::containers::images::RoleImage;
+use super::containers::orchestrated::is_orchestrated;
 use super::layers::{self, Table, string};
 use super::{fields, running};
 use elenchus_systems::described::description::check_image_name;
@@ -207,7 +208,7 @@ impl Selection {
         for setting in self.set.iter().filter(|setting| Setting::is_of_servers(&setting.path)) {
             setting.apply(campaign);
         }
-        let has_containers = images::has_images(campaign) || fields::COMPOSE.is_set(campaign);
+        let has_containers = images::has_images(campaign) || is_orchestrated(campaign);
         match &self.upgrade_to {
             Some(image) if has_containers => {
                 fields::UPGRADE_BINARY.remove(campaign);

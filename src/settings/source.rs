@@ -4,6 +4,7 @@
 //! those in the file, so a position identifies both its file and its line.
 
 use super::about::Variant;
+use super::application::ComposedApplication;
 use super::catalogue::{self, Unpacked};
 use super::layers::{self, Table};
 use super::selection::Selection;
@@ -37,6 +38,8 @@ pub(crate) struct Source {
     pub(super) overlay: Table,
     /// The nodes that were recognised in a compose file.
     pub(super) layout: Table,
+    /// The application that was recognised there.
+    pub(super) composed: ComposedApplication,
     /// The tables `[variant.NAME]` of both.
     pub(super) variants: Table,
     /// `variant = "NAME"` of the file.
@@ -181,6 +184,11 @@ impl Source {
     /// Adds keys that say which containers are the nodes. The variant and the file override them.
     pub fn set_layout(&mut self, keys: &serde_json::Value) {
         self.layout = layers::from_json(keys).as_table().cloned().unwrap_or_default();
+    }
+
+    /// Adds the services of the compose file that belong to the application.
+    pub fn set_application(&mut self, composed: ComposedApplication) {
+        self.composed = composed;
     }
 
     fn parse(&mut self, name: PathBuf, text: &str) -> Result<Table, CampaignError> {

@@ -140,15 +140,20 @@ impl Project {
     /// Podman creates the bridge of a network only when a container starts, so [`Container::check_route`] decides there.
     fn check_network(&self, network: &Value, address: Ipv4Addr) -> Result<(), Cause> {
         match subnet(network) {
-            Some((_, first, last)) if !self.engine.is_podman => check_route(address, first..last),
+            Some((_, first, last)) if !self.engine.is_podman && !self.engine.is_rootless => {
+                check_route(address, first..last)
+            }
             _ => Ok(()),
         }
     }
 }
 
 impl Container {
-    /// Checks that this machine is on a network of the container, if that runs.
+    /// Checks that this machine is on a network of the container, if that runs and clients need no relay.
     pub(super) async fn check_route(&self) -> Result<(), Cause> {
+        if self.engine.is_rootless {
+            return Ok(());
+        }
         let about = self.inspect().await?;
         let mut result = Ok(());
         for (_, endpoint) in entries(&about["NetworkSettings"]["Networks"]) {
@@ -166,12 +171,20 @@ impl Container {
     }
 }
 
-/// Checks that this machine reaches an address from within its subnet. Otherwise it may belong to another host.
-fn check_route(address: Ipv4Addr, subnet: Range<Ipv4Addr>) -> Result<(), Cause> {
+/// The address from which this machine reaches a container, and at which that reaches this machine.
+pub fn own_address_towards(container: Ipv4Addr) -> Result<Ipv4Addr, Cause> {
     // This sends nothing: it only asks the kernel for the route.
     let socket = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0))?;
-    let source = socket.connect((address, 9)).and_then(|()| socket.local_addr());
-    if matches!(source.map(|source| source.ip()), Ok(IpAddr::V4(source)) if subnet.contains(&source)) {
+    socket.connect((container, 9))?;
+    match socket.local_addr()?.ip() {
+        IpAddr::V4(own) => Ok(own),
+        IpAddr::V6(own) => Err(format!("{own} is not an IPv4 address").into()),
+    }
+}
+
+/// Checks that this machine reaches an address from within its subnet. Otherwise it may belong to another host.
+fn check_route(address: Ipv4Addr, subnet: Range<Ipv4Addr>) -> Result<(), Cause> {
+    if own_address_towards(address).is_ok_and(|source| subnet.contains(&source)) {
         return Ok(());
     }
     let remedy = match is_in_container() {

@@ -38,6 +38,18 @@ pub(super) struct Cluster {
 }
 
 impl Cluster {
+    /// A cluster that has no nodes yet.
+    pub fn new(project: &Project, services: Services, disks: Option<DiskSidecar>) -> Cluster {
+        Cluster {
+            project: project.clone(),
+            nodes: Vec::new(),
+            services,
+            faults: Faults::new(),
+            disks,
+            has_lost_events: Cell::new(false),
+        }
+    }
+
     /// The container of an instance, or of its node.
     pub fn node(&self, name: &NodeId) -> Result<&Node, Cause> {
         let node = self.nodes.iter().find(|node| node.faults.instance == *name);

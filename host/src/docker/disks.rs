@@ -2,11 +2,12 @@
 
 use super::container::is_engine_id;
 use super::image::SidecarImage;
+use super::launcher::Launcher;
 use super::sidecar::{self, Attached, Sidecar};
 use super::{Container, LABEL, Project, items, text};
 use crate::machines::{DataFolder, NodeEffect};
 use crate::sidecar::client::{LIMIT, Transport, exchange};
-use crate::sidecar::disks::{LAUNCH, Request, TOOLS};
+use crate::sidecar::disks::{LAUNCH, Request};
 use elenchus_core::outcome::Cause;
 use elenchus_core::process::NodeId;
 use serde_json::{Value, json};
@@ -22,13 +23,6 @@ pub(super) struct DiskSidecar {
     image: SidecarImage,
     /// The name of the volume with this program and the launchers' socket.
     tools: String,
-}
-
-/// What lets a container get its simulated disk.
-pub(super) struct Launcher {
-    /// The words before its entry point.
-    pub command: Vec<String>,
-    pub mount: Value,
 }
 
 impl DiskSidecar {
@@ -69,9 +63,7 @@ impl DiskSidecar {
         let tools = format!("{}-tools", project.name);
         let mut settings = json!({});
         if simulates_disks {
-            // The engine fills a new volume with what the image has at that path.
-            project.create_volume(&tools).await?;
-            mounts.push(json!({ "Type": "volume", "Source": tools, "Target": TOOLS }));
+            mounts.push(project.create_tools(&tools).await?);
             settings = json!({
                 "PidMode": "host",
                 "CapAdd": ["SYS_ADMIN", "SYS_CHROOT", "SYS_PTRACE"],
@@ -87,17 +79,9 @@ impl DiskSidecar {
         Ok(DiskSidecar { stream, image: image.clone(), tools })
     }
 
+    /// What lets a node's container get its simulated disk.
     pub fn launcher(&self, node: &NodeId) -> Launcher {
-        Launcher {
-            command: self.image.command(&[&LAUNCH[..], &[node.as_str()]].concat()),
-            mount: json!({
-                "Type": "volume",
-                "Source": self.tools,
-                "Target": TOOLS,
-                "ReadOnly": true,
-                "VolumeOptions": { "NoCopy": true },
-            }),
-        }
+        Launcher::new(&self.image, &self.tools, &[&LAUNCH[..], &[node.as_str()]].concat())
     }
 
     /// Sends a request. The future must not be dropped.

@@ -24,7 +24,7 @@ pub(super) const LIMIT: Duration = Duration::from_secs(if cfg!(test) { 3 } else 
 const CONNECT_LIMIT: Duration = Duration::from_secs(10);
 
 /// What to do if containers cannot be reached.
-const NEEDS_LOCAL_ENGINE: &str = "clients connect to the containers' own addresses, so use a rootful engine on this \
+const NEEDS_LOCAL_ENGINE: &str = "clients connect to the containers' own addresses, so use an engine on this \
     machine, or run Elenchus in a container of that engine, with its socket and `--network host`";
 
 /// An engine that has answered.
@@ -36,6 +36,8 @@ pub struct Engine {
     pub release: String,
     /// Whether it is Podman, which offers Docker's API.
     pub is_podman: bool,
+    /// Whether it runs without root, so that this machine has no route to its containers. Only [`Engine::selected`] asks.
+    pub is_rootless: bool,
     /// The start of each path, with the negotiated version.
     pub prefix: String,
     /// The newest minor version that it has.
@@ -60,13 +62,22 @@ impl From<Refusal> for Cause {
 impl Engine {
     /// Connects to the engine that the `docker` command would use.
     pub async fn selected() -> Result<Engine, Cause> {
-        Engine::connect(selected_host()?).await
+        let engine = Engine::connect(selected_host()?).await?;
+        let info = engine.get("/info").await?;
+        let has_option = items(&info["SecurityOptions"]).any(|option| text(option).contains("rootless"));
+        Ok(Engine { is_rootless: has_option || info["Rootless"] == true, ..engine })
     }
 
     /// Asks the engine at this address for its versions, and chooses one.
     pub async fn connect(host: String) -> Result<Engine, Cause> {
-        let unversioned =
-            Engine { host, release: String::new(), is_podman: false, prefix: String::new(), newest: 0 };
+        let unversioned = Engine {
+            host,
+            release: String::new(),
+            is_podman: false,
+            is_rootless: false,
+            prefix: String::new(),
+            newest: 0,
+        };
         let about = tokio::time::timeout(CONNECT_LIMIT, unversioned.get("/version")).await;
         let about =
             about.map_err(|_| unversioned.failed(format!("no answer within {CONNECT_LIMIT:?}")))??;
@@ -101,14 +112,16 @@ impl Engine {
             }
             None => false,
         };
-        let why = if items(&info["SecurityOptions"]).any(|option| text(option).contains("rootless")) {
-            "is rootless"
-        } else if is_remote || text(&info["KernelVersion"]) != kernel.trim() {
-            "runs on another machine, or in a virtual machine like that of Docker Desktop"
-        } else {
-            return Ok(());
-        };
-        Err(format!("the Docker engine at {} {why}; {NEEDS_LOCAL_ENGINE}", self.host).into())
+        if is_remote || text(&info["KernelVersion"]) != kernel.trim() {
+            let why = "runs on another machine, or in a virtual machine like that of Docker Desktop";
+            return Err(format!("the Docker engine at {} {why}; {NEEDS_LOCAL_ENGINE}", self.host).into());
+        }
+        Ok(())
+    }
+
+    /// Whether it can pause and limit a container. Without root, that takes cgroup v2.
+    pub async fn has_cgroups(&self) -> Result<bool, Cause> {
+        Ok(!self.is_rootless || self.get("/info").await?["CgroupVersion"] != "1")
     }
 
     /// The JSON at this path of the API.

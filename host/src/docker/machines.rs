@@ -1,11 +1,12 @@
 //! The containers of a project as the machines of a trial.
 //!
-//! Every start must pass through [`Faults::start`], so Elenchus takes over the restart policies.
+//! Every start must pass through [`Faults::start`](crate::sidecar::faults::Faults::start), so Elenchus takes over the restart policies.
 
 use super::beside::Beside;
 use super::cluster::{Cluster, await_events};
 use super::disks::{DiskSidecar, NodeData};
 use super::image::SidecarImage;
+use super::launcher::Launcher;
 use super::logs::Logs;
 use super::node::{Node, Replacement};
 use super::recipe::Replacer;
@@ -15,7 +16,6 @@ use super::{Command, NodeContainer, Project, text};
 use crate::local::{Exits, Spawn};
 use crate::machines::{Containers, Machines, NodeAction, NodeEffect};
 use crate::sidecar::disks::Request;
-use crate::sidecar::faults::Faults;
 use crate::sidecar::{self, Block};
 use elenchus_core::LocalFuture;
 use elenchus_core::cluster::{HeldBack, Release};
@@ -57,20 +57,46 @@ impl DockerMachines {
         if has_sidecars || !data.is_empty() {
             image = Some(SidecarImage::ensure(&project.engine, program).await?);
         }
-        let mut cluster = Cluster {
-            project: project.clone(),
-            nodes: Vec::new(),
-            services: Services::new(services),
-            faults: Faults::new(),
-            disks: match &image {
-                Some(image) if !data.is_empty() => Some(DiskSidecar::start(project, image, &data).await?),
-                _ => None,
-            },
-            has_lost_events: Cell::new(false),
+        let disks = match &image {
+            Some(image) if !data.is_empty() => Some(DiskSidecar::start(project, image, &data).await?),
+            _ => None,
         };
-        for container in containers {
-            add_node(&mut cluster, container, if has_sidecars { image.as_ref() } else { None }).await?;
+        let mut cluster = Cluster::new(project, Services::new(services), disks);
+        for (number, node) in containers.into_iter().enumerate() {
+            let launcher = match &cluster.disks {
+                Some(disks) if node.has_disk() => Some(disks.launcher(&node.instance)),
+                _ => None,
+            };
+            let sidecar = match &image {
+                Some(image) if has_sidecars => {
+                    Some(Sidecar::new(project, image, &format!("sidecar-{number}"), &node.container))
+                }
+                _ => None,
+            };
+            add_node(&mut cluster, node, launcher, sidecar).await?;
         }
+        DockerMachines::subscribe(cluster).await
+    }
+
+    /// The same for the workers of an application. Each start must have redirects, for which its program waits.
+    pub async fn of_workers(
+        project: &Project,
+        containers: Vec<NodeContainer>,
+        program: &Path,
+    ) -> Result<Self, Cause> {
+        let image = SidecarImage::ensure(&project.engine, program).await?;
+        let launcher = Launcher::create(project, &image, &sidecar::LAUNCH_REDIRECTED).await?;
+        let mut cluster = Cluster::new(project, Services::new(Vec::new()), None);
+        for (number, worker) in containers.into_iter().enumerate() {
+            let sidecar =
+                Sidecar::new(project, &image, &format!("worker-sidecar-{number}"), &worker.container);
+            add_node(&mut cluster, worker, Some(launcher.clone()), Some(sidecar)).await?;
+        }
+        DockerMachines::subscribe(cluster).await
+    }
+
+    async fn subscribe(cluster: Cluster) -> Result<Self, Cause> {
+        let project = &cluster.project;
         // Podman sends the event `die`, but selects it by the name `died`.
         let exits = project.query(json!({ "type": ["container"], "event": ["die", "died", "oom"] }));
         let path = format!("/events?{exits}");
@@ -93,6 +119,11 @@ impl DockerMachines {
             node.faults.addresses.replace(node.container.addresses().await?);
         }
         self.cluster.faults.update_all(|_| true).await.map(|()| restarted)
+    }
+
+    /// Whether this is one of its nodes.
+    pub fn has(&self, node: &NodeId) -> bool {
+        self.cluster.node(node).is_ok()
     }
 
     /// The host for commands that must not end with the node, or that run while it is down.
@@ -148,7 +179,12 @@ impl Machines for DockerMachines {
     fn start<'a>(&'a self, node: &'a NodeId, spawn: &'a Spawn) -> LocalFuture<'a, Result<(), Cause>> {
         let node = node.clone();
         let command = Command { argv: spawn.argv.clone(), env: spawn.env.clone() };
-        self.detached(async move |cluster| cluster.start(cluster.node(&node)?, command).await)
+        let redirects = spawn.redirects.clone();
+        self.detached(async move |cluster| {
+            let node = cluster.node(&node)?;
+            cluster.start(node, command).await?;
+            if redirects.is_empty() { Ok(()) } else { node.faults.redirect(&redirects).await }
+        })
     }
 
     fn act<'a>(&'a self, node: &'a NodeId, action: NodeAction) -> LocalFuture<'a, Result<NodeEffect, Cause>> {
@@ -256,33 +292,33 @@ impl Containers for DockerMachines {
     }
 }
 
-/// Gives a container its launcher if it has a simulated disk, and a sidecar if there is an image for that.
+/// Replaces the container if it gets a launcher, and creates that of its sidecar.
 async fn add_node(
     cluster: &mut Cluster,
-    NodeContainer { instance, container, addresses, output, assertions, data, recipe }: NodeContainer,
-    sidecar_image: Option<&SidecarImage>,
+    node: NodeContainer,
+    launcher: Option<Launcher>,
+    sidecar: Option<Sidecar>,
 ) -> Result<(), Cause> {
-    let has_disk = data.is_some_and(|folder| folder.ails);
-    let launcher = match &cluster.disks {
-        Some(disks) if has_disk => Some(disks.launcher(&instance)),
-        _ => None,
-    };
+    let has_disk = node.has_disk();
+    let has_launcher = launcher.is_some();
+    let NodeContainer { instance, container, addresses, output, assertions, recipe, .. } = node;
     let mut replacement = None;
     if let Some(recipe) = recipe {
         let replacer =
             Replacer::new(&cluster.project, &container, recipe, addresses.clone(), launcher).await?;
-        if has_disk {
+        if has_launcher {
             replacer.replace(&container, &replacer.first_version()).await?;
         }
         replacement = Some(Replacement::new(replacer));
-    } else if has_disk {
-        return Err(format!("{instance} cannot get a simulated disk, because its container must stay").into());
+    } else if has_launcher {
+        return Err(
+            format!("{instance} cannot get another entry point, because its container must stay").into()
+        );
     }
-    let number = cluster.nodes.len();
-    let sidecar = sidecar_image.map(|image| Sidecar::new(&cluster.project, image, number, &container));
     if let Some(sidecar) = &sidecar {
         sidecar.create().await?;
     }
+    let number = cluster.nodes.len();
     cluster.nodes.push(Node {
         faults: cluster.faults.add(instance, sidecar.clone()),
         number,

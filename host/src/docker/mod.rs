@@ -23,6 +23,7 @@ mod engine;
 mod exec;
 mod image;
 mod instance;
+mod launcher;
 mod limits;
 mod logs;
 mod machines;
@@ -30,12 +31,14 @@ mod node;
 mod pause;
 mod project;
 mod recipe;
+mod relay;
 mod services;
 mod sidecar;
 mod stream;
 #[cfg(test)]
 mod tests;
 
+pub use addresses::own_address_towards;
 pub use container::Container;
 pub use contents::Image;
 pub use context::selected_host;
@@ -47,6 +50,7 @@ pub use machines::DockerMachines;
 pub use node::NodeContainer;
 pub use project::{LABEL, Member, Project};
 pub use recipe::{Command, Recipe};
+pub use relay::ContainerRelay;
 pub use services::ServiceContainer;
 
 use serde_json::Value;

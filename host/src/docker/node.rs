@@ -36,6 +36,13 @@ pub struct NodeContainer {
     pub recipe: Option<Recipe>,
 }
 
+impl NodeContainer {
+    /// Whether its data directory is on a simulated disk.
+    pub(super) fn has_disk(&self) -> bool {
+        self.data.as_ref().is_some_and(|folder| folder.ails)
+    }
+}
+
 pub(super) struct Node {
     pub faults: Rc<faults::Node<Sidecar>>,
     pub number: usize,

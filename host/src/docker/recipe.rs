@@ -3,7 +3,7 @@
 //! A container has the settings of its image mixed into its own. A recipe has only its own, so that those of a new image
 //! take effect, as they would with `docker compose up`.
 
-use super::disks::Launcher;
+use super::launcher::Launcher;
 use super::{Container, Image, Project, entries, items, text};
 use elenchus_core::cluster::Release;
 use elenchus_core::outcome::Cause;

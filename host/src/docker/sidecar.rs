@@ -23,10 +23,9 @@ pub(super) struct Sidecar {
 }
 
 impl Sidecar {
-    /// The sidecar of the node with this number. Its container does not exist yet.
-    pub fn new(project: &Project, image: &SidecarImage, number: usize, node: &Container) -> Sidecar {
-        let container =
-            Container { engine: project.engine.clone(), id: format!("{}-sidecar-{number}", project.name) };
+    /// The sidecar of a node, with a name that no other one of the project has. Its container does not exist yet.
+    pub fn new(project: &Project, image: &SidecarImage, name: &str, node: &Container) -> Sidecar {
+        let container = Container { engine: project.engine.clone(), id: format!("{}-{name}", project.name) };
         Sidecar { project: project.clone(), image: image.clone(), container, node: node.clone() }
     }
 

@@ -8,16 +8,9 @@ use std::cell::RefCell;
 
 /// How often a change of a pod is tried, which fails if the kubelet has reported something meanwhile.
 const ATTEMPTS: usize = 8;
-/// The reasons for waiting that do not pass by themselves.
-const STUCK: [&str; 7] = [
-    "CreateContainerError",
-    "RunContainerError",
-    "ErrImagePull",
-    "ImagePullBackOff",
-    "ErrImageNeverPull",
-    "InvalidImageName",
-    "CreateContainerConfigError",
-];
+/// The reasons for waiting that do not pass by themselves: those that mean that the image is missing, and the others.
+const NO_IMAGE: [&str; 4] = ["ErrImagePull", "ImagePullBackOff", "ErrImageNeverPull", "InvalidImageName"];
+const NO_START: [&str; 3] = ["CreateContainerError", "RunContainerError", "CreateContainerConfigError"];
 
 /// What the sidecars of a trial are.
 #[derive(Clone, Debug)]
@@ -82,26 +75,13 @@ impl Sidecars {
     ) -> Result<String, Cause> {
         let uid = pod.borrow().uid().to_owned();
         let is_same = || pod.borrow().uid() == uid && pod.borrow().is_alive();
-        let mut attempts = 1..ATTEMPTS;
-        let name = loop {
-            let mut changed = pod.borrow().clone();
-            if let Some(name) = self.find(&changed, wanted) {
-                break name;
-            }
-            let name = self.append(&mut changed, wanted.clone());
-            match kubectl.send("replace", &changed, "/ephemeralcontainers", &changed.0).await {
-                Ok(()) => break name,
-                Err(why) if why.0.contains("(Conflict)") && is_same() && attempts.next().is_some() => {}
-                Err(why) => return Err(why),
-            }
-            tokio::time::sleep(RETRY / 5).await;
-        };
+        let name = self.add(kubectl, pod, wanted).await?;
         until(|| {
             let pod = pod.borrow();
             let state = &pod.status(&name)["state"];
             if !is_same() {
                 Some(Err("the pod was deleted".into()))
-            } else if state["terminated"].is_object() || STUCK.contains(&text(&state["waiting"]["reason"])) {
+            } else if has_failed(state) {
                 let why = pod.describe(&name);
                 Some(Err(format!(
                     "{why}; `sidecar-image` is {}, and must have this version of `elenchus` in its PATH",
@@ -113,6 +93,26 @@ impl Sidecars {
             }
         })
         .await
+    }
+
+    /// Adds this container to a pod's spec, unless that has the same one, and returns its name.
+    async fn add(&self, kubectl: &Kubectl, pod: &RefCell<Pod>, wanted: &Value) -> Result<String, Cause> {
+        let uid = pod.borrow().uid().to_owned();
+        let is_same = || pod.borrow().uid() == uid && pod.borrow().is_alive();
+        let mut attempts = 1..ATTEMPTS;
+        loop {
+            let mut changed = pod.borrow().clone();
+            if let Some(name) = self.find(&changed, wanted) {
+                return Ok(name);
+            }
+            let name = self.append(&mut changed, wanted.clone());
+            match kubectl.send("replace", &changed, "/ephemeralcontainers", &changed.0).await {
+                Ok(()) => return Ok(name),
+                Err(why) if why.0.contains("(Conflict)") && is_same() && attempts.next().is_some() => {}
+                Err(why) => return Err(why),
+            }
+            tokio::time::sleep(RETRY / 5).await;
+        }
     }
 
     fn find(&self, pod: &Pod, wanted: &Value) -> Option<String> {
@@ -135,4 +135,24 @@ impl Sidecars {
         *list = items(list).cloned().chain([container]).collect();
         name
     }
+}
+
+/// Waits until the machine of a pod has an image. Only a container can ask for that, so it adds one that cannot start.
+pub(super) async fn pull(kubectl: &Kubectl, pod: &RefCell<Pod>, image: &str) -> Result<(), Cause> {
+    let unprivileged = Sidecars { image: image.into(), network: false, processes: false };
+    let mut wanted = unprivileged.of_pod();
+    wanted["command"] = json!(["/elenchus-only-pulls-this-image"]);
+    let name = unprivileged.add(kubectl, pod, &wanted).await?;
+    until(|| has_failed(&pod.borrow().status(&name)["state"]).then_some(())).await;
+    let pod = pod.borrow();
+    if NO_IMAGE.contains(&text(&pod.status(&name)["state"]["waiting"]["reason"])) {
+        return Err(format!("cannot upgrade {} to {image}: {}", pod.name(), pod.describe(&name)).into());
+    }
+    Ok(())
+}
+
+/// Whether a container has ended, or will never start.
+fn has_failed(state: &Value) -> bool {
+    let reason = text(&state["waiting"]["reason"]);
+    state["terminated"].is_object() || NO_IMAGE.contains(&reason) || NO_START.contains(&reason)
 }

@@ -101,6 +101,13 @@ impl Kubectl {
         self.run(&[verb, &path, "--filename=-"], &body.to_string()).await.map(drop)
     }
 
+    /// Gives a container of this very pod another image.
+    pub(super) async fn set_image(&self, pod: &Pod, container: &str, image: &str) -> Result<(), Cause> {
+        let containers = json!([{ "name": container, "image": image }]);
+        let patch = json!({ "metadata": { "uid": pod.uid() }, "spec": { "containers": containers } });
+        self.run(&["patch", "pod", pod.name(), &format!("--patch={patch}")], "").await.map(drop)
+    }
+
     /// Begins the graceful deletion of this very pod, and of no later one with its name.
     pub(super) async fn delete(&self, pod: &Pod) -> Result<(), Cause> {
         let options =

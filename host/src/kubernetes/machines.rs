@@ -3,15 +3,16 @@
 //! The kubelet restarts a container, and a controller replaces a pod. So a start only waits.
 
 use super::connection::Network;
+use super::ephemeral::pull;
 use super::kubectl::last_line;
 use super::member::{Member, NodePod};
 use super::{DELETE_POD, Kubectl, POLL, Pod, RESTART_LIMIT, RETRY, Relay, Sidecars, until, within};
 use crate::local::{Exit, Exits, Spawn};
-use crate::machines::{Machines, NodeAction, NodeEffect};
+use crate::machines::{Containers, Machines, NodeAction, NodeEffect};
 use crate::sidecar::faults::Faults;
 use crate::sidecar::{Block, Command, Request};
 use elenchus_core::LocalFuture;
-use elenchus_core::cluster::HeldBack;
+use elenchus_core::cluster::{HeldBack, ProcessCounts, Release};
 use elenchus_core::fault::{FaultId, Link};
 use elenchus_core::outcome::Cause;
 use elenchus_core::process::NodeId;
@@ -40,6 +41,8 @@ pub struct PodSettings {
     pub lease: Duration,
     /// Whether the pod of a killed container is deleted, instead of waiting for the kubelet's back-off.
     pub skips_back_off: bool,
+    /// The image to which it upgrades its servers, if it does.
+    pub new_image: Option<String>,
     /// When the trial began, in the form of RFC 3339. Earlier output is left out.
     pub since: String,
     /// Tells the user why the trial waits.
@@ -117,6 +120,22 @@ impl PodMachines {
         Ok(())
     }
 
+    /// Has the new image pulled for each pod. Otherwise a wrong name would leave a server down.
+    pub async fn pull_new_image(&self, mut progress: impl FnMut(&str)) -> Result<(), Cause> {
+        let Some(image) = &self.0.settings.new_image else { return Ok(()) };
+        for member in &self.0.members {
+            progress(&format!("waiting for the image {image} on the machine of {}", member.node.instance));
+            pull(&self.0.settings.kubectl, &member.pod, image).await?;
+        }
+        Ok(())
+    }
+
+    /// The pods that have the new image.
+    pub fn upgraded(&self) -> Vec<&str> {
+        let upgraded = self.0.members.iter().filter(|member| member.restarts.has_new_image());
+        upgraded.map(|member| member.node.container.pod.as_str()).collect()
+    }
+
     /// The clients' way into the pods.
     pub fn relay(&self) -> Relay {
         self.0.relay.clone()
@@ -183,7 +202,17 @@ impl PodMachines {
 
 impl Machines for PodMachines {
     fn start<'a>(&'a self, node: &'a NodeId, _: &'a Spawn) -> LocalFuture<'a, Result<(), Cause>> {
-        Box::pin(async move { self.0.await_start(self.0.member(node)?).await })
+        Box::pin(async move {
+            let member = self.0.member(node)?;
+            self.0.await_start(member).await?;
+            // It was down when its upgrade began. With a running container, the kubelet's next steps are known.
+            if let (Some(id), true) = (member.running(), member.restarts.is_outdated()) {
+                self.0.replace_image(member, id.clone()).await?;
+                member.ended_by_fault.borrow_mut().insert(id);
+                self.0.await_start(member).await?;
+            }
+            Ok(())
+        })
     }
 
     fn act<'a>(&'a self, node: &'a NodeId, action: NodeAction) -> LocalFuture<'a, Result<NodeEffect, Cause>> {
@@ -205,6 +234,45 @@ impl Machines for PodMachines {
 
     fn exits(&self) -> Option<Exits> {
         self.0.exits.1.take()
+    }
+
+    fn containers(&self) -> Option<&dyn Containers> {
+        Some(self)
+    }
+}
+
+impl Containers for PodMachines {
+    /// The API does not say which one the image asks for.
+    fn stop_signal<'a>(&'a self, _node: &'a NodeId) -> LocalFuture<'a, Result<String, Cause>> {
+        Box::pin(async { Ok("SIGTERM".into()) })
+    }
+
+    fn announce(&self, node: &NodeId, release: Release) {
+        self.install(node, release);
+    }
+
+    fn install(&self, node: &NodeId, release: Release) {
+        if let Ok(member) = self.0.member(node) {
+            member.restarts.wanted.set(release);
+        }
+    }
+
+    fn image<'a>(&'a self, node: &'a NodeId) -> LocalFuture<'a, Result<String, Cause>> {
+        Box::pin(async move { Ok(self.0.member(node)?.running_image()) })
+    }
+
+    /// The output is saved as it appears.
+    fn fetch_output<'a>(&'a self, _node: &'a NodeId) -> LocalFuture<'a, Result<(), Cause>> {
+        Box::pin(async { Ok(()) })
+    }
+
+    fn run_beside<'a>(
+        &'a self,
+        _node: &'a NodeId,
+        _command: crate::docker::Command,
+        _limit: Duration,
+    ) -> LocalFuture<'a, Result<(i64, String), Cause>> {
+        Box::pin(async { Err("the volumes of a pod are in use for as long as it exists".into()) })
     }
 }
 
@@ -256,7 +324,13 @@ impl Cluster {
             effect => Ok(NodeEffect::ClockOffset(effect.and_then(|effect| effect.clock_offset))),
         };
         match action {
+            NodeAction::Kill if member.end_shutdown() => {
+                Ok(NodeEffect::Processes(Some(ProcessCounts::new())))
+            }
             NodeAction::Kill => processes(Request::Kill).await,
+            NodeAction::ShutDown(request) => self.shut_down(member, request).await.map(NodeEffect::Affected),
+            // No thread of a pod is ever frozen.
+            NodeAction::Thaw => Ok(NodeEffect::Done),
             NodeAction::Pause => processes(Request::Pause).await,
             NodeAction::Resume => self.ask(member, Request::Resume).await.map(|_| NodeEffect::Done),
             NodeAction::ClockFault(fault) => clock(Request::SetClock(fault), fault.is_some()).await,

@@ -2,6 +2,7 @@
 
 use super::connection::Network;
 use super::processes::Processes;
+use super::restarts::Restarts;
 use super::{DNS_DELAY, Pod, PodContainer, REPORT_LIMIT, logs, within};
 use crate::docker::text;
 use crate::local::{Exit, Status};
@@ -37,6 +38,9 @@ pub(super) struct Member {
     pub pod: RefCell<Pod>,
     /// The IDs of the containers that a fault has killed, and the UIDs of the pods that one has deleted.
     pub ended_by_fault: RefCell<BTreeSet<String>>,
+    pub restarts: Restarts,
+    /// The IDs of the containers that the kubelet stops because their image has changed.
+    pub replaced: RefCell<BTreeSet<String>>,
     /// The record of each pod that had this name.
     pub records: RefCell<Vec<Value>>,
     /// Why some output is missing.
@@ -52,20 +56,20 @@ pub(super) struct Member {
 
 impl Member {
     pub fn new(node: NodePod, faults: Rc<faults::Node<Network>>, pod: Pod, since: &str) -> Rc<Member> {
-        let (processes, ended_by_fault, records, log_errors, awaited, settled, exited, logged) =
-            Default::default();
         let member = Rc::new(Member {
+            restarts: Restarts::new(text(&pod.container(&node.container.container)["image"])),
             node,
             faults,
-            processes,
+            processes: Processes::default(),
             pod: RefCell::default(),
-            ended_by_fault,
-            records,
-            log_errors,
-            awaited,
-            settled,
-            exited,
-            logged,
+            ended_by_fault: RefCell::default(),
+            replaced: RefCell::default(),
+            records: RefCell::default(),
+            log_errors: RefCell::default(),
+            awaited: Cell::default(),
+            settled: Cell::default(),
+            exited: RefCell::default(),
+            logged: RefCell::default(),
         });
         // What has ended so far is no part of the trial.
         for container in pod.containers() {
@@ -100,7 +104,7 @@ impl Member {
         self.pod.borrow().describe(&self.node.container.container)
     }
 
-    /// Takes in a new state of the pod. Returns the exits of the server that no fault has caused.
+    /// Takes in a new state of the pod. Returns the exits of the server that no kill or deletion has caused.
     pub fn observe(self: &Rc<Self>, pod: Pod, since: &str) -> Vec<Exit> {
         let (server, before) = (&self.node.container.container, self.pod.replace(pod.clone()));
         let vanished = before.running(server).filter(|_| before.uid() != pod.uid()).map(|id| (id, -1));
@@ -111,7 +115,8 @@ impl Member {
             let is_expected = by_fault.contains(uid) || by_fault.contains(id) && matches!(code, KILLED | -1);
             if self.exited.borrow_mut().insert(id.to_owned()) && !is_expected {
                 let node = self.node.instance.clone();
-                crashes.push(Exit { node, pid: 0, status: Status::Exited(code), expected: false });
+                let expected = self.replaced.borrow().contains(id);
+                crashes.push(Exit { node, pid: 0, status: Status::Exited(code), expected });
             }
         }
         if pod.running(server).is_some_and(|id| before.running(server) != Some(id)) {

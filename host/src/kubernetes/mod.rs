@@ -10,7 +10,7 @@
 //! | `ephemeral` | the containers of the sidecars |
 //! | `member` | follows one pod across restarts and replacements |
 //! | `connection`, `processes` | keep the stream to its sidecar open; talk to the sidecar of its processes |
-//! | `machines` | injects faults |
+//! | `machines`, `restarts` | inject faults; graceful stops and upgrades |
 //! | `exec`, `logs` | runs commands in a container; saves its output |
 
 mod connection;
@@ -22,6 +22,7 @@ mod machines;
 mod member;
 mod pod;
 mod processes;
+mod restarts;
 
 pub use crate::sidecar::relay::Relay;
 pub use ephemeral::Sidecars;

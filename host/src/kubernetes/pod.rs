@@ -3,6 +3,7 @@
 use crate::docker::{items, text};
 use serde_json::{Value, json};
 use std::net::IpAddr;
+use std::time::Duration;
 
 /// The JSON of a pod; `null` while there is none.
 #[derive(Clone, Debug, Default)]
@@ -40,6 +41,11 @@ impl Pod {
     /// The container of this name; `null` if there is none.
     pub fn container(&self, name: &str) -> &Value {
         self.containers().find(|it| it["name"] == name).unwrap_or(&Value::Null)
+    }
+
+    /// How long the kubelet lets its containers shut down.
+    pub fn grace_period(&self) -> Option<Duration> {
+        self.0["spec"]["terminationGracePeriodSeconds"].as_u64().map(Duration::from_secs)
     }
 
     pub(super) fn addresses(&self) -> Vec<IpAddr> {

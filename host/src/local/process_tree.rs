@@ -97,6 +97,10 @@ fn check(nodes: &[NodeId]) -> Result<(), HostError> {
     if nodes.is_empty() || nodes.len() > NODES_MAX {
         return Err(HostError::Nodes(format!("{} nodes: expected 1 to {NODES_MAX}", nodes.len())));
     }
+    check_single_thread()
+}
+
+pub(super) fn check_single_thread() -> Result<(), HostError> {
     let threads = fs::read_dir("/proc/self/task").map_err(HostError::io("/proc"))?.count();
     if threads == 1 { Ok(()) } else { Err(HostError::Threads(threads)) }
 }

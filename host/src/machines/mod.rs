@@ -81,7 +81,7 @@ pub trait Machines {
         Box::pin(async { Ok(()) })
     }
 
-    /// What only containers have, if the nodes are those of an engine.
+    /// What only containers have, if the nodes are those of an engine or of pods.
     fn containers(&self) -> Option<&dyn Containers> {
         None
     }
@@ -91,6 +91,9 @@ pub trait Machines {
 pub trait Containers {
     /// The name of the signal with which the engine would stop the node.
     fn stop_signal<'a>(&'a self, node: &'a NodeId) -> LocalFuture<'a, Result<String, Cause>>;
+
+    /// As [`Upgrades::announce`](elenchus_core::cluster::Upgrades::announce).
+    fn announce(&self, _node: &NodeId, _release: Release) {}
 
     /// Chooses the image for the node's next start.
     fn install(&self, node: &NodeId, release: Release);

@@ -45,6 +45,23 @@ impl Redirects {
         self.routes.extend(resolved.map(|address| (address, instead)));
     }
 
+    /// Treats the connections to `alias` as those to `ip`, of which it is a further address.
+    pub fn add_alias(&mut self, ip: Ipv4Addr, alias: Ipv4Addr) {
+        let of_ip = self.routes.iter().filter(|(address, _)| address.ip() == ip);
+        let added =
+            Vec::from_iter(of_ip.map(|(address, instead)| ((alias, address.port()).into(), *instead)));
+        self.routes.extend(added);
+    }
+
+    /// Each IPv4 address, with the one that replaces it.
+    #[cfg(target_os = "linux")]
+    pub(crate) fn of_ipv4(&self) -> impl Iterator<Item = (SocketAddrV4, SocketAddrV4)> {
+        self.routes.iter().filter_map(|route| match *route {
+            (SocketAddr::V4(address), instead) => Some((address, instead)),
+            (SocketAddr::V6(_), _) => None,
+        })
+    }
+
     /// Whether every connection goes where it is meant to.
     pub fn is_empty(&self) -> bool {
         self.routes.is_empty()
@@ -71,7 +88,8 @@ impl Redirects {
         ended.unwrap_or_else(|panic| std::panic::resume_unwind(panic))
     }
 
-    fn instead_of(&self, wanted: SocketAddr) -> Option<SocketAddrV4> {
+    /// The address that replaces this one, if one does.
+    pub fn instead_of(&self, wanted: SocketAddr) -> Option<SocketAddrV4> {
         // Java connects to IPv4 addresses through IPv6 sockets.
         let wanted = SocketAddr::new(wanted.ip().to_canonical(), wanted.port());
         self.routes.iter().find(|(address, _)| *address == wanted).map(|(_, instead)| *instead)

@@ -8,6 +8,7 @@ use super::client::{Client, Transport};
 use super::{Block, Effect, Request};
 use crate::local::StopRequest;
 use crate::machines::{NodeAction, NodeEffect};
+use crate::redirect::Redirects;
 use elenchus_core::cluster::HeldBack;
 use elenchus_core::fault::{FaultId, Link, PacketFault};
 use elenchus_core::outcome::Cause;
@@ -274,6 +275,11 @@ impl<T: Transport> Node<T> {
     /// Begins to stop its servers. `None`: it is down.
     pub async fn shut_down(&self, request: &StopRequest) -> Result<Option<Effect>, Cause> {
         self.ask(|| Request::ShutDown(request.clone())).await
+    }
+
+    /// Leads the connections of its current run elsewhere.
+    pub async fn redirect(&self, redirects: &Redirects) -> Result<(), Cause> {
+        self.ask(|| Request::Redirect(redirects.clone())).await.map(drop)
     }
 
     /// Replaces the fault `threads` of its current processes, and adds up what the previous one has done.

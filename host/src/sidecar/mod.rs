@@ -8,6 +8,7 @@
 //! |---|---|
 //! | `server` | the sidecar itself |
 //! | [`disks`] | a further sidecar, one for all nodes, which has their data directories |
+//! | `redirection` | leads the connections of an application's container through the proxy |
 //! | `pod`, `target` | its two parts in a Kubernetes pod: for the network, and for the processes of one container |
 //! | `tunnel` | carries requests and the clients' connections to a pod or an SSH host, over one stream |
 //! | `relay` | connects clients through such tunnels |
@@ -18,6 +19,8 @@ pub mod disks;
 pub(crate) mod faults;
 #[cfg(target_os = "linux")]
 pub mod pod;
+#[cfg(target_os = "linux")]
+mod redirection;
 pub mod relay;
 #[cfg(target_os = "linux")]
 mod server;
@@ -26,9 +29,12 @@ pub mod target;
 pub(crate) mod tunnel;
 
 #[cfg(target_os = "linux")]
+pub use redirection::launch_redirected;
+#[cfg(target_os = "linux")]
 pub use server::serve;
 
 use crate::local::StopRequest;
+use crate::redirect::Redirects;
 use elenchus_core::cluster::ProcessCounts;
 use elenchus_core::fault::{ClockFault, PacketFault};
 use elenchus_core::outcome::Cause;
@@ -93,7 +99,12 @@ pub(crate) enum Request {
     Threads(Option<Holds>),
     /// Ends a freeze of that fault early.
     Thaw,
+    /// Leads the container's connections elsewhere until it ends, and lets its program start.
+    Redirect(Redirects),
 }
+
+/// The arguments that make this program wait until a container's connections are redirected. Its entry point follows.
+pub const LAUNCH_REDIRECTED: [&str; 2] = ["agent", "launch-redirected"];
 
 /// A command that a sidecar runs in its container.
 #[derive(Clone, Debug, Serialize, Deserialize)]

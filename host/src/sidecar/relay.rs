@@ -1,4 +1,4 @@
-//! Connects clients to pods and SSH hosts that this machine has no route to.
+//! Connects clients to pods, containers and SSH hosts that this machine has no route to.
 //!
 //! `kubectl port-forward` and `ssh -L` accept a connection before they know whether the server does, which would turn every
 //! definite failure into an indeterminate one.

@@ -1,7 +1,7 @@
 //! The sidecar itself: carries out requests in the namespaces that it shares with its node.
 
 use super::target::{self, Stopped};
-use super::{Block, Command, Effect, Reply, Request};
+use super::{Block, Command, Effect, Reply, Request, redirection};
 use crate::local::connections::Connections;
 use crate::local::filter::{self, Filter};
 use crate::local::graceful_stop::GracefulStop;
@@ -18,6 +18,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error;
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{IpAddr, Ipv4Addr};
+use std::os::unix::net::UnixListener;
 use tokio::runtime::Runtime;
 
 /// The name of the table and of the device for packet faults.
@@ -49,6 +50,8 @@ pub(super) struct Sidecar {
     undo: Vec<Command>,
     threads: Threads,
     shutdown: Option<GracefulStop>,
+    /// It exists once the container's connections are redirected.
+    redirected: Option<UnixListener>,
 }
 
 impl Sidecar {
@@ -66,6 +69,7 @@ impl Sidecar {
             undo: Vec::new(),
             threads: Threads::default(),
             shutdown: None,
+            redirected: None,
         })
     }
 
@@ -73,8 +77,9 @@ impl Sidecar {
     pub fn answer(&mut self, requests: impl Read, mut replies: impl Write) -> io::Result<()> {
         for line in BufReader::new(requests).lines() {
             let request = serde_json::from_str(&line?)?;
-            let is_kill = matches!(request, Request::Kill);
+            let asks_for_kill = matches!(request, Request::Kill);
             let reply: Reply = self.execute(request).map_err(|error| error.to_string());
+            let is_kill = asks_for_kill || reply.as_ref().is_ok_and(|effect| effect.needs_kill);
             replies.write_all(format!("{}\n", serde_json::to_string(&reply)?).as_bytes())?;
             if let Some(stopped) = self.stopped.take_if(|_| is_kill) {
                 stopped.kill();
@@ -145,12 +150,21 @@ impl Sidecar {
                 effect.processes = shutdown.running_servers();
                 effect.needs_kill = shutdown.main_has_no_handler();
                 self.shutdown = Some(shutdown);
+                // In a pod, there is no engine to ask for that kill.
+                if let (Some(container), true) = (&self.target, effect.needs_kill) {
+                    self.stopped = Some(Stopped::new(container)?);
+                }
             }
             Request::Threads(holds) => {
                 self.threads.follow(&me(), self.leader().ok());
                 effect.held = self.runtime.block_on(self.threads.set(&me(), holds))?;
             }
             Request::Thaw => self.threads.thaw(&me()),
+            Request::Redirect(_) if self.redirected.is_some() => {}
+            Request::Redirect(redirects) => {
+                let installed = redirection::install(&redirects);
+                self.redirected = Some(installed.map_err(|error| format!("NAT (nftables): {error}"))?);
+            }
         }
         Ok(effect)
     }

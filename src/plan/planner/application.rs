@@ -6,7 +6,7 @@ use crate::files::programs::locate;
 use crate::plan::application::can_fail_over;
 use crate::plan::{NAME_RULE, Testbed, is_name};
 use crate::settings::Campaign;
-use crate::settings::application::{Application, Variable, WorkerCommand, is_workload_key};
+use crate::settings::application::{Application, Variable, Worker, WorkerCommand, is_workload_key};
 use elenchus_core::call_fault::{Action, CallFault};
 use elenchus_core::command_run::COMMAND;
 use std::collections::BTreeMap;
@@ -33,10 +33,10 @@ pub(super) fn spec(
         }
         return Ok(None);
     }
-    if placement.testbed != Testbed::Local {
+    if !placement.testbed.runs_applications() {
         return Err(refuse(
-            "a command and `elenchus up` need nodes that Elenchus starts on this machine, and not SSH hosts, containers \
-             or a running cluster",
+            "a command and `elenchus up` need processes or containers that Elenchus starts on this machine, and not \
+             SSH hosts, pods or a running cluster",
         ));
     }
     refuse_idle_keys(campaign)?;
@@ -56,11 +56,12 @@ pub(super) fn spec(
     }
     for (name, worker) in &mut application.worker {
         match &mut worker.command {
-            WorkerCommand::Shell(script) => fill(script),
-            WorkerCommand::Words(words) => words.iter_mut().for_each(fill),
+            Some(WorkerCommand::Shell(script)) => fill(script),
+            Some(WorkerCommand::Words(words)) => words.iter_mut().for_each(fill),
+            None => {}
         }
         check_worker_name(name, placement)
-            .and_then(|()| check_program(&worker.command.words(), &application.directory))
+            .and_then(|()| check_worker(worker, &application.directory, placement.testbed))
             .map_err(|why| refuse(format!("worker `{name}`: {why}")))?;
     }
     check_call_faults(&application, campaign, placement).map_err(refuse)?;
@@ -161,7 +162,10 @@ fn check_variables(application: &Application, placement: &Placement<'_>) -> Resu
                 Err("the name may only contain letters, digits and _".into())
             }
             Variable::IsSet(true) => Err("expected a string in quotes, or false to unset it".into()),
-            Variable::IsSet(false) => Ok(()),
+            Variable::OfService { .. } if cluster.compose.is_none() => {
+                Err("only a compose file has services".into())
+            }
+            Variable::IsSet(false) | Variable::OfService { .. } => Ok(()),
             Variable::Text(text) => cluster.template(text).map(drop).map_err(|error| error.to_string()),
         };
         checked.map_err(|why| refuse(format!("env.{name}: {why}")))?;
@@ -178,6 +182,17 @@ fn check_worker_name(name: &str, placement: &Placement<'_>) -> Result<(), String
         Err("a node, a role or a keyword has this name; choose another in [application.worker.NAME]".into())
     } else {
         Ok(())
+    }
+}
+
+fn check_worker(worker: &Worker, directory: &Path, testbed: Testbed) -> Result<(), String> {
+    match &worker.command {
+        Some(command) => check_program(&command.words(), directory),
+        None if testbed != Testbed::Compose => Err("`command` is missing".into()),
+        None if worker.ready.is_some() => {
+            Err("a service is ready when its `healthcheck` passes: use that instead of `ready`".into())
+        }
+        None => Ok(()),
     }
 }
 

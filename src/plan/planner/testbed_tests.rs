@@ -214,7 +214,9 @@ fn needs_of(fault: &str, testbed: Testbed) -> Vec<&'static str> {
     let needs = match (fault, testbed) {
         ("byzantine", _) => "protocol = 'pbft'",
         (_, Testbed::Simulation | Testbed::Bundled) => return Vec::new(),
-        ("upgrade", _) if testbed.is_in_docker() => "cluster.upgrade.image = 'newer'",
+        ("upgrade", Testbed::Images | Testbed::Compose | Testbed::Kubernetes) => {
+            "cluster.upgrade.image = 'newer'"
+        }
         ("upgrade", _) => "cluster.upgrade = { replace = [['db', 'newer']], version = 'true' }",
         ("membership", _) => "cluster.membership = { remove = 'true', add = 'true' }",
         (_, Testbed::External) => EXTERNAL_CONTROL,
@@ -253,7 +255,10 @@ fn the_manual_has_exactly_the_features_that_are_not_refused() {
     for feature in support::FEATURES {
         // The other rows are about flags, or about what a server does by itself.
         let key = feature.name.split('`').nth(1).unwrap_or_default();
-        let is_sample = |settings: &Vec<&str>| key_of(settings[0]).rsplit('.').next() == Some(key);
+        let is_sample = |settings: &Vec<&str>| {
+            let sampled = key_of(settings[0]);
+            sampled == key || sampled.rsplit('.').next() == Some(key)
+        };
         let Some((_, settings)) = rows().find(|(_, settings)| is_sample(settings)) else {
             assert!(["", "--jobs"].contains(&key), "testbeds.txt has no row for {key}");
             continue;

@@ -23,10 +23,11 @@ fn exits(campaign: &Campaign) -> Option<String> {
 
 fn graceful_restarts(campaign: &Campaign) -> Option<String> {
     let cluster = campaign.cluster.as_ref()?;
-    if campaign.testbed().manages_servers() {
+    let is_orchestrated = matches!(campaign.testbed(), Testbed::Compose | Testbed::Kubernetes);
+    if is_orchestrated || campaign.testbed().manages_servers() {
         let has_pairs = cluster.upgrade.as_ref().is_some_and(|upgrade| !upgrade.replace.is_empty());
-        let is_unused = has_pairs && campaign.testbed() == Testbed::Compose;
-        return given([("cluster.upgrade.replace", is_unused)], "the compose file says how containers run");
+        let keys = [("cluster.upgrade.replace", has_pairs && is_orchestrated)];
+        return given(keys, "the containers' own settings say how the nodes run");
     }
     let has_signal = cluster.sections().iter().any(|(_, section)| section.stop_signal.is_some());
     let keys = [
@@ -34,7 +35,7 @@ fn graceful_restarts(campaign: &Campaign) -> Option<String> {
         ("cluster.stop-timeout", cluster.stop_timeout.is_some()),
         ("cluster.upgrade", cluster.upgrade.is_some()),
     ];
-    given(keys, "graceful restarts need local nodes, SSH hosts or Docker")
+    given(keys, "graceful restarts need local nodes, SSH hosts or containers")
 }
 
 fn hosts(campaign: &Campaign) -> Option<String> {

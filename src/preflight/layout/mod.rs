@@ -2,6 +2,8 @@
 //!
 //! A wrong guess would test something else than the user thinks, so whatever is not certain becomes a question.
 
+pub(crate) mod application;
+
 use crate::run::compose::{Model, Program, Service, block_on, project};
 use crate::settings::containers::recognise::{Known, Purpose, Recognised, purpose};
 use crate::settings::containers::words;
@@ -374,20 +376,20 @@ fn linked<'m>(nodes: &[Service<'m>], services: &Classified<'m>) -> Vec<Vec<Servi
     let mut groups = Vec::from_iter(nodes.iter().map(|node| vec![*node]));
     for service in nodes.iter().chain(jobs) {
         let settings = settings(*service);
-        let words = BTreeSet::from_iter(settings.split(|c: char| !c.is_alphanumeric() && !"-_.".contains(c)));
+        let names = mentioned_names(&settings);
         let is_named = |node: &Service<'_>| {
-            let networks = entries(&node.keys["networks"]).map(|(_, network)| network);
-            let of_networks =
-                networks.flat_map(|it| items(&it["aliases"]).chain([&it["ipv4_address"]])).map(text);
-            let mut names =
-                [node.name, node.key("hostname"), node.key("container_name")].into_iter().chain(of_networks);
-            node.name == service.name || names.any(|name| !name.is_empty() && words.contains(name))
+            node.name == service.name || node.host_names().any(|name| names.contains(name))
         };
         let (named, rest): (Vec<_>, Vec<_>) =
             groups.into_iter().partition(|group| group.iter().any(is_named));
         groups = rest.into_iter().chain([named.concat()]).filter(|group| !group.is_empty()).collect();
     }
     groups
+}
+
+/// The words of a text that could be host names or addresses.
+fn mentioned_names(text: &str) -> BTreeSet<&str> {
+    text.split(|c: char| !c.is_alphanumeric() && !"-_.".contains(c)).collect()
 }
 
 /// The command, the variables, the health check and the small mounted files of a service.

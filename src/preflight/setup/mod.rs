@@ -16,6 +16,7 @@ use crate::preflight::layout;
 use crate::registry::Registry;
 use crate::run::finding::SEE_THE_ERROR;
 use crate::settings::about::{About, Variant};
+use crate::settings::application::ComposedApplication;
 use crate::settings::selection::Selection;
 use crate::settings::source::Source;
 use crate::settings::{Campaign, Impossible, Merged, Vary, workloads};
@@ -51,6 +52,21 @@ pub(crate) struct Setup<'a> {
     version: OnceCell<Option<String>>,
 }
 
+/// The services that belong to the campaign's application, if it has both that and a compose file.
+fn composed_application(campaign: &Campaign) -> Result<Option<ComposedApplication>, String> {
+    let has_command =
+        campaign.application.as_ref().is_some_and(|application| !application.command.is_empty());
+    let Some(cluster) = &campaign.cluster else { return Ok(None) };
+    let (Some(mut compose), true) = (cluster.compose.clone(), has_command || campaign.is_up) else {
+        return Ok(None);
+    };
+    for path in compose.overrides.iter_mut().chain([&mut compose.file]) {
+        *path = campaign.folder.join(&*path);
+    }
+    let (model, _) = layout::read(&compose).map_err(|why| why.to_string())?;
+    Ok(Some(layout::application::of(&model, cluster)))
+}
+
 impl<'a> Setup<'a> {
     pub fn new(
         registry: &'a Registry,
@@ -64,7 +80,11 @@ impl<'a> Setup<'a> {
         if let Some((system, compose)) = source.unplaced(selection) {
             source.set_layout(&layout::of_system(&compose, system).map_err(|why| why.to_string())?);
         }
-        let merged = source.merge(selection, flags, None).map_err(|error| error.to_string())?;
+        let mut merged = source.merge(selection, flags, None).map_err(|error| error.to_string())?;
+        if let Some(application) = composed_application(&merged.campaign)? {
+            source.set_application(application);
+            merged = source.merge(selection, flags, None).map_err(|error| error.to_string())?;
+        }
         let (site, images, binary, problem) = Default::default();
         let mut setup = Setup {
             registry,

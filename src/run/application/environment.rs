@@ -1,6 +1,8 @@
 //! The environment variables by which an application finds the cluster.
 
+use super::Services;
 use super::protocol::TRIAL_VARIABLE;
+use crate::run::compose::application::host_of;
 use crate::settings::application::{Application, Variable};
 use elenchus_core::random::Seed;
 use elenchus_host::redirect::Redirects;
@@ -23,16 +25,32 @@ pub(crate) struct Environment {
 }
 
 impl Environment {
-    pub(super) fn of(application: &Application, gateway: &Gateway, trial: &Path, seed: Seed) -> Environment {
+    pub(super) fn of(
+        application: &Application,
+        gateway: &Gateway,
+        services: &Services,
+        trial: &Path,
+        seed: Seed,
+    ) -> Environment {
         let mut declared = BTreeMap::new();
         let mut unset = Vec::new();
         for (name, variable) in &application.env {
             match variable {
                 Variable::Text(text) => _ = declared.insert(name.clone(), gateway.fill(text)),
                 Variable::IsSet(_) => unset.push(name.clone()),
+                Variable::OfService { .. } => {}
             }
         }
+        for (name, url) in &services.urls {
+            let url = through_gateway(url, gateway);
+            declared.values_mut().for_each(|text| *text = text.replace(&format!("${{{name}}}"), &url));
+            declared.insert(name.clone(), url);
+        }
         let mut general = of_nodes(&gateway.nodes);
+        for worker in &services.workers {
+            general
+                .extend(worker.address.map(|address| (variable(worker.name.as_str()), address.to_string())));
+        }
         general.insert(TRIAL_VARIABLE.into(), trial.to_string_lossy().into_owned());
         if let Ok(program) = std::env::current_exe() {
             general.insert("ELENCHUS".into(), program.to_string_lossy().into_owned());
@@ -108,12 +126,26 @@ fn runs_go(word: &str) -> bool {
     ["go", "gotestsum", "make"].contains(&word.rsplit('/').next().unwrap_or(word))
 }
 
+/// A URL with the address of a node, as it is for this gateway. Without a port it stays, and relies on the redirects.
+fn through_gateway(url: &str, gateway: &Gateway) -> String {
+    let replaced = || {
+        let host = host_of(url)?;
+        let port = url[host.end..].strip_prefix(':')?.split(|c: char| !c.is_ascii_digit()).next()?;
+        let end = host.end + 1 + port.len();
+        let instead = gateway.redirects.instead_of(url[host.start..end].parse().ok()?)?;
+        Some(format!("{}{instead}{}", &url[..host.start], &url[end..]))
+    };
+    replaced().unwrap_or_else(|| url.to_owned())
+}
+
+/// The variable for a node, a port or a service.
+fn variable(name: &str) -> String {
+    let plain = |c: char| if c.is_ascii_alphanumeric() { c.to_ascii_uppercase() } else { '_' };
+    format!("ELENCHUS_{}", String::from_iter(name.chars().map(plain)))
+}
+
 /// `ELENCHUS_NODES`, `ELENCHUS_ADDRESSES`, and for each node `ELENCHUS_N1` and `ELENCHUS_N1_PORTNAME`.
 fn of_nodes(nodes: &[Node]) -> BTreeMap<String, String> {
-    let variable = |name: &str| {
-        let plain = |c: char| if c.is_ascii_alphanumeric() { c.to_ascii_uppercase() } else { '_' };
-        format!("ELENCHUS_{}", String::from_iter(name.chars().map(plain)))
-    };
     let mut variables = BTreeMap::new();
     for node in nodes {
         for (port, address) in &node.addresses {

@@ -8,7 +8,7 @@
 //! | `output`, `failed_tests`, `first_error` | keep and show what it prints; find the tests that failed, and why |
 //! | `call_faults` | follows up a fault at one of its calls |
 //! | `environment` | the variables by which it finds the cluster |
-//! | `workers` | starts its long-running processes |
+//! | `workers`, `services` | start its long-running processes; those that are containers |
 //! | `control`, `protocol` | serve `elenchus fault` and `elenchus up`; their messages and socket |
 
 mod call_faults;
@@ -20,9 +20,11 @@ mod first_error;
 mod output;
 mod phases;
 pub(crate) mod protocol;
+mod services;
 mod workers;
 
 pub(super) use phases::drive;
+pub(super) use services::{ServiceWorker, Services};
 
 use super::Failed;
 use super::any_workload::AnyWorkload;
@@ -44,8 +46,10 @@ use elenchus_systems::described::DescribedSystem;
 use elenchus_systems::described::gateway::Gateway;
 use environment::Environment;
 use futures_util::future::{join, join_all};
+use services::Readiness;
 use std::cell::Cell;
 use std::collections::BTreeMap;
+use std::net::Ipv4Addr;
 use std::path::PathBuf;
 use std::rc::Rc;
 use std::time::Duration;
@@ -62,7 +66,7 @@ pub(super) struct Application {
     folder: PathBuf,
     /// That of the command.
     gateway: Gateway,
-    worker_gateways: BTreeMap<NodeId, Gateway>,
+    worker_gateways: BTreeMap<NodeId, Rc<Gateway>>,
     environment: Environment,
     cluster: Rc<LiveCluster>,
     workers: Rc<LiveCluster>,
@@ -82,33 +86,42 @@ impl Application {
         system: &DescribedSystem,
         cluster: Rc<LiveCluster>,
         outside: Outside,
+        services: Services,
     ) -> Result<Rc<Application>, String> {
         let plan = &trial.plan;
         let (spec, proxy) =
             plan.application.as_ref().zip(trial.proxy.as_ref()).expect("the plan has an application");
         let folder = std::path::absolute(trial.folder).map_err(|error| error.to_string())?;
         let armed = call_faults::Armed::new(spec);
-        let open_gateway = |caller: &str| {
-            system
-                .open_gateway(&plan.nodes, proxy, &outside.network, caller, &armed.faults)
-                .map_err(|why| why.to_string())
+        let open_gateway = |caller: &str, ip: Ipv4Addr| {
+            let opened =
+                system.open_gateway(&plan.nodes, proxy, (&outside.network, ip), caller, &armed.faults);
+            let mut gateway = opened.map_err(|why| why.to_string())?;
+            services.aliases.iter().for_each(|(ip, alias)| gateway.redirects.add_alias(*ip, *alias));
+            Ok::<Gateway, String>(gateway)
         };
-        let gateway = open_gateway(COMMAND)?;
-        let environment = Environment::of(spec, &gateway, &folder, plan.seed);
+        let gateway = open_gateway(COMMAND, Ipv4Addr::LOCALHOST)?;
+        let environment = Environment::of(spec, &gateway, &services, &folder, plan.seed);
         let mut worker_gateways = BTreeMap::new();
         let mut worker_environments = BTreeMap::new();
+        let mut readiness = BTreeMap::new();
         for worker in plan.workers() {
-            let own = open_gateway(worker.as_str())?;
-            worker_environments.insert(worker.clone(), Environment::of(spec, &own, &folder, plan.seed));
+            let service = services.workers.iter().find(|service| service.name == worker);
+            let ip = service.map_or(Ipv4Addr::LOCALHOST, |service| service.gateway);
+            let own = Rc::new(open_gateway(worker.as_str(), ip)?);
+            readiness.extend(service.map(|service| (worker.clone(), Readiness::new(service, own.clone()))));
+            worker_environments
+                .insert(worker.clone(), Environment::of(spec, &own, &services, &folder, plan.seed));
             worker_gateways.insert(worker, own);
         }
 
         let (supervisor, exits) = outside.supervisor.connect().map_err(|error| error.to_string())?;
         let (exits_of_command, exits_of_workers) = split(exits);
-        let machines = OutsideMachines::new(supervisor.clone(), exits_of_workers);
+        let machines = OutsideMachines::new(supervisor.clone(), exits_of_workers, services.machines);
         let system =
             workers::Workers::new(spec, worker_environments, &folder, outside.network, outside.is_busy);
-        let workers = workers::cluster(plan, system, machines, &folder)?;
+        let order = Vec::from_iter(services.workers.into_iter().map(|service| service.name));
+        let workers = workers::cluster(plan, system.with_services(readiness), &order, machines, &folder)?;
         let command = Command::new(plan, &environment, &folder, supervisor, exits_of_command)?;
         Ok(Rc::new(Application {
             folder,
@@ -147,7 +160,7 @@ impl Application {
 
     /// How many requests the command and the workers have sent so far.
     fn requests_sent(&self) -> u64 {
-        self.worker_gateways.values().chain([&self.gateway]).map(Gateway::requests).sum()
+        self.worker_gateways.values().map(Rc::as_ref).chain([&self.gateway]).map(Gateway::requests).sum()
     }
 
     fn calls(&self) -> Vec<ApplicationCall> {
@@ -158,7 +171,9 @@ impl Application {
 
     async fn start_workers(&self) -> Result<(), Failed> {
         workers::check_ports(&self.command.application, &self.workers).await.map_err(Failed::Node)?;
-        workers::start(&self.workers, self.start_timeout, &self.armed).await.map_err(Failed::Node)
+        workers::start(&self.command.application, &self.workers, self.start_timeout, &self.armed)
+            .await
+            .map_err(Failed::Node)
     }
 
     /// Waits until the nodes and the workers are ready again after their faults. Returns those that are not.

@@ -2,6 +2,7 @@
 
 use super::call_faults::Armed;
 use super::environment::Environment;
+use super::services::Readiness;
 use crate::plan::TrialSpec;
 use crate::run::live::{LiveCluster, last_lines};
 use crate::run::testbed::local::output;
@@ -35,6 +36,8 @@ const STEADY_TIME: Duration = Duration::from_secs(3);
 /// …within this time, in which a lock or a lease of its earlier process can expire.
 const SETTLING_TIME_MAX: Duration = Duration::from_secs(45);
 const QUOTED_MAX: usize = 600;
+const MAY_BE_ONE_SHOT: &str =
+    "; if this service is meant to exit, list it in `one-shot` of [cluster.compose]";
 
 pub(super) struct Workers {
     workers: BTreeMap<String, Worker>,
@@ -45,6 +48,7 @@ pub(super) struct Workers {
     is_busy: Arc<dyn Fn() -> bool>,
     /// The size of each worker's output when it last started.
     output_before: RefCell<BTreeMap<NodeId, u64>>,
+    services: BTreeMap<NodeId, Readiness>,
 }
 
 impl Workers {
@@ -63,7 +67,13 @@ impl Workers {
             network,
             is_busy,
             output_before: RefCell::default(),
+            services: BTreeMap::new(),
         }
+    }
+
+    /// The same workers, of which these are containers.
+    pub fn with_services(self, services: BTreeMap<NodeId, Readiness>) -> Workers {
+        Workers { services, ..self }
     }
 
     fn has_printed(&self, worker: &NodeId, text: &str) -> std::io::Result<bool> {
@@ -95,11 +105,15 @@ impl System for Workers {
     }
 
     fn spawn(&self, worker: &NodeId) -> Spawn {
+        let Some(command) = &self.workers[worker.as_str()].command else {
+            self.services[worker].note_start();
+            // The compose file says how it runs.
+            return Spawn { argv: Vec::new(), env: Vec::new(), cwd: None, user: None };
+        };
         let size = (self.output)(worker).metadata().map_or(0, |output| output.len());
         self.output_before.borrow_mut().insert(worker.clone(), size);
-        let argv = self.workers[worker.as_str()].command.words();
         Spawn {
-            argv,
+            argv: command.words(),
             env: self.environments[worker].variables(),
             cwd: Some(self.directory.clone()),
             user: None,
@@ -107,6 +121,9 @@ impl System for Workers {
     }
 
     fn ready<'a>(&'a self, worker: &'a NodeId) -> LocalFuture<'a, Result<(), Cause>> {
+        if let Some(service) = self.services.get(worker) {
+            return Box::pin(service.probe());
+        }
         Box::pin(async move {
             match &self.workers[worker.as_str()].ready {
                 None => self.await_idleness().await,
@@ -126,15 +143,17 @@ impl System for Workers {
     }
 }
 
-/// The workers of a plan, which are restarted whenever they exit.
+/// The workers of a plan, which are restarted whenever they exit. They start in the order of `first`, and then by name.
 pub(super) fn cluster(
     plan: &TrialSpec,
     workers: Workers,
+    first: &[NodeId],
     machines: OutsideMachines,
     folder: &Path,
 ) -> Result<LiveCluster, String> {
     let mut own_plan = plan.clone();
-    own_plan.nodes = plan.workers();
+    let others = plan.workers().into_iter().filter(|worker| !first.contains(worker));
+    own_plan.nodes = first.iter().cloned().chain(others).collect();
     own_plan.cluster = None;
     own_plan.scenarios = None;
     // An audit would put a file for assertions into the user's directory.
@@ -163,7 +182,12 @@ pub(super) async fn check_ports(application: &Application, workers: &LiveCluster
 
 /// Starts the workers one after the other, since several may create the same tables. It is an error if one exits meanwhile,
 /// unless a call fault has hit.
-pub(super) async fn start(workers: &Rc<LiveCluster>, limit: Duration, armed: &Armed) -> Result<(), String> {
+pub(super) async fn start(
+    application: &Application,
+    workers: &Rc<LiveCluster>,
+    limit: Duration,
+    armed: &Armed,
+) -> Result<(), String> {
     workers.supervise();
     for worker in workers.instances() {
         let failed = |what: String| {
@@ -186,7 +210,9 @@ pub(super) async fn start(workers: &Rc<LiveCluster>, limit: Duration, armed: &Ar
                 // The command then shows whether the worker recovers.
                 _ if is_overdue && armed.has_hit() => break,
                 Err(status) if !armed.has_hit() => {
-                    return Err(failed(format!("{status} before it was ready")));
+                    let is_service = application.worker[worker.as_str()].command.is_none();
+                    let advice = if is_service { MAY_BE_ONE_SHOT } else { "" };
+                    return Err(failed(format!("{status} before it was ready")) + advice);
                 }
                 Ok(Err(why)) if is_overdue => {
                     return Err(failed(format!("is not ready after {limit:?}: {why}")));

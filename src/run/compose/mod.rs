@@ -9,11 +9,13 @@
 //! | `model`, `yaml` | the services of a file, and what prevents or endangers a trial |
 //! | `storage`, `foreign` | where their data lives; the containers of others that share it, or their names |
 //! | `data` | the data volume of a node, and the faults that need one |
+//! | `application` | the services that are the workers of an application |
 //! | `project` | the name and the containers of a trial's project |
 //! | `startup` | waits for health checks and one-shot services |
 //! | `redact` | removes secrets from the copy of a file |
 //! | `resolved` | the services and image IDs that identify a campaign |
 
+pub(crate) mod application;
 mod data;
 mod foreign;
 mod model;
@@ -44,6 +46,7 @@ pub(crate) fn check_faults(model: &Model, plans: &[TrialSpec]) -> Result<Vec<Str
         return Ok(Vec::new());
     };
     plans.iter().try_for_each(|plan| model.check_data(plan))?;
+    plans.iter().try_for_each(|plan| model.check_application(plan))?;
     let mut warnings = Vec::from_iter(model.check_tmpfs(description, plans.iter().any(storage::kills))?);
     let has_ipv6 = entries(&model.root["networks"]).any(|(_, network)| network["enable_ipv6"] == "true");
     if has_ipv6 && plans.iter().any(|plan| plan.has_fault(FaultName::Packets)) {

@@ -4,6 +4,7 @@ use super::Model;
 use elenchus_core::outcome::Cause;
 use elenchus_core::process::NodeId;
 use elenchus_host::docker::{Member, items, text};
+use elenchus_host::sidecar::relay::Relay;
 use elenchus_systems::described::command::one_line;
 use elenchus_systems::described::description::{ClusterDescription, Ready};
 use serde_json::Value;
@@ -68,7 +69,7 @@ impl<'m> Goal<'m> {
     }
 
     /// What is missing, if anything. An error if waiting is of no use.
-    async fn missing(&self) -> Result<Option<String>, Cause> {
+    async fn missing(&self, relay: Option<&Relay>) -> Result<Option<String>, Cause> {
         let Member { name, container, .. } = self.member;
         let state = &container.inspect().await?["State"];
         let health = text(&state["Health"]["Status"]);
@@ -82,19 +83,25 @@ impl<'m> Goal<'m> {
                 let last = items(&state["Health"]["Log"]).last().map(|check| text(&check["Output"]));
                 format!("is not healthy: {}", one_line(last.unwrap_or("no health check has run"), SHOWN_MAX))
             }
-            _ => return self.unanswered().await,
+            _ => return self.unanswered(relay).await,
         };
         Ok(Some(missing))
     }
 
-    async fn unanswered(&self) -> Result<Option<String>, Cause> {
+    async fn unanswered(&self, relay: Option<&Relay>) -> Result<Option<String>, Cause> {
         if let Some(line) = &self.line
             && !self.output("all").await?.contains(line)
         {
             return Ok(Some(format!("has not written `{line}`")));
         }
         let Some(address) = self.listener else { return Ok(None) };
-        let connected = tokio::time::timeout(Duration::from_secs(2), TcpStream::connect(address)).await;
+        let connect = async {
+            match relay {
+                Some(relay) => relay.connect(&NodeId::new(&self.member.name), &address.to_string()).await,
+                None => TcpStream::connect(address).await,
+            }
+        };
+        let connected = tokio::time::timeout(Duration::from_secs(2), connect).await;
         Ok((!matches!(connected, Ok(Ok(_)))).then(|| format!("accepts no connections at {address}")))
     }
 
@@ -111,12 +118,16 @@ impl<'m> Goal<'m> {
 }
 
 /// Waits until all goals are reached. `log` gets a line whenever something else is awaited.
-pub(crate) async fn reach(goals: &[Goal<'_>], mut log: impl FnMut(&str)) -> Result<(), Cause> {
+pub(crate) async fn reach(
+    goals: &[Goal<'_>],
+    relay: Option<&Relay>,
+    mut log: impl FnMut(&str),
+) -> Result<(), Cause> {
     let (mut last, mut certain_until) = (String::new(), Instant::now());
     loop {
         let mut awaited = Vec::new();
         for goal in goals {
-            if let Some(missing) = goal.missing().await? {
+            if let Some(missing) = goal.missing(relay).await? {
                 awaited.push((goal, format!("{} {missing}", goal.member.name)));
             }
         }

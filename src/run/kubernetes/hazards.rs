@@ -1,6 +1,7 @@
 //! Refuses the faults that would harm a pod's data or its neighbours, or make a correct system look broken.
 
 use super::Selected;
+use crate::plan::operations::stop;
 use crate::plan::{TrialSpec, delete_pod};
 use elenchus_core::fault::Target;
 use elenchus_core::outcome::Cause;
@@ -10,6 +11,7 @@ use elenchus_nemeses::target::Reach;
 use elenchus_nemeses::{FaultKind, FaultName};
 use elenchus_systems::described::description::Kubernetes;
 use serde_json::Value;
+use std::collections::BTreeSet;
 
 /// The controllers that give a pod's replacement another name.
 const RENAMING: [&str; 4] = ["ReplicaSet", "ReplicationController", "DaemonSet", "Node"];
@@ -24,7 +26,15 @@ pub(crate) fn check(settings: &Kubernetes, selected: &Selected<'_>, plan: &Trial
             "it has `{shared}`, so faults would reach its whole machine; leave it out of the selector"
         ));
     }
-    let is_killed = may_affect(plan, &FaultName::Kill.into(), instance.role());
+    let is_stopped = may_affect(plan, &stop(), instance.role());
+    if is_stopped && let Some(why) = obstacle_to_stop(selected, plan) {
+        return refuse(format!(
+            "{why}, so `stop` would not end its server as Kubernetes does; use `delete-pod`"
+        ));
+    }
+    let is_killed = is_stopped
+        || is_upgraded(selected, plan)
+        || may_affect(plan, &FaultName::Kill.into(), instance.role());
     let is_deleted = may_affect(plan, &delete_pod(), instance.role());
     let keeps_data = group.stateless || has_data_volume(pod, &server.container, &group.disposable);
     if (is_killed || is_deleted) && !keeps_data {
@@ -36,7 +46,7 @@ pub(crate) fn check(settings: &Kubernetes, selected: &Selected<'_>, plan: &Trial
     }
     if is_killed && pod.0["spec"]["restartPolicy"] == "Never" {
         return refuse(
-            "its `restartPolicy` is `Never`, so it would not survive `kill`; remove that fault".into(),
+            "its `restartPolicy` is `Never`, so it would not survive `kill`, `stop` or `upgrade`; remove those faults".into(),
         );
     }
     let deleter = match () {
@@ -58,6 +68,52 @@ pub(crate) fn check(settings: &Kubernetes, selected: &Selected<'_>, plan: &Trial
     }
 }
 
+fn obstacle_to_stop(
+    Selected { instance, pod, server, .. }: &Selected<'_>,
+    plan: &TrialSpec,
+) -> Option<&'static str> {
+    let has_signal = plan.cluster.as_ref()?.settings_of(instance).stop_signal.is_some();
+    if pod.0["spec"]["shareProcessNamespace"] == true {
+        Some("it has `shareProcessNamespace`")
+    } else if pod.container(&server.container)["lifecycle"]["preStop"].is_object() && !has_signal {
+        Some("it has a `preStop` hook and the campaign has no `stop-signal`")
+    } else {
+        None
+    }
+}
+
+fn is_upgraded(selected: &Selected<'_>, plan: &TrialSpec) -> bool {
+    plan.has_upgrade() && plan.cluster.as_ref().is_some_and(|cluster| cluster.upgrades(&selected.instance))
+}
+
+/// Refuses an upgrade that would change nothing, or that other faults would undo. It cannot be taken back afterwards.
+pub(crate) fn check_upgrade(
+    settings: &Kubernetes,
+    pods: &[Selected<'_>],
+    plans: &[TrialSpec],
+) -> Result<(), Cause> {
+    let Some((plan, new)) = plans.iter().find_map(|plan| Some((plan, plan.new_image()?))) else {
+        return Ok(());
+    };
+    let upgraded = pods.iter().filter(|it| is_upgraded(it, plan));
+    let old = BTreeSet::from_iter(upgraded.map(|it| text(&it.pod.container(&it.server.container)["image"])));
+    let why = if plans.len() > 1 {
+        "the pods keep their new image, so they can be upgraded in only one trial: use `elenchus test`".into()
+    } else if settings.skip_back_off || plan.replaces_pods() {
+        "a deleted pod returns with its old image: remove `delete-pod` and `skip-back-off` for an upgrade"
+            .into()
+    } else if old.contains(new) {
+        format!(
+            "a pod already has the image {new}, so an upgrade would not change it: deploy the old version first"
+        )
+    } else if old.len() > 1 {
+        format!("{new} would replace several images: {}", Vec::from_iter(old).join(", "))
+    } else {
+        return Ok(());
+    };
+    Err(why.into())
+}
+
 /// Refuses to delete pods that may never return. With `OrderedReady`, the default, a StatefulSet creates a pod only
 /// when all earlier ones are ready, and those may need a quorum for that.
 pub(crate) async fn check_order(
@@ -66,9 +122,10 @@ pub(crate) async fn check_order(
     plans: &[TrialSpec],
 ) -> Result<(), Cause> {
     let all = Vec::from_iter(pods.iter().map(|it| &it.pod));
-    let deleters = Vec::from_iter(
-        [delete_pod()].into_iter().chain(settings.skip_back_off.then(|| FaultName::Kill.into())),
-    );
+    let mut deleters = vec![delete_pod()];
+    if settings.skip_back_off {
+        deleters.extend([FaultName::Kill.into(), stop()]);
+    }
     let is_at_risk = |it: &&Selected<'_>| {
         plans.iter().any(|plan| {
             deleters

@@ -85,7 +85,9 @@ pub(crate) fn sidecars(settings: &Kubernetes, plans: &[TrialSpec]) -> Sidecars {
     Sidecars {
         image: settings.sidecar_image.clone(),
         network: has(&[FaultName::Partition, FaultName::Packets]),
-        processes: heals || has(&[FaultName::Kill, FaultName::Pause, FaultName::Clock]),
+        processes: heals
+            || plans.iter().any(TrialSpec::stops_nodes)
+            || has(&[FaultName::Kill, FaultName::Pause, FaultName::Clock]),
     }
 }
 
@@ -98,5 +100,6 @@ pub(crate) async fn check_pods(
     for plan in plans {
         pods.iter().try_for_each(|pod| hazards::check(settings, pod, plan))?;
     }
+    hazards::check_upgrade(settings, pods, plans)?;
     hazards::check_order(settings, pods, plans).await
 }

@@ -76,6 +76,11 @@ pub(crate) fn on_testbed(
     traced: bool,
     run: impl FnOnce(TestbedChoice) -> Result<(), String>,
 ) -> Result<(), String> {
+    if trial.testbed().is_in_docker() && trial.application.is_some() {
+        let body = |outside| run(TestbedChoice::ComposeWithApplication(outside));
+        let supervised = local::outside::supervise(&trial.application_processes(), folder, body);
+        return supervised.map_err(|error| with_remedy(&error, trial))?;
+    }
     if let Some(testbed) = TestbedChoice::without_fork(trial.testbed(), traced) {
         return run(testbed);
     }

@@ -4,6 +4,7 @@
 
 mod file;
 mod images;
+mod workers;
 
 use super::local::output;
 use super::nodes::Nodes;
@@ -11,6 +12,7 @@ use super::{RunningTestbed, listen, runtime, unless_stopped};
 use crate::files::CollectedLogs;
 use crate::plan::TrialSpec;
 use crate::run::any_workload::AnyWorkload;
+use crate::run::application::{Application, Services};
 use crate::run::commands::{CommandFaults, Place};
 use crate::run::context::{Isolation, Trial};
 use crate::run::live::{LiveCluster, LiveWorld};
@@ -21,7 +23,10 @@ use elenchus_core::outcome::Cause;
 use elenchus_core::process::NodeId;
 use elenchus_core::system::System;
 use elenchus_core::threads::THREADS;
-use elenchus_host::docker::{DockerMachines, Image, Member, NodeContainer, Project, ServiceContainer};
+use elenchus_host::docker::{
+    ContainerRelay, DockerMachines, Image, Member, NodeContainer, Project, ServiceContainer,
+};
+use elenchus_host::local::outside::Outside;
 use elenchus_host::signals::Listening;
 use elenchus_nemeses::{FaultKind, FaultName};
 use elenchus_systems::described::description::Ready;
@@ -45,6 +50,14 @@ pub(super) struct Containers {
     nodes: Option<Nodes>,
     created: Created,
     listening: Option<Listening>,
+    /// The supervisor of the application, until that has it.
+    outside: Option<Outside>,
+}
+
+impl Containers {
+    pub fn beside(application: Outside) -> Containers {
+        Containers { outside: Some(application), ..Containers::default() }
+    }
 }
 
 /// What exists so far.
@@ -53,6 +66,12 @@ struct Created {
     /// Each container, with the file for its output, unless `machines` keeps that.
     outputs: Vec<(Member, PathBuf)>,
     machines: Option<Rc<DockerMachines>>,
+    /// What the compose file adds to the application, until that has it.
+    services: Services,
+    /// The machines of those services.
+    workers: Option<Rc<DockerMachines>>,
+    /// Only a rootless engine needs one.
+    relay: Option<ContainerRelay>,
     /// Held if no other trial of the file can run at the same time.
     turn: Option<Flock<File>>,
 }
@@ -92,6 +111,9 @@ impl RunningTestbed for Containers {
         }
         let system = DescribedSystem::from_description(description, placements).map_err(Failed::Setup)?;
         let system = system.with_membership_hosts(|instance| machines.host_beside(instance));
+        if let Some(ContainerRelay { relay, .. }) = &self.created.relay {
+            trial.use_relay(relay.clone())?;
+        }
         let described = Rc::new(trial.adopt(system)?);
         let system: Rc<dyn System> = described.clone();
         trial.record.assumptions = system.assumptions().lines;
@@ -104,13 +126,32 @@ impl RunningTestbed for Containers {
         let commands =
             CommandFaults::new(plan, described.clone(), trial.undo.clone()).map_err(Failed::Setup)?;
         cluster.define_faults(commands.with_places(places));
-        let connector: Rc<dyn Connector> = Rc::new(SystemConnector(system.clone()));
         let runtime = self.runtime.take().expect("it has started the containers");
+        let application = self.outside.take().map(|outside| {
+            let _inside = runtime.enter();
+            let services = std::mem::take(&mut self.created.services);
+            Application::new(trial, &described, cluster.clone(), outside, services)
+        });
+        let application = match application.transpose() {
+            Ok(application) => application,
+            Err(why) => {
+                // The project is yet to be removed.
+                self.runtime = Some(runtime);
+                return Err(Failed::Setup(why));
+            }
+        };
+        let connector: Rc<dyn Connector> = match &application {
+            Some(application) => application.connector(),
+            None => Rc::new(SystemConnector(system.clone())),
+        };
         let workload = trial.workload.clone();
         let world =
             LiveWorld::new(runtime, workload, connector.clone(), &plan.client_nodes(), plan.concurrency);
+        let world = self.world.insert(world);
+        application.iter().for_each(|application| application.attach(world));
+        trial.application = application;
         let nodes = Nodes { system, described: Some(described), connector, machines, cluster };
-        self.nodes.insert(nodes).start(trial, self.world.insert(world), stop)
+        self.nodes.insert(nodes).start(trial, world, stop)
     }
 
     fn live_world(&mut self) -> Option<&mut LiveWorld<AnyWorkload>> {
@@ -146,7 +187,12 @@ impl Created {
             .into_iter()
             .any(|it| plan.has_fault(it))
             || plan.has_fault(THREADS.parse::<FaultKind>()?)
-            || plan.stops_nodes();
+            || plan.stops_nodes()
+            // Any fault may be requested.
+            || plan.application.is_some();
+        if project.engine.is_rootless {
+            self.relay = Some(ContainerRelay::start(project, &containers, &launch::program()?).await?);
+        }
         let outputs = Vec::from_iter(containers.iter().map(|node| node.output.clone()));
         let machines =
             DockerMachines::new(project, containers, services, &launch::program()?, has_sidecars).await?;
@@ -161,10 +207,14 @@ impl Created {
                 trial.setup.line(&format!("{name}: cannot save its output: {why}"));
             }
         }
-        let (failures, distrust) = match &self.machines {
-            Some(machines) => (machines.save_logs().await, machines.failure().await),
-            None => (Vec::new(), None),
-        };
+        let mut failures = Vec::new();
+        let has_lost_relay = self.relay.as_ref().is_some_and(ContainerRelay::has_ended);
+        let mut distrust =
+            has_lost_relay.then_some("the clients' relay ended during the trial, so they could not connect");
+        for machines in self.machines.iter().chain(&self.workers) {
+            failures.extend(machines.save_logs().await);
+            distrust = distrust.or(machines.failure().await);
+        }
         failures.iter().for_each(|line| trial.setup.line(line));
         CollectedLogs::write(trial.folder, failures);
         for result in trial.undo.undo_all().await {
@@ -188,16 +238,17 @@ async fn open_image(project: &Project, name: &str) -> Result<Rc<Image>, Cause> {
 
 /// The image to which the trial upgrades its nodes, if it does.
 async fn new_image(plan: &TrialSpec, project: &Project) -> Result<Option<Rc<Image>>, Cause> {
-    let upgrade = plan.cluster.as_ref().and_then(|cluster| cluster.upgrade.as_ref());
-    match upgrade.and_then(|upgrade| upgrade.image.as_ref()) {
-        Some(name) if plan.has_upgrade() => open_image(project, name).await.map(Some),
-        _ => Ok(None),
+    match plan.new_image() {
+        Some(name) => open_image(project, name).await.map(Some),
+        None => Ok(None),
     }
 }
 
-/// The file for the output of an instance, or of another container.
+/// The file for the output of an instance, of a worker, or of another container.
 fn outputs(plan: &TrialSpec, folder: &Path) -> impl Fn(&NodeId) -> PathBuf + use<> {
-    let (instances, of_instance, directory) = (plan.instances(), output(folder), folder.join(DIRECTORY));
+    let instances = plan.instances_and_workers();
+    let of_instance = output(folder);
+    let directory = folder.join(DIRECTORY);
     move |name| {
         if instances.contains(name) { of_instance(name) } else { directory.join(format!("{name}.log")) }
     }

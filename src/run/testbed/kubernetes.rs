@@ -76,7 +76,7 @@ impl RunningTestbed for Pods {
         let limit = description.start_limit();
         let connected = tasks.block_on(&runtime, async {
             tokio::select! {
-                connected = tokio::time::timeout(limit, self.connect(trial, &description)) => Some(connected),
+                connected = tokio::time::timeout(limit, self.connect(trial, &mut description)) => Some(connected),
                 () = &mut stop => None,
             }
         });
@@ -105,7 +105,8 @@ impl RunningTestbed for Pods {
         let plan = &trial.plan;
         let cluster = LiveCluster::new(plan, system.clone(), machines.clone(), trial.folder, output);
         let cluster = cluster.map_err(Failed::Setup)?.with_proxy(trial.proxy.clone());
-        let cluster = Rc::new(cluster.with_restarts(plan.instances()));
+        let cluster =
+            Rc::new(cluster.with_commands_of(Some(described.clone())).with_restarts(plan.instances()));
         let commands =
             CommandFaults::new(plan, described.clone(), trial.undo.clone()).map_err(Failed::Setup)?;
         let places = servers.into_iter().map(|(instance, server)| (instance.node(), Place::Pod(server)));
@@ -137,6 +138,13 @@ impl RunningTestbed for Pods {
             unhealed.extend(world.block_on(trial.undo.undo_all()).into_iter().filter_map(Result::err));
             world.block_on(async { tokio::time::sleep(LOG_DELAY).await });
         }
+        if let (Some(image), upgraded @ [_, ..]) = (trial.plan.new_image(), &machines.upgraded()[..]) {
+            message!(
+                "warning: {} keep the image {image}; set it in their StatefulSet too, or a deleted pod returns with \
+                 the old one",
+                upgraded.join(", ")
+            );
+        }
         let log_errors = machines.log_errors();
         log_errors.iter().for_each(|line| trial.setup.line(line));
         CollectedLogs::write(trial.folder, log_errors);
@@ -152,16 +160,21 @@ impl RunningTestbed for Pods {
 }
 
 impl Pods {
-    /// Starts the sidecars. Returns the container of each instance.
+    /// Starts the sidecars. Returns the container of each instance. The description gets the pods' grace period.
     async fn connect(
         &mut self,
         trial: &mut Trial<'_>,
-        description: &ClusterDescription,
+        description: &mut ClusterDescription,
     ) -> Result<(Rc<PodMachines>, Vec<(NodeId, PodContainer)>), Cause> {
         let settings =
-            description.kubernetes.as_ref().ok_or("the campaign has no [cluster.kubernetes] section")?;
+            &description.kubernetes.clone().ok_or("the campaign has no [cluster.kubernetes] section")?;
         let pods = planned_pods(trial, settings).await?;
         kubernetes::check_pods(settings, &pods, std::slice::from_ref(&trial.plan)).await?;
+        let grace_period = pods.iter().filter_map(|it| it.pod.grace_period()).max();
+        // The plan's copy decides how long a fault may take.
+        for description in trial.plan.cluster.iter_mut().chain([description]) {
+            description.stop_timeout = description.stop_timeout.or(grace_period.map(Span));
+        }
         // Standard error, so that standard output is valid JSON with `--json`.
         if launch::previous_isolation().is_none() {
             let Kubernetes { context, namespace, selected, .. } = settings;
@@ -178,11 +191,13 @@ impl Pods {
             sidecars: kubernetes::sidecars(settings, std::slice::from_ref(&trial.plan)),
             lease: settings.lease(),
             skips_back_off: settings.skip_back_off,
+            new_image: trial.plan.new_image().map(str::to_owned),
             since: trial.record.began.clone(),
             announce: |line| message!("elenchus: {line}"),
         };
         let machines = Rc::new(PodMachines::new(settings, pods.into_iter().map(node).collect()));
         self.machines.insert(machines.clone()).connect(|line| trial.setup.line(line)).await?;
+        machines.pull_new_image(|line| trial.setup.line(line)).await?;
         Ok((machines, servers))
     }
 }

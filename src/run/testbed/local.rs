@@ -6,7 +6,7 @@ use crate::files::file;
 use crate::plan::TrialSpec;
 use crate::run::Failed;
 use crate::run::any_workload::AnyWorkload;
-use crate::run::application::Application;
+use crate::run::application::{Application, Services};
 use crate::run::context::{Isolation, Trial};
 use crate::run::interrupt::{Stop, announce};
 use crate::run::live::{LiveCluster, LiveWorld, local_disks};
@@ -102,7 +102,7 @@ impl RunningTestbed for Local {
         let cluster = Rc::new(cluster.with_proxy(trial.proxy.clone()));
         let application = described.as_ref().zip(outside).map(|(system, outside)| {
             let _inside = runtime.enter();
-            Application::new(trial, system, cluster.clone(), outside)
+            Application::new(trial, system, cluster.clone(), outside, Services::default())
         });
         let application = application.transpose().map_err(Failed::Setup)?;
         let connector: Rc<dyn Connector> = match &application {
@@ -137,9 +137,6 @@ impl RunningTestbed for Local {
 
     fn collect(&mut self, trial: &mut Trial<'_>, completed: bool) -> Result<(), Failed> {
         if let (Some(nodes), Some(world)) = (&self.nodes, &mut self.world) {
-            if let Some(application) = &trial.application {
-                world.block_on(application.stop());
-            }
             nodes.stop(trial, world, completed);
             if let Some(logs) = &mut self.logs {
                 logs.optional = nodes.cluster.assertion_files();

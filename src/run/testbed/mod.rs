@@ -23,6 +23,7 @@ use super::site::MakeSystem;
 use crate::plan::Testbed;
 use elenchus_core::world::World;
 use elenchus_host::local::LocalTestbed;
+use elenchus_host::local::outside::Outside;
 use elenchus_host::signals::Listening;
 use std::fmt::Display;
 use tokio::runtime::Runtime;
@@ -68,6 +69,8 @@ pub enum TestbedChoice {
     Ssh,
     /// The containers of the compose file or of the images that the plan's cluster names.
     Compose,
+    /// The same, beside the processes of an application.
+    ComposeWithApplication(Outside),
     /// The pods that the plan's cluster selects.
     Kubernetes,
     /// Simulated nodes and time.
@@ -100,6 +103,7 @@ impl TestbedChoice {
             TestbedChoice::External => Box::new(external::External::default()),
             TestbedChoice::Ssh => Box::new(ssh::Ssh::default()),
             TestbedChoice::Compose => Box::new(compose::Containers::default()),
+            TestbedChoice::ComposeWithApplication(outside) => Box::new(compose::Containers::beside(outside)),
             TestbedChoice::Kubernetes => Box::new(kubernetes::Pods::default()),
             TestbedChoice::Simulated { traced } => Box::new(simulated::Simulated::new(traced)),
         }

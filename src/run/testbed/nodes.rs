@@ -81,7 +81,10 @@ impl Nodes {
 
     /// Heals all faults and stops the nodes; with `--leave-running` only after Ctrl-C, if the trial was completed.
     pub fn stop(&self, trial: &mut Trial<'_>, world: &mut LiveWorld<AnyWorkload>, completed: bool) {
-        let Trial { plan, setup, folder, .. } = trial;
+        let Trial { plan, setup, folder, application, .. } = trial;
+        if let Some(application) = application {
+            world.block_on(application.stop());
+        }
         for error in world.heal_all() {
             setup.line(&format!("healing: {error}"));
         }

@@ -30,7 +30,8 @@ impl Source {
     ) -> Result<Option<Adapted>, CampaignError> {
         let of_file = self.keys_of_file(variant);
         let has_own_command = fields::APPLICATION_COMMAND.is_set(table);
-        add_flags(table, selection)?;
+        self.add_services(table, selection);
+        add_flags(table, selection, &self.composed.workers)?;
         if !selection.is_up && !fields::APPLICATION_COMMAND.is_set(table) {
             return Ok(None);
         }
@@ -77,6 +78,24 @@ impl Source {
         }))
     }
 
+    /// Adds the workers and the variables from a compose file, unless the user has others of those names.
+    fn add_services(&self, table: &mut Table, selection: &Selection) {
+        for name in &self.composed.workers {
+            let key = format!("application.worker.{name}");
+            if layers::get(table, &key).is_none() {
+                layers::set(table, &key, layers::from_json(&json!({})));
+            }
+        }
+        for (name, service) in &self.composed.urls {
+            let key = format!("application.env.{name}");
+            let is_in_file =
+                layers::get(table, &key).is_some_and(|value| self.is_in_file(value.span().start));
+            if !is_in_file && !selection.set_keys().contains(&key) {
+                layers::set(table, &key, layers::from_json(&json!({ "service": service })));
+            }
+        }
+    }
+
     /// The top-level keys of the user's file, with those of its chosen variant.
     fn keys_of_file(&self, variant: &ChosenVariant<'_>) -> Vec<String> {
         let file = if self.entry.is_some() { &self.overlay } else { &self.base };
@@ -85,7 +104,7 @@ impl Source {
     }
 }
 
-fn add_flags(table: &mut Table, selection: &Selection) -> Result<(), CampaignError> {
+fn add_flags(table: &mut Table, selection: &Selection, services: &[String]) -> Result<(), CampaignError> {
     if !selection.command.is_empty() {
         fields::APPLICATION_COMMAND.set(table, selection.command.clone());
     }
@@ -96,6 +115,10 @@ fn add_flags(table: &mut Table, selection: &Selection) -> Result<(), CampaignErr
             "--worker: a worker needs a command to test it: add `-- COMMAND`".into(),
         ));
     }
+    let is_taken = |key: &str| {
+        let is_service = services.iter().any(|name| key.rsplit('.').next() == Some(name));
+        is_service || layers::get(table, &format!("{key}.command")).is_some()
+    };
     let keys = (1..).map(|number| {
         if number == 1 {
             "application.worker.worker".into()
@@ -103,13 +126,9 @@ fn add_flags(table: &mut Table, selection: &Selection) -> Result<(), CampaignErr
             format!("application.worker.worker-{number}")
         }
     });
-    let free = Vec::from_iter(
-        keys.map(|key| key + ".command")
-            .filter(|key| layers::get(table, key).is_none())
-            .take(selection.workers.len()),
-    );
+    let free = Vec::from_iter(keys.filter(|key| !is_taken(key)).take(selection.workers.len()));
     for (key, command) in free.iter().zip(&selection.workers) {
-        layers::set(table, key, layers::string(command));
+        layers::set(table, &format!("{key}.command"), layers::string(command));
     }
     Ok(())
 }

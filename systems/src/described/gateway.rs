@@ -14,7 +14,7 @@ use elenchus_host::redirect::Redirects;
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 
-/// A loopback port on the user's network for every port of every node. Each process of an application has its own, which
+/// A port on the user's network for every port of every node. Each process of an application has its own, which
 /// tells its calls apart.
 pub struct Gateway {
     pub nodes: Vec<exec::Node>,
@@ -44,13 +44,20 @@ impl Gateway {
 }
 
 impl DescribedSystem {
-    /// Forwards ports of the `user`'s network to these nodes, for the process `caller`.
+    /// The same cluster for an application, which opens no client. Its probes use the proxy's relay, if that has one.
+    #[doc(hidden)]
+    pub fn with_relay_of(mut self, proxy: &ConnectionProxy) -> DescribedSystem {
+        self.dialer.clone_from(&proxy.dialer);
+        self
+    }
+
+    /// Forwards ports at this address of the `user`'s network to these nodes, for the process `caller`.
     #[doc(hidden)]
     pub fn open_gateway(
         &self,
         nodes: &[NodeId],
         proxy: &ConnectionProxy,
-        user: &Network,
+        (user, ip): (&Network, Ipv4Addr),
         caller: &str,
         faults: &CallFaults,
     ) -> Result<Gateway, Cause> {
@@ -61,25 +68,20 @@ impl DescribedSystem {
         for (instance, variables) in self.nodes.iter().zip(&mut variables) {
             let node = self.description.node_of(instance);
             let caller = Caller { name: caller.into(), node, log: calls.clone(), faults: faults.clone() };
-            let entrance =
-                Entrance { network: Some(user.clone()), ip: Ipv4Addr::LOCALHOST, caller: Some(caller) };
+            let entrance = Entrance { network: Some(user.clone()), ip, caller: Some(caller) };
             for port in variables.ports.values_mut() {
                 let address = format!("{}:{port}", variables.ip);
                 let route = proxy.forward(&self.target_of(instance), &address, entrance.clone(), None)?;
                 *port = route.address().port();
-                redirects.add(&address, *port);
+                redirects.add_to(&address, route.address());
                 routes.push(route);
             }
-            variables.ip = Ipv4Addr::LOCALHOST.to_string();
+            variables.ip = ip.to_string();
         }
         let reachable = |node: &NodeId| {
             let is_on_node = |it: &&NodeVariables| self.description.node_of(&NodeId::new(&it.node)) == *node;
             let instances = Vec::from_iter(variables.iter().filter(is_on_node));
-            exec::Node {
-                name: node.to_string(),
-                ip: Ipv4Addr::LOCALHOST.to_string(),
-                addresses: addresses(&instances),
-            }
+            exec::Node { name: node.to_string(), ip: ip.to_string(), addresses: addresses(&instances) }
         };
         let nodes = nodes.iter().map(reachable).collect();
         Ok(Gateway { nodes, redirects, description: self.description.clone(), variables, routes, calls })

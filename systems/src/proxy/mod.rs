@@ -123,7 +123,10 @@ impl ConnectionProxy {
         entrance: Entrance,
         source: Option<&Network>,
     ) -> Result<Forwarded, Cause> {
-        let access = source.map_or_else(Access::default, |network| Access::inside(network, target));
+        let access = match source {
+            Some(network) => Access::inside(network, target),
+            None => Access::to(target, &self.dialer),
+        };
         self.start_route(target, address, access, self.faults_of(target), entrance).map(Forwarded)
     }
 

@@ -191,3 +191,20 @@ fn gate_only_the_defects_of_a_service_are_found_in_its_containers() {
     releases.in_image(&[]).expect_refusal(&format!("--upgrade-to {}", releases.old), "are the same image");
     releases.in_image(&[]).expect_refusal("--upgrade-to test-elenchus-absent:1", "docker pull");
 }
+
+#[test]
+#[ignore = "slow: the full suite runs it, also on rootless Podman"]
+fn full_only_also_rootless_a_correct_service_passes_and_a_bad_upgrade_fails() {
+    let Some(releases) = Releases::make("rootless") else { return };
+    let passes = || {
+        let case = releases.in_image(&[(1, 3, "partition.cut = 'n1|n3'"), (1, 1, "kill.nodes = 'n2'")]);
+        case.expect("", 0).expect("linearizability", "valid");
+        assert_hits(&case.campaign.trial(), &["partition", "kill"]);
+    };
+    let fails = || {
+        let case = releases.in_compose_file(&[(1, 1, "upgrade = { nodes = 'all', mode = 'at-once' }")]);
+        let flags = format!("--upgrade-to {} --set cluster.compose.env.DEFECT=old-entries", releases.new);
+        case.expect(&flags, 1).expect("linearizability", "invalid");
+    };
+    all_at_once(&[&passes, &fails]);
+}

@@ -2,6 +2,7 @@
 //!
 //! `tests/docker.sh run COMMAND…` gives these tests a private engine.
 
+mod application;
 mod data;
 mod known;
 mod own_image;

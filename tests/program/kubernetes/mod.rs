@@ -8,6 +8,7 @@ use crate::common::verdicts::Verdicts;
 use crate::common::{Store, events, is_here, json, program, proofs, text};
 use serde_json::Value;
 use std::fs;
+use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
@@ -234,6 +235,43 @@ fn full_only_a_redis_that_saves_on_shutdown_loses_writes_in_a_kill_but_not_in_a_
     db.succeeds("redis-0", "redis", "kill 1");
     assert_eq!(trial.wait().unwrap().code(), Some(1));
     assert!(events(&db.store.latest()).iter().any(|event| event["f"] == "exit"));
+}
+
+#[test]
+#[ignore = "starts Kubernetes"]
+fn full_only_stops_and_upgrades_keep_the_data_unless_the_new_image_forgets_it() {
+    let Some(db) = Namespace::redis() else { return };
+    let with = |fault: &str| {
+        let fault = format!("{{ at = '3s', for = '1s', fault = {{ {fault} = {{ nodes = 'all' }} }} }}");
+        db.write(&redis(&format!(
+            "workload = 'set'\ntime-limit = '20s'\non-crash = 'fail'\nschedule = [{fault}]"
+        )));
+    };
+    let image = || db.kubectl("get pod redis-0 -o jsonpath={.spec.containers[0].image}");
+    with("stop");
+    db.run("test campaign.toml --store .", 0);
+    let stops = proofs(&db.store.latest(), "stop");
+    assert!(stops.iter().any(|(proof, hit)| *hit && proof.contains("exited with code 0")), "{stops:?}");
+
+    with("upgrade");
+    let printed = db.run("test campaign.toml --store . --upgrade-to localhost/absent:1", 255);
+    assert!(printed.contains("cannot upgrade redis-0 to localhost/absent:1"), "{printed}");
+    assert_eq!(image(), "localhost/redis:1");
+    db.cluster.image("localhost/redis:2", &["redis-server", "redis-cli"]);
+    let printed = db.run("test campaign.toml --store . --upgrade-to localhost/redis:2", 0);
+    assert!(printed.contains("set it in their StatefulSet too"), "{printed}");
+    assert_eq!(image(), "localhost/redis:2");
+    let printed = db.run("test campaign.toml --store . --upgrade-to localhost/redis:2", 254);
+    assert!(printed.contains("already has the image"), "{printed}");
+
+    let forgetful = db.store.0.join("redis-server");
+    fs::write(&forgetful, "#!/bin/sh\nexec /usr/bin/old-redis \"$@\" --dbfilename new.rdb\n").unwrap();
+    fs::set_permissions(&forgetful, fs::Permissions::from_mode(0o755)).unwrap();
+    let old = db.store.0.join("old-redis");
+    succeed(Command::new("sh").args(["-c", "cp \"$(command -v redis-server)\" \"$0\""]).arg(&old));
+    db.cluster.image("localhost/redis:3", &[forgetful.to_str().unwrap(), old.to_str().unwrap()]);
+    db.run("test campaign.toml --store . --upgrade-to localhost/redis:3", 1);
+    Verdicts::of(&db.store.latest()).expect_anomaly("set-full", "lost");
 }
 
 #[test]

@@ -6,6 +6,7 @@
 //! millisecond. Layouts follow `linux/netlink.h`, `linux/rtnetlink.h`, `linux/if_link.h` and
 //! `linux/netfilter/nf_tables.h`. Deliberately absent: all messages that a trial does not send.
 
+pub mod nat;
 pub mod qdisc;
 pub mod queue;
 pub mod reset;

@@ -42,7 +42,7 @@ impl Table {
         ports.iter().flat_map(|port| SOURCE_AND_DESTINATION.map(|offset| rule(*port, offset))).collect()
     }
 
-    fn rule(&self, chain: &str, fill: impl FnOnce(Message) -> Message) -> Message {
+    pub(super) fn rule(&self, chain: &str, fill: impl FnOnce(Message) -> Message) -> Message {
         self.filter(NEW_RULE, ACK | CREATE | APPEND)
             .text(RULE_TABLE, &self.name)
             .text(RULE_CHAIN, chain)
@@ -76,7 +76,7 @@ fn match_resets(message: Message, source: IpAddr) -> Message {
 }
 
 /// Matches the port at this offset of the TCP header.
-fn match_port(message: Message, offset: u32, port: u16) -> Message {
+pub(super) fn match_port(message: Message, offset: u32, port: u16) -> Message {
     const EQUAL: u32 = 0;
     let message = expression(message, "payload", |m| {
         m.network(1, REGISTER_1).network(2, TRANSPORT_HEADER).network(3, offset).network(4, 2)

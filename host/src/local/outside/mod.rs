@@ -11,9 +11,14 @@
 //! ```
 
 #[cfg(target_os = "linux")]
+mod alone;
+#[cfg(target_os = "linux")]
 pub(super) mod assistant;
 #[cfg(target_os = "linux")]
 pub(super) mod tree;
+
+#[cfg(target_os = "linux")]
+pub use alone::supervise;
 
 use super::handle::SupervisorSocket;
 use super::network::Network;
@@ -33,4 +38,14 @@ impl std::fmt::Debug for Outside {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("Outside")
     }
+}
+
+/// Supervising processes needs Linux.
+#[cfg(not(target_os = "linux"))]
+pub fn supervise<T>(
+    _names: &[elenchus_core::process::NodeId],
+    _folder: &std::path::Path,
+    _body: impl FnOnce(Outside) -> T,
+) -> Result<T, super::HostError> {
+    Err(super::HostError::Unsupported)
 }

@@ -54,6 +54,10 @@ impl Upgrades for LiveCluster {
         self.described.as_ref()?.release(instance)
     }
 
+    fn announce(&self, instance: &NodeId, release: Release) {
+        self.machines.containers().inspect(|containers| containers.announce(instance, release));
+    }
+
     fn install(&self, instance: &NodeId, release: Release) {
         self.described.iter().for_each(|system| system.set_release(instance, release));
         self.machines.containers().inspect(|containers| containers.install(instance, release));

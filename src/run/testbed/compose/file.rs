@@ -17,6 +17,7 @@ use elenchus_host::docker::{
     entries, text,
 };
 use elenchus_host::lock::lock;
+use elenchus_host::sidecar::relay::Relay;
 use elenchus_systems::antithesis;
 use elenchus_systems::described::Placement;
 use elenchus_systems::described::description::{ClusterDescription, Compose};
@@ -46,11 +47,11 @@ const OVERRIDES: [(&str, &str); 6] = [
 ];
 
 /// What is known about the nodes of a file before they start.
-struct FileNodes<'t> {
-    plan: &'t TrialSpec,
+pub(super) struct FileNodes<'t> {
+    pub plan: &'t TrialSpec,
     description: &'t ClusterDescription,
-    model: &'t Model,
-    project: &'t Project,
+    pub model: &'t Model,
+    pub project: &'t Project,
     new_image: Option<Rc<Image>>,
 }
 
@@ -71,6 +72,10 @@ impl Created {
             let (count, engine) = (trial.plan.nodes.len(), project.engine.product());
             // Standard error, so that standard output is valid JSON with `--json`.
             message!("containers: {count} on {engine}, by {}", program.words.join(" "));
+            let workers = Vec::from_iter(trial.plan.worker_services().iter().map(NodeId::to_string));
+            if !workers.is_empty() {
+                message!("workers: {}, of the compose file", workers.join(", "));
+            }
         }
         self.await_turn(trial, &compose, &model, &project.engine).await?;
 
@@ -94,8 +99,11 @@ impl Created {
         self.outputs = members.iter().map(|member| (member.clone(), output_of(member))).collect();
         keep(&compose, &model, &project::record(&project, &members).await?, folder)?;
 
-        let names: Vec<String> = plan.nodes.iter().map(NodeId::to_string).collect();
+        let worker_names = plan.worker_services();
+        let names: Vec<String> = plan.nodes.iter().chain(&worker_names).map(NodeId::to_string).collect();
         let addresses = project.fix_addresses(&members, &names).await?;
+        let workers = members.extract_if(.., |member| worker_names.contains(&NodeId::new(&member.name)));
+        let workers = Vec::from_iter(workers.map(|member| (member.clone(), output_of(&member))));
         let new_image = new_image(plan, &project).await?;
         let nodes = FileNodes { plan, description, model: &model, project: &project, new_image };
         let mut containers = Vec::new();
@@ -138,7 +146,14 @@ impl Created {
         let placements = containers.iter().map(placement).collect();
         let places = containers.iter().map(|node| (node.instance.node(), place(&node.container))).collect();
         let machines = self.attach(plan, &project, containers, services).await?;
-        start(&program, &goals, description.start_limit(), setup).await?;
+        let is_started = |service: &Service<'_>| !Model::is_worker(*service, &worker_names);
+        let started = Vec::from_iter(model.services().filter(is_started).map(|service| service.name));
+        let only = if workers.is_empty() { &[] } else { &started[..] };
+        let relay = self.relay.as_ref().map(|it| &it.relay);
+        start(&program, only, (&goals, relay), description.start_limit(), setup).await?;
+        self.outputs.retain(|(member, _)| !worker_names.contains(&NodeId::new(&member.name)));
+        self.services = nodes.services(workers, &addresses).await?;
+        self.workers.clone_from(&self.services.machines);
         let mut restarted = machines.take_over().await?;
         if project.engine.is_podman {
             restarted = with_restart_policy(plan, &model);
@@ -211,7 +226,7 @@ impl FileNodes<'_> {
         Ok(node)
     }
 
-    async fn recipe(&self, service: Service<'_>, container: &Container) -> Result<Recipe, Cause> {
+    pub(super) async fn recipe(&self, service: Service<'_>, container: &Container) -> Result<Recipe, Cause> {
         let about = container.inspect().await?;
         let overridden = OVERRIDES.iter().filter(|(key, _)| !service.keys[key].is_null());
         let variables = entries(&service.keys["environment"]).map(|(name, _)| name.clone());
@@ -279,7 +294,8 @@ fn added_keys(plan: &TrialSpec, engine: &Engine, service: Service<'_>) -> Value 
         keys["volumes"] = json!([ASSERTIONS_VOLUME]);
     }
     // Podman cannot switch a restart policy off once the cluster is up.
-    if engine.is_podman && has_only_nodes(plan, service) {
+    let is_taken_over = engine.is_podman && has_only_nodes(plan, service);
+    if is_taken_over || Model::is_worker(service, &plan.worker_services()) {
         keys["restart"] = "no".into();
     }
     keys
@@ -291,19 +307,22 @@ fn with_restart_policy(plan: &TrialSpec, model: &Model) -> Vec<NodeId> {
     plan.instances().into_iter().filter(|instance| model.service_of(instance).is_ok_and(has_policy)).collect()
 }
 
-/// Starts the containers in the order of their dependencies, and waits until they have reached their goals.
+/// Starts the containers in the order of their dependencies, and waits until they have reached their goals. `only`
+/// names the services, unless all start.
 async fn start(
     program: &Program<'_>,
-    goals: &[Goal<'_>],
+    only: &[&str],
+    (goals, relay): (&[Goal<'_>], Option<&Relay>),
     limit: Duration,
     setup: &mut SetupLog,
 ) -> Result<(), Cause> {
     setup.line("starting the containers with Compose");
     // While Compose waits for a dependency, only the containers can say what is wrong.
     let awaited = RefCell::new(String::new());
-    let up = program.run(&["up", "--detach", "--no-recreate"]);
+    let arguments = [&["up", "--detach", "--no-recreate"], only].concat();
+    let up = program.run(&arguments);
     let up = up.map_err(|why| Cause::from(format!("{why}{}", awaited.borrow())));
-    let reached = startup::reach(goals, |line| {
+    let reached = startup::reach(goals, relay, |line| {
         setup.line(line);
         awaited.replace(format!("\nlast seen: {line}"));
     });

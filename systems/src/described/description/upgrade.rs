@@ -61,14 +61,14 @@ impl ClusterDescription {
 
     /// An error has the key of the table, and what is wrong with it.
     fn check_new_image(&self, upgrade: &Upgrade, upgraded: &[NodeId]) -> Result<(), (&'static str, String)> {
-        let is_in_docker = self.has_images() || self.compose.is_some();
+        let is_orchestrated = self.compose.is_some() || self.kubernetes.is_some();
         let Some(image) = &upgrade.image else {
-            let needs_image = self.compose.is_some() || is_in_docker && upgrade.binary.is_some();
+            let needs_image = is_orchestrated || self.has_images() && upgrade.binary.is_some();
             let what = "the nodes are containers, so pass their new image to --upgrade-to, or set `image`";
             return if needs_image { Err(("", what.into())) } else { Ok(()) };
         };
         check_image_name(image).map_err(|why| (".image", why.into()))?;
-        if !is_in_docker {
+        if !is_orchestrated && !self.has_images() {
             return Err((
                 ".image",
                 "the nodes are not containers: add --image, or set `binary` instead".into(),
@@ -101,8 +101,9 @@ impl ClusterDescription {
             return Err(invalid(".version", "add the command that prints a node's version".into()));
         }
         let everything = serde_json::json!(self).to_string();
-        // With a compose file, the verdict lists the pairs as unused.
-        let pairs = if self.compose.is_some() { &[] } else { &upgrade.replace[..] };
+        // With a compose file or pods, the verdict lists the pairs as unused.
+        let pairs =
+            if self.compose.is_some() || self.kubernetes.is_some() { &[] } else { &upgrade.replace[..] };
         for (old, _) in pairs {
             // One occurrence is in the pair itself.
             if everything.matches(&serde_json::json!(old).to_string()).count() < 2 {

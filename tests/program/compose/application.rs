@@ -1,0 +1,113 @@
+//! A command as the workload, with the application and its database in the compose file of `examples/your-tests`.
+
+use super::{Campaign, Images, docker, image};
+use crate::common::live::turn;
+use crate::common::parallel::all_at_once;
+use crate::common::verdicts::Verdicts;
+use crate::common::{events, is_here};
+use std::fs;
+use std::process::Command;
+
+const EXAMPLES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/examples");
+/// The example's way to take a job that may be lost, and the one that leaves it in the queue.
+const UNSAFE: &str = "LPOP jobs";
+const SAFE: &str = "LINDEX jobs 0";
+
+/// The image of both services.
+struct Receipts {
+    name: String,
+    _engine: Images,
+}
+
+impl Receipts {
+    /// `None` without an engine or Redis.
+    fn make(test: &str) -> Option<Receipts> {
+        let engine = Images::make()?;
+        is_here("redis-server").then_some(())?;
+        let name = image(test);
+        let programs = ["redis-server", "redis-cli", "sh", "grep", "head", "sleep"];
+        let made =
+            Command::new(format!("{EXAMPLES}/compose/image.sh")).arg(&name).args(programs).output().unwrap();
+        assert!(made.status.success(), "{made:?}");
+        Some(Receipts { name, _engine: engine })
+    }
+
+    /// The example's files, with a campaign that ends with this text.
+    fn campaign(&self, take: &str, rest: &str) -> Campaign {
+        let image = &self.name;
+        let campaign = Campaign::new(&format!(
+            "system = 'redis'\n[cluster.compose]\nfile = 'compose.yaml'\nenv = {{ IMAGE = '{image}', TAKE = '{take}' }}\n{rest}"
+        ));
+        for file in ["compose.yaml", "worker.sh", "test.sh"] {
+            fs::copy(format!("{EXAMPLES}/your-tests/compose/{file}"), campaign.0.0.join(file)).unwrap();
+        }
+        campaign
+    }
+
+    /// Runs the example's test with a fault at a call of the worker, and checks that nothing is left.
+    #[track_caller]
+    fn with_fault(&self, take: &str, (action, place): (&str, &str), code: i32) -> Verdicts {
+        let fault = format!("{{ action = '{action}', caller = 'worker', {place} }}");
+        let campaign = self.campaign(take, &format!("[application]\ncall-faults = [{fault}]"));
+        expect(&campaign, "-- ./test.sh", code);
+        assert!(
+            events(&campaign.trial()).iter().any(|event| event["f"] == "call-fault"),
+            "{action} has not hit"
+        );
+        Verdicts::of(&campaign.trial())
+    }
+}
+
+impl Drop for Receipts {
+    fn drop(&mut self) {
+        docker(&["rmi", &self.name]);
+    }
+}
+
+#[track_caller]
+fn expect(campaign: &Campaign, flags: &str, code: i32) {
+    let _turn = turn();
+    let (ended, said) = campaign.0.run(&format!("test campaign.toml --store . {flags}"));
+    assert_eq!(ended, Some(code), "{said}");
+    assert_eq!(campaign.objects(), "");
+}
+
+#[test]
+#[ignore = "slow: the gate runs it, also on Podman"]
+fn gate_only_on_each_engine_a_service_that_loses_a_job_fails_and_one_that_keeps_it_passes() {
+    let Some(receipts) = Receipts::make("receipts") else { return };
+    let loses_it = || {
+        _ = receipts
+            .with_fault(UNSAFE, ("lose-reply", "call = 'LPOP jobs', reply = 'value'"), 1)
+            .expect("command", "invalid")
+    };
+    let survives_a_kill = || {
+        _ = receipts
+            .with_fault(SAFE, ("kill-caller", "call = 'LINDEX jobs', reply = 'value'"), 0)
+            .expect("command", "valid")
+    };
+    let survives_a_restart =
+        || _ = receipts.with_fault(SAFE, ("restart", "call = 'SET receipt:#'"), 0).expect("command", "valid");
+    all_at_once(&[&loses_it, &survives_a_kill, &survives_a_restart]);
+}
+
+#[test]
+#[ignore = "slow: the gate runs it"]
+fn gate_only_a_fixture_gets_the_services_and_a_job_that_needs_a_worker_is_refused() {
+    let Some(receipts) = Receipts::make("fixture") else { return };
+    let campaign = receipts.campaign(SAFE, "");
+    let script =
+        "set -e; elenchus fault kill worker; if ./test.sh; then exit 1; fi; elenchus fault heal; ./test.sh";
+    fs::write(campaign.0.0.join("faults.sh"), script).unwrap();
+    let turn = turn();
+    let (ended, said) = campaign.0.run("up campaign.toml --store . -- sh faults.sh");
+    drop(turn);
+    assert_eq!(ended, Some(0), "{said}");
+
+    let file = campaign.0.0.join("compose.yaml");
+    let seed =
+        format!("  seed: {{ image: '{}', command: 'true', depends_on: [worker] }}\n  worker:", receipts.name);
+    fs::write(&file, fs::read_to_string(&file).unwrap().replace("  worker:", &seed)).unwrap();
+    let (ended, said) = campaign.0.run("test campaign.toml --store . -- ./test.sh");
+    assert!(ended == Some(254) && said.contains("seed depends on the worker worker"), "{said}");
+}
