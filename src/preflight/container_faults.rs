@@ -112,7 +112,6 @@ async fn check_limits(engine: Engine) -> Result<(), Cause> {
 async fn probe_disks(engine: Engine) -> Result<(), Cause> {
     let project = Project { engine, name: project::fresh_name() };
     let probed = project.probe_disks(&launch::program()?).await;
-    project.remove().await?;
     probed.map_err(|why| {
         format!(
             "`power`, `disk` and `crash-point` need a sidecar with /dev/fuse, CAP_SYS_ADMIN and the host's PID \

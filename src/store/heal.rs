@@ -96,7 +96,8 @@ pub(crate) fn heal_trial(folder: &Path) -> Result<Option<String>, String> {
     }
     if killed.is_some() || !done.is_empty() || failed.is_some() {
         let had_data = folder.join(file::DATA).exists() && remove(folder, Part::Data).is_ok();
-        done.splice(..0, killed.map(|killed| healed(&killed, had_data, has_hosts)));
+        let has_done_more = !done.is_empty();
+        done.splice(..0, killed.map(|killed| healed(&killed, had_data, has_done_more)));
     }
     if let Some(why) = failed {
         return Err(format!(
@@ -125,9 +126,9 @@ fn run_commands(folder: &Path, journal: &UndoJournal) -> Result<String, String> 
 }
 
 /// Describes what was done.
-fn healed(killed: &[i32], had_data: bool, has_hosts: bool) -> String {
+fn healed(killed: &[i32], had_data: bool, has_done_more: bool) -> String {
     match (killed, had_data) {
-        ([], false) if has_hosts => "healed".into(),
+        ([], false) if has_done_more => "healed".into(),
         ([], false) => "healed; nothing had been left behind".into(),
         ([], true) => "healed; removed the nodes' data".into(),
         (killed, _) => format!("healed; killed these processes: {killed:?}"),

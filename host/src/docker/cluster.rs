@@ -131,6 +131,7 @@ impl Cluster {
         Ok(match action {
             NodeAction::Kill => NodeEffect::Processes(processes(self.kill(node, &mut limit, true).await?)),
             NodeAction::PowerOff(_) => {
+                self.ask_disks(Request::CheckUse(instance.clone())).await?;
                 let has_killed = self.kill(node, &mut limit, false).await?;
                 let lost = self.ask_disks(Request::Act(instance, action)).await?.lost()?;
                 NodeEffect::Lost { bytes: lost.bytes, files: lost.files, processes: processes(has_killed) }

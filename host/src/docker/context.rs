@@ -12,14 +12,29 @@ const DEFAULT_HOST: &str = "unix:///var/run/docker.sock";
 /// Its address, in the form of `DOCKER_HOST`. That variable comes first, then `DOCKER_CONTEXT`, and then the context
 /// that `docker context use` has chosen.
 pub fn selected_host() -> Result<String, Cause> {
-    let variable = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
-    if let Some(host) = variable("DOCKER_HOST") {
-        return Ok(host);
+    match variable("DOCKER_HOST") {
+        Some(host) => Ok(host),
+        None => host_of(&selected_context().unwrap_or_default(), &configuration()),
     }
+}
+
+/// The context that chooses the engine, unless that is the default one.
+pub(super) fn selected_context() -> Option<String> {
+    if variable("DOCKER_HOST").is_some() {
+        return None;
+    }
+    let context = variable("DOCKER_CONTEXT").unwrap_or_else(|| current_context(&configuration()));
+    Some(context).filter(|name| !name.is_empty() && name != DEFAULT_CONTEXT)
+}
+
+fn variable(name: &str) -> Option<String> {
+    std::env::var(name).ok().filter(|value| !value.is_empty())
+}
+
+/// The directory with the settings of the `docker` command.
+fn configuration() -> PathBuf {
     let in_home = || std::env::home_dir().unwrap_or_default().join(".docker");
-    let directory = variable("DOCKER_CONFIG").map_or_else(in_home, PathBuf::from);
-    let context = variable("DOCKER_CONTEXT").unwrap_or_else(|| current_context(&directory));
-    host_of(&context, &directory)
+    variable("DOCKER_CONFIG").map_or_else(in_home, PathBuf::from)
 }
 
 /// `docker` also ignores a file that it cannot read.

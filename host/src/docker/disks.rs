@@ -63,8 +63,13 @@ impl DiskSidecar {
         let tools = format!("{}-tools", project.name);
         let mut settings = json!({});
         if simulates_disks {
-            mounts.push(project.create_tools(&tools).await?);
+            // A probe has no nodes, and no journal. So it needs no volume, and the engine removes it when its input ends.
+            let is_probe = mounts.is_empty();
+            if !is_probe {
+                mounts.push(project.create_tools(&tools).await?);
+            }
             settings = json!({
+                "AutoRemove": is_probe,
                 "PidMode": "host",
                 "CapAdd": ["SYS_ADMIN", "SYS_CHROOT", "SYS_PTRACE"],
                 "Devices": [{ "PathOnHost": "/dev/fuse", "PathInContainer": "/dev/fuse", "CgroupPermissions": "rw" }],
@@ -102,11 +107,16 @@ impl DiskSidecar {
 }
 
 impl Project {
-    /// Whether the engine lets a sidecar mount simulated disks. It adds a container to the project.
+    /// Whether the engine lets a sidecar mount simulated disks. It uses a container, and then removes the project.
     pub async fn probe_disks(&self, sidecar_program: &Path) -> Result<(), Cause> {
         let image = SidecarImage::ensure(&self.engine, sidecar_program).await?;
-        let sidecar = DiskSidecar::with_mounts(self, &image, Vec::new(), true).await?;
-        sidecar.ask(Request::Probe).await.map(drop)
+        let sidecar = DiskSidecar::with_mounts(self, &image, Vec::new(), true).await;
+        let probed = match &sidecar {
+            Ok(sidecar) => sidecar.ask(Request::Probe).await.map(drop),
+            Err(why) => Err(why.clone()),
+        };
+        // While the sidecar runs, so that the engine is not removing it too.
+        self.remove().await.and(probed)
     }
 }
 

@@ -1,5 +1,6 @@
 //! A client of the Docker Engine API, with one connection for each request.
 
+use super::context::selected_context;
 use super::{items, selected_host, text};
 use crate::platform::is_in_container;
 use elenchus_core::outcome::Cause;
@@ -202,6 +203,13 @@ impl Engine {
     }
 
     fn unreachable(&self, error: &io::Error) -> Refusal {
+        if let Some(context) = selected_context()
+            && error.kind() == ErrorKind::NotFound
+        {
+            let remedy = "start its engine, or choose another with `docker context use`";
+            return self
+                .failed(format!("{error}; it is that of the Docker context `{context}`, so {remedy}"));
+        }
         let remedy = match error.kind() {
             ErrorKind::PermissionDenied if is_in_container() => {
                 "add `--group-add` with the group of that socket to `docker run`"

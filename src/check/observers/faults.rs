@@ -4,6 +4,7 @@ use super::timing::{Stopwatch, TIMING};
 use super::{crash_points, scenarios};
 use crate::plan::{Testbed, TrialSpec};
 use elenchus_checkers::Faults;
+use elenchus_core::application_call::ApplicationCall;
 use elenchus_core::budget::Budget;
 use elenchus_core::checker::Checker;
 use elenchus_core::command_run::{CommandRun, Phase};
@@ -31,6 +32,8 @@ pub(super) struct TrialFaults {
     must_be_noticed: bool,
     has_idle_strict_disk: bool,
     has_application: bool,
+    /// The workers that are containers, if the trial has faults on their connections.
+    tapped_services: Vec<NodeId>,
     /// Whether the faults wait until an application's command has passed.
     follows_command: bool,
     stopwatch: Option<Stopwatch>,
@@ -40,6 +43,9 @@ impl TrialFaults {
     pub fn of(plan: &TrialSpec, history: &History) -> TrialFaults {
         let requested = plan.named_faults().map(ToString::to_string).collect();
         let written = plan.schedule.iter().map(|scheduled| scheduled.fault.clone());
+        let has_call_faults =
+            plan.application.as_ref().is_some_and(|application| application.call_faults.is_some());
+        let affects_calls = has_call_faults || plan.has_fault(FaultKind::Connections);
         TrialFaults {
             faults: Faults::new(requested)
                 .with_written_specs(written)
@@ -52,6 +58,7 @@ impl TrialFaults {
             must_be_noticed: plan.testbed() == Testbed::Kubernetes,
             has_idle_strict_disk: !plan.strict_disk.is_lenient() && !plan.needs_disks(),
             has_application: plan.application.is_some(),
+            tapped_services: if affects_calls { plan.worker_services() } else { Vec::new() },
             follows_command: plan.application.is_some() && plan.has_faults(),
             stopwatch: Stopwatch::of(plan),
         }
@@ -79,6 +86,23 @@ impl TrialFaults {
         Verdict { validity, why, ..verdict }
             .with_figure(figure::SCENARIOS.name(), json!(runs))
             .with(figure::SCENARIOS_LEFT_OUT, left_out)
+    }
+
+    /// Faults on connections test nothing of services that all reach their database in another way. It is only a warning,
+    /// because they may be idle tools, beside a command that is the whole application.
+    fn with_unseen_services(&self, verdict: Verdict, history: &History) -> Verdict {
+        let calls = ApplicationCall::all(history);
+        let is_seen = |service: &NodeId| calls.iter().any(|call| call.caller == service.as_str());
+        if self.tapped_services.is_empty() || self.tapped_services.iter().any(is_seen) {
+            return verdict;
+        }
+        let names = Vec::from_iter(self.tapped_services.iter().map(NodeId::as_str)).join(", ");
+        let mut warnings = figure::WARNINGS.of(&verdict).unwrap_or_default();
+        warnings.push(format!(
+            "no call of {names} passed through the proxy, so no fault could affect one; a service must connect to a \
+             node by its name over IPv4, and not to a published port"
+        ));
+        verdict.with(figure::WARNINGS, warnings)
     }
 
     fn with_warnings(&self, verdict: Verdict) -> Verdict {
@@ -119,7 +143,8 @@ impl Checker for TrialFaults {
         if let Some(stopwatch) = &self.stopwatch {
             verdict = verdict.with(TIMING, stopwatch.measure(history));
         }
-        Ok(self.with_warnings(self.with_scenarios(verdict, history)))
+        let verdict = self.with_warnings(self.with_scenarios(verdict, history));
+        Ok(self.with_unseen_services(verdict, history))
     }
 }
 
@@ -197,6 +222,7 @@ mod tests {
     #[test]
     fn a_kill_that_nobody_noticed_in_pods_is_no_pass() {
         let in_pods = TrialFaults {
+            tapped_services: Vec::new(),
             has_application: false,
             follows_command: false,
             faults: Faults::new(Vec::new()),

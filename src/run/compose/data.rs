@@ -6,6 +6,8 @@ use crate::plan::TrialSpec;
 use elenchus_core::outcome::Cause;
 use elenchus_host::docker::{items, text};
 use std::collections::BTreeSet;
+use std::fs::File;
+use std::io::Read;
 use std::path::Path;
 
 impl Model {
@@ -17,13 +19,14 @@ impl Model {
         for instance in plan.instances().iter().filter(|instance| description.gets_faults(instance)) {
             let service = self.service_of(instance)?;
             if plan.changes_files() {
-                self.data_directory(service, listed)?;
+                self.check_no_mount_below(service, &self.data_directory(service, listed)?)?;
             }
             if plan.needs_disks() || plan.has_upgrade() {
                 self.check_replaceable(service)?;
             }
             if plan.has_upgrade() {
                 self.check_has_volume(service, "an upgrade")?;
+                check_program_is_of_image(service)?;
                 upgraded_images.insert(service.key("image"));
             }
         }
@@ -100,6 +103,24 @@ impl Model {
         Some(format!("shared with {}", other.name))
     }
 
+    /// A simulated disk would cover such a mount, and the other faults would miss its files.
+    fn check_no_mount_below(&self, service: Service<'_>, directory: &str) -> Result<(), Cause> {
+        let writable =
+            self.mounts(service).into_iter().chain(self.volumes(service)).map(|mount| mount.target);
+        let of_files = ["configs", "secrets"].into_iter().flat_map(|key| items(&service.keys[key]));
+        let written = written_mounts(service).map(|(_, target)| target);
+        let mut targets = written.chain(writable).chain(of_files.map(|file| text(&file["target"])));
+        let is_below =
+            |target: &&str| Path::new(target).ancestors().skip(1).any(|it| it == Path::new(directory));
+        let Some(target) = targets.find(is_below) else { return Ok(()) };
+        Err(format!(
+            "disk and membership faults need all of {directory} in {} to be one volume, but {target} is mounted below \
+             it: mount that elsewhere with `overrides` in [cluster.compose], or leave those faults out",
+            service.name
+        )
+        .into())
+    }
+
     fn check_has_volume(&self, service: Service<'_>, what: &str) -> Result<(), Cause> {
         if self.volumes(service).is_empty() {
             let name = service.name;
@@ -129,6 +150,42 @@ impl Model {
         )
         .into())
     }
+}
+
+/// The source and the target of each of a service's `volumes`, including the read-only ones.
+fn written_mounts(service: Service<'_>) -> impl Iterator<Item = (&str, &str)> {
+    items(&service.keys["volumes"]).map(|mount| match mount.as_str().map(|short| short.split_once(':')) {
+        Some(Some((source, rest))) => (source, rest.split(':').next().unwrap_or_default()),
+        Some(None) => ("", text(mount)),
+        None => (text(&mount["source"]), text(&mount["target"])),
+    })
+}
+
+/// Refuses to upgrade a service whose program is mounted from this machine, and so would stay the same.
+fn check_program_is_of_image(service: Service<'_>) -> Result<(), Cause> {
+    let parts = ["entrypoint", "command"].map(|key| &service.keys[key]);
+    let texts = parts.into_iter().flat_map(|part| items(part).chain([part])).map(text);
+    let words = Vec::from_iter(texts.flat_map(str::split_whitespace).map(Path::new));
+    let is_run = |target: &Path| words.iter().any(|word| target.ends_with(word));
+    let mut mounts = written_mounts(service);
+    let Some((source, _)) = mounts.find(|(source, target)| is_run(Path::new(target)) && is_binary(source))
+    else {
+        return Ok(());
+    };
+    let name = service.name;
+    Err(format!(
+        "{name} runs {source} from a bind mount, so a new image would not upgrade it: remove that mount with \
+         `overrides` in [cluster.compose]"
+    )
+    .into())
+}
+
+/// Unlike a start script, a binary is the server itself.
+fn is_binary(path: &str) -> bool {
+    let mut magic = [0; 4];
+    let is_read =
+        Path::new(path).is_file() && File::open(path).and_then(|mut it| it.read_exact(&mut magic)).is_ok();
+    is_read && magic == *b"\x7fELF"
 }
 
 #[cfg(test)]
@@ -173,6 +230,27 @@ mod tests {
             let said = directory(&model(volumes, other), &["/data"]);
             assert!(said.contains(words), "{said}");
         }
+    }
+
+    #[test]
+    fn a_mount_below_the_data_directory_is_refused_even_if_it_is_read_only() {
+        let check = |volumes: &str| {
+            let model = model(&format!("'own:/data', {volumes}"), "image: y");
+            model.check_no_mount_below(model.services().next().unwrap(), "/data/").is_ok()
+        };
+        assert!(check("'/etc/passwd:/database.conf:ro'"));
+        assert!(!check("'/etc/passwd:/data/db.conf:ro'") && !check("{ type: tmpfs, target: /data/a/b }"));
+    }
+
+    #[cfg(target_os = "linux")]
+    #[test]
+    fn a_mounted_binary_cannot_be_upgraded_but_a_start_script_can_stay() {
+        let check = |mount: &str| {
+            let file = format!("services:\n  db:\n    command: [server, --fast]\n    volumes: ['{mount}']\n");
+            check_program_is_of_image(Model::parse(&file, "p").unwrap().services().next().unwrap()).is_ok()
+        };
+        assert!(check("/etc/passwd:/usr/bin/server:ro") && check("/bin/sh:/usr/bin/debugger"));
+        assert!(!check("/bin/sh:/usr/bin/server:ro"));
     }
 
     #[test]

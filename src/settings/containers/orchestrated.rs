@@ -92,11 +92,11 @@ fn kept_roles(base: &Table, placed: &Table) -> Result<Vec<String>, (usize, Strin
 }
 
 /// Removes what would set up or maintain a cluster that was there before the trial. A hunt must not compact it, so it
-/// draws no command faults.
+/// draws no command faults. Nor does it draw `stop`, whose signal must suit an image that Elenchus cannot look into.
 fn leave_set_up(campaign: &mut Table) {
     remove_everywhere(campaign, &["setup", "wait", "ready"]);
-    let is_command = |name: &str| matches!(name.parse(), Ok(FaultKind::Command(_)));
-    fields::VARIED_FAULTS.retain_items(campaign, |fault| !fault.get_ref().as_str().is_some_and(is_command));
+    let is_left_out = |name: &str| name == "stop" || matches!(name.parse(), Ok(FaultKind::Command(_)));
+    fields::VARIED_FAULTS.retain_items(campaign, |fault| !fault.get_ref().as_str().is_some_and(is_left_out));
 }
 
 /// Completes the roles that a file has added to an [adapted](adapt) campaign, usually for a load balancer: those

@@ -65,11 +65,12 @@ impl Drop for Receipts {
 }
 
 #[track_caller]
-fn expect(campaign: &Campaign, flags: &str, code: i32) {
+fn expect(campaign: &Campaign, flags: &str, code: i32) -> String {
     let _turn = turn();
     let (ended, said) = campaign.0.run(&format!("test campaign.toml --store . {flags}"));
     assert_eq!(ended, Some(code), "{said}");
     assert_eq!(campaign.objects(), "");
+    said
 }
 
 #[test]
@@ -110,4 +111,27 @@ fn gate_only_a_fixture_gets_the_services_and_a_job_that_needs_a_worker_is_refuse
     fs::write(&file, fs::read_to_string(&file).unwrap().replace("  worker:", &seed)).unwrap();
     let (ended, said) = campaign.0.run("test campaign.toml --store . -- ./test.sh");
     assert!(ended == Some(254) && said.contains("seed depends on the worker worker"), "{said}");
+}
+
+#[test]
+#[ignore = "slow: the full suite runs it"]
+fn full_only_a_trial_says_so_if_its_faults_cannot_reach_the_calls_or_the_data() {
+    let Some(receipts) = Receipts::make("unreached") else { return };
+    let with = |old: &str, new: &str, rest: &str| {
+        let campaign = receipts.campaign(SAFE, rest);
+        let file = campaign.0.0.join("compose.yaml");
+        fs::write(&file, fs::read_to_string(&file).unwrap().replace(old, new)).unwrap();
+        fs::write(campaign.0.0.join("ping.sh"), "redis-cli -e -u \"$REDIS_URL\" PING").unwrap();
+        campaign
+    };
+    let idle_worker =
+        with("sh /worker.sh", "sh -c 'while sleep 1; do :; done'", "[application]\ncall-faults = []");
+    let said = expect(&idle_worker, "-- sh ping.sh", 0);
+    assert!(said.contains("no call of worker passed through the proxy"), "{said}");
+
+    let power = "--nemesis power --time-limit 6s --nemesis-interval 1s -- sh ping.sh";
+    let data_elsewhere = with("--dir /data", "--dir /tmp", "");
+    expect(&data_elsewhere, power, 2);
+    Verdicts::of(&data_elsewhere.trial()).expect("faults", "unknown");
+    expect(&with("", "", ""), power, 0);
 }

@@ -9,6 +9,7 @@
 //! |---|---|
 //! | `server` | the sidecar itself |
 //! | `launcher` | the first program of a node's container |
+//! | `usage` | whether a node uses its data directory at all |
 //! | `containers` | the processes and the mount namespace of each node, as the sidecar reaches them |
 
 #[cfg(target_os = "linux")]
@@ -17,6 +18,8 @@ mod containers;
 mod launcher;
 #[cfg(target_os = "linux")]
 mod server;
+#[cfg(target_os = "linux")]
+mod usage;
 
 #[cfg(target_os = "linux")]
 pub use launcher::launch;
@@ -61,6 +64,8 @@ pub(crate) enum Request {
     PrepareStart(NodeId),
     /// Ends the stall at a crash point, since a thread cannot be frozen while it waits for the disk.
     PreparePause(NodeId),
+    /// Fails if the node has never written to its data directory.
+    CheckUse(NodeId),
     Act(NodeId, NodeAction),
     /// Empties the data directory of a node that does not run.
     Wipe(NodeId),

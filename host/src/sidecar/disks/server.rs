@@ -2,6 +2,7 @@
 
 use super::containers::{Containers, Run, mount_into};
 use super::launcher::MOUNTED;
+use super::usage::was_written;
 use super::{Request, SOCKET, TOOLS};
 use crate::descriptors;
 use crate::local::disk::{self, whole_syncs};
@@ -11,7 +12,7 @@ use elenchus_core::outcome::Cause;
 use elenchus_core::process::NodeId;
 use nix::sys::socket::{getsockopt, sockopt::PeerCredentials};
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, Permissions};
 use std::io::{self, BufRead, BufReader, Write};
 use std::os::unix::fs::PermissionsExt;
@@ -20,7 +21,7 @@ use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::thread;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 use tokio::net::UnixListener;
 use tokio::sync::mpsc;
 use tokio::task::{LocalSet, spawn_blocking, spawn_local};
@@ -28,12 +29,14 @@ use tokio::task::{LocalSet, spawn_blocking, spawn_local};
 /// How long a stall is ended again and again before a pause.
 const END_STALL_TIME: Duration = Duration::from_millis(30);
 
-#[derive(Default)]
 struct Server {
     /// Each node's data directory, and its path in the node's container.
     folders: RefCell<BTreeMap<NodeId, (DataFolder, PathBuf)>>,
     disks: Disks,
     containers: Containers,
+    began: SystemTime,
+    /// The nodes that are known to have written to their directories.
+    writers: RefCell<BTreeSet<NodeId>>,
 }
 
 /// What a launcher has said.
@@ -47,7 +50,13 @@ struct Call {
 pub fn serve() -> io::Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let served = LocalSet::new().block_on(&runtime, async {
-        let server = Rc::new(Server::default());
+        let server = Rc::new(Server {
+            folders: RefCell::default(),
+            disks: Disks::default(),
+            containers: Containers::default(),
+            began: SystemTime::now(),
+            writers: RefCell::default(),
+        });
         spawn_local(server.clone().accept_launchers(listen()?));
         let mut requests = read_requests();
         while let Some(line) = requests.recv().await {
@@ -96,6 +105,7 @@ impl Server {
             Request::PreparePause(node) => {
                 let _ = tokio::time::timeout(END_STALL_TIME, self.disks.end_stall::<()>(&node)).await;
             }
+            Request::CheckUse(node) => self.check_use(node).await?,
             Request::Act(node, action) => {
                 self.open(&node)?;
                 return self.disks.act(&self.containers, &node, action).await;
@@ -107,6 +117,20 @@ impl Server {
             }
         }
         Ok(NodeEffect::Done)
+    }
+
+    async fn check_use(&self, node: NodeId) -> Result<(), Cause> {
+        let (folder, target) = self.open(&node)?;
+        let is_known = self.writers.borrow().contains(&node);
+        if !is_known && !was_written(folder.path, self.began).await {
+            let target = target.display();
+            return Err(format!(
+                "it has written no file in {target}, so its data must be elsewhere, or only in memory"
+            )
+            .into());
+        }
+        self.writers.borrow_mut().insert(node);
+        Ok(())
     }
 
     /// The node's entry in `folders`. Its disk is mounted only now, since install steps may replace the directory.

@@ -417,6 +417,11 @@ impl<'t> Search<'t, '_> {
         if self.logs_of(exit, LogKind::Output).next().is_none() {
             return (exit.instance.to_string(), exit.last_lines.clone());
         }
+        // At an exit, only the last lines of a container are fetched, so its size then is no position in the whole output.
+        let is_in_docker = self.trial.plan.testbed().is_in_docker();
+        if is_in_docker && !self.is_final(exit) {
+            return (exit.instance.to_string(), exit.last_lines.clone());
+        }
         let part = self.output_of(exit).or(exit.log_bytes.map(|end| 0..end));
         let output = self.logs_of(exit, LogKind::Output).zip(part);
         let listed =
