@@ -66,7 +66,18 @@ start_docker() {
     start dockerd "${options[@]}"
 }
 
-start_podman() { CONTAINERS_CONF=$dir/containers.conf start podman system service --time 0 unix:///run/docker.sock; }
+start_podman() {
+    export CONTAINERS_CONF=$dir/containers.conf
+    start podman system service --time 0 unix:///run/docker.sock
+    start run_health_checks
+}
+
+# Podman leaves that to systemd's timers.
+run_health_checks() {
+    while sleep 3; do
+        podman ps --quiet --filter health=starting | xargs -r -n 1 podman healthcheck run || true
+    done
+}
 
 start_rootless() {
     local home=/var/lib/nobody runtime=/run/nobody

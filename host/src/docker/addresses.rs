@@ -27,7 +27,13 @@ impl Project {
     /// Fixes the addresses of containers that have not started.
     ///
     /// Networks that the project does not own stay as they are. A node that has no other gets one for its clients.
-    pub async fn fix_addresses(&self, members: &[Member], nodes: &[String]) -> Result<Addresses, Cause> {
+    /// `written` returns the addresses that the file gives a container, which Podman does not report before it starts.
+    pub async fn fix_addresses(
+        &self,
+        members: &[Member],
+        nodes: &[String],
+        written: impl Fn(&Member) -> Vec<Ipv4Addr>,
+    ) -> Result<Addresses, Cause> {
         let mut networks: Vec<Value> = items(&self.list("/networks").await?).cloned().collect();
         networks.retain(|network| network["Driver"] == "bridge" && subnet(network).is_some());
         networks.sort_by_key(|network| (network["Internal"] == true, text(&network["Name"]).to_owned()));
@@ -41,7 +47,14 @@ impl Project {
                     self.engine
                         .post(&format!("/networks/{}/disconnect", text(&network["Name"])), &request)
                         .await?;
-                    endpoints.push((member, endpoint.clone()));
+                    let mut endpoint = endpoint.clone();
+                    let is_in_subnet = |address: &Ipv4Addr| {
+                        subnet(&network).is_some_and(|(_, first, last)| (first..last).contains(address))
+                    };
+                    if let Some(address) = written(member).into_iter().find(is_in_subnet) {
+                        endpoint["IPAMConfig"]["IPv4Address"] = address.to_string().into();
+                    }
+                    endpoints.push((member, endpoint));
                 }
             }
             self.connect(&self.declare_subnet(network).await?, endpoints, &mut addresses).await?;

@@ -19,6 +19,7 @@ use elenchus_core::threads::THREADS;
 use hyper::body::Incoming;
 use serde_json::Value;
 use std::cell::Cell;
+use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::sync::{MutexGuard, mpsc};
 use tokio::time::sleep;
@@ -250,11 +251,18 @@ impl Cluster {
     /// Reports the exits of containers until the engine ends its stream of events.
     pub async fn watch(&self, mut events: Incoming, exits: &mpsc::UnboundedSender<Exit>) {
         let mut received = Vec::new();
+        // When Podman shortens its file of events, it sends the rest of that again.
+        let mut seen = BTreeSet::new();
         while let Ok(Some(bytes)) = stream::next_bytes(&mut events).await {
             received.extend_from_slice(&bytes);
             while let Some(end) = received.iter().position(|byte| *byte == b'\n') {
                 let event: Value = serde_json::from_slice(&received[..end]).unwrap_or_default();
                 received.drain(..=end);
+                if !seen.insert(
+                    [&event["Actor"]["ID"], &event["Action"], &event["timeNano"]].map(Value::to_string),
+                ) {
+                    continue;
+                }
                 let node = self.nodes.iter().find(|node| node.container.is_subject_of(&event));
                 if event["Action"] == "oom" {
                     node.inspect(|node| node.out_of_memory.update(|count| count + 1));

@@ -36,6 +36,9 @@ impl DiskSidecar {
         let mut additions = Vec::new();
         for (number, (node, container, folder)) in nodes.iter().enumerate() {
             let (volume, inside) = own_volume(project, container, &folder.path).await?;
+            if project.engine.is_podman {
+                claim_volumes(project, container).await?;
+            }
             let place = format!("/volumes/{number}");
             let path = Path::new(&place).join(inside).components().collect();
             mounts.push(json!({ "Type": "volume", "Source": volume, "Target": place, "VolumeOptions": { "NoCopy": true } }));
@@ -118,6 +121,21 @@ impl Project {
         // While the sidecar runs, so that the engine is not removing it too.
         self.remove().await.and(probed)
     }
+}
+
+/// Podman gives a volume to the user of the first container that starts with it, which must not be the sidecar. So this
+/// starts one like the node's, but without a program.
+async fn claim_volumes(project: &Project, node: &Container) -> Result<(), Cause> {
+    let about = node.inspect().await?;
+    let request = json!({
+        "Image": about["Image"],
+        "User": about["Config"]["User"],
+        "Entrypoint": ["/elenchus-only-mounts-the-volumes"],
+        "HostConfig": { "VolumesFrom": [about["Id"]] },
+    });
+    // It fails after it has got the volumes.
+    let _ = project.run_once(request, LIMIT).await;
+    Ok(())
 }
 
 /// The volume that holds a container's directory, and the directory's path in it.

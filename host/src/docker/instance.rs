@@ -90,8 +90,15 @@ impl Instance {
     async fn extract(&self, path: &Path, files: Vec<Entry>) -> Result<(), Cause> {
         let above = path.ancestors().skip(1).take_while(|it| it.starts_with(Self::DIRECTORY));
         let above = Vec::from_iter(above.map(|directory| (directory.to_owned(), 0o755, None)));
+        // Podman finds the volume of a container that is down only if that is the destination itself.
+        let is_into_volume = self.container.engine.is_podman && path.starts_with(Self::DIRECTORY);
+        let destination = if is_into_volume { Self::DIRECTORY } else { "/" };
         let mut archive = tar::Builder::new(Vec::new());
         for (path, mode, content) in above.into_iter().rev().chain(files) {
+            let relative = path.strip_prefix(destination).unwrap_or(&path);
+            if relative.as_os_str().is_empty() {
+                continue;
+            }
             let mut header = tar::Header::new_gnu();
             header.set_entry_type(if content.is_some() {
                 tar::EntryType::Regular
@@ -104,9 +111,9 @@ impl Instance {
             header.set_uid(self.account.uid);
             header.set_gid(self.account.gid);
             header.set_mtime(std::time::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs());
-            archive.append_data(&mut header, path.strip_prefix("/").unwrap_or(&path), &content[..])?;
+            archive.append_data(&mut header, relative, &content[..])?;
         }
-        let target = format!("/containers/{}/archive?path=/", self.container.id);
+        let target = format!("/containers/{}/archive?path={destination}", self.container.id);
         Ok(self.container.engine.send(Method::PUT, &target, archive.into_inner()?, &[]).await.map(drop)?)
     }
 }

@@ -420,11 +420,14 @@ impl<'a> Setup<'a> {
     }
 
     fn check_images(&self, trial: &TrialSpec) -> Result<(), String> {
-        match self.examine_containers(trial).into_iter().find(|finding| !finding.ok) {
-            None => Ok(()),
-            Some(Finding { why, remedy, .. }) if remedy == SEE_THE_ERROR => Err(why),
-            Some(Finding { why, remedy, .. }) => Err(format!("{why}; {remedy}")),
-        }
+        let describe = |Finding { why, remedy, .. }| match remedy == SEE_THE_ERROR {
+            true => why,
+            false => format!("{why}; {remedy}"),
+        };
+        // Each new image takes the user a while, so they hear of everything at once.
+        let missing = self.examine_containers(trial).into_iter().filter(|finding| !finding.ok);
+        let lines = Vec::from_iter(missing.map(describe));
+        if lines.is_empty() { Ok(()) } else { Err(lines.join("\n")) }
     }
 
     fn find_programs(&self, trial: &TrialSpec) -> Result<(), String> {

@@ -7,6 +7,7 @@ use elenchus_host::docker::{Engine, entries, items, text};
 use elenchus_systems::described::description::ClusterDescription;
 use serde_json::Value;
 use std::collections::BTreeMap;
+use std::net::Ipv4Addr;
 
 /// The output of `compose config`. It may contain secrets.
 pub(crate) struct Model {
@@ -155,6 +156,12 @@ impl Model {
         let name = node.node().to_string();
         let service = self.services().find(|service| service.nodes().contains(&name));
         Ok(service.ok_or_else(|| format!("the compose file has no service for {node}"))?)
+    }
+
+    /// The IPv4 addresses that the file gives a service.
+    pub fn addresses_of(&self, service: &str) -> Vec<Ipv4Addr> {
+        let networks = entries(&self.root["services"][service]["networks"]);
+        networks.filter_map(|(_, network)| text(&network["ipv4_address"]).parse().ok()).collect()
     }
 
     /// What two trials of the file cannot have at the same time.

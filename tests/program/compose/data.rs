@@ -120,7 +120,8 @@ fn gate_only_on_each_engine_a_correct_service_passes_its_faults_and_a_crash_is_s
     let in_image = || {
         let wrapped = "user = 'nobody'\ncommand = ['sh', '-c', '\"$@\"; true', 'sh', 'go-service',\n";
         let case = releases.in_image(&[
-            (1, 3, "threads.nodes = 'n1'"),
+            // Each round of five seconds draws a process and a few points, which no thread may reach.
+            (1, 12, "threads.nodes = 'n1'"),
             (1, 3, "crash-point = { nodes = 'n2', mode = { action = 'power', before = 'sync' } }"),
             (1, 1, "membership.nodes = 'n3'"),
             (12, 1, "stop = { nodes = 'n2', mode = 'rolling' }"),

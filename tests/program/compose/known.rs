@@ -211,7 +211,7 @@ fn full_only_a_sentinel_failover_in_an_image_loses_writes() {
 fn full_only_a_draft_runs_as_it_is_and_through_its_proxy() {
     let (Some(_images), _turn) = (Images::make(), turn()) else { return };
     let campaign = Campaign::new("");
-    let gateway = "  lb:\n    image: IMAGE\n    command: etcd gateway start --listen-addr=0.0.0.0:9 --retry-delay=1s \
+    let gateway = "  lb:\n    image: IMAGE\n    depends_on: [etcd1, etcd2, etcd3]\n    command: etcd gateway start --listen-addr=0.0.0.0:9 --retry-delay=1s \
                    --endpoints=etcd1:2379,etcd2:2379,etcd3:2379\n\nvolumes:\n  data1";
     let file =
         fs::read_to_string(format!("{EXAMPLE}/compose.yaml")).unwrap().replace("volumes:\n  data1", gateway);

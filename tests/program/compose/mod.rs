@@ -219,14 +219,19 @@ fn test_and_doctor_say_that_the_engine_is_missing() {
 #[ignore = "slow: the gate runs it"]
 fn gate_only_faults_hit_an_image_without_a_shell() {
     let (Some(_images), _turn) = (Images::make(), turn()) else { return };
-    let faults = schedule(&[
+    let mut faults = vec![
         (3, 8, "packets = { nodes = 'all', mode = { delay = '5ms' } }"),
         (3, 8, "connections = { nodes = 'all', mode = { drop-reply = '10%' } }"),
         (3, 8, "resources = { nodes = ['n1', 'n3'], limit = { cpu = '1%' } }"),
         (3, 8, "partition = { cut = 'n3|n1,n2', mode = 'reset' }"),
         (4, 1, "pause = { nodes = 'n1' }"),
         (5, 1, "kill = { nodes = 'n2' }"),
-    ]);
+    ];
+    // Podman refuses limits.
+    let has_limits = !docker(&["version"]).contains("Podman");
+    faults.retain(|(_, _, fault)| has_limits || !fault.starts_with("resources"));
+    let kinds = Vec::from_iter(faults.iter().filter_map(|(_, _, fault)| fault.split(' ').next()));
+    let faults = schedule(&faults);
     let mut campaign = Campaign::new(&format!(
         "time-limit = '13s'\ntimeout = '1s'\nok-min = '1%'\n{faults}[cluster]\nports.client = 7000\nclient.kind = 'bundled'\n\
          [cluster.compose]\nfile = '{}/tests/program/compose/bundled.yaml'\nnodes = ['n1', 'n2', 'n3']\n\
@@ -238,7 +243,7 @@ fn gate_only_faults_hit_an_image_without_a_shell() {
     campaign.start();
     let said = campaign.finish(0);
     assert!(said.contains("fixes subnets"), "{said}");
-    assert_hits(&campaign.trial(), &["packets", "connections", "resources", "partition", "pause", "kill"]);
+    assert_hits(&campaign.trial(), &kinds);
 }
 
 #[test]

@@ -101,7 +101,8 @@ impl Created {
 
         let worker_names = plan.worker_services();
         let names: Vec<String> = plan.nodes.iter().chain(&worker_names).map(NodeId::to_string).collect();
-        let addresses = project.fix_addresses(&members, &names).await?;
+        let addresses =
+            project.fix_addresses(&members, &names, |member| model.addresses_of(&member.service)).await?;
         let workers = members.extract_if(.., |member| worker_names.contains(&NodeId::new(&member.name)));
         let workers = Vec::from_iter(workers.map(|member| (member.clone(), output_of(&member))));
         let new_image = new_image(plan, &project).await?;
