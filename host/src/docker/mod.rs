@@ -6,7 +6,8 @@
 //! | `project`, `container` | what a trial has created, and its removal; one container |
 //! | `addresses` | gives each container an address that it keeps when it restarts |
 //! | `machines`, `cluster`, `node`, `limits` | injects faults |
-//! | `recipe`, `logs` | replaces the container of a node; keeps its output and assertions |
+//! | `recipe`, `launcher`, `logs` | replaces the container of a node; puts this program before its entry point; keeps its output |
+//! | `relay` | connects clients to the containers of a rootless engine |
 //! | `services` | the containers that are not nodes |
 //! | `sidecar`, `disks`, `image` | the container of a [sidecar](crate::sidecar); that of the disk sidecar; their image |
 //! | `contents`, `instance` | the programs and accounts of an image; a container in which Elenchus starts a program |
