@@ -2,7 +2,7 @@
 """Measures how often, and how soon, `elenchus hunt` finds the bugs in published_bugs.toml.
 
     benches/hunts.py run target/release/elenchus etcd-3.4.23 postgres-12.3=/path/to/postgres
-    benches/hunts.py table    # rewrites these servers' rows in docs/guides/findings.md
+    benches/hunts.py table    # rewrites these servers' rows in docs/project/findings.md
 
 Run it on an idle machine. A hunt ends early once it has found every bug of its server. The same command resumes.
 """
@@ -19,7 +19,7 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent.parent
 BUGS = tomllib.loads((ROOT / "benches/published_bugs.toml").read_text())["bug"]
-PAGE = ROOT / "docs/guides/findings.md"
+PAGE = ROOT / "docs/project/findings.md"
 HEAD = "| server | bug | hunts that found it | median time |\n|---|---|---|---|\n"
 
 
