@@ -135,7 +135,9 @@ fn with_remedy(error: &local::HostError, trial: &TrialSpec) -> String {
     // The nodes of a `[cluster]` find each other by address, so no proxy can come between them.
     let proxy = if trial.cluster.is_none() { "use `--isolation proxy`, " } else { "" };
     if elenchus_host::platform::is_in_container() {
-        return format!("{error}; {proxy}{CONTAINER_REMEDY}");
+        let on_host =
+            format!("if that is not enough, allow user namespaces on the host ({USER_NAMESPACES_REMEDY})");
+        return format!("{error}; {proxy}{CONTAINER_REMEDY}; {on_host}");
     }
     format!(
         "{error}; {proxy}run as root, or allow user namespaces ({USER_NAMESPACES_REMEDY}); see `elenchus doctor`"
