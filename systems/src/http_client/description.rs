@@ -134,9 +134,15 @@ pub(super) struct Templates {
 
 impl ClientOptions for HttpOptions {
     fn capabilities(&self) -> Vec<Capability> {
-        let kv = self.get.is_some() && self.put.is_some() && self.cas.is_some();
-        let peek = self.peek.as_ref().map(|_| Capability::Peek);
-        if kv { [Capability::Kv, Capability::Append].into_iter().chain(peek).collect() } else { Vec::new() }
+        if self.get.is_none() || self.put.is_none() {
+            return Vec::new();
+        }
+        let mut capabilities = match self.cas {
+            Some(_) => vec![Capability::Kv, Capability::Append],
+            None => vec![Capability::ReadWrite],
+        };
+        capabilities.extend(self.peek.as_ref().map(|_| Capability::Peek));
+        capabilities
     }
 
     fn check(&self) -> Result<(), InvalidDescription> {
@@ -150,7 +156,7 @@ impl ClientOptions for HttpOptions {
             exchange.check(name).map_err(refuse)?;
         }
         if self.capabilities().is_empty() {
-            let what = "define get, put and cas: every workload needs them".into();
+            let what = "define get and put: every workload needs them".into();
             return Err(InvalidDescription { key: "client".into(), what });
         }
         let by_version = self.cas.as_ref().is_some_and(|cas| cas.names(Variable::Version));
@@ -414,10 +420,12 @@ mod tests {
     }
 
     #[test]
-    fn get_put_and_cas_are_what_workloads_need() {
+    fn get_and_put_are_enough_and_cas_allows_more_workloads() {
         let whole = described(&[GET, PUT, CAS]);
         assert_eq!((whole.check(), whole.capabilities()), (Ok(()), vec![Capability::Kv, Capability::Append]));
-        refused(&[GET, PUT], "client", "define get, put and cas");
+        let plain = described(&[GET, PUT]);
+        assert_eq!((plain.check(), plain.capabilities()), (Ok(()), vec![Capability::ReadWrite]));
+        refused(&[GET, CAS], "client", "define get and put");
     }
 
     #[test]
