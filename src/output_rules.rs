@@ -25,7 +25,7 @@ const RAW: [&str; 14] = [
 const ALLOWED: [(&str, &str); 7] = [
     (
         "these are the writers",
-        "src/terminal.rs src/files/mod.rs src/files/output.rs src/store/mod.rs report/src/lib.rs",
+        "src/terminal/mod.rs src/files/mod.rs src/files/output.rs src/store/mod.rs report/src/lib.rs",
     ),
     (
         "it removes the secrets itself, from a history, a picture or an archive",

@@ -3,7 +3,7 @@
 use super::Ended;
 use super::ci::CiArgs;
 use super::publisher::Publisher;
-use super::{PlanArgs, StoreArgs, broken, interrupt, summary, test, usage};
+use super::{PlanArgs, StoreArgs, broken, interrupt, summary, test, usage, verdict_line};
 use crate::campaigns::campaign::{self, Matrix, Pending, Todo};
 use crate::campaigns::examine::Keep;
 use crate::campaigns::identity;
@@ -133,6 +133,9 @@ pub fn run(args: &CampaignArgs, registry: &Registry) -> Ended {
     if exit == Exit::Valid {
         let advice = test::untriggered(registry, first, rows.len(), &args.store.as_flag());
         advice.iter().for_each(|line| message!("{line}"));
+    }
+    if !args.json {
+        verdict_line::print_for_trials(exit, rows.values().map(|row| row.end));
     }
     Ok(args.ci.exit(exit))
 }

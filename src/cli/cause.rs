@@ -31,13 +31,16 @@ pub(super) fn print_commands(program: &str, trial: &Path, explanation: Option<&E
         |cause: &Cause| (cause.is_finished || cause.needs.is_some()) && cause.reduced.reproduced > 0;
     match explanation {
         Some(Explanation { cause, out, .. }) if has_rate(cause) => {
-            output!("  is it fixed? {program} retest {}", word(&out.join(RESULT)));
+            terminal::command("  is it fixed?", &format!("{program} retest {}", word(&out.join(RESULT))));
         }
         Some(Explanation { cause, .. }) if cause.is_finished => {}
         Some(Explanation { out, .. }) if !out.ends_with(file::SHRUNK) => {
-            output!("  find its cause: {program} shrink {} --out {}", word(trial), word(out));
+            terminal::command(
+                "  find its cause:",
+                &format!("{program} shrink {} --out {}", word(trial), word(out)),
+            );
         }
-        _ => output!("  find its cause: {program} shrink {}", word(trial)),
+        _ => terminal::command("  find its cause:", &format!("{program} shrink {}", word(trial))),
     }
-    output!("  bundle it: {program} report --bundle {}", word(shown));
+    terminal::command("  bundle it:", &format!("{program} report --bundle {}", word(shown)));
 }

@@ -1,7 +1,7 @@
 //! `elenchus check-trace`: checks consensus traces of a trial, of etcd or of any other Raft implementation.
 
 use super::Ended;
-use super::usage;
+use super::{usage, verdict_line};
 use crate::check::trace::{self, Judged};
 use crate::terminal;
 use clap::Args;
@@ -63,6 +63,7 @@ fn print(judged: &Judged) {
     if judged.torn > 0 {
         output!("incomplete lines, cut off by a crash: {}", judged.torn);
     }
+    verdict_line::print_for_one(verdict.validity);
 }
 
 fn print_json(judged: &Judged) {

@@ -1,7 +1,7 @@
 //! `elenchus test --expected`: runs every variant, and compares its verdict with the documented one.
 
 use super::test::{self, Style, TestArgs};
-use super::{PlanArgs, broken, fresh_seed, usage};
+use super::{PlanArgs, broken, fresh_seed, usage, verdict_line};
 use crate::campaigns::expected::{Conditions, Outcome, Seen, compare};
 use crate::check::verdicts::Verdicts;
 use crate::cli::exit::Exit;
@@ -74,7 +74,17 @@ pub(super) fn run(args: &TestArgs, registry: &Registry) -> Exit {
         Outcome::Broken => Exit::Broken,
     };
     let worst = rows.iter().map(exit).max().unwrap_or(Exit::Unknown);
-    if is_interrupted { worst.max(broken("interrupted: not all variants have run")) } else { worst }
+    let worst =
+        if is_interrupted { worst.max(broken("interrupted: not all variants have run")) } else { worst };
+    if !args.json {
+        let meaning = match worst {
+            Exit::Valid => "no variant contradicts what is documented or known.",
+            Exit::Invalid => "a variant did not behave as documented.",
+            _ => "not every variant could be compared with its documentation; see above.",
+        };
+        verdict_line::print(worst, meaning);
+    }
+    worst
 }
 
 /// The variants to run, each with its arguments and expectation. Mistakes are found before any trial.

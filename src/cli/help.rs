@@ -4,7 +4,7 @@ use crate::settings::{KEYS, workloads};
 use clap::{Arg, ArgAction, Command};
 
 /// Headings, each with its flags in order. A flag that is not listed appears first, under "Options".
-type Groups = &'static [(&'static str, &'static str)];
+pub(super) type Groups = &'static [(&'static str, &'static str)];
 
 /// This group has the options that the workloads declare.
 const WORKLOAD_OPTIONS: &str = "Workload options";
@@ -131,7 +131,7 @@ const PAGES: &[Page] = &[
     Page {
         path: "doctor",
         groups: TRIAL_GROUPS,
-        common: "system nodes workload nemesis json",
+        common: "system nodes workload nemesis json verbose",
         examples: &[],
     },
     Page {
@@ -174,7 +174,7 @@ const PAGES: &[Page] = &[
 ];
 
 /// The commands by task.
-const TASKS: Groups = &[
+pub(super) const TASKS: Groups = &[
     ("Set up", "init list doctor client plan completions"),
     ("Run trials", "test campaign hunt maelstrom merge"),
     ("Try a cluster by hand", "up fault"),
@@ -231,7 +231,7 @@ fn by_task(root: Command) -> Command {
 }
 
 /// Whether a command has a flag of campaigns only to say why it does not apply.
-fn is_refused(path: &str, flag: &str) -> bool {
+pub(super) fn is_refused(path: &str, flag: &str) -> bool {
     match path {
         "diagram" => flag != "output" && !super::diagram::USED.contains(&&*format!("--{flag}")),
         "hunt" => ["test-count", "leave-running", "sim", "vary", "swarm", "priorities"].contains(&flag),

@@ -4,7 +4,7 @@ use super::application::ApplicationArgs;
 use super::campaign::{conclude, interrupted, link_first_finding, parallelism};
 use super::ci::CiArgs;
 use super::publisher::Publisher;
-use super::{Ended, PlanArgs, StoreArgs, broken, summary, test, usage};
+use super::{Ended, PlanArgs, StoreArgs, broken, summary, test, usage, verdict_line};
 use crate::campaigns::campaign::{self, Pending};
 use crate::campaigns::examine::Keep;
 use crate::campaigns::hunt;
@@ -159,17 +159,17 @@ pub fn run(args: &HuntArgs, registry: &Registry) -> Ended {
         && !args.json
         && base.application.is_none()
     {
-        output!(
-            "the first invalid trial is {0}; `{1} shrink {0}` reduces it",
-            link.display(),
-            registry.program_name()
-        );
+        output!("{} now points at the first invalid trial", link.display());
     }
     progress_note.iter().for_each(|note| message!("{note}"));
     let interrupted = interrupted(setup.campaign().seed.is_some(), &folder, base.seed.0);
     let advice = format!("to go on, run the hunt again with --seed {} and a larger --budget", base.seed.0);
     let gap = super::sweep::gap(base.name.as_str(), rows, shard, Some(&advice));
-    Ok(args.ci.exit(conclude(&args.ci, base, rows, (stop, interrupted), gap)))
+    let exit = conclude(&args.ci, base, rows, (stop, interrupted), gap);
+    if !args.json {
+        verdict_line::print_for_trials(exit, rows.values().filter(|row| !row.is_void()).map(|row| row.end));
+    }
+    Ok(args.ci.exit(exit))
 }
 
 fn warn_of_gaps(space: &Space<'_>, rows: &Rows) {

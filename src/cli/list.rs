@@ -11,6 +11,7 @@ use clap::Args;
 use elenchus_checkers::consistency::CONDITIONS;
 use elenchus_checkers::models::catalogue::CATALOGUE;
 use elenchus_checkers::transactions::{self, LEVELS};
+use elenchus_core::client::Extension;
 use elenchus_core::sorting::CollectMap;
 use elenchus_nemeses::FaultKind;
 use elenchus_reference::bug::BugDescription;
@@ -192,7 +193,10 @@ fn testbeds() -> Vec<Section> {
 
 /// A system, with the capabilities of its clients if they are known.
 fn system(entry: &SystemEntry) -> Row {
-    let offers: Vec<&str> = entry.offers.iter().map(|offered| offered.name()).collect();
+    let mut offers: Vec<&str> = entry.offers.iter().map(|offered| offered.name()).collect();
+    if entry.name == "memory" {
+        offers.extend(Extension::COORDINATION.iter().map(|extension| extension.name()));
+    }
     let about = match &offers[..] {
         [] => entry.about.to_owned(),
         offers => format!("{}; clients offer {}", entry.about, offers.join(", ")),

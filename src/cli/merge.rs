@@ -2,7 +2,7 @@
 
 use super::Ended;
 use super::ci::CiArgs;
-use super::{summary, sweep, usage};
+use super::{summary, sweep, usage, verdict_line};
 use crate::cli::exit::Exit;
 use crate::files::output::Output;
 use crate::store::results::index::{self, INDEX};
@@ -71,7 +71,7 @@ pub fn run(args: &MergeArgs) -> Ended {
     let gap = sweep::gap(&head.name, &rows, Shard::WHOLE, None);
     let least = gap.as_ref().map_or(Ending::Valid, |gap| gap.end);
     cases.extend(gap);
-    let worst = Exit::from(results::worst(rows.values()).max(least));
+    let mut worst = Exit::from(results::worst(rows.values()).max(least));
     let mut exit = args.ci.exit(worst);
     if rows.len() < head.trials {
         let why = match (head.budget, head.trials - rows.len()) {
@@ -82,7 +82,11 @@ pub fn run(args: &MergeArgs) -> Ended {
         cases.push(TestCase::unfinished(&head.name, rows.values().next().map_or(0, |row| row.seed), &why));
         // Like an interrupted campaign, a lost shard fails the job whatever --fail-on says.
         exit = exit.max(Exit::Unknown);
+        worst = worst.max(Exit::Unknown);
     }
     args.ci.write_junit(&cases);
+    if !args.json {
+        verdict_line::print_for_trials(worst, rows.values().filter(|row| !row.is_void()).map(|row| row.end));
+    }
     Ok(exit)
 }

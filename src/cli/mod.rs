@@ -42,6 +42,7 @@ mod sweep;
 mod test;
 mod trial;
 mod up;
+mod verdict_line;
 
 pub use embedded::Embedded;
 
@@ -81,6 +82,8 @@ enum Command {
     ///
     /// With a command after `--`, such as your test suite, that command replaces the clients. There are then no
     /// faults unless you ask for them.
+    ///
+    /// Use `test` to try one configuration, `hunt` to search for bugs, and `campaign` to run a fixed set of trials.
     Test(Box<test::TestArgs>),
     /// Start a cluster, and keep it until Ctrl-C
     ///
@@ -96,13 +99,14 @@ enum Command {
     /// Run many trials and summarise their verdicts
     ///
     /// Runs every combination of workload, nemesis and seed. With the same --seed, an interrupted campaign
-    /// resumes where it stopped.
+    /// resumes where it stopped. Unlike `test --test-count`, it goes on after a violation. Unlike `hunt`, it
+    /// keeps all other settings fixed.
     Campaign(Box<campaign::CampaignArgs>),
     /// Search for bugs with settings that vary from trial to trial
     ///
-    /// Each trial draws its workload, load, faults and server settings, but never the guarantee. Experiments
-    /// then find the cause of each finding. A flag fixes its setting, and --nemesis lists the faults to draw from. With the same
-    /// --seed, an interrupted hunt resumes.
+    /// Each trial gets a random workload, load, faults and server settings, but the guarantee stays the same.
+    /// Experiments then find the cause of each finding. A flag fixes its setting, and --nemesis lists the faults to
+    /// choose from. With the same --seed, an interrupted hunt resumes.
     Hunt(Box<hunt::HuntArgs>),
     /// Test Maelstrom nodes, with Maelstrom's command line
     ///
@@ -144,8 +148,8 @@ enum Command {
     Init(init::InitArgs),
     /// Check that this machine can run a campaign
     ///
-    /// Reports which faults this machine and the SSH hosts support, and what the campaign needs that is
-    /// missing. Changes nothing. Exits with 1 if a requirement is missing.
+    /// Reports what the campaign needs that is missing on this machine or its SSH hosts, and exits with 1 if
+    /// anything is. With --verbose, it also lists the faults that they support. It changes nothing.
     Doctor(doctor::DoctorArgs),
     /// Check recorded histories or stored trials
     Check(check::CheckArgs),
@@ -157,10 +161,10 @@ enum Command {
     Report(report::ReportArgs),
     /// Browse all trials in a web browser
     ///
-    /// Starts a read-only web server for the store, with search and filters, the files of each trial, and a
+    /// Starts a read-only web server for the results directory, with search and filters, the files of each trial, and a
     /// live view of running trials.
     Serve(serve::ServeArgs),
-    /// Remove old trials from the store
+    /// Remove old trials from the results directory
     #[command(subcommand)]
     Store(store::StoreCommand),
     /// Test a client before using it in a trial
@@ -239,7 +243,7 @@ struct PlanArgs {
 /// Where trials are stored.
 #[derive(Debug, Args)]
 struct StoreArgs {
-    /// Where trials are stored
+    /// Results directory, in which trials are stored
     #[arg(long, value_name = "DIR", default_value = "store")]
     store: PathBuf,
 }
@@ -427,7 +431,13 @@ pub fn command(registry: &Registry) -> clap::Command {
 impl PlanArgs {
     /// The campaign with its flags applied.
     fn setup<'a>(&'a self, registry: &'a Registry, reach: Reach) -> Result<Setup<'a>, String> {
-        Setup::new(registry, self.file.as_deref(), (&self.campaign, &self.selection), reach)
+        let setup = Setup::new(registry, self.file.as_deref(), (&self.campaign, &self.selection), reach);
+        setup.map_err(|why| {
+            match self.file.as_deref().and_then(|file| spelling::instead_of_file(file, registry)) {
+                Some(tip) => format!("{why}; {tip}"),
+                None => why,
+            }
+        })
     }
 
     /// Whether the command line has this top-level key, as its flag or in `--set`.

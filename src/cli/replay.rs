@@ -5,7 +5,7 @@ mod page;
 mod sql;
 
 use super::Ended;
-use super::{PlanArgs, broken, interrupt, usage};
+use super::{PlanArgs, broken, interrupt, usage, verdict_line};
 use crate::check::verdicts;
 use crate::cli::exit::Exit;
 use crate::files::{self, is_trial};
@@ -58,7 +58,7 @@ pub fn run(args: &ReplayArgs, registry: &Registry) -> Ended {
     let (plan, stored) = source(args, registry).map_err(usage)?;
     if !plan.testbed().can().replay {
         return Err(usage(format!(
-            "only simulated trials and SQL transactions can be replayed; run this one again with: {}",
+            "only simulated trials and SQL transactions can be replayed; run this one again with `{}`",
             plan.again
         )));
     }
@@ -121,7 +121,7 @@ fn print<'v>(verdicts: impl IntoIterator<Item = &'v Verdict>, validity: Validity
         let (word, checker) = (format!("{:?}", verdict.validity), format!("  {}  ", verdict.checker));
         terminal::verdict(verdict.validity, ["", &word, &checker], &verdict.why);
     }
-    terminal::verdict(validity, ["", &format!("{validity:?}"), ""], "");
+    verdict_line::print_for_one(validity);
     validity.into()
 }
 

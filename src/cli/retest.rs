@@ -3,7 +3,7 @@
 use super::ci::CiArgs;
 use super::exit::Exit;
 use super::test::{self, Style};
-use super::{Ended, PlanArgs, StoreArgs, fresh_seed, usage};
+use super::{Ended, PlanArgs, StoreArgs, fresh_seed, usage, verdict_line};
 use crate::check::report::cause::Rate;
 use crate::files::{file, utc};
 use crate::preflight::setup::{Reach, Setup};
@@ -138,26 +138,23 @@ fn trial(
 }
 
 fn print_conclusion(exit: Exit, chance: f64, directories: &[PathBuf]) {
-    let (word, meaning) = match exit {
+    let meaning = match exit {
         Exit::Valid => {
             let passes = directories.len();
             let percent = chance * 100.0;
-            (
-                "Valid",
-                format!(
-                    "{passes} trials in a row passed, which has a chance of {percent:.1}% with the bug still there."
-                ),
+            format!(
+                "{passes} trials in a row passed, which has a chance of {percent:.1}% with the bug still there."
             )
         }
-        Exit::Invalid => ("Invalid", "the campaign still finds a violation.".into()),
-        _ => ("Unknown", "too few trials had a verdict; see above.".into()),
+        Exit::Invalid => "the campaign still finds a violation.".into(),
+        _ => "too few trials had a verdict; see above.".into(),
     };
     let report = directories.last().map(|last| last.join(file::REPORT).join(INDEX));
     output!();
     if let Some(report) = report.filter(|report| report.is_file()) {
         output!("{}", report.display());
     }
-    terminal::verdict(exit, ["", word, ": "], &meaning);
+    verdict_line::print(exit, &meaning);
 }
 
 #[cfg(test)]

@@ -54,8 +54,8 @@ impl Finding {
 pub(crate) const SEE_THE_ERROR: &str = "see the error";
 
 /// What allows user namespaces.
-pub(crate) const USER_NAMESPACES_REMEDY: &str = "sysctl user.max_user_namespaces=15000, \
-    kernel.unprivileged_userns_clone=1, kernel.apparmor_restrict_unprivileged_userns=0";
+pub(crate) const USER_NAMESPACES_REMEDY: &str = "`sysctl user.max_user_namespaces=15000 \
+    kernel.unprivileged_userns_clone=1 kernel.apparmor_restrict_unprivileged_userns=0`";
 
 /// What allows namespaces in a container.
 pub(crate) const CONTAINER_REMEDY: &str = "add `--security-opt seccomp=unconfined` to `docker run`, or as root \

@@ -53,10 +53,21 @@ impl About {
 
     /// How to get the system.
     pub(crate) fn remedy(&self) -> String {
-        match &self.install[..] {
-            [] => "install it".into(),
-            commands => format!("install it with: {}", commands.join("; or: ")),
+        match self.install_hints().as_str() {
+            "" => "install it".into(),
+            hints => hints.into(),
         }
+    }
+
+    /// The ways to install the server. Commands are in backticks, which keep them on one line of a terminal.
+    pub(crate) fn install_hints(&self) -> String {
+        const COMMANDS: [&str; 10] =
+            ["apt", "apt-get", "brew", "cargo", "conda", "dnf", "for", "micromamba", "pip", "sudo"];
+        let hint = |hint: &String| match hint.split(' ').next() {
+            Some(word) if COMMANDS.contains(&word) => format!("run `{hint}`"),
+            _ => hint.clone(),
+        };
+        Vec::from_iter(self.install.iter().map(hint)).join(", or ")
     }
 }
 

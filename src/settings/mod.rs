@@ -49,6 +49,7 @@ pub mod schedule;
 pub(crate) mod selection;
 mod server;
 mod setting;
+pub(crate) mod similar;
 mod since;
 pub(crate) mod source;
 pub mod templates;

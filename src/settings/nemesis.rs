@@ -53,10 +53,9 @@ pub(crate) fn check_defined(kind: &FaultKind, tables: &Options) -> Result<(), St
         return Ok(());
     }
     let known: BTreeSet<FaultKind> = FaultKind::selectable().chain(tables.keys().cloned()).collect();
-    let known = known.iter().map(FaultKind::as_str).collect::<Vec<_>>().join(", ");
-    Err(format!(
-        "unknown fault `{kind}`: expected one of {known}; to add your own, define it in [nemesis.{kind}]"
-    ))
+    let expected =
+        super::similar::expected(kind.as_str(), &Vec::from_iter(known.iter().map(FaultKind::as_str)));
+    Err(format!("unknown fault `{kind}`: {expected}; to add your own, define it in [nemesis.{kind}]"))
 }
 
 /// The tables of a campaign with this schedule.

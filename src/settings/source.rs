@@ -295,7 +295,7 @@ impl Source {
                 [Variant::DEFAULT.to_owned()].into_iter().chain(self.variants()).collect();
             let others = match known.len() {
                 1 => "select a system with --system, or define it in [variant.NAME]".into(),
-                _ => format!("expected one of {}", known.join(", ")),
+                _ => super::similar::expected(name, &Vec::from_iter(known.iter().map(String::as_str))),
             };
             let what = format!("variant: unknown variant `{name}`: {others}");
             return Err(at.map_or(CampaignError::Invalid(format!("--{what}")), |at| self.invalid((at, what))));

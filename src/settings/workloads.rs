@@ -99,8 +99,11 @@ fn flag(option: &'static dyn AnyOption) -> Arg {
     let Some(value_name) = spec.value_name else { return arg.action(ArgAction::SetTrue) };
     let default = option.default();
     let default = default.as_str().map_or_else(|| default.to_string(), str::to_owned);
-    let default =
-        if spec.help.contains("[default: ") { String::new() } else { format!(" [default: {default}]") };
+    let default = if spec.help.contains("[default: ") || default.is_empty() {
+        String::new()
+    } else {
+        format!(" [default: {default}]")
+    };
     let arg = arg.value_name(value_name).help(format!("{}{default}", spec.help));
     if spec.choices.is_empty() {
         return arg.value_parser(move |text: &str| option.parse(text));
@@ -176,15 +179,13 @@ impl<'de, K: DeserializeSeed<'de>> DeserializeSeed<'de> for KeySeed<K> {
 
 /// Suggests a similar key, or else adds the options to the list of fields with which the `error` ends.
 fn unknown_key(key: &str, error: &de::value::Error) -> String {
-    const SIMILARITY_MIN: f64 = 0.75;
     let options: Vec<&str> = options().iter().map(|option| option.spec().name).collect();
     let message = format!("{error}, `{}`", options.join("`, `"));
     let expected = message.rsplit("expected one of ").next().unwrap_or_default();
     let names = expected.split(", ").map(|name| name.trim_matches('`'));
-    let similar = names.map(|name| (strsim::normalized_damerau_levenshtein(name, key), name));
-    match similar.max_by(|one, other| one.0.total_cmp(&other.0)) {
-        Some((SIMILARITY_MIN.., meant)) => format!("unknown field `{key}`; did you mean `{meant}`?"),
-        _ => message,
+    match super::similar::closest(key, names) {
+        Some(meant) => format!("unknown field `{key}`; did you mean `{meant}`?"),
+        None => message,
     }
 }
 

@@ -360,7 +360,9 @@ fn init_writes_a_valid_campaign_and_replaces_no_file() {
 #[test]
 fn doctor_reports_missing_requirements_with_a_remedy() {
     let store = Store::new("doctor");
-    let well = elenchus(&["doctor"]);
+    let short = text(&elenchus(&["doctor"]).stdout);
+    assert!(short.lines().count() <= 4 && short.ends_with("everything it needs.\n"), "{short}");
+    let well = elenchus(&["doctor", "--verbose"]);
     expect_code(&well, 0);
     let said = text(&well.stdout);
     for word in ["namespaces", "ptrace", "FUSE", "fault kill", "the campaign"] {
@@ -373,6 +375,8 @@ fn doctor_reports_missing_requirements_with_a_remedy() {
         "nodes = 1\n[cluster]\ncommand = [\"elenchus-no-such-program\"]\nenv = {{ X = {{ env = \"ELENCHUS_NO_SUCH\" }} }}\n{client}\n"
     );
     std::fs::write(&file, cluster).expect("our own folder");
+    let said = text(&elenchus(&["doctor", path]).stdout);
+    assert!(said.starts_with("missing: program elenchus-no-such-program\n"), "{said}");
     let ill = elenchus(&["doctor", path, "--json"]);
     expect_code(&ill, 1);
     let findings: serde_json::Value = serde_json::from_slice(&ill.stdout).expect("JSON");

@@ -96,6 +96,48 @@ fn a_campaign_has_junit_fail_on_and_a_progress_bar() {
 }
 
 #[test]
+fn every_run_ends_with_its_verdict_whatever_the_exit_code() {
+    let store = Store::new("last-line");
+    let last_line = |words: &str| {
+        let output = Command::new(program()).args(words.split(' ')).current_dir(&store.0).output().unwrap();
+        text(&output.stdout).lines().last().unwrap_or_default().to_owned()
+    };
+    for (words, expected) in [
+        (format!("test {QUIET} --test-count 2"), "Valid: no violation found in 2 trials."),
+        (
+            format!("campaign {STALE} --count 1 --fail-on never"),
+            "Invalid: a violation was found in 1 of 1 trial.",
+        ),
+        ("check store/latest".into(), "Invalid: a violation was found."),
+        ("replay store/latest".into(), "Invalid: a violation was found."),
+        (
+            format!("campaign {QUIET} --count 2 --seed 1 --shard 1/2 --store a"),
+            "Valid: no violation found in 1 trial.",
+        ),
+        (
+            "merge a".into(),
+            "Unknown: no violation found in 1 trial, but not everything was tested; see above.",
+        ),
+    ] {
+        assert_eq!(last_line(&words), expected, "{words}");
+    }
+}
+
+#[test]
+fn a_terminal_wraps_messages_but_never_a_command() {
+    if !is_here("script") {
+        return;
+    }
+    let store = Store::new("unbroken");
+    let said = on_terminal(&store, "test --system no-such-system", NO_COLOR);
+    assert!(said.lines().count() > 1 && said.lines().all(|line| line.len() <= 80), "{said}");
+    let said = on_terminal(&store, &format!("test {STALE}"), NO_COLOR);
+    let again =
+        json(&store.0.join("store/latest/plan.json"))["again"].as_str().expect("a command").to_owned();
+    assert!(again.len() > 80 && said.lines().any(|line| line.trim() == again), "{said}");
+}
+
+#[test]
 fn a_live_campaign_reports_its_isolation_once() {
     let (_turn, store) = (crate::common::live::turn(), Store::new("isolation"));
     let (_, said) = store.run("campaign --count 2 --nodes 1 --nemesis none --time-limit 300ms --rate 50");

@@ -154,7 +154,7 @@ fn doctor_checks_the_program_of_every_role() {
     let store = Store::new("roles-doctor");
     let roles = "[cluster.role.back]\ncommand = ['elenchus-no-such-server']\nwait = ['true']";
     let Some((code, said)) = run(&store, &["doctor"], &campaign(NO_FAULTS, roles)) else { return };
-    assert!(code == Some(1) && said.contains("NO  program elenchus-no-such-server"), "{said}");
+    assert!(code == Some(1) && said.contains("missing: program elenchus-no-such-server"), "{said}");
     assert!(said.contains("`role.back.wait`"), "{said}");
 }
 

@@ -315,7 +315,7 @@ fn a_crash_for_lack_of_our_disk_space_or_files_is_no_violation() {
 
 #[test]
 fn the_usual_limit_on_open_files_is_raised() {
-    let script = "test $(ulimit -Hn) -gt 8192 || exit 9; ulimit -Sn 1024; exec \"$0\" doctor --sim";
+    let script = "test $(ulimit -Hn) -gt 8192 || exit 9; ulimit -Sn 1024; exec \"$0\" doctor -v --sim";
     let output =
         std::process::Command::new("sh").args(["-c", script, crate::common::program()]).output().unwrap();
     if output.status.code() == Some(9) || !cfg!(target_os = "linux") {

@@ -164,6 +164,11 @@ pub fn run(args: &CheckArgs) -> Ended {
     }
     if args.manifest.is_some() {
         show::summary(&summary, style);
+    } else if has_verdicts && !args.json && worst != Exit::Usage {
+        // Scripts rely on getting one line for each file, unless they ask for the evidence.
+        if style.evidence || rows.len() > 1 && crate::terminal::width().is_some() {
+            super::verdict_line::print_for_one(worst);
+        }
     }
     Ok(worst)
 }

@@ -163,7 +163,7 @@ fn conclude(trial: &TrialSpec, folder: &Path, verdicts: &Verdicts) -> Exit {
     }
     output!("\n{}", folder.join(file::REPORT).join("index.html").display());
     if verdicts.validity != Validity::Valid {
-        output!("run it again: {}", trial.again);
+        terminal::command("run it again:", &trial.again);
     }
     output!("\n{last_line}");
     verdicts.validity.into()

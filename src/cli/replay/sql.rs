@@ -183,7 +183,7 @@ fn derive(registry: &Registry, folder: &Path, is_elsewhere: bool) -> Result<(), 
         Ok(draft) if draft.is_pending(folder) => draft,
         Err(why) if !exists => {
             let folder = folder.display();
-            return Err(usage(format!("{folder} has no {REPRO}: {why}; run it again with: {}", plan.again)));
+            return Err(usage(format!("{folder} has no {REPRO}: {why}; run it again with `{}`", plan.again)));
         }
         _ => return Ok(()),
     };

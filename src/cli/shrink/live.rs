@@ -149,8 +149,8 @@ fn print(registry: &Registry, investigation: &Investigation, shrunk: &Shrunk) {
     let campaign = quoted(&campaign.to_string_lossy());
     if let Some(example) = &shrunk.measured.example {
         output!("{}", example.join(file::REPORT).join(INDEX).display());
-        output!("is it fixed? {} retest {campaign}", registry.program_name());
+        terminal::command("is it fixed?", &format!("{} retest {campaign}", registry.program_name()));
     }
-    output!("run it: {} test {campaign}", registry.program_name());
+    terminal::command("run it:", &format!("{} test {campaign}", registry.program_name()));
     terminal::wrapped("", &format!("{original} with {}: {}", shrunk.candidate, shrunk.measured));
 }

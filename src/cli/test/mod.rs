@@ -4,7 +4,7 @@ mod show;
 
 use super::application::ApplicationArgs;
 use super::ci::CiArgs;
-use super::{PlanArgs, StoreArgs, broken, check, expected, fresh_seed, usage};
+use super::{PlanArgs, StoreArgs, broken, check, expected, fresh_seed, usage, verdict_line};
 use crate::check::judge::Judge;
 use crate::check::observers::faults::IDLE_STRICT_DISK;
 use crate::check::report::index;
@@ -146,6 +146,10 @@ pub fn run(args: &TestArgs, registry: &Registry) -> Exit {
             _ => "the last one was not valid".into(),
         };
         output!("\nran {} of {total} trials: {last}", cases.len());
+        verdict_line::print_for_trials(worst, cases.iter().map(|case| case.end));
+    } else if !args.json && !ran.last().is_some_and(|trial| trial.join(file::VERDICTS).is_file()) {
+        // A trial that was checked has printed its own line.
+        verdict_line::print_for_one(worst);
     }
     args.ci.write_junit(&cases);
     args.ci.write_summary(|| summary(&store, &ran, &cases));

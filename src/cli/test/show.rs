@@ -2,7 +2,7 @@
 
 use crate::check::signature;
 use crate::check::verdicts::Verdicts;
-use crate::cli::{StoreArgs, check};
+use crate::cli::{StoreArgs, check, verdict_line};
 use crate::files::file;
 use crate::plan::TrialSpec;
 use crate::preflight::setup::{Setup, status};
@@ -34,7 +34,7 @@ pub(super) fn print_subject(setup: &Setup<'_>) {
     if let Some(system) =
         system.filter(|_| campaign.about.as_ref().is_some_and(|about| about.tested.is_empty()))
     {
-        output!("note: the entry `{system}` was {} before it was released", status::UNTESTED);
+        output!("note: the known system `{system}` was {} before it was released", status::UNTESTED);
     }
     setup.version_note().iter().for_each(|note| terminal::wrapped("note: ", note));
 }
@@ -215,24 +215,21 @@ pub(super) fn print_closing(
         let mut separators = trial.again.match_indices(" -- ").map(|(at, _)| at);
         let separator = separators.find(|at| shlex::split(&trial.again[..*at]).is_some());
         let (flags, command) = trial.again.split_at(separator.unwrap_or(trial.again.len()));
-        output!("run it again: {flags}{}{command}", store.as_flag());
+        terminal::command("run it again:", &format!("{flags}{}{command}", store.as_flag()));
     }
     let has_failed_runs = verdicts
         .verdicts
         .iter()
         .any(|verdict| verdict.checker == COMMAND && figure::WARNINGS.of(verdict).is_some());
-    let (word, meaning) = match validity {
+    match validity {
         Validity::Valid if has(Caveat::Accepted) => {
-            ("Valid", "no new violation found; see the accepted ones above.")
+            verdict_line::print(validity, "no new violation found; see the accepted ones above.");
         }
         Validity::Valid if has(Caveat::Warning) || has_failed_runs => {
-            ("Valid", "no violation found. See the warning above.")
+            verdict_line::print(validity, "no violation found. See the warning above.");
         }
-        Validity::Valid => ("Valid", "no violation found."),
-        Validity::Unknown => ("Unknown", "something could not be checked; see above."),
-        Validity::Invalid => ("Invalid", "a violation was found."),
-    };
-    terminal::verdict(validity, ["", word, ": "], meaning);
+        _ => verdict_line::print_for_one(validity),
+    }
 }
 
 /// What to tell the user if all `count` trials like this one are valid. Empty unless a bug is enabled.

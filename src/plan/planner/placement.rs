@@ -189,7 +189,7 @@ fn system<'r>(registry: &'r Registry, campaign: &Campaign) -> Result<&'r SystemE
         let is_about = |entry: &&str| crate::settings::catalogue::ALSO_TESTS.contains(&(*entry, name));
         let others = match known.iter().copied().find(is_about) {
             Some(entry) => format!("use `{entry}` to test it, with --binary if needed"),
-            None => format!("expected one of {}", known.join(", ")),
+            None => crate::settings::similar::expected(name, &known),
         };
         impossible("system", format!("unknown system `{name}`: {others}"))
     })

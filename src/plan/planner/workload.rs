@@ -26,8 +26,8 @@ pub(super) fn chosen(
     }
     let name = campaign.workload.as_deref().unwrap_or(protocol::workload(protocol));
     registry.workload_info(name).ok_or_else(|| {
-        let known = registry.workload_names().join(", ");
-        impossible("workload", format!("unknown workload `{name}`: expected one of {known}"))
+        let expected = crate::settings::similar::expected(name, &registry.workload_names());
+        impossible("workload", format!("unknown workload `{name}`: {expected}"))
     })
 }
 
@@ -137,6 +137,14 @@ pub(super) fn options(
 pub(super) fn capable(registry: &Registry, plan: &TrialSpec) -> Result<(), Impossible> {
     let is_offered = plan.cluster.as_ref().is_some_and(|cluster| cluster.client.offers(Extension::Custom));
     let can_send = is_offered || plan.testbed().can().any_request || registry.maker_of(plan).is_some();
+    let is_maelstroms =
+        registry.workload_info(&plan.workload).is_some_and(|workload| workload.maelstrom.is_some());
+    if is_maelstroms && plan.workload == "kafka" && plan.system_name() == "kafka" {
+        return Err(impossible(
+            "workload",
+            "`kafka` is Maelstrom's workload; the one for Kafka itself is `topics`".to_owned(),
+        ));
+    }
     if !can_send
         && let Some(nodes) = registry.workload_info(&plan.workload).and_then(|workload| workload.needs)
     {

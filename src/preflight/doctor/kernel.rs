@@ -59,7 +59,7 @@ fn remedy(refusal: &Refusal, kind: &str) -> &'static str {
         step if step.starts_with("clone") && is_user => crate::run::finding::USER_NAMESPACES_REMEDY,
         step if step.starts_with("clone") => "root",
         _ if is_user => {
-            "sysctl kernel.apparmor_restrict_unprivileged_userns=0: with AppArmor, as on Ubuntu 24.04, a user \
+            "`sysctl kernel.apparmor_restrict_unprivileged_userns=0`: with AppArmor, as on Ubuntu 24.04, a user \
              namespace can be created but has no capabilities"
         }
         _ => SEE_THE_ERROR,
@@ -80,7 +80,7 @@ const PROBES: &[Probe] = &[
         what: "ptrace",
         ask: || probe::ptrace().map(|()| "this user's processes can be traced".to_owned()).into(),
         lost: "clock faults on any system except the bundled cluster",
-        remedy: "sysctl kernel.yama.ptrace_scope=1 or less; in a container, --cap-add SYS_PTRACE",
+        remedy: "`sysctl kernel.yama.ptrace_scope=1` or less; in a container, `--cap-add SYS_PTRACE`",
     },
     Probe {
         what: "clocks of programs",
@@ -156,14 +156,15 @@ fn faketime() -> Finding {
     let folders =
         ["/usr/lib/x86_64-linux-gnu/faketime", "/usr/lib/aarch64-linux-gnu/faketime", "/usr/lib/faketime"];
     match folders.iter().find(|folder| Path::new(folder).join("libfaketime.so.1").is_file()) {
-        Some(folder) => {
-            Finding::yes("libfaketime", format!("in {folder}; a campaign can preload it through `env`"))
-        }
+        Some(folder) => Finding::yes(
+            super::machine::LIBFAKETIME,
+            format!("in {folder}; a campaign can preload it through `env`"),
+        ),
         None => Finding::no(
-            "libfaketime",
+            super::machine::LIBFAKETIME,
             "not found",
             "nothing in Elenchus; a campaign could preload it through `env`",
-            "Debian: apt install libfaketime",
+            "on Debian, run `apt install libfaketime`",
         ),
     }
 }

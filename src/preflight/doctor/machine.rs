@@ -6,6 +6,8 @@ use crate::run::finding::SEE_THE_ERROR;
 use elenchus_host::kubernetes::DELETE_POD;
 use elenchus_nemeses::FaultKind;
 
+pub(super) const LIBFAKETIME: &str = "libfaketime";
+
 /// Runs all checks. They concern only Linux.
 pub fn examine() -> Vec<Finding> {
     #[cfg(target_os = "linux")]
@@ -18,7 +20,7 @@ pub fn examine() -> Vec<Finding> {
 /// Which faults are possible here, for a described cluster or the bundled one.
 pub fn faults_on(testbed: Testbed) -> Vec<Finding> {
     let finding = |fault: FaultKind| {
-        let what = format!("fault {fault}");
+        let what = check_of(&fault);
         match testbed.available(&fault) {
             Ok(how) => Finding::yes(what, how),
             Err(why) => {
@@ -34,6 +36,17 @@ pub fn faults_on(testbed: Testbed) -> Vec<Finding> {
     // `delete-pod` says nothing about a machine.
     let is_relevant = |fault: &FaultKind| fault.definition().is_on_machines && fault.as_str() != DELETE_POD;
     FaultKind::builtin().filter(is_relevant).map(finding).collect()
+}
+
+/// The names of the checks whose failure costs nothing on this testbed: an optional library, and the faults that it
+/// has on no machine.
+pub(crate) fn irrelevant_on(testbed: Testbed) -> Vec<String> {
+    let impossible = FaultKind::builtin().filter(|fault| testbed.method(fault).is_err());
+    impossible.map(|fault| check_of(&fault)).chain([LIBFAKETIME.to_owned()]).collect()
+}
+
+fn check_of(fault: &FaultKind) -> String {
+    format!("fault {fault}")
 }
 
 /// Whether each node can have a network namespace, as root or in a user namespace.

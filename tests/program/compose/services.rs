@@ -66,7 +66,7 @@ fn full_only_a_trial_that_could_harm_others_or_mislead_is_refused() {
     ] {
         let file = format!("services: {{ db: {{ {keys} }} }}\n{shared}");
         let campaign = campaign("nemesis = 'kill'", "nodes = ['db']\nenv.COMPOSE_PROFILES = 'all'", &file);
-        let (_, said) = campaign.0.run("doctor campaign.toml");
+        let (_, said) = campaign.0.run("doctor -v campaign.toml");
         let Some(refusal) = refusal else {
             assert!(said.contains("none shares a name") && !said.contains("on tmpfs"), "{said}");
             continue;

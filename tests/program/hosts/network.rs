@@ -20,14 +20,17 @@ fn host_keys(testbed: &Testbed) {
     lab.hosts.truncate(2);
     lab.here("sed -i '/^10.77.0.[12]/d' known_hosts; echo 10.77.0.2 $(cat /mnt/host3.pub) >> known_hosts");
     let said = lab.run("doctor --system etcd", 1);
-    assert!(said.contains("NO n1 host key") && said.contains("NO n2 host key"), "{said}");
+    assert!(said.contains("missing: n1 host key") && said.contains("missing: n2 host key"), "{said}");
 }
 
 fn blocked_port(testbed: &Testbed) {
     let Some(lab) = Lab::new(testbed, "bastion") else { return };
     testbed.shell(2, "iptables -A INPUT -s 10.77.0.3 -p tcp --dport 2380 -j DROP");
-    let said = lab.run("doctor --system etcd", 1);
-    assert!(said.contains("NO n2 from peers 10.77.0.2 cannot be reached on port 2380 from n3"), "{said}");
+    let said = lab.run("doctor -v --system etcd", 1);
+    assert!(
+        said.contains("missing: n2 from peers why: 10.77.0.2 cannot be reached on port 2380 from n3"),
+        "{said}"
+    );
     assert!(said.contains("by the built-in client"), "{said}");
 }
 
@@ -39,7 +42,7 @@ fn overrides(testbed: &Testbed) {
     };
     let campaign = format!("system = 'etcd'\ncluster.bind.n2 = '0.0.0.0'\n{}", [1, 2, 3].map(host).concat());
     std::fs::write(testbed.folder.join("db.toml"), campaign).unwrap();
-    assert!(lab.run("doctor db.toml", 0).contains("reached at 10.99.0.2, binds 0.0.0.0"));
+    assert!(lab.run("doctor -v db.toml", 0).contains("reached at 10.99.0.2, binds 0.0.0.0"));
     lab.run("test db.toml --nemesis partition --nemesis-interval 2s --time-limit 10s", 0);
     let log = std::fs::read_to_string(lab.trial().join("logs/n2/output.log")).unwrap();
     assert!(log.contains("http://0.0.0.0:2380") && log.contains("http://10.99.0.2:2380"), "{log}");

@@ -149,7 +149,7 @@ impl<'t> Lab<'t> {
     }
 
     fn expect_valid(&self) {
-        let said = self.run("doctor --system etcd --nemesis partition", 0);
+        let said = self.run("doctor -v --system etcd --nemesis partition", 0);
         self.doctor.iter().for_each(|part| assert!(said.contains(part), "{part}: {said}"));
         let flags =
             "--nemesis partition,kill,pause --nemesis-interval 2s --time-limit 15s --rate 50 --seed 7";

@@ -255,7 +255,7 @@ fn refused(testbed: &Testbed) {
         &["n2", "db-n2.socket", "TriggeredBy=", "n3", "guest.service", "Transient=yes"],
     );
     let examined = Command::new(crate::common::program())
-        .args(["doctor", campaign(testbed, "db-{node}").to_str().expect("text")])
+        .args(["doctor", "-v", campaign(testbed, "db-{node}").to_str().expect("text")])
         .env("HOME", testbed.folder.join("home"))
         .env_remove("SSH_AUTH_SOCK")
         .output()

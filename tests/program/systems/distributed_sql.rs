@@ -23,7 +23,7 @@ fn doctor_names_every_missing_program() {
         expect_code(&doctor, 1);
         let said = text(&doctor.stdout);
         for program in programs {
-            assert!(said.contains(&format!("NO  program {program} ")), "{program}: {said}");
+            assert!(said.contains(&format!("missing: program {program}\n")), "{program}: {said}");
         }
         assert_eq!(said.contains("not run against the real server"), system != "cockroachdb", "{said}");
     }

@@ -64,7 +64,7 @@ fn every_command_knows_the_kind_and_another_program_refuses_its_trial() {
     expect(PROGRAM, directory, "check store/latest", 0, "linearizab");
     expect(PROGRAM, directory, "report store/latest", 0, "index.html");
     expect(PROGRAM, directory, "client check --campaign campaign.toml --timeout 30s", 0, "append");
-    expect(PROGRAM, directory, "doctor campaign.toml", 0, "all templates are valid");
+    expect(PROGRAM, directory, "doctor -v campaign.toml", 0, "all templates are valid");
     expect(PROGRAM, directory, "list", 0, "JSON lines over TCP");
 
     let refusal = "client kind `shelf` was added by another program";

@@ -5,6 +5,8 @@
 //! characters. They are escaped, and can neither change the terminal's colours nor overwrite other lines.
 //! The known secrets are removed from all text, before it is escaped, shortened or wrapped.
 
+mod wrap;
+
 use anstream::{AutoStream, ColorChoice};
 use clap::builder::styling::{AnsiColor, Style};
 use elenchus_secrets::{self as secrets, Syntax};
@@ -12,6 +14,7 @@ use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
 use std::fmt::Arguments;
 use std::io::{ErrorKind, IsTerminal, Write};
+use std::os::fd::AsFd;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, PoisonError};
 
@@ -21,7 +24,7 @@ macro_rules! output {
     ($($text:tt)*) => { $crate::terminal::line(format_args!($($text)*)) };
 }
 
-/// Writes one line to standard error, as `eprintln!` does, and ignores that it cannot be written.
+/// Writes one line to standard error, wrapped on a terminal, and ignores that it cannot be written.
 macro_rules! message {
     () => { $crate::terminal::message(format_args!("")) };
     ($($text:tt)*) => { $crate::terminal::message(format_args!($($text)*)) };
@@ -36,7 +39,8 @@ pub(crate) fn line(text: Arguments<'_>) {
 /// See `message!`.
 pub(crate) fn message(text: Arguments<'_>) {
     clear_status();
-    write_stderr(&(visible(&secrets::hide(&text.to_string())) + "\n"));
+    let text = visible(&secrets::hide(&text.to_string()));
+    write_stderr(&wrap::message(&text, width_of(std::io::stderr())));
 }
 
 fn write_stderr(text: &str) {
@@ -46,21 +50,34 @@ fn write_stderr(text: &str) {
 
 /// The number of columns, if standard output is a terminal.
 pub(crate) fn width() -> Option<usize> {
-    let stdout = std::io::stdout();
-    let columns = || terminal_size::terminal_size_of(&stdout).map_or(80, |(width, _)| width.0.into());
-    stdout.is_terminal().then(columns)
+    width_of(std::io::stdout())
+}
+
+fn width_of(stream: impl AsFd + IsTerminal) -> Option<usize> {
+    let columns = || terminal_size::terminal_size_of(&stream).map_or(80, |(width, _)| width.0.into());
+    stream.is_terminal().then(columns)
+}
+
+/// Prints a command to copy, which is never wrapped. If a terminal is too narrow for both, it gets a line of its own.
+pub(crate) fn command(label: &str, command: &str) {
+    let length = label.chars().count() + 1 + command.chars().count();
+    let indent = " ".repeat(label.len() - label.trim_start().len() + 2);
+    match width() {
+        Some(width) if length > width => line(format_args!("{label}\n{indent}{command}")),
+        _ => line(format_args!("{label} {command}")),
+    }
 }
 
 /// Prints `label` and `text` as one line, which is wrapped on a terminal.
 pub(crate) fn wrapped(label: &str, text: &str) {
-    write_stdout(wrap(&visible_label(label), &visible(&in_line(text)), width()).as_bytes());
+    write_stdout(wrap::labelled(&visible_label(label), &visible(&in_line(text)), width()).as_bytes());
 }
 
 /// Like [`wrapped`], with a verdict word in the label. The word is coloured unless standard output is a pipe
 /// or `NO_COLOR` is set.
 pub(crate) fn verdict(ending: impl Into<Ending>, [before, word, after]: [&str; 3], text: &str) {
     let [before, word, after] = [before, word, after].map(visible_label);
-    let mut lines = wrap(&format!("{before}{word}{after}"), &visible(&in_line(text)), width());
+    let mut lines = wrap::labelled(&format!("{before}{word}{after}"), &visible(&in_line(text)), width());
     if AutoStream::choice(&std::io::stdout()) != ColorChoice::Never {
         let style = style(ending.into());
         lines.replace_range(before.len()..before.len() + word.len(), &format!("{style}{word}{style:#}"));
@@ -94,20 +111,6 @@ fn style(ending: Ending) -> Style {
         Ending::Invalid => AnsiColor::Red,
     };
     colour.on_default().bold()
-}
-
-/// The label and the text, with a line end. Further lines align with the text, unless the label is too long.
-fn wrap(label: &str, text: &str, width: Option<usize>) -> String {
-    let Some(width) = width.filter(|_| !text.is_empty()) else { return format!("{label}{text}\n") };
-    let length = label.chars().count();
-    let indent = " ".repeat(if length <= width / 2 { length } else { 4 });
-    // Paths and flags stay in one piece, so that they can be copied.
-    let options = textwrap::Options::new(width)
-        .initial_indent(label)
-        .subsequent_indent(&indent)
-        .break_words(false)
-        .word_splitter(textwrap::WordSplitter::NoHyphenation);
-    textwrap::fill(text, options) + "\n"
 }
 
 /// Whether the current line of standard error is a status line.
@@ -237,15 +240,6 @@ mod tests {
         assert_eq!(in_line(&sentence("1")), sentence("1"));
         let long = sentence(&"é".repeat(161));
         assert_eq!(in_line(&long), sentence(&format!("{}… (161 characters)", "é".repeat(160))));
-    }
-
-    #[test]
-    fn text_is_wrapped_under_its_column_and_only_on_a_terminal() {
-        let text = "no answer; see --check-timeout";
-        assert_eq!(wrap("perf  ", text, None), "perf  no answer; see --check-timeout\n");
-        assert_eq!(wrap("perf  ", text, Some(20)), "perf  no answer; see\n      --check-timeout\n");
-        assert_eq!(wrap("a/long/path: ", "no answer", Some(20)), "a/long/path: no\n    answer\n");
-        assert_eq!(wrap("Valid", "", Some(2)), "Valid\n");
     }
 
     #[test]

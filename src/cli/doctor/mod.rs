@@ -1,17 +1,18 @@
 //! `elenchus doctor`: reports which faults this machine allows, and what a campaign needs that is missing.
 
+mod show;
+
 use super::Ended;
 use super::{PlanArgs, usage};
 use crate::cli::exit::Exit;
 use crate::plan::{CampaignPlan, Testbed};
-use crate::preflight::doctor::{Finding, compose, has_all_needed, hosts, machine, needs};
+use crate::preflight::doctor::{compose, has_all_needed, hosts, machine, needs};
 use crate::preflight::setup::{Reach, self_test, status};
 use crate::registry::Registry;
-use crate::store::results::Ending;
-use crate::terminal;
 use clap::Args;
 use elenchus_host::platform::is_linux;
 use elenchus_nemeses::FaultName;
+use show::Examination;
 
 /// Arguments of `doctor`.
 #[derive(Debug, Args)]
@@ -21,6 +22,9 @@ pub struct DoctorArgs {
     /// Print JSON
     #[arg(long)]
     json: bool,
+    /// Show every check, also those that passed
+    #[arg(long, short = 'v')]
+    verbose: bool,
 }
 
 /// Checks the machine and, if there is one, the campaign with its hosts. Exits with 1 if something is
@@ -32,7 +36,8 @@ pub fn run(args: &DoctorArgs, registry: &Registry) -> Ended {
     let campaign = setup.campaign();
     let planned = CampaignPlan::of(registry, campaign, 0, None).map(|plan| plan.trials[0].clone());
     if campaign.testbed().check_platform().is_err() {
-        return Ok(conclude(&Vec::from_iter(setup.finding()), &[], args.json));
+        let campaign = Vec::from_iter(setup.finding());
+        return Ok(conclude(&Examination { campaign, ..Examination::default() }, args));
     }
     findings.extend(needs::isolation(campaign, &findings));
     // Without a description, the machine's faults are shown for the default system.
@@ -40,9 +45,11 @@ pub fn run(args: &DoctorArgs, registry: &Registry) -> Ended {
     if testbed.can().local_processes && is_linux() {
         findings.extend(machine::faults_on(testbed));
     }
+    let mut systems = Vec::new();
     if args.plan.file.is_none() && args.plan.campaign.system.is_none() && is_linux() {
-        findings.extend(status::all(registry).iter().map(status::Status::finding));
+        systems = status::all(registry);
     }
+    let about_machine = findings.len();
     findings.extend(setup.finding());
     if let Some(description) = &campaign.cluster {
         needs::membership(description, &mut findings);
@@ -75,42 +82,23 @@ pub fn run(args: &DoctorArgs, registry: &Registry) -> Ended {
     unchecked.extend(campaign.cluster.iter().flat_map(|cluster| needs::unfilled(cluster, &campaign.folder)));
     let is_known = campaign.server.as_ref().is_some_and(|server| server.system.is_some());
     if is_known && campaign.about.as_ref().is_some_and(|about| about.tested.is_empty()) {
-        unchecked.push(format!("whether the entry works; it was {}", status::UNTESTED));
+        unchecked.push(format!("whether the known system works; it was {}", status::UNTESTED));
     }
-    Ok(conclude(&findings, &unchecked, args.json))
+    let campaign = findings.split_off(about_machine);
+    let irrelevant = machine::irrelevant_on(testbed);
+    Ok(conclude(&Examination { machine: findings, irrelevant, systems, campaign, unchecked }, args))
 }
 
-fn conclude(findings: &[Finding], unchecked: &[String], json: bool) -> Exit {
-    let well = has_all_needed(findings);
-    if json {
-        output!("{}", serde_json::json!({ "ok": well, "findings": findings, "not_checked": unchecked }));
+fn conclude(examination: &Examination, args: &DoctorArgs) -> Exit {
+    let findings = examination.findings();
+    let well = has_all_needed(&findings);
+    if args.json {
+        output!(
+            "{}",
+            serde_json::json!({ "ok": well, "findings": findings, "not_checked": examination.unchecked })
+        );
     } else {
-        show(findings);
-        let missing = findings.iter().filter(|finding| finding.needed && !finding.ok).count();
-        match missing {
-            0 if unchecked.is_empty() => output!("\nThe campaign has everything it needs."),
-            0 => output!("\nNothing that was checked is missing."),
-            1 => output!("\n1 requirement of the campaign is missing."),
-            many => output!("\n{many} requirements of the campaign are missing."),
-        }
-        unchecked.iter().for_each(|what| terminal::wrapped("Not checked: ", &format!("{what}.")));
+        show::print(examination, args.verbose);
     }
     if well { Exit::Valid } else { Exit::Invalid }
-}
-
-fn show(findings: &[Finding]) {
-    let width = findings.iter().map(|finding| finding.what.chars().count()).max().unwrap_or(0);
-    for finding in findings {
-        let (ending, word) = match (finding.ok, finding.needed) {
-            (true, _) => (Ending::Valid, " yes "),
-            (false, false) => (Ending::Unknown, "  no "),
-            (false, true) => (Ending::Invalid, "  NO "),
-        };
-        terminal::verdict(ending, ["", word, &format!(" {:width$}  ", finding.what)], &finding.why);
-        if !finding.ok {
-            let indent = " ".repeat(width + 8);
-            terminal::wrapped(&indent, &format!("impact: {}", finding.lost));
-            terminal::wrapped(&indent, &format!("fix: {}", finding.remedy));
-        }
-    }
 }
