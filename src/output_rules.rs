@@ -52,7 +52,7 @@ const ALLOWED: [(&str, &str); 7] = [
         "it opens a file only to test or lock it, or for `append_json`",
         "src/check/dot_file.rs src/files/lock.rs src/store/results/mod.rs",
     ),
-    ("only the parent process or a test reads it", "src/check/process/worker.rs src/settings/reference.rs"),
+    ("only the parent process or a test reads it", "src/check/process/worker.rs src/files/generated.rs"),
 ];
 
 /// The lines of a file that write in a raw way. Tests may.

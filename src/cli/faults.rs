@@ -100,7 +100,7 @@ operation is in flight. You can also [schedule faults](schedule.md) or define yo
 ## Where they are available
 
 If you name a fault that is unavailable, Elenchus rejects it and says why when it plans the trial
-(on SSH hosts, before the first operation). `all` simply leaves it out. `elenchus doctor` reports
+(on SSH hosts, before the first operation). `all` leaves it out. `elenchus doctor -v` reports
 anything that your machine lacks, such as a kernel feature or access to `/dev/fuse`.
 `elenchus list --faults` gives the method for each *yes*, and the reason for each *no*.
 
@@ -180,10 +180,10 @@ max-skew = "400ms"
 | `roles` | all but `membership` | the [roles](../guides/roles.md) to target |
 | `max-duration` | all faults | the longest time from injection to healing |
 | `max-skew` | `clock` | the largest jump or total drift: 100ms to 24h |
-| `max-delay` | `packets`, `connections` | the longest delay, including jitter: 1ms to 60s |
+| `max-delay` | `packets`, `connections`, `threads` | the longest delay, including jitter: 1ms to 60s |
 "#;
 
-const BOUNDS: &str = r#"| `files` | `damage` | a [glob pattern](disks.md#which-files-are-damaged), such as `"*.wal"` |
+const BOUNDS: &str = r#"| `files` | `damage`, `crash-point` | a [glob pattern](disks.md#which-files-are-damaged), such as `"*.wal"` |
 
 By default, clocks jump by up to 60s, and delays last up to 600ms for packets and 1s for requests.
 The clocks of a majority never jump by more than 1s.
@@ -199,19 +199,10 @@ These keys apply only to random faults. A [schedule](schedule.md) gives its own 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::path::Path;
 
     #[test]
     fn the_page_is_what_the_code_prints() {
-        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/reference/faults.md");
-        if std::env::var_os("UPDATE").is_some() {
-            std::fs::write(&path, markdown()).expect("docs/reference/faults.md can be written");
-        }
-        let page = std::fs::read_to_string(&path).unwrap_or_default();
-        assert!(
-            page == markdown(),
-            "docs/reference/faults.md is out of date: UPDATE=1 cargo test --lib the_page_is writes it"
-        );
+        crate::files::generated::page("docs/reference/faults.md", &markdown());
     }
 
     #[test]

@@ -173,6 +173,12 @@ const PAGES: &[Page] = &[
     },
 ];
 
+/// What each example of the command with this path does, and its arguments.
+#[cfg(test)]
+pub(super) fn examples(path: &str) -> &'static [(&'static str, &'static str)] {
+    PAGES.iter().find(|page| page.path == path).map_or(&[], |page| page.examples)
+}
+
 /// The commands by task.
 pub(super) const TASKS: Groups = &[
     ("Set up", "init list doctor client plan completions"),

@@ -27,6 +27,8 @@ mod interrupt;
 mod list;
 mod logging;
 mod maelstrom;
+#[cfg(test)]
+mod manual;
 mod merge;
 mod plan;
 mod publisher;

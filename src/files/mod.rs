@@ -8,6 +8,8 @@
 //! [`write_whole`] and [`write_json`] remove the known secrets. `src/output_rules.rs` lists who may write in another way.
 
 pub(crate) mod commands;
+#[cfg(test)]
+pub(crate) mod generated;
 pub(crate) mod lock;
 pub(crate) mod logs;
 pub(crate) mod open_files;

@@ -95,13 +95,13 @@ keys! {
         ///
         /// It applies to the faults `power`, `disk` and `crash-point`. With `true` they lose what ext4, XFS or Btrfs
         /// can, and with `posix` also the name of a synced file. Otherwise they forgive what ext4 usually does.
-        pub(crate) strict_disk: Option<Strictness>, value("BOOL|posix"), derived("false; hunts with `power` draw true"),
+        pub(crate) strict_disk: Option<Strictness>, value("BOOL|posix"), derived("false; a hunt with `power` also tries true"),
             effect(Effect::Subject), see("disks.md#the-strict-disk");
 
         /// Scenarios to run
         ///
-        /// A comma-separated list of names from `elenchus list scenarios` or from the campaign file, or `library` for all
-        /// built-in scenarios.
+        /// A comma-separated list of names from `elenchus list scenarios` or from the campaign file, or `library` for the
+        /// built-in scenarios that run by default.
         pub scenarios: Vec<String>, value("NAMES"), derived("the campaign's own, or the library"),
             effect(Effect::Subject), see("../guides/scenarios.md");
     }
@@ -167,7 +167,7 @@ keys! {
         /// Whether crashes, data races and failed assertions are violations
         ///
         /// `false` also turns off the comparison of replicas and the final restart.
-        pub(crate) audit: Option<bool>, value("BOOL"), derived("true in hunts and with `[cluster.audit]`"),
+        pub(crate) audit: Option<bool>, value("BOOL"), derived("true in hunts, for known systems, and with `[cluster.audit]`"),
             see("../guides/audit.md");
         /// Nodes or roles that the audit restarts and reads again, or `all` or `none`
         pub(crate) final_restart: Vec<String>, value("NAMES"), derived("with `audit`, those that the faults may kill"),

@@ -2,11 +2,30 @@
 
 use super::key::Key;
 use super::keys::KEYS;
+use super::workloads;
+use crate::files::generated;
 use clap::ArgAction;
-use std::path::Path;
+use elenchus_workloads::{AnyOption, WorkloadInfo};
 
-const BEGIN: &str = "<!-- generated from src/settings/keys.rs -->\n";
-const END: &str = "<!-- end of the generated part -->";
+/// The type of a key whose flag has a value of this name.
+fn type_of(value_name: &str) -> &'static str {
+    match value_name {
+        "BOOL" => "boolean",
+        "DURATION" => "duration",
+        "BYTES" => "size",
+        "PERCENT" => "percentage",
+        "FILE" => "path",
+        "HZ" => "number",
+        "N" | "PORT" | "SEED" | "DEPTH" => "integer",
+        "BOOL|posix" => "boolean or `posix`",
+        "N|NAMES" => "integer or list",
+        "N|Nn" | "NODES" => "integer or string",
+        "READ,WRITE" => "two integers",
+        "WORKLOAD" => "string or table",
+        "FAULTS" => "string, list or table",
+        _ => "string",
+    }
+}
 
 fn row(key: &Key) -> String {
     let words = key.arg.get_possible_values();
@@ -16,29 +35,30 @@ fn row(key: &Key) -> String {
         (ArgAction::SetTrue, _) | (_, "BOOL") => ("boolean".into(), "`false`"),
         (ArgAction::Append, _) => ("list".into(), "`[]`"),
         _ if !words.is_empty() => (words.join(", "), "none"),
-        _ => {
-            let kind = match value {
-                "DURATION" => "duration",
-                "BYTES" => "size",
-                "PERCENT" => "percentage",
-                "FILE" => "path",
-                "HZ" => "number",
-                "N" | "PORT" | "SEED" | "DEPTH" => "integer",
-                "BOOL|posix" => "boolean or `posix`",
-                "N|NAMES" => "integer or list",
-                "N|Nn" | "NODES" => "integer or string",
-                "READ,WRITE" => "two integers",
-                "WORKLOAD" => "string or table",
-                "FAULTS" => "string, list or table",
-                _ => "string",
-            };
-            (kind.to_owned(), "none")
-        }
+        _ => (type_of(value).to_owned(), "none"),
     };
     let default = key.default.as_ref().map(|value| format!("`{value}`"));
     let default = default.as_deref().or(key.derived).unwrap_or(empty);
     let see = key.see.map(|page| format!(" ([more]({page}))")).unwrap_or_default();
     format!("| `{}` | {kind} | {default} | {}{see} |\n", key.name, key.summary)
+}
+
+/// The row of a workload's option.
+fn option_row(option: &dyn AnyOption, workloads: &[WorkloadInfo]) -> String {
+    let spec = option.spec();
+    let kind = match spec.choices {
+        [] => type_of(spec.value_name.unwrap_or("BOOL")).to_owned(),
+        choices => Vec::from_iter(choices.iter().map(|(word, _)| format!("`{word}`"))).join(", "),
+    };
+    let default = if workloads.iter().any(|workload| workload.default_of(option) != option.default()) {
+        format!("{}, or [by workload](workloads.md)", option.default())
+    } else if option.default() == "" || option.default().is_null() {
+        "none".to_owned()
+    } else {
+        format!("`{}`", option.default())
+    };
+    let meaning = spec.help.split(" [default: ").next().unwrap_or_default().replace('*', "\\*");
+    format!("| `{}` | {kind} | {default} | {meaning} |\n", spec.name)
 }
 
 #[test]
@@ -49,16 +69,14 @@ fn the_page_is_what_the_keys_declare() {
             &format!("\n**{}**\n\n| key | type | default | meaning |\n|---|---|---|---|\n", keys[0].group);
         tables.extend(keys.iter().map(row));
     }
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/reference/campaign.md");
-    let page = std::fs::read_to_string(&path).unwrap();
-    let (before, after) = (page.split_once(BEGIN).unwrap().0, page.split_once(END).unwrap().1);
-    let wanted = format!("{before}{BEGIN}{tables}\n{END}{after}");
-    if std::env::var_os("UPDATE").is_some() {
-        return std::fs::write(&path, wanted).unwrap();
-    }
-    assert!(
-        page == wanted,
-        "{} is out of date: UPDATE=1 cargo test --lib the_page_is writes it",
-        path.display()
+    let mut builtin = Vec::new();
+    elenchus_workloads::builtin(&mut builtin);
+    tables += "\n**Workload options**\n\n| key | type | default | meaning |\n|---|---|---|---|\n";
+    let is_builtin = |option: &&dyn AnyOption| {
+        builtin.iter().any(|it: &WorkloadInfo| it.option(option.spec().name).is_some())
+    };
+    tables.extend(
+        workloads::options().into_iter().filter(is_builtin).map(|option| option_row(option, &builtin)),
     );
+    generated::part("docs/reference/campaign.md", "src/settings/keys.rs", &tables);
 }
