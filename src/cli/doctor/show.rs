@@ -44,8 +44,10 @@ pub(super) fn print(examination: &Examination, is_verbose: bool) {
     for what in &examination.unchecked {
         terminal::wrapped("Not checked: ", &format!("{what}."));
     }
+    // The known systems are listed only if no campaign was given.
+    let subject = if examination.systems.is_empty() { "The campaign" } else { "The bundled cluster" };
     match missing.len() {
-        0 if examination.unchecked.is_empty() => output!("The campaign has everything it needs."),
+        0 if examination.unchecked.is_empty() => output!("{subject} has everything it needs."),
         0 => output!("Nothing that was checked is missing."),
         1 => output!("1 requirement of the campaign is missing."),
         many => output!("{many} requirements of the campaign are missing."),

@@ -67,6 +67,7 @@ pub(in crate::cli) fn print_plan(trial: &TrialSpec, folder: &Path) {
     );
     let faults = if faults.is_empty() { "no faults".into() } else { faults.join(" + ") };
     let load = match &trial.application {
+        None if trial.concurrency == 1 => format!("1 client, {}", length(trial)),
         None => format!("{} clients, {}", trial.concurrency, length(trial)),
         Some(_) if trial.has_faults() => format!("repeated for {}", length(trial)),
         Some(application) if application.call_faults.is_some() => "one run and its repetition".to_owned(),
