@@ -22,7 +22,7 @@ pub struct FaultTable {
     pub settings: FaultSettings,
     /// The commands, if the table defines a fault.
     pub command: Option<CommandFault>,
-    /// Whether neither `faults` nor the schedule of the file uses it, so that only `--nemesis` can.
+    /// Whether neither `faults`, the schedule nor a scenario of the file uses it, so that only `--nemesis` can.
     pub is_unused: bool,
     /// Where the value of each key is in the file, in bytes.
     places: BTreeMap<&'static str, usize>,

@@ -4,6 +4,7 @@
 //! `faults` in `[nemesis]` is the list in a table: then the other tables hold options only.
 
 use super::fault_table::{FaultTable, TableOf};
+use super::scenario;
 use super::schedule::Written;
 use elenchus_nemeses::{FaultKind, Selection};
 use serde::de::{self, Deserializer, MapAccess, SeqAccess, Visitor};
@@ -58,17 +59,19 @@ pub(crate) fn check_defined(kind: &FaultKind, tables: &Options) -> Result<(), St
     Err(format!("unknown fault `{kind}`: {expected}; to add your own, define it in [nemesis.{kind}]"))
 }
 
-/// The tables of a campaign with this schedule.
+/// The tables of a campaign with this schedule and these scenarios.
 pub(super) fn options(
     campaign: toml::Deserializer<'_>,
     schedule: &[Written],
+    scenarios: &scenario::Tables,
 ) -> Result<Options, toml::de::Error> {
     let Excerpt { nemesis: Some(Nemesis { faults, mut options }) } = Excerpt::deserialize(campaign)? else {
         return Ok(Options::new());
     };
     for (kind, table) in options.iter_mut().filter(|(_, table)| table.command.is_some()) {
         let is_scheduled = schedule.iter().any(|written| written.name() == Some(kind.as_str()));
-        table.is_unused = !is_scheduled && !faults.named().contains(kind);
+        let is_in_scenario = scenarios.values().any(|scenario| scenario.injects(kind.as_str()));
+        table.is_unused = !is_scheduled && !is_in_scenario && !faults.named().contains(kind);
     }
     Ok(options)
 }

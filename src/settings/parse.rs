@@ -41,7 +41,7 @@ impl Campaign {
         let document = || toml::Deserializer::from(Spanned::new(0..0, table.clone()));
         let campaign = document().deserialize_map(workloads::CampaignVisitor);
         let campaign = campaign.map_err(|error| client_errors::locate(&table, error))?;
-        let nemesis_options = nemesis::options(document(), &campaign.schedule)?;
+        let nemesis_options = nemesis::options(document(), &campaign.schedule, &campaign.scenario)?;
         Ok(Campaign { sim: campaign.sim || is_simulated, custom_workload, nemesis_options, ..campaign })
     }
 

@@ -78,6 +78,12 @@ impl Builtin {
 type Events = BTreeMap<String, Spanned<String>>;
 
 impl ScenarioTable {
+    /// Whether one of its steps injects the fault of this name.
+    pub(super) fn injects(&self, name: &str) -> bool {
+        let mut faults = self.steps.get_ref().iter().filter_map(|step| step.get_ref().fault.as_ref());
+        faults.any(|fault| fault.get(name).is_some())
+    }
+
     /// The scenario. An error has its position in the file.
     pub(crate) fn to_scenario(&self, name: &str, events: &Events) -> Result<Scenario, (usize, String)> {
         let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_".contains(c);

@@ -235,3 +235,24 @@ fn a_wrong_key_of_a_fault_is_refused_with_its_line() {
     refused(&["plan", "--nemesis", "kil"], &["unknown fault `kil`", "kill"]);
     refused(&["plan", "--sim", "--nemesis", "connections"], &["a described cluster"]);
 }
+
+#[test]
+fn a_hunt_runs_a_scenario_that_has_a_command_fault() {
+    let store = Store::new("command-fault-in-a-hunt");
+    let tables = "[fault.touch]\ninject = 'true'\n\
+                  [scenario.mine]\nsteps = [{ fault.touch.nodes = 'n1', for = '300ms' }]";
+    if !is_here("python3") {
+        return;
+    }
+    let _turn = turn();
+    let file = campaign(&store, tables);
+    let directory = store.0.to_str().expect("text");
+    let arguments =
+        ["hunt", &file, "--store", directory, "--budget", "1s", "--time-limit", "3s", "--jobs", "1"];
+    let output = command(User::Myself, &arguments).output().expect("the program starts");
+    let said = text(&output.stdout) + &text(&output.stderr);
+    if said.contains("no isolation") && !required("namespaces") {
+        return;
+    }
+    assert!(output.status.success() && said.contains("trials that each scenario hit: mine"), "{said}");
+}

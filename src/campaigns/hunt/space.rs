@@ -108,6 +108,8 @@ impl<'a> Space<'a> {
                 "scenarios = \"{name}\": it needs other faults than this hunt's, or a leader probe"
             ));
         }
+        // A value that is listed twice is left out twice.
+        space.left_out.dedup();
         space.faults.retain(|kind| *kind != FaultKind::Scenarios);
         space.final_restart = space.killed_roles();
         Ok(space)
