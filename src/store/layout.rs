@@ -8,6 +8,7 @@ use crate::plan::TESTBED_FILES;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use std::path::{Path, PathBuf};
+use std::time::SystemTime;
 use std::{fs, io};
 
 const PLAN_BYTES_MAX: u64 = 256 << 20;
@@ -77,10 +78,21 @@ fn is_of_other_trials(path: &Path, plan: &serde_json::Value, directory: &Path) -
     }
 }
 
+/// Whether somebody else wrote this file after the logs of its trial were collected.
+fn is_added_after(path: &Path, collected: SystemTime) -> bool {
+    let Ok(data) = path.symlink_metadata() else { return false };
+    let is_late = |time: io::Result<SystemTime>| time.is_ok_and(|time| time > collected);
+    if ["output.log", "client.log"].iter().any(|own| path.ends_with(own)) {
+        return false;
+    }
+    // A log that existed at the collection may still have grown afterwards.
+    let is_log = path.extension().is_some_and(|extension| extension == "log");
+    is_late(data.modified()) && (!is_log || is_late(data.created()))
+}
+
 /// A file in a trial's directory that Elenchus did not write, relative to it.
 pub(crate) fn foreign_file(directory: &Path) -> io::Result<Option<PathBuf>> {
-    let modified = |path: &Path| path.symlink_metadata().and_then(|data| data.modified()).ok();
-    let collected = modified(&CollectedLogs::path(directory));
+    let collected = CollectedLogs::path(directory).symlink_metadata().and_then(|data| data.modified()).ok();
     let plan = read_limited(&directory.join(file::PLAN), PLAN_BYTES_MAX).ok();
     let plan: Option<serde_json::Value> = plan.and_then(|bytes| serde_json::from_slice(&bytes).ok());
     let mut pending = vec![PathBuf::new()];
@@ -88,12 +100,11 @@ pub(crate) fn foreign_file(directory: &Path) -> io::Result<Option<PathBuf>> {
         for entry in fs::read_dir(directory.join(&parent))? {
             let entry = entry?;
             let (path, is_directory) = (parent.join(entry.file_name()), entry.file_type()?.is_dir());
-            // Where any name is possible, the time decides. Only logs still grow after their collection.
+            // Where any name is possible, the time decides.
             let is_added = || {
                 [file::LOGS, "system", "compose"].iter().any(|open| path.starts_with(open))
                     && !is_directory
-                    && path.extension().is_none_or(|extension| extension != "log")
-                    && collected.is_some_and(|collected| modified(&entry.path()) > Some(collected))
+                    && collected.is_some_and(|collected| is_added_after(&entry.path(), collected))
             };
             let is_misplaced = plan.as_ref().is_some_and(|plan| is_of_other_trials(&path, plan, directory));
             if !has(&path, is_directory, true) || is_added() || is_misplaced {
@@ -128,6 +139,19 @@ mod tests {
             fs::write(directory.path().join(name), "").unwrap();
             assert_eq!(foreign_file(directory.path()).unwrap().is_none(), name == "trace/n1.jsonl", "{name}");
         }
+    }
+
+    #[test]
+    fn a_log_is_foreign_if_it_appeared_after_the_collection() {
+        let directory = tempfile::tempdir().unwrap();
+        let log = directory.path().join("server.log");
+        fs::write(&log, "").unwrap();
+        // Not every file system records when a file was created.
+        let Ok(created) = log.metadata().unwrap().created() else { return };
+        let second = std::time::Duration::from_secs(1);
+        fs::File::open(&log).unwrap().set_modified(created + 2 * second).unwrap();
+        assert!(is_added_after(&log, created - second));
+        assert!(!is_added_after(&log, created + second), "it has only grown");
     }
 
     #[test]
