@@ -3,7 +3,7 @@
 use crate::common::live::{nothing_left, turn};
 use crate::common::parallel::side_by_side;
 use crate::common::verdicts::{Verdicts, expect_why};
-use crate::common::{Store, is_here, json, skip};
+use crate::common::{Store, is_here, json, skip, text};
 use std::fs;
 
 const CAMPAIGN: &str = r#"
@@ -114,6 +114,10 @@ fn gate_only_a_hunt_names_the_cause_of_a_loss_and_retest_confirms_its_fix() {
     assert_eq!(cause["controls"][0]["reproduced"], 0);
     let page = fs::read_to_string(store.0.join("store/latest/report/index.html")).expect("a report");
     assert!(page.contains("after the fault <code>kill</code>"));
+    expect(&store, "report --bundle store/latest --output b.tgz", 0, &[]);
+    let mut unpack = std::process::Command::new("tar");
+    let issue = unpack.args(["-xzOf", "b.tgz", "--wildcards", "*/ISSUE.md"]).current_dir(&store.0).output();
+    assert!(text(&issue.expect("tar starts").stdout).contains("after the fault `kill`"));
 
     fs::copy(store.0.join("store/latest/shrunk/shrunk.toml"), store.0.join("regression.toml"))
         .expect("a result");

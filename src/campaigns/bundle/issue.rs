@@ -167,11 +167,16 @@ pub(super) fn markdown(
         let binary = if about["program"].is_null() { "" } else { " --binary /path/to/the/server" };
         page.say(&format!("    elenchus campaign campaign/campaign.toml --count 10{binary}"));
     }
-    page.say(
-        &rate(directory).unwrap_or_else(|| {
-            "This is a single trial. How often its result recurs was not measured.".into()
-        }),
-    );
+    match rate(directory) {
+        Some(rate) => page.say(&rate),
+        // The experiments have their own rate.
+        None if content.cause.is_some() => {}
+        None => page.say("This is a single trial. How often its result recurs was not measured."),
+    }
+    if let Some(cause) = &content.cause {
+        let sentences = [std::slice::from_ref(&cause.headline), &cause.sentences, &cause.doubts].concat();
+        page.quote("Repeating it with fewer faults has shown:", sentences);
+    }
     page.quote("Notes on the archive:", sources.remarks.clone());
 
     page.say("## Logs");

@@ -84,7 +84,8 @@ pub(super) fn run(args: &ShrinkArgs, plan: TrialSpec, registry: &Registry) -> Re
         None => {
             if !shrunk.cause.is_finished {
                 message!(
-                    "elenchus: the budget ran out; run the command again to continue, or with a larger --budget"
+                    "elenchus: the budget ran out before all experiments were done; run the command again to \
+                     continue them, or with a larger --budget"
                 );
             }
             if shrunk.measured.reproduced > 0 { Exit::Valid } else { Exit::Unknown }
@@ -150,6 +151,8 @@ fn print(registry: &Registry, investigation: &Investigation, shrunk: &Shrunk) {
     if let Some(example) = &shrunk.measured.example {
         output!("{}", example.join(file::REPORT).join(INDEX).display());
         terminal::command("is it fixed?", &format!("{} retest {campaign}", registry.program_name()));
+        let directory = quoted(&example.to_string_lossy());
+        terminal::command("bundle it:", &format!("{} report --bundle {directory}", registry.program_name()));
     }
     terminal::command("run it:", &format!("{} test {campaign}", registry.program_name()));
     terminal::wrapped("", &format!("{original} with {}: {}", shrunk.candidate, shrunk.measured));
