@@ -21,6 +21,8 @@ from etcd_lease_after_pause import HOSTS, call, start
 # A leader keeps 5,000 entries for a follower that is behind.
 KEYS = 5500
 ROUNDS_MAX = 3
+# For this long after it has sent a snapshot, a leader keeps its whole log, and so would send no further one.
+SNAPSHOT_HOLD_SECONDS = 30
 WRITER, OTHER, VICTIM = HOSTS
 
 
@@ -85,6 +87,7 @@ def main() -> None:
             victim = own(start(sys.argv[1], VICTIM, directory))
             if state(VICTIM) != state(WRITER):
                 sys.exit(f"after the power failure, the member has {state(VICTIM)}, and the others {state(WRITER)}")
+            time.sleep(SNAPSHOT_HOLD_SECONDS)
     print(f"the members agreed after {ROUNDS_MAX} power failures")
 
 
