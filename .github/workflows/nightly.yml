@@ -11,7 +11,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        part: [samples, servers, containers, versions, libraries, program, install, checkers, release]
+        part: [samples, servers, guides, containers, versions, libraries, program, install, checkers, release]
     runs-on: ubuntu-24.04
     timeout-minutes: 240
     # The tests expect the servers of Debian 12, and create namespaces, cgroups and FUSE mounts.

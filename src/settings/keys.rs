@@ -171,9 +171,9 @@ keys! {
             see("../guides/audit.md");
         /// Nodes or roles that the audit restarts and reads again, or `all` or `none`
         pub(crate) final_restart: Vec<String>, value("NAMES"), derived("with `audit`, those that the faults may kill"),
-            see("../guides/audit.md#the-final-restart");
+            see("audit.md#the-final-restart");
         /// Signatures of known findings, which are shown but do not fail the trial
-        pub(crate) accept: Vec<String>, value("SIGNATURES"), see("../guides/audit.md#signatures");
+        pub(crate) accept: Vec<String>, value("SIGNATURES"), see("audit.md#signatures");
         /// What to do when a node exits unexpectedly
         ///
         /// It applies to every exit, and overrides --audit.

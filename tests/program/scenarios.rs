@@ -27,9 +27,8 @@ fn why_unknown(store: &Store) -> String {
     Verdicts::of(&store.latest()).expect("faults", "unknown")["why"].to_string()
 }
 
-fn guide() -> String {
-    std::fs::read_to_string(PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("docs/guides/scenarios.md"))
-        .unwrap()
+fn manual(page: &str) -> String {
+    std::fs::read_to_string(PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("docs").join(page)).unwrap()
 }
 
 const SMALL: &str = "sim = true\nnodes = 3\nrate = 100\n";
@@ -45,7 +44,8 @@ fn every_scenario_of_the_library_hits_and_is_documented() {
         assert!(runs.iter().any(|run| run["name"] == **name && run["missed"].is_null()), "{name}: {runs:?}");
         assert!(page.contains(&format!("{name}</th>")), "{name}");
         let url = scenario["source"].as_str().unwrap();
-        assert!(guide().contains(&format!("| `{name}` |")) && guide().contains(url), "{name}");
+        let reference = manual("reference/scenarios.md");
+        assert!(reference.contains(&format!("| `{name}` |")) && reference.contains(url), "{name}");
     }
     let (code, said) = store.run("replay latest");
     assert!(code == Some(0) && said.contains("identical"), "{said}");
@@ -76,7 +76,7 @@ fn drawn_faults_come_before_the_scenarios() {
 #[test]
 fn the_example_of_the_guide_hits() {
     let store = Store::new("scenarios-guide");
-    let guide = guide();
+    let guide = manual("guides/scenarios.md");
     let example = guide.split("```toml\n").nth(1).unwrap().split("```").next().unwrap();
     test(&store, example, "--sim --rate 100 --time-limit 10s", 0);
     let runs = runs(&store);

@@ -1,7 +1,7 @@
 //! Scenarios: short sequences of faults with shared targets, timed by the cluster's own failovers.
 //!
 //! A [`Scenario`] is data. A [`FaultSchedule`](crate::FaultSchedule) runs one after the other, and injects
-//! their steps as ordinary faults on named nodes. `docs/guides/scenarios.md` is the manual.
+//! their steps as ordinary faults on named nodes. `docs/reference/scenarios.md` is the manual.
 
 mod execution;
 mod interval;

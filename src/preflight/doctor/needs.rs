@@ -184,7 +184,7 @@ pub fn membership(description: &ClusterDescription, findings: &mut [Finding]) {
     if let (Some(finding), None) = (finding, &description.membership) {
         let lost =
             format!("`{}` is excluded from `all`, and is an error if requested", FaultName::Membership);
-        let remedy = "add the commands to `[cluster.membership]` (docs/guides/cluster.md)";
+        let remedy = "add the commands to `[cluster.membership]` (docs/reference/nodes.md#membership)";
         *finding = Finding::no(what, "the campaign has no `cluster.membership`", lost, remedy);
     }
 }

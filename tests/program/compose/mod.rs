@@ -347,3 +347,11 @@ fn gate_only_a_hidden_crash_is_reported_and_only_the_trials_objects_are_removed(
     docker(&["volume", "rm", &theirs]);
     assert!(ending.is_ok() && state.trim() == "running 0", "{state}");
 }
+
+#[test]
+#[ignore = "needs Docker: .ci/full runs it"]
+fn full_only_the_guides_to_containers_end_as_they_show() {
+    if let Some(_images) = Images::make() {
+        crate::docs::walkthroughs::follow_guides(true);
+    }
+}

@@ -1,4 +1,4 @@
-//! The commands and configuration files that pages show.
+//! The commands, code and CI jobs that pages show.
 
 use super::{Page, root};
 use crate::common::{Store, is_here, needs, program_command, text};
@@ -114,15 +114,6 @@ fn the_rust_example_of_the_library_guide_is_a_test() {
     let test = test.replace("#[should_panic = \"invalid: not linearizable\"]\n", "");
     assert!(Page::read(&root().join("docs/guides/library.md")).blocks.iter().any(|block| block.text == test));
     assert!(test.lines().count() <= 16);
-}
-
-#[test]
-fn every_toml_block_parses() {
-    for page in Page::all() {
-        for block in page.blocks.iter().filter(|block| block.language == "toml") {
-            block.text.parse::<toml::Table>().unwrap_or_else(|error| panic!("{}: {error}", page.name()));
-        }
-    }
 }
 
 #[test]

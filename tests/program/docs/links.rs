@@ -1,10 +1,9 @@
 //! Links between pages, and references to pages in messages and comments.
 
 use super::{Page, files, root};
-use crate::common::{Store, is_here, text};
+use crate::common::Store;
 use regex_automata::meta::Regex;
 use std::path::Path;
-use std::process::Command;
 
 /// Why `link`, relative to `directory`, does not resolve.
 fn problem(pages: &[Page], directory: &Path, link: &str) -> Option<&'static str> {
@@ -66,26 +65,6 @@ fn the_index_lists_every_page() {
     for page in Page::all().iter().filter(|page| page.path != index.path) {
         if let Some(name) = page.name().strip_prefix("docs/") {
             assert!(index.links.iter().any(|link| link == name), "docs/README.md does not link to {name}");
-        }
-    }
-}
-
-#[test]
-fn the_site_has_a_search_and_no_broken_link() {
-    if !is_here("mdbook") {
-        return;
-    }
-    let built = Command::new(root().join("packaging/site")).output().unwrap();
-    assert!(built.status.success(), "{}", text(&built.stderr));
-    let pages = files(&root().join("target/site/docs"), &["html"]);
-    assert!(pages.len() > 50, "{pages:?}");
-    let relative = Regex::new(r##"(?:href|src)="([^"#:]+)["#]"##).unwrap();
-    for page in pages {
-        let html = std::fs::read_to_string(&page).unwrap();
-        assert!(html.contains("searchbar"), "{page:?}");
-        for link in relative.captures_iter(&html).filter_map(|found| found.get_group(1)) {
-            let target = page.with_file_name(&html[link.range()]);
-            assert!(target.is_file(), "{page:?}: {target:?}");
         }
     }
 }

@@ -1,9 +1,12 @@
 //! The manual is tested like code: its links resolve, its commands are accepted, and its walkthroughs
 //! print what they show.
 
+mod campaigns;
 mod commands;
 mod links;
-mod walkthroughs;
+mod shell;
+mod site;
+pub(crate) mod walkthroughs;
 
 use pulldown_cmark::{CodeBlockKind, Event, Options, Parser, Tag, TagEnd};
 use std::path::{Path, PathBuf};
@@ -33,12 +36,16 @@ fn files(directory: &Path, extensions: &[&str]) -> Vec<PathBuf> {
 }
 
 /// A fenced code block.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Block {
     language: String,
     text: String,
     /// The paragraph before it, on one line.
     lead: String,
+    /// Whether it comes before the first section of its page.
+    is_opening: bool,
+    /// Whether `<!-- not run: REASON -->` precedes it.
+    is_exempt: bool,
 }
 
 /// What the tests need of a Markdown file.
@@ -49,6 +56,14 @@ struct Page {
     links: Vec<String>,
     blocks: Vec<Block>,
     inline_code: Vec<String>,
+    /// The programs in `<!-- needs: … -->`, without which its commands cannot run.
+    needs: Vec<String>,
+}
+
+/// The rest of an HTML comment that begins with this label.
+fn comment<'h>(html: &'h str, label: &str) -> Option<&'h str> {
+    let text = html.trim().strip_prefix("<!--")?.trim_end_matches("-->");
+    text.trim().strip_prefix(label)
 }
 
 impl Page {
@@ -56,10 +71,17 @@ impl Page {
         files(root(), &["md"]).iter().map(|path| Page::read(path)).collect()
     }
 
+    fn guides() -> Vec<Page> {
+        let mut guides = files(&root().join("docs/guides"), &["md"]);
+        guides.sort();
+        guides.iter().map(|path| Page::read(path)).collect()
+    }
+
     fn read(path: &Path) -> Page {
         let source = std::fs::read_to_string(path).expect("a page");
         let mut page = Page { path: path.to_owned(), ..Page::default() };
         let (mut text, mut lead, mut language) = (String::new(), String::new(), String::new());
+        let mut is_exempt = false;
         for event in Parser::new_ext(&source, Options::ENABLE_TABLES) {
             match event {
                 Event::Start(Tag::Heading { .. } | Tag::Paragraph) => text.clear(),
@@ -73,6 +95,11 @@ impl Page {
                 Event::Start(Tag::Link { dest_url, .. } | Tag::Image { dest_url, .. }) => {
                     page.links.push(dest_url.to_string());
                 }
+                Event::Html(html) => {
+                    is_exempt |= comment(&html, "not run: ").is_some();
+                    let needs = comment(&html, "needs: ").unwrap_or_default();
+                    page.needs.extend(needs.split_whitespace().map(str::to_owned));
+                }
                 Event::Text(part) => text.push_str(&part),
                 Event::SoftBreak => text.push(' '),
                 Event::Code(code) => {
@@ -85,6 +112,8 @@ impl Page {
                     language: language.clone(),
                     text: text.clone(),
                     lead: std::mem::take(&mut lead),
+                    is_opening: page.anchors.len() <= 1,
+                    is_exempt: std::mem::take(&mut is_exempt),
                 }),
                 _ => {}
             }

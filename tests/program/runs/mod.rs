@@ -1,7 +1,7 @@
 //! All runs: the index of a campaign, `serve` and `store prune`.
 
 #[path = "../../common/devtools.rs"]
-mod devtools;
+pub(crate) mod devtools;
 mod index;
 mod pages;
 mod prune;

@@ -17,7 +17,7 @@ const CAMPAIGN: &str = "\
 Each trial is `elenchus test --sim --vary --swarm --nemesis all,scenarios --require-progress`, with consecutive \
 seeds; protocols other than Raft add `--require-recovery`. Trials rotate through the `register`, `set`, `bank` and \
 `append` workloads; a protocol without transactions uses its default workload. `--vary` draws the \
-[simulation settings](../guides/simulation.md#varying-the-settings) from the seed, and \
+[simulation settings](simulator.md#varying-the-settings) from the seed, and \
 [`--swarm`](search.md#swarm-testing) a subset of the faults. Cluster size, length and rate follow the sequence of a \
 swarm campaign. `--require-progress` makes a [stalled quorum](progress.md) a violation.";
 

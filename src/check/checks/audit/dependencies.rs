@@ -1,4 +1,4 @@
-//! Exits during an outage of another role (`depends-on`, `docs/guides/roles.md`).
+//! Exits during an outage of another role (`depends-on`, `docs/reference/nodes.md`).
 
 use super::cause::Cause;
 use super::exits::Exit;

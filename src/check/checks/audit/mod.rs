@@ -1,4 +1,4 @@
-//! The verdicts on the nodes themselves (`docs/guides/audit.md`), from their logs and from `audit.json`.
+//! The verdicts on the nodes themselves (`docs/reference/audit.md`), from their logs and from `audit.json`.
 //!
 //! | module | what it does |
 //! |---|---|

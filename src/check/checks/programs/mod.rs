@@ -1,4 +1,4 @@
-//! The verdicts of checker programs (`[[checker]]`, `docs/guides/custom.md`).
+//! The verdicts of checker programs (`[[checker]]`, `docs/reference/custom.md`).
 //!
 //! A plan may come from anybody, so its programs run only if the user has named the campaign or has
 //! asked for it. A program that did not run, for any reason, has the verdict `unknown`.
