@@ -16,7 +16,7 @@ jobs:
     timeout-minutes: 240
     # The tests expect the servers of Debian 12, and create namespaces, cgroups and FUSE mounts.
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --privileged --init --cgroupns=host
     steps:
       - uses: actions/checkout@v4

@@ -15,7 +15,7 @@ jobs:
     timeout-minutes: 90
     # The tests expect the servers of Debian 12, and create namespaces, cgroups and FUSE mounts.
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --privileged --init --cgroupns=host
     steps:
       - uses: actions/checkout@v4
@@ -37,7 +37,7 @@ jobs:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
-      - run: cargo install cargo-audit --version '^0.22' --locked --debug
+      - run: cargo install cargo-audit --version '^0.23' --locked --debug
       - run: cargo audit
       # raft 0.7 needs protobuf 2, which can overflow its stack. The example decodes only its own nodes' messages.
       - run: cargo audit --file examples/raft-rs/Cargo.lock --ignore RUSTSEC-2024-0437

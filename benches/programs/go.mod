@@ -1,6 +1,6 @@
 module programs
 
-go 1.21
+go 1.27
 
 require (
 	elenchus/clients/go v0.0.0

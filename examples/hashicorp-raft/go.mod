@@ -1,7 +1,8 @@
 module example.com/hashicorp-raft
 
-go 1.24.0
+go 1.27
 
+// The example reproduces a bug of this version.
 require github.com/hashicorp/raft v1.7.2
 
 require (

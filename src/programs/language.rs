@@ -14,6 +14,8 @@ type File = (&'static str, &'static [u8]);
 /// The files that the executable has embedded. The starter projects among them have the libraries.
 static EMBEDDED: OnceLock<&[File]> = OnceLock::new();
 const PYTHON_LIBRARY: &str = "examples/starters/python/";
+/// The version of Go that our library requires, as in `clients/go/go.mod`.
+const GO_VERSION: &str = "1.27";
 const GO_LIBRARY: &str = "examples/starters/go/internal/";
 const JAVA_LIBRARY: &str = "examples/starters/java/src/";
 
@@ -134,10 +136,16 @@ fn go(path: &Path, directory: &Path) -> Result<Command, String> {
         own.push((format!("program/{name}"), located));
     }
     let mut files: Vec<(&str, &[u8])> = library(GO_LIBRARY);
-    files.push(("go.mod", b"module elenchus/clients/go\n\ngo 1.22\n"));
+    let library_module = go_library_module();
+    files.push(("go.mod", library_module.as_bytes()));
     files.extend(own.iter().map(|(name, text)| (name.as_str(), text.as_bytes())));
     command.arg("./program").current_dir(cache::with_files(&files)?).env("GOWORK", "off");
     Ok(command)
+}
+
+/// The `go.mod` file of our library.
+fn go_library_module() -> String {
+    format!("module elenchus/clients/go\n\ngo {GO_VERSION}\n")
 }
 
 /// Whether a program in a module imports our library, although its module does not provide that.
@@ -149,13 +157,12 @@ fn imports_embedded_library(path: &Path) -> bool {
 
 /// A `go.work` file that joins a module and our library, so that the module need not change.
 fn go_workspace(module: &Path) -> Result<PathBuf, String> {
-    const OLDEST_VERSION: &str = "1.21";
     let declaration = sources::text(&module.join("go.mod")).unwrap_or_default();
     let declared = declaration.lines().find_map(|line| line.strip_prefix("go ")?.split_whitespace().next());
     let minor = |version: &str| version.split('.').nth(1).and_then(|minor| minor.parse::<u32>().ok());
     // A workspace must be at least as new as each of its modules.
-    let version = declared.filter(|it| minor(it) >= minor(OLDEST_VERSION)).unwrap_or(OLDEST_VERSION);
-    let library_module = format!("module elenchus/clients/go\n\ngo {OLDEST_VERSION}\n");
+    let version = declared.filter(|it| minor(it) >= minor(GO_VERSION)).unwrap_or(GO_VERSION);
+    let library_module = go_library_module();
     let workspace = format!("go {version}\n\nuse .\nuse {module:?}\n");
     let mut files: Vec<(&str, &[u8])> = library(GO_LIBRARY);
     files.extend([("go.mod", library_module.as_bytes()), ("go.work", workspace.as_bytes())]);

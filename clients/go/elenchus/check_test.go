@@ -65,7 +65,7 @@ func TestAnswers(t *testing.T) {
 			return nil
 		}, []string{`"verdict":"unknown"`, "no node named", "check_test.go:"}},
 		{"violations outlive a panic", func(trial *Trial) error {
-			for i := 0; i < 30; i++ {
+			for range 30 {
 				trial.Report("lost-job", "lost", trial.Operations("poll")...)
 			}
 			trial.Report("other", "odd")

@@ -233,8 +233,7 @@ func elenchusCommand(arguments ...string) (*exec.Cmd, *bytes.Buffer) {
 }
 
 func commandError(subcommand string, err error, messages *bytes.Buffer) error {
-	var exit *exec.ExitError
-	if !errors.As(err, &exit) {
+	if _, ok := errors.AsType[*exec.ExitError](err); !ok {
 		return fmt.Errorf("%w; put elenchus in PATH, or set ELENCHUS to its path", err)
 	}
 	return fmt.Errorf("`elenchus %s` failed (%w):\n%s", subcommand, err, bytes.TrimSpace(messages.Bytes()))

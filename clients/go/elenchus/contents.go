@@ -132,11 +132,11 @@ func isPlain(kind reflect.Type) bool {
 		return isPlain(kind.Elem())
 	case reflect.Struct:
 		var size uintptr
-		for i := 0; i < kind.NumField(); i++ {
-			if !isPlain(kind.Field(i).Type) {
+		for field := range kind.Fields() {
+			if !isPlain(field.Type) {
 				return false
 			}
-			size += kind.Field(i).Type.Size()
+			size += field.Type.Size()
 		}
 		return size == kind.Size()
 	default:
@@ -185,7 +185,7 @@ func (e *encoder) elementsWriter(kind reflect.Type) func(first unsafe.Pointer, c
 	}
 	element := e.encoderOf(kind)
 	return func(first unsafe.Pointer, count int) {
-		for i := 0; i < count; i++ {
+		for i := range count {
 			element.write(unsafe.Add(first, size*uintptr(i)))
 		}
 	}
@@ -198,8 +198,7 @@ func (e *encoder) structWriter(kind reflect.Type) func(unsafe.Pointer) {
 		encoder *typeEncoder
 	}
 	var fields []field
-	for i := 0; i < kind.NumField(); i++ {
-		next := kind.Field(i)
+	for next := range kind.Fields() {
 		last := len(fields) - 1
 		switch {
 		case !isPlain(next.Type):

@@ -26,7 +26,7 @@ type hidden struct {
 func TestStatesAreComparedByContents(t *testing.T) {
 	ascending := map[int]string{}
 	descending := map[int]string{}
-	for i := 0; i < 100; i++ {
+	for i := range 100 {
 		ascending[i] = strings.Repeat("x", i)
 		descending[99-i] = strings.Repeat("x", 99-i)
 	}
@@ -75,7 +75,7 @@ func TestUnusableStatesAreErrors(t *testing.T) {
 	fields := object{}
 	fields["self"] = fields
 	var doubling any = strings.Repeat("x", 1000)
-	for i := 0; i < 60; i++ {
+	for range 60 {
 		doubling = []any{doubling, doubling}
 	}
 	for _, c := range []struct {

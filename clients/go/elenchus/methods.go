@@ -60,10 +60,9 @@ type standardMethod struct {
 }
 
 func standard[C any](call func(context.Context, C, *message) (any, error)) standardMethod {
-	return standardMethod{reflect.TypeOf((*C)(nil)).Elem(), func(ctx context.Context, client any, m *message) (any, error) {
+	return standardMethod{reflect.TypeFor[C](), func(ctx context.Context, client any, m *message) (any, error) {
 		result, err := call(ctx, client.(C), m)
-		var refused *refusal
-		if errors.As(err, &refused) {
+		if refused, ok := errors.AsType[*refusal](err); ok {
 			switch refused.found.(type) {
 			case string, []byte:
 				err = Refused(stored(fmt.Sprintf("%s", refused.found)))
@@ -150,7 +149,7 @@ func methodsOf(client reflect.Type) (map[string]method, error) {
 		request := strings.ToLower(wordBoundary.ReplaceAllString(name, "$1-$2"))
 		known, isStandard := standardMethods[request]
 		switch {
-		case reflect.Zero(client).Method(i).Type() == reflect.TypeOf(handler(nil)):
+		case reflect.Zero(client).Method(i).Type() == reflect.TypeFor[handler]():
 			methods[request] = handlerMethod(i)
 		case isStandard && client.Implements(known.contract):
 			methods[request] = known.call

@@ -127,7 +127,7 @@ func TestStatesThatShareAnArrayStayCorrect(t *testing.T) {
 		p := started(t, model, "push 0", "push 1", "push 2", "pop 0", "pop 1", "pop 2")
 		random := rand.New(rand.NewSource(1))
 		stacks := [][]int{{}}
-		for i := 0; i < 3000; i++ {
+		for range 3000 {
 			state := random.Intn(len(stacks))
 			operation := random.Intn(6)
 			isPossible, next := step(slices.Clone(stacks[state]), Operation{F: []string{"push", "pop"}[operation/3], Value: operation % 3})
@@ -160,7 +160,7 @@ func TestEqualMergesStatesWithDifferentContents(t *testing.T) {
 		return len(a.([]int)) == len(b.([]int)) && !slices.ContainsFunc(a.([]int), isMissing)
 	}
 	p := started(t, model, "add 1", "add 2", "add 3", "read 0")
-	for i := 0; i < 20; i++ {
+	for range 20 {
 		expect(t, p, steps("0,0,1,2,3,4", "0,1,1,0,2,3"), `{"ok":[1,2,3,3,4,4]}`)
 	}
 }

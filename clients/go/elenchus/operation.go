@@ -94,7 +94,7 @@ func replaceNumbers(value reflect.Value) {
 	case reflect.Pointer:
 		replaceNumbers(value.Elem())
 	case reflect.Struct:
-		for i := 0; i < value.NumField(); i++ {
+		for i := range value.NumField() {
 			replaceNumbers(value.Field(i))
 		}
 	case reflect.Slice, reflect.Array:

@@ -172,7 +172,7 @@ func (p *part) watch(goroutine string) {
 	p.writing.Lock()
 	message := fmt.Sprintf("it did not return within %g s", callTimeMax.Seconds())
 	stacks := make([]byte, stackSizeMax)
-	for _, stack := range strings.Split(string(stacks[:runtime.Stack(stacks, true)]), "\n\n") {
+	for stack := range strings.SplitSeq(string(stacks[:runtime.Stack(stacks, true)]), "\n\n") {
 		if strings.HasPrefix(stack, goroutine) {
 			message = withFrames(message, stack)
 		}

@@ -30,7 +30,7 @@ func Serve[C any](open func(ctx context.Context, node Node) (C, error)) {
 	if os.Getenv(partVariable) != "" {
 		return
 	}
-	methods, err := methodsOf(reflect.TypeOf((*C)(nil)).Elem())
+	methods, err := methodsOf(reflect.TypeFor[C]())
 	if err != nil {
 		log.Fatal(err)
 	}

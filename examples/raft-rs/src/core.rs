@@ -84,7 +84,7 @@ impl RaftRs {
     }
 
     fn propose(&mut self, command: &Command, node: &mut Node<Self>) -> Result<(), String> {
-        let bytes = postcard::to_stdvec(command).expect("memory can be written");
+        let bytes = postcard::to_vec(command).expect("memory can be written");
         self.raft.propose(Vec::new(), bytes).map_err(|error| error.to_string())?;
         self.handle_ready(node);
         Ok(())
@@ -299,7 +299,7 @@ fn raw_node(config: &Config, log: Log) -> RawNode<Log> {
 /// Adds the node's state to an outgoing snapshot.
 fn with_state(mut message: RaftMessage, node: &Node<RaftRs>) -> Message {
     if message.get_msg_type() == MessageType::MsgSnapshot {
-        let state = postcard::to_stdvec(&node.state()).expect("memory can be written");
+        let state = postcard::to_vec(&node.state()).expect("memory can be written");
         message.mut_snapshot().data = state.into();
     }
     Message::Raft(message)

@@ -1,7 +1,5 @@
 """A stand-in for your server: server.py IP PORT [--stale-list] [--double-reserve]. It books seats over HTTP."""
 
-from __future__ import annotations
-
 import itertools
 import json
 import sys

@@ -1,7 +1,5 @@
 """A client for store.py. Replace the socket with your driver; elenchus.py lists the other methods."""
 
-from __future__ import annotations
-
 import socket
 
 import elenchus

@@ -1,10 +1,7 @@
 """The application under test. It keeps settings in etcd, through etcd's JSON gateway."""
 
-from __future__ import annotations
-
 import json
 import os
-import socket
 from base64 import b64decode, b64encode
 from contextlib import closing
 from http import HTTPStatus
@@ -47,7 +44,7 @@ class Settings:
                 connection.request("POST", path, json.dumps(request))
                 response = connection.getresponse()
                 body = response.read().decode()
-            except socket.timeout as error:  # noqa: UP041 (it is not a `TimeoutError` in Python 3.9)
+            except TimeoutError as error:
                 raise Unavailable(f"{self.address} did not answer within {timeout} s") from error
         if response.status == HTTPStatus.SERVICE_UNAVAILABLE:
             raise Unavailable(body)

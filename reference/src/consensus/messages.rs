@@ -29,8 +29,9 @@ pub(super) fn frames(id: MessageId, message: &[u8]) -> impl Iterator<Item = Vec<
     (0..of).map(move |at| {
         let start = at as usize * PART_MAX;
         let bytes = &message[start..message.len().min(start + PART_MAX)];
-        postcard::to_extend(&Part { id, at, of, bytes }, Vec::with_capacity(bytes.len() + 32))
-            .expect("memory can be written")
+        let mut frame = Vec::with_capacity(bytes.len() + 32);
+        postcard::to_extend(&Part { id, at, of, bytes }, &mut frame).expect("memory can be written");
+        frame
     })
 }
 

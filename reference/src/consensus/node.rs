@@ -317,7 +317,9 @@ pub fn hash(value: &impl Serialize) -> u64 {
 }
 
 pub(crate) fn encode(value: &impl Serialize) -> Vec<u8> {
-    postcard::to_extend(value, Vec::with_capacity(128)).expect("memory can be written")
+    let mut bytes = Vec::with_capacity(128);
+    postcard::to_extend(value, &mut bytes).expect("memory can be written");
+    bytes
 }
 
 /// What the replica does.

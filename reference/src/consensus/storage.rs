@@ -21,7 +21,7 @@ pub(super) enum Item<R> {
 
 impl<R: Serialize> Item<R> {
     pub fn encode(&self, bytes: &mut Vec<u8>) {
-        *bytes = postcard::to_extend(self, std::mem::take(bytes)).expect("memory can be written");
+        postcard::to_extend(self, bytes).expect("memory can be written");
     }
 }
 

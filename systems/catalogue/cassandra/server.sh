@@ -24,8 +24,14 @@ if [ -n "$JMX_ADDRESS" ]; then
     )
 fi
 
+# Cassandra 5.0 does not run on a later JDK than 17, which is rarely the machine's default.
+java=java
+for installed in /usr/lib/jvm/*-17*/bin/java; do
+    [ ! -x "$installed" ] || java=$installed
+done
+
 agent=("$jars"/jamm-*.jar)
-exec java "${options[@]}" -javaagent:"${agent[0]}" -cp "$jars/*:." -Dlogback.configurationFile=logback.xml \
+exec "$java" "${options[@]}" -javaagent:"${agent[0]}" -cp "$jars/*:." -Dlogback.configurationFile=logback.xml \
     -Dcassandra-foreground=yes -Dcassandra.config.allow_system_properties=true \
     -Dcassandra.skip_wait_for_gossip_to_settle=0 -Dcassandra.ring_delay_ms=1000 \
     -Dcassandra.memtable_row_overhead_computation_step=100 \

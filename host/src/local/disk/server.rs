@@ -13,9 +13,10 @@ use super::tree::{Entry, NewEntry, Ownership, SyncKind, Tree};
 use super::whole_syncs;
 use elenchus_core::crash_point::FileOperation;
 use fuser::{
-    BsdFileFlags, Errno, FileAttr, FileHandle, FileType, Filesystem, FopenFlags, Generation, INodeNo,
-    InitFlags, KernelConfig, LockOwner, OpenFlags, ReplyAttr, ReplyCreate, ReplyData, ReplyDirectory,
-    ReplyEmpty, ReplyEntry, ReplyOpen, ReplyStatfs, ReplyWrite, Request, TimeOrNow, WriteFlags,
+    Errno, FallocateFlags, FileAttr, FileHandle, FileType, Filesystem, FopenFlags, Generation, INodeNo,
+    InitFlags, KernelConfig, LockOwner, Mode, OpenFlags, Owner, ReplyAttr, ReplyCreate, ReplyData,
+    ReplyDirectory, ReplyEmpty, ReplyEntry, ReplyOpen, ReplyStatfs, ReplyWrite, Request, SecurityContext,
+    SetAttr, TimeOrNow, WriteFlags,
 };
 use nix::sys::stat::{FileStat, SFlag};
 use nix::sys::time::TimeSpec;
@@ -170,32 +171,22 @@ impl Server {
         answer(self.state.change(FileOperation::Unlink, (folder.0, Some(name)), remove), reply);
     }
 
-    fn set(&self, inode: u64, changes: &AttributeChanges) -> io::Result<FileStat> {
+    fn set(&self, inode: u64, changes: &SetAttr) -> io::Result<FileStat> {
         if let Some(mode) = changes.mode {
-            self.tree().set_mode(inode, mode)?;
+            self.tree().set_mode(inode, mode.bits().into())?;
         }
-        if changes.user.is_some() || changes.group.is_some() {
-            self.tree().set_owner(inode, changes.user, changes.group)?;
+        if changes.uid.is_some() || changes.gid.is_some() {
+            self.tree().set_owner(inode, changes.uid, changes.gid)?;
         }
         if let Some(size) = changes.size {
             self.state.fault_state.write(false)?;
             self.state.change(FileOperation::Truncate, (inode, None), |tree| tree.truncate(inode, size))?;
         }
-        if changes.accessed.is_some() || changes.modified.is_some() {
-            self.tree().set_times(inode, time(changes.accessed), time(changes.modified))?;
+        if changes.atime.is_some() || changes.mtime.is_some() {
+            self.tree().set_times(inode, time(changes.atime), time(changes.mtime))?;
         }
         Ok(self.tree().attributes(inode)?)
     }
-}
-
-/// The attributes to change.
-struct AttributeChanges {
-    mode: Option<u32>,
-    user: Option<u32>,
-    group: Option<u32>,
-    size: Option<u64>,
-    accessed: Option<TimeOrNow>,
-    modified: Option<TimeOrNow>,
 }
 
 /// Extended attributes and `access` get the default answer, `ENOSYS`. The kernel checks permissions itself,
@@ -205,6 +196,8 @@ impl Filesystem for Server {
         // These are optimizations only.
         let _ = config.add_capabilities(InitFlags::FUSE_PARALLEL_DIROPS);
         let _ = config.set_max_write(WRITE_MAX);
+        // The parts of a large direct write arrive in order, so that its crash points are the same in every run.
+        config.remove_capabilities(InitFlags::FUSE_ASYNC_DIO);
         Ok(())
     }
 
@@ -224,35 +217,55 @@ impl Filesystem for Server {
 
     fn mknod(
         &self,
-        request: &Request,
+        _: &Request,
         parent: INodeNo,
         name: &OsStr,
-        mode: u32,
-        umask: u32,
+        kind: FileType,
+        mode: Mode,
+        umask: Mode,
         device: u32,
+        owner: Owner,
+        _: &[SecurityContext<'_>],
         reply: ReplyEntry,
     ) {
-        let entry_type = match SFlag::from_bits_truncate(mode & libc::S_IFMT) {
-            SFlag::S_IFREG => NewEntry::File,
-            kind => NewEntry::Special(kind, u64::from(device)),
+        let special = |kind| NewEntry::Special(kind, u64::from(device));
+        let entry_type = match kind {
+            FileType::RegularFile => NewEntry::File,
+            FileType::NamedPipe => special(SFlag::S_IFIFO),
+            FileType::Socket => special(SFlag::S_IFSOCK),
+            FileType::CharDevice => special(SFlag::S_IFCHR),
+            FileType::BlockDevice => special(SFlag::S_IFBLK),
+            FileType::Directory | FileType::Symlink => return reply.error(Errno::EINVAL),
         };
-        self.make(parent, name, entry_type, ownership(request, mode & !umask), reply);
+        self.make(parent, name, entry_type, ownership(owner, mode & !umask), reply);
     }
 
     fn mkdir(
         &self,
-        request: &Request,
+        _: &Request,
         parent: INodeNo,
         name: &OsStr,
-        mode: u32,
-        umask: u32,
+        mode: Mode,
+        umask: Mode,
+        owner: Owner,
+        _: &[SecurityContext<'_>],
         reply: ReplyEntry,
     ) {
-        self.make(parent, name, NewEntry::Folder, ownership(request, mode & !umask), reply);
+        self.make(parent, name, NewEntry::Folder, ownership(owner, mode & !umask), reply);
     }
 
-    fn symlink(&self, request: &Request, parent: INodeNo, name: &OsStr, target: &Path, reply: ReplyEntry) {
-        self.make(parent, name, NewEntry::Link(target.as_os_str()), ownership(request, 0o777), reply);
+    fn symlink(
+        &self,
+        _: &Request,
+        parent: INodeNo,
+        name: &OsStr,
+        target: &Path,
+        owner: Owner,
+        _: &[SecurityContext<'_>],
+        reply: ReplyEntry,
+    ) {
+        let mode = Mode::from_bits_truncate(0o777);
+        self.make(parent, name, NewEntry::Link(target.as_os_str()), ownership(owner, mode), reply);
     }
 
     fn link(&self, _: &Request, inode: INodeNo, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
@@ -276,6 +289,7 @@ impl Filesystem for Server {
         new_parent: INodeNo,
         new_name: &OsStr,
         flags: fuser::RenameFlags,
+        _: Option<Owner>,
         reply: ReplyEmpty,
     ) {
         let flags = nix::fcntl::RenameFlags::from_bits_retain(flags.bits());
@@ -295,18 +309,21 @@ impl Filesystem for Server {
 
     fn create(
         &self,
-        request: &Request,
+        _: &Request,
         parent: INodeNo,
         name: &OsStr,
-        mode: u32,
-        umask: u32,
-        flags: i32,
+        mode: Mode,
+        umask: Mode,
+        flags: OpenFlags,
+        _: bool,
+        owner: Owner,
+        _: &[SecurityContext<'_>],
         reply: ReplyCreate,
     ) {
         let made = self.state.change(FileOperation::Create, (parent.0, Some(name)), |tree| {
-            match tree.make(parent.0, name, NewEntry::File, ownership(request, mode & !umask)) {
+            match tree.make(parent.0, name, NewEntry::File, ownership(owner, mode & !umask)) {
                 // It was created after the lookup of the kernel.
-                Err(nix::errno::Errno::EEXIST) if flags & libc::O_EXCL == 0 => tree.look_up(parent.0, name),
+                Err(nix::errno::Errno::EEXIST) if flags.0 & libc::O_EXCL == 0 => tree.look_up(parent.0, name),
                 made => made,
             }
         });
@@ -375,22 +392,12 @@ impl Filesystem for Server {
         &self,
         _: &Request,
         inode: INodeNo,
-        mode: Option<u32>,
-        user: Option<u32>,
-        group: Option<u32>,
-        size: Option<u64>,
-        accessed: Option<TimeOrNow>,
-        modified: Option<TimeOrNow>,
-        _: Option<SystemTime>,
+        changes: SetAttr,
         _: Option<FileHandle>,
-        _: Option<SystemTime>,
-        _: Option<SystemTime>,
-        _: Option<SystemTime>,
-        _: Option<BsdFileFlags>,
+        _: bool,
         reply: ReplyAttr,
     ) {
-        let set = self.set(inode.0, &AttributeChanges { mode, user, group, size, accessed, modified });
-        answer_attributes(set, reply);
+        answer_attributes(self.set(inode.0, &changes), reply);
     }
 
     fn statfs(&self, _: &Request, _: INodeNo, reply: ReplyStatfs) {
@@ -410,7 +417,7 @@ impl Filesystem for Server {
 
     // ---- bytes ----------------------------------------------------------------------------------------
 
-    fn open(&self, _: &Request, _: INodeNo, _: OpenFlags, reply: ReplyOpen) {
+    fn open(&self, _: &Request, _: INodeNo, _: OpenFlags, _: bool, reply: ReplyOpen) {
         let handle = FileHandle(self.tree().open_handle());
         reply.opened(handle, FopenFlags::empty());
     }
@@ -490,12 +497,12 @@ impl Filesystem for Server {
         _: FileHandle,
         offset: u64,
         length: u64,
-        mode: i32,
+        mode: FallocateFlags,
         reply: ReplyEmpty,
     ) {
-        let frees = mode & libc::FALLOC_FL_PUNCH_HOLE != 0;
+        let frees = mode.contains(FallocateFlags::FALLOC_FL_PUNCH_HOLE);
         let allowed = self.state.fault_state.write(!frees).map_err(io::Error::from);
-        let allocate = |tree: &mut Tree| tree.allocate(inode.0, mode, offset, length);
+        let allocate = |tree: &mut Tree| tree.allocate(inode.0, mode.bits(), offset, length);
         let done =
             allowed.and_then(|()| self.state.change(FileOperation::Truncate, (inode.0, None), allocate));
         answer(done, reply);
@@ -529,8 +536,8 @@ fn answer_attributes<E: Into<io::Error>>(result: Result<FileStat, E>, reply: Rep
     }
 }
 
-fn ownership(request: &Request, mode: u32) -> Ownership {
-    Ownership { mode, user: request.uid(), group: request.gid() }
+fn ownership(owner: Owner, mode: Mode) -> Ownership {
+    Ownership { mode: mode.bits().into(), user: owner.uid, group: owner.gid }
 }
 
 fn time(changes: Option<TimeOrNow>) -> TimeSpec {
