@@ -279,7 +279,7 @@ impl FaultSchedule {
     #[doc(hidden)]
     pub fn next_injection(&self) -> Option<Time> {
         let at = due(self.waiting.iter().find(|planned| !self.must_wait(planned))?);
-        Some(self.start? + at).filter(|_| at < self.until)
+        (at < self.until).then_some(self.start? + at)
     }
 
     /// Ends the wait for a write. The next drawn fault begins at `earliest` or later.

@@ -286,7 +286,7 @@ fn versions_behind_min(writes: &[Write], reads: &[Read]) -> Vec<usize> {
             let mut at = calls.partition_point(|call| *call < write.call) + 1;
             while at < sums.len() {
                 sums[at] += 1;
-                at += at & at.wrapping_neg();
+                at += at.isolate_lowest_one();
             }
             ended += 1;
         }

@@ -92,7 +92,7 @@ impl<'c> ByKey<'c> {
         for index in first..history.len() as Index {
             self.next = index;
             let call = match history.kind(index) {
-                Kind::Invoke => Some(index).filter(|_| !history.process(index).is_nemesis()),
+                Kind::Invoke => (!history.process(index).is_nemesis()).then_some(index),
                 // The key of a new invocation has changed anyway.
                 _ => history.partner(index).filter(|call| *call < first),
             };

@@ -150,7 +150,7 @@ impl Server {
     // ---- connections ----------------------------------------------------------------------------------
 
     async fn accept(self: Rc<Self>, listener: UnixListener) {
-        for connection in 0.. {
+        for connection in 0..=u64::MAX {
             match listener.accept().await {
                 Ok((stream, _)) => {
                     tokio::task::spawn_local(self.clone().serve(connection, stream));

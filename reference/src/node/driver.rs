@@ -307,7 +307,7 @@ impl Trace {
     fn open(path: PathBuf) -> Result<Trace, NodeError> {
         let open = || {
             let mut file = OpenOptions::new().read(true).append(true).create(true).open(&path)?;
-            let mut last = [b'\n'];
+            let mut last = *b"\n";
             if file.seek(SeekFrom::End(0))? > 0 {
                 file.seek(SeekFrom::End(-1))?;
                 file.read_exact(&mut last)?;

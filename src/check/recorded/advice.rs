@@ -124,10 +124,11 @@ impl Words<'_> {
         let is_json = text.trim_start_matches(['\u{feff}', '[', '{', ' ', '\n', '\r', '\t']).starts_with('"');
         if is_json {
             let parts: Vec<&str> = text.split('"').collect();
-            for pair in parts[1..].chunks_exact(2) {
+            let (pairs, _) = parts[1..].as_chunks();
+            for [quoted, after] in pairs {
                 let kind =
-                    if pair[1].trim_start().starts_with(':') { &mut words.keys } else { &mut words.texts };
-                kind.insert(pair[0]);
+                    if after.trim_start().starts_with(':') { &mut words.keys } else { &mut words.texts };
+                kind.insert(quoted);
             }
             return words;
         }

@@ -56,7 +56,7 @@ fn echoed_amounts(input: &Input, model: &str) -> Option<String> {
 }
 
 fn nil_balance(input: &Input, model: &str) -> Option<String> {
-    let history = Some(&input.recording.history).filter(|_| model == "bank")?;
+    let history = (model == "bank").then_some(&input.recording.history)?;
     successes(history, "read").find_map(|(_, done)| {
         let Value::Map(balances) = history.value(done) else { return None };
         let (account, _) = balances.iter().find(|(_, balance)| balance.is_nil())?;

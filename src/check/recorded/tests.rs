@@ -171,8 +171,8 @@ fn mutants(operation: &Operation) -> Vec<(Operation, &'static str)> {
         all.push((edited(events, &|fields| fields.push(("key", Value::Int(3)))), ""));
         all.push((edited(events, &|fields| fields.push(("shard", Value::Int(3)))), "`shard`"));
     }
-    for at in 0..2 {
-        let value = &operation.events[at][0].1;
+    for (at, event) in operation.events.iter().enumerate() {
+        let value = &event[0].1;
         all.extend(
             changes(value).into_iter().map(|new| (edited(&[at], &|fields| fields[0].1 = new.clone()), "")),
         );

@@ -51,7 +51,7 @@ pub(super) fn is_built_in(model: &str) -> bool {
 
 /// Why no verdict can be trusted, if the file seems to have its keys or values under other names.
 pub(super) fn misreading(job: &Job, input: &Input) -> Option<String> {
-    let history = Some(&input.recording.history).filter(|_| input.sessions.is_none())?;
+    let history = input.sessions.is_none().then_some(&input.recording.history)?;
     let (fields, is_built_in) = (extra_fields(history), job.model.as_deref().is_none_or(is_built_in));
     misnamed_key(history, &fields).or_else(|| missing_value(history, &fields, is_built_in))
 }

@@ -35,7 +35,7 @@ enum Stop {
     /// A fault ends the connection at this request.
     Fault { request: Vec<u8>, part: Part, is_silent: bool, hold: Hold },
     /// A call fault ends it.
-    Call(Strike),
+    Call(Box<Strike>),
 }
 
 /// Those who observe a connection.
@@ -121,7 +121,7 @@ async fn forward(
             if let Some(Cut { at, strike }) = observers.watch(Side::Client, request) {
                 // The fault happens even if the node is gone.
                 let _ = to_node.write_all(&request[..at]).await;
-                return Err(Stop::Call(strike));
+                return Err(Stop::Call(Box::new(strike)));
             }
             let stop = |part, is_silent, hold| Stop::Fault { request: request.into(), part, is_silent, hold };
             let sent = match faults.draw() {
@@ -151,7 +151,7 @@ async fn forward(
             if let Some(Cut { at, strike }) = observers.watch(Side::Server, reply) {
                 let _ = to_client.write_all(&reply[..at]).await;
                 if strike.fault.action != Action::DelayReply {
-                    return Err(Stop::Call(strike));
+                    return Err(Stop::Call(Box::new(strike)));
                 }
                 cut::delay(&strike).await;
                 reply = &reply[at..];

@@ -56,7 +56,7 @@ impl SuffixMin {
         let mut at = self.least.len() - 1 - key as usize;
         while at < self.least.len() {
             self.least[at] = self.least[at].min(value);
-            at += at & at.wrapping_neg();
+            at += at.isolate_lowest_one();
         }
     }
 
@@ -66,7 +66,7 @@ impl SuffixMin {
         let mut least = (NONE, u32::MAX);
         while at > 0 {
             least = least.min(self.least[at]);
-            at -= at & at.wrapping_neg();
+            at -= at.isolate_lowest_one();
         }
         least
     }

@@ -68,7 +68,7 @@ impl PrefixMax {
         let mut at = key as usize + 1;
         while at < self.greatest.len() {
             self.greatest[at] = self.greatest[at].max(Some(value));
-            at += at & at.wrapping_neg();
+            at += at.isolate_lowest_one();
         }
     }
 
@@ -77,7 +77,7 @@ impl PrefixMax {
         let mut greatest = None;
         while at > 0 {
             greatest = greatest.max(self.greatest[at]);
-            at -= at & at.wrapping_neg();
+            at -= at.isolate_lowest_one();
         }
         greatest
     }

@@ -92,7 +92,7 @@ fn a_step_function_and_the_built_in_model_agree_on_random_histories() {
             let (overlaps, mut open) = (rng.chance(1, 2), Vec::new());
             for client in &mut clients {
                 let write = rng.chance(1, 2).then(|| rng.below(2));
-                let result = Some(rng.below(2)).filter(|_| write.is_none());
+                let result = write.is_none().then_some(rng.below(2));
                 open.push((
                     client.invoke((if write.is_some() { "write" } else { "read" }, (), write)),
                     result,

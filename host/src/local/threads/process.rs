@@ -82,6 +82,7 @@ fn has_jit(pid: i32) -> bool {
 pub(super) fn entry_point(pid: i32) -> Option<u64> {
     let vector = fs::read(format!("/proc/{pid}/auxv")).ok()?;
     let (words, _) = vector.as_chunks();
-    let entry = words.chunks_exact(2).find(|pair| u64::from_ne_bytes(pair[0]) == libc::AT_ENTRY)?;
-    Some(u64::from_ne_bytes(entry[1]))
+    let (pairs, _) = words.as_chunks();
+    let [_, address] = pairs.iter().find(|[kind, _]| u64::from_ne_bytes(*kind) == libc::AT_ENTRY)?;
+    Some(u64::from_ne_bytes(*address))
 }

@@ -216,8 +216,9 @@ impl Tracee {
             let rest = self.read(at + bytes.len() as u64, length - bytes.len())?;
             words.extend(rest);
         }
-        for (word, place) in words.chunks_exact(8).zip((at..).step_by(8)) {
-            let word = i64::from_ne_bytes(word.try_into().expect("chunks of eight"));
+        let (words, _) = words.as_chunks();
+        for (word, place) in words.iter().zip((at..).step_by(8)) {
+            let word = i64::from_ne_bytes(*word);
             ptrace::write(thread, place as ptrace::AddressType, word).map_err(failed)?;
         }
         Ok(())

@@ -51,9 +51,8 @@ fn node_number(line: &Line) -> usize {
 fn check<'l>(files: &[&'l [Line]], rng: &mut Rng) -> Findings {
     let mut check = Consensus::new();
     let mut rest: Vec<&'l [Line]> = files.to_vec();
-    while let Some(at) =
-        Some(rng.below(rest.len() as u64) as usize).filter(|_| rest.iter().any(|f| !f.is_empty()))
-    {
+    while rest.iter().any(|file| !file.is_empty()) {
+        let at = rng.below(rest.len() as u64) as usize;
         let some = rng.between(1, 200).min(rest[at].len() as u64) as usize;
         let (now, schedule) = rest[at].split_at(some);
         now.iter().for_each(|line| check.observe(line));

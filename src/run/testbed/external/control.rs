@@ -212,7 +212,7 @@ impl ExternalMachines {
             LastCheck::Probes(_) => Seen::miss("the probes are compared before it heals"),
         };
         if let Some(partition) = self.partitions.borrow_mut().get_mut(&id) {
-            partition.check = Some(check).filter(|_| !seen.hit);
+            partition.check = (!seen.hit).then_some(check);
         }
         self.evidence.saw_partition(id, seen);
         Ok(())
