@@ -9,6 +9,7 @@
 
 use crate::anomaly_names::anomaly_name;
 use crate::exhibits::count;
+use crate::exhibits::without_middle;
 use crate::transactions::witness::{self, Dependency, DependencyKind, Row, Witness};
 use elenchus_core::verdict::{Anomaly, Validity, Verdict};
 use std::fmt;
@@ -142,17 +143,9 @@ const LINE_CHARS_MAX: usize = 100;
 /// The content of an HTML-like label that shows this line as it is.
 fn text(line: &str) -> String {
     let mut out = String::new();
-    shortened(line).chars().for_each(|character| escape(character, &mut out));
+    // The end of a path has its file.
+    without_middle(line, LINE_CHARS_MAX).chars().for_each(|character| escape(character, &mut out));
     out
-}
-
-/// A line without its middle, if it is too long. The end of a path has its file.
-fn shortened(line: &str) -> String {
-    let (count, half) = (line.chars().count(), LINE_CHARS_MAX / 2);
-    if count <= LINE_CHARS_MAX {
-        return line.into();
-    }
-    line.chars().take(half).chain(['…']).chain(line.chars().skip(count - half)).collect()
 }
 
 fn escape(character: char, out: &mut String) {

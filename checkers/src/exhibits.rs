@@ -18,7 +18,17 @@ pub(crate) fn nearest<'h, O, R>(
         .collect()
 }
 
-/// The same for calls and returns, as indices. It is compiled once for all models.
+/// A text without its middle, if it has more than `chars_max` characters.
+pub(crate) fn without_middle(text: &str, chars_max: usize) -> String {
+    let count = text.chars().count();
+    if count <= chars_max {
+        return text.into();
+    }
+    let half = chars_max / 2;
+    text.chars().take(half).chain(['…']).chain(text.chars().skip(count - half)).collect()
+}
+
+/// As [`nearest`], for calls and returns, as indices. It is compiled once for all models.
 pub(crate) fn nearest_intervals(
     intervals: &[(Index, Index)],
     centre: (Index, Index),

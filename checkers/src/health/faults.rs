@@ -3,7 +3,7 @@
 //! A trial whose partition never happened says nothing about partitions. A fault counts only if it is known
 //! to have had an effect and a client operation was open at that time.
 
-use crate::exhibits::count;
+use crate::exhibits::{count, without_middle};
 use elenchus_core::budget::Budget;
 use elenchus_core::checker::Checker;
 use elenchus_core::event::{Index, Kind};
@@ -157,6 +157,9 @@ impl Checker for Faults {
         if let Some((fault, error)) = failures.first() {
             verdict.why += &format!("; {} failed", count(failures.len(), "injection"));
             if !verdict.why.contains(error) {
+                // A failed command can print a whole log. The history has all of it.
+                const ERROR_CHARS_MAX: usize = 240;
+                let error = without_middle(error, ERROR_CHARS_MAX);
                 verdict.why +=
                     &format!(" ({}{fault}: {error})", if failures.len() > 1 { "first " } else { "" });
             }
@@ -340,6 +343,12 @@ mod tests {
         let why = check(&[], events().chain([failed(2), failed(3)]).collect()).why;
         assert!(why.ends_with("in flight; 2 injections failed (first switch: busy)"), "{why}");
         assert!(!check(&[], events().collect()).why.contains("failed"));
+
+        let log = format!("exited with 1: {}no leader", "{\"level\":\"warn\"} ".repeat(50));
+        let noisy = encode_injected(FaultId(2), "switch", &Err(log.into())).into_event(Time(12_000_000));
+        let why = check(&[], events().chain([noisy]).collect()).why;
+        assert!(why.contains("(switch: exited with 1: ") && why.ends_with("no leader)"), "{why}");
+        assert!(why.len() < 400, "{why}");
     }
 
     #[test]

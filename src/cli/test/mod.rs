@@ -89,7 +89,8 @@ pub fn run(args: &TestArgs, registry: &Registry) -> Exit {
             return Err(format!("{}: add one to --nemesis", IDLE_STRICT_DISK));
         }
         if !args.json {
-            show::print_subject(&setup);
+            let has_other_levels = args.plan.gives("consistency") || args.plan.gives("session-isolation");
+            show::print_subject(&setup, has_other_levels);
         }
         Ok((plans, setup.source.text().map(str::to_owned)))
     });

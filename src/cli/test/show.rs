@@ -22,12 +22,13 @@ use std::path::Path;
 /// The checkers that only report numbers when they are valid.
 const STATISTICS: [&str; 5] = [stats::NAME, evidence::NAME, availability::NAME, perf::NAME, exercised::NAME];
 
-/// Prints what a campaign with `[about]` or a variant tests.
-pub(super) fn print_subject(setup: &Setup<'_>) {
+/// Prints what a campaign with `[about]` or a variant tests. Its expected verdict does not apply to other levels.
+pub(super) fn print_subject(setup: &Setup<'_>, has_other_levels: bool) {
     let (campaign, variant) = (setup.campaign(), setup.variant());
     // What a variant expects is about its workload.
     if !variant.about.is_empty() && campaign.application.as_ref().is_none_or(|it| it.command.is_empty()) {
-        let expected = variant.expect.map(|expect| format!(" (expected: {})", expect.word()));
+        let expect = if has_other_levels { None } else { variant.expect };
+        let expected = expect.map(|expect| format!(" (expected: {})", expect.word()));
         terminal::wrapped("testing: ", &format!("{}{}", variant.about, expected.unwrap_or_default()));
     }
     let system = campaign.server.as_ref().and_then(|server| server.system.as_ref());

@@ -31,3 +31,10 @@ fn full_only_single_statements_show_lost_commits() {
         assert_eq!(code, Some(expected), "{said}");
     }
 }
+
+#[test]
+fn a_variant_checked_at_another_level_has_no_expected_verdict() {
+    let flags = "--variant repeatable-read --consistency read-committed --nemesis none --time-limit 3s";
+    let Some(said) = super::trial("postgres", &Vec::from_iter(flags.split(' '))) else { return };
+    assert!(said.contains("testing: REPEATABLE READ is snapshot isolation\n"), "{said}");
+}
