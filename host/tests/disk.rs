@@ -116,7 +116,12 @@ write('never', b'n' * 100)
 os.close(write('closed', b'c' * 100))
 fd = write('appended', b'kept,'); os.fdatasync(fd); os.write(fd, b'lost')
 write('each', b'd' * 10, os.O_DSYNC)
-os.pwritev(write('one', b''), [b'w' * 10], 0, os.RWF_DSYNC)
+# Python has RWF_DSYNC only if it was built against a recent C library.
+import ctypes
+RWF_DSYNC = 2
+data = ctypes.create_string_buffer(b'w' * 10)
+vector = (ctypes.c_size_t * 2)(ctypes.addressof(data), 10)
+assert ctypes.CDLL(None).pwritev2(write('one', b''), vector, 1, ctypes.c_long(0), RWF_DSYNC) == 10
 fd = write('overwritten', b'old old old'); os.fsync(fd); os.pwrite(fd, b'NEW', 4)
 os.fsync(write('config', b'old')); os.close(write('config.new', b'new')); os.rename('config.new', 'config')
 os.rename('never', 'never renamed')

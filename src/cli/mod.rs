@@ -245,7 +245,7 @@ struct PlanArgs {
 /// Where trials are stored.
 #[derive(Debug, Args)]
 struct StoreArgs {
-    /// Results directory, in which trials are stored
+    /// Results directory for the trials
     #[arg(long, value_name = "DIR", default_value = "store")]
     store: PathBuf,
 }

@@ -76,10 +76,15 @@ fn each_role_needs_an_image() {
         ("etcd --image pd=a", "has no roles"),
         ("etcd --image a --image b", "already have an image"),
         ("etcd --image a/../b", "expected an image"),
-        ("etcd --image a --variant power", "`power` is not possible"),
     ] {
         refused(&store, &format!("plan --system {flags}"), words);
     }
+}
+
+#[test]
+fn a_variant_with_disk_faults_plans_with_an_image() {
+    let trial = plan(&Store::new("known"), "--system etcd --image a --variant power");
+    assert_eq!(trial["nemesis"], json!(["power"]));
 }
 
 #[test]
