@@ -221,10 +221,23 @@ fn custom_workload(spec: &CustomSpec, plan: &TrialSpec, out: &Path) -> Result<Va
     };
     let mut table = json!(spec);
     (table["operation"], table["model"]) = (table["operations"].take(), model);
+    // TOML has no null. Only a generator's final operations can contain one, and planning appends those again.
+    if let Some(finals) = table.get_mut("final").and_then(Value::as_array_mut) {
+        let is_writable = |operation: &&Value| !contains_null(&operation["value"]);
+        let writable = finals.iter().take_while(is_writable).count();
+        finals.truncate(writable);
+    }
     let generator = table["generator"].take();
     let live_check = plan.checkers.iter().find_map(|checker| checker.test_program());
     table["program"] = live_check.map_or(generator, |path| json!(path));
     Ok(table)
+}
+
+/// Whether a list or a table has a null at any depth.
+fn contains_null(value: &Value) -> bool {
+    let items = value.as_array().into_iter().flatten();
+    let members = value.as_object().into_iter().flat_map(Map::values);
+    items.chain(members).any(|inner| inner.is_null() || contains_null(inner))
 }
 
 /// A fault as users write it.
