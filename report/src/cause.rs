@@ -62,6 +62,11 @@ pub struct Rate {
 }
 
 impl Cause {
+    /// The headline and the evidence as one paragraph.
+    pub fn paragraph(&self) -> String {
+        [std::slice::from_ref(&self.headline), &self.sentences].concat().join(" ")
+    }
+
     /// The cause in the output directory of an investigation, if it has one that can be read.
     pub fn read(directory: &Path) -> Option<Cause> {
         let path = directory.join(CAUSE);

@@ -1,7 +1,9 @@
 //! Prints the cause of a finding, and the commands that follow it up.
 
 use crate::check::report::cause::Cause;
+use crate::check::verdicts;
 use crate::files::file;
+use crate::plan::TrialSpec;
 use crate::reproduce::shrink::live::RESULT;
 use crate::store::results::causes::Explanation;
 use crate::store::results::index::INDEX;
@@ -12,8 +14,7 @@ use std::path::Path;
 /// Each line begins with `indent`.
 pub(super) fn print(cause: &Cause, indent: &str) {
     let doubts = cause.doubts.iter().map(|doubt| ("is it real? ", doubt.clone()));
-    let text = [std::slice::from_ref(&cause.headline), &cause.sentences].concat().join(" ");
-    for (label, text) in doubts.chain([("cause: ", text)]) {
+    for (label, text) in doubts.chain([("cause: ", cause.paragraph())]) {
         terminal::wrapped(&format!("{indent}{label}"), &text);
     }
 }
@@ -27,6 +28,10 @@ pub(super) fn print_commands(program: &str, trial: &Path, explanation: Option<&E
     if report.is_file() {
         output!("  report: {}", report.display());
     }
+    let mut shrink = format!("{program} shrink {}", word(trial));
+    if verdicts::plan(trial).is_ok_and(|plan| has_programs(&plan)) {
+        shrink += " --run-checkers";
+    }
     let has_rate =
         |cause: &Cause| (cause.is_finished || cause.needs.is_some()) && cause.reduced.reproduced > 0;
     match explanation {
@@ -35,12 +40,15 @@ pub(super) fn print_commands(program: &str, trial: &Path, explanation: Option<&E
         }
         Some(Explanation { cause, .. }) if cause.is_finished => {}
         Some(Explanation { out, .. }) if !out.ends_with(file::SHRUNK) => {
-            terminal::command(
-                "  find its cause:",
-                &format!("{program} shrink {} --out {}", word(trial), word(out)),
-            );
+            terminal::command("  find its cause:", &format!("{shrink} --out {}", word(out)));
         }
-        _ => terminal::command("  find its cause:", &format!("{program} shrink {}", word(trial))),
+        _ => terminal::command("  find its cause:", &shrink),
     }
     terminal::command("  bundle it:", &format!("{program} report --bundle {}", word(shown)));
+}
+
+/// Whether the trial has a program that `shrink` runs only with permission.
+fn has_programs(plan: &TrialSpec) -> bool {
+    let has_generator = plan.custom_workload.as_ref().is_some_and(|workload| workload.generator.is_some());
+    has_generator || plan.model_program().is_some() || plan.checkers.iter().any(|checker| !checker.live)
 }

@@ -65,7 +65,7 @@ pub fn run(args: &MergeArgs) -> Ended {
             message!("elenchus: cannot write {}: {e}; choose another place with --index", page.display())
         }
     }
-    args.ci.write_summary(|| index::merged(&head, &rows));
+    args.ci.write_summary(|| index::merged(&head, &rows, &shards));
     let mut cases: Vec<TestCase> = rows.values().map(|row| TestCase::of(&head.name, row)).collect();
     progress_note.iter().for_each(|note| message!("{note}"));
     let gap = sweep::gap(&head.name, &rows, Shard::WHOLE, None);

@@ -195,7 +195,10 @@ fn the_final_restart_finds_a_crash_that_has_one_signature_everywhere() {
     };
     let is_accepted = || {
         let accepted = format!("accepted: {found}");
-        expect(&stale_lock().unwrap(), &format!("{hunt} --accept {signature}"), 0, &[&accepted]);
+        let store = stale_lock().unwrap();
+        expect(&store, &format!("{hunt} --accept {signature} --summary summary.md"), 0, &[&accepted]);
+        let summary = fs::read_to_string(store.0.join("summary.md")).unwrap();
+        assert!(summary.contains(&format!("finding `{signature}` occurred in 1 trial")), "{summary}");
     };
     let is_documented = || {
         let store = stale_lock().unwrap();

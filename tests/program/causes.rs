@@ -104,8 +104,13 @@ fn gate_only_a_hunt_names_the_cause_of_a_loss_and_retest_confirms_its_fix() {
         format!("{faults}\n{CAMPAIGN}").replace("ports.client", "env.MODE = 'forgets'\nports.client");
     let Some(store) = project(&campaign) else { return };
     let flags = "--time-limit 5s --workload register --rate 50 --concurrency 2 --key-count 1";
-    let said = expect(&store, &format!("hunt c.toml --budget 60s {flags}"), 1, &["findings: 1;", "cause: "]);
+    let hunt = format!("hunt c.toml --budget 60s --summary summary.md {flags}");
+    let said = expect(&store, &hunt, 1, &["findings: 1;", "cause: "]);
     assert!(said.contains("report --bundle"), "{said}");
+    let summary = fs::read_to_string(store.0.join("summary.md")).expect("a summary");
+    assert!(summary.contains("### Finding: linearizability/") && summary.contains("\nCause: "), "{summary}");
+    let index = fs::read_to_string(store.0.join("store/latest/../index.html")).expect("an index");
+    assert!(index.contains("<p>Cause: "), "{index}");
 
     // A busy machine may have left the hunt too little time.
     expect(&store, "shrink store/latest", 0, &["resuming after", "after the fault `kill`", "log `skipping "]);

@@ -6,7 +6,7 @@ use super::call_table::{self, CallTable};
 use super::parts::{self, Frame, NAME_CHARS_MAX, Within, count_of};
 use super::{Entry, Link, Status};
 use crate::escape::shorten;
-use crate::page::parts::table;
+use crate::page::parts::{prose, table};
 use crate::scale::{count, counted};
 use elenchus_core::sorting::OrderBy;
 use maud::{Markup, html};
@@ -17,6 +17,8 @@ use std::collections::{BTreeMap, BTreeSet};
 const SHOWN_MAX: usize = 3;
 /// The most trials that a group lists.
 const LISTED_MAX: usize = 1_000;
+const ACCEPTED_MAX: usize = 20;
+const PARAGRAPH_CHARS_MAX: usize = 2_000;
 
 /// The results of a campaign, of one of its shards, or of several shards.
 #[derive(Clone, Debug, Default)]
@@ -31,6 +33,41 @@ pub struct Campaign {
     pub links: Vec<Link>,
     /// Only the hunt of an application has it.
     pub calls: Option<CallTable>,
+    /// Only a hunt has them.
+    pub findings: Vec<Finding>,
+    /// The signatures that `accept` has let pass, each with its number of trials.
+    pub accepted: BTreeMap<String, usize>,
+}
+
+/// The violations of a hunt that have one cause, or else one signature.
+#[derive(Clone, Debug, Default)]
+pub struct Finding {
+    /// The signature that it is shown by.
+    pub signature: String,
+    /// Its other signatures.
+    pub symptoms: Vec<String>,
+    /// In how many trials it occurred.
+    pub trials: usize,
+    /// Reasons to doubt that the system is at fault.
+    pub doubts: Vec<String>,
+    /// What the experiments have shown, if any have run.
+    pub cause: Option<String>,
+}
+
+impl Finding {
+    /// What is known about it, with code between backticks.
+    pub(super) fn paragraphs(&self) -> Vec<String> {
+        let doubts = self.doubts.iter().map(|doubt| format!("Is it real? {doubt}"));
+        let cause = match &self.cause {
+            Some(cause) => format!("Cause: {cause}"),
+            None => "Its cause is not known yet. Run `elenchus shrink` on one of its trials.".to_owned(),
+        };
+        let mut paragraphs = Vec::from_iter(doubts.chain([cause]));
+        if !self.symptoms.is_empty() {
+            paragraphs.push(format!("Also seen as `{}`.", self.symptoms.join("`, `")));
+        }
+        paragraphs.iter().map(|paragraph| shorten(paragraph, PARAGRAPH_CHARS_MAX)).collect()
+    }
 }
 
 /// Trials under a name, such as an anomaly class or a kind of fault.
@@ -49,11 +86,16 @@ impl Campaign {
         let trials = counted(ended, "trial");
         let mut sentences = vec![match of(Status::Invalid) {
             0 if ended == 0 => "No trial has ended.".to_owned(),
+            0 if !self.accepted.is_empty() => format!("No new violation was found in {trials}."),
             0 => format!("No violation was found in {trials}."),
             invalid => format!("{} of {trials} found a violation.", count(invalid)),
         }];
         for (status, what) in [(Status::Broken, "could not run"), (Status::Unknown, "could not be decided")] {
             sentences.extend((of(status) > 0).then(|| format!("{} {what}.", counted(of(status), "trial"))));
+        }
+        for (signature, &trials) in self.accepted.iter().take(ACCEPTED_MAX) {
+            let (signature, trials) = (shorten(signature, NAME_CHARS_MAX), counted(trials as u64, "trial"));
+            sentences.push(format!("The accepted finding `{signature}` occurred in {trials}."));
         }
         if let missing @ 1.. = (self.planned as u64).saturating_sub(ended) {
             let planned = counted(self.planned as u64, "trial");
@@ -126,6 +168,7 @@ pub fn render(campaign: &Campaign) -> String {
     let content = html! {
         (parts::banner(status, &campaign.why()))
         (parts::tally(&campaign.trials.iter().collect::<Vec<_>>(), "#"))
+        (findings(&campaign.findings))
         @for status in [Status::Invalid, Status::Broken, Status::Unknown] { (section(campaign, status)) }
         @if let Some(calls) = &campaign.calls {
             (call_table::render(calls))
@@ -151,6 +194,25 @@ pub fn render(campaign: &Campaign) -> String {
     let frame =
         Frame { heading: &campaign.name, kind: "campaign", status: Some(status), links: &campaign.links };
     frame.around(faults.iter().map(|(kind, _)| kind.as_str()), content)
+}
+
+fn findings(findings: &[Finding]) -> Markup {
+    html! {
+        @if !findings.is_empty() {
+            section #findings {
+                h2 { "Findings" }
+                @for finding in findings {
+                    article.card {
+                        h3 {
+                            code { (shorten(&finding.signature, NAME_CHARS_MAX)) } " "
+                            span.soft { (counted(finding.trials as u64, "trial")) }
+                        }
+                        @for paragraph in finding.paragraphs() { p { (prose(&paragraph)) } }
+                    }
+                }
+            }
+        }
+    }
 }
 
 fn section(campaign: &Campaign, status: Status) -> Markup {

@@ -18,7 +18,17 @@ const COMMAND_CHARS_MAX: usize = 1_000;
 /// The summary.
 pub fn render(campaign: &Campaign) -> String {
     let name = text(&shorten(&campaign.name, NAME_CHARS_MAX));
-    let mut blocks = vec![format!("## Elenchus: {name} is {}", campaign.status().name()), campaign.why()];
+    let mut blocks =
+        vec![format!("## Elenchus: {name} is {}", campaign.status().name()), prose(&campaign.why())];
+    for finding in campaign.findings.iter().take(GROUPS_MAX) {
+        let signature = text(&shorten(&finding.signature, NAME_CHARS_MAX));
+        blocks.push(format!("### Finding: {signature} ({})", counted(finding.trials as u64, "trial")));
+        blocks.extend(finding.paragraphs().iter().map(|paragraph| prose(paragraph)));
+    }
+    blocks.extend(left_out(campaign.findings.len(), GROUPS_MAX, "more finding"));
+    if !campaign.findings.is_empty() {
+        blocks.push("### All trials".to_owned());
+    }
     if let Some(calls) = &campaign.calls {
         blocks.push(calls.tally());
         blocks.extend(calls.notes.iter().map(|note| prose(note)));

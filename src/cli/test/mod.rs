@@ -188,7 +188,7 @@ pub(super) fn summary(store: &Store, folders: &[PathBuf], cases: &[TestCase]) ->
     };
     let trials: Vec<index::Entry> = folders.iter().zip(cases).map(entry).collect();
     let name = trials.first().map_or_else(String::new, |trial| trial.name.clone());
-    index::campaign::Campaign { name, planned: trials.len(), trials, links: Vec::new(), calls: None }
+    index::campaign::Campaign { name, planned: trials.len(), trials, ..Default::default() }
 }
 
 /// How often the campaign is planned with a new seed. Random faults can miss a bug, so `--bug` gets several

@@ -88,13 +88,18 @@ pub(crate) fn reached(rows: &Rows) -> Vec<String> {
     .concat()
 }
 
+/// In how many trials each known finding occurred, by signature.
+pub(super) fn accepted_counts(rows: &Rows) -> BTreeMap<String, usize> {
+    let mut counts = BTreeMap::new();
+    for signature in rows.values().flat_map(|row| &row.accepted) {
+        *counts.entry(signature.clone()).or_default() += 1;
+    }
+    counts
+}
+
 /// A line for each known finding that occurred.
 pub(crate) fn accepted(rows: &Rows) -> Vec<String> {
-    let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
-    rows.values()
-        .flat_map(|row| &row.accepted)
-        .for_each(|signature| *counts.entry(signature).or_default() += 1);
-    counts
+    accepted_counts(rows)
         .iter()
         .map(|(signature, count)| format!("accepted: {signature} in {count} of {} trials", rows.len()))
         .collect()

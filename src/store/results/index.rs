@@ -3,8 +3,10 @@
 //! An index depends only on the files in the campaign's directories, so any command can write it again. Its
 //! links are relative, and lead only to files that exist.
 
-use super::{Ending, Head, Row, Rows, sweep};
-use crate::check::report::index::campaign::{self, Campaign};
+use super::findings::accepted_counts;
+use super::{Ending, Head, Row, Rows, causes, sweep};
+use crate::check::report::cause::Cause;
+use crate::check::report::index::campaign::{self, Campaign, Finding};
 use crate::check::report::index::{Entry, Link, Status};
 use crate::files::output::Output;
 use crate::files::{self, file};
@@ -24,6 +26,7 @@ pub fn read(directory: &Path) -> Result<Campaign, String> {
     super::settle_progress(&mut rows);
     let shard = Shard::of_directory(directory);
     let mut index = unlinked(&head, &rows, shard, head.planned(shard, &rows));
+    index.findings = findings(&head, &rows, &[directory.to_owned()]);
     for (trial, row) in index.trials.iter_mut().zip(listed(&rows)) {
         trial.links = links(directory, Path::new(""), row);
     }
@@ -39,7 +42,33 @@ fn unlinked(head: &Head, rows: &Rows, shard: Shard, planned: usize) -> Campaign 
     let trials = Vec::from_iter(listed(rows).map(|row| entry(head, row)));
     let missing = planned.saturating_sub(rows.len()).max(sweep::untested(rows, shard));
     let planned = trials.len() + missing.max(sweep::other_gap(rows).map_or(0, |_| 1));
-    Campaign { name: head.name.clone(), planned, trials, links: Vec::new(), calls: sweep::table(rows) }
+    Campaign {
+        name: head.name.clone(),
+        planned,
+        trials,
+        calls: sweep::table(rows),
+        accepted: accepted_counts(rows),
+        ..Campaign::default()
+    }
+}
+
+/// The findings of a hunt, whose trials may be in any of the `shards`.
+fn findings(head: &Head, rows: &Rows, shards: &[PathBuf]) -> Vec<Finding> {
+    if head.budget.is_none() {
+        return Vec::new();
+    }
+    let shown = |mut finding: causes::Finding<'_>| {
+        let cause = finding.explanation.map(|explanation| &explanation.cause);
+        Finding {
+            signature: finding.signatures.remove(0),
+            symptoms: finding.signatures,
+            trials: finding.trials.len(),
+            doubts: cause.map(|cause| cause.doubts.clone()).unwrap_or_default(),
+            cause: cause.map(Cause::paragraph),
+        }
+    };
+    let explanations = causes::read(rows, shards);
+    causes::grouped(rows, Ending::Invalid, &explanations).into_iter().map(shown).collect()
 }
 
 /// Writes the index of the campaign or shard in this directory, and returns its content.
@@ -51,8 +80,8 @@ pub fn write(directory: &Path) -> Result<Campaign, String> {
 }
 
 /// The index of merged results, without links.
-pub fn merged(head: &Head, rows: &BTreeMap<usize, Row>) -> Campaign {
-    unlinked(head, rows, Shard::WHOLE, head.trials)
+pub fn merged(head: &Head, rows: &BTreeMap<usize, Row>, shards: &[PathBuf]) -> Campaign {
+    Campaign { findings: findings(head, rows, shards), ..unlinked(head, rows, Shard::WHOLE, head.trials) }
 }
 
 /// Writes the index of merged results to `path`, with links into the directories of the `shards`.
@@ -68,9 +97,9 @@ pub fn write_merged(
     fs::create_dir_all(home)?;
     let (home, path) =
         (home.canonicalize()?, home.canonicalize()?.join(path.file_name().unwrap_or_default()));
+    let mut index = merged(head, rows, shards);
     let shards: BTreeSet<PathBuf> =
         shards.iter().map(|shard| shard.canonicalize()).collect::<io::Result<_>>()?;
-    let mut index = merged(head, rows);
     for shard in &shards {
         let (way, own) = (relative(&home, shard), shard.join(INDEX));
         if own.is_file() && own != path {
