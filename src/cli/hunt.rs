@@ -96,7 +96,11 @@ pub fn run(args: &HuntArgs, registry: &Registry) -> Ended {
     let budget = Budget::resume(args.budget.0, &pending.results.rows);
     if !args.json {
         let done = pending.results.rows.len();
-        let before = if done > 0 { format!(" (trials already done: {done})") } else { String::new() };
+        let left = budget.left().as_secs();
+        let before = match done {
+            0 => String::new(),
+            _ => format!(" in all, of which {left}s are left (trials already done: {done})"),
+        };
         output!("hunting for {}{before}, up to {jobs} at a time; {}", args.budget, folder.display());
         test::print_server(base);
         match &quarry {
@@ -163,7 +167,10 @@ pub fn run(args: &HuntArgs, registry: &Registry) -> Ended {
     }
     progress_note.iter().for_each(|note| message!("{note}"));
     let interrupted = interrupted(setup.campaign().seed.is_some(), &folder, base.seed.0);
-    let advice = format!("to go on, run the hunt again with --seed {} and a larger --budget", base.seed.0);
+    let advice = format!(
+        "to go on, run the hunt again with --seed {} and a larger --budget, which includes the time already spent",
+        base.seed.0
+    );
     let gap = super::sweep::gap(base.name.as_str(), rows, shard, Some(&advice));
     let exit = conclude(&args.ci, base, rows, (stop, interrupted), gap);
     if !args.json {

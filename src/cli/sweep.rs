@@ -9,6 +9,8 @@ use crate::terminal;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
+/// The most calls without any fault that are named below the table.
+const UNTRIED_MAX: usize = 5;
 /// The width of the widest mark.
 const MARK_WIDTH: usize = 4;
 /// How many further calls of a finding are named.
@@ -37,8 +39,12 @@ pub(super) fn print_table(table: &CallTable, rows: &Rows) {
         let cells = marks.iter().map(|mark| mark.map_or("", Mark::symbol));
         print(cells.collect(), &terminal::in_line(&format!("{caller}: {call}")));
     }
-    if let untried @ 1.. = table.calls.iter().filter(|row| !was_tried(row)).count() {
-        output!("calls that have had no fault yet: {untried}");
+    let untried = Vec::from_iter(table.calls.iter().filter(|row| !was_tried(row)));
+    if !untried.is_empty() {
+        output!("calls that have had no fault yet: {}", untried.len());
+    }
+    for CallRow { caller, call, .. } in untried.into_iter().take(UNTRIED_MAX) {
+        output!("  {}", terminal::in_line(&format!("{caller}: {call}")));
     }
     let count = |(mark, count): (Mark, usize)| format!("{count} {} ({})", mark.name(), mark.symbol());
     output!();

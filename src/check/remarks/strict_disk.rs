@@ -42,5 +42,5 @@ fn describe(losses: &[&Noted], seen_at: Index) -> String {
     if suspects.len() > LISTED_MAX {
         listed.push(format!("and {} more (see the report)", suspects.len() - LISTED_MAX));
     }
-    format!("the strict disk lost, {}", listed.join("; "))
+    format!("possibly related: the strict disk lost, {}", listed.join("; "))
 }

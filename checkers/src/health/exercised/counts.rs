@@ -18,6 +18,8 @@ pub(super) struct Counts {
     /// Writes that were acknowledged before a fault began, and returned by a read after it ended.
     pub read_back: usize,
     pub has_cas: bool,
+    /// Whether an operation's name does not say if it writes.
+    pub has_unknown_access: bool,
     pub has_faults: bool,
 }
 
@@ -49,10 +51,12 @@ impl Counts {
         for event in crate::trial::client_events(history) {
             let call = history.partner(event.index).map_or(event.index, |other| other.min(event.index));
             let call = EventRef { value: &history.uncached_value(call), ..history.event_without_value(call) };
-            let is_write = Access::of(call.f, call.value, rules.writes.as_deref()) == Access::Write;
+            let access = Access::of(call.f, call.value, rules.writes.as_deref());
+            let is_write = access == Access::Write;
             let keys = if is_write { keys(&call, rules.has_pairs) } else { Vec::new() };
             if event.kind == Kind::Invoke {
                 counts.has_cas |= call.f == "cas";
+                counts.has_unknown_access |= access == Access::Unknown;
                 if keys.iter().any(|key| open.contains_key(key)) {
                     racing.insert(call.index);
                 }

@@ -119,8 +119,13 @@ impl Checker for Exercised {
     fn check(&self, history: &History, _budget: &Budget) -> Result<Verdict, Malformed> {
         let (counts, notes) = (Counts::of(history, self), fault_log::notes(history));
         let leader_changes = leader_changes(&notes);
+        let racing = if counts.racing == 0 && counts.has_unknown_access {
+            "racing writes not counted (the operations' names do not say which write)".to_owned()
+        } else {
+            count(counts.racing, "racing write")
+        };
         let parts = [
-            Some(count(counts.racing, "racing write")),
+            Some(racing),
             (counts.has_cas || counts.refused > 0).then(|| count(counts.refused, "refused condition")),
             (self.expects_deletes && counts.has_cas || counts.deletes > 0)
                 .then(|| count(counts.deletes, "delete")),

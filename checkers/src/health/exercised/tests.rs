@@ -79,6 +79,12 @@ fn near_misses_are_not_counted_and_each_is_a_warning() {
 }
 
 #[test]
+fn operations_that_may_write_are_not_reported_as_no_races() {
+    let verdict = check("0 invoke ship 7 1; 1 invoke ship 7 2; 0 ok ship 7 1; 1 ok ship 7 2");
+    assert!(verdict.why.starts_with("racing writes not counted"), "{}", verdict.why);
+}
+
+#[test]
 fn transactions_race_on_any_shared_key_and_read_back_list_elements() {
     let verdict = check(
         r#"0 invoke txn - [["append",1,1]]; 1 invoke txn - [["r",1,null],["append",2,1]];

@@ -234,7 +234,10 @@ impl<'a> Sweep<'a> {
 
     fn suspect(&mut self, suspect: Suspect) {
         if !self.suspects.has_like(&suspect.row) {
-            message!("suspect, to be repeated alone: {}", crate::terminal::in_line(&suspect.row.why));
+            message!(
+                "possible violation, which a trial on its own must confirm: {}",
+                crate::terminal::in_line(&suspect.row.why)
+            );
         }
         self.suspects.add(suspect);
     }

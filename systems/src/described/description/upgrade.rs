@@ -93,8 +93,8 @@ impl ClusterDescription {
         let upgraded = Vec::from_iter(self.instances(nodes).into_iter().filter(|it| self.upgrades(it)));
         self.check_new_image(upgrade, &upgraded).map_err(|(key, what)| invalid(key, what))?;
         if upgraded.is_empty() {
-            let what = "no node would change: use `{binary}` in its command and upgrade to another one, or list a \
-                        whole argument in `replace`";
+            let what = "no node would change: name another image or binary with --upgrade-to (a binary needs \
+                        `{binary}` in the node's command), or list a whole argument in `replace`";
             return Err(invalid("", what.into()));
         }
         if upgrade.version.is_none() && upgrade.image.is_none() {
