@@ -24,7 +24,7 @@ if pymongo.version_tuple < (3, 11):
     sys.exit(f"pymongo {pymongo.version} is too old: run `pip install --upgrade pymongo`")
 
 from bson import Int64
-from pymongo.errors import PyMongoError
+from pymongo.errors import ConfigurationError, PyMongoError
 
 COLLECTION = "elenchus"
 # NotWritablePrimary, NotPrimaryNoSecondaryOk and NotPrimaryOrSecondary are returned before any
@@ -45,9 +45,13 @@ class Member(pymongo.monitoring.CommandListener):
     """The connection to one server."""
 
     def __init__(self, address):
-        self.sent, self.session, self.transactions = set(), None, 0
+        self.address, self.sent, self.transactions = address, set(), 0
+        self.connect()
+
+    def connect(self):
+        self.session = None
         self.client = pymongo.MongoClient(
-            address, directConnection=True, retryWrites=False, retryReads=False, connectTimeoutMS=2000,
+            self.address, directConnection=True, retryWrites=False, retryReads=False, connectTimeoutMS=2000,
             serverSelectionTimeoutMS=2000, socketTimeoutMS=3000, event_listeners=[self], **LOGIN)
 
     def started(self, event):
@@ -69,6 +73,10 @@ class Member(pymongo.monitoring.CommandListener):
             details = details if isinstance(details, dict) else {}
             was_sent = next(iter(command)) in self.sent
             text = describe(details) or str(error).partition(", Topology Description")[0]
+            # pymongo 4 never uses sessions on a connection that it opened during a rollback, and keeps it.
+            if isinstance(error, ConfigurationError):
+                self.client.close()
+                self.connect()
             raise CommandError(text, details.get("code"), is_uncertain=was_sent)
         # The server has executed the command, so the code must not be mistaken for a rejection.
         if "writeConcernError" in reply:

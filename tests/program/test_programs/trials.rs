@@ -81,7 +81,7 @@ fn gate_only_a_trial_with_the_final_operations_of_a_generator_can_be_shrunk() {
     let Some(store) = starter("python", "python3") else { return };
     let _turn = turn();
     expect(&store, &format!("{} --variant stale-list --fail-fast", SHORT.replace("2s", "20s")), 1, &[]);
-    let said = expect(&store, "shrink latest --out shrunk", 0, &["cause: "]);
+    let said = expect(&store, "shrink latest --out shrunk --run-checkers", 0, &["cause: "]);
     assert!(!said.contains("differ"), "{said}");
     expect(&store, "test shrunk/shrunk.toml --store . --test-count 10", 1, &[]);
 }
