@@ -18,4 +18,6 @@ for program; do
     [ "$real" = "/usr/bin/${program##*/}" ] || ln -sf "$real" "$root/usr/bin/${program##*/}"
     ldd "$real" 2>/dev/null | grep -o '/[^ ]*' | xargs -r cp --parents -t "$root"
 done
+# The loader finds libraries outside its default directories only through its cache.
+[ ! -e /etc/ld.so.cache ] || cp --parents -t "$root" /etc/ld.so.cache
 tar -C "$root" -c . | docker import - "$image"

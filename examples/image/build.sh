@@ -27,6 +27,8 @@ import_base() {
     done
     for program in $(busybox --list); do ln -s ../usr/bin/busybox "$work/root/bin/$program"; done
     copy_libraries "$elenchus"
+    # The loader finds libraries outside its default directories only through its cache.
+    [ ! -e /etc/ld.so.cache ] || cp /etc/ld.so.cache "$work/root/etc/"
     chmod -R a+rX "$work/root"
     tar -C "$work/root" -cf "$work/root.tar" .
     docker import "$work/root.tar" "$base" >/dev/null

@@ -39,6 +39,7 @@ for test in host agent; do strip -o "root/bin/test-$test" "$(newest "$test")"; d
 ldd root/bin/elenchus root/bin/test-* | grep -oE '/[^ ]+\.so[^ ]*' | sort -u | while read -r library; do
     install -D "$library" "root$library"
 done
+install -D -m 644 /etc/ld.so.cache root/etc/ld.so.cache
 
 printf '%s\n' root:x:0:0::/tmp:/bin/sh nobody:x:65534:65534::/tmp:/bin/sh > root/etc/passwd
 cat > root/init <<'INIT'

@@ -154,8 +154,9 @@ impl ConnectionProxy {
         entrance: Entrance,
     ) -> Result<Arc<Route>, Cause> {
         let _inside = self.runtime.enter();
+        let ip = entrance.ip;
         let route = Route::start(address, access, faults, entrance);
-        route.map_err(|error| format!("the proxy for {node} cannot listen on loopback: {error}").into())
+        route.map_err(|error| format!("the proxy for {node} cannot listen on {ip}: {error}").into())
     }
 
     /// See [`Cluster::disrupt_connections`](elenchus_core::cluster::Cluster::disrupt_connections).
