@@ -44,7 +44,7 @@ class Step:
     result: str = ""
     transaction: Transaction = field(default_factory=Transaction)
     visible: bool | None = None  # A defect: overrides the outcome of the transaction.
-    forced: Sequence["Step"] = ()  # A defect: the poll returns these sends, wherever the consumer is.
+    forced: Sequence[Step] = ()  # A defect: the poll returns these sends, wherever the consumer is.
 
     def request(self) -> str:
         return f"[:send {self.key} {self.message}]" if self.kind == "send" else f"[:{self.kind}]"

@@ -20,7 +20,7 @@ class Mongo(elenchus.Client):
     def close(self) -> None:
         self.driver.close()
 
-    def get(self, key: str) -> "str | None":
+    def get(self, key: str) -> str | None:
         return (self.keys.find_one({"_id": key}) or {}).get("value")
 
     def put(self, key: str, value: str) -> None:
