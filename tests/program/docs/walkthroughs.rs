@@ -84,8 +84,14 @@ fn checker_lines(output: &str) -> Vec<(&str, &str)> {
     let mut found = Vec::new();
     for line in output.lines() {
         let Some((verdict, rest)) = line.trim_start().split_once("  ") else { continue };
-        if ["valid", "INVALID", "unknown"].contains(&verdict) {
-            found.extend(rest.split(' ').next().map(|checker| (verdict, checker)));
+        if !["valid", "INVALID", "unknown"].contains(&verdict) {
+            continue;
+        }
+        // A terminal folds several checkers into one line, as in `valid  2 more  stats, perf (see --verbose)`.
+        let folded = rest.strip_suffix(" (see --verbose)").and_then(|rest| rest.split_once(" more "));
+        match folded {
+            Some((_, names)) => found.extend(names.trim().split(", ").map(|checker| (verdict, checker))),
+            None => found.extend(rest.split(' ').next().map(|checker| (verdict, checker))),
         }
     }
     found
@@ -218,6 +224,9 @@ fn a_page_with_another_verdict_or_exit_code_is_noticed() {
     assert!(difference(shown, " INVALID  set  lost 5\nInvalid: a violation.", 0).is_some());
     assert!(difference(shown, " INVALID  crashes  n1\nInvalid: a violation.", 1).is_some());
     assert!(difference("Valid: no violation found.", "Unknown: see above.", 0).is_some());
+    let folded = "   valid  2 more   stats, perf (see --verbose)";
+    assert_eq!(difference(folded, "   valid  stats  7\n   valid  perf  3", 0), None);
+    assert!(difference(folded, "   valid  stats  7\n unknown  perf  3", 0).is_some());
 }
 
 #[test]
