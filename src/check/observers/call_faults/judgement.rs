@@ -112,6 +112,12 @@ impl<'e> Evidence<'e> {
             ErrorKind::Assertion if self.hits.iter().any(|hit| hit.overtaken_by.is_some()) => {
                 violation("foreign-reply", or_late)
             }
+            ErrorKind::Assertion if self.may_have_spent_deadline() => doubt(
+                format!(
+                    "{failed}, just after it had waited for that reply, which may have used up its deadline"
+                ),
+                Outcome::Undecided,
+            ),
             ErrorKind::Assertion => violation("assertion", or_late),
             // The test has waited in vain for a worker.
             ErrorKind::Timeout if self.has_workers => violation("assertion", or_late),
@@ -122,6 +128,17 @@ impl<'e> Evidence<'e> {
     /// Whether the run has waited for a fault to end, and has failed first.
     fn has_outlasted_run(&self) -> bool {
         self.hits.iter().any(|hit| hit.lasted_ms.is_none() && hit.before_end_ms > PROMPT_MS)
+    }
+
+    /// Whether the test may have been polling for a worker's result when its own reply was delayed. That reply is stale
+    /// when it arrives, so the test fails at once, however much time the workers are given.
+    fn may_have_spent_deadline(&self) -> bool {
+        let was_awaited = |hit: &&Hit| {
+            hit.fault.action == Action::DelayReply && hit.fault.caller == COMMAND && !hit.has_given_up
+        };
+        let has_just_arrived =
+            |hit: &Hit| hit.lasted_ms.is_some_and(|lasted| hit.before_end_ms < lasted + PROMPT_MS);
+        self.has_workers && self.hits.iter().filter(was_awaited).any(has_just_arrived)
     }
 
     fn explains_timeout(&self) -> bool {

@@ -98,6 +98,21 @@ fn a_deadline_that_a_fault_outlasts_accuses_nobody() {
 }
 
 #[test]
+fn a_delayed_poll_that_uses_up_the_deadline_accuses_nobody() {
+    let mut polled = Hit { before_end_ms: 11_100, lasted_ms: Some(11_000), ..hit(Action::DelayReply) };
+    expect(&polled, &recovers(Assertion), Invalid, Some("assertion"));
+    polled.fault.caller = COMMAND.into();
+    expect(&polled, &recovers(Assertion), Unknown, None);
+
+    let waited_again = Hit { before_end_ms: 15_000, ..polled.clone() };
+    expect(&waited_again, &recovers(Assertion), Invalid, Some("assertion"));
+    let gave_up = Hit { has_given_up: true, ..polled.clone() };
+    expect(&gave_up, &recovers(Assertion), Invalid, Some("assertion"));
+    let without_workers = CallFaultVerdict { has_workers: false, ..checker(&polled) };
+    assert_eq!(verdict(&without_workers, &polled, &recovers(Assertion)).validity, Invalid);
+}
+
+#[test]
 fn a_stall_is_proved_by_new_workers_and_an_allowed_error_does_not_hide_it() {
     let restart = hit(Action::Restart);
     let stalled = |first, last| {
