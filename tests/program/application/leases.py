@@ -5,6 +5,7 @@ import http.client
 import http.server
 import os
 import sys
+import threading
 import time
 import uuid
 
@@ -14,6 +15,7 @@ POLL_SECONDS = 0.2
 # The time from which each unfinished job may be taken.
 due = {}
 done = set()
+lock = threading.Lock()
 
 
 def take(lease):
@@ -37,7 +39,8 @@ def answer(verb, job=""):
 
 class Handler(http.server.BaseHTTPRequestHandler):
     def do_POST(self):
-        body = answer(*self.path.split("/")[1:]).encode()
+        with lock:
+            body = answer(*self.path.split("/")[1:]).encode()
         self.send_response(200 if body else 204)
         self.send_header("Content-Length", str(len(body)))
         self.end_headers()
@@ -76,7 +79,8 @@ def test(is_hasty):
 
 
 if sys.argv[1] == "server":
-    http.server.HTTPServer((sys.argv[2], PORT), Handler).serve_forever()
+    # A test that is paused between connecting and sending must not block the worker's requests.
+    http.server.ThreadingHTTPServer((sys.argv[2], PORT), Handler).serve_forever()
 elif sys.argv[1] == "worker":
     work()
 else:
