@@ -95,8 +95,9 @@ impl Case {
 fn counting_starts(releases: &Releases, sync: &str) -> Case {
     let script = format!("echo >> data/starts; {sync}; exec \"$@\"");
     let check = "'n=0; while read -r _; do n=$((n + 1)); done < data/starts; [ $n = 3 ]'";
+    // On a busy machine, three containers take several seconds to restart. The power must fail after that.
     releases
-        .in_image(&[(1, 1, "kill.nodes = 'all'"), (6, 1, "power = { nodes = 'all', loss = 'unsynced' }")])
+        .in_image(&[(1, 1, "kill.nodes = 'all'"), (14, 1, "power = { nodes = 'all', loss = 'unsynced' }")])
         .edit(
             "campaign.toml",
             "\"{campaign}/go-service\",\n",

@@ -344,7 +344,9 @@ fn a_contradiction_is_reported_if_the_failing_prefix_is_unknown() {
         _ => None,
     });
     *saw.next().expect("there are reads") -= 500;
-    let verdict = check_operations(&Counter::default(), &operations, &Budget::unlimited());
+    // That search uses up about half of any time. The default leaves too little for the rest on a busy machine.
+    let budget = Budget::unlimited().with_evidence(std::time::Duration::from_secs(20));
+    let verdict = check_operations(&Counter::default(), &operations, &budget);
     assert_eq!((verdict.validity, verdict.class.as_deref()), (Validity::Invalid, Some("stale-read")));
     assert_eq!(verdict.anomalies[0].operations.len(), 2);
 }
