@@ -49,9 +49,10 @@ fn a_bug_in_a_described_http_store_is_found() {
     }
     let _turn = turn();
     let (buggy, correct) = (Store::new("http-buggy"), Store::new("http-correct"));
-    let more = ["--time-limit", "3s", "--seed", "3"];
     let bug_is_found = || {
-        let Some(output) = run(&buggy, &example("http-store/campaign.toml"), &more) else { return };
+        // A stale read takes a read, a write and another read of one key within 50 ms, which is a matter of chance.
+        let until_found = ["--time-limit", "2m", "--fail-fast", "--seed", "3"];
+        let Some(output) = run(&buggy, &example("http-store/campaign.toml"), &until_found) else { return };
         expect_code(&output, 1);
         let verdicts = Verdicts::of(&buggy.latest());
         let anomalies = verdicts.expect("linearizability", "invalid")["anomalies"].as_array();
@@ -64,6 +65,7 @@ fn a_bug_in_a_described_http_store_is_found() {
     };
     let correct_store_passes = || {
         let campaign = changed(&correct, "http-store", &["store.py"], "\"0.05\"", "\"0\"");
+        let more = ["--time-limit", "3s", "--seed", "3"];
         let Some(output) = run(&correct, &campaign, &more) else { return };
         expect_code(&output, 0);
         let cas = |event: &&serde_json::Value| event["type"] == "ok" && event["f"] == "cas";
