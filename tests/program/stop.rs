@@ -69,6 +69,7 @@ fn every_kind_of_script_lets_its_server_shut_down() {
         "$server SIGUSR1 & trap 'kill -USR1 $!; wait $!; exit' TERM; wait $!",
         "trap 'echo saved' TERM; $server SIGTERM; exit",
         "while :; do $server SIGTERM; done",
+        "while :; do $server SIGTERM; sleep 600 & done",
         "trap : TERM; while :; do $server SIGTERM; done",
         "$server SIGTERM & while :; do sleep 1; done",
         "exec python3 -c 'import subprocess, sys; subprocess.run(sys.argv[1:])' $server SIGTERM",

@@ -59,6 +59,8 @@ pub(crate) struct GracefulStop {
     signalled: BTreeSet<Identity>,
     /// The processes whose failure to end is a hang, unlike that of a helper or of a script's last steps.
     servers: Vec<Identity>,
+    /// Whether a script has been ended because it started its server again.
+    has_ended_loop: bool,
     /// How the node has ended so far.
     status: Option<Status>,
 }
@@ -91,6 +93,7 @@ impl GracefulStop {
             members,
             signalled: BTreeSet::new(),
             servers: Vec::new(),
+            has_ended_loop: false,
             status: None,
         };
         stop.servers = stop.find_servers();
@@ -117,6 +120,9 @@ impl GracefulStop {
         }
         due.into_iter().for_each(|process| self.signal_once(process));
         self.end_restart_loops(&running);
+        if self.has_ended_loop {
+            self.end_new_orphans(&running);
+        }
     }
 
     /// Whether the main process is a server that leaves the signal to its default action. The kernel drops such a
@@ -232,6 +238,17 @@ impl GracefulStop {
                 script.signal(if survives { Signal::SIGKILL } else { self.signal });
             }
             self.signal_once(*process);
+            self.has_ended_loop = true;
+        }
+    }
+
+    /// Ends what a restart loop has left behind. A server that is signalled while it starts has no handler yet, so it
+    /// does not stop the helpers that it has already started.
+    fn end_new_orphans(&mut self, running: &[Descendant]) {
+        for process in running.iter().filter(|it| it.is_child) {
+            if self.member(process.seen).is_none() {
+                self.signal_once(*process);
+            }
         }
     }
 }
