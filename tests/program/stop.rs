@@ -13,6 +13,7 @@ const SERVER: &str = r#"
 import os, signal, subprocess, sys, time
 def shut_down(*_):
     signal.signal(wanted, signal.SIG_DFL)
+    open("stopping", "w").close()
     time.sleep(float(sys.argv[2]) if sys.argv[2:] else 0.3)
     if worker.poll() is None:
         print("stopped", flush=True)
@@ -72,6 +73,9 @@ fn every_kind_of_script_lets_its_server_shut_down() {
         "while :; do $server SIGTERM; sleep 600 & done",
         "trap : TERM; while :; do $server SIGTERM; done",
         "$server SIGTERM & while :; do sleep 1; done",
+        // This one begins to sleep only after the stop has been requested.
+        "mkfifo idle$$; exec 3<> idle$$; rm idle$$; $server SIGTERM 3 &\
+          until [ -e stopping ]; do read -rt 0.05 <&3; done; while :; do sleep 1; done",
         "exec python3 -c 'import subprocess, sys; subprocess.run(sys.argv[1:])' $server SIGTERM",
     ];
     let Some(store) = campaign(&scripts, STOP, "") else { return };

@@ -103,6 +103,7 @@ impl GracefulStop {
     /// Sends the signals that are due.
     pub fn advance(&mut self) {
         let running = (self.find)();
+        self.notice_idle_scripts(&running);
         let is_late = Instant::now() >= self.half_time;
         let main = self.members.iter().find(|it| Some(it.process.seen) == self.main);
         let main = main.filter(|main| running.iter().any(|it| it.seen == main.process.seen));
@@ -189,6 +190,24 @@ impl GracefulStop {
             servers.extend(self.main);
         }
         servers
+    }
+
+    /// Finds the scripts that only idle, but were between two sleeps when the stop was requested. One that sleeps while
+    /// all its programs still run has not been waiting for any of them.
+    fn notice_idle_scripts(&mut self, running: &[Descendant]) {
+        let is_running = |member: &&Member| running.iter().any(|it| it.seen == member.process.seen);
+        for index in 0..self.members.len() {
+            let script = &self.members[index];
+            if script.role != Role::Wrapper || !has_foreground_sleep(script.process.seen.pid, running) {
+                continue;
+            }
+            let programs =
+                Vec::from_iter(self.children(script).filter(|it| !it.is_fork_of(script) && !it.is_sleep()));
+            let is_in_background = |program: &&Member| !program.is_foreground && is_running(program);
+            if !programs.is_empty() && programs.iter().all(is_in_background) {
+                self.members[index].role = Role::Unprepared;
+            }
+        }
     }
 
     fn collect_due(&self, member: &Member, is_late: bool, due: &mut Vec<Descendant>) {
@@ -293,9 +312,20 @@ impl Member {
         })
     }
 
+    /// Whether it is a copy of this script that has not started a program of its own yet.
+    fn is_fork_of(&self, script: &Member) -> bool {
+        self.command == script.command && self.role == Role::Unprepared
+    }
+
     fn is_sleep(&self) -> bool {
         self.name == "sleep"
     }
+}
+
+fn has_foreground_sleep(script: i32, running: &[Descendant]) -> bool {
+    let sleeps = running.iter().filter(|process| process.name().is_some_and(|name| name == "sleep"));
+    let mut sleeps = sleeps.filter_map(|sleep| Process::find(sleep.seen.pid));
+    sleeps.any(|sleep| sleep.parent == script && is_foreground(&sleep))
 }
 
 /// The unbroken line of scripts above a process, its parent first.
