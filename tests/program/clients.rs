@@ -50,9 +50,7 @@ fn a_bug_in_a_described_http_store_is_found() {
     let _turn = turn();
     let (buggy, correct) = (Store::new("http-buggy"), Store::new("http-correct"));
     let bug_is_found = || {
-        // A stale read takes a read, a write and another read of one key within 50 ms, which is a matter of chance.
-        let until_found = ["--time-limit", "2m", "--fail-fast", "--seed", "3"];
-        let Some(output) = run(&buggy, &example("http-store/campaign.toml"), &until_found) else { return };
+        let Some(output) = run(&buggy, &example("http-store/campaign.toml"), &[]) else { return };
         expect_code(&output, 1);
         let verdicts = Verdicts::of(&buggy.latest());
         let anomalies = verdicts.expect("linearizability", "invalid")["anomalies"].as_array();

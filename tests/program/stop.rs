@@ -71,11 +71,14 @@ fn every_kind_of_script_lets_its_server_shut_down() {
         "trap 'echo saved' TERM; $server SIGTERM; exit",
         "while :; do $server SIGTERM; done",
         "while :; do $server SIGTERM; sleep 600 & done",
+        "while :; do $server SIGTERM; { sleep 1; echo saved; } & done",
         "trap : TERM; while :; do $server SIGTERM; done",
         "$server SIGTERM & while :; do sleep 1; done",
         // This one begins to sleep only after the stop has been requested.
         "mkfifo idle$$; exec 3<> idle$$; rm idle$$; $server SIGTERM 3 &\
           until [ -e stopping ]; do read -rt 0.05 <&3; done; while :; do sleep 1; done",
+        // This one sleeps while a helper still runs, but it has waited for its server.
+        "sh -c 'trap \"sleep 3; exit\" TERM; while :; do sleep 1; done' & $server SIGTERM & wait $!; sleep 1; echo saved",
         "exec python3 -c 'import subprocess, sys; subprocess.run(sys.argv[1:])' $server SIGTERM",
     ];
     let Some(store) = campaign(&scripts, STOP, "") else { return };

@@ -5,6 +5,7 @@
 //! signal. Here the signal goes down the tree until it reaches a process that deals with it.
 //!
 //! Processes that start later are part of the shutdown and get no signal, unless a script starts its server again.
+//! What such a loop leaves behind gets the signal after half the grace period.
 
 use super::descendants::{self, Descendant};
 use super::processes::{self, FIRST_PID, Identity, Process};
@@ -52,7 +53,7 @@ pub(crate) struct GracefulStop {
     find: fn() -> Vec<Descendant>,
     signal: Signal,
     has_command: bool,
-    /// From then on, the signal also goes to the processes that were left to their pipe.
+    /// From then on, the signal also goes to the processes that were left to their pipe, or by a restart loop.
     half_time: Instant,
     main: Option<Identity>,
     members: Vec<Member>,
@@ -121,7 +122,8 @@ impl GracefulStop {
         }
         due.into_iter().for_each(|process| self.signal_once(process));
         self.end_restart_loops(&running);
-        if self.has_ended_loop {
+        // Until then, they may be the script's last steps, such as saving data in the background.
+        if self.has_ended_loop && is_late {
             self.end_new_orphans(&running);
         }
     }
@@ -192,8 +194,8 @@ impl GracefulStop {
         servers
     }
 
-    /// Finds the scripts that only idle, but were between two sleeps when the stop was requested. One that sleeps while
-    /// all its programs still run has not been waiting for any of them.
+    /// Finds the scripts that only idle, but were between two sleeps when the stop was requested. The sleep of one whose
+    /// programs all still run cannot be a step that follows their end.
     fn notice_idle_scripts(&mut self, running: &[Descendant]) {
         let is_running = |member: &&Member| running.iter().any(|it| it.seen == member.process.seen);
         for index in 0..self.members.len() {
