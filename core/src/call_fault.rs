@@ -172,6 +172,9 @@ pub struct Hit {
     pub has_given_up: bool,
     /// The call that the caller sent on that connection after it had waited, and before the delayed reply came.
     pub overtaken_by: Option<String>,
+    /// Whether it hit a reply that confirms the commit of a write.
+    #[serde(default)]
+    pub is_at_commit: bool,
     /// The write that the server had run before the fault, and then ran again with the same values.
     pub repeated_write: Option<String>,
 }

@@ -250,6 +250,7 @@ impl Strike {
             lasted_ms: course.ended.map(ms),
             has_given_up: course.has_given_up,
             overtaken_by: course.overtaken_by.clone(),
+            is_at_commit: self.write.is_some(),
             repeated_write: repeated_write.map(|write| write.call),
         }
     }

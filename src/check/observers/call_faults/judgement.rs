@@ -114,10 +114,16 @@ impl<'e> Evidence<'e> {
             }
             ErrorKind::Assertion if self.may_have_spent_deadline() => doubt(
                 format!(
-                    "{failed}, just after it had waited for that reply, which may have used up its deadline"
+                    "{failed}, after it had waited for that reply, which may have used up its deadline (allow 15 s)"
                 ),
                 Outcome::Undecided,
             ),
+            ErrorKind::Assertion | ErrorKind::Timeout if self.has_workers && self.had_outage() => {
+                let sentence = format!(
+                    "{failed}; if its deadline was shorter than the outage of 12 s, the work may only be late"
+                );
+                (judged(Validity::Invalid, "assertion", sentence), or_late)
+            }
             ErrorKind::Assertion => violation("assertion", or_late),
             // The test has waited in vain for a worker.
             ErrorKind::Timeout if self.has_workers => violation("assertion", or_late),
@@ -131,14 +137,20 @@ impl<'e> Evidence<'e> {
     }
 
     /// Whether the test may have been polling for a worker's result when its own reply was delayed. That reply is stale
-    /// when it arrives, so the test fails at once, however much time the workers are given.
+    /// when it arrives, so the test fails at once, however much time the workers are given. Further tests may keep the
+    /// run going, and the worker may be one of the command's threads.
     fn may_have_spent_deadline(&self) -> bool {
         let was_awaited = |hit: &&Hit| {
             hit.fault.action == Action::DelayReply && hit.fault.caller == COMMAND && !hit.has_given_up
         };
         let has_just_arrived =
             |hit: &Hit| hit.lasted_ms.is_some_and(|lasted| hit.before_end_ms < lasted + PROMPT_MS);
-        self.has_workers && self.hits.iter().filter(was_awaited).any(has_just_arrived)
+        let mut awaited = self.hits.iter().filter(was_awaited);
+        awaited.any(|hit| may_be_poll(hit) || self.has_workers && has_just_arrived(hit))
+    }
+
+    fn had_outage(&self) -> bool {
+        self.hits.iter().any(|hit| hit.fault.action == Action::Outage)
     }
 
     fn explains_timeout(&self) -> bool {
@@ -196,4 +208,11 @@ impl<'e> Evidence<'e> {
 /// Whether the caller has waited on a silent connection, for longer than it would need to notice.
 fn has_no_timeout(hit: &Hit) -> bool {
     hit.fault.action == Action::Silence && !hit.has_given_up && hit.before_end_ms > PROMPT_MS
+}
+
+/// Whether the call may only have asked for a result. Many writes can do that too, such as a script, a pop or an HTTP POST.
+fn may_be_poll(hit: &Hit) -> bool {
+    const ADDING_VERBS: [&str; 7] = ["INSERT", "LPUSH", "RPUSH", "XADD", "PUBLISH", "basic.publish", "PUT"];
+    let is_adding = |word: &str| ADDING_VERBS.iter().any(|verb| verb.eq_ignore_ascii_case(word));
+    !hit.is_at_commit || !hit.fault.call.split([' ', ';']).any(is_adding)
 }

@@ -13,6 +13,7 @@ fn hit(action: Action) -> Hit {
         lasted_ms: Some(0),
         has_given_up: false,
         overtaken_by: None,
+        is_at_commit: false,
         repeated_write: None,
     }
 }
@@ -104,12 +105,21 @@ fn a_delayed_poll_that_uses_up_the_deadline_accuses_nobody() {
     polled.fault.caller = COMMAND.into();
     expect(&polled, &recovers(Assertion), Unknown, None);
 
-    let waited_again = Hit { before_end_ms: 15_000, ..polled.clone() };
-    expect(&waited_again, &recovers(Assertion), Invalid, Some("assertion"));
+    let before_further_tests = Hit { before_end_ms: 15_000, ..polled.clone() };
+    expect(&before_further_tests, &recovers(Assertion), Unknown, None);
+    let mut submitted = Hit { is_at_commit: true, ..before_further_tests };
+    for poll in ["POST /status/#", "EVAL fd758d result:#", "RPOP results"] {
+        submitted.fault.call = poll.into();
+        expect(&submitted, &recovers(Assertion), Unknown, None);
+    }
+    submitted.fault.call = "COMMIT after INSERT INTO jobs VALUES (?)".into();
+    expect(&submitted, &recovers(Assertion), Invalid, Some("assertion"));
     let gave_up = Hit { has_given_up: true, ..polled.clone() };
     expect(&gave_up, &recovers(Assertion), Invalid, Some("assertion"));
     let without_workers = CallFaultVerdict { has_workers: false, ..checker(&polled) };
-    assert_eq!(verdict(&without_workers, &polled, &recovers(Assertion)).validity, Invalid);
+    assert_eq!(verdict(&without_workers, &polled, &recovers(Assertion)).validity, Unknown);
+    let submitted = Hit { before_end_ms: polled.before_end_ms, ..submitted };
+    assert_eq!(verdict(&without_workers, &submitted, &recovers(Assertion)).validity, Invalid);
 }
 
 #[test]
