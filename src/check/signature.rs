@@ -33,8 +33,13 @@ fn general(signature: &str) -> Option<&str> {
     (has_length && last.bytes().all(|it| it.is_ascii_hexdigit())).then_some(general)
 }
 
-pub(super) fn has_fingerprint(signature: &str) -> bool {
+pub(crate) fn has_fingerprint(signature: &str) -> bool {
     general(signature).is_some()
+}
+
+/// The digits after a signature's class, if it has any.
+pub(crate) fn fingerprint(signature: &str) -> Option<&str> {
+    Some(&signature[general(signature)?.len() + 1..])
 }
 
 /// A signature without the digits of its site.

@@ -1,6 +1,6 @@
 //! Which violations can be symptoms of one bug, and what each is called in a sentence.
 
-use super::checks::audit::{DATA_CHECK, MEMBERS, REPLICAS, RESTART};
+use super::checks::audit::{ASSERTIONS, DATA_CHECK, MEMBERS, REPLICAS, RESTART};
 use elenchus_checkers::{convergence, durability, linearizability, progress, recovery, set_full};
 
 /// Who sees that data is wrong or missing. One loss can show in either place, and in several classes there.
@@ -42,6 +42,19 @@ pub(crate) fn may_accompany(own: &str, other: &str, is_node_down: bool) -> bool 
     }
 }
 
+/// Whether a violation may only follow from an `other` one of its trial, unless it proves to have its own cause. The list
+/// of members is replicated state too, so it can differ whenever a node's state is known to be wrong.
+pub(crate) fn may_follow_from(signature: &str, other: &str) -> bool {
+    let shows_wrong_state = wrong_data(other) == Some(WrongData::InReplicas) || checker(other) == ASSERTIONS;
+    checker(signature) == MEMBERS && shows_wrong_state
+}
+
+/// Whether a test has failed in its run with a call fault. These classes only say what the proxy saw before that.
+pub(crate) fn is_test_failure(signature: &str) -> bool {
+    const CLASSES: [&str; 3] = ["command/assertion", "command/duplicate-write", "command/foreign-reply"];
+    CLASSES.iter().any(|class| super::signature::is_named(signature, class))
+}
+
 /// What goes wrong, as a clause. The first signature decides, unless another shows that writes were lost.
 pub(crate) fn clause(signatures: &[String]) -> String {
     let first = signatures.first().map_or("", String::as_str);
@@ -52,7 +65,7 @@ pub(crate) fn clause(signatures: &[String]) -> String {
         REPLICAS | convergence::NAME => "Replicas diverge",
         "crashes" if first.starts_with("crashes/data-race") => "A node has a data race",
         "crashes" => "A node crashes",
-        "assertions" => "An assertion fails",
+        ASSERTIONS => "An assertion fails",
         "shutdown" => "A node does not shut down",
         MEMBERS => "Nodes disagree about the members",
         "isolation" => "Transactions are not isolated",

@@ -7,6 +7,7 @@ use crate::store::results::{self, Ending, Row, Rows, findings};
 use crate::terminal;
 use elenchus_core::sorting::OrderBy;
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 /// The most trials that are listed below the table.
@@ -51,20 +52,20 @@ pub(super) fn print_hunt(rows: &Rows, shards: &[PathBuf]) {
     }
     let explanations = causes::read(rows, shards);
     let confirmed = findings::grouped(rows, Ending::Invalid);
+    let not_reached = rows.values().filter(|row| row.is_void()).count();
     // The findings come last, so that they stay on the screen.
     for end in [Ending::Unknown, Ending::Broken, Ending::Invalid] {
         for finding in causes::grouped(rows, end, &explanations) {
             let is_confirmed_by_another =
                 end == Ending::Unknown && confirmed.contains_key(&finding.signatures[0]);
             if calls.is_none() || !is_confirmed_by_another {
-                print_finding(&finding, rows.len(), directory);
+                print_finding(&finding, rows.len() - not_reached, directory);
             }
         }
     }
     let [valid, invalid, unknown, broken] = [Ending::Valid, Ending::Invalid, Ending::Unknown, Ending::Broken]
         .map(|end| rows.values().filter(|row| row.end == end).count());
     let findings = causes::grouped(rows, Ending::Invalid, &explanations).len();
-    let not_reached = rows.values().filter(|row| row.is_void()).count();
     let unknown = unknown - not_reached;
     let not_reached =
         if not_reached > 0 { format!(", {not_reached} did not reach their call") } else { String::new() };
@@ -78,8 +79,10 @@ fn print_finding(finding: &Finding<'_>, all_trials: usize, directory: impl Fn(&R
     let Finding { signatures, trials, explanation } = finding;
     let has_recurred = |row: &Row| row.sweep.as_ref().is_some_and(|swept| swept.has_recurred);
     let is_explained = |row: &Row| explanation.is_some_and(|explanation| explanation.trial == row.trial);
-    let best =
-        trials.iter().min_by_key(|row| (!is_explained(row), directory(row).is_none(), !has_recurred(row)));
+    let has_heading = |row: &Row| row.findings().contains_key(&signatures[0]);
+    let best = trials.iter().min_by_key(|row| {
+        (!is_explained(row), !has_heading(row), directory(row).is_none(), !has_recurred(row))
+    });
     let row = best.expect("a finding has a trial");
     terminal::verdict(
         row.end,
@@ -95,12 +98,7 @@ fn print_finding(finding: &Finding<'_>, all_trials: usize, directory: impl Fn(&R
     if signatures.len() > 1 {
         terminal::wrapped("  also seen as: ", &signatures[1..].join(", "));
     }
-    if let count @ 1.. = finding.trials_with_other_faults() {
-        let note = format!(
-            "{count} of these trials had other faults, and may show a second bug; hunt again after the fix"
-        );
-        terminal::wrapped("  note: ", &note);
-    }
+    print_other_faults(&finding.trials_with_other_faults());
     if row.end == Ending::Invalid
         && let Some(other) = finding.companion()
     {
@@ -119,6 +117,24 @@ fn print_finding(finding: &Finding<'_>, all_trials: usize, directory: impl Fn(&R
         }
     }
     output!("  {}\n", row.again);
+}
+
+/// Warns that these `trials` of a finding lacked the fault of its cause, and says which faults they had.
+fn print_other_faults(trials: &[&Row]) {
+    if trials.is_empty() {
+        return;
+    }
+    let mut counts: BTreeMap<String, usize> = BTreeMap::new();
+    for kind in trials.iter().flat_map(|row| row.fault_kinds()) {
+        *counts.entry(kind).or_default() += 1;
+    }
+    let kinds = Vec::from_iter(counts.iter().map(|(kind, count)| format!("`{kind}` in {count}")));
+    let kinds = if kinds.is_empty() { "none".into() } else { kinds.join(", ") };
+    let note = format!(
+        "{} of these trials had other faults ({kinds}), and may show a second bug; hunt again after the fix",
+        trials.len()
+    );
+    terminal::wrapped("  note: ", &note);
 }
 
 /// Prints which faults and scenarios hit, and which log events occurred.

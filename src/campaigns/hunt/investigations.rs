@@ -96,13 +96,18 @@ impl<'a> Investigations<'a> {
             let may_explain = |(_, open): &(usize, Investigation)| {
                 let own = &open.original.leading_signature;
                 let is_kin = row.is_of_family(signature, open.original.family.as_deref());
-                own == signature || is_kin || symptom::may_accompany(own, signature, true)
+                let may_follow = row.findings().contains_key(own) && symptom::may_follow_from(signature, own);
+                own == signature || is_kin || may_follow || symptom::may_accompany(own, signature, true)
             };
             !self.begun.contains(&(row.trial, signature.clone()))
                 && !self.open.iter().any(may_explain)
                 && !self.explanations.iter().any(|explanation| explanation.explains(row, signature))
         };
-        violations.filter(is_due).min_by_key(|(row, signature)| (symptom::is_aftermath(signature), row.trial))
+        let may_be_secondary = |row: &Row, signature: &str| {
+            symptom::is_aftermath(signature)
+                || row.findings().keys().any(|other| symptom::may_follow_from(signature, other))
+        };
+        violations.filter(is_due).min_by_key(|(row, signature)| (may_be_secondary(row, signature), row.trial))
     }
 
     fn begin(&mut self, row: &Row, signature: String, budget: Budget) {
@@ -128,7 +133,7 @@ impl<'a> Investigations<'a> {
         };
         let out = causes::directories(&trial).find(is_free).expect("there is no last");
         let out = live::claim_output(&out)?;
-        let budget = live::Budget { time, runs: RUNS_MAX, repeat: live::Budget::REPEAT };
+        let budget = live::Budget { time, runs: RUNS_MAX, repeat: None };
         Investigation::open(self.registry, (original, &trial), out, Goal::Cause, budget)
     }
 

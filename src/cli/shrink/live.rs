@@ -22,7 +22,7 @@ use std::time::Duration;
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Live trials")]
 pub(super) struct LiveArgs {
-    /// Runs that measure the result's reproduction rate [default: 5]
+    /// Runs that measure the result's reproduction rate [default: 5, or up to 20 for a rare violation]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1000))]
     repeat: Option<u32>,
     /// Allow runs on an external cluster or on systemd units
@@ -66,7 +66,7 @@ pub(super) fn run(args: &ShrinkArgs, plan: TrialSpec, registry: &Registry) -> Re
         );
     }
     let time = args.budget.map_or(Duration::from_secs(600), |budget| budget.0);
-    let repeat = args.live.repeat.map_or(Budget::REPEAT, |repeat| repeat as usize);
+    let repeat = args.live.repeat.map(|repeat| repeat as usize);
     let budget = Budget { time, runs: args.runs, repeat };
     let mut investigation =
         Investigation::open(registry, (original, &args.folder), out, Goal::Shortest, budget)?;

@@ -1,11 +1,12 @@
 //! Groups the violations of a hunt by their causes, as far as experiments have shown those.
 
 use super::{Ending, Row, Rows};
-use crate::check::checks::audit::MEMBERS;
-use crate::check::report::cause::Cause;
-use crate::check::symptom::{WrongData, checker, wrong_data};
+use crate::check::report::cause::{Cause, Rate};
+use crate::check::signature::fingerprint;
+use crate::check::symptom::{checker, is_test_failure, may_follow_from, wrong_data};
 use crate::files::file;
 use elenchus_core::fault_traits::Trait;
+use elenchus_core::threads::THREADS;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
@@ -75,6 +76,17 @@ impl Explanation {
         self.cause.symptoms.iter().any(|symptom| wrong_data(symptom) == wrong_data(signature))
     }
 
+    /// Whether data goes wrong in only some runs, and by timing alone as far as is known. Chance then also decides whether
+    /// a client sees the loss, or only a replica has it. Holding threads only makes such timing more likely.
+    fn is_race(&self) -> bool {
+        let Cause { signature, needs, reduced, .. } = &self.cause;
+        let depends_on_timing = match needs.as_deref() {
+            None | Some([]) => reduced.reproduced < reduced.runs,
+            Some(kinds) => kinds == [THREADS],
+        };
+        wrong_data(signature).is_some() && depends_on_timing
+    }
+
     /// Whether two investigations have arrived at the same cause.
     fn repeats(&self, earlier: &Explanation) -> bool {
         let is_loss = wrong_data(&self.cause.signature).is_some();
@@ -101,29 +113,32 @@ fn has_triggers(kinds: &[String], needs: &[String]) -> bool {
 }
 
 impl Row {
-    fn fault_kinds(&self) -> Vec<String> {
+    /// The kinds of fault that it had.
+    pub(crate) fn fault_kinds(&self) -> Vec<String> {
         [&self.hit[..], &self.also_injected].concat()
     }
 }
 
 /// The trials with this result, by finding. Only invalid ones have causes.
 pub(crate) fn grouped<'r>(rows: &'r Rows, end: Ending, explanations: &'r [Explanation]) -> Vec<Finding<'r>> {
-    let first_alike =
-        |at: usize| (0..at).find(|earlier| explanations[at].repeats(&explanations[*earlier])).unwrap_or(at);
+    let explanations = if end == Ending::Invalid { explanations } else { &[] };
     let mut findings: BTreeMap<(String, Option<usize>), Finding<'_>> = BTreeMap::new();
-    for (signature, trials) in super::findings::grouped(rows, end) {
-        for row in trials {
-            let root = root(row, &signature, explanations);
-            let fitting = (0..explanations.len())
-                .filter(|at| end == Ending::Invalid && explanations[*at].explains(row, &root));
-            // One that was established in this very trial is the surest.
-            let doubt = |at: &usize| {
-                let Explanation { trial, cause, .. } = &explanations[*at];
-                (cause.needs.is_none(), *trial != row.trial, cause.signature != root)
-            };
-            let position = fitting.min_by_key(doubt).map(first_alike);
+    let by_signature = super::findings::grouped(rows, end);
+    let mut unexplained = by_signature.clone();
+    for (signature, trials) in &mut unexplained {
+        trials
+            .retain(|row| best_explanation(row, &root(row, signature, explanations), explanations).is_none());
+    }
+    unexplained.retain(|_, trials| !trials.is_empty());
+    for (signature, trials) in &by_signature {
+        for &row in trials {
+            let root = root(row, signature, explanations);
+            let position = best_explanation(row, &root, explanations);
             let explanation = position.map(|at| &explanations[at]);
-            let signatures = explanation.map_or_else(|| vec![root.clone()], |it| it.cause.symptoms.clone());
+            let signatures = match explanation {
+                Some(explanation) => explanation.cause.symptoms.clone(),
+                None => vec![representative(&root, &unexplained).to_owned()],
+            };
             let key = (signatures.first().cloned().unwrap_or_default(), position);
             let finding =
                 findings.entry(key).or_insert(Finding { signatures, trials: Vec::new(), explanation });
@@ -134,29 +149,77 @@ pub(crate) fn grouped<'r>(rows: &'r Rows, end: Ending, explanations: &'r [Explan
     findings.into_values().map(Finding::without_repetitions).collect()
 }
 
-/// The violation of a trial that probably accounts for this one, or else itself. The list of members is replicated data
-/// too, so it can differ whenever the replicas do.
+/// The position of the explanation under which this violation of a trial is listed.
+fn best_explanation(row: &Row, signature: &str, explanations: &[Explanation]) -> Option<usize> {
+    let positions = 0..explanations.len();
+    // One that was established in this very trial is the surest.
+    let doubt = |at: &usize| {
+        let Explanation { trial, cause, .. } = &explanations[*at];
+        (cause.needs.is_none(), *trial != row.trial, cause.signature != signature)
+    };
+    let first_alike =
+        |at: usize| (0..at).find(|earlier| explanations[at].repeats(&explanations[*earlier])).unwrap_or(at);
+    let fitting = positions.clone().filter(|at| explanations[*at].explains(row, signature));
+    let best = fitting.min_by_key(doubt).map(first_alike);
+
+    let has_other_cause = |at: usize| explanations[at].cause.needs.is_some() && !explanations[at].is_race();
+    if wrong_data(signature).is_none() || best.is_some_and(has_other_cause) {
+        return best;
+    }
+    let races = positions.filter(|at| explanations[*at].is_race());
+    races.min_by_key(|at| explanations[*at].cause.needs.is_none()).or(best)
+}
+
+/// The violation of a trial that probably accounts for this one, or else itself.
 fn root(row: &Row, signature: &str, explanations: &[Explanation]) -> String {
-    let has_own_cause =
-        explanations.iter().any(|it| it.cause.signature == signature && it.cause.needs.is_some());
-    if checker(signature) != MEMBERS || has_own_cause {
+    // A fault that leads to it only now and then may merely give the other violation something more to damage.
+    let is_reliable = |rate: Rate| 5 * rate.reproduced >= 4 * rate.runs;
+    let is_own =
+        |cause: &Cause| cause.signature == signature && cause.needs.is_some() && is_reliable(cause.reduced);
+    if explanations.iter().any(|explanation| is_own(&explanation.cause)) {
         return signature.into();
     }
-    let is_divergence = |other: &String| wrong_data(other) == Some(WrongData::InReplicas);
     let is_explained = |other: &String| explanations.iter().any(|it| it.explains(row, other));
-    row.findings().into_keys().filter(is_divergence).find(is_explained).unwrap_or(signature.into())
+    let mut possible = row.findings().into_keys().filter(|other| may_follow_from(signature, other));
+    possible.find(is_explained).unwrap_or(signature.into())
+}
+
+/// The trials of each signature.
+type BySignature<'r> = BTreeMap<String, Vec<&'r Row>>;
+
+/// The one of `all` signatures that stands for those of the same bug, as far as that shows without an experiment. It is the
+/// last one, because a duplicate write says more than the assertion that it has failed.
+fn representative<'s>(signature: &'s str, all: &'s BySignature<'_>) -> &'s str {
+    let mut later = all.keys().filter(|other| other.as_str() > signature);
+    match later.rfind(|other| is_same_bug(signature, other, all)) {
+        Some(other) => representative(other, all),
+        None => signature,
+    }
+}
+
+/// Whether two signatures are forms of one loss, or those of one crash, of one failure of a test, or of tests that fail of
+/// the same call fault.
+fn is_same_bug(one: &str, other: &str, all: &BySignature<'_>) -> bool {
+    if wrong_data(one).is_some() {
+        return checker(one) == checker(other);
+    }
+    let trials = |signature: &str| all.get(signature).into_iter().flatten();
+    if !is_test_failure(one) || !is_test_failure(other) {
+        let family = trials(one).find_map(|row| row.family_of(one));
+        return trials(other).any(|row| row.is_of_family(other, family));
+    }
+    let faults = |signature| BTreeSet::from_iter(trials(signature).filter_map(|row| row.call_faults()));
+    fingerprint(one) == fingerprint(other) || !faults(one).is_disjoint(&faults(other))
 }
 
 impl Finding<'_> {
-    /// How many of its trials lacked the very fault that its cause names, and only had a similar one. That casts no doubt
-    /// on a crash, whose signature identifies it.
-    pub fn trials_with_other_faults(&self) -> usize {
+    /// Its trials that lacked the very fault that its cause names, and only had a similar one. That casts no doubt on a
+    /// crash, whose signature identifies it.
+    pub fn trials_with_other_faults(&self) -> Vec<&Row> {
         let loss = self.explanation.filter(|explanation| wrong_data(&explanation.cause.signature).is_some());
         let needs = loss.and_then(|explanation| explanation.cause.needs.as_deref()).unwrap_or_default();
-        self.trials
-            .iter()
-            .filter(|row| needs.iter().any(|needed| !row.fault_kinds().contains(needed)))
-            .count()
+        let lacks_fault = |row: &&Row| needs.iter().any(|needed| !row.fault_kinds().contains(needed));
+        self.trials.iter().copied().filter(lacks_fault).collect()
     }
 
     /// Unless its cause is known: a violation of another finding that all its trials have too.
@@ -181,6 +244,7 @@ impl Finding<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use serde_json::json;
 
     const STALE: &str = "linearizability/stale-read";
     const DIVERGED: &str = "replicas/diverged";
@@ -220,7 +284,7 @@ mod tests {
             (DIVERGED, &["upgrade"]),
         ];
         assert_eq!(groups(&trials, &[explanation(0, &[STALE, DIVERGED], &["upgrade"])]), [[0, 1, 2]]);
-        assert_eq!(groups(&trials, &[]).len(), 3);
+        assert_eq!(groups(&trials, &[]), [vec![0, 1], vec![2]]);
     }
 
     #[test]
@@ -232,11 +296,55 @@ mod tests {
     }
 
     #[test]
+    fn a_race_accounts_for_any_loss_without_a_cause_of_its_own() {
+        let trials: [(&str, &[&str]); 2] = [(STALE, &["pause"]), (DIVERGED, &["threads", "upgrade"])];
+        let without_faults = |reproduced| {
+            let mut stale = explanation(0, &[STALE], &[]);
+            stale.cause.reduced = Rate { reproduced, runs: 5 };
+            stale
+        };
+        assert_eq!(groups(&trials, &[without_faults(2)]), [[0, 1]]);
+        assert_eq!(
+            groups(&trials, &[without_faults(2), explanation(1, &[DIVERGED], &["threads"])]),
+            [[0, 1]]
+        );
+        assert_eq!(
+            groups(&trials, &[without_faults(2), explanation(1, &[DIVERGED], &["upgrade"])]),
+            [[0], [1]]
+        );
+        assert_eq!(groups(&trials, &[without_faults(5)]), [[0], [1]], "it never left the replicas different");
+    }
+
+    #[test]
     fn two_bugs_with_one_trigger_stay_apart_by_their_signatures() {
         let trials: [(&str, &[&str]); 2] = [("crashes/panic", &["stop"]), ("shutdown/hang", &["stop"])];
         let explanations =
             [explanation(0, &["crashes/panic"], &["stop"]), explanation(1, &["shutdown/hang"], &["stop"])];
         assert_eq!(groups(&trials, &explanations), [[0], [1]]);
+    }
+
+    #[test]
+    fn one_failure_of_a_test_is_one_finding_whatever_preceded_it() {
+        let trials: [(&str, &[&str]); 4] = [
+            ("command/assertion-00000001", &[]),
+            ("command/duplicate-write-00000001", &[]),
+            ("command/assertion-00000002", &[]),
+            ("command/stall-00000001", &[]),
+        ];
+        assert_eq!(groups(&trials, &[]), [vec![0, 1], vec![2], vec![3]]);
+    }
+
+    #[test]
+    fn tests_that_fail_of_the_same_call_fault_are_one_finding() {
+        let failure = |trial: usize, call: &str| {
+            let fault = json!({ "action": "lose-reply", "call": call, "nth": trial + 1 });
+            let sweep = serde_json::from_value(json!({ "faults": [fault] })).unwrap();
+            let signature = format!("command/assertion-0000000{trial}");
+            (trial, Row { trial, sweep, ..Row::example(Ending::Invalid, &[&signature]) })
+        };
+        let rows = Rows::from([failure(0, "RPUSH jobs"), failure(1, "INCR views"), failure(2, "RPUSH jobs")]);
+        let findings = grouped(&rows, Ending::Invalid, &[]);
+        assert_eq!(Vec::from_iter(findings.iter().map(|finding| finding.trials.len())), [1, 2]);
     }
 
     #[test]
@@ -255,6 +363,7 @@ mod tests {
         let findings = grouped(&rows, Ending::Invalid, &explanations);
         let signatures = Vec::from_iter(findings.iter().map(|finding| finding.signatures.join(" ")));
         assert_eq!(signatures, ["open", "write sync"]);
+        assert_eq!(grouped(&rows, Ending::Invalid, &[]).len(), 2, "a short hunt has no explanation");
     }
 
     #[test]
@@ -273,6 +382,21 @@ mod tests {
         };
         assert_eq!(companions(&explanations), [None, None]);
         assert_eq!(companions(&[]), [Some(DIVERGED.into()), Some(MEMBERS.into())]);
+    }
+
+    #[test]
+    fn members_that_differ_after_a_failed_assertion_belong_to_that() {
+        let mut row = Row::example(Ending::Invalid, &["assertions/always", "members/diverged"]);
+        row.found.iter_mut().for_each(|found| found.why = Some(String::new()));
+        let rows = Rows::from([(0, row)]);
+        let mut explanations = [
+            explanation(0, &["assertions/always"], &[]),
+            explanation(0, &["members/diverged"], &["membership"]),
+        ];
+        assert_eq!(grouped(&rows, Ending::Invalid, &explanations[..1]).len(), 1);
+        assert_eq!(grouped(&rows, Ending::Invalid, &explanations).len(), 2);
+        explanations[1].cause.reduced = Rate { reproduced: 5, runs: 10 };
+        assert_eq!(grouped(&rows, Ending::Invalid, &explanations).len(), 1);
     }
 
     #[test]

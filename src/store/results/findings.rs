@@ -34,10 +34,14 @@ impl Row {
         }
     }
 
+    /// The family of the crash that has this signature here.
+    pub(super) fn family_of(&self, signature: &str) -> Option<&str> {
+        self.found.iter().find(|found| found.signature.as_deref() == Some(signature))?.family.as_deref()
+    }
+
     /// Whether the crash that has this signature here belongs to that family.
     pub(crate) fn is_of_family(&self, signature: &str, family: Option<&str>) -> bool {
-        let found = self.found.iter().find(|found| found.signature.as_deref() == Some(signature));
-        family.is_some() && found.is_some_and(|found| found.family.as_deref() == family)
+        family.is_some() && self.family_of(signature) == family
     }
 
     /// The signature and the reason of each separate violation. Most trials have one.

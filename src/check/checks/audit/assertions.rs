@@ -12,7 +12,7 @@ use serde_json::Value;
 use std::collections::BTreeMap;
 use std::io;
 
-pub(super) const CHECKER: &str = "assertions";
+pub(crate) const CHECKER: &str = "assertions";
 /// The assertions that testing should reach, and whether this trial did.
 pub(crate) const EVENTS: Figure<BTreeMap<String, bool>> = Figure::new("assertion_events");
 

@@ -32,7 +32,7 @@ mod tests;
 mod timeline;
 mod wrappers;
 
-pub(crate) use assertions::EVENTS;
+pub(crate) use assertions::{CHECKER as ASSERTIONS, EVENTS};
 pub(crate) use steps::{DATA_CHECK, MEMBERS, REPLICAS, RESTART};
 
 use super::{Checked, new};
@@ -54,7 +54,7 @@ use timeline::Timeline;
 
 /// The checkers of this module. A shortage of the testbed can make any of them fail.
 pub(crate) const CHECKERS: [&str; 6] =
-    [steps::MEMBERS, crashes::CHECKER, assertions::CHECKER, REPLICAS, RESTART, steps::DATA_CHECK];
+    [steps::MEMBERS, crashes::CHECKER, ASSERTIONS, REPLICAS, RESTART, steps::DATA_CHECK];
 
 /// Whether every failure that a verdict lets pass has an excuse. A hunt does not list such trials.
 pub(crate) const EXPECTED: figure::Figure<bool> = figure::Figure::new("expected");

@@ -3,9 +3,10 @@
 use super::candidate::Candidate;
 use super::experiment::Purpose;
 use super::investigation::Investigation;
+use super::needs;
 use super::reductions::{FINAL_RESTART_NAME, STRICT_DISK_NAME};
 use super::runs::{Outcome, Record, Tally};
-use super::search::Found;
+use super::search::{Found, MISSES_WITHOUT_SETTING};
 use crate::check::log_kinds::{self, Kind, Line};
 use crate::check::report::cause::{Cause, RUNS, Rate, VERSION, client_doubts};
 use crate::check::report::folder::Folder;
@@ -13,6 +14,7 @@ use crate::check::report::{escape, faults, timeline};
 use crate::check::symptom;
 use elenchus_core::crash_point::CRASH_POINT;
 use elenchus_core::fault_log;
+use elenchus_core::fault_traits::Trait;
 use elenchus_core::note::NoteKind;
 use elenchus_core::threads::THREADS;
 use elenchus_core::time::Time;
@@ -20,8 +22,6 @@ use elenchus_nemeses::{FaultKind, Selection, describe};
 use std::collections::BTreeSet;
 use std::path::Path;
 
-/// A fault is the cause if chance alone would put all reproductions among its runs at most so often (Fisher's exact test).
-const CHANCE_MAX: f64 = 0.1;
 const TIMELINE_LINES_MAX: usize = 12;
 const LOG_LINES_MAX: usize = 3;
 const LOG_CHARS_MAX: usize = 160;
@@ -37,7 +37,7 @@ pub(super) fn of(investigation: &Investigation, found: &Found) -> Cause {
     let measured = investigation.measured(&found.best);
     let controls =
         Vec::from_iter(found.best.controls().iter().map(|control| investigation.measured(control)));
-    let has_all_runs = |tally: &Tally| tally.runs >= investigation.budget.repeat;
+    let has_all_runs = |tally: &Tally| tally.runs >= investigation.repetitions(found);
     // A result that has never reproduced needs no control.
     let are_controls_done = measured.reproduced == 0 || controls.iter().all(has_all_runs);
     let mut cause = Cause {
@@ -48,43 +48,42 @@ pub(super) fn of(investigation: &Investigation, found: &Found) -> Cause {
         is_finished: found.is_complete && has_all_runs(&measured) && are_controls_done,
         reduced: measured.rate(),
         controls: controls.iter().map(Tally::rate).collect(),
-        needed_settings: found.needed.clone(),
+        needed_settings: needed_settings(investigation, found),
         ..Cause::default()
     };
-    cause.needs = needs(&found.best, cause.reduced, &cause.controls);
+    let without_faults = investigation.without_faults();
+    let measured_needs = needs::of(&found.best, cause.reduced, &cause.controls);
+    // One run without faults is proof, even if the violation is too rare for the measured runs to show it.
+    let rests_on_search = measured_needs.is_none() && without_faults.reproduced > 0;
+    cause.needs = if rests_on_search { Some(Vec::new()) } else { measured_needs };
     let is_final_restart = |name: &String| name == FINAL_RESTART_NAME;
     let has_restart = investigation.template.reductions().iter().any(is_final_restart)
-        && !found.best.dropped.iter().any(is_final_restart);
+        && !investigation.has_reproduced_before_restart()
+        && (rests_on_search || !found.best.dropped.iter().any(is_final_restart));
     cause.headline = headline(&cause, &original.active_kinds(), has_restart);
     cause.doubts = [original.doubts.clone(), doubts(&cause)].concat();
     if measured.runs > 0 {
         cause.sentences.push(counts_of(&found.best, &cause));
     }
-    cause.sentences.extend(settings(&cause, &found.best, &original.active_kinds()));
+    if rests_on_search {
+        let Rate { reproduced, runs } = without_faults.rate();
+        cause.sentences.push(format!("Of all {runs} experiments without faults, {reproduced} showed it."));
+    }
+    cause.sentences.extend(settings(&cause, &found.best, &original.active_kinds(), has_restart));
     if let Some(example) = &measured.example {
         add_example(&mut cause, investigation, &found.best, example);
     }
     cause
 }
 
-/// The kinds of fault that the violation needs, if the runs establish that.
-fn needs(best: &Candidate, reduced: Rate, controls: &[Rate]) -> Option<Vec<String>> {
-    let is_decisive = |control: &Rate| control.reproduced == 0 && chance(reduced, control.runs) <= CHANCE_MAX;
-    let occurs_without_faults = match controls {
-        [] => reduced.reproduced > 0,
-        [control] => control.reproduced > 0,
-        _ => false,
-    };
-    if occurs_without_faults {
-        return Some(Vec::new());
+/// The settings without which the violation did not occur, unless chance explains that.
+fn needed_settings(investigation: &Investigation, found: &Found) -> Vec<String> {
+    if !needs::is_setting_needed(investigation.all_of(&found.best).rate(), MISSES_WITHOUT_SETTING) {
+        return Vec::new();
     }
-    (reduced.reproduced > 0 && controls.iter().all(is_decisive)).then(|| best.kinds())
-}
-
-/// The probability that so many runs of a control would have none of the reproductions, if the fault made no difference.
-fn chance(reduced: Rate, control_runs: usize) -> f64 {
-    let share = |taken: usize| (reduced.runs - taken) as f64 / (reduced.runs + control_runs - taken) as f64;
-    (0..reduced.reproduced).map(share).product()
+    let is_ruled_out =
+        |name: &String| name == FINAL_RESTART_NAME && investigation.has_reproduced_before_restart();
+    found.needed.iter().filter(|name| !is_ruled_out(name)).cloned().collect()
 }
 
 /// The investigated signature, and those that the reduced campaign has too and its controls lack.
@@ -109,7 +108,7 @@ fn symptoms(investigation: &Investigation, best: &Candidate) -> Vec<String> {
     symptoms
 }
 
-/// `has_restart` says whether the reduced campaign still ends with the audit's restart of every node.
+/// `has_restart` says whether the audit's restart of every node may have preceded each reproduction.
 fn headline(cause: &Cause, active: &[String], has_restart: bool) -> String {
     let clause = symptom::clause(&cause.symptoms);
     match cause.needs.as_deref() {
@@ -157,10 +156,16 @@ fn counts_of(best: &Candidate, cause: &Cause) -> String {
 }
 
 /// What else it needs, and what the trial had besides.
-fn settings(cause: &Cause, best: &Candidate, active: &[String]) -> Vec<String> {
+fn settings(cause: &Cause, best: &Candidate, active: &[String], has_restart: bool) -> Vec<String> {
     let Some(needs) = &cause.needs else { return Vec::new() };
-    let other_kinds = Vec::from_iter(active.iter().filter(|kind| !needs.contains(kind)).cloned());
-    let unneeded = [quoted(&other_kinds), best.dropped.clone()].concat();
+    // The final restart may have done what such a fault did in the trial.
+    let may_rest_on_restart = has_restart && needs.is_empty();
+    let is_unneeded =
+        |kind: &&String| !needs.contains(kind) && !(may_rest_on_restart && Trait::Restarts.is_of(kind));
+    let mut unneeded = quoted(&Vec::from_iter(active.iter().filter(is_unneeded).cloned()));
+    unneeded.extend(
+        best.dropped.iter().filter(|name| !may_rest_on_restart || *name != FINAL_RESTART_NAME).cloned(),
+    );
     // The headline has named the restart then.
     let is_news = |name: &&String| !needs.is_empty() || *name != FINAL_RESTART_NAME;
     let needed = Vec::from_iter(cause.needed_settings.iter().filter(is_news).cloned());
@@ -274,13 +279,21 @@ fn joined(items: &[String], conjunction: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::super::candidate::tests::candidate;
     use super::*;
 
     #[test]
     fn a_quoted_line_has_no_password_that_only_the_node_knew() {
         let quoted = excerpt("cannot run backup --password tr0ub4dor --port 5432");
         assert!(!quoted.contains("tr0ub4dor") && quoted.contains("--port 5432"), "{quoted}");
+    }
+
+    #[test]
+    fn a_kill_is_not_ruled_out_while_the_final_restart_may_stand_in_for_it() {
+        let without_faults = Cause { needs: Some(Vec::new()), ..Cause::default() };
+        let active = ["kill".into(), "pause".into()];
+        let said = |has_restart| settings(&without_faults, &Candidate::new(1_000, []), &active, has_restart);
+        assert_eq!(said(true), ["It does not need `pause`."]);
+        assert_eq!(said(false), ["It does not need `kill` or `pause`."]);
     }
 
     #[test]
@@ -291,20 +304,5 @@ mod tests {
         assert!(headline(&without_faults, &[], true).contains("except perhaps"));
         let restarted = Cause { needed_settings: vec![FINAL_RESTART_NAME.into()], ..without_faults };
         assert!(headline(&restarted, &[], true).starts_with("Acknowledged writes are lost after a restart."));
-    }
-
-    #[test]
-    fn a_fault_is_the_cause_only_if_enough_runs_without_it_have_passed() {
-        let rate = |reproduced, runs| Rate { reproduced, runs };
-        let one = candidate(9, &[("a", 3, 3)]);
-        assert_eq!(needs(&one, rate(3, 5), &[rate(0, 5)]), Some(vec!["a".into()]));
-        assert_eq!(needs(&one, rate(2, 5), &[rate(0, 5)]), None);
-        assert_eq!(needs(&one, rate(5, 5), &[rate(0, 0)]), None);
-        assert_eq!(needs(&one, rate(5, 5), &[rate(1, 5)]), Some(Vec::new()));
-
-        let two = candidate(9, &[("a", 3, 3), ("b", 4, 1)]);
-        assert_eq!(needs(&two, rate(5, 5), &[rate(0, 5), rate(0, 5)]), Some(vec!["a".into(), "b".into()]));
-        assert_eq!(needs(&two, rate(5, 5), &[rate(0, 5), rate(1, 5)]), None);
-        assert_eq!(needs(&candidate(9, &[]), rate(0, 5), &[]), None);
     }
 }

@@ -3,6 +3,7 @@
 use super::campaign::Template;
 use super::candidate::Candidate;
 use super::experiment::{Ending, Experiment, Finished, Observation, Purpose};
+use super::needs;
 use super::original::Original;
 use super::runs::{Log, Outcome, Record, Tally};
 use super::search::{self, Found, Goal};
@@ -18,13 +19,15 @@ use std::time::{Duration, Instant};
 pub(crate) struct Budget {
     pub time: Duration,
     pub runs: u64,
-    /// How often the result and each control are measured. These runs are within the other limits.
-    pub repeat: usize,
+    /// How often the result and each control are measured; by default, until that shows the cause. These runs are within
+    /// the other limits.
+    pub repeat: Option<usize>,
 }
 
-impl Budget {
-    pub const REPEAT: usize = 5;
-}
+/// The result and each control are measured in batches of this many runs.
+const BATCH: usize = 5;
+/// That is enough for most violations that occur in one run of four.
+const BATCHES_MAX: usize = 4;
 
 /// The experiments with one violation, those of earlier invocations included.
 pub(crate) struct Investigation {
@@ -36,13 +39,20 @@ pub(crate) struct Investigation {
     pub(super) budget: Budget,
     goal: Goal,
     began: Instant,
-    /// By their numbers.
-    running: Vec<(usize, Purpose)>,
+    running: Vec<Running>,
+    /// The sum of the times that the finished runs of this invocation have taken.
+    run_time: Duration,
     /// Whether the rest of the budget is left for measuring the best candidate so far.
     is_search_cut_short: bool,
     broken_in_a_row: usize,
     /// Why no further run starts, although the budget allows it.
     pub failure: Option<String>,
+}
+
+struct Running {
+    run: usize,
+    purpose: Purpose,
+    began: Instant,
 }
 
 impl Investigation {
@@ -66,6 +76,7 @@ impl Investigation {
             goal,
             began: Instant::now(),
             running: Vec::new(),
+            run_time: Duration::ZERO,
             is_search_cut_short: false,
             broken_in_a_row: 0,
             failure: None,
@@ -100,12 +111,12 @@ impl Investigation {
     pub fn next(&mut self, jobs: usize) -> Option<Experiment> {
         let purpose = self.choose(jobs)?;
         let numbers =
-            self.log.records.iter().map(|record| record.run).chain(self.running.iter().map(|(run, _)| *run));
+            self.log.records.iter().map(|record| record.run).chain(self.running.iter().map(|it| it.run));
         // A run that was killed or has failed has a directory, but no record.
         let run = (numbers.max().unwrap_or(0).checked_add(1)?..usize::MAX)
             .find(|run| !self.log.path(*run).exists())?;
         self.budget.runs -= 1;
-        self.running.push((run, purpose.clone()));
+        self.running.push(Running { run, purpose: purpose.clone(), began: Instant::now() });
         let text = self.template.text(&purpose.candidate);
         Some(Experiment {
             original: self.original.clone(),
@@ -143,13 +154,30 @@ impl Investigation {
         let controls = if has_reproduced { found.best.controls() } else { Vec::new() };
         let candidates = [vec![found.best.clone()], controls].concat();
         let round = |nth| candidates.iter().map(move |candidate| (Purpose::of_measurement(candidate), nth));
-        (0..self.budget.repeat).flat_map(round).collect()
+        (0..self.repetitions(found)).flat_map(round).collect()
+    }
+
+    /// How many runs measure the result and each control. A rare violation needs more than one batch.
+    pub(super) fn repetitions(&self, found: &Found) -> usize {
+        if let Some(repeat) = self.budget.repeat {
+            return repeat;
+        }
+        let reduced = self.measured(&found.best);
+        let controls = Vec::from_iter(found.best.controls().iter().map(|control| self.measured(control)));
+        let runs = controls.iter().map(|control| control.runs).fold(reduced.runs, usize::min);
+        let rates = Vec::from_iter(controls.iter().map(Tally::rate));
+        let has_reproduced = found.has_reproduced || reduced.reproduced > 0;
+        let batches = match has_reproduced && needs::is_open(&found.best, reduced.rate(), &rates) {
+            true => runs / BATCH + 1,
+            false => 1,
+        };
+        BATCH * batches.min(BATCHES_MAX)
     }
 
     /// The first of these runs that has neither ended nor begun. Each has its position among those with its purpose.
     fn first_missing(&self, mut runs: impl Iterator<Item = (Purpose, usize)>) -> Option<Purpose> {
         let count = |purpose: &Purpose| {
-            self.recorded(purpose).count() + self.running.iter().filter(|(_, own)| own == purpose).count()
+            self.recorded(purpose).count() + self.running.iter().filter(|it| it.purpose == *purpose).count()
         };
         runs.find(|(purpose, nth)| count(purpose) <= *nth).map(|(purpose, _)| purpose)
     }
@@ -157,10 +185,21 @@ impl Investigation {
     fn leaves_enough_to_measure(&self, candidate: &Candidate, found: &Found, jobs: usize) -> bool {
         let is_best_longer = found.has_reproduced && found.best.limit_ms > candidate.limit_ms;
         let result = if is_best_longer { &found.best } else { candidate };
-        let runs = self.budget.repeat * (1 + result.controls().len());
-        let rounds = runs.div_ceil(jobs) as u32;
+        let runs = self.budget.repeat.unwrap_or(BATCH) * (1 + result.controls().len());
+        let rounds = runs.div_ceil(self.runs_at_once(jobs)) as u32;
         self.cost(candidate) + self.cost(result) * rounds <= self.time_left()
             && (runs as u64) < self.budget.runs
+    }
+
+    /// How many runs have overlapped on average, once one has ended. The machine's load and a hunt's other work often leave
+    /// room for far fewer than `jobs`.
+    fn runs_at_once(&self, jobs: usize) -> usize {
+        if self.run_time.is_zero() {
+            return jobs;
+        }
+        let unfinished: Duration = self.running.iter().map(|it| it.began.elapsed()).sum();
+        let mean = (self.run_time + unfinished).div_duration_f64(self.began.elapsed());
+        (mean.round() as usize).clamp(1, jobs)
     }
 
     /// How long a run is expected to take. One that reproduces the violation often takes longer than others,
@@ -178,7 +217,8 @@ impl Investigation {
     /// Records an experiment, and returns a line about it. A trial that fails is tried once more.
     pub fn record(&mut self, Finished { experiment, ending, took }: Finished) -> Option<String> {
         let Experiment { purpose, run, directory, .. } = experiment;
-        self.running.retain(|(own, _)| *own != run);
+        self.running.retain(|it| it.run != run);
+        self.run_time += took;
         let label = if purpose.is_measurement { "measuring, run" } else { "run" };
         let label = format!("{label} {run}: {}", purpose.candidate);
         let observation = match ending {
@@ -249,6 +289,23 @@ impl Investigation {
     /// Its runs after the search.
     pub(super) fn measured(&self, candidate: &Candidate) -> Tally {
         self.tally(self.recorded(&Purpose::of_measurement(candidate)))
+    }
+
+    /// Its runs in the search, and after it.
+    pub(super) fn all_of(&self, candidate: &Candidate) -> Tally {
+        let purposes = [Purpose::of_search(candidate), Purpose::of_measurement(candidate)];
+        self.tally(purposes.iter().flat_map(|purpose| self.recorded(purpose)))
+    }
+
+    /// Whether a run without faults has shown the violation before its time limit, and therefore before any final restart.
+    pub(super) fn has_reproduced_before_restart(&self) -> bool {
+        self.records()
+            .any(|record| record.faults == 0 && record.overhead_ms == 0 && self.is_reproduction(record))
+    }
+
+    /// The runs without faults, those of the search included.
+    pub(super) fn without_faults(&self) -> Tally {
+        self.tally(self.records().filter(|record| record.faults == 0))
     }
 
     /// Whether a run has shown the violation, perhaps in another form.

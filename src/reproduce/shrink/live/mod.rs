@@ -13,6 +13,7 @@
 //! | `reductions` | the settings that a candidate can do without |
 //! | `investigation`, `experiment` | chooses the next run within the budget; carries it out |
 //! | `runs` | records the outcomes for resuming |
+//! | `needs` | decides whether the runs establish a fault as the cause |
 //! | `conclusion` | names the cause, its symptoms, and the log lines that go with it |
 
 mod campaign;
@@ -20,6 +21,7 @@ mod candidate;
 mod conclusion;
 mod experiment;
 mod investigation;
+mod needs;
 mod old_stores;
 mod original;
 mod reached_points;

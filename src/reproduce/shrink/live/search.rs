@@ -29,6 +29,8 @@ const MOSTLY: Rule = (3, 2);
 const RELIABLY: Rule = (5, 2);
 /// For a shorter trial, which is not worth a lower rate.
 const ALWAYS: Rule = (4, 1);
+/// So many runs without each setting of [`Found::needed`] have not shown the violation.
+pub(super) const MISSES_WITHOUT_SETTING: usize = ONCE.1;
 
 const NO_FAULTS_MS: u64 = 10_000;
 /// The time without faults that the first candidates leave for an election or a restart.
