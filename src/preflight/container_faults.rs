@@ -7,6 +7,7 @@ use elenchus_core::outcome::Cause;
 use elenchus_host::docker::{Engine, Project, Refusal};
 use elenchus_nemeses::FaultName;
 use elenchus_systems::described::description::ClusterDescription;
+use serde_json::Value;
 use std::collections::BTreeSet;
 use std::sync::{Mutex, PoisonError};
 
@@ -67,19 +68,30 @@ fn check_new_image(description: &ClusterDescription, old: &str) -> Result<(), Ca
         return Ok(());
     };
     once(format!("upgrade {old} {new}"), async |engine| {
-        let id = async |name: &str| Ok(engine.get(&format!("/images/{name}/json")).await?["Id"].take());
-        let new_id = id(new).await.map_err(|refusal: Refusal| match refusal.status {
+        let inspect = async |name: &str| engine.get(&format!("/images/{name}/json")).await;
+        let new_image = inspect(new).await.map_err(|refusal: Refusal| match refusal.status {
             404 => project::missing_image(new),
             _ => refusal.message,
         })?;
         // Compose may yet build the old one.
-        if id(old).await.is_ok_and(|old_id| old_id == new_id) {
-            return Err(
-                format!("{old} and {new} are the same image, so an upgrade would change nothing").into()
-            );
-        }
-        Ok(())
+        let Ok(old_image) = inspect(old).await else { return Ok(()) };
+        let sameness = if old_image["Id"] == new_image["Id"] {
+            "are the same image"
+        } else if runs_the_same(&old_image, &new_image) {
+            "have the same files, command and environment"
+        } else {
+            return Ok(());
+        };
+        Err(format!("{old} and {new} {sameness}, so an upgrade would change nothing").into())
     })
+}
+
+/// Whether two images differ at most in what no server sees, such as their labels.
+fn runs_the_same(one: &Value, other: &Value) -> bool {
+    let settings = ["Entrypoint", "Cmd", "Env", "User", "WorkingDir"];
+    one["RootFS"]["Layers"].is_array()
+        && one["RootFS"]["Layers"] == other["RootFS"]["Layers"]
+        && settings.iter().all(|key| one["Config"][key] == other["Config"][key])
 }
 
 async fn check_cgroups(engine: Engine) -> Result<(), Cause> {
@@ -120,4 +132,20 @@ async fn probe_disks(engine: Engine) -> Result<(), Cause> {
         )
         .into()
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn a_label_makes_no_new_release_but_a_layer_or_a_variable_does() {
+        let image = |layer: &str, config: Value| json!({ "RootFS": { "Layers": [layer] }, "Config": config });
+        let old = image("a", json!({}));
+        assert!(runs_the_same(&old, &image("a", json!({ "Labels": { "version": "2" } }))));
+        assert!(!runs_the_same(&old, &image("b", json!({}))));
+        assert!(!runs_the_same(&old, &image("a", json!({ "Env": ["RELEASE=2"] }))));
+        assert!(!runs_the_same(&json!({}), &json!({})), "an engine that lists no layers proves nothing");
+    }
 }
