@@ -9,10 +9,12 @@ use crate::campaigns::examine::Keep;
 use crate::campaigns::identity;
 use crate::campaigns::scheduler::{self, Options, Stop};
 use crate::cli::exit::Exit;
+use crate::files::file;
 use crate::files::link_latest;
 use crate::plan::TrialSpec;
 use crate::preflight::setup::Reach;
 use crate::registry::Registry;
+use crate::reproduce::shrink::live::RESULT;
 use crate::run::sharing::{self, Parallelism};
 use crate::settings::Faults;
 use crate::store::results::Shard;
@@ -105,6 +107,7 @@ pub fn run(args: &CampaignArgs, registry: &Registry) -> Ended {
         let trials = if done + todo == 1 { "trial" } else { "trials" };
         output!("{} {trials}{before}, {jobs} at a time; {}", done + todo, folder.display());
         test::print_server(first);
+        test::print_cautions(first);
         test::print_left_out(first);
     }
     let printer = Printer::new(args.json, simulated || jobs > 1, &pending.results.rows, todo);
@@ -140,10 +143,12 @@ pub fn run(args: &CampaignArgs, registry: &Registry) -> Ended {
     Ok(args.ci.exit(exit))
 }
 
-/// Points `store/latest` at the first trial that shows a violation, so that `shrink` and `report` find it there.
+/// Points `store/latest` at the first trial that shows a violation, so that `shrink` and `report` find it there. One with
+/// a reduced campaign goes first, for `retest`.
 pub(super) fn link_first_finding(store: &Path, folder: &Path, rows: &Rows) -> Option<PathBuf> {
     let invalid = rows.values().filter(|row| row.end == Ending::Invalid);
-    let trial = invalid.map(|row| folder.join(row.directory())).find(|trial| trial.is_dir())?;
+    let kept = invalid.map(|row| folder.join(row.directory())).filter(|trial| trial.is_dir());
+    let trial = kept.min_by_key(|trial| !trial.join(file::SHRUNK).join(RESULT).is_file())?;
     let target = trial.canonicalize().ok()?;
     let link = store.join("latest");
     if let Err(error) = link_latest(store, &target) {

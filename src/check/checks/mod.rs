@@ -18,7 +18,7 @@ pub(crate) mod log_patterns;
 pub(crate) mod maelstrom;
 pub(super) mod operations;
 pub(super) mod programs;
-mod sql_sessions;
+pub(crate) mod sql_sessions;
 
 use super::trial::RecordedTrial;
 use elenchus_core::verdict::Verdict;

@@ -51,7 +51,7 @@ fn of(servers: &[ServerInfo], plan: &TrialSpec) -> Option<Verdict> {
                 server.version
             )
         });
-        for warning in differs.into_iter().chain(mismatch(server, protocol, plan)) {
+        for warning in differs.into_iter().chain(mismatch(Sessions::of(server), protocol, plan)) {
             if !warnings.contains(&warning) {
                 warnings.push(warning);
             }
@@ -111,11 +111,39 @@ fn summary(servers: &[ServerInfo]) -> String {
     groups.iter().map(|(text, nodes)| format!("{text} ({})", nodes.join(", "))).collect::<Vec<_>>().join(", ")
 }
 
-/// A warning if the sessions on this server are stronger or weaker than the level that the workload checks.
-fn mismatch(server: &ServerInfo, protocol: Protocol, plan: &TrialSpec) -> Option<String> {
+/// The level of a trial's sessions on one server.
+#[derive(Clone, Copy)]
+struct Sessions<'s> {
+    isolation: &'s str,
+    /// The server's version.
+    version: &'s str,
+    /// `ran`, or `will run`.
+    verb: &'static str,
+}
+
+impl Sessions<'_> {
+    fn of(server: &ServerInfo) -> Sessions<'_> {
+        Sessions { isolation: &server.isolation, version: &server.version, verb: "ran" }
+    }
+}
+
+/// The warning that the verdict will have if the server grants the level that the sessions request.
+pub(crate) fn foreseen_warning(plan: &TrialSpec) -> Option<String> {
+    let client = &plan.cluster.as_ref()?.client;
+    let (protocol, database) = client.database()?;
+    if client.sql_usage().route == Route::ReplicaReads {
+        return beyond_replicas(plan);
+    }
+    let asked = json!(database.isolation);
+    mismatch(Sessions { isolation: asked.as_str()?, version: "", verb: "will run" }, protocol, plan)
+}
+
+/// A warning if these sessions are stronger or weaker than the level that the workload checks.
+fn mismatch(server: Sessions<'_>, protocol: Protocol, plan: &TrialSpec) -> Option<String> {
     let checked = plan.consistency.level().filter(|_| workloads::checks_levels(&plan.workload))?;
     let ran = SQL_LEVELS.iter().position(|level| *level == server.isolation)?;
-    let (level, sessions) = (checked.name, in_sql(&server.isolation));
+    let level = checked.name;
+    let sessions = format!("the sessions {} at {}", server.verb, in_sql(server.isolation));
     // PostgreSQL runs READ UNCOMMITTED as READ COMMITTED, so it has no weaker sessions to offer.
     let weakest = if protocol == Protocol::Postgres { READ_COMMITTED } else { READ_UNCOMMITTED };
     let matching = counterpart(checked).max(weakest);
@@ -130,7 +158,7 @@ fn mismatch(server: &ServerInfo, protocol: Protocol, plan: &TrialSpec) -> Option
     let needed = if is_bank { REPEATABLE_READ } else { matching };
     if ran > matching {
         return Some(format!(
-            "the sessions ran at {sessions}, which is stronger than the level being checked ({level}), so this trial \
+            "{sessions}, which is stronger than the level being checked ({level}), so this trial \
              says nothing about {}; to test that, add `--session-isolation {}`{}",
             in_sql(SQL_LEVELS[matching]),
             SQL_LEVELS[matching],
@@ -139,13 +167,13 @@ fn mismatch(server: &ServerInfo, protocol: Protocol, plan: &TrialSpec) -> Option
     }
     if ran < needed && is_bank {
         return Some(format!(
-            "the sessions ran at {sessions}, which is too weak to keep the total constant, so a violation \
+            "{sessions}, which is too weak to keep the total constant, so a violation \
              may not be a bug; use `--session-isolation repeatable-read` or `serializable`"
         ));
     }
     if ran < needed {
         return Some(format!(
-            "the sessions ran at {sessions}, which is weaker than the level being checked ({level}), so a \
+            "{sessions}, which is weaker than the level being checked ({level}), so a \
              violation may not be a bug; choose matching levels with `--session-isolation` and \
              `--consistency`"
         ));
@@ -180,19 +208,22 @@ mod tests {
     use crate::registry::Registry;
     use crate::settings::Campaign;
 
-    /// The summary and the warnings for a trial whose nodes ran at the levels `ran`.
-    fn said(kind: &str, check: (&str, &str), asked: &str, ran: &[&str]) -> (String, Vec<String>) {
+    fn plan(kind: &str, check: (&str, &str), asked: &str) -> TrialSpec {
         let file = format!(
             "workload = '{}'\nconsistency = '{}'\n[cluster]\nexternal = true\n\
              addresses = {{ n1 = '127.0.0.1:1' }}\nclient = {{ kind = '{kind}', isolation = '{asked}' }}",
             check.0, check.1
         );
         let campaign = Campaign::parse(&file).expect("a campaign");
-        let plan = CampaignPlan::of(&Registry::builtin(), &campaign, 1, None).expect("a plan");
+        CampaignPlan::of(&Registry::builtin(), &campaign, 1, None).expect("a plan").trials.remove(0)
+    }
+
+    /// The summary and the warnings for a trial whose nodes ran at the levels `ran`.
+    fn said(kind: &str, check: (&str, &str), asked: &str, ran: &[&str]) -> (String, Vec<String>) {
         let server = |(n, level)| json!({ "node": format!("n{n}"), "version": "DB 1", "isolation": level });
         let servers = serde_json::from_value((1..).zip(ran).map(server).collect::<serde_json::Value>());
         let servers: Vec<ServerInfo> = servers.expect("servers");
-        let verdict = of(&servers, &plan.trials[0]).expect("a verdict");
+        let verdict = of(&servers, &plan(kind, check, asked)).expect("a verdict");
         (SUMMARY.of(&verdict).expect("a summary"), figure::WARNINGS.of(&verdict).expect("warnings"))
     }
 
@@ -209,6 +240,7 @@ mod tests {
         ] {
             let (summary, warnings) = said(kind, check, sessions, &[sessions, sessions]);
             assert_eq!((summary, warnings), (format!("DB 1 at {}", in_sql(sessions)), vec![]), "{check:?}");
+            assert_eq!(foreseen_warning(&plan(kind, check, sessions)), None, "{check:?}");
         }
     }
 
@@ -226,6 +258,8 @@ mod tests {
         ] {
             let (_, warnings) = said(kind, check, sessions, &[sessions]);
             assert!(matches!(&warnings[..], [one] if one.contains(expected)), "{check:?}: {warnings:?}");
+            let foreseen = foreseen_warning(&plan(kind, check, sessions));
+            assert_eq!(foreseen, Some(warnings[0].replace("sessions ran", "sessions will run")));
         }
     }
 

@@ -26,9 +26,11 @@ use crate::store::results::Ending;
 use crate::store::results::junit::TestCase;
 use crate::terminal;
 use clap::Args;
-use elenchus_core::figure::Caveat;
+use elenchus_core::figure::{self, Caveat};
 use elenchus_core::verdict::{Validity, Verdict};
-pub(super) use show::{is_routine, print_left_out, print_plan, print_server, print_verdicts, untriggered};
+pub(super) use show::{
+    is_routine, print_cautions, print_left_out, print_plan, print_server, print_verdicts, untriggered,
+};
 use std::path::{Path, PathBuf};
 use std::time::{Instant, SystemTime};
 
@@ -165,6 +167,7 @@ pub(super) fn case(
     began: Instant,
 ) -> TestCase {
     let verdicts = files::read_json::<Verdicts>(&folder.join(file::VERDICTS));
+    let verdicts = verdicts.map(|all| all.verdicts).unwrap_or_default();
     TestCase {
         name: format!("{}.{}", trial.name, trial.workload),
         seed: trial.seed.0,
@@ -173,7 +176,8 @@ pub(super) fn case(
         is_skipped: false,
         why: why(folder, exit, error),
         remark: remarks(folder),
-        signatures: verdicts.map(|all| signature::of_trial(&all.verdicts)).unwrap_or_default(),
+        signatures: signature::of_trial(&verdicts),
+        accepted: verdicts.iter().filter_map(|verdict| figure::ACCEPTED.of(verdict)).flatten().collect(),
         seconds: began.elapsed().as_secs_f64(),
     }
 }

@@ -19,6 +19,8 @@ pub struct TestCase {
     pub why: String,
     /// The signatures of its violations.
     pub signatures: Vec<String>,
+    /// The signatures of the violations that the campaign accepts.
+    pub accepted: Vec<String>,
     /// A note on a valid trial, such as a node that crashed.
     pub remark: String,
     /// How long it took, in seconds.
@@ -37,6 +39,7 @@ impl TestCase {
             why: format!("{}; run it again: {}", row.why, row.again),
             remark: row.why.clone(),
             signatures: row.findings().into_keys().collect(),
+            accepted: row.accepted.clone(),
             seconds: row.ms as f64 / 1e3,
         }
     }
@@ -52,6 +55,7 @@ impl TestCase {
             is_skipped: false,
             why,
             signatures: Vec::new(),
+            accepted: Vec::new(),
             remark: String::new(),
             seconds: 0.0,
         }
@@ -72,30 +76,51 @@ pub fn render(cases: &[TestCase]) -> String {
         cases.len()
     );
     for case in cases {
-        let (name, why) = (escaped(&case.name), escaped(&case.why));
+        let name = escaped(&case.name);
         let faults = case.faults.as_ref().map(|faults| format!("{}, ", escaped(faults))).unwrap_or_default();
         let _ = write!(
             xml,
             "  <testcase classname=\"{name}\" name=\"{faults}seed {}\" time=\"{:.3}\"",
             case.seed, case.seconds
         );
-        let _ = match case.end {
-            _ if case.is_skipped => writeln!(xml, "><skipped message=\"{why}\"/></testcase>"),
-            Ending::Valid if case.remark.is_empty() => writeln!(xml, "/>"),
-            Ending::Valid => {
-                let remark = escaped(&case.remark);
-                writeln!(xml, "><system-out>{remark}</system-out></testcase>")
-            }
-            // Some CI systems show the attribute, others the text.
-            Ending::Invalid => {
-                let signatures = escaped(&case.signatures.join(" "));
-                writeln!(xml, "><failure message=\"{why}\" type=\"{signatures}\">{why}</failure></testcase>")
-            }
-            _ => writeln!(xml, "><error message=\"{why}\">{why}</error></testcase>"),
+        let _ = match result_element(case) + &output_element(case) {
+            elements if elements.is_empty() => writeln!(xml, "/>"),
+            elements => writeln!(xml, ">{elements}</testcase>"),
         };
     }
     xml.push_str("</testsuite>\n");
     xml
+}
+
+/// Empty for a trial that passed.
+fn result_element(case: &TestCase) -> String {
+    let why = escaped(&case.why);
+    match case.end {
+        _ if case.is_skipped => format!("<skipped message=\"{why}\"/>"),
+        Ending::Valid => String::new(),
+        // Some CI systems show the attribute, others the text.
+        Ending::Invalid => {
+            let signatures = escaped(&case.signatures.join(" "));
+            format!("<failure message=\"{why}\" type=\"{signatures}\">{why}</failure>")
+        }
+        _ => format!("<error message=\"{why}\">{why}</error>"),
+    }
+}
+
+/// The remark on a valid trial, and the accepted findings of any trial; empty if there are none.
+fn output_element(case: &TestCase) -> String {
+    let mut notes = Vec::new();
+    if case.end == Ending::Valid && !case.remark.is_empty() {
+        notes.push(case.remark.clone());
+    }
+    let is_named = |signature: &String| notes.iter().any(|note| note.contains(signature));
+    if !case.accepted.iter().all(is_named) {
+        notes.push(format!("accepted findings: {}", case.accepted.join(", ")));
+    }
+    if notes.is_empty() {
+        return String::new();
+    }
+    format!("<system-out>{}</system-out>", escaped(&notes.join("; ")))
 }
 
 /// Escapes text for an attribute in XML 1.0.
@@ -130,7 +155,15 @@ mod tests {
             remark: String::new(),
             seconds: 1.5,
             signatures: vec!["set/lost".into()],
+            accepted: Vec::new(),
         };
+        for end in [Ending::Valid, Ending::Invalid] {
+            let xml = render(&[TestCase { accepted: vec!["set/stale".into()], ..case(end) }]);
+            assert!(
+                xml.contains("<system-out>accepted findings: set/stale</system-out></testcase>"),
+                "{xml}"
+            );
+        }
         let crashed = TestCase { remark: "n2 ended".into(), ..case(Ending::Valid) };
         assert!(render(&[crashed]).contains("><system-out>n2 ended</system-out></testcase>"));
         let missed =
