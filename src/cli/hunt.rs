@@ -8,7 +8,7 @@ use super::{Ended, PlanArgs, StoreArgs, broken, summary, test, usage, verdict_li
 use crate::campaigns::campaign::{self, Pending};
 use crate::campaigns::examine::Keep;
 use crate::campaigns::hunt;
-use crate::campaigns::hunt::sweep::{Plans, Sweep};
+use crate::campaigns::hunt::sweep::{Plans, Progress, Sweep};
 use crate::campaigns::hunt::{Budget, Calibration, Hunt, Retention, Space};
 use crate::campaigns::identity;
 use crate::campaigns::scheduler::{self, Options, Trials};
@@ -20,7 +20,12 @@ use crate::store::results::{self, Ending, Head, Row, Rows, Search, Shard, findin
 use crate::terminal;
 use clap::Args;
 use elenchus_secrets as secrets;
+use std::cell::Cell;
 use std::io::IsTerminal;
+use std::time::{Duration, Instant};
+
+/// The shortest time between two lines on the progress of a sweep.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Arguments of `hunt`.
 #[derive(Debug, Args)]
@@ -103,6 +108,7 @@ pub fn run(args: &HuntArgs, registry: &Registry) -> Ended {
         };
         output!("hunting for {}{before}, up to {jobs} at a time; {}", args.budget, folder.display());
         test::print_server(base);
+        test::print_cautions(base);
         match &quarry {
             Quarry::Cluster(space) => print_space(space),
             Quarry::Application(_) if base.has_faults() => output!("left out: the campaign's own faults"),
@@ -113,6 +119,8 @@ pub fn run(args: &HuntArgs, registry: &Registry) -> Ended {
 
     let publisher = Publisher::new(&folder, &args.ci);
     publisher.update();
+    let sweep_progress = |rows: &Rows| Progress::of(rows, shard, jobs);
+    let last_progress_line = Cell::new(Instant::now());
     let options = Options {
         parallelism,
         keep: Keep::Bad,
@@ -127,11 +135,18 @@ pub fn run(args: &HuntArgs, registry: &Registry) -> Ended {
                 _ => {}
             }
             print_row(row, rows, args.json);
+            if !args.json
+                && last_progress_line.get().elapsed() >= PROGRESS_INTERVAL
+                && let Some(progress) = sweep_progress(rows)
+            {
+                message!("progress: {progress}");
+                last_progress_line.set(Instant::now());
+            }
             publisher.update();
         },
         on_tick: &|rows, running| {
             if !args.json && std::io::stderr().is_terminal() {
-                terminal::set_status_prefix(progress(budget, rows));
+                terminal::set_status_prefix(status(budget, rows, sweep_progress(rows)));
                 terminal::status(format_args!("({running} running)"));
             }
         },
@@ -163,12 +178,16 @@ pub fn run(args: &HuntArgs, registry: &Registry) -> Ended {
         && !args.json
         && base.application.is_none()
     {
-        output!("{} now points at the first invalid trial", link.display());
+        output!("{} now points at the trial of the first finding", link.display());
     }
     progress_note.iter().for_each(|note| message!("{note}"));
     let interrupted = interrupted(setup.campaign().seed.is_some(), &folder, base.seed.0);
+    let larger_budget = match sweep_progress(rows).and_then(|progress| progress.minutes_needed()) {
+        Some(minutes) => format!("about --budget {minutes}m"),
+        None => "a larger --budget".into(),
+    };
     let advice = format!(
-        "to go on, run the hunt again with --seed {} and a larger --budget, which includes the time already spent",
+        "to go on, run the hunt again with --seed {} and {larger_budget}, which includes the time already spent",
         base.seed.0
     );
     let gap = super::sweep::gap(base.name.as_str(), rows, shard, Some(&advice));
@@ -243,7 +262,12 @@ fn print_row(row: &Row, rows: &Rows, json: bool) {
     }
 }
 
-fn progress(budget: Budget, rows: &Rows) -> String {
-    let (left, findings) = (budget.left().as_secs(), findings::grouped(rows, Ending::Invalid).len());
-    format!("{}:{:02} left, trials: {}, findings: {findings} ", left / 60, left % 60, rows.len())
+fn status(budget: Budget, rows: &Rows, sweep: Option<Progress>) -> String {
+    let left = budget.left().as_secs();
+    let findings = findings::grouped(rows, Ending::Invalid).len();
+    let done = match sweep {
+        Some(Progress { tested, all, .. }) => format!("faults: {tested} of {all}"),
+        None => format!("trials: {}", rows.len()),
+    };
+    format!("{}:{:02} left, {done}, findings: {findings} ", left / 60, left % 60)
 }

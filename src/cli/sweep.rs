@@ -1,11 +1,14 @@
 //! Prints what is particular to the hunt of an application: its calls, and the table of their faults.
 
 use crate::check::report::index::call_table::{CallRow, CallTable, Mark};
+use crate::check::signature;
 use crate::files::file;
 use crate::store::results::index::INDEX;
 use crate::store::results::junit::TestCase;
 use crate::store::results::{Ending, Row, Rows, Shard, findings, sweep};
 use crate::terminal;
+use elenchus_core::call_fault::CallFault;
+use elenchus_core::command_run::COMMAND;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
@@ -55,6 +58,13 @@ pub(super) fn print_table(table: &CallTable, rows: &Rows) {
 
 /// Prints where else the trials of a `group` have failed, and the report of the one that is `shown`.
 pub(super) fn print_details(shown: &Row, group: &[&Row], directory: Option<PathBuf>) {
+    if group.iter().all(|row| may_be_honest_error(row)) {
+        terminal::wrapped(
+            "  is it real? ",
+            "each of these faults hit the command's own call. If your code turns the connection error into a result, \
+             such as \"try later\", let the test accept that result",
+        );
+    }
     let mut places = BTreeSet::from_iter(group.iter().filter_map(|row| row.call_faults()));
     places.retain(|other| Some(other) != shown.call_faults().as_ref());
     if !places.is_empty() {
@@ -69,6 +79,14 @@ pub(super) fn print_details(shown: &Row, group: &[&Row], directory: Option<PathB
     {
         output!("  report: {}", report.display());
     }
+}
+
+/// Whether an assertion has failed after faults at the command's own calls, and the proxy saw nothing worse.
+fn may_be_honest_error(row: &Row) -> bool {
+    let mut faults = row.sweep.iter().flat_map(|swept| &swept.faults);
+    let is_at_command = |fault: &CallFault| fault.caller == COMMAND;
+    row.findings().keys().all(|found| signature::is_named(found, "command/assertion"))
+        && faults.all(is_at_command)
 }
 
 /// Prints one trial of each violation that an interrupted sweep has not confirmed.

@@ -34,7 +34,7 @@ fn store_latest_is_the_first_finding_of_a_hunt() {
     let store = Store::new("hunt-latest");
     expect(&store, "test --system memory --time-limit 200ms --rate 500", 0, "Valid");
     let broken = format!("{MEMORY} {WRITE_SKEW}");
-    expect(&store, &broken, 1, "store/latest now points at the first invalid trial");
+    expect(&store, &broken, 1, "store/latest now points at the trial of the first finding");
     expect(&store, "check store/latest", 1, "G2-item");
     expect(&store, "report --bundle store/latest", 0, "");
 

@@ -135,16 +135,20 @@ fn marks(rows: &Rows) -> BTreeMap<(&str, &str, Action), Mark> {
     marks
 }
 
-/// How many required cells of a shard have not been tested; 0 unless these are the rows of a sweep.
-pub(crate) fn untested(rows: &Rows, shard: Shard) -> usize {
+/// The faults of a shard's required cells: those that were tested, and the others.
+pub(crate) fn required(rows: &Rows, shard: Shard) -> (Vec<CallFault>, Vec<CallFault>) {
     let marks = marks(rows);
     let is_tested = |fault: &CallFault| {
         marks.get(&(&*fault.caller, &*fault.call, fault.action)).is_some_and(|mark| *mark > Mark::NotReached)
     };
-    cells(rows)
-        .iter()
-        .filter(|cell| cell.is_required && shard.has_call(&cell.fault) && !is_tested(&cell.fault))
-        .count()
+    let required = cells(rows).into_iter().filter(|cell| cell.is_required && shard.has_call(&cell.fault));
+    required.map(|cell| cell.fault).partition(is_tested)
+}
+
+/// How many required cells of a shard have not been tested; 0 unless these are the rows of a sweep.
+pub(crate) fn untested(rows: &Rows, shard: Shard) -> usize {
+    let (_, untested) = required(rows, shard);
+    untested.len()
 }
 
 /// What else keeps a sweep from being valid, apart from its [`untested`] cells, and what to do about it.
@@ -209,6 +213,7 @@ fn notes(rows: &Rows) -> Vec<String> {
         notes.push(format!("trials with a second fault during the recovery from the first: {pairs}"));
     }
     notes.extend(allowed_errors(rows));
+    notes.extend(unnoticed_duplicates(rows));
     if let late @ 1.. = count(|swept| swept.outcome == Outcome::Late) {
         notes.push(format!(
             "trials in which the test failed, but passed when the workers had more time: {late}"
@@ -238,6 +243,25 @@ fn later_occurrences(rows: &Rows) -> Option<String> {
         if is_cut { format!(", and all beyond occurrence {OCCURRENCES_MAX}") } else { String::new() };
     (left > 0 || is_cut)
         .then(|| format!("faults not tried at later occurrences or rarer replies: {left}{beyond}"))
+}
+
+/// Names the writes that ran twice in trials that passed, unless another trial has failed of the same duplicate.
+fn unnoticed_duplicates(rows: &Rows) -> Option<String> {
+    const WRITES_MAX: usize = 5;
+    let repeated = |has_passed: bool| {
+        let trials = swept(rows).filter(|(_, swept)| (swept.outcome == Outcome::Passed) == has_passed);
+        BTreeSet::from_iter(trials.filter_map(|(_, swept)| swept.repeated_write.as_deref()))
+    };
+    let unnoticed = Vec::from_iter(repeated(true).difference(&repeated(false)).map(|it| format!("`{it}`")));
+    if unnoticed.is_empty() {
+        return None;
+    }
+    let named = unnoticed[..unnoticed.len().min(WRITES_MAX)].join("; ");
+    let more = if unnoticed.len() > WRITES_MAX { "; and others" } else { "" };
+    Some(format!(
+        "warning: the server ran these calls twice, and the tests still passed: {named}{more}. If one must not \
+         take effect twice, make a test assert that"
+    ))
 }
 
 /// A line for each kind of connection error with which the command has failed.
@@ -271,5 +295,18 @@ mod tests {
         let beside_valid = |row| super::super::worst([Row::example(Ending::Valid, &[]), row].iter());
         assert_eq!(beside_valid(missed(&["command/unnamed"])), Ending::Valid);
         assert_eq!(beside_valid(missed(&["command/unnamed", "logs/unnamed"])), Ending::Unknown);
+    }
+
+    #[test]
+    fn a_write_that_ran_twice_is_named_unless_a_test_has_noticed_it() {
+        let trial = |(number, (write, outcome)): (usize, (&str, Outcome))| {
+            let swept = Swept { repeated_write: Some(write.into()), outcome, ..Swept::default() };
+            (number, Row { sweep: Some(swept), ..Row::example(Ending::Valid, &[]) })
+        };
+        let trials =
+            [("INCR views", Outcome::Passed), ("INCR sum", Outcome::Passed), ("INCR sum", Outcome::Failed)];
+        let warning = unnoticed_duplicates(&trials.into_iter().enumerate().map(trial).collect()).unwrap();
+        assert!(warning.contains("`INCR views`") && !warning.contains("sum"), "{warning}");
+        assert_eq!(unnoticed_duplicates(&Rows::new()), None);
     }
 }

@@ -202,7 +202,7 @@ fn gate_only_a_hunt_finds_the_repeated_write_and_its_command_repeats_it() {
 fn gate_only_a_hunt_accuses_no_test_that_shares_a_file_and_calls_nothing_valid_that_it_has_not_tried() {
     let Some(project) = counter() else { return };
     let hunt = project.run("hunt campaign.toml --budget 20s -- python3 counter.py test shares");
-    hunt.expect(2, &["findings: 0;", "not tried", "incomplete: "]);
+    hunt.expect(2, &["findings: 0;", "not tried", "incomplete: ", "and about --budget "]);
 }
 
 #[test]

@@ -5,13 +5,16 @@
 //! |---|---|
 //! | `plans` | the plan of a recording, or of a trial with these faults |
 //! | `order` | which faults are left, and which is next |
+//! | `progress` | how many are left, and how long they will take |
 //! | `suspects` | the violations that have yet to be confirmed |
 
 mod order;
 mod plans;
+mod progress;
 mod suspects;
 
 pub(crate) use plans::Plans;
+pub(crate) use progress::Progress;
 
 use super::{Budget, Retention};
 use crate::campaigns::scheduler::Trials;
@@ -204,6 +207,12 @@ impl<'a> Sweep<'a> {
         let evidence = Aside::of(&self.retention.folder.join(row.directory()));
         let suspect = Suspect { row, evidence };
         if may_be_late && !self.suspects.has_like(&suspect.row) {
+            if self.running.values().all(|(job, _)| !matches!(job.purpose, Purpose::Wait(_))) {
+                message!(
+                    "a test has waited in vain; to tell late work from lost work, its trial runs again and waits {}",
+                    Span(PATIENCE)
+                );
+            }
             self.again(suspect, Purpose::Wait);
         } else {
             self.suspect(suspect);

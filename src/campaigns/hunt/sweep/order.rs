@@ -95,6 +95,8 @@ pub(super) struct Order {
     recorded: BTreeSet<(String, String, Option<Reply>)>,
     /// The second faults so far, each with the action before it. Most first faults lead to the same recovery.
     paired: BTreeSet<(Action, CallFault)>,
+    /// The faults that have shown a violation on their own. As a second fault, each would only show it again.
+    failing: Vec<CallFault>,
 }
 
 impl Order {
@@ -106,7 +108,8 @@ impl Order {
         let left = cells.into_iter().filter(|cell| shard.has_call(&cell.fault)).map(Candidate::of).collect();
         let done = Vec::from_iter(rows.values().filter_map(|row| Some(&row.sweep.as_ref()?.faults)));
         let pair = |faults: &&Vec<CallFault>| Some((faults.first()?.action, faults.get(1)?.clone()));
-        let mut order = Order { left, taken: 0, recorded, paired: done.iter().filter_map(pair).collect() };
+        let paired = done.iter().filter_map(pair).collect();
+        let mut order = Order { left, taken: 0, recorded, paired, failing: Vec::new() };
         order.left.retain(|candidate| !done.contains(&&candidate.faults));
         rows.values().for_each(|row| order.learn(row));
         order
@@ -142,6 +145,9 @@ impl Order {
     pub fn learn(&mut self, row: &Row) {
         let Some(swept) = &row.sweep else { return };
         let [first] = &swept.faults[..] else { return };
+        if row.end == Ending::Invalid || !row.accepted.is_empty() {
+            self.failing.push(first.clone());
+        }
         match swept.outcome {
             Outcome::NoTimeout => self.postpone_silence(&first.caller),
             Outcome::Passed if row.end == Ending::Valid => {
@@ -149,6 +155,12 @@ impl Order {
             }
             _ => {}
         }
+        let fails_alone = |second: &CallFault| {
+            self.failing
+                .iter()
+                .any(|it| (it.action, &it.caller, &it.call) == (second.action, &second.caller, &second.call))
+        };
+        self.left.retain(|candidate| !candidate.faults.get(1).is_some_and(fails_alone));
     }
 
     fn postpone_silence(&mut self, caller: &str) {
@@ -182,5 +194,49 @@ impl Order {
     fn is_new(&self, call: &ApplicationCall) -> bool {
         let lacks = |reply| !self.recorded.contains(&(call.caller.clone(), call.name.clone(), reply));
         call.requests > 0 && lacks(None) || call.values > 0 && lacks(Some(Reply::Value))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::check::observers::call_faults::Recording;
+
+    /// The actions of the second faults that are left, once a lost reply to the only call has had this result.
+    fn second_faults(end: Ending, accepted: &[&str]) -> Vec<Action> {
+        let call = ApplicationCall {
+            caller: "command".into(),
+            name: "INSERT".into(),
+            requests: 1,
+            values: 1,
+            ..ApplicationCall::default()
+        };
+        let trial = |action, outcome| {
+            let fault = CallFault {
+                action,
+                caller: call.caller.clone(),
+                call: call.name.clone(),
+                reply: None,
+                nth: 1,
+            };
+            Some(Swept { faults: vec![fault], outcome, calls: vec![call.clone()], ..Swept::default() })
+        };
+        let recording =
+            Swept { calls: vec![call.clone()], recording: Some(Recording::default()), ..Swept::default() };
+        let accepted = accepted.iter().map(|signature| (*signature).into()).collect();
+        let rows = [
+            Row { sweep: Some(recording), ..Row::example(Ending::Valid, &[]) },
+            Row { sweep: trial(Action::LoseReply, Outcome::Failed), accepted, ..Row::example(end, &[]) },
+            Row { sweep: trial(Action::LoseRequest, Outcome::Passed), ..Row::example(Ending::Valid, &[]) },
+        ];
+        let order = Order::new(&rows.into_iter().enumerate().collect(), Shard::WHOLE);
+        order.left.iter().filter_map(|candidate| Some(candidate.faults.get(1)?.action)).collect()
+    }
+
+    #[test]
+    fn a_fault_that_fails_alone_is_not_tried_as_a_second_fault() {
+        assert_eq!(second_faults(Ending::Unknown, &[]), [Action::LoseReply, Action::Restart]);
+        assert_eq!(second_faults(Ending::Invalid, &[]), [Action::Restart]);
+        assert_eq!(second_faults(Ending::Valid, &["command/assertion-00000001"]), [Action::Restart]);
     }
 }

@@ -40,6 +40,9 @@ pub struct Swept {
     /// The results of a sweep do not keep them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub lulls: Vec<Lull>,
+    /// The write that the server ran twice.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub repeated_write: Option<String>,
     /// How long the command's first run took.
     pub run_ms: u64,
     /// Only in a recording.
@@ -153,6 +156,7 @@ impl CallFaultVerdict {
             Evidence { hits, runs, is_repeatable: self.is_repeatable, has_workers: self.has_workers };
         let (judgements, outcome) = evidence.judge();
         swept.outcome = outcome;
+        swept.repeated_write = hits.iter().find_map(|hit| hit.repeated_write.clone());
         self.verdict(&evidence.story(), judgements)
     }
 
