@@ -88,10 +88,18 @@ fn check_new_image(description: &ClusterDescription, old: &str) -> Result<(), Ca
 
 /// Whether two images differ at most in what no server sees, such as their labels.
 fn runs_the_same(one: &Value, other: &Value) -> bool {
-    let settings = ["Entrypoint", "Cmd", "Env", "User", "WorkingDir"];
+    let settings = ["Entrypoint", "Cmd", "User", "WorkingDir"];
     one["RootFS"]["Layers"].is_array()
         && one["RootFS"]["Layers"] == other["RootFS"]["Layers"]
         && settings.iter().all(|key| one["Config"][key] == other["Config"][key])
+        && own_variables(one) == own_variables(other)
+}
+
+/// An image's environment without the default `PATH`, which a build adds if its base image has none.
+fn own_variables(image: &Value) -> Vec<&str> {
+    const DEFAULT_PATH: &str = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
+    let variables = image["Config"]["Env"].as_array().into_iter().flatten().filter_map(Value::as_str);
+    variables.filter(|variable| *variable != DEFAULT_PATH).collect()
 }
 
 async fn check_cgroups(engine: Engine) -> Result<(), Cause> {
@@ -144,6 +152,8 @@ mod tests {
         let image = |layer: &str, config: Value| json!({ "RootFS": { "Layers": [layer] }, "Config": config });
         let old = image("a", json!({}));
         assert!(runs_the_same(&old, &image("a", json!({ "Labels": { "version": "2" } }))));
+        let path = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
+        assert!(runs_the_same(&old, &image("a", json!({ "Env": [path] }))));
         assert!(!runs_the_same(&old, &image("b", json!({}))));
         assert!(!runs_the_same(&old, &image("a", json!({ "Env": ["RELEASE=2"] }))));
         assert!(!runs_the_same(&json!({}), &json!({})), "an engine that lists no layers proves nothing");
