@@ -63,7 +63,8 @@ fn the_rate_comes_from_runs_after_the_search_and_the_result_runs_where_it_lies()
 
 #[test]
 fn a_rare_violation_is_measured_for_longer_and_one_run_shows_that_it_needs_no_fault() {
-    let (_turn, store) = (turn(), Store::new("shrink-rare"));
+    let _turn = turn();
+    let store = Store::new("shrink-rare");
     // The search takes three runs, of which the first is invalid. So is the seventh of those after it.
     campaign(&store, MEMORY, "case $1 in */runs/001 | */runs/010) true ;; */runs/*) false ;; esac");
     expect(&store, "test c.toml", 1, "");
