@@ -26,8 +26,8 @@ fn replace(store: &Store, name: &str, from: &str, to: &str) {
     write(store, name, &text.replacen(from, to, 1));
 }
 
-/// Every `pay` and `cancel` in the history has an id that an earlier `reserve` of its key returned.
-fn expect_real_ids(store: &Store) {
+/// How many `pay` and `cancel` calls the history has. Each must have an id that an earlier `reserve` of its key returned.
+fn uses_of_real_ids(store: &Store) -> usize {
     let mut ids = BTreeSet::new();
     let mut uses = 0;
     for event in events(&store.latest()) {
@@ -41,13 +41,22 @@ fn expect_real_ids(store: &Store) {
             _ => {}
         }
     }
-    assert!(uses > 0);
+    uses
+}
+
+/// Runs valid trials until one has used an id. On a busy machine, a cold JVM can spend two seconds on its first request,
+/// and a trial of that length then ends before any id is known.
+fn expect_real_ids(store: &Store) {
+    let uses_ids = |limit: &str| {
+        expect(store, &SHORT.replace("2s", limit), 0, &[]);
+        uses_of_real_ids(store) > 0
+    };
+    assert!(["2s", "10s", "60s"].into_iter().any(uses_ids));
 }
 
 fn starter_works(language: &str, tool: &str) {
     let Some(store) = starter(language, tool) else { return };
     let _turn = turn();
-    expect(&store, SHORT, 0, &[]);
     expect_real_ids(&store);
     for defect in ["stale-list", "double-reserve"] {
         let until_found = SHORT.replace("2s", "2m");
