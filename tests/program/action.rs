@@ -67,5 +67,13 @@ fn the_action_installs_an_archive_and_fails_on_a_violation() {
     assert_eq!(outputs, ["store=kept", "exit-code=0", "store=kept", "exit-code=1"]);
     assert!(read("GITHUB_STEP_SUMMARY").contains("### Invalid"));
     expect_code(&step(&runner, &["run", "campaign", "--sim 'open"]), 254);
+
+    // A stand-in that prints its arguments shows where the summary's flag goes.
+    let installed = runner.0.join("elenchus/bin/elenchus");
+    std::fs::remove_file(&installed).unwrap();
+    std::os::unix::fs::symlink("/bin/echo", &installed).unwrap();
+    let called = text(&step(&runner, &["run", "hunt", "--system redis -- pytest --store x"]).stdout);
+    assert!(called.starts_with("hunt --summary ") && called.ends_with(" -- pytest --store x\n"), "{called}");
+    assert!(!read("GITHUB_OUTPUT").contains("store=x"));
     expect_code(&step(&runner, &["run", "list", ""]), 254);
 }
