@@ -46,10 +46,14 @@ pub(crate) const KIND: Definition = Definition {
 
 #[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-enum Mode {
+pub(crate) enum Mode {
     #[default]
     AtOnce,
     Rolling,
+}
+
+pub(crate) fn of(nodes: Vec<NodeId>, mode: Mode) -> FaultSpec {
+    FaultSpec::other(NAME, Target::Nodes(nodes), mode)
 }
 
 fn is_rolling(fault: &FaultSpec) -> bool {
@@ -62,7 +66,7 @@ fn draw(drawer: &mut Drawer<'_>, nodes: &[NodeId], reach: Reach) -> FaultSpec {
     }
     let mut order = nodes.to_vec();
     drawer.rng.shuffle(&mut order);
-    FaultSpec::other(NAME, Target::Nodes(order), Mode::Rolling)
+    of(order, Mode::Rolling)
 }
 
 /// The instances that the injection stops, and those that follow.

@@ -7,7 +7,7 @@ use crate::kind::{Definition, Place, Selection, optional_mode};
 use crate::node_state::NodeFault;
 use crate::operator::{self, Operator, Procedure, at_once};
 
-use crate::{Colours, FaultKind, TimedFault};
+use crate::{Colours, FaultKind, TimedFault, stop};
 use elenchus_core::cluster::{Release, Upgrades};
 use elenchus_core::fault::Target;
 use elenchus_core::fault_spec::FaultSpec;
@@ -71,6 +71,14 @@ pub fn kind() -> FaultKind {
 /// Whether this is an upgrade that goes back.
 pub fn is_rollback(fault: &FaultSpec) -> bool {
     fault.name() == NAME && mode(fault) == Mode::Rollback
+}
+
+/// The `stop` that restarts the same nodes as this upgrade of a cluster with these `nodes`, and keeps their version.
+pub fn restarts(fault: &FaultSpec, nodes: &[NodeId]) -> Option<FaultSpec> {
+    let Target::Nodes(first) = fault.nodes()? else { return None };
+    let others = nodes.iter().filter(|node| !first.contains(node) && !is_rollback(fault));
+    let order = first.iter().chain(others).cloned().collect();
+    Some(stop::of(order, if mode(fault) == Mode::AtOnce { stop::Mode::AtOnce } else { stop::Mode::Rolling }))
 }
 
 /// One upgrade, which may follow one that is taken back. Each stage gets an eighth to a quarter of the time, so that

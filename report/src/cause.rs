@@ -36,6 +36,9 @@ pub struct Cause {
     pub needs: Option<Vec<String>>,
     /// The settings without which it did not occur.
     pub needed_settings: Vec<String>,
+    /// For a violation that needs no fault, whether it needs the audit's final restart, if that is established.
+    #[serde(default)]
+    pub needs_restart: Option<bool>,
     /// The runs of the reduced campaign.
     pub reduced: Rate,
     /// Those of each campaign that lacks one of its faults.

@@ -23,6 +23,11 @@ pub(crate) fn wrong_data(signature: &str) -> Option<WrongData> {
     }
 }
 
+/// Whether two violations are reported by one checker, or show wrong data in the same place.
+pub(crate) fn is_in_same_place(one: &str, other: &str) -> bool {
+    checker(one) == checker(other) || wrong_data(one).is_some() && wrong_data(one) == wrong_data(other)
+}
+
 /// Whether a violation may only follow from another one, as an outage follows from a crash.
 pub(crate) fn is_aftermath(signature: &str) -> bool {
     [recovery::NAME, progress::NAME, RESTART, DATA_CHECK].contains(&checker(signature))
@@ -85,6 +90,14 @@ pub(crate) fn clause(signatures: &[String]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn clients_and_replicas_are_different_places() {
+        assert!(is_in_same_place("linearizability/stale-read", "durability/lost-write"));
+        assert!(is_in_same_place("members/diverged-members", "members/other"));
+        assert!(!is_in_same_place("linearizability/stale-read", "replicas/diverged"));
+        assert!(!is_in_same_place("members/diverged-members", "crashes/exit"));
+    }
 
     #[test]
     fn two_crashes_stay_apart_and_the_forms_of_one_loss_do_not() {

@@ -340,4 +340,18 @@ mod tests {
         assert_eq!(time_left(Duration::from_secs(25), 5, 20), " 1:15 left");
         assert_eq!(time_left(Duration::from_secs(25), 0, 20), "");
     }
+
+    #[test]
+    fn the_latest_trial_is_the_first_invalid_one_unless_another_has_been_reduced() {
+        let store = tempfile::tempdir().unwrap();
+        let folder = store.path().join("kv/hunt-1");
+        let ends = [Ending::Valid, Ending::Invalid, Ending::Invalid].into_iter().enumerate();
+        let rows = Rows::from_iter(ends.map(|(trial, end)| (trial, Row { trial, ..Row::example(end, &[]) })));
+        let trial = |number: usize| folder.join(rows[&number].directory());
+        (0..rows.len()).for_each(|number| std::fs::create_dir_all(trial(number).join(file::SHRUNK)).unwrap());
+        let latest = || link_first_finding(store.path(), &folder, &rows).unwrap().canonicalize().unwrap();
+        assert_eq!(latest(), trial(1).canonicalize().unwrap());
+        std::fs::write(trial(2).join(file::SHRUNK).join(RESULT), "").unwrap();
+        assert_eq!(latest(), trial(2).canonicalize().unwrap());
+    }
 }

@@ -59,7 +59,8 @@ pub(super) fn print_hunt(rows: &Rows, shards: &[PathBuf]) {
             let is_confirmed_by_another =
                 end == Ending::Unknown && confirmed.contains_key(&finding.signatures[0]);
             if calls.is_none() || !is_confirmed_by_another {
-                print_finding(&finding, rows.len() - not_reached, directory);
+                let doubtful = finding.trials_with_other_faults(rows, &explanations);
+                print_finding(&finding, &doubtful, rows.len() - not_reached, directory);
             }
         }
     }
@@ -74,8 +75,14 @@ pub(super) fn print_hunt(rows: &Rows, shards: &[PathBuf]) {
     );
 }
 
-/// Prints a finding by one of its trials. `directory` is that of a trial, if it was kept.
-fn print_finding(finding: &Finding<'_>, all_trials: usize, directory: impl Fn(&Row) -> Option<PathBuf>) {
+/// Prints a finding by one of its trials. The `doubtful` ones may show a second bug. `directory` is that of a trial, if it
+/// was kept.
+fn print_finding(
+    finding: &Finding<'_>,
+    doubtful: &[&Row],
+    all_trials: usize,
+    directory: impl Fn(&Row) -> Option<PathBuf>,
+) {
     let Finding { signatures, trials, explanation } = finding;
     let has_recurred = |row: &Row| row.sweep.as_ref().is_some_and(|swept| swept.has_recurred);
     let is_explained = |row: &Row| explanation.is_some_and(|explanation| explanation.trial == row.trial);
@@ -98,7 +105,7 @@ fn print_finding(finding: &Finding<'_>, all_trials: usize, directory: impl Fn(&R
     if signatures.len() > 1 {
         terminal::wrapped("  also seen as: ", &signatures[1..].join(", "));
     }
-    print_other_faults(&finding.trials_with_other_faults());
+    print_other_faults(doubtful);
     if row.end == Ending::Invalid
         && let Some(other) = finding.companion()
     {

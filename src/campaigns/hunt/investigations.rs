@@ -31,8 +31,8 @@ pub(super) struct Investigations<'a> {
     folder: &'a Path,
     /// Experiments would repeat their writes and faults on a cluster that others use.
     is_allowed: bool,
-    /// Each with the number of its trial.
-    open: Vec<(usize, Investigation)>,
+    /// Each with the result of its trial.
+    open: Vec<(Row, Investigation)>,
     pub explanations: Vec<Explanation>,
     /// The violations that were taken up in this run of the hunt, by trial and signature.
     begun: BTreeSet<(usize, String)>,
@@ -63,8 +63,8 @@ impl<'a> Investigations<'a> {
 
     /// Concludes those that are over, and begins those that are due. Returns `None` if none is open.
     pub fn update(&mut self, rows: &Rows, budget: Budget, jobs: usize) -> Option<Priority> {
-        for (trial, investigation) in Vec::from_iter(self.open.extract_if(.., |(_, it)| it.is_over(jobs))) {
-            self.conclude(trial, &investigation);
+        for (row, investigation) in Vec::from_iter(self.open.extract_if(.., |(_, it)| it.is_over(jobs))) {
+            self.conclude(&row, &investigation);
         }
         let state = (rows.len(), self.explanations.len());
         while self.settled_at != Some(state) && self.has_room(budget) {
@@ -93,15 +93,16 @@ impl<'a> Investigations<'a> {
         let violations =
             invalid.flat_map(|row| row.findings().into_keys().map(move |signature| (row, signature)));
         let is_due = |(row, signature): &(&Row, String)| {
-            let may_explain = |(_, open): &(usize, Investigation)| {
+            let may_explain = |(_, open): &(Row, Investigation)| {
                 let own = &open.original.leading_signature;
                 let is_kin = row.is_of_family(signature, open.original.family.as_deref());
                 let may_follow = row.findings().contains_key(own) && symptom::may_follow_from(signature, own);
-                own == signature || is_kin || may_follow || symptom::may_accompany(own, signature, true)
+                let may_be_symptom = may_follow || symptom::may_accompany(own, signature, true);
+                own == signature || is_kin || may_be_symptom && open.may_show(signature)
             };
             !self.begun.contains(&(row.trial, signature.clone()))
                 && !self.open.iter().any(may_explain)
-                && !self.explanations.iter().any(|explanation| explanation.explains(row, signature))
+                && !self.explanations.iter().any(|explanation| explanation.settles(row, signature, rows))
         };
         let may_be_secondary = |row: &Row, signature: &str| {
             symptom::is_aftermath(signature)
@@ -115,7 +116,7 @@ impl<'a> Investigations<'a> {
         match self.open_for(&self.folder.join(row.directory()), &signature, time) {
             Ok(investigation) => {
                 message!("looking for the cause of {signature}");
-                self.open.push((row.trial, investigation));
+                self.open.push((row.clone(), investigation));
             }
             Err(why) => message!("warning: cannot look for the cause of {signature}: {why}"),
         }
@@ -151,12 +152,12 @@ impl<'a> Investigations<'a> {
 
     /// Writes what the open ones have shown so far.
     pub fn finish(&mut self) {
-        for (trial, investigation) in std::mem::take(&mut self.open) {
-            self.conclude(trial, &investigation);
+        for (row, investigation) in std::mem::take(&mut self.open) {
+            self.conclude(&row, &investigation);
         }
     }
 
-    fn conclude(&mut self, trial: usize, investigation: &Investigation) {
+    fn conclude(&mut self, row: &Row, investigation: &Investigation) {
         let signature = &investigation.original.leading_signature;
         if let Some(why) = &investigation.failure {
             message!("warning: stopped looking for the cause of {signature}: {why}");
@@ -164,11 +165,7 @@ impl<'a> Investigations<'a> {
         match live::conclude(investigation) {
             Ok(shrunk) => {
                 message!("{signature}: {}", terminal::in_line(&shrunk.cause.headline));
-                self.explanations.push(Explanation {
-                    trial,
-                    out: investigation.out.clone(),
-                    cause: shrunk.cause,
-                });
+                self.explanations.push(Explanation::new(row, shrunk.cause, investigation.out.clone()));
             }
             Err(why) => message!("warning: cannot write the cause of {signature}: {why}"),
         }

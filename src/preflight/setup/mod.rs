@@ -100,6 +100,12 @@ impl<'a> Setup<'a> {
             version: OnceCell::new(),
         };
         let about = setup.campaign().about.clone().unwrap_or_default();
+        let names_other_binary = selection.binary.is_some() || setup.has_unused_new_binary();
+        if names_other_binary && about.program.is_empty() && about.runs.is_some() {
+            return Err("a reduced campaign names its programs by their paths, so no flag can replace them; build the \
+                        new version at the same path, or change every occurrence of that path in the file"
+                .into());
+        }
         if selection.binary.is_some() && about.program.is_empty() {
             return Err("--binary: the campaign has no `program` in `[about]` to replace".into());
         }

@@ -5,20 +5,25 @@ use crate::check::report::cause::{Cause, Rate};
 use crate::check::signature::fingerprint;
 use crate::check::symptom::{checker, is_test_failure, may_follow_from, wrong_data};
 use crate::files::file;
-use elenchus_core::fault_traits::Trait;
+use elenchus_core::fault_traits::{Trait, kills};
 use elenchus_core::threads::THREADS;
+use elenchus_nemeses::upgrade;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 /// These faults only silence a node or its links, so a bug that one of them triggers is usually triggered by the others.
 const SILENCES: [&str; 5] = ["partition", "packets", "connections", "pause", "resources"];
 /// These only restart a node, which several others do too.
-const RESTARTS: [&str; 2] = ["kill", "stop"];
+const RESTARTS: [&str; 2] = [KILL, STOP];
+const KILL: &str = "kill";
+const STOP: &str = "stop";
 
 /// The cause of one violation of a trial.
 #[derive(Clone, Debug)]
 pub(crate) struct Explanation {
     pub trial: usize,
+    /// The workload of that trial, and of its experiments.
+    pub workload: String,
     /// The directory of its investigation.
     pub out: PathBuf,
     pub cause: Cause,
@@ -44,15 +49,17 @@ pub(crate) fn read(rows: &Rows, shards: &[PathBuf]) -> Vec<Explanation> {
     for row in rows.values().filter(|row| row.end == Ending::Invalid) {
         for trial in shards.iter().map(|shard| shard.join(row.directory())) {
             let outs = directories(&trial).take_while(|out| out.is_dir());
-            all.extend(
-                outs.filter_map(|out| Some(Explanation { trial: row.trial, cause: Cause::read(&out)?, out })),
-            );
+            all.extend(outs.filter_map(|out| Some(Explanation::new(row, Cause::read(&out)?, out))));
         }
     }
     all
 }
 
 impl Explanation {
+    pub fn new(row: &Row, cause: Cause, out: PathBuf) -> Explanation {
+        Explanation { trial: row.trial, workload: row.workload.clone(), out, cause }
+    }
+
     /// Whether it is also the cause of this violation of a trial.
     pub fn explains(&self, row: &Row, signature: &str) -> bool {
         let symptoms = &self.cause.symptoms;
@@ -69,6 +76,42 @@ impl Explanation {
                     || has_triggers(&row.fault_kinds(), needs) && self.shows_in(signature)
             }
         }
+    }
+
+    /// Whether it explains this violation so well that no experiment is needed. The hunt has these `rows`.
+    pub fn settles(&self, row: &Row, signature: &str, rows: &Rows) -> bool {
+        let may_be_other =
+            self.is_too_abrupt_for(row) || self.is_of_other_workload(row, rows) || self.lacks_restart_in(row);
+        self.explains(row, signature) && !(wrong_data(signature).is_some() && may_be_other)
+    }
+
+    /// Whether it needs a `kill`, while a trial had only an upgrade, which stops its nodes gracefully.
+    fn is_too_abrupt_for(&self, row: &Row) -> bool {
+        let needs_kill = self.cause.needs.iter().flatten().any(|kind| kind == KILL);
+        let restarts =
+            Vec::from_iter(row.fault_kinds().into_iter().filter(|kind| Trait::Restarts.is_of(kind)));
+        needs_kill && restarts == [upgrade::NAME]
+    }
+
+    /// Whether it needs the final restart, while a trial of another workload had no fault that restarts a node.
+    fn lacks_restart_in(&self, row: &Row) -> bool {
+        let has_restart = row.fault_kinds().iter().any(|kind| Trait::Restarts.is_of(kind));
+        self.cause.needs_restart == Some(true) && self.workload != row.workload && !has_restart
+    }
+
+    /// Whether it occurs in every run without faults, while this trial had faults, and a workload that can pass. The bug
+    /// may not show in that workload at all, and would otherwise hide every other loss.
+    fn is_of_other_workload(&self, row: &Row, rows: &Rows) -> bool {
+        let always_occurs = self.cause.needs_restart == Some(false) && !self.is_race();
+        let can_pass =
+            || rows.values().any(|other| other.workload == row.workload && other.end == Ending::Valid);
+        always_occurs && self.workload != row.workload && !row.fault_kinds().is_empty() && can_pass()
+    }
+
+    /// Whether a trial lacked one of the very faults that it names, and every fault that includes that.
+    fn is_lacking_in(&self, row: &Row) -> bool {
+        let kinds = row.fault_kinds();
+        self.cause.needs.iter().flatten().any(|needed| !kinds.iter().any(|kind| includes(kind, needed)))
     }
 
     /// Whether its data is wrong in the same place as that of this signature.
@@ -90,7 +133,13 @@ impl Explanation {
     /// Whether two investigations have arrived at the same cause.
     fn repeats(&self, earlier: &Explanation) -> bool {
         let is_loss = wrong_data(&self.cause.signature).is_some();
-        match (self.cause.needs.as_deref(), earlier.cause.needs.as_deref()) {
+        let triggers = |explanation: &Explanation, other: &Explanation| {
+            // The final restart is a kill, and may be needed as long as no experiment has ruled that out.
+            let needs_restart = explanation.cause.needs_restart.or(other.cause.needs_restart);
+            let needs = explanation.cause.needs.clone()?;
+            Some(if needs.is_empty() && needs_restart == Some(true) { vec![KILL.to_owned()] } else { needs })
+        };
+        match (triggers(self, earlier).as_deref(), triggers(earlier, self).as_deref()) {
             _ if !is_loss => earlier.cause.symptoms.contains(&self.cause.signature),
             (Some(own), Some(other)) if has_triggers(own, other) && has_triggers(other, own) => self
                 .cause
@@ -100,6 +149,11 @@ impl Explanation {
             _ => false,
         }
     }
+}
+
+/// Whether a kind of fault does all that the `needed` one does.
+fn includes(kind: &str, needed: &str) -> bool {
+    kind == needed || needed == KILL && kills(kind) || needed == STOP && kind == upgrade::NAME
 }
 
 /// Whether a trial with these kinds of fault had what a violation `needs`.
@@ -154,8 +208,10 @@ fn best_explanation(row: &Row, signature: &str, explanations: &[Explanation]) ->
     let positions = 0..explanations.len();
     // One that was established in this very trial is the surest.
     let doubt = |at: &usize| {
-        let Explanation { trial, cause, .. } = &explanations[*at];
-        (cause.needs.is_none(), *trial != row.trial, cause.signature != signature)
+        let explanation @ Explanation { trial, workload, cause, .. } = &explanations[*at];
+        let is_faultless = cause.needs.as_ref().is_some_and(Vec::is_empty);
+        let is_unproven_here = explanation.is_lacking_in(row) || is_faultless && *workload != row.workload;
+        (cause.needs.is_none(), *trial != row.trial, is_unproven_here, cause.signature != signature)
     };
     let first_alike =
         |at: usize| (0..at).find(|earlier| explanations[at].repeats(&explanations[*earlier])).unwrap_or(at);
@@ -213,13 +269,16 @@ fn is_same_bug(one: &str, other: &str, all: &BySignature<'_>) -> bool {
 }
 
 impl Finding<'_> {
-    /// Its trials that lacked the very fault that its cause names, and only had a similar one. That casts no doubt on a
-    /// crash, whose signature identifies it.
-    pub fn trials_with_other_faults(&self) -> Vec<&Row> {
+    /// Its trials that lacked the very fault that its cause names and only had a similar one, or whose loss no
+    /// experiment has seen without faults. That casts no doubt on a crash, whose signature identifies it.
+    pub fn trials_with_other_faults(&self, rows: &Rows, explanations: &[Explanation]) -> Vec<&Row> {
         let loss = self.explanation.filter(|explanation| wrong_data(&explanation.cause.signature).is_some());
-        let needs = loss.and_then(|explanation| explanation.cause.needs.as_deref()).unwrap_or_default();
-        let lacks_fault = |row: &&Row| needs.iter().any(|needed| !row.fault_kinds().contains(needed));
-        self.trials.iter().copied().filter(lacks_fault).collect()
+        let Some(loss) = loss else { return Vec::new() };
+        let was_tried =
+            |row: &Row| explanations.iter().any(|it| it.workload == row.workload && it.repeats(loss));
+        let is_doubtful =
+            |row: &&Row| loss.is_lacking_in(row) || loss.is_of_other_workload(row, rows) && !was_tried(row);
+        self.trials.iter().copied().filter(is_doubtful).collect()
     }
 
     /// Unless its cause is known: a violation of another finding that all its trials have too.
@@ -258,9 +317,10 @@ mod tests {
             signature: symptoms[0].into(),
             symptoms: strings(symptoms),
             needs: Some(strings(needs)),
+            needs_restart: needs.is_empty().then_some(false),
             ..Cause::default()
         };
-        Explanation { trial, out: PathBuf::new(), cause }
+        Explanation::new(&Row { trial, ..Row::example(Ending::Invalid, &[]) }, cause, PathBuf::new())
     }
 
     /// The trials of each finding. Each trial is given by its signature and its faults.
@@ -293,6 +353,97 @@ mod tests {
             [(STALE, &["upgrade"]), (STALE, &["power"]), (STALE, &["power", "kill"])];
         let explanations = [explanation(0, &[STALE], &["upgrade"]), explanation(1, &[STALE], &["power"])];
         assert_eq!(groups(&trials, &explanations), [vec![0], vec![1, 2]]);
+    }
+
+    #[test]
+    fn a_loss_after_an_upgrade_is_another_finding_unless_a_plain_restart_is_enough_for_it() {
+        let trials: [(&str, &[&str]); 4] =
+            [(STALE, &["kill"]), (STALE, &["upgrade"]), (STALE, &["upgrade", "pause"]), (STALE, &["power"])];
+        let after_kill = explanation(0, &[STALE], &["kill"]);
+        let is_settled = |(signature, hit): (&str, &[&str])| {
+            after_kill.settles(
+                &Row { trial: 9, hit: strings(hit), ..Row::example(Ending::Invalid, &[]) },
+                signature,
+                &Rows::new(),
+            )
+        };
+        assert_eq!(trials.map(is_settled), [true, false, false, true]);
+
+        let with = |needed| groups(&trials, &[after_kill.clone(), explanation(1, &[STALE], &[needed])]);
+        assert_eq!(with("upgrade"), [[0, 3], [1, 2]]);
+        assert_eq!(with("stop"), [[0, 1, 2, 3]]);
+        assert_eq!(groups(&trials, &[after_kill]), [[0, 1, 2, 3]], "no experiment has told them apart");
+    }
+
+    #[test]
+    fn a_loss_lists_the_trials_that_had_only_a_similar_fault_and_a_crash_does_not() {
+        let with_other_faults = |signature: &str| {
+            let row = |trial, hit| {
+                (trial, Row { trial, hit: strings(&[hit]), ..Row::example(Ending::Invalid, &[signature]) })
+            };
+            let rows = Rows::from([row(0, "kill"), row(1, "stop"), row(2, "power")]);
+            let explanations = [explanation(0, &[signature], &["kill"])];
+            let findings = grouped(&rows, Ending::Invalid, &explanations);
+            Vec::from_iter(
+                findings[0].trials_with_other_faults(&rows, &explanations).iter().map(|row| row.trial),
+            )
+        };
+        assert_eq!(with_other_faults(STALE), [1]);
+        assert!(with_other_faults("crashes/panic").is_empty());
+    }
+
+    #[test]
+    fn a_loss_without_faults_does_not_hide_one_in_a_workload_that_can_pass() {
+        let row = |trial, workload: &str, hit: &[&str], end| {
+            let found: &[&str] = if end == Ending::Valid { &[] } else { &[STALE] };
+            (trial, Row { trial, workload: workload.into(), hit: strings(hit), ..Row::example(end, found) })
+        };
+        let rows = Rows::from([
+            row(0, "set", &["pause"], Ending::Invalid),
+            row(1, "counter", &["upgrade"], Ending::Invalid),
+            row(2, "decide", &["pause"], Ending::Valid),
+            row(3, "decide", &["upgrade"], Ending::Invalid),
+            row(4, "decide", &["upgrade", "kill"], Ending::Invalid),
+        ]);
+        let always = explanation(0, &[STALE], &[]);
+        assert_eq!([0, 1, 3].map(|trial| always.settles(&rows[&trial], STALE, &rows)), [true, true, false]);
+
+        let in_decide = |needs| Explanation { workload: "decide".into(), ..explanation(3, &[STALE], needs) };
+        let numbers = |trials: &[&Row]| Vec::from_iter(trials.iter().map(|row| row.trial));
+        let doubtful = |explanations: &[Explanation]| {
+            let findings = grouped(&rows, Ending::Invalid, explanations);
+            Vec::from_iter(
+                findings.iter().map(|it| numbers(&it.trials_with_other_faults(&rows, explanations))),
+            )
+        };
+        assert_eq!(doubtful(std::slice::from_ref(&always)), [[3, 4]]);
+        assert_eq!(doubtful(&[always.clone(), in_decide(&[])]), [[0; 0]], "it is one bug");
+
+        let both = [always, in_decide(&["upgrade"])];
+        let findings = grouped(&rows, Ending::Invalid, &both);
+        assert_eq!(Vec::from_iter(findings.iter().map(|it| numbers(&it.trials))), [vec![0], vec![1, 3, 4]]);
+    }
+
+    #[test]
+    fn a_loss_that_needs_the_final_restart_is_that_after_a_kill_and_not_that_without_either() {
+        let faultless = |trial, needs_restart| {
+            let mut stale = explanation(trial, &[STALE], &[]);
+            stale.cause.needs_restart = needs_restart;
+            stale
+        };
+        let trials: [(&str, &[&str]); 2] = [(STALE, &["pause"]), (STALE, &["kill"])];
+        let beside_restart = |other| groups(&trials, &[faultless(0, Some(true)), other]).len();
+        assert_eq!(beside_restart(explanation(1, &[STALE], &["kill"])), 1);
+        assert_eq!(beside_restart(faultless(1, Some(true))), 1);
+        assert_eq!(beside_restart(faultless(1, None)), 1);
+        assert_eq!(beside_restart(faultless(1, Some(false))), 2);
+
+        let is_settled = |hit| {
+            let row =
+                Row { workload: "decide".into(), hit: strings(&[hit]), ..Row::example(Ending::Invalid, &[]) };
+            faultless(9, Some(true)).settles(&row, STALE, &Rows::new())
+        };
+        assert!(is_settled("kill") && !is_settled("pause"));
     }
 
     #[test]

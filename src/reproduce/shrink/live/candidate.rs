@@ -1,5 +1,7 @@
 //! A fault schedule with its time limit, and smaller versions of it.
 
+use super::milder;
+use elenchus_core::process::NodeId;
 use elenchus_nemeses::TimedFault;
 use std::collections::BTreeSet;
 use std::fmt;
@@ -60,6 +62,17 @@ impl Candidate {
     /// The same trial with other faults.
     pub fn with(&self, faults: &[TimedFault]) -> Candidate {
         self.changed(self.limit_ms, faults.iter().cloned())
+    }
+
+    /// The same trial with a plain restart instead of each fault that includes one, if it has such a fault.
+    pub fn milder(&self, nodes: &[NodeId]) -> Option<Candidate> {
+        let mut faults = self.faults.clone();
+        for timed in &mut faults {
+            if let Some(restart) = milder::of(&timed.fault, nodes) {
+                timed.fault = restart;
+            }
+        }
+        (faults != self.faults).then(|| self.with(&faults))
     }
 
     /// The same trial, which ends earlier.

@@ -60,6 +60,11 @@ pub(super) fn of(investigation: &Investigation, found: &Found) -> Cause {
     let has_restart = investigation.template.reductions().iter().any(is_final_restart)
         && !investigation.has_reproduced_before_restart()
         && (rests_on_search || !found.best.dropped.iter().any(is_final_restart));
+    cause.needs_restart = match cause.needs.as_deref() {
+        Some([]) if cause.needed_settings.iter().any(is_final_restart) => Some(true),
+        Some([]) if !has_restart => Some(false),
+        _ => None,
+    };
     cause.headline = headline(&cause, &original.active_kinds(), has_restart);
     cause.doubts = [original.doubts.clone(), doubts(&cause)].concat();
     if measured.runs > 0 {
@@ -112,7 +117,7 @@ fn symptoms(investigation: &Investigation, best: &Candidate) -> Vec<String> {
 fn headline(cause: &Cause, active: &[String], has_restart: bool) -> String {
     let clause = symptom::clause(&cause.symptoms);
     match cause.needs.as_deref() {
-        Some([]) if cause.needed_settings.iter().any(|name| name == FINAL_RESTART_NAME) => {
+        Some([]) if cause.needs_restart == Some(true) => {
             format!("{clause} after a restart. It needs no fault besides {FINAL_RESTART_NAME}.")
         }
         Some([]) if has_restart => {

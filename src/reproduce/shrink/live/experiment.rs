@@ -9,7 +9,7 @@ use crate::check::log_kinds::{self, Kind};
 use crate::check::signature;
 use crate::check::verdicts::Verdicts;
 use crate::files::lock::Running;
-use crate::files::{self, file};
+use crate::files::{self, TrialRecord, file};
 use crate::plan;
 use crate::preflight::setup::{Reach, Setup};
 use crate::registry::Registry;
@@ -49,6 +49,7 @@ pub(super) struct Observation {
     pub why: String,
     pub signatures: Vec<String>,
     pub is_node_down: bool,
+    pub has_ended_early: bool,
     pub log_kinds: Option<Vec<Kind>>,
 }
 
@@ -130,8 +131,10 @@ impl Experiment {
             None => Outcome::NotReproduced,
         };
         let kinds = log_kinds::of(&self.directory, &self.original.plan.instances());
+        let record = files::read_json::<TrialRecord>(&self.directory.join(file::TRIAL));
         Observation {
             outcome,
+            has_ended_early: record.is_ok_and(|record| record.why.is_some()),
             why: undecided.map(|own| own.why.clone()).unwrap_or_default(),
             signatures: signature::of_trial(verdicts),
             is_node_down: verdicts.iter().any(|verdict| verdict.figures.contains_key(down_nodes::FIGURE)),

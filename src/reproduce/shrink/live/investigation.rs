@@ -7,6 +7,7 @@ use super::needs;
 use super::original::Original;
 use super::runs::{Log, Outcome, Record, Tally};
 use super::search::{self, Found, Goal};
+use crate::check::symptom;
 use crate::files::Store;
 use crate::registry::Registry;
 use crate::store::heal;
@@ -28,6 +29,8 @@ pub(crate) struct Budget {
 const BATCH: usize = 5;
 /// That is enough for most violations that occur in one run of four.
 const BATCHES_MAX: usize = 4;
+/// A violation that so many reproductions lack is probably not another symptom of their bug.
+const TELLING_RUNS: usize = 4;
 
 /// The experiments with one violation, those of earlier invocations included.
 pub(crate) struct Investigation {
@@ -232,6 +235,7 @@ impl Investigation {
                     why,
                     signatures: Vec::new(),
                     is_node_down: false,
+                    has_ended_early: false,
                     log_kinds: None,
                 }
             }
@@ -248,7 +252,7 @@ impl Investigation {
             }
         };
         self.broken_in_a_row = 0;
-        let Observation { outcome, why, signatures, is_node_down, log_kinds } = observation;
+        let Observation { outcome, why, signatures, is_node_down, has_ended_early, log_kinds } = observation;
         let record = Record {
             run,
             campaign: self.hash(&purpose.candidate),
@@ -259,6 +263,7 @@ impl Investigation {
             faults: purpose.candidate.faults.len(),
             signatures,
             is_node_down,
+            has_ended_early,
             log_kinds,
         };
         if let Err(why) = self.log.add(record) {
@@ -300,7 +305,16 @@ impl Investigation {
     /// Whether a run without faults has shown the violation before its time limit, and therefore before any final restart.
     pub(super) fn has_reproduced_before_restart(&self) -> bool {
         self.records()
-            .any(|record| record.faults == 0 && record.overhead_ms == 0 && self.is_reproduction(record))
+            .any(|record| record.faults == 0 && record.has_ended_early && self.is_reproduction(record))
+    }
+
+    /// Whether its reproductions may yet show this other violation too, as far as those so far tell.
+    pub fn may_show(&self, signature: &str) -> bool {
+        let audited = self.records().filter(|record| !record.has_ended_early && self.is_reproduction(record));
+        let seen = Vec::from_iter(audited.map(|record| &record.signatures));
+        symptom::is_aftermath(signature)
+            || seen.len() < TELLING_RUNS
+            || seen.into_iter().flatten().any(|other| symptom::is_in_same_place(other, signature))
     }
 
     /// The runs without faults, those of the search included.

@@ -8,6 +8,7 @@
 //! |---|---|
 //! | `original` | reads the violation and the faults of the trial |
 //! | `candidate` | a schedule with a time limit, and smaller versions of it |
+//! | `milder` | the plain restart that may do instead of a fault |
 //! | `search` | decides which candidates are tried, and how often |
 //! | `campaign`, `old_stores` | turn the trial's settings, or else its plan, and a candidate into a campaign file |
 //! | `reductions` | the settings that a candidate can do without |
@@ -21,6 +22,7 @@ mod candidate;
 mod conclusion;
 mod experiment;
 mod investigation;
+mod milder;
 mod needs;
 mod old_stores;
 mod original;

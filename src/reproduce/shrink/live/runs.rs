@@ -44,6 +44,9 @@ pub(super) struct Record {
     pub signatures: Vec<String>,
     #[serde(default)]
     pub is_node_down: bool,
+    /// Whether it has ended at its first violation, and so had no audit.
+    #[serde(default)]
+    pub has_ended_early: bool,
     #[serde(default)]
     pub log_kinds: Option<Vec<Kind>>,
 }

@@ -6,6 +6,7 @@
 
 use super::candidate::Candidate;
 use super::original::Original;
+use elenchus_core::process::NodeId;
 use elenchus_nemeses::TimedFault;
 use std::cmp::Ordering;
 
@@ -24,6 +25,7 @@ pub(crate) enum Goal {
 /// A candidate is accepted if it has this many reproductions before this many misses.
 type Rule = (usize, usize);
 const ONCE: Rule = (1, 2);
+const AT_ONCE: Rule = (1, 1);
 const MOSTLY: Rule = (3, 2);
 /// It accepts 89% of the candidates that reproduce in 9 of 10 runs, and 11% of those with 5 of 10.
 const RELIABLY: Rule = (5, 2);
@@ -56,11 +58,12 @@ pub(super) struct Found {
 
 /// Searches until nothing smaller is accepted, or an outcome is missing. A candidate can drop the `settings`.
 pub(super) fn search(original: &Original, settings: &[String], goal: Goal, outcomes: &Outcomes<'_>) -> Found {
-    reduce((&original.whole, original.seen_ms), settings, goal, outcomes)
+    reduce((&original.whole, original.seen_ms), &original.plan.nodes, settings, goal, outcomes)
 }
 
 fn reduce(
     (whole, seen_ms): (&Candidate, u64),
+    nodes: &[NodeId],
     settings: &[String],
     goal: Goal,
     outcomes: &Outcomes<'_>,
@@ -72,7 +75,7 @@ fn reduce(
         is_complete: false,
         wanted: Vec::new(),
     };
-    let mut search = Search { found, outcomes };
+    let mut search = Search { found, nodes, outcomes };
     let has_ended = search.all_passes(whole, seen_ms, settings, goal).is_some();
     let is_complete = has_ended && search.found.wanted.is_empty();
     Found { is_complete, ..search.found }
@@ -90,6 +93,7 @@ enum Decision {
 /// Each of its steps returns `None` if it has to wait for runs.
 struct Search<'r, 'a> {
     found: Found,
+    nodes: &'r [NodeId],
     outcomes: &'r Outcomes<'a>,
 }
 
@@ -101,6 +105,7 @@ impl Search<'_, '_> {
             if !self.find_faults(whole, seen_ms, rule)? {
                 break;
             }
+            self.soften_faults()?;
             if self.is_reliable(whole.limit_ms)? {
                 self.drop_settings(settings)?;
                 if goal == Goal::Shortest {
@@ -143,6 +148,16 @@ impl Search<'_, '_> {
             let Some(accepted) = smaller.get(self.accepts_first(&candidates, rule)?) else { return Some(()) };
             start = accepted.clone();
         }
+    }
+
+    /// Tries plain restarts instead of upgrades and faults of the disk. They are seldom enough, so they get a single run
+    /// at first, and the search does not wait for that.
+    fn soften_faults(&mut self) -> Option<()> {
+        let Some(milder) = self.found.best.milder(self.nodes) else { return Some(()) };
+        if self.decide(&milder, AT_ONCE) == Decision::Yes {
+            self.accepts(milder, RELIABLY)?;
+        }
+        Some(())
     }
 
     /// Tries to do without each setting, and then without all that were not needed.
@@ -290,6 +305,8 @@ fn subsets(faults: &[TimedFault]) -> Vec<Vec<TimedFault>> {
 mod tests {
     use super::super::candidate::tests::candidate;
     use super::*;
+    use elenchus_core::fault::Target;
+    use elenchus_core::fault_spec::FaultSpec;
 
     /// Nearest to the anomaly at 41 s first.
     fn whole() -> Candidate {
@@ -303,13 +320,22 @@ mod tests {
     type Shows<'s> = &'s mut dyn FnMut(&Candidate, usize) -> bool;
 
     /// Searches with so many runs at once, until it is complete or has had `rounds_max` rounds. Returns how many it had.
-    fn searched(settings: &[String], (jobs, rounds_max): (usize, usize), shows: Shows<'_>) -> (Found, usize) {
+    fn searched(settings: &[String], limits: (usize, usize), shows: Shows<'_>) -> (Found, usize) {
+        searched_in(&whole(), settings, limits, shows)
+    }
+
+    fn searched_in(
+        whole: &Candidate,
+        settings: &[String],
+        (jobs, rounds_max): (usize, usize),
+        shows: Shows<'_>,
+    ) -> (Found, usize) {
         let mut runs: Vec<(Candidate, bool)> = Vec::new();
         for round in 0.. {
             let outcomes = |candidate: &Candidate| {
                 runs.iter().filter(|run| run.0 == *candidate).map(|run| run.1).collect()
             };
-            let found = reduce((&whole(), 41_000), settings, Goal::Shortest, &outcomes);
+            let found = reduce((whole, 41_000), &NodeId::numbered(3), settings, Goal::Shortest, &outcomes);
             if found.is_complete || round == rounds_max {
                 return (found, round);
             }
@@ -337,6 +363,21 @@ mod tests {
         let (found, rounds) = searched(&[], (8, 1_000), &mut shows);
         assert_eq!(found.best.kinds(), ["e"]);
         assert!(rounds * 3 < searched(&[], (1, 1_000), &mut shows).1, "{rounds}");
+    }
+
+    #[test]
+    fn an_upgrade_is_the_cause_only_if_a_plain_restart_is_not_enough() {
+        let upgrade = FaultSpec::other("upgrade", Target::Nodes(NodeId::numbered(1)), "rolling");
+        let whole = Candidate::new(60_000, [TimedFault::new(38_000, 2_000, upgrade)]);
+        let kinds = |shows_after_stop: fn(usize) -> bool| {
+            let mut shows = |it: &Candidate, nth| {
+                lasts(it, "upgrade") > 0 || lasts(it, "stop") > 0 && shows_after_stop(nth)
+            };
+            [1, 8].map(|jobs| searched_in(&whole, &[], (jobs, 1_000), &mut shows).0.best.kinds().concat())
+        };
+        assert_eq!(kinds(|_| true), ["stop"; 2]);
+        assert_eq!(kinds(|_| false), ["upgrade"; 2]);
+        assert_eq!(kinds(|nth| nth == 0), ["upgrade"; 2], "the stop was lucky");
     }
 
     #[test]
