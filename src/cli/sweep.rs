@@ -7,7 +7,7 @@ use crate::store::results::index::INDEX;
 use crate::store::results::junit::TestCase;
 use crate::store::results::{Ending, Row, Rows, Shard, findings, sweep};
 use crate::terminal;
-use elenchus_core::call_fault::CallFault;
+use elenchus_core::call_fault::{Action, CallFault};
 use elenchus_core::command_run::COMMAND;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -81,12 +81,13 @@ pub(super) fn print_details(shown: &Row, group: &[&Row], directory: Option<PathB
     }
 }
 
-/// Whether an assertion has failed after faults at the command's own calls, and the proxy saw nothing worse.
+/// Whether an assertion has failed after faults that gave the command a connection error, and the proxy saw nothing worse.
 fn may_be_honest_error(row: &Row) -> bool {
     let mut faults = row.sweep.iter().flat_map(|swept| &swept.faults);
-    let is_at_command = |fault: &CallFault| fault.caller == COMMAND;
+    let is_error_of_command =
+        |fault: &CallFault| fault.caller == COMMAND && fault.action != Action::DelayReply;
     row.findings().keys().all(|found| signature::is_named(found, "command/assertion"))
-        && faults.all(is_at_command)
+        && faults.all(is_error_of_command)
 }
 
 /// Prints one trial of each violation that an interrupted sweep has not confirmed.
@@ -111,5 +112,26 @@ pub(super) fn gap(campaign: &str, rows: &Rows, shard: Shard, advice: Option<&str
         (left, Some(advice)) => format!("{left} faults at calls were not tested; {advice}"),
     };
     message!("incomplete: {why}");
-    Some(TestCase { end: Ending::Unknown, ..TestCase::unfinished(campaign, 0, &why) })
+    let seed = rows.values().next().map_or(0, |row| row.seed);
+    let faults = Some("untested faults".into());
+    Some(TestCase { end: Ending::Unknown, faults, ..TestCase::unfinished(campaign, seed, &why) })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn only_an_assertion_after_a_broken_connection_of_the_command_may_be_an_honest_error() {
+        let may_be_honest = |action: &str, caller: &str, signature: &str| {
+            let fault = json!({ "action": action, "caller": caller, "call": "INSERT" });
+            let sweep = serde_json::from_value(json!({ "faults": [fault] })).unwrap();
+            may_be_honest_error(&Row { sweep, ..Row::example(Ending::Invalid, &[signature]) })
+        };
+        assert!(may_be_honest("reset", COMMAND, "command/assertion-00000001"));
+        assert!(!may_be_honest("delay-reply", COMMAND, "command/assertion-00000001"));
+        assert!(!may_be_honest("reset", "worker", "command/assertion-00000001"));
+        assert!(!may_be_honest("reset", COMMAND, "command/duplicate-write-00000001"));
+    }
 }

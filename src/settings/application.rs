@@ -6,6 +6,10 @@ use elenchus_nemeses::FaultKind;
 use serde::{Deserialize, Deserializer, Serialize};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
+use std::time::Duration;
+
+/// How long a server stays down in the call fault `outage`. Most drivers give up in that time.
+pub(crate) const OUTAGE_TIME: Duration = Duration::from_secs(12);
 
 /// The top-level keys that only Elenchus's own workloads use, beside the options of single workloads.
 const WORKLOAD_KEYS: [&str; 17] = [

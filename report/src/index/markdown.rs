@@ -41,7 +41,8 @@ pub fn render(campaign: &Campaign) -> String {
             let trials: Vec<_> = trials.iter().filter(|trial| !trial.why.is_empty()).collect();
             let name = match name.as_str() {
                 _ if trials.is_empty() => continue,
-                "" if status == Status::Valid => ", with a warning".to_owned(),
+                // Each trial of a sweep names its fault, even if it has no warning.
+                "" if status == Status::Valid && campaign.calls.is_none() => ", with a warning".to_owned(),
                 "" => String::new(),
                 name => format!(": {}", text(name)),
             };

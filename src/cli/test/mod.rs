@@ -1,5 +1,6 @@
 //! `elenchus test`: runs trials one after the other, checks each and writes its report.
 
+mod cautions;
 mod show;
 
 use super::application::ApplicationArgs;
@@ -25,12 +26,11 @@ use crate::store::remove::{Part, remove};
 use crate::store::results::Ending;
 use crate::store::results::junit::TestCase;
 use crate::terminal;
+pub(super) use cautions::print_cautions;
 use clap::Args;
 use elenchus_core::figure::{self, Caveat};
 use elenchus_core::verdict::{Validity, Verdict};
-pub(super) use show::{
-    is_routine, print_cautions, print_left_out, print_plan, print_server, print_verdicts, untriggered,
-};
+pub(super) use show::{is_routine, print_left_out, print_plan, print_server, print_verdicts, untriggered};
 use std::path::{Path, PathBuf};
 use std::time::{Instant, SystemTime};
 

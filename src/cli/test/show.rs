@@ -1,8 +1,8 @@
 //! Prints a trial: what is tested, the verdicts, and where the report is.
 
-use crate::check::checks::sql_sessions::foreseen_warning;
+use super::cautions::print_cautions;
+use crate::check::signature;
 use crate::check::verdicts::Verdicts;
-use crate::check::{signature, symptom};
 use crate::cli::{StoreArgs, check, verdict_line};
 use crate::files::file;
 use crate::plan::TrialSpec;
@@ -10,7 +10,7 @@ use crate::preflight::setup::{Setup, status};
 use crate::registry::Registry;
 use crate::reproduce::sql::{REPRO, Repro};
 use crate::terminal;
-use elenchus_checkers::{availability, evidence, exercised, linearizability, perf, stats};
+use elenchus_checkers::{availability, evidence, exercised, perf, stats};
 use elenchus_core::command_run::COMMAND;
 use elenchus_core::figure;
 use elenchus_core::figure::Caveat;
@@ -47,29 +47,6 @@ pub(in crate::cli) fn print_server(trial: &TrialSpec) {
     server.version.iter().for_each(|version| output!("server: {version}"));
     server.overrides.iter().for_each(|what| terminal::wrapped("overrides: ", what));
     server.left_out().for_each(|what| terminal::wrapped("not run: ", what));
-}
-
-/// Warns of settings that will make the verdict misleading, before any time is spent on it.
-pub(in crate::cli) fn print_cautions(trial: &TrialSpec) {
-    foreseen_warning(trial).inspect(|warning| terminal::wrapped("warning: ", warning));
-    let upgrade = trial.cluster.as_ref().and_then(|cluster| cluster.upgrade.as_ref());
-    if trial.has_upgrade() && upgrade.is_some_and(|upgrade| upgrade.version.is_none()) {
-        terminal::wrapped(
-            "note: ",
-            "any other image counts as an upgrade; to check that the server's version changes too, set \
-             `cluster.upgrade.version`",
-        );
-    }
-    for accepted in trial.accept.iter().filter(|accepted| !signature::has_fingerprint(accepted)) {
-        let has_own_model =
-            trial.model_program().is_some() && symptom::checker(accepted) == linearizability::NAME;
-        let hidden =
-            if has_own_model { "every violation of your model" } else { "every anomaly of that class" };
-        terminal::wrapped(
-            "warning: ",
-            &format!("accepting `{accepted}` lets {hidden} pass, even that of a new bug"),
-        );
-    }
 }
 
 /// Prints the scenarios that the cluster does not support.

@@ -1,6 +1,7 @@
 //! Carries out the part of a call fault that the proxy cannot: it stops the server, kills the caller, or holds the command.
 
 use super::Application;
+use crate::settings::application::OUTAGE_TIME;
 use crate::settings::fault_words;
 use elenchus_core::call_fault::Action;
 use elenchus_core::cluster::Cluster;
@@ -14,9 +15,8 @@ use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::task::spawn_local;
 use tokio::time::{sleep, timeout};
 
-/// How long a server stays down. Most drivers hide the first from their callers, and give up during the second.
+/// How long a server stays down in a restart. Most drivers hide that from their callers.
 const RESTART_TIME: Duration = Duration::from_secs(1);
-const OUTAGE_TIME: Duration = Duration::from_secs(12);
 const FAILOVER_TIME_MAX: Duration = Duration::from_secs(60);
 /// How long the command goes on after the last fault, before `patience` holds it. It must not be held within its own call.
 const REACTION_TIME: Duration = Duration::from_millis(500);
@@ -142,7 +142,9 @@ impl Application {
     async fn hold_command(self: Rc<Self>) {
         let spec = &self.command.application;
         let is_last = spec.call_faults.as_ref().map(Vec::len) == Some(self.armed.faults.strikes().len());
-        let (Some(patience), true) = (spec.patience, is_last) else { return };
+        let Some(patience) = spec.patience.filter(|patience| is_last && !patience.0.is_zero()) else {
+            return;
+        };
         if self.armed.is_holding.replace(true) {
             return;
         }

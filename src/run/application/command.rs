@@ -3,7 +3,7 @@
 use super::Application;
 use super::environment::Environment;
 use super::failed_tests::{self, Reports};
-use super::first_error;
+use super::first_error::{self, Summary};
 use super::output::{self, Output};
 use crate::plan::TrialSpec;
 use crate::run::live::RecordNote;
@@ -148,8 +148,13 @@ impl Command {
         let missing_report = self.application.junit.as_ref().filter(is_missing);
         let has_report = reports.has_any_new();
         let mut failed_tests = reports.failed_tests();
+        let may_hide_failure = matches!(status, Some(Status::Exited(0))) && !has_report;
+        let summary = if may_hide_failure { Summary::of(&printed) } else { Summary::Clean };
         let failure = match status {
             None => Some(format!("did not end within {}", Span(timeout))),
+            Some(_) if summary != Summary::Clean => {
+                Some("exited with code 0, but its output reports failed tests".to_owned())
+            }
             Some(Status::Exited(0)) if failed_tests.is_empty() => missing_report
                 .map(|place| format!("exited with code 0, but wrote no JUnit report to {}", place.display())),
             Some(Status::Exited(0)) => {
@@ -160,11 +165,12 @@ impl Command {
         if failure.is_some() && failed_tests.is_empty() {
             failed_tests = failed_tests::in_output(&printed);
         }
+        let error = failure.as_ref().and_then(|_| first_error::of(&printed));
         Ok(CommandRun {
             number,
             phase: self.phase.get(),
             took,
-            error: if failure.is_some() { first_error::of(&printed) } else { None },
+            error: if summary == Summary::Mixed { error.map(first_error::doubted) } else { error },
             has_report,
             failure,
             has_hung: status.is_none(),

@@ -16,7 +16,7 @@ mod command;
 mod control;
 mod environment;
 mod failed_tests;
-mod first_error;
+pub(crate) mod first_error;
 mod output;
 mod phases;
 pub(crate) mod protocol;

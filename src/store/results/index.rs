@@ -59,12 +59,14 @@ fn findings(head: &Head, rows: &Rows, shards: &[PathBuf]) -> Vec<Finding> {
     }
     let shown = |mut finding: causes::Finding<'_>| {
         let cause = finding.explanation.map(|explanation| &explanation.cause);
+        // A trial of a sweep has nothing to shrink: its fault is the cause.
+        let swept = finding.trials.iter().find(|row| row.sweep.is_some());
         Finding {
             signature: finding.signatures.remove(0),
             symptoms: finding.signatures,
             trials: finding.trials.len(),
             doubts: cause.map(|cause| cause.doubts.clone()).unwrap_or_default(),
-            cause: cause.map(Cause::paragraph),
+            cause: cause.map(Cause::paragraph).or(swept.map(|row| row.why.clone())),
         }
     };
     let explanations = causes::read(rows, shards);

@@ -9,9 +9,9 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 /// A reply is held until its caller gives up, or for this long, which outlasts a timeout of ten seconds.
-const DELAY_MAX: Duration = Duration::from_secs(11);
+pub const DELAY_MAX: Duration = Duration::from_secs(11);
 /// A silence outlasts a timeout of thirty seconds.
-const SILENCE_MAX: Duration = Duration::from_secs(35);
+pub const SILENCE_MAX: Duration = Duration::from_secs(35);
 /// How long a closed connection accepts the client's further bytes. Unread ones would turn the close into a reset.
 const DRAINING_MAX: Duration = Duration::from_secs(2);
 

@@ -28,6 +28,10 @@ mod writes;
 #[doc(hidden)]
 pub use call_faults::{CallFaults, Strike};
 pub(crate) use call_log::CallLog;
+#[doc(hidden)]
+pub use calls::adds_data;
+#[doc(hidden)]
+pub use cut::{DELAY_MAX, SILENCE_MAX};
 pub(crate) use route::{Access, Endpoint, Entrance, Forwarded};
 pub(crate) use tap::Caller;
 

@@ -51,6 +51,31 @@ fn a_lost_reply_is_a_violation_only_if_the_write_is_then_repeated() {
 }
 
 #[test]
+fn a_pipeline_does_not_hide_a_failed_test_and_a_retry_accuses_nobody() {
+    let suite = "import os, subprocess, unittest\n\
+                 class Orders(unittest.TestCase):\n    \
+                     def test_once(self):\n        \
+                         test = ['python3', 'counter.py', 'test', os.environ['MODE']]\n        \
+                         self.assertFalse(b'AssertionError' in subprocess.run(test, capture_output=True).stderr)";
+    let piped = "python3 -m unittest 2>&1 | tee log";
+    let retried = "python3 -m unittest || python3 -m unittest";
+    let restart = r#"{ action = "restart", call = "GET /orders/#" }"#;
+    let warning = "the script hides the exit code";
+    let cases = [
+        (LOST_REPLY, "retries", piped, 1, [warning, "failed in test_once"]),
+        (LOST_REPLY, "checks", piped, 0, [warning, "the command passed"]),
+        (restart, "waits", retried, 2, ["failed in test_once", "if that is allowed"]),
+    ];
+    side_by_side(cases, |(fault, mode, script, code, said)| {
+        let Some(project) = counter() else { return };
+        project.write("test_orders.py", suite);
+        project
+            .with_call_faults(fault, &format!("-- sh -c 'export MODE={mode}; {script}'"))
+            .expect(code, &said);
+    });
+}
+
+#[test]
 fn a_bug_in_the_recovery_needs_a_second_fault() {
     let Some(project) = counter() else { return };
     let command = "-- python3 counter.py test checks";

@@ -8,6 +8,8 @@
 //! | `progress` | how many are left, and how long they will take |
 //! | `suspects` | the violations that have yet to be confirmed |
 
+#[cfg(test)]
+mod examples;
 mod order;
 mod plans;
 mod progress;

@@ -199,33 +199,15 @@ impl Order {
 
 #[cfg(test)]
 mod tests {
+    use super::super::examples;
     use super::*;
-    use crate::check::observers::call_faults::Recording;
 
     /// The actions of the second faults that are left, once a lost reply to the only call has had this result.
     fn second_faults(end: Ending, accepted: &[&str]) -> Vec<Action> {
-        let call = ApplicationCall {
-            caller: "command".into(),
-            name: "INSERT".into(),
-            requests: 1,
-            values: 1,
-            ..ApplicationCall::default()
-        };
-        let trial = |action, outcome| {
-            let fault = CallFault {
-                action,
-                caller: call.caller.clone(),
-                call: call.name.clone(),
-                reply: None,
-                nth: 1,
-            };
-            Some(Swept { faults: vec![fault], outcome, calls: vec![call.clone()], ..Swept::default() })
-        };
-        let recording =
-            Swept { calls: vec![call.clone()], recording: Some(Recording::default()), ..Swept::default() };
+        let trial = |action, outcome| Some(examples::trial(action, outcome));
         let accepted = accepted.iter().map(|signature| (*signature).into()).collect();
         let rows = [
-            Row { sweep: Some(recording), ..Row::example(Ending::Valid, &[]) },
+            Row { sweep: Some(examples::recording()), ..Row::example(Ending::Valid, &[]) },
             Row { sweep: trial(Action::LoseReply, Outcome::Failed), accepted, ..Row::example(end, &[]) },
             Row { sweep: trial(Action::LoseRequest, Outcome::Passed), ..Row::example(Ending::Valid, &[]) },
         ];

@@ -6,7 +6,7 @@ use crate::settings::quantity::Span;
 use crate::settings::selection::Selection;
 use crate::settings::{Campaign, Faults, Setting};
 use crate::store::results::{Rows, sweep};
-use elenchus_core::call_fault::CallFault;
+use elenchus_core::call_fault::{Action, CallFault};
 use elenchus_core::random::Seed;
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -63,6 +63,10 @@ impl<'a> Plans<'a> {
             let seconds = TIMEOUT_MARGIN_S + TIMEOUT_FACTOR * recorded_run(rows).as_secs();
             keys.push(("timeout", json!(Span(Duration::from_secs(seconds)))));
         }
+        // Without the key, a test that fails after an outage is never a violation. A sweep tells late from lost itself.
+        let has_outage = faults.iter().any(|fault| fault.action == Action::Outage);
+        let has_workers = self.base.application.as_ref().is_some_and(|it| !it.worker.is_empty());
+        let patience = patience.or((has_outage && has_workers).then_some(Duration::ZERO));
         keys.extend(patience.map(|patience| ("patience", json!(Span(patience)))));
         self.plan(trial, keys)
     }

@@ -1,8 +1,11 @@
 //! How far a sweep is, and about how long it needs for the rest.
 
+use crate::settings::application::OUTAGE_TIME;
 use crate::store::results::{self, Rows, Shard, sweep};
 use elenchus_core::call_fault::{Action, CallFault};
+use elenchus_systems::proxy::{DELAY_MAX, SILENCE_MAX};
 use std::fmt;
+use std::time::Duration;
 
 /// It counts the faults without which a sweep is incomplete.
 #[derive(Debug, PartialEq)]
@@ -54,11 +57,14 @@ fn has_run_in_parallel(rows: &Rows) -> bool {
 
 /// About how long a caller without a timeout waits for a fault to end.
 fn duration_ms(action: Action) -> u64 {
-    match action {
-        Action::Silence => 35_000,
-        _ if action.is_slow() => 12_000,
-        _ => 0,
-    }
+    let duration = match action {
+        Action::DelayReply => DELAY_MAX,
+        Action::Silence => SILENCE_MAX,
+        // An election takes about as long as an outage, or less.
+        Action::Outage | Action::Failover => OUTAGE_TIME,
+        _ => Duration::ZERO,
+    };
+    duration.as_millis() as u64
 }
 
 impl fmt::Display for Progress {
@@ -74,37 +80,24 @@ impl fmt::Display for Progress {
 
 #[cfg(test)]
 mod tests {
+    use super::super::examples;
     use super::*;
-    use crate::check::observers::call_faults::{Outcome, Recording, Swept};
+    use crate::check::observers::call_faults::{Outcome, Swept};
     use crate::store::results::{Ending, Row};
-    use elenchus_core::application_call::ApplicationCall;
 
     /// A sweep of one call, whose recording and whose trials of these faults have taken a minute each, one after another.
     fn progress(actions: &[Action]) -> Progress {
-        let call = ApplicationCall {
-            caller: "command".into(),
-            name: "GET".into(),
-            requests: 1,
-            values: 1,
-            ..ApplicationCall::default()
-        };
-        let trial = |&action: &Action| {
-            let fault = CallFault {
-                action,
-                caller: call.caller.clone(),
-                call: call.name.clone(),
-                reply: None,
-                nth: 1,
-            };
-            Swept { faults: vec![fault], outcome: Outcome::Passed, ..Swept::default() }
-        };
-        let recording =
-            Swept { calls: vec![call.clone()], recording: Some(Recording::default()), ..Swept::default() };
+        let trial = |&action: &Action| examples::trial(action, Outcome::Passed);
         let row = |(number, swept): (usize, Swept)| {
             let spent_ms = Some(60_000 * (number as u64 + 1));
             (number, Row { sweep: Some(swept), ms: 60_000, spent_ms, ..Row::example(Ending::Valid, &[]) })
         };
-        let rows = [recording].into_iter().chain(actions.iter().map(trial)).enumerate().map(row).collect();
+        let rows = [examples::recording()]
+            .into_iter()
+            .chain(actions.iter().map(trial))
+            .enumerate()
+            .map(row)
+            .collect();
         Progress::of(&rows, Shard::WHOLE, 8).unwrap()
     }
 
@@ -112,7 +105,7 @@ mod tests {
     fn the_estimate_follows_the_pace_and_adds_the_slow_faults() {
         assert_eq!(progress(&[]).to_string(), "0 of 7 faults tested");
         let quick = progress(&[Action::LoseRequest, Action::LoseReply, Action::Reset, Action::Restart]);
-        // Five minutes for four faults give 225 s for three, which also wait for 59 s.
+        // Five minutes for four faults give 225 s for three, which also wait for 58 s.
         assert_eq!(quick.to_string(), "4 of 7 faults tested; the others take about 5 min");
         assert_eq!(quick.minutes_needed(), Some(5 + 8));
         assert!(progress(&Action::ALL).to_string().starts_with("7 of 7 faults tested; trying later"));

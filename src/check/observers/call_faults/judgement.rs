@@ -1,13 +1,17 @@
 //! Decides what the runs of a command mean, given the faults that have hit its calls.
 
 use super::Outcome;
+use crate::run::application::first_error::Summary;
+use crate::settings::application::OUTAGE_TIME;
+use crate::settings::quantity::Span;
 use elenchus_core::call_fault::{Action, Hit};
 use elenchus_core::command_run::{COMMAND, CommandRun, ErrorKind, Phase};
 use elenchus_core::verdict::Validity;
+use elenchus_systems::proxy::adds_data;
 
 /// A test that fails later than this into a fault may only have reached its deadline.
 const PROMPT_MS: u64 = 1_500;
-/// The class of a step that was not carried out. It cannot be accepted.
+/// The class of a step that was not carried out, or whose result is missing. It cannot be accepted.
 pub(super) const UNFINISHED: &str = "unfinished";
 
 pub(super) struct Evidence<'e> {
@@ -17,6 +21,8 @@ pub(super) struct Evidence<'e> {
     pub runs: &'e [CommandRun],
     pub is_repeatable: Option<bool>,
     pub has_workers: bool,
+    /// Whether the campaign says how much more time the workers get, even if that is none.
+    pub has_patience: bool,
 }
 
 /// What the run with the faults shows, or the runs after healing.
@@ -31,7 +37,12 @@ pub(super) struct Judgement<'e> {
 /// How a run has failed, as a predicate; `None` if it passed.
 pub(super) fn failure(run: &CommandRun) -> Option<String> {
     let how = run.failure.as_ref()?;
-    let test = if let [only] = &run.failed_tests[..] { format!(" in {only}") } else { String::new() };
+    let test = match &run.failed_tests[..] {
+        [] => String::new(),
+        [only] => format!(" in {only}"),
+        [one, other] => format!(" in {one} and {other}"),
+        [first, others @ ..] => format!(" in {first} and {} other tests", others.len()),
+    };
     Some(match &run.error {
         Some(error) if !run.has_hung => format!("failed{test} with `{}`", error.message),
         _ => how.clone(),
@@ -102,6 +113,12 @@ impl<'e> Evidence<'e> {
                 doubt(format!("{failed}, after printing `{message}`"), Outcome::Undecided)
             }
             _ if run.has_hung => violation("hang", or_late),
+            ErrorKind::Assertion | ErrorKind::Timeout if self.may_have_waited_through_outage() => {
+                let advice =
+                    "to tell late work from lost work, run it again with `--set application.patience=1m`";
+                let sentence = format!("{failed}, after an outage of {}; {advice}", Span(OUTAGE_TIME));
+                (judged(Validity::Unknown, UNFINISHED, sentence), or_late)
+            }
             _ if self.has_outlasted_run() => {
                 let outcome = if self.has_workers { Outcome::FailedOrLate } else { Outcome::Undecided };
                 doubt(format!("{failed}, while the fault was still in force"), outcome)
@@ -118,15 +135,14 @@ impl<'e> Evidence<'e> {
                 ),
                 Outcome::Undecided,
             ),
-            ErrorKind::Assertion | ErrorKind::Timeout if self.has_workers && self.had_outage() => {
-                let sentence = format!(
-                    "{failed}; if its deadline was shorter than the outage of 12 s, the work may only be late"
-                );
-                (judged(Validity::Invalid, "assertion", sentence), or_late)
-            }
             ErrorKind::Assertion => violation("assertion", or_late),
             // The test has waited in vain for a worker.
             ErrorKind::Timeout if self.has_workers => violation("assertion", or_late),
+            _ if Summary::of(&message) == Summary::Failed => {
+                let sentence =
+                    format!("{failed}, but its output does not show why; let it print the tests' errors");
+                (judged(Validity::Unknown, UNFINISHED, sentence), Outcome::Undecided)
+            }
             _ => doubt(failed, Outcome::Undecided),
         }
     }
@@ -149,8 +165,11 @@ impl<'e> Evidence<'e> {
         awaited.any(|hit| may_be_poll(hit) || self.has_workers && has_just_arrived(hit))
     }
 
-    fn had_outage(&self) -> bool {
-        self.hits.iter().any(|hit| hit.fault.action == Action::Outage)
+    /// No worker can finish anything during an outage, so a test with a shorter deadline fails whatever they do.
+    fn may_have_waited_through_outage(&self) -> bool {
+        let is_outage = |hit: &Hit| hit.fault.action == Action::Outage && hit.before_end_ms > PROMPT_MS;
+        let has_duplicate = self.hits.iter().any(|hit| hit.repeated_write.is_some());
+        self.has_workers && !self.has_patience && !has_duplicate && self.hits.iter().any(is_outage)
     }
 
     fn explains_timeout(&self) -> bool {
@@ -210,9 +229,7 @@ fn has_no_timeout(hit: &Hit) -> bool {
     hit.fault.action == Action::Silence && !hit.has_given_up && hit.before_end_ms > PROMPT_MS
 }
 
-/// Whether the call may only have asked for a result. Many writes can do that too, such as a script, a pop or an HTTP POST.
+/// Whether the call may only have asked for a result.
 fn may_be_poll(hit: &Hit) -> bool {
-    const ADDING_VERBS: [&str; 7] = ["INSERT", "LPUSH", "RPUSH", "XADD", "PUBLISH", "basic.publish", "PUT"];
-    let is_adding = |word: &str| ADDING_VERBS.iter().any(|verb| verb.eq_ignore_ascii_case(word));
-    !hit.is_at_commit || !hit.fault.call.split([' ', ';']).any(is_adding)
+    !hit.is_at_commit || !adds_data(&hit.fault.call)
 }

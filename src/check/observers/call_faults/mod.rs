@@ -92,6 +92,7 @@ pub(super) struct CallFaultVerdict {
     faults: Vec<CallFault>,
     is_repeatable: Option<bool>,
     has_workers: bool,
+    has_patience: bool,
     can_fail_over: bool,
     accepted: Vec<String>,
 }
@@ -104,6 +105,7 @@ impl CallFaultVerdict {
             faults: application.call_faults.clone()?,
             is_repeatable: application.repeatable,
             has_workers: !application.worker.is_empty(),
+            has_patience: application.patience.is_some(),
             can_fail_over: plan.can_fail_over(),
             accepted: plan.accept.clone(),
         })
@@ -152,8 +154,13 @@ impl CallFaultVerdict {
                 }
             };
         }
-        let evidence =
-            Evidence { hits, runs, is_repeatable: self.is_repeatable, has_workers: self.has_workers };
+        let evidence = Evidence {
+            hits,
+            runs,
+            is_repeatable: self.is_repeatable,
+            has_workers: self.has_workers,
+            has_patience: self.has_patience,
+        };
         let (judgements, outcome) = evidence.judge();
         swept.outcome = outcome;
         swept.repeated_write = hits.iter().find_map(|hit| hit.repeated_write.clone());

@@ -37,6 +37,7 @@ fn checker(hit: &Hit) -> CallFaultVerdict {
         faults: vec![hit.fault.clone()],
         is_repeatable: Some(true),
         has_workers: true,
+        has_patience: false,
         can_fail_over: false,
         accepted: Vec::new(),
     }
@@ -95,7 +96,35 @@ fn a_deadline_that_a_fault_outlasts_accuses_nobody() {
         Invalid,
         Some("assertion"),
     );
-    expect(&hit(Action::Outage), &recovers(Timeout), Invalid, Some("assertion"));
+}
+
+#[test]
+fn a_test_that_waits_through_an_outage_accuses_the_workers_only_if_their_time_is_given() {
+    let outage = hit(Action::Outage);
+    for error in [Assertion, Timeout] {
+        let undecided = verdict(&checker(&outage), &outage, &recovers(error));
+        assert_eq!(undecided.validity, Unknown);
+        assert!(
+            undecided.why.contains("patience=1m") && !undecided.why.contains("accept"),
+            "{}",
+            undecided.why
+        );
+        let patient = CallFaultVerdict { has_patience: true, ..checker(&outage) };
+        assert_eq!(verdict(&patient, &outage, &recovers(error)).validity, Invalid);
+    }
+    let without_workers = CallFaultVerdict { has_workers: false, ..checker(&outage) };
+    assert_eq!(verdict(&without_workers, &outage, &recovers(Assertion)).validity, Invalid);
+}
+
+#[test]
+fn a_bare_summary_of_the_tests_cannot_be_accepted() {
+    let reset = hit(Action::Reset);
+    let mut runs = recovers(Other);
+    assert!(verdict(&checker(&reset), &reset, &runs).why.contains("accept"));
+    runs[0].error.iter_mut().for_each(|error| error.message = "1 failed, 1 passed in 0.25s".into());
+    let undecided = verdict(&checker(&reset), &reset, &runs);
+    assert_eq!(undecided.validity, Unknown);
+    assert!(!undecided.why.contains("accept"), "{}", undecided.why);
 }
 
 #[test]

@@ -22,8 +22,11 @@ macro_rules! patterns {
 }
 
 mod runners;
+mod summaries;
 #[cfg(test)]
 mod tests;
+
+pub(crate) use summaries::Summary;
 
 patterns! {
     ASSERTION = r"(?i)^([\w.]+\.)?(assertion\w*|comparisonfailure)\b|^(assert\b|failed: |expect\(|expected\b)|\bassertion\b.* failed";
@@ -66,6 +69,14 @@ pub(super) fn of(output: &str) -> Option<RunError> {
         " ".repeat(indent.min(TRACE_LINES_MAX)) + &hidden(line)
     });
     Some(RunError { kind, message: hidden(&found.message), trace: trace.collect() })
+}
+
+/// The error of a run that may have passed in spite of it, as after a retry. It proves no bug.
+pub(super) fn doubted(error: RunError) -> RunError {
+    match error.kind {
+        ErrorKind::Assertion | ErrorKind::Programming => RunError { kind: ErrorKind::Other, ..error },
+        ErrorKind::Connection | ErrorKind::Timeout | ErrorKind::Other => error,
+    }
 }
 
 fn kind(Found { message, details, is_free_text, .. }: &Found) -> ErrorKind {

@@ -191,6 +191,12 @@ pub(crate) fn is_write(protocol: &str, name: &str) -> bool {
     own.any(|own| verbs.split(' ').any(|verb| verb.eq_ignore_ascii_case(own)))
 }
 
+/// Whether a call with this name adds data. Many other writes may only ask for a result, such as a script, a pop or a POST.
+pub fn adds_data(name: &str) -> bool {
+    const VERBS: [&str; 7] = ["INSERT", "LPUSH", "RPUSH", "XADD", "PUBLISH", "basic.publish", "PUT"];
+    name.split([' ', ';']).any(|word| VERBS.iter().any(|verb| verb.eq_ignore_ascii_case(word)))
+}
+
 fn recognise(side: Side, prefix: &[u8; PREFIX_BYTES]) -> Option<Box<dyn Decoder>> {
     Some(match side {
         Side::Server if mysql::is_greeting(prefix) => Box::new(mysql::Mysql::default()),
