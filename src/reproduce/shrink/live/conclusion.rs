@@ -75,10 +75,22 @@ pub(super) fn of(investigation: &Investigation, found: &Found) -> Cause {
         cause.sentences.push(format!("Of all {runs} experiments without faults, {reproduced} showed it."));
     }
     cause.sentences.extend(settings(&cause, &found.best, &original.active_kinds(), has_restart));
+    if cause.needs.as_ref().is_some_and(|needs| !needs.is_empty()) {
+        cause.sentences.extend(untried_restart(investigation, &found.best));
+    }
     if let Some(example) = &measured.example {
         add_example(&mut cause, investigation, &found.best, example);
     }
     cause
+}
+
+/// Says so if the time ran out before a milder fault was tried, because the cause may then name more than is needed.
+fn untried_restart(investigation: &Investigation, best: &Candidate) -> Option<String> {
+    let milder = best.milder(&investigation.original.plan.nodes)?;
+    let kinds = list(&quoted(&milder.kinds()));
+    let sentence =
+        format!("There was no time to try {kinds} instead; `elenchus shrink` on the trial does that.");
+    (investigation.all_of(&milder).runs == 0).then_some(sentence)
 }
 
 /// The settings without which the violation did not occur, unless chance explains that.
@@ -307,7 +319,7 @@ mod tests {
             Cause { needs: Some(Vec::new()), symptoms: vec!["durability".into()], ..Cause::default() };
         assert_eq!(headline(&without_faults, &[], false), "Acknowledged writes are lost. It needs no fault.");
         assert!(headline(&without_faults, &[], true).contains("except perhaps"));
-        let restarted = Cause { needed_settings: vec![FINAL_RESTART_NAME.into()], ..without_faults };
+        let restarted = Cause { needs_restart: Some(true), ..without_faults };
         assert!(headline(&restarted, &[], true).starts_with("Acknowledged writes are lost after a restart."));
     }
 }

@@ -43,6 +43,8 @@ const SHORTEST_MS: u64 = 1_000;
 /// How many faults are tried alone, and how many at most are left out one by one.
 const SINGLES_MAX: usize = 3;
 const PARTS_MAX: usize = 6;
+/// That is every pair of four kinds.
+const PAIRS_MAX: usize = 6;
 
 /// The state of the search, and its result.
 pub(super) struct Found {
@@ -272,14 +274,25 @@ fn pure_starts(whole: &Candidate, seen_ms: u64) -> Vec<Start> {
     [(whole.with(&[]), NO_FAULTS_MS)].into_iter().chain(with_faults).collect()
 }
 
-/// The 2, 4, 8… faults that are nearest to the anomaly; the trial up to the anomaly; and the whole trial.
+/// The nearest faults of each pair of kinds, the nearest pairs first. A bug that needs two faults often needs the first
+/// only to prepare a node, as a restart does, so many others may lie between them.
+fn pairs_of_kinds(whole: &Candidate, seen_ms: u64) -> Vec<Start> {
+    let earlier = earlier(whole, seen_ms);
+    let kinds = whole.with(earlier).kinds();
+    let nearest =
+        Vec::from_iter(kinds.iter().filter_map(|kind| earlier.iter().find(|it| it.fault.name() == kind)));
+    let positions = (1..nearest.len()).flat_map(|far| (0..far).map(move |near| [near, far]));
+    let start = |pair: [usize; 2]| (whole.with(&pair.map(|at| nearest[at].clone())), IDLE_MS);
+    positions.take(PAIRS_MAX).map(start).collect()
+}
+
+/// The pairs of kinds; the 2, 4, 8… faults that are nearest to the anomaly; the trial up to the anomaly; and the whole trial.
 fn mixed_starts(whole: &Candidate, seen_ms: u64) -> Vec<Start> {
     let earlier = earlier(whole, seen_ms);
     let counts =
         (1..).map(|power| 1 << power).take_while(|count| *count < earlier.len()).chain([earlier.len()]);
-    let mut starts = Vec::from_iter(
-        counts.filter(|count| *count > 1).map(|count| (whole.with(&earlier[..count]), IDLE_MS)),
-    );
+    let mut starts = pairs_of_kinds(whole, seen_ms);
+    starts.extend(counts.filter(|count| *count > 1).map(|count| (whole.with(&earlier[..count]), IDLE_MS)));
     starts.extend([
         (whole.until((seen_ms + IDLE_MS).next_multiple_of(1_000)), u64::MAX),
         (whole.clone(), u64::MAX),
@@ -363,6 +376,21 @@ mod tests {
         let (found, rounds) = searched(&[], (8, 1_000), &mut shows);
         assert_eq!(found.best.kinds(), ["e"]);
         assert!(rounds * 3 < searched(&[], (1, 1_000), &mut shows).1, "{rounds}");
+    }
+
+    #[test]
+    fn two_faults_are_found_without_removing_those_between_them_one_by_one() {
+        let between = Vec::from_iter((0..10).map(|number| ("noise", 33 - 2 * number, 1)));
+        let whole = candidate(60, &[&[("last", 38, 1)], &between[..], &[("first", 5, 1)]].concat());
+        let mut most_faults = 0;
+        let mut shows = |it: &Candidate, _| {
+            let is_hit = lasts(it, "first") > 0 && lasts(it, "last") > 0;
+            most_faults = most_faults.max(if is_hit { it.faults.len() } else { 0 });
+            is_hit
+        };
+        let (found, _) = searched_in(&whole, &[], (1, 1_000), &mut shows);
+        assert_eq!(found.best.kinds(), ["last", "first"]);
+        assert_eq!(most_faults, 2);
     }
 
     #[test]
