@@ -2,7 +2,7 @@
   <modelVersion>4.0.0</modelVersion>
   <groupId>elenchus</groupId>
   <artifactId>elenchus-client</artifactId>
-  <version>0.2.1</version>
+  <version>0.2.2</version>
   <description>Write an Elenchus client with your system's own driver.</description>
   <licenses>
     <license><name>MIT</name></license>
