@@ -62,6 +62,12 @@ kinds! {
     CallFaultLog = "call-fault-log",
     /// The worker `node` has kept exiting after all faults were healed.
     CrashLoop = "crash-loop",
+    /// The application has reached a server outside the trial, at this `address`.
+    Destination = "destination",
+    /// A connection of the application was stopped, for the reason `why`.
+    StoppedConnection = "stopped-connection",
+    /// A worker has printed more than its log keeps, as `why` says.
+    CutOutput = "cut-output",
 
     // The nodes.
     /// `node` leads, in `term` if that is known.

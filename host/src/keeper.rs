@@ -3,7 +3,7 @@
 //! The caller becomes the subreaper of the command, so it must be a process that does nothing else.
 
 use crate::local::processes;
-use crate::redirect::Redirects;
+use crate::redirect::{self, Redirects};
 use nix::sys::prctl;
 use nix::sys::signal::{SigSet, SigmaskHow, Signal, killpg, sigprocmask};
 use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
@@ -31,9 +31,13 @@ pub fn run(mut command: Command, redirects: &Redirects, parent: i32) -> io::Resu
     let has_terminal = tcgetpgrp(io::stdin()) == Ok(getpgrp());
     // SAFETY: the child makes only system calls, which need no lock.
     unsafe { command.pre_exec(move || enter_foreground(has_terminal)) };
-    let (child, _) = redirects.apply(|| command.spawn());
+    let child = redirects.intercepting(|intercepted| match intercepted {
+        Err(error) if redirects.guard.is_some() => Err(redirect::unguarded(error)),
+        _ => command.spawn(),
+    });
     let code = wait(Pid::from_raw(child?.id() as i32), &awaited);
     processes::kill_descendants(&BTreeSet::new(), KILL_TIMEOUT);
+    redirect::drain();
     if has_terminal {
         tcsetpgrp(io::stdin(), getpgrp())?;
     }

@@ -15,12 +15,14 @@
 //! | [`docker`] | the containers of a Docker engine |
 //! | [`kubernetes`] | the pods of a Kubernetes namespace |
 //! | [`sidecar`] | the process that injects faults into any container or pod, and its client |
-//! | [`redirect`] | leads a client program's connections to other addresses |
+//! | [`redirect`] | leads a client program's connections to other addresses, and guards those of an application |
+//! | [`peers`] | which user has opened a connection |
 //! | [`sharing`] | finds out whether two trials would use the same files |
 //! | [`process_group`] | runs a program outside a trial, and ends all its processes |
 //! | `keeper` | does the same for a program that uses the terminal |
 //! | [`signals`] | Ctrl-C, SIGTERM and SIGHUP |
 //! | [`platform`] | whether this is Linux |
+//! | [`scratch`] | temporary directories that do not outlive a `kill -9` |
 //! | [`memory`] | returns freed memory to the system |
 //! | [`logs`], [`shell`], [`directory`], [`lock`] | collected node logs; shell quoting; recursive removal; file locks |
 
@@ -40,9 +42,11 @@ pub mod lock;
 pub mod logs;
 pub mod machines;
 pub mod memory;
+pub mod peers;
 pub mod platform;
 pub mod process_group;
 pub mod redirect;
+pub mod scratch;
 #[cfg(target_os = "linux")]
 mod seccomp;
 pub mod sharing;

@@ -14,3 +14,11 @@ pub fn read_proc(name: &str) -> Option<String> {
 pub fn is_in_container() -> bool {
     ["/.dockerenv", "/run/.containerenv"].iter().any(|marker| std::path::Path::new(marker).exists())
 }
+
+/// The user who has started this process with `sudo`.
+pub fn sudo_user() -> Option<u32> {
+    if !nix::unistd::geteuid().is_root() {
+        return None;
+    }
+    std::env::var("SUDO_UID").ok()?.parse().ok()
+}

@@ -60,6 +60,15 @@ fn filter(calls: &[Call]) -> nix::Result<Vec<libc::sock_filter>> {
     Ok(filter)
 }
 
+/// What becomes of an intercepted call.
+pub(crate) enum Answer {
+    /// The kernel executes it.
+    Execute,
+    Return(nix::Result<()>),
+    /// It returns the result of this function, which gets its own thread because it may have to wait.
+    Later(Box<dyn FnOnce() -> nix::Result<()> + Send>),
+}
+
 /// Receives the intercepted calls.
 pub(crate) struct Listener(OwnedFd);
 
@@ -101,13 +110,24 @@ impl Listener {
         install(libc::SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV).or_else(|_| install(0)).map(Listener)
     }
 
-    /// Answers each call, until no thread has the filter. Without an answer, the kernel executes the call.
-    pub fn serve(&self, answer: impl Fn(&libc::seccomp_notif) -> Option<nix::Result<()>>) {
-        while self.awaits_call() {
-            // The caller may have been killed meanwhile.
-            let Ok(call) = self.receive() else { continue };
-            self.respond(&call, answer(&call));
-        }
+    /// Answers each call, until no thread has the filter.
+    pub fn serve(&self, answer: impl Fn(&libc::seccomp_notif) -> Answer) {
+        std::thread::scope(|scope| {
+            while self.awaits_call() {
+                // The caller may have been killed meanwhile.
+                let Ok(call) = self.receive() else { continue };
+                match answer(&call) {
+                    Answer::Execute => self.respond(&call, None),
+                    Answer::Return(result) => self.respond(&call, Some(result)),
+                    Answer::Later(work) => {
+                        let respond = move || self.respond(&call, Some(work()));
+                        if std::thread::Builder::new().spawn_scoped(scope, respond).is_err() {
+                            self.respond(&call, Some(Err(Errno::EAGAIN)));
+                        }
+                    }
+                }
+            }
+        });
     }
 
     /// Shows each call to `observe`, and lets the kernel execute it, until the other end of `pipe` is closed.

@@ -206,7 +206,10 @@ pub struct Pending<'a> {
 impl<'a> Pending<'a> {
     /// Reads the results of earlier runs from `folder`, or creates it.
     pub fn open(folder: &'a Path, first: &TrialSpec, head: &Head) -> Result<Pending<'a>, String> {
-        fs::create_dir_all(folder).map_err(|e| format!("cannot create {}: {e}", folder.display()))?;
+        let closed = folder.parent().map_or(Ok(()), elenchus_host::directory::create_closed);
+        closed
+            .and_then(|()| fs::create_dir_all(folder))
+            .map_err(|e| format!("cannot create {}: {e}", folder.display()))?;
         let mut results = Results::open(folder, head).map_err(|error| error.to_string())?;
         // What broke them, such as a full disk, may have been fixed. A hunt may have no time to retry them.
         if head.budget.is_none() || head.planned(Shard::WHOLE, &results.rows) > results.rows.len() {

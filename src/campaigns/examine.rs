@@ -4,6 +4,7 @@ use crate::check::checks::audit::{self, down_nodes};
 use crate::check::checks::log_patterns;
 use crate::check::judge::Judge;
 use crate::check::observers::call_faults::{SWEPT, UNEXPLAINED};
+use crate::check::observers::containment::DESTINATIONS;
 use crate::check::observers::crash_points;
 use crate::check::observers::timing::TIMING;
 use crate::check::signature;
@@ -196,6 +197,9 @@ fn summarize(row: &mut Row, verdicts: &Verdicts) {
     let named = |checker: &str| verdicts.verdicts.iter().find(|verdict| verdict.checker == checker);
     let faults = named(faults::NAME);
     row.sweep = verdicts.verdicts.iter().find_map(|verdict| SWEPT.of(verdict));
+    if let Some(swept) = &mut row.sweep {
+        swept.destinations = verdicts.verdicts.iter().find_map(|it| DESTINATIONS.of(it)).unwrap_or_default();
+    }
     // A checker that was stopped has no figures.
     row.operations = named(availability::NAME).and_then(|it| figure::OPERATIONS.of(it)).unwrap_or(0);
     row.ok = named(stats::NAME).and_then(|it| figure::OK.of(it)).unwrap_or(0);

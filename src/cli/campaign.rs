@@ -114,7 +114,7 @@ pub fn run(args: &CampaignArgs, registry: &Registry) -> Ended {
 
     publisher.update();
     let options = Options {
-        parallelism: Parallelism::given(jobs),
+        parallelism: Parallelism::asked(jobs, first),
         keep: args.keep,
         stop_at_first: args.stop_at_first,
         on_row: &|row, _| {
@@ -190,7 +190,10 @@ pub(super) fn jobs(jobs: usize, trial: &TrialSpec) -> Result<usize, String> {
 
 /// The same if the user gave `--jobs`, and otherwise the default of hunts.
 pub(super) fn parallelism(given: Option<usize>, trial: &TrialSpec) -> Result<Parallelism, String> {
-    given.map_or_else(|| Ok(Parallelism::of(trial)), |given| jobs(given, trial).map(Parallelism::given))
+    match given {
+        Some(given) => Ok(Parallelism::asked(jobs(given, trial)?, trial)),
+        None => Ok(Parallelism::of(trial)),
+    }
 }
 
 /// The message of an interrupted campaign.

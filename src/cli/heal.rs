@@ -38,6 +38,7 @@ pub fn run(args: &HealArgs) -> Ended {
             }
         },
     };
+    elenchus_host::scratch::sweep();
     let mut exit = Exit::Valid;
     let mut found = false;
     for folder in folders.iter().flat_map(|trial| with_shrink_runs(trial)) {

@@ -26,6 +26,9 @@ pub struct TrialArgs {
     /// Other trials use the terminal too
     #[arg(long)]
     shared: bool,
+    /// The trial is one of many
+    #[arg(long)]
+    series: bool,
     /// Isolation that the previous trial has already reported
     #[arg(long, value_name = "MODE")]
     previous_isolation: Option<String>,
@@ -39,6 +42,9 @@ pub fn run(args: &TrialArgs, registry: &Registry) -> Ended {
     depend_on(args.parent).map_err(|why| usage(format!("`trial` is an internal command: {why}")))?;
     terminal::set_status_prefix(args.status.clone());
     terminal::set_shared(args.shared);
+    if args.series {
+        launch::join_series();
+    }
     launch::set_previous_isolation(args.previous_isolation.clone());
     let plan = verdicts::plan(&args.folder).map_err(broken)?;
     super::logging::set_trial(plan.seed);

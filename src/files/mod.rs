@@ -175,7 +175,9 @@ impl Store {
 
     /// The same, but `latest` stays as it is.
     pub(crate) fn create_unlinked(&self, name: &str, time: &str, member: Option<u64>) -> io::Result<PathBuf> {
-        let mut folder = self.campaign_directory(name).join(time);
+        let campaign = self.campaign_directory(name);
+        elenchus_host::directory::create_closed(&campaign)?;
+        let mut folder = campaign.join(time);
         if let Some(seed) = member {
             folder.push(seed.to_string());
         }
@@ -198,6 +200,15 @@ impl Store {
         found.sort();
         Ok(found)
     }
+}
+
+/// Creates the directory of a trial that belongs to no store, inside a temporary one that other users cannot enter.
+pub(crate) fn temporary_trial(prefix: &str) -> io::Result<(tempfile::TempDir, PathBuf)> {
+    let temporary = tempfile::TempDir::with_prefix(prefix)?;
+    elenchus_host::directory::create_closed(temporary.path())?;
+    let trial = temporary.path().join("trial");
+    fs::create_dir(&trial)?;
+    Ok((temporary, trial))
 }
 
 /// Points the links `current` and `latest` in a directory at a trial. Each is replaced in one step, so that it

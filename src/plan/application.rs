@@ -48,6 +48,11 @@ impl TrialSpec {
             .any(|faults| !faults.is_empty())
     }
 
+    /// Whether the campaign names a user for some of its nodes.
+    pub(crate) fn has_other_users(&self) -> bool {
+        self.cluster.iter().flat_map(|cluster| cluster.sections()).any(|(_, section)| section.user.is_some())
+    }
+
     /// Whether another node can take over from a stopped leader.
     pub(crate) fn can_fail_over(&self) -> bool {
         can_fail_over(self.nodes.len(), self.cluster.as_ref())

@@ -1,10 +1,12 @@
 //! How many live trials may run at once. Two clusters that share a file would each seem to lose data, so those of a
 //! user's own system run side by side only while they are seen to share nothing.
 
+use super::application::workspace;
 use super::launch::{carry_out_traced, process};
 use crate::plan::{Testbed, TrialSpec};
 use crate::registry::Registry;
 use elenchus_core::fault_traits::Trait;
+use elenchus_host::scratch::Scratch;
 use elenchus_host::sharing::{self, Sharing};
 use elenchus_nemeses::FaultKind;
 use std::fs::Permissions;
@@ -36,6 +38,14 @@ impl Parallelism {
         Parallelism { jobs, independence: Independence::Given }
     }
 
+    /// What `--jobs` asks for. A first trial of an application still has to show that it gets its own files.
+    pub fn asked(jobs: usize, plan: &TrialSpec) -> Parallelism {
+        match plan.application {
+            Some(_) if jobs > 1 => Parallelism { jobs, independence: Independence::Unproven },
+            _ => Parallelism::given(jobs),
+        }
+    }
+
     /// The default for trials like this one. It says why if they could run side by side, and will not.
     pub fn of(plan: &TrialSpec) -> Parallelism {
         if let Some(why) = shared_by_compose_file(plan) {
@@ -55,7 +65,7 @@ impl Parallelism {
             || plan.testbed().is_in_docker() && !has_programs_here
             || plan.server.as_ref().is_some_and(|server| server.system.is_some())
         {
-            return Parallelism::given(jobs);
+            return Parallelism::asked(jobs, plan);
         }
         let doubt = if plan.testbed() != Testbed::Local || plan.application.is_some() {
             "what their processes write cannot be observed"
@@ -87,6 +97,7 @@ impl Parallelism {
         Watch {
             is_wanted: matches!(self.independence, Independence::Unproven | Independence::Observed),
             is_beside_others: self.jobs() > 1,
+            has_application: false,
             seen: Sharing::Unobserved,
         }
     }
@@ -98,16 +109,16 @@ impl Parallelism {
             Sharing::Something(what) if !self.is_refuted() => {
                 self.independence = Independence::Refuted;
                 let what = crate::terminal::in_line(what);
-                message!(
-                    "note: trials run one at a time, because {what}; if they can share that, use --jobs"
-                );
+                let remedy =
+                    if watch.has_application { "add it to `application.shared-paths`" } else { "use --jobs" };
+                message!("note: trials run one at a time, because {what}; if they can share that, {remedy}");
             }
             _ => {}
         }
         self.is_refuted() && watch.is_beside_others
     }
 
-    fn is_refuted(self) -> bool {
+    pub fn is_refuted(self) -> bool {
         self.independence == Independence::Refuted
     }
 }
@@ -143,6 +154,7 @@ pub(crate) fn unwatchable_faults() -> Vec<String> {
 pub(crate) struct Watch {
     is_wanted: bool,
     is_beside_others: bool,
+    has_application: bool,
     seen: Sharing,
 }
 
@@ -155,6 +167,15 @@ impl Watch {
         directory: &Path,
         is_traced: bool,
     ) -> Result<(), String> {
+        if plan.application.is_some() {
+            let ended = process::start(directory, &["--series"], false);
+            self.has_application = true;
+            // A trial that has failed may not have come to its application.
+            if ended.is_ok() {
+                self.seen = workspace::sharing(directory);
+            }
+            return ended.inspect_err(|_| super::redact::trial(plan, directory));
+        }
         if !self.is_wanted {
             return carry_out_traced(registry, plan, directory, is_traced);
         }
@@ -177,8 +198,8 @@ impl Watch {
 }
 
 /// Nodes may run as other users.
-fn temporary_directory() -> std::io::Result<tempfile::TempDir> {
-    let directory = tempfile::Builder::new().prefix("elenchus-").tempdir()?;
+fn temporary_directory() -> std::io::Result<Scratch> {
+    let directory = Scratch::new()?;
     std::fs::set_permissions(directory.path(), Permissions::from_mode(0o1777))?;
     Ok(directory)
 }

@@ -11,6 +11,9 @@ use std::time::Duration;
 /// How long a server stays down in the call fault `outage`. Most drivers give up in that time.
 pub(crate) const OUTAGE_TIME: Duration = Duration::from_secs(12);
 
+/// The entry of `allow-servers` with which the connections of an application are not guarded at all.
+pub(crate) const ANY_SERVER: &str = "*";
+
 /// The top-level keys that only Elenchus's own workloads use, beside the options of single workloads.
 const WORKLOAD_KEYS: [&str; 17] = [
     "workload",
@@ -58,6 +61,12 @@ pub(crate) struct Application {
     /// A file or a directory with JUnit XML, in addition to the usual places.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub junit: Option<PathBuf>,
+    /// The servers outside the trial to which it may speak the system's protocol.
+    #[serde(skip_serializing_if = "Vec::is_empty", deserialize_with = "items")]
+    pub allow_servers: Vec<String>,
+    /// The files and directories that it changes for real, even where it otherwise gets a copy.
+    #[serde(skip_serializing_if = "Vec::is_empty", deserialize_with = "items")]
+    pub shared_paths: Vec<String>,
     pub env: BTreeMap<String, Variable>,
     pub worker: BTreeMap<String, Worker>,
     /// The faults that `elenchus fault` can inject only if the trial is prepared for them.
@@ -131,17 +140,20 @@ impl WorkerCommand {
 }
 
 /// A list, or a text with commas, as `--set` gives it.
-fn fault_kinds<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<FaultKind>, D::Error> {
+fn items<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<String>, D::Error> {
     #[derive(Deserialize)]
-    #[serde(untagged, expecting = "expected the names of faults, such as [\"power\"]")]
-    enum Names {
+    #[serde(untagged, expecting = "expected a list of strings in quotes")]
+    enum Items {
         Text(String),
         List(Vec<String>),
     }
-    let text = match Names::deserialize(deserializer)? {
-        Names::Text(text) => text,
-        Names::List(names) => names.join(","),
+    let items = match Items::deserialize(deserializer)? {
+        Items::Text(text) => text.split(',').map(str::to_owned).collect(),
+        Items::List(items) => items,
     };
-    let names = text.split(',').map(str::trim).filter(|name| !name.is_empty());
-    names.map(|name| name.parse().map_err(serde::de::Error::custom)).collect()
+    Ok(items.iter().map(|item| item.trim().to_owned()).filter(|item| !item.is_empty()).collect())
+}
+
+fn fault_kinds<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<FaultKind>, D::Error> {
+    items(deserializer)?.iter().map(|name| name.parse().map_err(serde::de::Error::custom)).collect()
 }

@@ -1,5 +1,6 @@
 //! Known systems: campaigns that are embedded in the program, with their files.
 
+use elenchus_host::scratch::Scratch;
 use elenchus_systems::catalogue::{ENTRIES, Entry};
 use std::collections::BTreeMap;
 use std::fs::OpenOptions;
@@ -7,7 +8,6 @@ use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 use std::sync::Arc;
-use tempfile::TempDir;
 
 /// Entries with another name that users know their server by.
 pub(crate) const ALSO_TESTS: [(&str, &str); 3] =
@@ -79,12 +79,12 @@ fn unpack(entry: &Entry, directory: &Path) -> io::Result<()> {
 #[derive(Clone, Debug)]
 pub(crate) struct Unpacked {
     entry: &'static Entry,
-    directory: Arc<TempDir>,
+    directory: Arc<Scratch>,
 }
 
 impl Unpacked {
     pub fn new(entry: &'static Entry) -> io::Result<Unpacked> {
-        let directory = TempDir::with_prefix(format!("elenchus-{}-", entry.name))?;
+        let directory = Scratch::new()?;
         unpack(entry, directory.path())?;
         Ok(Unpacked { entry, directory: Arc::new(directory) })
     }

@@ -28,7 +28,8 @@ pub fn scenario(name: &str, folder: &str) -> ExitCode {
     let (_, play) = SCENARIOS.iter().find(|(known, _)| *known == name).expect("a scenario of this name");
     let nodes = NodeId::numbered(3);
     let request = TestbedRequest {
-        outside: &[],
+        outside: None,
+        has_other_users: false,
         isolation: IsolationRequest::Namespaces,
         nodes: &nodes,
         limits_resources: false,

@@ -20,13 +20,16 @@
 //! | [`outside`] | the processes of an application, which stay on the user's network |
 //! | [`network`], `interception` | sockets in other namespaces; the system calls of a node that are answered for it |
 //! | [`disk`] | disk faults and power loss for data directories |
-//! | `private_tmp` | a private `/tmp` for a node and its commands |
+//! | `private_tmp`, `mounts` | a private `/tmp` for a node and its commands; the trial's own `/dev/shm`, and the way to its directory |
+//! | `bounded_output` | limits the size of a process's log |
 //! | [`resources`] | limits on what a node may use |
 //! | [`threads`] | holds single threads of unmodified programs |
 //! | [`vdso`] | clock faults for unmodified programs |
 //! | [`journal`], [`processes`] | finds and ends what is left after a `kill -9` |
 
 pub mod addresses;
+#[cfg(target_os = "linux")]
+mod bounded_output;
 #[cfg(target_os = "linux")]
 pub mod connections;
 #[cfg(target_os = "linux")]
@@ -49,6 +52,8 @@ pub mod interrupts;
 pub mod isolation;
 pub mod journal;
 pub mod links;
+#[cfg(target_os = "linux")]
+mod mounts;
 #[cfg(target_os = "linux")]
 mod namespaces;
 pub mod netlink;
@@ -108,8 +113,10 @@ pub struct TestbedRequest<'a> {
     pub port_base: Option<u16>,
     /// Whether the trial may limit their CPU time or memory.
     pub limits_resources: bool,
-    /// The names of the processes that run [`outside`] its network. They need namespaces.
-    pub outside: &'a [elenchus_core::process::NodeId],
+    /// Whether some of them run as another user, who must be able to reach the trial's directory.
+    pub has_other_users: bool,
+    /// The processes that run [`outside`] its network. They need namespaces.
+    pub outside: Option<&'a outside::OutsideRequest>,
 }
 
 /// How a trial's processes ended.

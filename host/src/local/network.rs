@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::io;
+use std::net::SocketAddr;
 use std::os::fd::OwnedFd;
 use std::panic::RefUnwindSafe;
 use std::sync::Arc;
@@ -9,13 +10,30 @@ use tokio::net::TcpSocket;
 
 /// A network namespace: that of a node, or that of the user.
 #[derive(Clone)]
-pub struct Network(Arc<dyn Fn() -> io::Result<OwnedFd> + Send + Sync + RefUnwindSafe>);
+pub struct Network {
+    socket: Arc<dyn Fn() -> io::Result<OwnedFd> + Send + Sync + RefUnwindSafe>,
+    /// Gets the two addresses of an accepted connection.
+    admits: Arc<dyn Fn(SocketAddr, SocketAddr) -> bool + Send + Sync + RefUnwindSafe>,
+}
 
 impl Network {
     pub(super) fn new(
         socket: impl Fn() -> io::Result<OwnedFd> + Send + Sync + RefUnwindSafe + 'static,
     ) -> Network {
-        Network(Arc::new(socket))
+        Network { socket: Arc::new(socket), admits: Arc::new(|_, _| true) }
+    }
+
+    /// The same network, which the trial shares with others.
+    pub(super) fn admitting(
+        self,
+        admits: impl Fn(SocketAddr, SocketAddr) -> bool + Send + Sync + RefUnwindSafe + 'static,
+    ) -> Network {
+        Network { admits: Arc::new(admits), ..self }
+    }
+
+    /// Whether a connection that was accepted at `local` may reach the trial's nodes.
+    pub fn admits(&self, local: SocketAddr, remote: SocketAddr) -> bool {
+        (self.admits)(local, remote)
     }
 
     /// A namespace that this process may enter.
@@ -34,7 +52,7 @@ impl Network {
 
     /// A new IPv4 socket in it.
     pub fn tcp_socket(&self) -> io::Result<TcpSocket> {
-        Ok(TcpSocket::from_std_stream(self.0()?.into()))
+        Ok(TcpSocket::from_std_stream((self.socket)()?.into()))
     }
 }
 

@@ -17,6 +17,7 @@
 use super::interrupts::Interrupts;
 use super::isolation::{Isolation, Refusal, SetupMethod, describe};
 use super::journal::{Journal, Role};
+use super::mounts::{self, Passage};
 use super::namespaces::{Identity, NODES_MAX};
 use super::outside::Outside;
 use super::outside::tree::Tree;
@@ -69,7 +70,8 @@ pub fn run_trial(
     }
     let signals = Signals::take().map_err(HostError::io("signals"))?;
     let _sweeper = Sweeper::start(journal.token()).map_err(HostError::io("fork"))?;
-    let mut outer = Outer { request, journal: Arc::new(journal), signals, body: Some(body), interrupts: 0 };
+    let journal = Arc::new(journal);
+    let mut outer = Outer { request, folder, journal, signals, body: Some(body), interrupts: 0 };
     let mut refused = vec![];
     for method in SetupMethod::all(request.isolation) {
         let isolation = method.isolation(&refused);
@@ -159,6 +161,7 @@ fn is_ignored(signal: Signal) -> bool {
 
 struct Outer<'a, F> {
     request: TestbedRequest<'a>,
+    folder: &'a Path,
     journal: Arc<Journal>,
     signals: Signals,
     body: Option<F>,
@@ -168,8 +171,7 @@ struct Outer<'a, F> {
 
 impl<F: FnOnce(LocalTestbed) -> i32> Outer<'_, F> {
     fn start_outside(&self, method: SetupMethod) -> io::Result<Option<(Tree, Outside)>> {
-        let names = self.request.outside;
-        (!names.is_empty()).then(|| Tree::start(names, method, &self.journal)).transpose()
+        self.request.outside.map(|request| Tree::start(request, method, &self.journal)).transpose()
     }
 
     /// Runs the trial with one set-up method. The inner error is the refusal of the kernel; then nothing is
@@ -204,6 +206,8 @@ impl<F: FnOnce(LocalTestbed) -> i32> Outer<'_, F> {
                     isolation,
                     nodes: self.request.nodes,
                     port_base: self.request.port_base,
+                    folder: self.folder,
+                    passage: if self.request.has_other_users { Passage::All } else { Passage::Own },
                     identity,
                     journal: self.journal.clone(),
                     mask: self.signals.before,
@@ -320,7 +324,10 @@ impl TrialHandle {
 impl SetupMethod {
     /// The new namespaces of the supervisor.
     fn clone_flags(self) -> CloneFlags {
-        let common = CloneFlags::CLONE_NEWNET | CloneFlags::CLONE_NEWPID | CloneFlags::CLONE_NEWNS;
+        let common = CloneFlags::CLONE_NEWNET
+            | CloneFlags::CLONE_NEWPID
+            | CloneFlags::CLONE_NEWNS
+            | CloneFlags::CLONE_NEWIPC;
         match self {
             SetupMethod::Namespaces => common,
             SetupMethod::UserNamespace => common | CloneFlags::CLONE_NEWUSER,
@@ -375,6 +382,8 @@ struct TrialSetup<'a> {
     isolation: Isolation,
     nodes: &'a [NodeId],
     port_base: Option<u16>,
+    folder: &'a Path,
+    passage: Passage,
     identity: Identity,
     journal: Arc<Journal>,
     /// The signals that were blocked before the trial.
@@ -436,6 +445,14 @@ fn prepare_supervisor(
     set_close_on_exec();
     let proc = fs::File::open("/proc").map_err(|error| Refusal::new("/proc", &error))?;
     let prepared = prepare(setup.method, setup.nodes, setup.port_base, setup.identity)?;
+    if setup.method != SetupMethod::Proxy {
+        mounts::own_shared_memory().map_err(|error| Refusal::new("a private /dev/shm", &error))?;
+    }
+    // Only root can start a node as another user.
+    if setup.method == SetupMethod::Namespaces {
+        let opened = mounts::open_way_to(setup.folder, setup.passage);
+        opened.map_err(|error| Refusal::new("mounts above the trial's directory", &error))?;
+    }
     Ok(Some(PreparedSupervisor { prepared, children, proc: proc.into() }))
 }
 

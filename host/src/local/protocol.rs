@@ -48,6 +48,9 @@ pub struct Spawn {
     /// Whether it ends with its first process, even if that leaves a daemon behind.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_job: bool,
+    /// The size of `stdout` from which the middle of its output is left out. Both streams then go to that file.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub output_max: Option<u64>,
 }
 
 /// How to stop a node gracefully.

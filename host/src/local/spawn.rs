@@ -12,7 +12,7 @@ use nix::sys::signal::{SigSet, SigmaskHow, Signal, sigprocmask};
 use nix::unistd::{Gid, Pid, Uid, User, getgrouplist, getppid, setgid, setgroups, setsid, setuid};
 use std::ffi::CString;
 use std::fs::{self, File, OpenOptions};
-use std::io;
+use std::io::{self, PipeWriter};
 use std::os::fd::{AsRawFd, BorrowedFd, OwnedFd, RawFd};
 use std::os::unix::process::CommandExt;
 use std::path::Path;
@@ -38,6 +38,7 @@ pub(super) fn spawn(
     context: SpawnContext<'_>,
     groups: &Groups,
     filter: Option<Filter>,
+    output: Option<PipeWriter>,
 ) -> io::Result<i32> {
     let Some((program, arguments)) = spawn.argv.split_first() else {
         return Err(io::Error::new(io::ErrorKind::InvalidInput, "the command is empty"));
@@ -53,7 +54,11 @@ pub(super) fn spawn(
     command.env(VARIABLE, context.journal.token());
     // A shell gives its background jobs a read-only input, by which a graceful stop tells them from the others.
     let input = OpenOptions::new().read(true).write(true).open("/dev/null")?;
-    command.stdin(input).stdout(open_for_append(&spawn.stdout)?).stderr(open_for_append(&spawn.stderr)?);
+    command.stdin(input);
+    match output {
+        Some(pipe) => command.stdout(pipe.try_clone()?).stderr(pipe),
+        None => command.stdout(open_for_append(&spawn.stdout)?).stderr(open_for_append(&spawn.stderr)?),
+    };
     if let Some(folder) = &spawn.cwd {
         command.current_dir(folder);
     }
@@ -112,7 +117,7 @@ impl Account {
     }
 }
 
-fn open_for_append(path: &Path) -> io::Result<File> {
+pub(super) fn open_for_append(path: &Path) -> io::Result<File> {
     let open = || OpenOptions::new().create(true).append(true).open(path);
     let file = match open() {
         Err(error) if error.kind() == io::ErrorKind::NotFound => {

@@ -12,6 +12,7 @@
 //! A main process that exits with code 0 may have started a daemon: then a process with a session of its own
 //! becomes the main process. During a graceful stop, the node runs as long as any of its processes.
 
+use super::bounded_output::BoundedOutput;
 use super::descendants::{self, Descendant};
 use super::fatal_signals::{FatalSignals, SEARCH_INTERVAL};
 use super::graceful_stop::GracefulStop;
@@ -129,6 +130,8 @@ struct NodeProcesses<'a> {
     socket: Option<UnixStream>,
     decoder: Decoder,
     fatal_signals: FatalSignals,
+    /// `None` if the processes write to their log themselves.
+    output: Option<BoundedOutput>,
     main: MainProcess,
     /// The pid of the first process, which is also the id of its session.
     first_pid: i32,
@@ -167,6 +170,7 @@ impl<'a> NodeProcesses<'a> {
             socket: Some(socket),
             decoder: Decoder::default(),
             fatal_signals: FatalSignals::default(),
+            output: None,
             main: MainProcess::NotStarted,
             first_pid: 0,
             target: TargetState::Running,
@@ -189,6 +193,7 @@ impl<'a> NodeProcesses<'a> {
     fn run(mut self) -> io::Result<()> {
         loop {
             self.wait()?;
+            self.output.iter_mut().for_each(BoundedOutput::copy);
             while let Ok(Some(_)) = self.children.read_signal() {}
             // Before requests are answered: a node that has ended by now does not run.
             self.reap();
@@ -206,6 +211,8 @@ impl<'a> NodeProcesses<'a> {
     fn wait(&self) -> io::Result<()> {
         let mut fds = vec![PollFd::new(self.children.as_fd(), PollFlags::POLLIN)];
         fds.extend(self.socket.as_ref().map(|socket| PollFd::new(socket.as_fd(), PollFlags::POLLIN)));
+        let output = self.output.as_ref().and_then(BoundedOutput::pipe);
+        fds.extend(output.map(|pipe| PollFd::new(pipe, PollFlags::POLLIN)));
         // There is no event for a process that another one starts, nor for one that stops.
         let polls = matches!(self.target, TargetState::Dead(_))
             || matches!(self.main, MainProcess::Replaced { .. })
@@ -257,6 +264,8 @@ impl<'a> NodeProcesses<'a> {
 
     fn report_exit(&mut self, pid: i32, status: Status) {
         self.main = MainProcess::Ended;
+        // The controller quotes the end of the log.
+        self.output.iter_mut().for_each(BoundedOutput::flush);
         let exit = Exit { node: self.node.clone(), pid, status, expected: self.is_killed };
         self.notify(Notice::Exit(exit));
         self.die();
@@ -272,6 +281,8 @@ impl<'a> NodeProcesses<'a> {
             }
             _ => {}
         }
+        self.output.iter_mut().for_each(BoundedOutput::flush);
+        crate::redirect::drain();
         // Processes that start in the same group later must not be frozen.
         self.thaw();
         let done = RequestOutcome { processes: self.counts(), ..RequestOutcome::default() };
@@ -341,7 +352,10 @@ impl<'a> NodeProcesses<'a> {
         let has_disk = disk.is_some();
         let started = interception::prepare(disk, &spawn_request.redirects).and_then(|prepared| {
             let (interception, filter) = prepared.unzip();
-            Ok((spawn(spawn_request, self.context, &self.groups, filter)?, interception))
+            let bounded = spawn_request.output_max.map(|max| BoundedOutput::new(&spawn_request.stdout, max));
+            let (output, pipe) = bounded.transpose()?.unzip();
+            self.output = output;
+            Ok((spawn(spawn_request, self.context, &self.groups, filter, pipe)?, interception))
         });
         match started {
             Ok((pid, interception)) => {

@@ -4,6 +4,9 @@
 //! Packet filters would need root and affect other programs, and a preloaded library misses Go. Instead, seccomp
 //! hands each `connect` to a thread of this process, which connects the program's socket in its place.
 
+pub mod guard;
+pub mod protocol;
+
 #[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
 #[path = "seccomp.rs"]
 mod kernel;
@@ -15,13 +18,37 @@ mod kernel {
     }
 
     #[cfg(target_os = "linux")]
-    pub fn redirect(_: &libc::seccomp_notif, _: &super::Redirects) -> Option<nix::Result<()>> {
-        None
+    pub(crate) struct Redirector;
+
+    #[cfg(target_os = "linux")]
+    impl Redirector {
+        pub fn new(_: &super::Redirects) -> std::io::Result<Redirector> {
+            Ok(Redirector)
+        }
+
+        pub fn answer(&self, _: &libc::seccomp_notif) -> crate::seccomp::Answer {
+            crate::seccomp::Answer::Execute
+        }
     }
+
+    pub(crate) fn drain() {}
 }
 
+#[cfg(target_os = "linux")]
+pub(crate) use kernel::{Redirector, drain};
+
+use guard::Guard;
 use serde::{Deserialize, Serialize};
+use std::io;
 use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4, ToSocketAddrs};
+
+/// Why a guarded program is not started.
+pub(crate) fn unguarded(cause: impl std::fmt::Display) -> io::Error {
+    io::Error::other(format!(
+        "its connections cannot be intercepted ({cause}), so it could reach your own servers; that needs Linux 5.8 and \
+         seccomp. To run it anyway, set `application.allow-servers = \"*\"`"
+    ))
+}
 
 /// Where a program's connections go instead.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -30,6 +57,9 @@ pub struct Redirects {
     routes: Vec<(SocketAddr, SocketAddrV4)>,
     /// Whether the program may lose the use of `sudo`, which the kernel demands unless we have `CAP_SYS_ADMIN`.
     pub may_drop_privileges: bool,
+    /// What becomes of its other connections, if it is an application.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub guard: Option<Guard>,
 }
 
 impl Redirects {
@@ -64,27 +94,32 @@ impl Redirects {
 
     /// Whether every connection goes where it is meant to.
     pub fn is_empty(&self) -> bool {
-        self.routes.is_empty()
+        self.routes.is_empty() && self.guard.is_none()
     }
 
-    /// Answers an intercepted `connect`, unless the kernel should execute it.
+    /// The system calls to intercept.
     #[cfg(target_os = "linux")]
-    pub(crate) fn answer(&self, call: &libc::seccomp_notif) -> Option<nix::Result<()>> {
-        kernel::redirect(call, self)
+    pub(crate) fn calls(&self) -> Vec<libc::c_long> {
+        match self.guard {
+            _ if self.is_empty() => Vec::new(),
+            Some(_) => vec![libc::SYS_connect, libc::SYS_listen],
+            None => vec![libc::SYS_connect],
+        }
     }
 
     /// Calls `start`, and redirects the processes that it starts, and their children. Also returns whether the kernel
     /// has refused that, in which case they connect directly.
     pub fn apply<T: Send>(&self, start: impl FnOnce() -> T + Send) -> (T, bool) {
-        if self.routes.is_empty() {
-            return (start(), false);
+        self.intercepting(|intercepted| (start(), intercepted.is_err()))
+    }
+
+    /// The same, but `start` first learns whether the kernel has refused.
+    pub(crate) fn intercepting<T: Send>(&self, start: impl FnOnce(io::Result<()>) -> T + Send) -> T {
+        if self.is_empty() {
+            return start(Ok(()));
         }
         // A filter cannot be removed, but belongs to one thread and its descendants.
-        let filtered = || {
-            let is_refused = kernel::intercept(self).is_err();
-            (start(), is_refused)
-        };
-        let ended = std::thread::scope(|scope| scope.spawn(filtered).join());
+        let ended = std::thread::scope(|scope| scope.spawn(|| start(kernel::intercept(self))).join());
         ended.unwrap_or_else(|panic| std::panic::resume_unwind(panic))
     }
 

@@ -34,7 +34,8 @@ pub fn trial(scenario: &str, isolation: &str, folder: &str) -> ExitCode {
     let outside = (mounts(), network());
     let nodes = NodeId::numbered(2);
     let wish = TestbedRequest {
-        outside: &[],
+        outside: None,
+        has_other_users: false,
         isolation: isolation.parse().unwrap(),
         nodes: &nodes,
         limits_resources: false,

@@ -27,7 +27,7 @@ pub(super) fn noted(trial: &RecordedTrial<'_>, _verdicts: &[Verdict]) -> Vec<Exc
 
 fn disturbed_by(trouble: NoteKind) -> Option<&'static [Guarantee]> {
     match trouble {
-        NoteKind::Shortage | NoteKind::LostHost => Some(LIVENESS),
+        NoteKind::Shortage | NoteKind::LostHost | NoteKind::StoppedConnection => Some(LIVENESS),
         // A relay can only make nodes seem silent.
         NoteKind::LostRelay => Some(&[Recovery, Progress, Convergence, Restart]),
         // A stall is much shorter than the time that nodes get to recover.

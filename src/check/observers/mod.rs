@@ -4,6 +4,7 @@
 //! | module | what it does |
 //! |---|---|
 //! | `command`, `call_faults` | the verdict on an application's command; the same after a fault at one call |
+//! | `containment` | what that verdict says of the servers outside the trial, and of output that was not kept |
 //! | `faults` | the verdict on whether the faults hit |
 //! | `scenarios`, `crash_points`, `timing` | its parts: which of those hit, and how fast the system was |
 //! | `conditional_writes` | notices that compare-and-set has stopped working |
@@ -12,6 +13,7 @@
 pub(crate) mod call_faults;
 mod command;
 mod conditional_writes;
+pub(crate) mod containment;
 pub(crate) mod crash_points;
 pub(crate) mod faults;
 mod scenarios;
@@ -99,7 +101,7 @@ fn of_application(plan: &TrialSpec, history: &History) -> Vec<Box<dyn Checker>> 
         Some(after_call_faults) => Box::new(after_call_faults),
         None => Box::new(CommandVerdict::of(plan)),
     };
-    let mut observers = vec![command];
+    let mut observers = vec![containment::around(command)];
     // The verdict on the command says whether a call fault has hit.
     if !plan.has_call_faults()
         || !faults::requested(history).is_empty()

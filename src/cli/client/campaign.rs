@@ -47,23 +47,24 @@ fn attempt(args: &CheckArgs, registry: &Registry, plan: &TrialSpec, is_partial: 
     if let Err(why) = can.client_check {
         return Some(usage(why));
     }
-    let folder = match tempfile::TempDir::with_prefix("elenchus-client-check-") {
-        Ok(folder) => folder,
+    let (directory, folder) = match crate::files::temporary_trial("elenchus-client-check-") {
+        Ok(created) => created,
         Err(error) => return Some(broken(format!("cannot create a temporary directory: {error}"))),
     };
     let exit = match can.starts_nodes {
         false => {
-            match client_check::on_external(plan, folder.path(), async |client| {
+            match client_check::on_external(plan, &folder, async |client| {
                 examine(args, registry, plan, client).await
             }) {
                 Ok(findings) => shown(args, findings),
                 Err(why) => broken(why),
             }
         }
-        true => on_local_testbed(args, registry, plan, folder.path(), is_partial)?,
+        true => on_local_testbed(args, registry, plan, &folder, is_partial)?,
     };
-    if !matches!(exit, Exit::Valid) && folder.path().join("logs").exists() {
-        let logs = folder.keep().join("logs");
+    if !matches!(exit, Exit::Valid) && folder.join("logs").exists() {
+        let logs = folder.join("logs");
+        let _ = directory.keep();
         message!("elenchus: the node and client logs are kept in {}", logs.display());
     }
     Some(exit)
@@ -166,7 +167,8 @@ fn on_local_testbed(
         i32::from(exit.code())
     };
     let wish = TestbedRequest {
-        outside: &[],
+        outside: None,
+        has_other_users: plan.has_other_users(),
         isolation: plan.isolation,
         nodes: &plan.nodes,
         limits_resources: false,

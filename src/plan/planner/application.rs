@@ -6,10 +6,13 @@ use crate::files::programs::locate;
 use crate::plan::application::can_fail_over;
 use crate::plan::{NAME_RULE, Testbed, is_name};
 use crate::settings::Campaign;
-use crate::settings::application::{Application, Variable, Worker, WorkerCommand, is_workload_key};
+use crate::settings::application::{
+    ANY_SERVER, Application, Variable, Worker, WorkerCommand, is_workload_key,
+};
 use elenchus_core::call_fault::{Action, CallFault};
 use elenchus_core::command_run::COMMAND;
 use std::collections::BTreeMap;
+use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 
 /// The words that mean something else as the target of a fault, or in the logs.
@@ -43,6 +46,9 @@ pub(super) fn spec(
     application.directory = directory(&application, campaign)?;
     application.env = with_references(&application.env);
     check_variables(&application, placement)?;
+    for server in &application.allow_servers {
+        check_server(server).map_err(|why| refuse(format!("allow-servers: {why}")))?;
+    }
     for kind in &application.on_demand {
         faults::check_kind(campaign, placement.system, placement.protocol, kind)
             .map_err(|why| refuse(format!("on-demand: {why}")))?;
@@ -171,6 +177,22 @@ fn check_variables(application: &Application, placement: &Placement<'_>) -> Resu
         checked.map_err(|why| refuse(format!("env.{name}: {why}")))?;
     }
     Ok(())
+}
+
+fn check_server(server: &str) -> Result<(), String> {
+    let is_host =
+        |host: &str| !host.is_empty() && host.chars().all(|c| c.is_alphanumeric() || "-_.".contains(c));
+    let has_port =
+        server.rsplit_once(':').is_some_and(|(host, port)| is_host(host) && port.parse::<u16>().is_ok());
+    let is_address = server.parse::<IpAddr>().is_ok() || server.parse::<SocketAddr>().is_ok();
+    let is_port = server.parse::<u16>().is_ok();
+    if !is_port
+        && (server == ANY_SERVER || server.starts_with('/') || is_host(server) || has_port || is_address)
+    {
+        return Ok(());
+    }
+    // A URL may have a password, so the entry is not quoted.
+    Err("each entry must be `HOST:PORT`, `HOST`, the absolute path of a Unix socket, or `*`".into())
 }
 
 fn check_worker_name(name: &str, placement: &Placement<'_>) -> Result<(), String> {

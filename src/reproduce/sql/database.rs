@@ -20,9 +20,10 @@ pub(crate) fn with<T: Serialize + DeserializeOwned>(
     plan: &TrialSpec,
     body: impl AsyncFnOnce(&SqlConnector, LocalFuture<'_, ()>) -> T,
 ) -> Result<T, String> {
-    let directory = tempfile::TempDir::with_prefix("elenchus-replay-");
-    let directory = directory.map_err(|error| format!("cannot create a temporary directory: {error}"))?;
-    let folder = directory.path();
+    let created = files::temporary_trial("elenchus-replay-");
+    let (directory, folder) =
+        created.map_err(|error| format!("cannot create a temporary directory: {error}"))?;
+    let folder = folder.as_path();
     if plan.testbed() == crate::plan::Testbed::External {
         return connect(plan, folder, body);
     }
@@ -52,12 +53,14 @@ pub(crate) fn with<T: Serialize + DeserializeOwned>(
         // The error may name a log.
         Err(why) if folder.join(file::LOGS).exists() => {
             let _ = remove(folder, Part::Data);
-            return Err(format!("{why}; the logs are kept in {}", directory.keep().display()));
+            let _ = directory.keep();
+            return Err(format!("{why}; the logs are kept in {}", folder.display()));
         }
         Err(why) => Err(why),
     };
     if !is_healed(folder) {
-        message!("elenchus: the cluster was not removed; run `elenchus heal {}`", directory.keep().display());
+        let _ = directory.keep();
+        message!("elenchus: the cluster was not removed; run `elenchus heal {}`", folder.display());
     }
     result
 }

@@ -6,6 +6,7 @@ use super::failed_tests::{self, Reports};
 use super::first_error::{self, Summary};
 use super::output::{self, Output};
 use crate::plan::TrialSpec;
+use crate::run::launch::{Company, company};
 use crate::run::live::RecordNote;
 use crate::settings::application;
 use crate::settings::quantity::Span;
@@ -17,6 +18,7 @@ use elenchus_core::process::{NodeId, Process};
 use elenchus_core::value::Value;
 use elenchus_core::workload::Call;
 use elenchus_core::world::Note;
+use elenchus_host::local::outside::Files;
 use elenchus_host::local::{Exits, Spawn, Status, Supervisor};
 use std::cell::{Cell, OnceCell};
 use std::path::{Path, PathBuf};
@@ -31,11 +33,14 @@ const LATER_TIMEOUT: Duration = Duration::from_secs(120);
 const LATER_FACTOR: u32 = 3;
 /// How often new output of the first run is shown.
 const SHOWING_INTERVAL: Duration = Duration::from_millis(100);
+/// The size of its log from which the middle of each run's output is left out.
+const OUTPUT_BYTES_MAX: u64 = 16 << 20;
 
 pub(super) struct Command {
     pub application: application::Application,
     name: NodeId,
     spawn: Spawn,
+    files: Files,
     supervisor: Supervisor,
     exits: Mutex<Exits>,
     record: OnceCell<RecordNote>,
@@ -55,6 +60,7 @@ impl Command {
         folder: &Path,
         supervisor: Supervisor,
         exits: Exits,
+        files: Files,
     ) -> Result<Command, String> {
         let application = plan.application.clone().unwrap_or_default();
         let name = NodeId::new(COMMAND);
@@ -72,6 +78,7 @@ impl Command {
             stdout: log.clone(),
             stderr: log,
             is_job: true,
+            output_max: Some(OUTPUT_BYTES_MAX),
             ..Spawn::default()
         };
         let fault_time = match application.call_faults {
@@ -82,6 +89,7 @@ impl Command {
             application,
             name,
             spawn,
+            files,
             supervisor,
             exits: Mutex::new(exits),
             record: OnceCell::new(),
@@ -127,24 +135,25 @@ impl Command {
 
     async fn run(&self, number: u64) -> Result<CommandRun, String> {
         let mut output = Output::begin(&self.spawn.stdout, number).map_err(|error| error.to_string())?;
-        let reports = Reports::before_run(&self.application);
-        let is_shown = number == 1 && !crate::terminal::is_shared();
+        let find = |place: &Path| self.files.path(&self.application.directory.join(place));
+        let reports = Reports::before_run(&self.application, find);
+        let is_shown = number == 1 && company() == Company::Alone;
         let timeout = self.timeout();
         let began = Instant::now();
         let show = || {
             if is_shown {
-                output.show(false);
+                output.show();
             }
         };
         let status = self.execute(timeout, show).await?;
         let took = began.elapsed();
         self.first_took.get_or_init(|| took);
         if is_shown {
-            output.show(true);
+            output.show_rest();
         }
 
         let printed = output.end();
-        let is_missing = |place: &&PathBuf| !reports.has_new(self.application.directory.join(place));
+        let is_missing = |place: &&PathBuf| !reports.has_new(find(place));
         let missing_report = self.application.junit.as_ref().filter(is_missing);
         let has_report = reports.has_any_new();
         let mut failed_tests = reports.failed_tests();
@@ -214,6 +223,7 @@ impl Application {
             failure: Some(format!("could not be run: {why}")),
             ..CommandRun::default()
         });
+        self.note_connections();
         run.requests = self.requests_sent() - requests_before;
         self.command.has_passed.set(run.failure.is_none());
         self.command.record(run.note());

@@ -95,31 +95,6 @@ impl Environment {
             )
         })
     }
-
-    /// Says which of the user's variables stay, although they name a server of the cluster's kind.
-    pub fn other_servers(&self) -> Option<String> {
-        let kinds = Vec::from_iter(self.declared.values().filter_map(|url| server_kind(url)));
-        let is_kept = |name: &String| !self.declared.contains_key(name) && !self.unset.contains(name);
-        let own = std::env::vars_os()
-            .filter_map(|(name, url)| Some((name.into_string().ok()?, url.into_string().ok()?)));
-        let others = own.filter(|(name, url)| {
-            is_kept(name) && server_kind(url).is_some_and(|kind| kinds.contains(&kind))
-        });
-        let names = Vec::from_iter(others.map(|(name, _)| name));
-        (!names.is_empty()).then(|| {
-            format!(
-                "warning: the command gets {} from your environment, which may lead it to another server; to replace \
-                 such a variable, declare it in [application.env]",
-                names.join(", ")
-            )
-        })
-    }
-}
-
-/// The beginning of a URL's scheme, in which `redis` and `rediss`, or `postgres` and `postgresql+psycopg`, agree.
-/// HTTP says nothing about the server.
-fn server_kind(url: &str) -> Option<&str> {
-    url.split_once("://")?.0.get(..4).filter(|kind| *kind != "http")
 }
 
 fn runs_go(word: &str) -> bool {

@@ -38,13 +38,10 @@ pub(super) struct Reports {
 }
 
 impl Reports {
-    pub fn before_run(application: &Application) -> Reports {
-        let arguments = application.command.iter().flat_map(|word| word.split([' ', '=']));
-        let named =
-            arguments.map(|word| word.trim_matches(['"', '\''])).filter(|word| word.ends_with(".xml"));
-        let places =
-            USUAL_PLACES.into_iter().chain(named).map(PathBuf::from).chain(application.junit.clone());
-        let places = Vec::from_iter(places.map(|place| application.directory.join(place)));
+    /// `find` leads from a path of the application to what it sees there.
+    pub fn before_run(application: &Application, find: impl Fn(&Path) -> PathBuf) -> Reports {
+        let places = USUAL_PLACES.into_iter().map(PathBuf::from).chain(named_places(application));
+        let places = Vec::from_iter(places.map(|place| find(&place)));
         Reports { before: files(&places), places }
     }
 
@@ -64,6 +61,13 @@ impl Reports {
         let texts = written.filter_map(|(path, _)| read_limited(&path, FILE_BYTES_MAX).ok());
         bounded(texts.flat_map(|bytes| in_junit(&String::from_utf8_lossy(&bytes))))
     }
+}
+
+/// The places for reports that the command or the campaign names.
+pub(super) fn named_places(application: &Application) -> Vec<PathBuf> {
+    let arguments = application.command.iter().flat_map(|word| word.split([' ', '=']));
+    let named = arguments.map(|word| word.trim_matches(['"', '\''])).filter(|word| word.ends_with(".xml"));
+    named.map(PathBuf::from).chain(application.junit.clone()).collect()
 }
 
 /// The XML files in these places, each with the time of its last change.

@@ -8,11 +8,13 @@
 //! | `output`, `failed_tests`, `first_error` | keep and show what it prints; find the tests that failed, and why |
 //! | `call_faults` | follows up a fault at one of its calls |
 //! | `environment` | the variables by which it finds the cluster |
+//! | `workspace`, `connections` | keep it away from the user's files, and from the user's servers |
 //! | `workers`, `services` | start its long-running processes; those that are containers |
 //! | `control`, `protocol` | serve `elenchus fault` and `elenchus up`; their messages and socket |
 
 mod call_faults;
 mod command;
+mod connections;
 mod control;
 mod environment;
 mod failed_tests;
@@ -22,6 +24,7 @@ mod phases;
 pub(crate) mod protocol;
 mod services;
 mod workers;
+pub(super) mod workspace;
 
 pub(super) use phases::drive;
 pub(super) use services::{ServiceWorker, Services};
@@ -41,6 +44,7 @@ use elenchus_core::note::NoteKind;
 use elenchus_core::process::NodeId;
 use elenchus_host::local::Exits;
 use elenchus_host::local::outside::Outside;
+use elenchus_host::logs::KEPT_MAX;
 use elenchus_host::machines::OutsideMachines;
 use elenchus_systems::described::DescribedSystem;
 use elenchus_systems::described::gateway::Gateway;
@@ -74,6 +78,7 @@ pub(super) struct Application {
     requests: Rc<FaultRequests>,
     faults: control::RequestedFaults,
     armed: call_faults::Armed,
+    sightings: connections::Sightings,
     start_timeout: Duration,
     /// Whether `elenchus up` wants the trial to end.
     is_stopped: Cell<bool>,
@@ -100,15 +105,26 @@ impl Application {
             services.aliases.iter().for_each(|(ip, alias)| gateway.redirects.add_alias(*ip, *alias));
             Ok::<Gateway, String>(gateway)
         };
-        let gateway = open_gateway(COMMAND, Ipv4Addr::LOCALHOST)?;
+        let service_of = |worker: &NodeId| services.workers.iter().find(|service| service.name == *worker);
+        let mut gateway = open_gateway(COMMAND, Ipv4Addr::LOCALHOST)?;
+        let mut of_workers = BTreeMap::new();
+        for worker in plan.workers() {
+            let ip = service_of(&worker).map_or(Ipv4Addr::LOCALHOST, |service| service.gateway);
+            of_workers.insert(worker.clone(), open_gateway(worker.as_str(), ip)?);
+        }
+        let events = workspace::events(&folder);
+        let mut gateways = Vec::from_iter(of_workers.values_mut().chain([&mut gateway]));
+        connections::guard(&mut gateways, plan, &services, &events);
+        let sightings = connections::Sightings::open(&events).map_err(|error| error.to_string())?;
+        workspace::report_refusals(&outside.files, &folder).map_err(|error| error.to_string())?;
+
         let environment = Environment::of(spec, &gateway, &services, &folder, plan.seed);
         let mut worker_gateways = BTreeMap::new();
         let mut worker_environments = BTreeMap::new();
         let mut readiness = BTreeMap::new();
-        for worker in plan.workers() {
-            let service = services.workers.iter().find(|service| service.name == worker);
-            let ip = service.map_or(Ipv4Addr::LOCALHOST, |service| service.gateway);
-            let own = Rc::new(open_gateway(worker.as_str(), ip)?);
+        for (worker, own) in of_workers {
+            let own = Rc::new(own);
+            let service = service_of(&worker);
             readiness.extend(service.map(|service| (worker.clone(), Readiness::new(service, own.clone()))));
             worker_environments
                 .insert(worker.clone(), Environment::of(spec, &own, &services, &folder, plan.seed));
@@ -122,7 +138,7 @@ impl Application {
             workers::Workers::new(spec, worker_environments, &folder, outside.network, outside.is_busy);
         let order = Vec::from_iter(services.workers.into_iter().map(|service| service.name));
         let workers = workers::cluster(plan, system.with_services(readiness), &order, machines, &folder)?;
-        let command = Command::new(plan, &environment, &folder, supervisor, exits_of_command)?;
+        let command = Command::new(plan, &environment, &folder, supervisor, exits_of_command, outside.files)?;
         Ok(Rc::new(Application {
             folder,
             gateway,
@@ -134,6 +150,7 @@ impl Application {
             requests: Rc::default(),
             faults: control::RequestedFaults::default(),
             armed,
+            sightings,
             start_timeout: start_timeout(plan),
             is_stopped: Cell::new(false),
         }))
@@ -167,6 +184,21 @@ impl Application {
         let of_workers =
             self.worker_gateways.iter().flat_map(|(worker, gateway)| gateway.calls(worker.as_str()));
         self.gateway.calls(COMMAND).into_iter().chain(of_workers).collect()
+    }
+
+    /// Records the workers of whose output a part was left out, and so not audited.
+    fn note_cut_output(&self) {
+        for worker in self.workers.instances() {
+            let is_service = self.command.application.worker[worker.as_str()].command.is_none();
+            let size = self.workers.log(worker).metadata().map_or(0, |log| log.len());
+            if size >= KEPT_MAX && !is_service {
+                let why = format!(
+                    "the worker `{worker}` printed more than {} MiB, and the rest was not examined; make it print less",
+                    KEPT_MAX >> 20
+                );
+                self.command.record(NoteKind::CutOutput.because(why));
+            }
+        }
     }
 
     async fn start_workers(&self) -> Result<(), Failed> {

@@ -12,6 +12,9 @@ const LAST_LINES: usize = 30;
 const LAST_CHARS: usize = 3_000;
 /// A longer line is shown in pieces.
 const LINE_BYTES_MAX: usize = 64 << 10;
+/// How much of a run is shown while it runs. A terminal is slow, and the trial waits for it.
+const SHOWN_BYTES_MAX: u64 = 1 << 20;
+const SHOWN_AT_ONCE: u64 = 128 << 10;
 
 /// The output of one run.
 pub(super) struct Output {
@@ -19,6 +22,8 @@ pub(super) struct Output {
     start: u64,
     /// What was read, but not yet shown, because its line has not ended.
     unshown: Vec<u8>,
+    /// How many more bytes may be read for showing.
+    room: u64,
 }
 
 impl Output {
@@ -28,35 +33,55 @@ impl Output {
         let separator = if file.metadata()?.len() == 0 { "" } else { "\n" };
         writeln!(file, "{separator}--- run {number} ---")?;
         let start = file.seek(SeekFrom::End(0))?;
-        Ok(Output { file, start, unshown: Vec::new() })
+        Ok(Output { file, start, unshown: Vec::new(), room: SHOWN_BYTES_MAX })
     }
 
-    /// Prints the lines that are new. With `has_ended`, that includes one without an end.
-    pub fn show(&mut self, has_ended: bool) {
+    /// Prints some of the lines that are new. Returns whether there may be more.
+    pub fn show(&mut self) -> bool {
         // The verdict does not depend on what is shown.
-        let _ = self.file.read_to_end(&mut self.unshown);
+        let read =
+            (&self.file).take(self.room.min(SHOWN_AT_ONCE)).read_to_end(&mut self.unshown).unwrap_or(0);
+        self.room -= read as u64;
         let complete = match self.unshown.iter().rposition(|byte| *byte == b'\n') {
-            _ if has_ended || self.unshown.len() > LINE_BYTES_MAX => self.unshown.len(),
+            None if self.unshown.len() > LINE_BYTES_MAX => self.unshown.len(),
             last => last.map_or(0, |last| last + 1),
         };
-        let shown = Vec::from_iter(self.unshown.drain(..complete));
-        for line in String::from_utf8_lossy(&shown).lines() {
-            message!("{}", terminal::in_line(&plain(line)));
+        print(&String::from_utf8_lossy(self.unshown.drain(..complete).as_slice()));
+        read > 0
+    }
+
+    /// Prints what is left when the run has ended: all of it, or else its last lines.
+    pub fn show_rest(&mut self) {
+        while self.show() {}
+        let length = self.file.metadata().map_or(0, |file| file.len());
+        if length <= self.start + SHOWN_BYTES_MAX {
+            return print(&String::from_utf8_lossy(&self.unshown));
         }
+        message!(
+            "--- too much output to show; the trial's logs/command/output.log has more. It ends with: ---"
+        );
+        print(&last_lines(&self.end()));
     }
 
     /// Its last part, in whole lines.
-    pub fn end(mut self) -> String {
+    pub fn end(&mut self) -> String {
         let length = self.file.metadata().map_or(0, |file| file.len());
         let from = self.start.max(length.saturating_sub(SEARCHED_BYTES));
         let mut bytes = Vec::new();
         let _ = self
             .file
             .seek(SeekFrom::Start(from))
-            .and_then(|_| self.file.take(SEARCHED_BYTES).read_to_end(&mut bytes));
+            .and_then(|_| (&self.file).take(SEARCHED_BYTES).read_to_end(&mut bytes));
         // The first line may be cut, even within a secret.
         let text = String::from_utf8_lossy(&bytes);
         Vec::from_iter(text.lines().skip(usize::from(from > self.start)).map(plain)).join("\n")
+    }
+}
+
+fn print(output: &str) {
+    let lines = Vec::from_iter(output.lines().map(|line| terminal::in_line(&plain(line)).to_string()));
+    if !lines.is_empty() {
+        message!("{}", lines.join("\n"));
     }
 }
 

@@ -43,10 +43,10 @@ pub(in crate::run) fn drive(
         .with_requests(application.requests.clone());
     let mut driver = Driver { trial, application, runner, runs: 0, startup_calls: Some(Vec::new()) };
 
-    let notes = [application.environment.overridden(), application.environment.other_servers()];
-    notes.iter().flatten().for_each(|note| message!("{note}"));
+    application.environment.overridden().inspect(|note| message!("{note}"));
     let started = driver.runner.await_task(async move {
         starting.serve_call_faults();
+        starting.follow_connections();
         starting.start_workers().await?;
         control::serve(starting)
     })?;
@@ -60,6 +60,8 @@ pub(in crate::run) fn drive(
             Some(_) => driver.test_call_faults()?,
         },
     };
+    application.note_connections();
+    application.note_cut_output();
     driver.runner.heal_all()?;
     driver.note_calls()?;
     drop(driver);
@@ -165,7 +167,7 @@ impl Driver<'_> {
             return Ok(End::Interrupted);
         }
         let auditor = Auditor::of(self.trial);
-        if !self.application.armed.has_hit() {
+        if !self.application.armed.has_hit() || self.application.sightings.has_stopped_any() {
             return self.run_checks(auditor);
         }
         if self.application.command.application.repeatable != Some(false)
@@ -248,9 +250,10 @@ impl Driver<'_> {
         Ok(self.runner.run(&mut runs)?)
     }
 
-    /// A command that has not reached the cluster may be writing to another database.
     fn is_worth_repeating(&self) -> bool {
-        self.has_passed() && self.application.requests_sent() > 0
+        self.has_passed()
+            && self.application.requests_sent() > 0
+            && !self.application.sightings.has_stopped_any()
     }
 
     fn has_passed(&self) -> bool {

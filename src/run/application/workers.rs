@@ -14,6 +14,7 @@ use elenchus_core::outcome::Cause;
 use elenchus_core::process::NodeId;
 use elenchus_core::system::{Assumptions, Spawn, System};
 use elenchus_host::local::network::Network;
+use elenchus_host::logs::KEPT_MAX;
 use elenchus_host::machines::OutsideMachines;
 use elenchus_systems::described::command::one_line;
 use std::cell::RefCell;
@@ -163,7 +164,9 @@ pub(super) fn cluster(
     // All lack the same variables.
     let unset = workers.environments.values().next().map(|first| first.unset.clone()).unwrap_or_default();
     let cluster = LiveCluster::new(&own_plan, Rc::new(workers), Rc::new(machines), folder, output(folder))?;
-    Ok(cluster.with_restarts(own_plan.nodes).with_redirects(redirects).without_variables(unset))
+    let cluster = cluster.with_restarts(own_plan.nodes).with_redirects(redirects).without_variables(unset);
+    // People follow the logs of `elenchus up` for days.
+    Ok(if plan.only_stays_up() { cluster } else { cluster.with_output_max(KEPT_MAX) })
 }
 
 /// Refuses a worker whose port is in use, since another server would pass its probe and answer the command.

@@ -12,10 +12,12 @@ use crate::files::{TrialEnd, TrialRecord, file};
 use crate::plan::TrialSpec;
 use crate::registry::{Registry, fresh_prefix};
 use crate::run::TestbedChoice;
+use crate::run::application::workspace::Workspace;
 use crate::run::finding::{CONTAINER_REMEDY, USER_NAMESPACES_REMEDY};
 use elenchus_core::host::IsolationRequest;
 use elenchus_host::local::{self, Status, TestbedRequest};
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, PoisonError};
 
 static PREVIOUS_ISOLATION: Mutex<Option<String>> = Mutex::new(None);
@@ -30,6 +32,23 @@ pub(crate) fn previous_isolation() -> Option<String> {
 /// See [`previous_isolation`].
 pub(crate) fn set_previous_isolation(means: Option<String>) {
     *PREVIOUS_ISOLATION.lock().unwrap_or_else(PoisonError::into_inner) = means;
+}
+
+/// Whether the trial of this process is one of many, as in a hunt.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Company {
+    Alone,
+    Series,
+}
+
+static IS_IN_SERIES: AtomicBool = AtomicBool::new(false);
+
+pub(crate) fn company() -> Company {
+    if IS_IN_SERIES.load(Ordering::Relaxed) { Company::Series } else { Company::Alone }
+}
+
+pub(crate) fn join_series() {
+    IS_IN_SERIES.store(true, Ordering::Relaxed);
 }
 
 /// Runs a planned trial; `folder` has its plan, and receives its output. An error says why the trial failed;
@@ -76,9 +95,13 @@ pub(crate) fn on_testbed(
     traced: bool,
     run: impl FnOnce(TestbedChoice) -> Result<(), String>,
 ) -> Result<(), String> {
-    if trial.testbed().is_in_docker() && trial.application.is_some() {
+    let workspace = Workspace::create(trial, folder).map_err(|error| error.to_string())?;
+    let outside = workspace.as_ref().map(|workspace| &workspace.request);
+    if let Some(outside) = outside
+        && trial.testbed().is_in_docker()
+    {
         let body = |outside| run(TestbedChoice::ComposeWithApplication(outside));
-        let supervised = local::outside::supervise(&trial.application_processes(), folder, body);
+        let supervised = local::outside::supervise(outside, folder, body);
         return supervised.map_err(|error| with_remedy(&error, trial))?;
     }
     if let Some(testbed) = TestbedChoice::without_fork(trial.testbed(), traced) {
@@ -100,7 +123,8 @@ pub(crate) fn on_testbed(
         nodes: &trial.nodes,
         limits_resources: trial.has_fault(elenchus_nemeses::FaultName::Resources),
         port_base: trial.port_base,
-        outside: &trial.application_processes(),
+        has_other_users: trial.has_other_users(),
+        outside,
     };
     let ended = local::run_trial(request, folder, body).map_err(|error| with_remedy(&error, trial))?;
     if !ended.left.is_empty() {

@@ -96,6 +96,8 @@ pub struct LiveCluster {
     serving: Vec<NodeId>,
     /// Where the connections of each instance go instead.
     redirects: BTreeMap<NodeId, Redirects>,
+    /// The size of a log from which the middle of a process's output is left out.
+    output_max: Option<u64>,
     /// The environment variables that no instance inherits.
     unset: Vec<String>,
     earlier_logs: Option<Rc<EarlierLogs>>,
@@ -162,6 +164,7 @@ impl LiveCluster {
             proxy: None,
             serving: plan.client_instances(),
             redirects: BTreeMap::new(),
+            output_max: None,
             unset: Vec::new(),
             earlier_logs: None,
             notes: Notes::default(),
@@ -187,6 +190,10 @@ impl LiveCluster {
     /// The same cluster, whose instances connect to other addresses than they mean to.
     pub(in crate::run) fn with_redirects(self, redirects: BTreeMap<NodeId, Redirects>) -> LiveCluster {
         LiveCluster { redirects, ..self }
+    }
+
+    pub(in crate::run) fn with_output_max(self, bytes: u64) -> LiveCluster {
+        LiveCluster { output_max: Some(bytes), ..self }
     }
 
     /// The same cluster, whose instances do not inherit these environment variables.
@@ -308,6 +315,7 @@ impl LiveCluster {
             unset: self.unset.clone(),
             redirects: self.redirects.get(node).cloned().unwrap_or_default(),
             is_job: false,
+            output_max: self.output_max,
         };
         // Before the start, since the new process may end before the start is confirmed.
         let status = self.dead.borrow_mut().remove(node);

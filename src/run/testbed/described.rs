@@ -10,8 +10,6 @@ use elenchus_host::local::LocalTestbed;
 use elenchus_systems::described::description::ClusterDescription;
 use elenchus_systems::described::{DescribedSystem, LocalHost, Placement};
 use elenchus_systems::sql::SqlConnector;
-use nix::unistd::User;
-use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
@@ -24,8 +22,7 @@ pub fn system(
 ) -> Result<DescribedSystem, String> {
     let folder = absolute(folder)?;
     for name in description.sections().into_iter().filter_map(|(_, section)| section.user) {
-        // The folder itself is created later, when the nodes are installed.
-        may_enter(&account(&name)?, &folder.join(file::DATA))?;
+        account(&name)?;
     }
     let program =
         launch::program().map_err(|error| format!("cannot find this program's executable: {error}"))?;
@@ -97,30 +94,4 @@ fn placement(node: &NodeId, address: String, folder: &Path) -> Placement {
 
 fn absolute(folder: &Path) -> Result<PathBuf, String> {
     std::path::absolute(folder).map_err(|error| format!("{}: {error}", folder.display()))
-}
-
-/// Checks that the user can open a folder. Otherwise the nodes would fail with less clear errors.
-fn may_enter(user: &User, folder: &Path) -> Result<(), String> {
-    #[cfg(target_os = "linux")]
-    let groups = {
-        let name = std::ffi::CString::new(user.name.as_str()).map_err(|error| error.to_string())?;
-        nix::unistd::getgrouplist(&name, user.gid).map_err(|errno| errno.desc().to_owned())?
-    };
-    #[cfg(not(target_os = "linux"))]
-    let groups = [user.gid];
-    for above in folder.ancestors().skip(1) {
-        let data = std::fs::metadata(above).map_err(|error| format!("{}: {error}", above.display()))?;
-        let shift = match () {
-            () if data.uid() == user.uid.as_raw() => 6,
-            () if groups.iter().any(|group| group.as_raw() == data.gid()) => 3,
-            () => 0,
-        };
-        if data.mode() >> shift & 1 == 0 {
-            let (name, above) = (&user.name, above.display());
-            return Err(format!(
-                "the user `{name}` cannot access {above}: choose another directory with --store"
-            ));
-        }
-    }
-    Ok(())
 }

@@ -3,6 +3,7 @@
 use super::{Ending, Row, Rows, Shard};
 use crate::check::checks::audit::message_identity;
 use crate::check::observers::call_faults::{Outcome, Recording, Swept};
+use crate::check::observers::containment;
 use crate::check::report::index::call_table::{CallRow, CallTable, Mark};
 use elenchus_core::application_call::{ApplicationCall, OTHER_CALLS, UNKNOWN_PROTOCOL};
 use elenchus_core::call_fault::{Action, CallFault, Reply};
@@ -207,6 +208,10 @@ fn notes(rows: &Rows) -> Vec<String> {
                 .into(),
         );
     }
+    let destinations = BTreeSet::from_iter(swept(rows).flat_map(|(_, swept)| swept.destinations.clone()));
+    notes.extend(
+        containment::describe(&Vec::from_iter(destinations)).map(|sentence| format!("note: {sentence}")),
+    );
     notes.extend(later_occurrences(rows));
     let count = |fits: fn(&Swept) -> bool| swept(rows).filter(|(_, swept)| fits(swept)).count();
     if let pairs @ 1.. = count(|swept| swept.faults.len() > 1 && swept.outcome != Outcome::NotReached) {

@@ -22,6 +22,7 @@ mod routes;
 mod tail;
 mod tree;
 
+use elenchus_host::peers::{Peer, Peers};
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
@@ -30,6 +31,7 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use routes::Site;
 use std::convert::Infallible;
 use std::io;
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -42,6 +44,9 @@ pub(crate) fn run(
     root: PathBuf,
     hosts: Vec<String>,
 ) -> io::Result<Infallible> {
+    // With another address or name, the user has asked for other readers. macOS does not tell who connects.
+    let is_private = listener.local_addr()?.ip().is_loopback() && hosts.is_empty();
+    let peers = if is_private { Peers::open().ok() } else { None };
     let site = Arc::new(Site::new(root, hosts));
     // The first list reads every trial, which need not wait for the browser.
     let early = site.clone();
@@ -51,12 +56,30 @@ pub(crate) fn run(
         let listener = TcpListener::from_std(listener)?;
         loop {
             match listener.accept().await {
+                Ok((stream, peer))
+                    if peers.as_ref().is_some_and(|peers| !is_trusted(peers, &stream, peer)) =>
+                {
+                    drop(tokio::spawn(refuse(stream)));
+                }
                 Ok((stream, _)) => drop(tokio::spawn(connection(site.clone(), stream))),
                 // The client has left, or file descriptors have run out until a connection closes.
                 Err(_) => tokio::time::sleep(Duration::from_millis(100)).await,
             }
         }
     })
+}
+
+fn is_trusted(peers: &Peers, stream: &TcpStream, peer: SocketAddr) -> bool {
+    stream.local_addr().is_ok_and(|local| peers.of(local, peer) == Peer::Trusted)
+}
+
+async fn refuse(stream: TcpStream) {
+    const WHY: &str =
+        "this store belongs to another user, who can share it with `elenchus serve --allow-host NAME`";
+    let service =
+        service_fn(async |_| Ok::<_, Infallible>(response::error(StatusCode::FORBIDDEN, WHY.to_owned())));
+    let _ =
+        http1::Builder::new().timer(TokioTimer::new()).serve_connection(TokioIo::new(stream), service).await;
 }
 
 async fn connection(site: Arc<Site>, stream: TcpStream) {

@@ -12,7 +12,7 @@ use elenchus_core::process::NodeId;
 use elenchus_host::local::network::Network;
 use elenchus_host::redirect::Redirects;
 use std::collections::BTreeMap;
-use std::net::Ipv4Addr;
+use std::net::{Ipv4Addr, SocketAddrV4};
 
 /// A port on the user's network for every port of every node. Each process of an application has its own, which
 /// tells its calls apart.
@@ -20,6 +20,8 @@ pub struct Gateway {
     pub nodes: Vec<exec::Node>,
     /// Leads a driver that learns the nodes' own addresses to those ports.
     pub redirects: Redirects,
+    /// The port for clients of the first instance that has one, with the address that leads there.
+    pub client_port: Option<(u16, SocketAddrV4)>,
     description: ClusterDescription,
     variables: Vec<NodeVariables>,
     routes: Vec<Forwarded>,
@@ -35,6 +37,11 @@ impl Gateway {
     /// The distinct calls that have passed so far.
     pub fn calls(&self, caller: &str) -> Vec<ApplicationCall> {
         self.calls.calls(caller)
+    }
+
+    /// Where it listens.
+    pub fn addresses(&self) -> impl Iterator<Item = SocketAddrV4> {
+        self.routes.iter().map(Forwarded::address)
     }
 
     /// How many requests have passed so far.
@@ -65,13 +72,17 @@ impl DescribedSystem {
         let mut variables = self.variables.clone();
         let mut redirects = Redirects::default();
         let mut routes = Vec::new();
+        let mut client_port = None;
         for (instance, variables) in self.nodes.iter().zip(&mut variables) {
             let node = self.description.node_of(instance);
             let caller = Caller { name: caller.into(), node, log: calls.clone(), faults: faults.clone() };
             let entrance = Entrance { network: Some(user.clone()), ip, caller: Some(caller) };
-            for port in variables.ports.values_mut() {
+            for (name, port) in &mut variables.ports {
                 let address = format!("{}:{port}", variables.ip);
                 let route = proxy.forward(&self.target_of(instance), &address, entrance.clone(), None)?;
+                if name == "client" && self.description.has_clients(instance) {
+                    client_port.get_or_insert((*port, route.address()));
+                }
                 *port = route.address().port();
                 redirects.add_to(&address, route.address());
                 routes.push(route);
@@ -84,7 +95,8 @@ impl DescribedSystem {
             exec::Node { name: node.to_string(), ip: ip.to_string(), addresses: addresses(&instances) }
         };
         let nodes = nodes.iter().map(reachable).collect();
-        Ok(Gateway { nodes, redirects, description: self.description.clone(), variables, routes, calls })
+        let description = self.description.clone();
+        Ok(Gateway { nodes, redirects, client_port, description, variables, routes, calls })
     }
 
     /// Where the connections of each instance to other roles go instead. `networks` are those of the nodes.

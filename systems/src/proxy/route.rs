@@ -218,11 +218,16 @@ impl Route {
     async fn accept(self: &Arc<Route>, listener: &TcpListener) {
         loop {
             match listener.accept().await {
+                Ok((client, peer)) if !self.admits(peer) => reset([client]),
                 Ok((client, _)) => drop(tokio::spawn(self.clone().connect(client))),
                 // Out of file descriptors, for example.
                 Err(_) => sleep(RETRY_PAUSE).await,
             }
         }
+    }
+
+    fn admits(&self, peer: SocketAddr) -> bool {
+        self.entrance.network.as_ref().is_none_or(|network| network.admits(self.local, peer))
     }
 
     async fn connect(self: Arc<Route>, client: TcpStream) {

@@ -1,9 +1,12 @@
 //! A command as the workload, its workers, and the commands `up` and `fault`.
 
 mod calls;
+mod connections;
 mod faults;
+mod files;
 mod fixtures;
 mod lifetime;
+mod output;
 mod runs;
 mod sweeps;
 

@@ -10,6 +10,7 @@ mod distributed_sql;
 mod etcd;
 mod galera;
 mod kafka;
+mod leftovers;
 mod mechanism;
 mod mongodb;
 mod mysql;

@@ -71,6 +71,8 @@ pub(crate) mod whole_syncs;
 
 pub use elenchus_core::cluster::Lost;
 #[cfg(target_os = "linux")]
+pub(super) use mount::mount_points;
+#[cfg(target_os = "linux")]
 pub use mount::{ProbeError, probe, probe_current_process, unmount};
 #[cfg(target_os = "linux")]
 pub use mounted::Disk;

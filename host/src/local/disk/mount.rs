@@ -64,6 +64,14 @@ pub fn unmount(point: &Path) -> io::Result<()> {
     Err(io::Error::other(format!("{}: still mounted after {STACKED_MAX} unmounts", point.display())))
 }
 
+/// Where anything is mounted in this process's namespace.
+pub(in crate::local) fn mount_points() -> io::Result<Vec<PathBuf>> {
+    let mounts = fs::read("/proc/self/mountinfo")?;
+    let words =
+        mounts.split(|byte| *byte == b'\n').filter_map(|line| line.split(|byte| *byte == b' ').nth(4));
+    Ok(words.map(|word| decode_path(word).into()).collect())
+}
+
 /// Whether the topmost mount at this point is a disk of Elenchus.
 fn is_elenchus_disk(mounts: &[u8], point: &Path) -> bool {
     let lines = mounts.split(|byte| *byte == b'\n');

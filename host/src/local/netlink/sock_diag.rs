@@ -5,7 +5,7 @@
 //! follow `linux/sock_diag.h` and `linux/inet_diag.h`.
 
 use super::{ACK, DUMP, HEADER, Message};
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 const BY_FAMILY: u16 = 20;
 const DESTROY: u16 = 21;
@@ -15,6 +15,10 @@ const TCP: u8 = 6;
 /// The offset of `inet_diag_sockid` in the answer, and its length.
 const ID: usize = 48;
 const ID_IN_ANSWER: usize = 4;
+/// The offset of the cookie in the id, and those of the user and the inode in the answer.
+const COOKIE: usize = 40;
+const USER: usize = 64;
+const INODE: usize = 68;
 
 /// The states, a bit each, of connections that are open or not yet closed on both sides.
 const OPEN: u32 = {
@@ -39,6 +43,32 @@ impl Connection {
     /// answer.
     pub fn list(v6: bool) -> Message {
         request(BY_FAMILY, DUMP, if v6 { INET6 } else { INET }, &[0; ID])
+    }
+
+    /// Asks for connections in no state at all, which shows only whether the kernel can list any.
+    pub fn list_nothing() -> Message {
+        Message::new(BY_FAMILY, DUMP).body(&[INET, TCP, 0, 0]).body(&[0; 4]).body(&[0; ID])
+    }
+
+    /// Asks for the end of one connection that is at `local`, in any state.
+    pub fn find(local: SocketAddr, remote: SocketAddr) -> Message {
+        let mut id = [0; ID];
+        for (address, port_at, ip_at) in [(local, 0, 4), (remote, 2, 20)] {
+            id[port_at..][..2].copy_from_slice(&address.port().to_be_bytes());
+            match address.ip() {
+                IpAddr::V4(ip) => id[ip_at..][..4].copy_from_slice(&ip.octets()),
+                IpAddr::V6(ip) => id[ip_at..][..16].copy_from_slice(&ip.octets()),
+            }
+        }
+        id[COOKIE..].fill(0xff);
+        request(BY_FAMILY, ACK, if local.is_ipv4() { INET } else { INET6 }, &id)
+    }
+
+    /// The number that the kernel gives to no other socket.
+    pub fn cookie(&self) -> u64 {
+        let [low, high] =
+            [COOKIE, COOKIE + 4].map(|at| u64::from(word(&self.id, at).expect("an id has both")));
+        high << 32 | low
     }
 
     /// Ends it, if the socket is still the same.
@@ -88,6 +118,16 @@ impl Connection {
             _ => Ipv6Addr::from(octets).to_canonical(),
         }
     }
+}
+
+/// The user of the socket in an answer. One that its program has closed has none, although the kernel says 0.
+pub fn owner(message: &[u8]) -> Option<u32> {
+    let is_closed = word(message, HEADER + INODE)? == 0;
+    if is_closed { None } else { word(message, HEADER + USER) }
+}
+
+fn word(bytes: &[u8], at: usize) -> Option<u32> {
+    bytes.get(at..)?.first_chunk().copied().map(u32::from_ne_bytes)
 }
 
 /// `inet_diag_req_v2`.

@@ -1,10 +1,11 @@
 //! A process that does for the controller what only a process in the application's namespaces can do.
 
+use super::Files;
 use crate::descriptors;
 use crate::local::network::own_socket;
 use crate::local::processes::Process;
 use std::fs;
-use std::io::{self, Read, Write};
+use std::io::{self, BufRead, BufReader, Read, Write};
 use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::net::UnixStream;
 use std::sync::{Mutex, PoisonError};
@@ -21,6 +22,18 @@ impl Assistant {
         Assistant(Mutex::new(socket))
     }
 
+    /// Waits for the assistant's first message, which follows the set-up of its namespaces.
+    pub fn files(&self) -> io::Result<Files> {
+        let socket = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let root = descriptors::receive(&socket)?;
+        let mut line = String::new();
+        BufReader::new(&*socket).read_line(&mut line)?;
+        match (root, serde_json::from_str::<Result<Vec<String>, i32>>(&line)?) {
+            (Some(root), Ok(refusals)) => Ok(Files { root, refusals }),
+            (_, result) => Err(io::Error::from_raw_os_error(result.err().unwrap_or(libc::EIO))),
+        }
+    }
+
     pub fn socket(&self) -> io::Result<OwnedFd> {
         let mut socket = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         socket.write_all(&[SOCKET])?;
@@ -33,6 +46,13 @@ impl Assistant {
         let mut answer = [0];
         socket.write_all(&[IS_BUSY]).and_then(|()| socket.read_exact(&mut answer)).is_ok() && answer == [1]
     }
+}
+
+/// Sends the first message. `prepared` has the directories that could not be copied.
+pub(super) fn report(mut socket: &UnixStream, prepared: &io::Result<Vec<String>>) -> io::Result<()> {
+    descriptors::send(socket, Some(fs::File::open("/")?.as_fd()))?;
+    let result = prepared.as_ref().map_err(|error| error.raw_os_error().unwrap_or(libc::EIO));
+    socket.write_all(&crate::local::protocol::encode(&result))
 }
 
 /// Answers requests until the socket is closed.

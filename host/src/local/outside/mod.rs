@@ -9,20 +9,78 @@
 //!       ↘ supervisor of the application → a subreaper for each process → the process
 //!                                       ↘ the assistant, which makes sockets on the user's network for the controller
 //! ```
+//!
+//! `view` gives them a copy of the user's files, and `admission` keeps other users out of their ports.
 
+#[cfg(target_os = "linux")]
+mod admission;
 #[cfg(target_os = "linux")]
 mod alone;
 #[cfg(target_os = "linux")]
 pub(super) mod assistant;
 #[cfg(target_os = "linux")]
 pub(super) mod tree;
+#[cfg(target_os = "linux")]
+mod view;
 
 #[cfg(target_os = "linux")]
 pub use alone::supervise;
 
 use super::handle::SupervisorSocket;
 use super::network::Network;
+use elenchus_core::process::NodeId;
+use std::os::fd::{AsRawFd, OwnedFd};
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
+
+/// The processes that a trial has outside its network.
+#[derive(Clone, Debug)]
+pub struct OutsideRequest {
+    /// Their names.
+    pub names: Vec<NodeId>,
+    /// The file for the [events](crate::redirect::guard::Events) of their guards.
+    pub events: PathBuf,
+    /// `None`: they change the user's own files, and share the machine's IPC objects.
+    pub view: Option<View>,
+}
+
+/// The files that they see. All paths are canonical, and what is said of one holds below it, up to the next.
+#[derive(Clone, Debug)]
+pub struct View {
+    /// The directories of which they get a copy.
+    pub copied: Vec<PathBuf>,
+    /// The one of those in which other mounts are copied too.
+    pub project: PathBuf,
+    /// The directories that seem empty.
+    pub hidden: Vec<PathBuf>,
+    /// The files and directories that stay the real ones.
+    pub real: Vec<PathBuf>,
+    /// An empty directory that receives their changes.
+    pub changes: PathBuf,
+}
+
+impl View {
+    /// Whether a path is in one of the copied directories.
+    pub fn copies(&self, path: &Path) -> bool {
+        self.copied.iter().any(|directory| path.starts_with(directory))
+    }
+}
+
+/// The files as those processes see them.
+#[derive(Debug)]
+pub struct Files {
+    root: OwnedFd,
+    /// The directories that the kernel would not copy, each with the reason.
+    pub refusals: Vec<String>,
+}
+
+impl Files {
+    /// The path by which this process finds what they have at an absolute one.
+    pub fn path(&self, absolute: &Path) -> PathBuf {
+        let root = PathBuf::from(format!("/proc/self/fd/{}", self.root.as_raw_fd()));
+        root.join(absolute.strip_prefix("/").unwrap_or(absolute))
+    }
+}
 
 /// What the controller has of them.
 pub struct Outside {
@@ -32,6 +90,8 @@ pub struct Outside {
     pub network: Network,
     /// Says whether any of them is using a CPU, or waiting for a disk.
     pub is_busy: Arc<dyn Fn() -> bool>,
+    /// What they see.
+    pub files: Files,
 }
 
 impl std::fmt::Debug for Outside {
@@ -43,8 +103,8 @@ impl std::fmt::Debug for Outside {
 /// Supervising processes needs Linux.
 #[cfg(not(target_os = "linux"))]
 pub fn supervise<T>(
-    _names: &[elenchus_core::process::NodeId],
-    _folder: &std::path::Path,
+    _request: &OutsideRequest,
+    _folder: &Path,
     _body: impl FnOnce(Outside) -> T,
 ) -> Result<T, super::HostError> {
     Err(super::HostError::Unsupported)

@@ -1,14 +1,14 @@
 //! Mounts a private `/tmp` for the calling process.
 
 use super::PrivateTmp;
+use crate::local::mounts::{bind, context, create_mount_point};
 use crate::local::namespaces::{Identity, map_user};
 use nix::errno::Errno;
 use nix::mount::{MsFlags, mount};
 use nix::sched::{CloneFlags, unshare};
 use std::collections::BTreeSet;
 use std::ffi::OsString;
-use std::fmt::Display;
-use std::fs::{self, DirBuilder, File, Permissions};
+use std::fs::{self, DirBuilder, Permissions};
 use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
 use std::path::{Component, Path, PathBuf};
 use std::process::Command;
@@ -86,28 +86,6 @@ fn shared_entries(paths: &[PathBuf]) -> BTreeSet<OsString> {
         .flatten()
         .filter_map(entry)
         .collect()
-}
-
-fn create_mount_point(from: &Path, point: &Path) -> io::Result<()> {
-    let created = if from.is_dir() { fs::create_dir(point) } else { File::create_new(point).map(drop) };
-    match created {
-        // A mount would follow a link.
-        Err(error) if error.kind() == io::ErrorKind::AlreadyExists && !point.is_symlink() => Ok(()),
-        other => other,
-    }
-}
-
-/// Binds recursively, so that FUSE data directories below `from` come along.
-fn bind(from: &Path, to: &Path) -> io::Result<()> {
-    mount(Some(from), to, None::<&str>, MsFlags::MS_BIND | MsFlags::MS_REC, None::<&str>)
-        .map_err(context(format_args!("cannot mount {} on {}", from.display(), to.display())))
-}
-
-fn context<E: Into<io::Error>>(what: impl Display) -> impl FnOnce(E) -> io::Error {
-    move |error| {
-        let error = error.into();
-        io::Error::new(error.kind(), format!("{what}: {error}"))
-    }
 }
 
 #[cfg(test)]

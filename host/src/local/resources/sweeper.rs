@@ -1,4 +1,4 @@
-//! A process that removes the cgroups of a trial whose other processes were killed.
+//! A process that removes the cgroups and temporary directories of a trial whose other processes were killed.
 //!
 //! A cgroup can be removed only once it is empty, so by a process that outlives the nodes. The supervisor cannot be
 //! that process: with namespaces, the nodes end because it has.
@@ -28,6 +28,7 @@ impl Sweeper {
                 // A signal to the trial's process group must not reach it.
                 let _ = setsid();
                 let swept = reader.read_to_end(&mut Vec::new()).and_then(|_| super::sweep(token));
+                crate::scratch::sweep();
                 i32::from(swept.is_err())
             }),
         }

@@ -7,7 +7,7 @@ use super::{Request, SOCKET, TOOLS};
 use crate::descriptors;
 use crate::local::disk::{self, whole_syncs};
 use crate::machines::{DataFolder, Disks, NodeEffect};
-use crate::seccomp::Listener;
+use crate::seccomp::{Answer, Listener};
 use elenchus_core::outcome::Cause;
 use elenchus_core::process::NodeId;
 use nix::sys::socket::{getsockopt, sockopt::PeerCredentials};
@@ -169,7 +169,7 @@ impl Server {
         self.containers.started(&node, run.clone());
         let answer = move |call: &libc::seccomp_notif| {
             let mapped = whole_syncs::mapped_files(run.processes().iter().map(|it| it.pid), &target);
-            Some(whole_syncs::answer(call, &folder.path, &mapped))
+            Answer::Return(whole_syncs::answer(call, &folder.path, &mapped))
         };
         thread::Builder::new().name("syncs".into()).spawn(move || syncs.serve(answer))?;
         Ok(())

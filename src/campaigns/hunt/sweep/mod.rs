@@ -23,6 +23,7 @@ use crate::campaigns::scheduler::Trials;
 use crate::campaigns::stall::Aside;
 use crate::check::observers::call_faults::{Outcome, Swept};
 use crate::plan::TrialSpec;
+use crate::run::sharing::Parallelism;
 use crate::settings::application::WorkerReady;
 use crate::settings::quantity::Span;
 use crate::store::remove::{Part, remove};
@@ -122,8 +123,6 @@ impl<'a> Sweep<'a> {
             self.plans.base.application.iter().flat_map(|application| application.worker.values());
         if workers.any(|worker| matches!(worker.ready, Some(WorkerReady::Tcp(_)))) {
             self.serialise("a worker listens on a fixed port");
-        } else if recordings.iter().any(|(_, recording)| recording.has_report) {
-            self.serialise("the command writes its JUnit report to a fixed place");
         }
         if recordings.len() >= RECORDINGS {
             if !recordings.iter().any(|(_, recording)| recording.is_parallel) {
@@ -276,6 +275,10 @@ impl Trials for Sweep<'_> {
         };
         self.running.insert(trial, (job, Instant::now()));
         Ok(Some((trial, plan)))
+    }
+
+    fn adapt(&mut self, parallelism: Parallelism) {
+        self.is_parallel &= !parallelism.is_refuted();
     }
 
     fn confirms_results(&self) -> bool {

@@ -43,6 +43,9 @@ pub struct Swept {
     /// The write that the server ran twice.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub repeated_write: Option<String>,
+    /// The servers outside the trial that the application has reached.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub destinations: Vec<String>,
     /// How long the command's first run took.
     pub run_ms: u64,
     /// Only in a recording.
@@ -61,7 +64,6 @@ pub struct Swept {
 pub struct Recording {
     /// Whether the command passed a second time against the same cluster.
     pub is_repeatable: bool,
-    pub has_report: bool,
     pub can_fail_over: bool,
     /// Whether it passed beside another trial.
     pub is_parallel: bool,
@@ -124,7 +126,6 @@ impl CallFaultVerdict {
         swept.outcome = Outcome::Passed;
         swept.recording = Some(Recording {
             is_repeatable: second.failure.is_none() && second.requests > 0,
-            has_report: first.has_report,
             can_fail_over: self.can_fail_over,
             is_parallel: false,
         });

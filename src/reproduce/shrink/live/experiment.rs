@@ -95,6 +95,7 @@ impl Experiment {
         let directory = &self.directory;
         let path = directory.join(file::CAMPAIGN);
         let unwritable = |error: io::Error| format!("cannot write to {}: {error}", directory.display());
+        directory.parent().map_or(Ok(()), elenchus_host::directory::create_closed).map_err(unwritable)?;
         fs::create_dir_all(directory).map_err(unwritable)?;
         files::write_verbatim(&path, self.text.as_bytes()).map_err(unwritable)?;
         // A measured run goes on to its audit, which may show further symptoms.

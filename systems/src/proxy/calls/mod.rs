@@ -21,6 +21,7 @@ mod redis;
 mod tests;
 
 use elenchus_core::application_call::UNKNOWN_PROTOCOL;
+use elenchus_host::redirect::protocol::{opens_mysql, opens_postgres, opens_redis};
 use pieces::{Pieces, Want};
 
 /// So many bytes tell the protocols apart.
@@ -199,11 +200,11 @@ pub fn adds_data(name: &str) -> bool {
 
 fn recognise(side: Side, prefix: &[u8; PREFIX_BYTES]) -> Option<Box<dyn Decoder>> {
     Some(match side {
-        Side::Server if mysql::is_greeting(prefix) => Box::new(mysql::Mysql::default()),
+        Side::Server if opens_mysql(prefix) => Box::new(mysql::Mysql::default()),
         Side::Server => return None,
         Side::Client if prefix == amqp::HEADER => Box::new(amqp::Amqp::default()),
-        Side::Client if postgres::is_startup(prefix) => Box::new(postgres::Postgres::default()),
-        Side::Client if redis::is_command(prefix) => Box::new(redis::Redis::default()),
+        Side::Client if opens_postgres(prefix) => Box::new(postgres::Postgres::default()),
+        Side::Client if opens_redis(prefix) => Box::new(redis::Redis::default()),
         Side::Client if http::is_request(prefix) => Box::new(http::Http::default()),
         Side::Client => return None,
     })

@@ -6,7 +6,6 @@ use super::pieces::Want;
 use super::{Decoded, Decoder, Kind, Shape, Side, Undecodable};
 
 const HEADER_BYTES: usize = 4;
-const PROTOCOL_VERSION: u8 = 10;
 /// The capabilities that make the rest unreadable: compression with zlib, TLS, and compression with zstd.
 const UNREADABLE: u32 = 1 << 5 | 1 << 11 | 1 << 26;
 /// The first bytes of the server's packets.
@@ -17,10 +16,6 @@ const ERROR: u8 = 0xff;
 const IN_TRANSACTION: u8 = 1;
 /// A classic end packet is shorter than the one that has replaced it.
 const CLASSIC_EOF_BYTES: usize = 5;
-
-pub(super) fn is_greeting(prefix: &[u8]) -> bool {
-    matches!(prefix, [_, _, 0, 0, PROTOCOL_VERSION, b'0'..=b'9', ..])
-}
 
 #[derive(Clone, Copy)]
 struct Header {

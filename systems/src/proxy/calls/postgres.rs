@@ -5,19 +5,13 @@ use super::pending::{Pending, Prepared};
 use super::pieces::{Want, big_endian};
 use super::{Decoded, Decoder, Kind, Shape, Side, Undecodable};
 
-/// The major versions in a first message: that of the protocol, and that of the requests for TLS, GSS and cancelling.
-const VERSION: usize = 3;
+/// The major version in a first message that asks for TLS, GSS or cancelling.
 const SPECIAL: usize = 1234;
 const CANCEL: usize = SPECIAL << 16 | 5678;
 /// A length includes its own four bytes.
 const LENGTH_BYTES: usize = 4;
 /// The server ignores the rest of a statement's name.
 const ID_BYTES_MAX: usize = 63;
-
-pub(super) fn is_startup(prefix: &[u8]) -> bool {
-    prefix.starts_with(&[0, 0])
-        && big_endian(&prefix[LENGTH_BYTES..]).is_some_and(|code| [VERSION, SPECIAL].contains(&(code >> 16)))
-}
 
 fn has_changed_rows(command_tag: &[u8]) -> bool {
     let is_write = ["INSERT ", "UPDATE ", "DELETE ", "MERGE "]

@@ -14,10 +14,6 @@ const WITHOUT_KEY: [&str; 5] = ["AUTH", "ECHO", "HELLO", "MIGRATE", "PING"];
 /// The first words of what a subscriber receives in RESP2.
 const PUSHES: [&[u8]; 3] = [b"message", b"pmessage", b"smessage"];
 
-pub(super) fn is_command(prefix: &[u8]) -> bool {
-    matches!(prefix, [b'*', b'1'..=b'9', ..])
-}
-
 /// What is known about the value that is being read.
 #[derive(Default)]
 struct Reader {

@@ -1,0 +1,112 @@
+//! Gives an application a copy-on-write view of some directories, with overlayfs.
+//!
+//! What its processes change there is written to the trial's directory instead. So no other trial sees it, and nothing
+//! has to be restored, however the trial ends.
+
+use super::View;
+use crate::local::disk::mount_points;
+use crate::local::mounts::{Original, bind, create_mount_point, tmpfs};
+use nix::mount::{MsFlags, mount};
+use std::collections::BTreeMap;
+use std::fs;
+use std::io;
+use std::os::unix::fs::{FileTypeExt, MetadataExt, chown};
+use std::path::{Path, PathBuf};
+
+/// What the application sees at a path, and below it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Layer {
+    Copy,
+    Real,
+    Empty,
+}
+
+/// Mounts the view in this process's namespace. Returns the directories that could not be copied, and are therefore
+/// still the real ones, each with the reason.
+pub(super) fn enter(view: &View) -> io::Result<Vec<String>> {
+    // Each path is opened before any mount hides it. A directory is sorted before those inside it.
+    let open = |(path, layer): (PathBuf, Layer)| Some((Original::open(&path).ok()?, path, layer));
+    let layers = Vec::from_iter(layers(view)?.into_iter().filter_map(open));
+    let changes = Original::open(&view.changes)?;
+    let mut refusals = Vec::new();
+    for (number, (original, path, layer)) in layers.iter().enumerate() {
+        match layer {
+            Layer::Copy => {
+                if let Err(error) = copy(original, path, &changes.path().join(number.to_string())) {
+                    refusals.push(format!("{} ({error})", path.display()));
+                }
+            }
+            Layer::Real => {
+                let from = original.path();
+                let shown = create_mount_point(&from, path).and_then(|()| bind(&from, path));
+                // A socket or a mount of another program may have gone meanwhile.
+                if view.real.contains(path) {
+                    shown?;
+                }
+            }
+            Layer::Empty => tmpfs(path, 0o755)?,
+        }
+    }
+    Ok(refusals)
+}
+
+fn layers(view: &View) -> io::Result<BTreeMap<PathBuf, Layer>> {
+    let mut layers = BTreeMap::new();
+    // An overlay shows neither the mounts below it, nor the servers behind its sockets.
+    for point in mount_points()?.into_iter().filter(|point| view.copies(point)) {
+        let is_of_project = point.starts_with(&view.project) && point.is_dir();
+        layers.insert(point, if is_of_project { Layer::Copy } else { Layer::Real });
+    }
+    layers.extend(sockets().into_iter().filter(|path| view.copies(path)).map(|path| (path, Layer::Real)));
+    layers.extend(view.copied.iter().map(|path| (path.clone(), Layer::Copy)));
+    layers.extend(view.hidden.iter().map(|path| (path.clone(), Layer::Empty)));
+    layers.extend(view.real.iter().map(|path| (path.clone(), Layer::Real)));
+    Ok(layers)
+}
+
+/// The Unix sockets of this machine's servers.
+fn sockets() -> Vec<PathBuf> {
+    let table = fs::read("/proc/net/unix").unwrap_or_default();
+    let table = String::from_utf8_lossy(&table);
+    let paths = table.lines().filter_map(|line| Path::new(&line[line.find(" /")? + 1..]).canonicalize().ok());
+    paths.filter(|path| path.metadata().is_ok_and(|data| data.file_type().is_socket())).collect()
+}
+
+fn copy(original: &Original, point: &Path, changes: &Path) -> io::Result<()> {
+    if point.parent().is_none() {
+        return Err(io::Error::other("it is the root directory"));
+    }
+    // An earlier attempt at the trial's namespaces may have made it.
+    fs::create_dir_all(changes)?;
+    // NFS, FUSE and the overlay of a container cannot hold the changes.
+    overlay(original, point, changes).or_else(|_| {
+        tmpfs(changes, 0o700)?;
+        overlay(original, point, changes)
+    })
+}
+
+fn overlay(original: &Original, point: &Path, changes: &Path) -> io::Result<()> {
+    let upper = changes.join("upper");
+    let work = changes.join("work");
+    fs::create_dir(&upper)?;
+    fs::create_dir(&work)?;
+    // The top of the view has the attributes of this directory. Only root can give it away.
+    let attributes = original.path().metadata()?;
+    let _ = chown(&upper, Some(attributes.uid()), Some(attributes.gid()));
+    fs::set_permissions(&upper, attributes.permissions())?;
+
+    let attributes = if is_in_user_namespace() { "userxattr" } else { "redirect_dir=on" };
+    // Without `volatile`, the end of each trial would sync the whole disk.
+    let options = format!(
+        "lowerdir={},upperdir={},workdir={},{attributes},volatile",
+        original.path().display(),
+        upper.display(),
+        work.display()
+    );
+    Ok(mount(Some("elenchus"), point, Some("overlay"), MsFlags::empty(), Some(&*options))?)
+}
+
+/// Only the first user namespace maps all users.
+fn is_in_user_namespace() -> bool {
+    fs::read_to_string("/proc/self/uid_map").is_ok_and(|map| !map.contains(&u32::MAX.to_string()))
+}

@@ -1,0 +1,189 @@
+//! Answers the `connect` and `listen` calls of a guarded process.
+
+use super::relay::{self, Entrances, Side};
+use super::{Destination, Event, Events, Guard};
+use crate::redirect::kernel::{connect_instead, is_in_own_network};
+use crate::seccomp::Answer;
+use nix::errno::Errno;
+use socket2::{SockAddr, Socket};
+use std::collections::BTreeSet;
+use std::io;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV4, UdpSocket};
+use std::path::Path;
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+
+/// The most destinations that one guard reports.
+const REPORTED_MAX: usize = 100;
+
+/// A guard at work.
+pub(in crate::redirect) struct Watch {
+    guard: Guard,
+    entrances: Entrances,
+    state: Mutex<State>,
+}
+
+struct State {
+    events: Events,
+    /// Where any process of the application listens.
+    servers: BTreeSet<Destination>,
+    passed: BTreeSet<Destination>,
+}
+
+impl Watch {
+    pub fn new(guard: &Guard) -> io::Result<Arc<Watch>> {
+        let events = Events::open(&guard.events)?;
+        let state = Mutex::new(State { events, servers: BTreeSet::new(), passed: BTreeSet::new() });
+        Ok(Arc::new(Watch { guard: guard.clone(), entrances: Entrances::default(), state }))
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Refuses a connection that cannot be examined.
+    pub fn refuse_hidden(&self) -> Answer {
+        self.state().events.write(&Event::Hidden);
+        Answer::Return(Err(Errno::EPERM))
+    }
+
+    pub fn listen(&self, thread: u32, socket: &Socket) {
+        let Ok(address) = socket.local_addr() else { return };
+        if is_in_own_network(socket)
+            && let Some(own) = destination(thread, &address)
+        {
+            self.state().events.write(&Event::Listens(own));
+        }
+    }
+
+    /// Lets the trial's ports know a socket that is about to connect to them.
+    pub fn vouch_for(&self, socket: &Socket) {
+        if let Ok(cookie) = socket.cookie() {
+            self.state().events.write(&Event::Opened(cookie));
+        }
+    }
+
+    pub fn connect(self: &Arc<Self>, thread: u32, socket: Socket, wanted: &SockAddr) -> Answer {
+        // Some programs call `connect` again, to learn how it has ended.
+        let is_new = socket.peer_addr().is_err() && is_in_own_network(&socket);
+        let Some(destination) = destination(thread, wanted).filter(|_| is_new) else {
+            return Answer::Execute;
+        };
+        let destination = with_loopback(destination);
+        if self.is_of_trial(&destination) {
+            self.vouch_for(&socket);
+            return Answer::Execute;
+        }
+        if self.is_of_application(&destination) {
+            return Answer::Execute;
+        }
+        if let Some(instead) = self.instead_of_usual(&destination) {
+            self.vouch_for(&socket);
+            return Answer::Return(connect_instead(&socket, instead.into()));
+        }
+        let may_be_of_system = match (self.guard.protocol, &destination) {
+            (None, _) => false,
+            (Some(_), Destination::Tcp(_)) => true,
+            (Some(protocol), Destination::Unix(_)) => protocol.has_unix_sockets(),
+        };
+        if !may_be_of_system {
+            self.note_passed(&destination);
+            return Answer::Execute;
+        }
+        let watch = self.clone();
+        Answer::Later(Box::new(move || watch.relay(&socket, destination)))
+    }
+
+    fn is_of_trial(&self, destination: &Destination) -> bool {
+        self.guard.own.iter().any(|own| *destination == Destination::Tcp((*own).into()))
+    }
+
+    fn is_of_application(&self, destination: &Destination) -> bool {
+        let State { events, servers, .. } = &mut *self.state();
+        for event in events.read() {
+            if let Event::Listens(server) = event {
+                servers.insert(server);
+            }
+        }
+        let is_on_all_addresses = |address: &SocketAddr| {
+            let any = [IpAddr::from(Ipv4Addr::UNSPECIFIED), Ipv6Addr::UNSPECIFIED.into()];
+            any.into_iter().any(|ip| servers.contains(&Destination::Tcp((ip, address.port()).into())))
+                && is_this_machine(address.ip())
+        };
+        servers.contains(destination)
+            || matches!(destination, Destination::Tcp(address) if is_on_all_addresses(address))
+    }
+
+    fn instead_of_usual(&self, destination: &Destination) -> Option<SocketAddrV4> {
+        let (port, instead) = self.guard.usual?;
+        let Destination::Tcp(address) = destination else { return None };
+        (address.port() == port && is_this_machine(address.ip()) && !self.guard.allows(destination))
+            .then_some(instead)
+    }
+
+    /// The server is dialled first, so that the caller gets the error that it would have got by itself.
+    fn relay(self: Arc<Self>, socket: &Socket, destination: Destination) -> nix::Result<()> {
+        let errno = |error: io::Error| error.raw_os_error().map_or(Errno::ETIMEDOUT, Errno::from_raw);
+        let server = relay::dial(&destination, socket).map_err(errno)?;
+        let (client, result) = self.entrances.receive(socket, &destination).map_err(errno)?;
+        let is_allowed = OnceLock::new();
+        let passes = move |side, opening: &[u8], latest: &[u8]| {
+            let is_stopped = self.is_of_system(&destination, side, opening, latest)
+                && !is_allowed.get_or_init(|| self.guard.allows(&destination));
+            if is_stopped {
+                self.state().events.write(&Event::Stopped(destination.clone()));
+            } else {
+                self.note_passed(&destination);
+            }
+            !is_stopped
+        };
+        relay::start(client, server, passes).map_err(errno)?;
+        result
+    }
+
+    fn is_of_system(&self, destination: &Destination, side: Side, opening: &[u8], latest: &[u8]) -> bool {
+        let port = match destination {
+            Destination::Tcp(address) => Some(address.port()),
+            Destination::Unix(_) => None,
+        };
+        self.guard.protocol.is_some_and(|protocol| match side {
+            Side::Client => protocol.is_request(opening, latest, port),
+            Side::Server => protocol.is_greeting(opening),
+        })
+    }
+
+    /// Every program uses some of the machine's Unix sockets, so only TCP is worth reporting.
+    fn note_passed(&self, destination: &Destination) {
+        let State { events, passed, .. } = &mut *self.state();
+        if matches!(destination, Destination::Tcp(_))
+            && passed.len() < REPORTED_MAX
+            && passed.insert(destination.clone())
+        {
+            events.write(&Event::Passed(destination.clone()));
+        }
+    }
+}
+
+/// `None` for a socket that does not exist, an abstract one, and other families.
+fn destination(thread: u32, address: &SockAddr) -> Option<Destination> {
+    if let Some(mut address) = address.as_socket() {
+        address.set_ip(address.ip().to_canonical());
+        return Some(Destination::Tcp(address));
+    }
+    let path = Path::new(&format!("/proc/{thread}/cwd")).join(address.as_pathname()?);
+    path.canonicalize().ok().map(Destination::Unix)
+}
+
+/// A connection to 0.0.0.0 is one to this machine.
+fn with_loopback(destination: Destination) -> Destination {
+    match destination {
+        Destination::Tcp(SocketAddr::V4(address)) if address.ip().is_unspecified() => {
+            Destination::Tcp((Ipv4Addr::LOCALHOST, address.port()).into())
+        }
+        other => other,
+    }
+}
+
+/// Only this machine's addresses can be bound.
+fn is_this_machine(ip: IpAddr) -> bool {
+    ip.is_loopback() || UdpSocket::bind((ip, 0)).is_ok()
+}

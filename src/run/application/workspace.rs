@@ -1,0 +1,133 @@
+//! Decides which files an application changes for real, and of which it gets a copy that ends with its trial.
+
+use super::failed_tests;
+use crate::files::file;
+use crate::plan::TrialSpec;
+use crate::run::launch::{Company, company};
+use crate::settings::application::Application;
+use elenchus_host::local::outside::{Files, OutsideRequest, View};
+use elenchus_host::sharing::Sharing;
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+
+/// In the trial's `data`, where no node's name begins with a dot.
+const DIRECTORY: &str = ".application";
+const CHANGES: &str = "changes";
+const EVENTS: &str = "connections.jsonl";
+/// It exists if the trial has shared files with others, and says which.
+const SHARING: &str = "sharing.txt";
+
+/// Tests write here as well as in their project and the user's home.
+const TEMPORARY: [&str; 3] = ["/tmp", "/var/tmp", "/dev/shm"];
+/// The caches of build tools, in the user's home. They are made for concurrent use, and with a copy each trial would
+/// download and compile everything again.
+const CACHES: [&str; 7] = [".cache", ".cargo", ".gradle", ".m2", ".npm", ".rustup", "go/pkg"];
+
+/// The files that the controller keeps for an application. They are removed when this is dropped.
+pub(in crate::run) struct Workspace {
+    directory: PathBuf,
+    pub request: OutsideRequest,
+}
+
+impl Workspace {
+    /// `None` if the trial has no application.
+    pub fn create(plan: &TrialSpec, trial: &Path) -> io::Result<Option<Workspace>> {
+        let Some(application) = &plan.application else { return Ok(None) };
+        let trial = trial.canonicalize()?;
+        let directory = directory(&trial);
+        fs::create_dir_all(directory.join(CHANGES))?;
+        // A single run without faults does only what the command would do without Elenchus, such as write reports.
+        let is_plain = company() == Company::Alone && !plan.has_faults() && application.call_faults.is_none();
+        let view = if is_plain || plan.only_stays_up() { None } else { Some(view(application, &trial)?) };
+        if let Some(report) = view.as_ref().and_then(|view| shared_report(application, view)) {
+            let why = format!("each trial would write its report to the same {}", report.display());
+            fs::write(directory.join(SHARING), why)?;
+        }
+        let request = OutsideRequest { names: plan.application_processes(), events: events(&trial), view };
+        Ok(Some(Workspace { directory, request }))
+    }
+}
+
+impl Drop for Workspace {
+    fn drop(&mut self) {
+        let changes = self.directory.join(CHANGES);
+        // Whatever is left is removed with the nodes' data.
+        #[expect(clippy::disallowed_methods, reason = "`create` has made it, and the application has ended")]
+        let _ = elenchus_host::directory::empty(&changes).and_then(|()| fs::remove_dir(&changes));
+        let _ = fs::remove_file(self.directory.join(EVENTS));
+        let _ = self.directory.ancestors().take(2).try_for_each(fs::remove_dir);
+    }
+}
+
+fn directory(trial: &Path) -> PathBuf {
+    trial.join(file::DATA).join(DIRECTORY)
+}
+
+/// The file in which the guards of a trial write what they see.
+pub(super) fn events(trial: &Path) -> PathBuf {
+    directory(trial).join(EVENTS)
+}
+
+fn view(application: &Application, trial: &Path) -> io::Result<View> {
+    let working_directory = application.directory.canonicalize()?;
+    let repository = working_directory.ancestors().find(|directory| directory.join(".git").exists());
+    let project = repository.unwrap_or(&working_directory).to_owned();
+    let home = std::env::home_dir().filter(|home| home.parent().is_some());
+
+    let mut shared = Vec::new();
+    for path in &application.shared_paths {
+        let path = match (path.strip_prefix("~/"), &home) {
+            (Some(rest), Some(home)) => home.join(rest),
+            _ => working_directory.join(path),
+        };
+        let why = |error| format!("application.shared-paths: {}: {error}; create it first", path.display());
+        shared.push(path.canonicalize().map_err(|error| io::Error::other(why(error)))?);
+    }
+    let others = TEMPORARY.map(PathBuf::from).into_iter().chain([std::env::temp_dir()]).chain(home.clone());
+    let mut copied = existing(others.chain([project.clone()]));
+    copied.retain(|directory| !shared.iter().any(|path| directory.starts_with(path)));
+
+    let mut caches = existing(home.iter().flat_map(|home| CACHES.map(|cache| home.join(cache))));
+    caches.retain(|cache| *cache != project);
+    let real = [shared, caches, vec![trial.to_owned()]].concat();
+    // The other trials come and go, while a test runner may be searching the project.
+    let hidden = Vec::from_iter(trial.parent().filter(|_| company() == Company::Series).map(Path::to_owned));
+    Ok(View { copied, project, hidden, real, changes: directory(trial).join(CHANGES) })
+}
+
+fn existing(paths: impl Iterator<Item = PathBuf>) -> Vec<PathBuf> {
+    paths.filter_map(|path| path.canonicalize().ok()).collect()
+}
+
+/// A place for JUnit reports in which one trial would read that of another.
+fn shared_report(application: &Application, view: &View) -> Option<PathBuf> {
+    let shared = Vec::from_iter(view.real.iter().filter(|real| !view.project.starts_with(real)));
+    let is_shared = |place: &PathBuf| {
+        let nearest = place.ancestors().find_map(|path| path.canonicalize().ok()).unwrap_or_default();
+        !view.copies(&nearest) || shared.iter().any(|path| nearest.starts_with(path))
+    };
+    failed_tests::named_places(application)
+        .into_iter()
+        .map(|place| application.directory.join(place))
+        .find(is_shared)
+}
+
+/// Says that the kernel has refused a copy, if it has: to the user, or to the command that runs the series.
+pub(super) fn report_refusals(files: &Files, trial: &Path) -> io::Result<()> {
+    if files.refusals.is_empty() {
+        return Ok(());
+    }
+    let why = format!(
+        "the kernel gives the application no copy-on-write view of {}, so it changes the real files there",
+        files.refusals.join(" or ")
+    );
+    if company() == Company::Alone {
+        message!("warning: {}", crate::terminal::in_line(&why));
+    }
+    fs::write(directory(trial).join(SHARING), why)
+}
+
+/// What the application of a trial that has ended may have shared with that of another.
+pub(in crate::run) fn sharing(trial: &Path) -> Sharing {
+    fs::read_to_string(directory(trial).join(SHARING)).map_or(Sharing::Nothing, Sharing::Something)
+}
