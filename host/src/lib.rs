@@ -31,6 +31,8 @@
 
 pub mod agent;
 #[cfg(target_os = "linux")]
+mod caller;
+#[cfg(target_os = "linux")]
 mod descriptors;
 pub mod directory;
 pub mod docker;

@@ -1,10 +1,11 @@
-//! Intercepts the system calls of a node that its simulated disk and its redirected connections need.
+//! Intercepts the system calls of a node that its simulated disk, its redirected connections and its view need.
 //!
-//! A process can have only one seccomp listener, so both share it. The node's first process installs the filter just
+//! A process can have only one seccomp listener, so they share it. The node's first process installs the filter just
 //! before it executes its program, and hands the listener to its subreaper, which stays free of the filter.
 
 use super::descendants;
 use super::disk::whole_syncs;
+use super::outside::renames;
 use crate::descriptors;
 use crate::redirect::{self, Redirector, Redirects};
 use crate::seccomp::{Answer, Listener};
@@ -39,6 +40,7 @@ pub(super) fn prepare(
 ) -> io::Result<Option<(Interception, Filter)>> {
     let mut calls = Vec::from_iter(disk.iter().flat_map(|_| whole_syncs::CALLS));
     calls.extend(redirects.calls());
+    calls.extend(renames::calls());
     if calls.is_empty() {
         return Ok(None);
     }
@@ -68,6 +70,11 @@ impl Interception {
     pub fn serve(self) -> io::Result<()> {
         let listener = descriptors::receive(&self.socket)?.ok_or(io::ErrorKind::Unsupported)?;
         let answer = move |call: &libc::seccomp_notif| match &self.disk {
+            _ if renames::calls().contains(&call.data.nr.into()) => {
+                // The call itself then fails, and tells the application why.
+                let _ = renames::prepare(call);
+                Answer::Execute
+            }
             Some(point) if libc::c_long::from(call.data.nr) != libc::SYS_connect => {
                 let pids = descendants::find_all().into_iter().map(|process| process.seen.pid);
                 Answer::Return(whole_syncs::answer(call, point, &whole_syncs::mapped_files(pids, point)))

@@ -2,17 +2,14 @@
 
 use super::Redirects;
 use super::guard::watch::Watch;
+use crate::caller;
 use crate::seccomp::{Answer, Listener, owned};
 use nix::errno::Errno;
 use nix::sys::socket::{SockaddrStorage, connect};
-use nix::sys::uio::{RemoteIoVec, process_vm_readv};
-use nix::unistd::Pid;
 use socket2::{Domain, SockAddr, Socket, Type};
-use std::ffi::OsStr;
-use std::io::{self, IoSliceMut};
+use std::io;
 use std::net::{IpAddr, SocketAddr, SocketAddrV6};
 use std::os::fd::{AsRawFd, OwnedFd, RawFd};
-use std::os::unix::ffi::OsStrExt;
 use std::sync::{Arc, LazyLock, mpsc};
 
 pub(crate) use super::guard::relay::drain;
@@ -109,9 +106,9 @@ fn network_of(socket: &Socket) -> Option<u64> {
 
 /// Reads a `sockaddr_in`, `sockaddr_in6` or `sockaddr_un` from the memory of a thread.
 fn read_address(thread: u32, base: usize, length: usize) -> nix::Result<SockAddr> {
-    let mut bytes = [0; size_of::<libc::sockaddr_un>()];
-    let remote = RemoteIoVec { base, len: length.min(bytes.len()) };
-    process_vm_readv(Pid::from_raw(thread as i32), &mut [IoSliceMut::new(&mut bytes)], &[remote])?;
+    const BYTES_MAX: usize = size_of::<libc::sockaddr_un>();
+    let mut bytes = caller::read(thread, base, length.min(BYTES_MAX))?;
+    bytes.resize(BYTES_MAX, 0);
     fn at<const N: usize>(bytes: &[u8], start: usize) -> [u8; N] {
         *bytes[start..].first_chunk().expect("it is inside the address")
     }
@@ -122,10 +119,7 @@ fn read_address(thread: u32, base: usize, length: usize) -> nix::Result<SockAddr
             let scope = u32::from_ne_bytes(at(&bytes, 24));
             Ok(SocketAddrV6::new(at::<16>(&bytes, 8).into(), port, 0, scope).into())
         }
-        libc::AF_UNIX => {
-            let path = bytes[2..].split(|byte| *byte == 0).next().unwrap_or_default();
-            SockAddr::unix(OsStr::from_bytes(path)).map_err(|_| Errno::EINVAL)
-        }
+        libc::AF_UNIX => SockAddr::unix(caller::until_nul(&bytes[2..])).map_err(|_| Errno::EINVAL),
         _ => Err(Errno::EAFNOSUPPORT),
     }
 }

@@ -1,18 +1,12 @@
 //! The system calls by which a process can change what others see, and what each of them names.
 
 use super::paths;
+use crate::caller::{absolute, read, read_path, until_nul};
 use crate::seccomp::{Call, Listener};
 use nix::errno::Errno;
-use nix::sys::uio::{RemoteIoVec, process_vm_readv};
-use nix::unistd::Pid;
-use std::ffi::OsString;
-use std::io::IoSliceMut;
-use std::os::unix::ffi::OsStringExt;
 use std::path::PathBuf;
 
 const WRITING: u32 = (libc::O_WRONLY | libc::O_RDWR | libc::O_CREAT | libc::O_TRUNC) as u32;
-/// No page is smaller. A read that crosses into a page which is not mapped may fail as a whole.
-const PAGE: usize = 4096;
 
 /// Which arguments of a call name what it changes.
 #[derive(Clone, Copy)]
@@ -123,15 +117,6 @@ fn examine(call: &libc::seccomp_notif, names: Names, own: &[PathBuf]) -> nix::Re
     Ok((!is_futile).then(|| format!("{verb} {}", path.display())))
 }
 
-fn absolute(thread: u32, directory: i32, name: PathBuf) -> nix::Result<PathBuf> {
-    if name.is_absolute() {
-        return Ok(name);
-    }
-    let link = if directory == libc::AT_FDCWD { "cwd".into() } else { format!("fd/{directory}") };
-    let base = nix::fcntl::readlink(format!("/proc/{thread}/{link}").as_str())?;
-    Ok(PathBuf::from(base).join(name).components().collect())
-}
-
 /// The flags are the first field of `struct open_how`.
 fn has_writing_flags(thread: u32, how: u64) -> nix::Result<bool> {
     let bytes = read(thread, how as usize, size_of::<u64>())?;
@@ -145,25 +130,4 @@ fn read_socket_path(thread: u32, address: u64, length: u64) -> nix::Result<Optio
     let Some((family, path)) = bytes.split_first_chunk() else { return Ok(None) };
     let has_path = i32::from(u16::from_ne_bytes(*family)) == libc::AF_UNIX && path.first() > Some(&0);
     Ok(has_path.then(|| until_nul(path)))
-}
-
-fn read_path(thread: u32, address: u64) -> nix::Result<PathBuf> {
-    let address = address as usize;
-    let mut bytes = read(thread, address, PAGE - address % PAGE)?;
-    if !bytes.contains(&0) {
-        bytes.extend(read(thread, address + bytes.len(), PAGE)?);
-    }
-    Ok(until_nul(&bytes))
-}
-
-fn until_nul(bytes: &[u8]) -> PathBuf {
-    OsString::from_vec(bytes.iter().copied().take_while(|byte| *byte != 0).collect()).into()
-}
-
-fn read(thread: u32, base: usize, len: usize) -> nix::Result<Vec<u8>> {
-    let mut bytes = vec![0; len];
-    let remote = [RemoteIoVec { base, len }];
-    let count = process_vm_readv(Pid::from_raw(thread as i32), &mut [IoSliceMut::new(&mut bytes)], &remote)?;
-    bytes.truncate(count);
-    Ok(bytes)
 }

@@ -97,6 +97,18 @@ fn a_kill_in_the_middle_of_a_test_leaves_the_project_as_it_was() {
 }
 
 #[test]
+fn a_test_can_rename_a_directory_of_the_project() {
+    side_by_side([User::Myself, User::Nobody], |user| {
+        let Some(project) = Project::with_own_files(user) else { return };
+        let rename = r#"python3 -c 'import os, sys; os.rename(*sys.argv[1:])'"#;
+        let script =
+            format!("{rename} fixtures/ aside; grep mine aside/orders; {rename} aside fixtures; {ASK} count");
+        Ended::of(&mut project.at_home(&format!("test campaign.toml {RECORDING}"), &script)).expect(0, &[]);
+        project.expect_own_files();
+    });
+}
+
+#[test]
 fn a_plain_run_leaves_its_report_and_a_copy_has_the_report_read() {
     let Some(project) = Project::with_own_files(User::Myself) else { return };
     let report = r#"<testsuite><testcase name="pays"><failure/></testcase></testsuite>"#;

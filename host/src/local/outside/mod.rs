@@ -10,7 +10,7 @@
 //!                                       ↘ the assistant, which makes sockets on the user's network for the controller
 //! ```
 //!
-//! `view` gives them a copy of the user's files, and `admission` keeps other users out of their ports.
+//! `view` and `renames` give them a copy of the user's files, and `admission` keeps other users out of their ports.
 
 #[cfg(target_os = "linux")]
 mod admission;
@@ -18,6 +18,8 @@ mod admission;
 mod alone;
 #[cfg(target_os = "linux")]
 pub(super) mod assistant;
+#[cfg(target_os = "linux")]
+pub(super) mod renames;
 #[cfg(target_os = "linux")]
 pub(super) mod tree;
 #[cfg(target_os = "linux")]

@@ -3,7 +3,7 @@
 //! What its processes change there is written to the trial's directory instead. So no other trial sees it, and nothing
 //! has to be restored, however the trial ends.
 
-use super::View;
+use super::{View, renames};
 use crate::local::disk::mount_points;
 use crate::local::mounts::{Original, bind, create_mount_point, tmpfs};
 use nix::mount::{MsFlags, mount};
@@ -29,13 +29,13 @@ pub(super) fn enter(view: &View) -> io::Result<Vec<String>> {
     let layers = Vec::from_iter(layers(view)?.into_iter().filter_map(open));
     let changes = Original::open(&view.changes)?;
     let mut refusals = Vec::new();
+    let mut overlays = Vec::new();
     for (number, (original, path, layer)) in layers.iter().enumerate() {
         match layer {
-            Layer::Copy => {
-                if let Err(error) = copy(original, path, &changes.path().join(number.to_string())) {
-                    refusals.push(format!("{} ({error})", path.display()));
-                }
-            }
+            Layer::Copy => match copy(original, path, &changes.path().join(number.to_string())) {
+                Ok(()) => overlays.push(path),
+                Err(error) => refusals.push(format!("{} ({error})", path.display())),
+            },
             Layer::Real => {
                 let from = original.path();
                 let shown = create_mount_point(&from, path).and_then(|()| bind(&from, path));
@@ -46,6 +46,9 @@ pub(super) fn enter(view: &View) -> io::Result<Vec<String>> {
             }
             Layer::Empty => tmpfs(path, 0o755)?,
         }
+    }
+    if is_in_user_namespace() {
+        renames::enable(&overlays);
     }
     Ok(refusals)
 }
