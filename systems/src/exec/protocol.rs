@@ -17,6 +17,9 @@ use std::time::Duration;
 
 pub(crate) type Object = Map<String, Json>;
 
+/// An answer has one of these fields.
+const OUTCOMES: [&str; 4] = ["ok", "refused", "fail", "info"];
+
 fn object(json: Json) -> Object {
     match json {
         Json::Object(object) => object,
@@ -81,8 +84,7 @@ fn fields<'l, T: Deserialize<'l>>(line: &'l str) -> Option<T> {
 
 /// Whether one of a program's first lines is neither a greeting nor meant as an answer.
 pub(crate) fn is_stray(line: &str) -> bool {
-    let has_outcome =
-        |answer: Object| ["ok", "refused", "fail", "info"].iter().any(|key| answer.contains_key(*key));
+    let has_outcome = |answer: Object| OUTCOMES.iter().any(|key| answer.contains_key(*key));
     Greeting::of(line).is_none() && !fields(line).is_some_and(has_outcome)
 }
 
@@ -93,7 +95,7 @@ pub(crate) fn survives(line: &str) -> bool {
 
 /// Checks the answer to `open`.
 pub(crate) fn opened(line: &str, id: u64) -> Result<(), Cause> {
-    let answer = parsed(line, id)?;
+    let answer = with_one_outcome(line, id)?;
     match (answer.contains_key("ok"), reason(&answer)) {
         (true, _) => Ok(()),
         (false, Some(why)) => Err(format!("the client failed to open: {why}").into()),
@@ -164,7 +166,7 @@ fn decode<R>(
     result: impl Fn(&Json) -> Option<R>,
     found: impl Fn(&Json) -> Option<Option<R>>,
 ) -> Result<Outcome<R>, Cause> {
-    let answer = parsed(line, id)?;
+    let answer = with_one_outcome(line, id)?;
     let why = |key: &str| answer.get(key).map(|why| Cause::from(text(why)));
     if let Some(ok) = answer.get("ok") {
         return Ok(Outcome::Ok(result(ok).ok_or_else(|| invalid(line))?));
@@ -220,6 +222,17 @@ fn parsed(line: &str, id: u64) -> Result<Object, Cause> {
         Some(found) => Err(format!("{} {found}, expected {id}", Marker::OtherRequest).into()),
         None => Err(format!("{} has no id: {line}", Marker::MalformedAnswer).into()),
     }
+}
+
+/// The same for an answer that must not contradict itself. To believe one of two outcomes could blame the store.
+fn with_one_outcome(line: &str, id: u64) -> Result<Object, Cause> {
+    let mut answer = parsed(line, id)?;
+    let count = |answer: &Object| OUTCOMES.iter().filter(|key| answer.contains_key(**key)).count();
+    if count(&answer) > 1 {
+        // Some encoders write every field of a struct. Null is no reason, but it is a value for the other two.
+        answer.retain(|key, value| !(value.is_null() && ["fail", "info"].contains(&key.as_str())));
+    }
+    if count(&answer) > 1 { Err(invalid(line)) } else { Ok(answer) }
 }
 
 fn reason(answer: &Object) -> Option<String> {
@@ -297,6 +310,14 @@ mod tests {
     }
 
     #[test]
+    fn a_reason_that_is_null_is_no_second_outcome() {
+        assert_eq!(read(r#"{"id":7,"ok":3,"fail":null,"info":null}"#), read(r#"{"id":7,"ok":3}"#));
+        assert_eq!(read(r#"{"id":7,"fail":null,"info":"timeout"}"#), Ok(Outcome::info("timeout")));
+        assert!(opened(r#"{"id":7,"ok":null,"fail":null}"#, 7).is_ok());
+        assert!(opened(r#"{"id":7,"ok":null,"fail":"no route"}"#, 7).is_err());
+    }
+
+    #[test]
     fn wide_integers_in_custom_answers_stay_exact() {
         let wide = "36893488147419103233";
         let answer = custom_outcome(&format!(r#"{{"ok":[{wide}],"id":7}}"#), 7);
@@ -315,6 +336,10 @@ mod tests {
             r#"{"id":7,"ok":[1]}"#,
             r#"{"id":7,"ok":1.5}"#,
             r#"{"id":7,"fail":"x","info":"y"}"#,
+            r#"{"id":7,"ok":1,"fail":"x"}"#,
+            r#"{"id":7,"ok":null,"info":"y"}"#,
+            r#"{"id":7,"ok":1,"refused":2}"#,
+            r#"{"id":7,"refused":true,"info":"y"}"#,
         ];
         for line in garbage {
             assert!(read(line).is_err(), "{line}");
