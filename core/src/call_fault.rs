@@ -1,6 +1,7 @@
 //! A fault at one call of an application, and what the proxy saw of it (`docs/reference/call-faults.md`).
 
 use crate::application_call::ApplicationCall;
+use crate::code_span::code;
 use crate::command_run::COMMAND;
 use crate::fault_log;
 use crate::history::History;
@@ -139,9 +140,10 @@ impl fmt::Display for CallFault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let subject = self.subject();
         let occurrence = if self.nth > 1 { format!(" (occurrence {})", self.nth) } else { String::new() };
-        let request = format!("{subject}'s `{}`{occurrence}", self.call);
+        let call = code(&self.call);
+        let request = format!("{subject}'s {call}{occurrence}");
         let reply = match self.reply {
-            Some(Reply::Push) => format!("the push `{}`{occurrence} to {subject}", self.call),
+            Some(Reply::Push) => format!("the push {call}{occurrence} to {subject}"),
             Some(Reply::Error) => format!("the error in reply to {request}"),
             _ => format!("the reply to {request}"),
         };

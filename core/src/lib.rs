@@ -37,6 +37,8 @@ pub mod checker;
 pub mod client;
 pub mod cluster;
 #[doc(hidden)]
+pub mod code_span;
+#[doc(hidden)]
 pub mod command_run;
 #[doc(hidden)]
 pub mod coordination;

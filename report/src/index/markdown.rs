@@ -8,12 +8,14 @@ use super::campaign::{Campaign, Group};
 use super::parts::{NAME_CHARS_MAX, WHY_CHARS_MAX, count_of};
 use crate::escape::shorten;
 use crate::scale::{count, counted};
+use elenchus_core::code_span::{self, Part, code};
 
 /// The most groups of each status, and the most rows of a table.
 const GROUPS_MAX: usize = 20;
 /// The most trials of a group.
 const TRIALS_MAX: usize = 3;
 const COMMAND_CHARS_MAX: usize = 1_000;
+const SENTENCE_CHARS_MAX: usize = 8_000;
 
 /// The summary.
 pub fn render(campaign: &Campaign) -> String {
@@ -79,14 +81,12 @@ fn table(columns: &str, groups: &[Group<'_>]) -> Vec<String> {
 
 /// A sentence on one line; text between backticks stays code.
 fn prose(sentence: &str) -> String {
-    if !sentence.matches('`').count().is_multiple_of(2) {
-        return text(sentence);
-    }
-    let piece = |(at, piece): (usize, &str)| match at % 2 == 1 && !piece.is_empty() {
-        true => format!("`{piece}`"),
-        false => text(piece),
+    let written = |part| match part {
+        Part::Words(words) => text(words),
+        Part::Code(quoted) => code(quoted),
     };
-    sentence.split('`').enumerate().map(piece).collect()
+    // A line break would end a code span, and could begin a heading.
+    code_span::parts(&shorten(sentence, SENTENCE_CHARS_MAX)).into_iter().map(written).collect()
 }
 
 /// Escapes text that does not begin a line, so that it becomes neither markup nor an automatic link.
@@ -104,4 +104,17 @@ fn text(raw: &str) -> String {
         escaped.push(c);
     }
     escaped
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn quoted_text_stays_in_its_code_span_and_other_text_is_escaped() {
+        let call = code("UPDATE `<b>` SET ?");
+        assert_eq!(prose(&format!("*{call} was lost")), "\\*`` UPDATE `<b>` SET ? `` was lost");
+        assert_eq!(prose("read `a`[b]`\n\n# c"), "read `a`\\[b\\]\\`  \\# c");
+        assert_eq!(prose("at `GET a_*`, twice"), "at `GET a_*`, twice");
+    }
 }

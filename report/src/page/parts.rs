@@ -1,6 +1,7 @@
 //! Elements that several sections of the page use: tables, legends, colour samples, coordinates.
 
 use crate::fault_colours;
+use elenchus_core::code_span::{self, Part};
 use maud::{Markup, html};
 
 /// A column of a table: its name, and whether it has numbers.
@@ -32,12 +33,11 @@ pub fn table(id: Option<&str>, caption: Option<&str>, columns: &[Column], rows: 
 /// A sentence; text between backticks becomes code.
 pub fn prose(text: &str) -> Markup {
     html! {
-        @if text.matches('`').count().is_multiple_of(2) {
-            @for (i, piece) in text.split('`').enumerate() {
-                @if i % 2 == 1 { code { (piece) } } @else { (piece) }
+        @for part in code_span::parts(text) {
+            @match part {
+                Part::Words(words) => (words),
+                Part::Code(quoted) => code { (quoted) },
             }
-        } @else {
-            (text)
         }
     }
 }

@@ -7,6 +7,7 @@ use crate::check::observers::containment;
 use crate::check::report::index::call_table::{CallRow, CallTable, Mark};
 use elenchus_core::application_call::{ApplicationCall, OTHER_CALLS, UNKNOWN_PROTOCOL};
 use elenchus_core::call_fault::{Action, CallFault, Reply};
+use elenchus_core::code_span::code;
 use elenchus_core::command_run::COMMAND;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -89,7 +90,7 @@ impl Row {
     pub(crate) fn call_faults(&self) -> Option<String> {
         let faults = self.sweep.iter().flat_map(|swept| &swept.faults);
         let named =
-            Vec::from_iter(faults.map(|fault| format!("{} at `{}`", fault.action.name(), fault.call)));
+            Vec::from_iter(faults.map(|fault| format!("{} at {}", fault.action.name(), code(&fault.call))));
         (!named.is_empty()).then(|| named.join(" and then "))
     }
 
@@ -257,7 +258,7 @@ fn unnoticed_duplicates(rows: &Rows) -> Option<String> {
         let trials = swept(rows).filter(|(_, swept)| (swept.outcome == Outcome::Passed) == has_passed);
         BTreeSet::from_iter(trials.filter_map(|(_, swept)| swept.repeated_write.as_deref()))
     };
-    let unnoticed = Vec::from_iter(repeated(true).difference(&repeated(false)).map(|it| format!("`{it}`")));
+    let unnoticed = Vec::from_iter(repeated(true).difference(&repeated(false)).map(|it| code(it)));
     if unnoticed.is_empty() {
         return None;
     }
@@ -280,7 +281,7 @@ fn allowed_errors(rows: &Rows) -> Vec<String> {
     }
     let mut groups = Vec::from_iter(groups.into_values());
     groups.sort_unstable_by(|one, other| other.cmp(one));
-    let line = |(count, message): &(usize, &str)| format!("allowed error: {count} × `{message}`");
+    let line = |(count, message): &(usize, &str)| format!("allowed error: {count} × {}", code(message));
     let rest = groups.len().saturating_sub(GROUPS_MAX);
     let more =
         (rest > 0).then(|| format!("further kinds of allowed error, which results.jsonl lists: {rest}"));

@@ -5,6 +5,7 @@ use crate::run::application::first_error::Summary;
 use crate::settings::application::OUTAGE_TIME;
 use crate::settings::quantity::Span;
 use elenchus_core::call_fault::{Action, Hit};
+use elenchus_core::code_span::code;
 use elenchus_core::command_run::{COMMAND, CommandRun, ErrorKind, Phase};
 use elenchus_core::verdict::Validity;
 use elenchus_systems::proxy::adds_data;
@@ -44,7 +45,7 @@ pub(super) fn failure(run: &CommandRun) -> Option<String> {
         [first, others @ ..] => format!(" in {first} and {} other tests", others.len()),
     };
     Some(match &run.error {
-        Some(error) if !run.has_hung => format!("failed{test} with `{}`", error.message),
+        Some(error) if !run.has_hung => format!("failed{test} with {}", code(&error.message)),
         _ => how.clone(),
     })
 }
@@ -55,10 +56,13 @@ impl<'e> Evidence<'e> {
         let of_hit = |hit: &Hit| {
             let mut clauses = vec![hit.fault.to_string()];
             clauses.extend(hit.overtaken_by.iter().map(|next| {
-                format!("the caller gave up and sent `{next}` on the same connection, where the late reply came first")
+                format!(
+                    "the caller gave up and sent {} on the same connection, where the late reply came first",
+                    code(next)
+                )
             }));
             clauses.extend(hit.repeated_write.iter().map(|write| {
-                let write = if *write == hit.fault.call { "it".into() } else { format!("`{write}`") };
+                let write = if *write == hit.fault.call { "it".into() } else { code(write) };
                 format!("the caller sent {write} again, and the server ran it twice")
             }));
             clauses.join("; ")
@@ -110,7 +114,7 @@ impl<'e> Evidence<'e> {
             }
             // A test runner may stay alive after an error, because the test has not closed its connections.
             ErrorKind::Connection => {
-                doubt(format!("{failed}, after printing `{message}`"), Outcome::Undecided)
+                doubt(format!("{failed}, after printing {}", code(&message)), Outcome::Undecided)
             }
             _ if run.has_hung => violation("hang", or_late),
             ErrorKind::Assertion | ErrorKind::Timeout if self.may_have_waited_through_outage() => {

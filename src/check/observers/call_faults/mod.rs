@@ -13,6 +13,7 @@ use elenchus_core::application_call::ApplicationCall;
 use elenchus_core::budget::Budget;
 use elenchus_core::call_fault::{CallFault, CallFaultLog, Hit, Lull};
 use elenchus_core::checker::Checker;
+use elenchus_core::code_span::code;
 use elenchus_core::command_run::{COMMAND, CommandRun};
 use elenchus_core::fault_log;
 use elenchus_core::figure::{self, Figure, Trace};
@@ -139,8 +140,11 @@ impl CallFaultVerdict {
 
     fn of_faults(&self, runs: &[CommandRun], hits: &[Hit], swept: &mut Swept) -> Verdict {
         if let Some(missed) = self.faults.get(hits.len()) {
-            let call =
-                format!("{} did not reach `{}`, so its fault was not tested", missed.subject(), missed.call);
+            let call = format!(
+                "{} did not reach {}, so its fault was not tested",
+                missed.subject(),
+                code(&missed.call)
+            );
             return match judgement::failure(&runs[0]) {
                 Some(failure) if hits.is_empty() => {
                     swept.outcome = Outcome::FailedWithoutFault;

@@ -12,6 +12,7 @@ use crate::check::report::cause::{Cause, RUNS, Rate, VERSION, client_doubts};
 use crate::check::report::folder::Folder;
 use crate::check::report::{escape, faults, timeline};
 use crate::check::symptom;
+use elenchus_core::code_span::code;
 use elenchus_core::crash_point::CRASH_POINT;
 use elenchus_core::fault_log;
 use elenchus_core::fault_traits::Trait;
@@ -228,7 +229,7 @@ fn add_example(cause: &mut Cause, investigation: &Investigation, best: &Candidat
             .sentences
             .push(format!("The first sign in one run is on {node}, at {:.1} s.", time.as_secs_f64()));
     }
-    let quote = |line: &Line| format!("`{}` on {}", excerpt(&line.text), line.instance);
+    let quote = |line: &Line| format!("{} on {}", code(&excerpt(&line.text)), line.instance);
     if !lines.is_empty() {
         cause
             .sentences
