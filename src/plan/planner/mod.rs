@@ -34,6 +34,8 @@ mod maelstrom;
 mod placement;
 mod progress;
 mod protocol;
+#[cfg(test)]
+mod released_tests;
 mod scenarios;
 mod simulation;
 pub(crate) mod swarm;

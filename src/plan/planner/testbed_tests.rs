@@ -25,14 +25,14 @@ const CLIENT: &str = "cluster.client.kind = 'etcd'";
 const LOCAL: &str = "cluster.client.kind = 'etcd'; cluster.command = ['db']; cluster.ports.client = 1";
 
 /// A column of the table: a campaign, and the flags that move it to another testbed.
-struct Column {
-    name: &'static str,
+pub(super) struct Column {
+    pub name: &'static str,
     settings: &'static [&'static str],
     flags: &'static str,
 }
 
 /// `maelstrom test` takes no campaign, so its testbed has no column.
-fn columns(testbed: Testbed) -> Vec<Column> {
+pub(super) fn columns(testbed: Testbed) -> Vec<Column> {
     let column = |name, settings, flags| Column { name, settings, flags };
     match testbed {
         Testbed::Maelstrom => Vec::new(),
@@ -84,7 +84,7 @@ fn columns(testbed: Testbed) -> Vec<Column> {
     }
 }
 
-const TESTBEDS: [Testbed; 9] = [
+pub(super) const TESTBEDS: [Testbed; 9] = [
     Testbed::Memory,
     Testbed::Simulation,
     Testbed::Bundled,
@@ -109,7 +109,7 @@ fn key_of(setting: &str) -> &str {
 }
 
 /// The plan of a column with these settings added, without what only says how it was asked for.
-fn plan(column: &Column, added: &[&str]) -> Result<Value, String> {
+pub(super) fn plan(column: &Column, added: &[&str]) -> Result<Value, String> {
     let own = column.settings.iter().flat_map(|settings| settings.split("; "));
     let kept = own.filter(|own| added.iter().all(|setting| key_of(setting) != key_of(own)));
     let written = added.iter().copied().filter(|setting| !setting.starts_with(WITHOUT));

@@ -139,7 +139,9 @@ pub(super) fn capable(registry: &Registry, plan: &TrialSpec) -> Result<(), Impos
     let can_send = is_offered || plan.testbed().can().any_request || registry.maker_of(plan).is_some();
     let is_maelstroms =
         registry.workload_info(&plan.workload).is_some_and(|workload| workload.maelstrom.is_some());
-    if is_maelstroms && plan.workload == "kafka" && plan.system_name() == "kafka" {
+    // A campaign without a name is named after its workload, so the name alone does not show that this is Kafka.
+    let has_topics = plan.cluster.as_ref().is_some_and(|cluster| cluster.client.offers(Extension::Topics));
+    if is_maelstroms && plan.workload == "kafka" && plan.system_name() == "kafka" && has_topics {
         return Err(impossible(
             "workload",
             "`kafka` is Maelstrom's workload; the one for Kafka itself is `topics`".to_owned(),
