@@ -5,6 +5,7 @@ use elenchus_core::process::NodeId;
 use elenchus_host::logs::CLIENT_LOG;
 use elenchus_report::log_lines::LOG_SIZES;
 use elenchus_systems::antithesis;
+use std::collections::BTreeMap;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
@@ -34,38 +35,51 @@ pub(super) struct LogFiles {
     pub files: Vec<LogFile>,
     /// Why some are missing.
     pub gaps: Vec<String>,
+    /// Those of the gaps that are logs with fewer bytes than the trial recorded.
+    pub cut: Vec<String>,
     /// How the output of local nodes grew: the time in nanoseconds, the instance, and its size then.
     pub sizes: Vec<(u64, String, u64)>,
 }
 
 impl LogFiles {
     pub fn of(folder: &Path, instances: &[NodeId]) -> LogFiles {
-        let gaps = match read_json::<CollectedLogs>(&CollectedLogs::path(folder)) {
-            Ok(collected) => collected.failures,
-            Err(error) => vec![format!("the logs were not collected: {error}")],
+        let (gaps, collected) = match read_json::<CollectedLogs>(&CollectedLogs::path(folder)) {
+            Ok(collected) => (collected.failures, collected.sizes),
+            Err(error) => (vec![format!("the logs were not collected: {error}")], BTreeMap::new()),
         };
         let sizes = fs::read_to_string(folder.join(LOG_SIZES)).unwrap_or_default();
         let sizes = sizes.lines().flat_map(serde_json::from_str).collect();
-        let mut logs = LogFiles { instances: instances.to_vec(), files: Vec::new(), gaps, sizes };
+        let mut logs =
+            LogFiles { instances: instances.to_vec(), files: Vec::new(), gaps, cut: Vec::new(), sizes };
         instances.iter().for_each(|instance| logs.add(folder, instance));
-        let cut = Vec::from_iter(logs.files.iter().filter_map(|log| logs.lost_bytes(folder, log)));
-        logs.gaps.extend(cut);
+        logs.cut = logs.shortened(folder, collected);
+        logs.gaps.extend(logs.cut.clone());
         logs
     }
 
-    /// Says so if a node's output was cut off after the trial, as by a copy that failed.
-    fn lost_bytes(&self, folder: &Path, log: &LogFile) -> Option<String> {
-        if log.kind != LogKind::Output {
-            return None;
+    /// A line for each log that was shortened or removed after the trial, as by a copy that failed.
+    fn shortened(&self, folder: &Path, collected: BTreeMap<String, u64>) -> Vec<String> {
+        let directory = |instance: &str| Path::new(file::LOGS).join(instance);
+        let is_of_earlier_release = collected.is_empty();
+        let mut recorded = BTreeMap::new();
+        // Of several sizes of one log, the last one stays.
+        recorded.extend(
+            self.sizes.iter().map(|(_, instance, size)| (directory(instance).join("output.log"), *size)),
+        );
+        recorded.extend(collected.into_iter().map(|(path, size)| (path.into(), size)));
+        recorded.retain(|path, _| {
+            self.instances.iter().any(|instance| path.starts_with(directory(instance.as_str())))
+        });
+
+        let mut lines = Vec::new();
+        for (log, recorded) in recorded {
+            let path = folder.join(&log);
+            let size = path.metadata().map_or(0, |data| data.len());
+            if size < recorded && !(is_of_earlier_release && has_only_shorter_names(&path, size, recorded)) {
+                lines.push(format!("{} has only {size} of its {recorded} bytes", log.display()));
+            }
         }
-        let (.., seen) = self.sizes.iter().rfind(|(_, instance, _)| instance == log.instance.as_str())?;
-        let path = folder.join(&log.path);
-        let size = path.metadata().ok()?.len();
-        // People replace names and paths before they share a trial. That shortens a log too, but leaves whole lines.
-        if size >= *seen || last_byte(&path, size) == Some(b'\n') {
-            return None;
-        }
-        Some(format!("{} has only {size} of its {seen} bytes", log.path.display()))
+        lines
     }
 
     fn add(&mut self, folder: &Path, instance: &NodeId) {
@@ -97,11 +111,16 @@ impl LogFile {
     }
 }
 
-fn last_byte(file: &Path, size: u64) -> Option<u8> {
-    let offset = size.checked_sub(1)?;
-    let mut byte = [0];
-    fs::File::open(file).ok()?.read_exact_at(&mut byte, offset).ok()?;
-    Some(byte[0])
+/// Earlier releases allowed people to replace a host's name in the logs before they shared a trial. Such a trial keeps
+/// its verdict if a long log lacks less than a line.
+fn has_only_shorter_names(log: &Path, size: u64, recorded: u64) -> bool {
+    const LOST_MAX: u64 = 32;
+    let lost = recorded - size;
+    if lost > LOST_MAX || lost * 100 > size {
+        return false;
+    }
+    let mut last = [0];
+    fs::File::open(log).and_then(|file| file.read_exact_at(&mut last, size - 1)).is_ok() && last == *b"\n"
 }
 
 fn entries(folder: &Path, directory: &Path) -> io::Result<Vec<PathBuf>> {

@@ -29,6 +29,7 @@ use elenchus_systems::sql::ServerInfo;
 use nix::fcntl::OFlag;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 use std::fs;
 use std::io::{self, Read, Write};
 use std::os::unix::fs::OpenOptionsExt;
@@ -114,6 +115,9 @@ pub(crate) struct CollectedLogs {
     version: u32,
     /// A line for each log that is missing or incomplete.
     pub failures: Vec<String>,
+    /// The bytes of each log, by its path in the trial's directory. Earlier releases did not record them.
+    #[serde(default)]
+    pub sizes: BTreeMap<String, u64>,
 }
 
 impl CollectedLogs {
@@ -122,8 +126,29 @@ impl CollectedLogs {
     }
 
     pub fn write(folder: &Path, failures: Vec<String>) {
+        let collected = CollectedLogs { version: 1, failures, sizes: CollectedLogs::sizes(folder) };
         // If it cannot be written, log patterns are `unknown`; nothing else needs it.
-        let _ = write_json(&CollectedLogs::path(folder), &CollectedLogs { version: 1, failures });
+        let _ = write_json(&CollectedLogs::path(folder), &collected);
+    }
+
+    fn sizes(folder: &Path) -> BTreeMap<String, u64> {
+        let mut sizes = BTreeMap::new();
+        let mut pending = vec![PathBuf::from(file::LOGS)];
+        while let Some(directory) = pending.pop() {
+            for entry in folder.join(&directory).read_dir().into_iter().flatten().flatten() {
+                let path = directory.join(entry.file_name());
+                let Ok(data) = entry.metadata() else { continue };
+                if data.is_dir() {
+                    pending.push(path);
+                } else if data.is_file() && !logs::is_compressed(&entry.path()) {
+                    // Redaction changes the size of a compressed log, whose own format shows a loss.
+                    sizes.extend(path.to_str().map(|path| (path.to_owned(), data.len())));
+                }
+            }
+        }
+        // A name that loses a secret in this file could not be found again.
+        sizes.retain(|path, _| secrets::known().hide_everywhere(path) == *path);
+        sizes
     }
 }
 

@@ -48,6 +48,14 @@ pub(crate) fn decompressed(path: &Path) -> io::Result<Box<dyn BufRead>> {
     })
 }
 
+/// Whether [`decompressed`] unpacks this file.
+pub(crate) fn is_compressed(path: &Path) -> bool {
+    let mut magic = [0; 4];
+    let read = File::open(path).and_then(|mut file| file.read_exact(&mut magic));
+    read.is_ok()
+        && matches!(magic, [0x1f, 0x8b, ..] | [0x28, 0xb5, 0x2f, 0xfd] | [0x50..=0x5f, 0x2a, 0x4d, 0x18])
+}
+
 impl Lines {
     pub fn open(path: &Path) -> io::Result<Lines> {
         Ok(Lines { source: decompressed(path)?, buffer: Vec::new(), offset: 0 })

@@ -150,9 +150,9 @@ impl<'f> Group<'f> {
 pub(super) fn verdict(trial: &Trial<'_>, failures: &Failures<'_>) -> Option<Verdict> {
     let is_strict = trial.plan.has_strict_audit();
     let groups = Group::all(&failures.all, trial.plan);
-    let mut doubts = Vec::from_iter(
-        failures.gaps.iter().filter(|_| is_strict).map(|gap| format!("not all logs were searched: {gap}")),
-    );
+    // Some clusters have no logs to search, but a log that was cut has lost evidence that the trial had.
+    let gaps = if is_strict { &failures.gaps } else { &trial.logs.cut };
+    let mut doubts = Vec::from_iter(gaps.iter().map(|gap| format!("not all logs were searched: {gap}")));
     if groups.is_empty() && doubts.is_empty() {
         return is_strict.then(|| clean(trial, failures.lines));
     }

@@ -124,16 +124,35 @@ fn what_was_not_searched_is_unknown() {
 fn a_log_that_has_lost_its_end_is_not_taken_for_whole() {
     let validity = |log: &str, sizes: &[u64]| {
         let folder = trial(&[("output.log", log.as_bytes()), ("db.log", b"fine\n")]);
+        // Releases up to 0.2.1 recorded only how the output grew.
+        fs::write(CollectedLogs::path(folder.path()), r#"{"version": 1, "failures": []}"#).unwrap();
         let sizes = String::from_iter(sizes.iter().map(|size| format!("[1,\"n1\",{size}]\n")));
         fs::write(folder.path().join(elenchus_report::log_lines::LOG_SIZES), sizes).unwrap();
         checked(&folder, "panic").validity
     };
     assert_eq!(validity("fine\npa", &[5, 11]), Validity::Unknown);
     assert_eq!(validity("", &[11]), Validity::Unknown);
-    // The node wrote more after the last look; it emptied the file itself; somebody replaced a name.
+    assert_eq!(validity("fine\n", &[11]), Validity::Unknown);
+    // The node wrote more after the last look; it emptied the file itself.
     assert_eq!(validity("fine\nmore", &[5]), Validity::Valid);
     assert_eq!(validity("fine", &[11, 4]), Validity::Valid);
-    assert_eq!(validity("at HOST\n", &[20]), Validity::Valid);
+    // Somebody has replaced a name.
+    assert_eq!(validity(&("fine\n".repeat(200) + "at HOST\n"), &[1_012]), Validity::Valid);
+}
+
+#[test]
+fn every_log_must_keep_the_size_that_it_had_when_it_was_collected() {
+    let validity = |name: &str, change: &dyn Fn(&Path) -> std::io::Result<()>| {
+        let folder = trial(&[("output.log", b"up\npanic\n"), ("db.log", b"up\npanic\n")]);
+        CollectedLogs::write(folder.path(), Vec::new());
+        change(&folder.path().join("logs/n1").join(name)).unwrap();
+        checked(&folder, "fatal").validity
+    };
+    for name in ["output.log", "db.log"] {
+        assert_eq!(validity(name, &|log| fs::write(log, "up\n")), Validity::Unknown, "{name}");
+        assert_eq!(validity(name, &|log| fs::remove_file(log)), Validity::Unknown, "{name}");
+        assert_eq!(validity(name, &|log| fs::write(log, "up\npanic\nlate\n")), Validity::Valid, "{name}");
+    }
 }
 
 #[test]
