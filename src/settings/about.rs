@@ -33,6 +33,10 @@ pub struct About {
     /// In how many of its `runs` a reduced campaign has shown its violation.
     pub(crate) reproduced: Option<u16>,
     pub(crate) runs: Option<u16>,
+    /// The signature of that violation.
+    pub(crate) finding: Option<String>,
+    /// The [`checksum`](super::measured::checksum) of the campaign that these runs had.
+    pub(crate) checksum: Option<String>,
     /// Merging has taken it out, unless it is in the wrong place.
     #[serde(deserialize_with = "misplaced")]
     since: (),

@@ -35,6 +35,7 @@ mod layers;
 mod lines;
 mod log_pattern;
 pub(crate) mod maelstrom;
+pub(crate) mod measured;
 mod merge;
 mod nemesis;
 pub(crate) mod old_keys;

@@ -6,7 +6,7 @@ use crate::common::verdicts::{Verdicts, expect_why};
 use crate::common::{Store, is_here, json, skip, text};
 use std::fs;
 
-const CAMPAIGN: &str = r#"
+pub(crate) const CAMPAIGN: &str = r#"
 nodes = 1
 rate = 50
 concurrency = 2
@@ -27,7 +27,7 @@ cas = { method = "POST", path = "/{key:path}", json = '{"from": {from}, "to": {t
 "#;
 
 /// A directory with the server and this campaign. `None` if this machine cannot run it.
-fn project(campaign: &str) -> Option<Store> {
+pub(crate) fn project(campaign: &str) -> Option<Store> {
     if !is_here("python3") {
         return None;
     }
@@ -46,7 +46,7 @@ fn project(campaign: &str) -> Option<Store> {
 }
 
 #[track_caller]
-fn expect(store: &Store, words: &str, code: i32, parts: &[&str]) -> String {
+pub(crate) fn expect(store: &Store, words: &str, code: i32, parts: &[&str]) -> String {
     let _turn = turn();
     let (ended, said) = store.run(words);
     assert_eq!(ended, Some(code), "{words}\n{said}");
@@ -128,7 +128,7 @@ fn gate_only_a_hunt_names_the_cause_of_a_loss_and_retest_confirms_its_fix() {
         .expect("a result");
     expect(&store, "retest regression.toml --binary /bin/true", 254, &["names its programs by their paths"]);
     expect(&store, "retest regression.toml", 1, &["still finds a violation"]);
-    expect(&store, "retest regression.toml --set cluster.env.MODE=fixed", 0, &["trials in a row passed"]);
+    expect(&store, "retest regression.toml --set cluster.env.MODE=fixed", 0, &["with the bug still there."]);
     nothing_left(&store);
 }
 
@@ -195,4 +195,48 @@ fn retest_needs_a_measured_rate_and_counts_only_trials_that_pass() {
     expect(&store, "retest c.toml", 0, &["4 trials in a row passed", "0.5%"]);
     write(&format!("{rate}\n[[checker]]\nname = 'mine'\ncommand = ['false']"));
     expect(&store, "retest c.toml", 2, &["too few trials had a verdict"]);
+}
+
+#[test]
+fn retest_claims_nothing_for_an_edited_campaign() {
+    let store = Store::new("retest-edited");
+    let write = |keys: &str| {
+        let about = "[about]\nreproduced = 5\nruns = 5\nchecksum = 'c57ecac1'";
+        fs::write(
+            store.0.join("c.toml"),
+            format!("system = 'memory'\ntime-limit = '200ms'\n{keys}\n{about}"),
+        )
+        .expect("our own directory");
+    };
+    write("name = 'moved'\nrate = 500 # as measured");
+    expect(&store, "retest c.toml", 0, &["0.5% with the bug still there."]);
+    write("rate = 400");
+    let said = expect(&store, "retest c.toml --junit junit.xml", 2, &["was edited"]);
+    assert!(!said.contains('%'), "{said}");
+    assert!(fs::read_to_string(store.0.join("junit.xml")).expect("a file").contains("may miss the bug"));
+}
+
+#[test]
+fn retest_sees_its_finding_although_it_is_accepted_and_lets_another_pass() {
+    let store = Store::new("retest-accepted");
+    fs::write(
+        store.0.join("check.sh"),
+        r#"echo '{"verdict": "invalid", "reason": "wrong", "class": "wrong"}'"#,
+    )
+    .expect("our own directory");
+    let write = |finding: &str| {
+        let checker = "[[checker]]\nname = 'mine'\ncommand = ['sh', 'check.sh']";
+        let keys = "system = 'memory'\nrate = 500\ntime-limit = '200ms'\naccept = ['mine/wrong']";
+        fs::write(
+            store.0.join("c.toml"),
+            format!("{keys}\n{checker}\n[about]\nreproduced = 5\nruns = 5\n{finding}"),
+        )
+        .expect("our own directory");
+    };
+    for finding in ["", "finding = 'mine/wrong'"] {
+        write(finding);
+        expect(&store, "retest c.toml", 1, &["accepting it does not fix it"]);
+    }
+    write("finding = 'linearizability/stale-read'");
+    expect(&store, "retest c.toml", 0, &["4 trials in a row passed"]);
 }

@@ -41,8 +41,10 @@ use crate::check::report;
 use crate::check::report::cause::{CAUSE, Cause};
 use crate::files::{self, file};
 use crate::plan::TrialSpec;
+use crate::settings::measured::checksum;
 use crate::settings::toml_text;
 use candidate::Candidate;
+use serde_json::json;
 use std::path::{Path, PathBuf};
 
 /// The result, in the output directory.
@@ -104,11 +106,18 @@ fn result(investigation: &Investigation, best: &Candidate, measured: &Tally) -> 
     let original = &investigation.original;
     let version = original.plan.server.as_ref().and_then(|server| server.version.as_ref());
     let mut header = vec![format!("{original}: {measured}."), format!("Run it with: elenchus test {RESULT}")];
-    let mut rate = String::new();
+    let campaign = investigation.template.text(best);
+    let mut about = String::new();
     if measured.reproduced > 0 {
         header.push(format!("Find out whether it is fixed with: elenchus retest {RESULT}"));
-        rate = format!("\n[about]\nreproduced = {}\nruns = {}\n", measured.reproduced, measured.runs);
+        let keys = json!({ "about": {
+            "reproduced": measured.reproduced,
+            "runs": measured.runs,
+            "finding": original.leading_signature,
+            "checksum": checksum(&campaign),
+        }});
+        about = toml_text::table("", keys.as_object().into_iter().flatten());
     }
     header.extend(version.map(|version| format!("Server of the original trial: {version}")));
-    toml_text::comments(&header) + "\n" + &investigation.template.text(best) + &rate
+    toml_text::comments(&header) + "\n" + &campaign + &about
 }
