@@ -241,6 +241,11 @@ pub trait Upgrades {
     /// Asks a running instance for its version, and records the answer.
     fn version<'a>(&'a self, instance: &'a NodeId) -> LocalFuture<'a, Result<String, Cause>>;
 
+    /// Whether the instance was seen to run the same server with both versions.
+    fn is_unchanged(&self, _instance: &NodeId) -> bool {
+        false
+    }
+
     /// Completes the upgrade, after which there is no way back.
     fn finalize(&self) -> LocalFuture<'_, Result<(), Cause>>;
 }

@@ -143,7 +143,7 @@ async fn switch(operator: &Operator<'_>, instances: &[NodeId], release: Release)
             upgrades.announce(instance, release);
             let (_, ending) = operator.take_down(instance, NodeFault::Shutdown).await?;
             upgrades.install(instance, release);
-            operator.report(instance, true, &ending);
+            operator.report(instance, false, &ending);
             Ok(())
         })
         .await?;
@@ -161,6 +161,10 @@ async fn start(operator: &Operator<'_>, instance: &NodeId) -> Result<(), Cause> 
     };
     let text =
         version.map_or_else(|why| format!("version unknown: {why}"), |version| format!("runs {version}"));
-    operator.report(instance, false, &text);
+    if upgrades(operator)?.is_unchanged(instance) {
+        operator.report(instance, false, &format!("{text}, so nothing changed"));
+    } else {
+        operator.report(instance, true, &text);
+    }
     Ok(())
 }

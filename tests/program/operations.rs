@@ -2,9 +2,10 @@
 #![cfg(target_os = "linux")]
 
 use crate::audit::go_service;
+use crate::causes::{CAMPAIGN, expect, project};
 use crate::common::Store;
 use crate::common::live::turn;
-use crate::common::parallel::all_at_once;
+use crate::common::parallel::{all_at_once, side_by_side};
 use crate::common::verdicts::Verdicts;
 use std::fs;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -171,4 +172,41 @@ fn impossible_operations_are_refused() {
         let (code, said) = store.run("plan c.toml");
         assert!(code != Some(0) && said.contains(words), "{said}");
     }
+}
+
+#[test]
+fn an_upgrade_hits_only_if_the_server_changes() {
+    // The version of each program has its path, and the scripts differ only in the file beside them.
+    let script = "#!/bin/sh\n[ \"$1\" = -V ] && exec echo \"$0\" \"$(cat \"$(dirname \"$0\")/number\")\"\nexec \"$@\"\n";
+    let cases = [
+        ("env", "1", 2, "the same binary"),
+        ("script", "1", 2, "the same version"),
+        ("script", "2", 0, "went from"),
+    ];
+    side_by_side(cases, |(kind, number, code, words)| {
+        let version = if kind == "env" { "'date', '+%N'" } else { "'-V'" };
+        let campaign = CAMPAIGN.replace("command = [", "command = ['{binary}', ");
+        let schedule = "schedule = [{ at = '500ms', for = '200ms', fault.upgrade.nodes = 'n1' }]";
+        let about = format!("[about]\nprogram = ['server']\nversion = ['{{binary}}', {version}]");
+        let Some(store) = project(&format!("{schedule}\n{campaign}\n{about}")) else { return };
+        for (release, number) in [("old", "1"), ("new", number)] {
+            let directory = store.0.join(release);
+            fs::create_dir(&directory).expect("our own directory");
+            fs::write(directory.join("number"), number).expect("our own directory");
+            fs::write(directory.join("script"), script).expect("our own directory");
+            // Another thread may fork while this one has a program open for writing, so a child writes them.
+            let install = "cp \"$(command -v env)\" env && install -m 755 script server && rm script && mv server script";
+            let installed =
+                std::process::Command::new("sh").args(["-c", install]).current_dir(&directory).status();
+            assert!(installed.expect("sh starts").success());
+        }
+        expect(
+            &store,
+            &format!("test c.toml --time-limit 4s --binary old/{kind} --upgrade-to new/{kind}"),
+            code,
+            &[words],
+        );
+        let proofs = crate::common::proofs(&store.0.join("store/latest"), "upgrade");
+        assert_eq!(proofs.iter().any(|(_, hit)| *hit), code == 0, "{proofs:?}");
+    });
 }

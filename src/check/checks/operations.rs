@@ -106,6 +106,9 @@ fn change(instance: &NodeId, outline: &Outline) -> Result<String, String> {
             "{instance} still ran the old binary after its upgrade: start it by `{{binary}}`"
         ));
     }
+    if let Ok(kept) = version("same") {
+        return Err(format!("{instance} ran {kept} before and after its upgrade, so nothing was upgraded"));
+    }
     match (version("old")?, version("new")?) {
         (old, new) if old == new => Err(format!(
             "{instance} reported `{old}` before and after its upgrade; `cluster.upgrade.version` must tell the two apart"

@@ -82,6 +82,7 @@ pub struct LiveCluster {
     upgrade: Option<Upgrade>,
     /// The server's program before the upgrade.
     old_binary: Option<String>,
+    versions: RefCell<upgrade::Versions>,
     /// Who awaits the exit of each instance that was asked to shut down.
     stopping: RefCell<BTreeMap<NodeId, oneshot::Sender<local::Status>>>,
     /// The instances whose last shutdown hung without an excuse.
@@ -149,6 +150,7 @@ impl LiveCluster {
             outages: Outages::of(plan),
             hooks: None,
             described: None,
+            versions: RefCell::default(),
             old_binary: plan.server.as_ref().and_then(|server| server.binary.clone()),
             upgrade: plan
                 .cluster
